@@ -31,8 +31,8 @@ export interface HostDiagnostics {
   readonly units: Readonly<Record<"wherry" | "docker", "enabled" | "disabled" | "absent">> | undefined;
   /** The ports on which processes of this host are listening. */
   readonly listening: readonly Listener[];
-  /** The CIDRs in the host's routing table, except for the default route and Wherry's own routes. */
-  readonly routes: readonly string[];
+  /** The host's IPv4 routes, except for the default route and Wherry's own. */
+  readonly routes: readonly HostRoute[];
   /** Required commands that are not installed. */
   readonly missingPrograms: readonly string[];
   /** Whether git is installed. It is needed only for deploying from Git repositories. */
@@ -41,6 +41,12 @@ export interface HostDiagnostics {
   readonly hasBuildx?: boolean;
   /** The active firewall. */
   readonly firewall: "firewalld" | "ufw" | undefined;
+}
+
+export interface HostRoute {
+  readonly cidr: string;
+  /** False if the host is attached to the network. */
+  readonly hasGateway: boolean;
 }
 
 export interface DiskDiagnostics {

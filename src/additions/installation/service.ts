@@ -91,6 +91,14 @@ export async function readService(disk: DiskReader, kind: ServiceKind): Promise<
   return { executable, files, environmentFiles, environment, explicitSettings, settings };
 }
 
+/** The settings that the service has, or will get from its environment file once its unit is installed. */
+export async function readServiceSettings(disk: DiskReader, kind: ServiceKind): Promise<Settings> {
+  const service = await readService(disk, kind);
+  if (service !== undefined) return service.settings;
+  const settings = settingsInEnvironment(parseEnvironmentFile((await readText(disk, kind.environmentFile)) ?? ""));
+  return { ...(await settingsInFile(disk, settings.config)), ...settings };
+}
+
 /** Reads the pointer file. Returns the data directory that the service last used or was set up to use. */
 export async function readDataDirPointer(disk: DiskReader, kind: ServiceKind): Promise<string | undefined> {
   const path = (await readText(disk, kind.pointerFile))?.trim();

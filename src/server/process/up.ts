@@ -13,6 +13,7 @@ import { isolatedReader } from "../../additions/deploy/read/real/isolated_reader
 import { protectExistingEntries, UnusableDirectory } from "../../additions/installation/data_directory.ts";
 import { defaultDockerHost } from "../../additions/installation/local_node.ts";
 import { nodeService } from "../../additions/installation/service.ts";
+import { containsNode } from "../../additions/installation/service_setup.ts";
 import { installationOfProcess } from "../../additions/upgrade/real/this_process.ts";
 import { dockerFreezer } from "../../additions/volumes/backup/real/freezer.ts";
 import { lazyRestic } from "../../additions/volumes/backup/real/lazy_restic.ts";
@@ -30,6 +31,7 @@ import { realPodFiles } from "../../env/real/fs/pod_files.ts";
 import { realVolumeDirectories } from "../../env/real/fs/volume_directories.ts";
 import { readHostInfo } from "../../env/real/host/host_info.ts";
 import { releaseMemoryWhenIdle } from "../../env/real/host/idle_memory.ts";
+import { realHostInspector } from "../../env/real/host/inspector.ts";
 import { delayJitDuringStartup } from "../../env/real/host/jit_delay.ts";
 import { realKernelFiles } from "../../env/real/host/kernel_files.ts";
 import { createShutdownInhibitor } from "../../env/real/host/shutdown_inhibitor.ts";
@@ -70,6 +72,7 @@ import {
   waitForAddress,
   waitForAddressChange,
 } from "./host.ts";
+import { checkHost, creationRefusal, logFindings, withAgentRanges } from "./host_checks.ts";
 import { recordStart } from "./installation.ts";
 import { keptNodeName, saveNodeName } from "./node_name.ts";
 import { type NodeSetup, readNodeSetup } from "./node_setup.ts";
@@ -115,6 +118,15 @@ export async function up(argv: readonly string[], version: string): Promise<numb
     return 1;
   }
 
+  const touchesNetwork = !(config.disable.includes("kubelet") && config.disable.includes("proxy"));
+  const findingsBeforeCreation =
+    touchesNetwork && (await createsCluster(config)) ? await checkHost(realHostInspector, config) : undefined;
+  const refusal = creationRefusal(findingsBeforeCreation ?? []);
+  if (refusal !== undefined) {
+    print(`error: ${refusal}`);
+    return 2;
+  }
+
   // Manages in-place upgrades of this node's executable.
   const installation = installationOfProcess({
     dataDir: config.dataDir,
@@ -135,7 +147,6 @@ export async function up(argv: readonly string[], version: string): Promise<numb
     unlockCallbacks.push(await lockDataDirectory(config.dataDir));
     // Allow only one node per network namespace, because two nodes would share one bridge and one set of packet rules.
     // If both the kubelet and the proxy are disabled, the node does not touch the network and needs no lock.
-    const touchesNetwork = !(config.disable.includes("kubelet") && config.disable.includes("proxy"));
     if (touchesNetwork) {
       unlockCallbacks.push(await lockNetwork(config.dataDir));
       await enableFlowAccounting();
@@ -164,6 +175,15 @@ export async function up(argv: readonly string[], version: string): Promise<numb
     return exitCodeOf(error);
   }
 
+  // For a cluster that exists, the checks neither delay the start nor fail it.
+  const warnAboutHost = () =>
+    withAgentRanges(env.disk, config)
+      .then((checked) => findingsBeforeCreation ?? checkHost(realHostInspector, checked))
+      .then(
+        (findings) => logFindings(findings, env.log.with({ area: "host" })),
+        (error: unknown) => env.log.debug("cannot check the host", { error: describeError(error) }),
+      );
+  if (touchesNetwork && !config.agent) void warnAboutHost();
   await setup.beforeStart(config, env.log);
   await recordStart(
     {
@@ -314,6 +334,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
       server = serverOrExitCode;
       await saveNodeName(env, config.dataDir, config.nodeName);
       await setup.afterStart(config, env.log);
+      if (config.agent) void warnAboutHost();
       serverOrExitCode.ready.then(
         async () => {
           await installation.markReady();
@@ -343,6 +364,10 @@ export async function up(argv: readonly string[], version: string): Promise<numb
     installation.afterShutdown();
   }
 }
+
+/** With an external etcd, an empty data directory does not show that the cluster is new. */
+const createsCluster = async ({ dataDir, agent, server, restoreArguments, datastore }: Config) =>
+  !agent && (server ?? restoreArguments ?? datastore) === undefined && !(await containsNode(realDisk, dataDir));
 
 /**
  * Runs `wherry restore` for `--restore`, and returns its exit code. The restore runs in a child process, so that the

@@ -1,12 +1,18 @@
 import type { DiskDiagnostics, HostDiagnostics } from "../../../env/host_inspector.ts";
 import { formatCapacity } from "../../../lib/byte_size.ts";
-import { parseCidr } from "../../../lib/ip.ts";
 import { isSmallHost } from "../../../lib/small_host.ts";
 import { quoted } from "../command_text.ts";
 import type { Finding, Severity } from "../finding.ts";
 
+/** The settings of a node by flag name. A setting at its default may be absent. */
+export type NodeSettings = Readonly<Record<string, string>>;
+
 /** Checks one host. `workloadPorts` are the host ports that Services and pods use. */
-export function hostFindings(hostInfo: HostDiagnostics, workloadPorts: readonly number[] = []): Finding[] {
+export function hostFindings(
+  hostInfo: HostDiagnostics,
+  workloadPorts: readonly number[] = [],
+  settings: NodeSettings = {},
+): Finding[] {
   return [
     ...hostInfo.disks.flatMap(diskFindings),
     ...memoryFindings(hostInfo),
@@ -16,56 +22,9 @@ export function hostFindings(hostInfo: HostDiagnostics, workloadPorts: readonly 
     ...shimFindings(hostInfo),
     ...bootFindings(hostInfo),
     ...inotifyFindings(hostInfo),
-    ...portFindings(hostInfo, workloadPorts),
+    ...portFindings(hostInfo, workloadPorts, settings),
     ...hostInfo.missingPrograms.map(missingProgramFinding),
   ];
-}
-
-/**
- * The default pod and Service CIDRs of `wherry up`. Each row has the range, its flag, an alternative range and its
- * purpose.
- */
-const defaultRanges = [
-  ["10.42.0.0/16", "--cluster-cidr", "10.52.0.0/16", "pods"],
-  ["10.43.0.0/16", "--service-cidr", "10.53.0.0/16", "Services"],
-] as const;
-
-/** Additional checks for a host on which Wherry is not installed yet. */
-export function beforeInstallFindings(hostInfo: HostDiagnostics): Finding[] {
-  const overlapFindings = defaultRanges.flatMap(([range, flag, alternative, purpose]): Finding[] => {
-    const route = hostInfo.routes.find((one) => cidrsOverlap(one, range));
-    if (route === undefined) return [];
-    return [
-      {
-        id: "AddressesTaken",
-        severity: "high",
-        finding: `this host has a route to ${route}, which overlaps the address range for ${purpose} (${range})`,
-        risk: `${purpose} and hosts on that network cannot reach each other`,
-        command: `wherry up ${flag} ${alternative}   # or any other unused range`,
-        autoFixable: false,
-      },
-    ];
-  });
-  if (hostInfo.firewall === undefined) return overlapFindings;
-  const openPortCommand = { firewalld: "firewall-cmd --permanent --add-port=", ufw: "ufw allow " }[hostInfo.firewall];
-  return [
-    ...overlapFindings,
-    {
-      id: "FirewallActive",
-      severity: "low",
-      finding: `${hostInfo.firewall} is active on this host`,
-      risk: "the firewall may block other servers and clients; Wherry allows pod traffic automatically",
-      command: ["6443/tcp", "2380/tcp"].map((port) => openPortCommand + port).join(" && "),
-      autoFixable: false,
-    },
-  ];
-}
-
-function cidrsOverlap(one: string, other: string): boolean {
-  const [a, b] = [parseCidr(one), parseCidr(other)];
-  if (a === undefined || b === undefined) return false;
-  const shift = BigInt(32 - Math.min(a.length, b.length));
-  return a.value >> shift === b.value >> shift;
 }
 
 const percent = (part: number, total: number) => Math.round((100 * part) / total);
@@ -307,21 +266,27 @@ function inotifyFindings({ inotify }: HostDiagnostics): Finding[] {
   ];
 }
 
-/** The ports that `wherry up` listens on, and their purposes. */
-const wherryPorts: readonly (readonly [port: number, purpose: string])[] = [
-  [6443, "the API"],
-  [2380, "traffic between servers"],
-  [10250, "metrics and logs"],
+/** The ports that `wherry up` listens on. */
+const wherryPorts: readonly (readonly [defaultPort: number, purpose: string, flag: string])[] = [
+  [6443, "the API", "https-listen-port"],
+  [2380, "traffic between servers", "peer-port"],
+  [10250, "metrics and logs", "kubelet-port"],
 ];
 /** The process names of Wherry, and of Bun when Wherry runs from source. */
 const wherryProcessPattern = /wherry|^bun/;
 
-function portFindings({ listening }: HostDiagnostics, workloadPorts: readonly number[]): Finding[] {
+function portFindings(
+  { listening }: HostDiagnostics,
+  workloadPorts: readonly number[],
+  settings: NodeSettings,
+): Finding[] {
   const foreignListeners = listening.filter(
     ({ protocol, program, isWherry }) => protocol === "TCP" && !isWherry && !wherryProcessPattern.test(program ?? ""),
   );
   return foreignListeners.flatMap(({ port, program = "another process" }): Finding[] => {
-    const wherryPurpose = wherryPorts.find(([ownPort]) => ownPort === port)?.[1];
+    const wherryPurpose = wherryPorts.find(
+      ([defaultPort, , flag]) => Number(settings[flag] ?? defaultPort) === port,
+    )?.[1];
     if (wherryPurpose === undefined && !workloadPorts.includes(port)) return [];
     return [
       {

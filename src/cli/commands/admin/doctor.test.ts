@@ -345,6 +345,20 @@ test("doctor --before-install --fix applies the fixes, and then checks the host 
   expect((await runFix({ missingPrograms: ["nft"] })).code).toBe(1);
 });
 
+const lanInPodRange = { routes: [{ cidr: "10.42.0.0/24", hasGateway: false }] };
+// biome-ignore format: a table
+test.each<[string, Partial<HostDiagnostics>, Record<string, string>, string[]]>([
+  ["a disabled wherry.service", { units: { wherry: "disabled", docker: "enabled" } }, {}, []],
+  ["a witness without Docker", { docker: { problem: "no socket" } }, { "/etc/wherry/witness": "/w" }, []],
+  ["an overlap and an empty data directory", lanInPodRange, { "/var/lib/wherry": "" }, ["AddressesTaken"]],
+  ["an overlap and a node", lanInPodRange, { "/var/lib/wherry/cluster-uid": "1" }, []],
+  ["another range in the settings", lanInPodRange, { "/etc/default/wherry": "WHERRY_CLUSTER_CIDR=10.52.0.0/16" }, []],
+  ["another port in the settings", { listening: [{ protocol: "TCP", port: 6443, program: "x" }] }, { "/etc/default/wherry": "WHERRY_HTTPS_LISTEN_PORT=7443" }, []],
+])("doctor --before-install on a host with %s", async (_, host, files, ids) => {
+  const { code, out } = await wherry(["doctor", "--before-install", "-o", "json"], withFault({ host }, { files }));
+  expect([code, JSON.parse(out)]).toMatchObject([ids.length, ids.map((id) => ({ id }))]);
+});
+
 test("doctor --before-install supports -o json and --bundle", async () => {
   for (const missingPrograms of [[], ["nft"]]) {
     const hostInspector = { inspect: async () => ({ ...healthyHost, missingPrograms }), run: async () => 0 };

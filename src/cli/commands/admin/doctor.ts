@@ -9,9 +9,12 @@ import {
 } from "../../../additions/diagnosis/findings/cluster_findings.ts";
 import { dockerHeapFindings } from "../../../additions/diagnosis/findings/docker_heap.ts";
 import { isPodFinding } from "../../../additions/diagnosis/findings/health_findings.ts";
-import { beforeInstallFindings, hostFindings } from "../../../additions/diagnosis/findings/host_findings.ts";
+import { hostFindings } from "../../../additions/diagnosis/findings/host_findings.ts";
+import { firewallFindings, preflightFindings, rangeFindings } from "../../../additions/diagnosis/findings/preflight.ts";
 import { sourceFindings } from "../../../additions/diagnosis/findings/source_findings.ts";
 import { findLocalNode } from "../../../additions/installation/local_node.ts";
+import { nodeService, readServiceSettings, witnessService } from "../../../additions/installation/service.ts";
+import { containsNode } from "../../../additions/installation/service_setup.ts";
 import type { HostDiagnostics } from "../../../env/host_inspector.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { Cli } from "../../cli.ts";
@@ -119,16 +122,22 @@ async function checkBeforeInstall(
   dockerHost: string | undefined,
   { fix, yes, bundle, output }: BeforeInstallFlags,
 ): Promise<void> {
-  const check = async (hostInfo: HostDiagnostics) => {
-    const isInstalled = await cli.env.disk.exists(dataDir);
-    return sortBySeverity([
-      ...hostFindings(hostInfo),
-      ...dockerHeapFindings(hostInfo),
-      ...(isInstalled ? [] : beforeInstallFindings(hostInfo)),
-    ]);
+  const { disk } = cli.env;
+  const settings = {
+    ...(await readServiceSettings(disk, nodeService)),
+    ...(await findLocalNode(cli.env, { dataDir })).settings,
   };
+  // A user other than root may not look into the data directory.
+  const hasNode = await containsNode(disk, dataDir).catch(() => true);
+  const isWitness = !hasNode && (await disk.exists(witnessService.pointerFile));
+  const check = (hostInfo: HostDiagnostics) =>
+    sortBySeverity([
+      ...preflightFindings(hostInfo, settings, /* runsPods */ !isWitness),
+      ...(isWitness ? [] : dockerHeapFindings(hostInfo)),
+      ...(hasNode || isWitness ? [] : [...rangeFindings(hostInfo, settings), ...firewallFindings(hostInfo)]),
+    ]);
   const hostInfo = await inspectHost(cli, dataDir, dockerHost);
-  let findings = await check(hostInfo);
+  let findings = check(hostInfo);
   if (output === "json") await cli.print(JSON.stringify(findings.map(withLegacyFieldNames), null, 4));
   else for (const finding of findings) await cli.print(`\n${findingText(finding, textWidth(cli.env.terminal))}`);
   if (bundle !== undefined)
@@ -139,7 +148,7 @@ async function checkBeforeInstall(
     });
   // Check the host again, because a fix command can succeed without solving the problem.
   if (fix === true && (await applyFixes(cli, findings, yes === true)).length < findings.length)
-    findings = await check(await inspectHost(cli, dataDir, dockerHost));
+    findings = check(await inspectHost(cli, dataDir, dockerHost));
   if (findings.some(({ severity }) => severity === "high")) throw new ExitError(1);
   if (output !== "json") await cli.print(`${findings.length === 0 ? "" : "\n"}Wherry can run on this host.`);
 }

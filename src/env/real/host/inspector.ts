@@ -29,7 +29,10 @@ export const realHostInspector: HostInspector = {
       isClockSynchronised(),
       readTextOrEmpty("/etc/docker/daemon.json"),
       inspectListenersAndInotify(),
-      readTextOrEmpty("/proc/net/route"),
+      run("ip", ["-4", "route", "show"]).then(
+        ({ stdout }) => stdout,
+        () => "",
+      ),
     ]);
     return {
       hostName: hostname(),

@@ -1,11 +1,15 @@
-/** Parses the networks in /proc/net/route, except for the default route and the routes of Wherry's bridge. */
-export function parseRoutes(table: string): string[] {
-  const networks = table.split("\n").flatMap((row) => {
-    const [device = "", destination = "", , , , , , mask = ""] = row.trim().split(/\s+/);
-    if (!/^[0-9A-F]{8}$/.test(destination) || destination === "00000000" || device.startsWith("wherry")) return [];
-    const address = [...Buffer.from(destination, "hex").reverse()].join(".");
-    const bits = Number.parseInt(mask, 16).toString(2).replaceAll("0", "").length;
-    return [`${address}/${bits}`];
+import type { HostRoute } from "../../host_inspector.ts";
+
+/** The routing protocol numbers of the routes to other nodes' pods, and of the route for Services. */
+const ownProtocols = ["199", "243"];
+
+/** Parses the output of `ip -4 route show`, except for default routes, Wherry's own, and those that lead nowhere. */
+export function parseRoutes(listing: string): HostRoute[] {
+  return listing.split("\n").flatMap((line) => {
+    const [, address, length = "32"] = /^([\d.]+)(?:\/(\d+))? /.exec(line) ?? [];
+    const isOwn = / dev wherry/.test(line) || ownProtocols.includes(/ proto (\S+)/.exec(line)?.[1] ?? "");
+    // Some VPNs replace the default route with two halves.
+    if (address === undefined || isOwn || Number(length) <= 1) return [];
+    return [{ cidr: `${address}/${length}`, hasGateway: line.includes(" via ") }];
   });
-  return [...new Set(networks)];
 }
