@@ -196,33 +196,31 @@ export function hostsToOrder(
 
 export const isIpv6 = (address: string): boolean => address.includes(":");
 
-const isPrivate = (address: string) =>
-  /^(10\.|127\.|169\.254\.|192\.168\.|172\.(1[6-9]|2\d|3[01])\.|100\.(6[4-9]|[7-9]\d|1[01]\d|12[0-7])\.)/.test(address);
+export const isPrivate = (address: string) =>
+  /^(0\.|10\.|127\.|169\.254\.|192\.168\.|172\.(1[6-9]|2\d|3[01])\.|100\.(6[4-9]|[7-9]\d|1[01]\d|12[0-7])\.)/.test(
+    address,
+  );
 
 /**
- * Returns an error message if the host's DNS records do not point to a node. Only A records are compared, because nodes
- * do not report their IPv6 addresses. acme/http_challenges.ts checks AAAA records with an HTTP request.
+ * Returns the host's A records if none of them is a node's address. They may still lead to the cluster, through a CDN
+ * or a floating IP. Returns none if all node addresses are private: behind NAT, the cluster does not know its public
+ * address, and often cannot reach it.
  */
+export function foreignAddresses(resolvedAddresses: readonly string[], nodeAddresses: readonly string[]): string[] {
+  const resolvedV4 = resolvedAddresses.filter((entry) => !isIpv6(entry));
+  const isBehindNat = nodeAddresses.filter((entry) => !isIpv6(entry)).every(isPrivate);
+  return isBehindNat || resolvedV4.some((entry) => nodeAddresses.includes(entry)) ? [] : resolvedV4;
+}
+
+/** Returns an error message if the CA cannot validate the host, wherever its addresses lead. */
 export function dnsProblem(
   host: string,
   resolvedAddresses: readonly string[],
   nodeAddresses: readonly string[],
 ): string | undefined {
-  const addressList = nodeAddresses.join(", ");
   if (host.startsWith("*."))
     return `${host} is a wildcard, which cannot be validated over HTTP: list each host, or provide your own certificate`;
-  if (resolvedAddresses.length === 0)
-    return `${host} has no address in DNS yet: create an A record that points to this cluster (${addressList})`;
-  const [resolvedV4, nodeAddressesV4] = [
-    resolvedAddresses.filter((entry) => !isIpv6(entry)),
-    nodeAddresses.filter((entry) => !isIpv6(entry)),
-  ];
-  // Skip the check if all node addresses are private: behind NAT, the cluster does not know its public address.
-  if (
-    resolvedV4.length === 0 ||
-    resolvedV4.some((entry) => nodeAddresses.includes(entry)) ||
-    nodeAddressesV4.every(isPrivate)
-  )
-    return undefined;
-  return `${host} resolves to ${resolvedV4.join(", ")}, but this cluster is at ${addressList}: change its A record`;
+  return resolvedAddresses.length === 0
+    ? `${host} has no address in DNS yet: create an A record that points to this cluster (${nodeAddresses.join(", ")})`
+    : undefined;
 }

@@ -64,6 +64,7 @@ test.concurrent("postpones the DNS check until a node is serving Ingresses", asy
   await using fixture = await setUp({ hasNode: false });
   const { cluster, ca } = fixture;
   cluster.dns.set(host, ["203.0.113.9"]);
+  cluster.otherServers.set("203.0.113.9", 404);
   await cluster.addIngress("web", [host]);
   await cluster.addIngress("inner", ["inner.home.arpa"], "internal");
   expect(await cluster.waitForEvent("inner")).toContain(
@@ -219,6 +220,37 @@ test.concurrent("orders a certificate unless the host's AAAA record points to an
   );
   expect(await cluster.waitForEvent("silent CertificateCheckAAAA")).toContain("(2001:db8::3) is not reachable");
   expect(fixture.orders().sort()).toEqual(["only.example.com", "silent.example.com"]);
+});
+
+test.concurrent("orders a certificate behind a proxy that passes the challenge on, or if the owner asks", async () => {
+  await using fixture = await setUp();
+  const { cluster } = fixture;
+  cluster.otherServers.set("203.0.113.1", "node").set("203.0.113.2", 403);
+  cluster.dns.set(host, ["203.0.113.1"]).set(otherHost, ["203.0.113.2"]);
+  await cluster.addIngress("open", [host]);
+  await cluster.addIngress("guarded", [otherHost]);
+  await cluster.waitForCertificate("open");
+  expect(await cluster.waitForEvent("guarded CertificateWaits")).toContain("set the annotation wherry.io/tls-retry");
+  expect(fixture.orders()).toEqual([host]);
+  const patch = { metadata: { annotations: { "wherry.io/tls-retry": "1" } } };
+  await cluster.client.patch(
+    ingressKind,
+    { namespace: "default", name: "guarded" },
+    "application/merge-patch+json",
+    patch,
+  );
+  await cluster.waitForCertificate("guarded");
+});
+
+test.concurrent("renews a certificate after its host has moved behind a proxy that blocks the check", async () => {
+  await using fixture = await setUp();
+  const { cluster } = fixture;
+  cluster.otherServers.set("203.0.113.2", 403);
+  cluster.dns.set(host, ["203.0.113.2"]);
+  const old = await certificateFor([host], 61);
+  await cluster.addSecret("web", old, managedMetadata);
+  await cluster.addIngress("web", [host]);
+  await cluster.waitForCertificate("web", old.certificatePem);
 });
 
 test.concurrent("publishes the new internal CA after its Secret is re-created", async () => {

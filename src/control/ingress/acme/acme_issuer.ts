@@ -14,6 +14,7 @@ import {
   type CertificateSpec,
   directoryAnnotation,
   dnsProblem,
+  foreignAddresses,
   type HostProblem,
   hostsToOrder,
   managedLabel,
@@ -28,7 +29,13 @@ import { AccountStore, type Backoff, type Failure, isBackoffActive, nextBackoff 
 import { AcmeError } from "./acme_messages.ts";
 import { orderCertificate } from "./acme_order.ts";
 import { type AcmeServer, AcmeSession } from "./acme_session.ts";
-import { type ChallengeNode, type ChallengeOptions, ipv6Problems, whileServingChallenges } from "./http_challenges.ts";
+import {
+  type ChallengeNode,
+  type ChallengeOptions,
+  destinationOf,
+  ipv6Problems,
+  whileServingChallenges,
+} from "./http_challenges.ts";
 import { certificateId, RenewalAdvisor } from "./renewal_info.ts";
 
 export interface AcmeOptions extends AcmeServer {
@@ -163,7 +170,7 @@ export class AcmeIssuer {
     isSameCa: boolean,
   ): Promise<number> {
     const { clock } = this.#context;
-    const { records, problems } = await this.#checkDns(spec);
+    const { records, problems } = await this.#checkDns(spec, current);
     const backoffs = await this.#store.backoffs();
     let waitMs = problems.length > 0 ? dnsRecheckMs : eventRepeatMs;
     const isBackingOff = (key: string): boolean => {
@@ -209,14 +216,29 @@ export class AcmeIssuer {
    * Resolves the hosts. Hosts that point to the cluster are returned in `records`, with their addresses. All other
    * hosts are returned in `problems`.
    */
-  async #checkDns(spec: CertificateSpec) {
+  async #checkDns(spec: CertificateSpec, current: ServedCertificate | undefined) {
     const nodeAddresses = [...new Set(this.#challenges.nodes().flatMap(({ allAddresses }) => allAddresses))].sort();
     const records = new Map<string, readonly string[]>();
     const problems: HostProblem[] = [];
+    const routeProblem = async (host: string, addresses: readonly string[]) => {
+      const foreign = foreignAddresses(addresses, nodeAddresses);
+      if (foreign.length === 0) return undefined;
+      const destination = await destinationOf(this.#challenges, host, foreign);
+      // Without proof, a first order is not worth the back-off that follows a refusal, unless the owner asks for it.
+      const isWorthTrying = matchesHost(current?.names ?? [], host) || retryTokens(spec).length > 0;
+      if (destination === "cluster" || (destination === "unknown" && isWorthTrying)) return undefined;
+      const problem = `${host} resolves to ${foreign.join(", ")}, but this cluster is at ${nodeAddresses.join(", ")}: change its A record`;
+      return destination === "unknown"
+        ? `${problem}. If a proxy there forwards port 80 to this cluster, set the annotation ${tlsRetryAnnotation} on the Ingress`
+        : problem;
+    };
     const check = async (host: string) => {
       const addressesOrError = host.startsWith("*.") ? [] : await this.#options.resolveHost(host).catch(describeError);
       const message =
-        typeof addressesOrError === "string" ? addressesOrError : dnsProblem(host, addressesOrError, nodeAddresses);
+        typeof addressesOrError === "string"
+          ? addressesOrError
+          : (dnsProblem(host, addressesOrError, nodeAddresses) ??
+            (await routeProblem(host, addressesOrError).catch(describeError)));
       if (message !== undefined) {
         // Record whether the host has no DNS records at all, because only then can it safely be dropped from the
         // certificate. A host that resolves elsewhere may still reach the cluster through a proxy.

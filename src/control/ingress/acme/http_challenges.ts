@@ -7,7 +7,7 @@ import { ingressReadyCondition } from "../../../ingress/node_condition.ts";
 import type { Node } from "../../../kinds/core/node.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import type { ControlContext } from "../../context.ts";
-import { isIpv6 } from "../certificate_plan.ts";
+import { isIpv6, isPrivate } from "../certificate_plan.ts";
 import { mergeIntoSecret } from "../secret_data.ts";
 
 export interface ChallengeNode {
@@ -93,6 +93,28 @@ async function waitUntilServed(options: ChallengeOptions, challenge: Challenge):
     );
 }
 
+/**
+ * Only a 404, or a 200 with the wrong body, shows that an address belongs to another server. Any other status may come
+ * from a CDN in front of the cluster that blocks this probe but lets the CA through.
+ */
+const isOtherServer = (result: ProbeResult) => result === 200 || result === 404;
+
+/** Finds out where the addresses of a host lead, by requesting a challenge through them. */
+export async function destinationOf(
+  options: ChallengeOptions,
+  host: string,
+  addresses: readonly string[],
+): Promise<"cluster" | "otherServer" | "unknown"> {
+  // Whoever edits an Ingress chooses its DNS records, and must not be able to probe the servers' private networks.
+  if (addresses.some(isPrivate)) return "otherServer";
+  const token = nameSuffix(options.random, 32);
+  const challenge = { host, token, keyAuthorization: token };
+  const results = await whileServingChallenges(options, [challenge], () =>
+    Promise.all(addresses.map((address) => probe(options, address, challenge))),
+  );
+  return results.includes("served") ? "cluster" : results.some(isOtherServer) ? "otherServer" : "unknown";
+}
+
 export interface Ipv6Problem {
   readonly host: string;
   readonly message: string;
@@ -125,9 +147,7 @@ export async function ipv6Problems(
           message: `${record} is not reachable from this cluster, and the CA prefers IPv6: check the record`,
         },
       ];
-    // Only a 404, or a 200 with the wrong body, shows that the record points to another server. Any other status may
-    // come from a CDN in front of the cluster that blocks this probe but lets the CA through.
-    if (result !== 200 && result !== 404) return [];
+    if (!isOtherServer(result)) return [];
     return [
       {
         host,
