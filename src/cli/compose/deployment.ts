@@ -33,6 +33,7 @@ import { localDirectories, projectFiles } from "./files.ts";
 import { checkPreview, reportAllowedHazards, withAllowFlagHints } from "./hazards.ts";
 import { checkNotWrittenByDocker } from "./import/docker_project.ts";
 import { checkNoImportInProgress } from "./import/record.ts";
+import { noteFirewallGaps } from "./firewall_notes.ts";
 import { releasePortReservations } from "./port_reservations.ts";
 import { DefinitionCollector } from "./stored_definition.ts";
 import { projectExists, readNamespace, type TargetWithFiles } from "./target.ts";
@@ -271,6 +272,7 @@ export async function deployServices(
   const onPreviewed = async (result: Preview) => {
     await options.onPreviewed?.(result);
     await releasePortReservations(cli, deployment.bundle.manifests.filter(only));
+    await noteFirewallGaps(cli, deployment.bundle.manifests, result);
   };
   // A quiet deploy prints no notes, so it must not record them as shown.
   const bundleOf = ({ bundle }: ComposeDeployment) => (isQuiet ? { ...bundle, fileNotes: undefined } : bundle);

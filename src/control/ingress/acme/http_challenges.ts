@@ -105,7 +105,7 @@ export async function destinationOf(
   host: string,
   addresses: readonly string[],
 ): Promise<"cluster" | "otherServer" | "unknown"> {
-  // Whoever edits an Ingress chooses its DNS records, and must not be able to probe the servers' private networks.
+  // The editor of an Ingress chooses its DNS records, and must not be able to probe private networks.
   if (addresses.some(isPrivate)) return "otherServer";
   const token = nameSuffix(options.random, 32);
   const challenge = { host, token, keyAuthorization: token };

@@ -22,6 +22,9 @@ const isForeign = (rule: string) => !/--comment "?wherry/.test(rule);
 const rulesIn = (ruleDump: string, chain: string): string[] =>
   ruleDump.match(new RegExp(`(?<=^-A ${chain} ).*`, "gm")) ?? [];
 
+export const hasOwnerRules = (ruleDump: string): boolean =>
+  rulesIn(ruleDump, "DOCKER-USER").some((rule) => isForeign(rule) && rule !== "-j RETURN");
+
 /** Rules that belong directly after the first `foreignCount` rules that others have in the chain. */
 interface Group {
   readonly chain: string;
@@ -33,9 +36,8 @@ function wantedGroups(ruleDump: string, { beforeOwner, afterOwner }: ForwardRule
   const foreignRules = rulesIn(ruleDump, "FORWARD").filter(isForeign);
   if (foreignRules.length === 0 && !/^:FORWARD DROP/m.test(ruleDump)) return [];
   const jumpIndex = foreignRules.indexOf(jumpToOwner);
-  const hasOwnerRules = rulesIn(ruleDump, "DOCKER-USER").some((rule) => isForeign(rule) && rule !== "-j RETURN");
   // The jump is missing if firewalld started after Docker. If other rules come before it, they may block pods.
-  if (jumpIndex < 0 || (jumpIndex > 0 && !hasOwnerRules))
+  if (jumpIndex < 0 || (jumpIndex > 0 && !hasOwnerRules(ruleDump)))
     return [{ chain: "FORWARD", foreignCount: 0, rules: afterOwner }];
   // The end of DOCKER-USER would not do, because a RETURN skips it. Nor would the top of FORWARD for `beforeOwner`,
   // because Docker moves its jump there whenever it starts.

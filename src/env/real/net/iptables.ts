@@ -1,6 +1,6 @@
 import { readFile } from "node:fs/promises";
 import { batchInput, run, runOrThrow } from "../host/run_tool.ts";
-import { type ForwardRules, planForwardRules } from "./forward_rules.ts";
+import { type ForwardRules, hasOwnerRules, planForwardRules } from "./forward_rules.ts";
 
 /**
  * The name of an iptables binary. On current systems, `iptables` stores its rules in nftables. It cannot see the rules
@@ -28,6 +28,11 @@ export const dumpFilterTable = (tool: IptablesTool) =>
     ({ stdout }) => stdout,
     () => undefined,
   );
+
+export async function hasDockerUserRules(): Promise<boolean> {
+  const dumps = await Promise.all((await iptablesTools()).map(dumpFilterTable));
+  return dumps.some((dump) => hasOwnerRules(dump ?? ""));
+}
 
 const commit = (tool: IptablesTool, commands: readonly string[]) =>
   runOrThrow(`${tool}-restore`, ["-w", "5", "--noflush"], batchInput(["*filter", ...commands, "COMMIT"]));

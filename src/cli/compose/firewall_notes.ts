@@ -1,0 +1,39 @@
+/** Tells the owner where the rules in DOCKER-USER no longer protect an app as they did with Docker. */
+
+import type { Manifest } from "../../additions/deploy/manifest.ts";
+import type { Preview } from "../../additions/deploy/preview.ts";
+import { readList } from "../../client/rest/object.ts";
+import { nodeKind } from "../../kinds/core/node.ts";
+import { fieldOf } from "../../lib/record.ts";
+import type { Cli } from "../cli.ts";
+import { localNodeName } from "./files.ts";
+
+/** Considers only the objects that the deploy creates, so each note is shown once. */
+export async function noteFirewallGaps(cli: Cli, manifests: readonly Manifest[], { changes }: Preview): Promise<void> {
+  const isCreated = ({ kind, name }: Manifest) =>
+    changes.some(({ object, action }) => action === "create" && object.kind === kind.kind && object.name === name);
+  const objects = manifests.filter(isCreated).map(({ object }) => object);
+  if (objects.length === 0 || (await cli.env.hasDockerUserRules?.()) !== true) return;
+  const nodeName = await localNodeName(cli).catch(() => undefined);
+  if (nodeName === undefined) return;
+  const nodes = await readList((await cli.session()).api, nodeKind, undefined).catch(() => []);
+  const otherNodes = nodes.map(({ metadata }) => metadata.name).filter((name) => name !== nodeName);
+  for (const gap of firewallGaps(objects, otherNodes))
+    await cli.warn(`note: this host's firewall rules in DOCKER-USER do not cover ${gap}`);
+}
+
+export function firewallGaps(objects: readonly Manifest["object"][], otherNodes: readonly string[]): string[] {
+  const ports = objects
+    .filter((object) => fieldOf(object, "spec", "type") === "LoadBalancer")
+    .flatMap((object) => [fieldOf(object, "spec", "ports")].flat())
+    .map((port) => fieldOf(port, "port"));
+  const portsText = `${ports.length === 1 ? "port" : "ports"} ${ports.join(", ")}`;
+  return [
+    ...(ports.length > 0 && otherNodes.length > 0
+      ? [`the other nodes (${otherNodes.join(", ")}), which also publish ${portsText}. Add the same rules there`]
+      : []),
+    ...(objects.some(({ kind }) => kind === "Ingress")
+      ? ["domains, which Wherry serves itself. To restrict one, give it an allow-list"]
+      : []),
+  ];
+}
