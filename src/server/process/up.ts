@@ -120,7 +120,9 @@ export async function up(argv: readonly string[], version: string): Promise<numb
 
   const touchesNetwork = !(config.disable.includes("kubelet") && config.disable.includes("proxy"));
   const findingsBeforeCreation =
-    touchesNetwork && (await createsCluster(config)) ? await checkHost(realHostInspector, config) : undefined;
+    touchesNetwork && (await createsCluster(config))
+      ? await checkHost(realHostInspector, config).catch(() => undefined)
+      : undefined;
   const refusal = creationRefusal(findingsBeforeCreation ?? []);
   if (refusal !== undefined) {
     print(`error: ${refusal}`);

@@ -118,7 +118,9 @@ export class Listener implements HttpConnectionOwner, LinkOwner {
     const otherProcesses = port === 0 ? [] : conflictingProcesses(address, port).filter((other) => !isProxy(other));
     if (otherProcesses.length > 0) {
       this.problem = `port ${port} is in use by ${otherProcesses.map(nameOf).join(" and ")}`;
-      keptUntilMs.set(port, dependencies.monotonicMs() + keepPortMs);
+      // A process without a command line is exiting, and may be the previous proxy.
+      if (otherProcesses.some(({ command }) => command.length > 0))
+        keptUntilMs.set(port, dependencies.monotonicMs() + keepPortMs);
       return;
     }
     if (unavailable !== undefined || dependencies.monotonicMs() < (keptUntilMs.get(port) ?? 0)) {
