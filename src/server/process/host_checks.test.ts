@@ -17,7 +17,13 @@ const host: HostDiagnostics = {
   missingPrograms: [],
   firewall: undefined,
 };
-const config = { dataDir: "/data", disable: [], clusterCidr: "10.42.0.0/16", serviceCidr: "10.43.0.0/16" };
+const config = {
+  dataDir: "/data",
+  dockerHost: undefined,
+  disable: [],
+  clusterCidr: "10.42.0.0/16",
+  serviceCidr: "10.43.0.0/16",
+};
 const route = (cidr: string, hasGateway = false) => ({ routes: [{ cidr, hasGateway }] });
 const fullDisk = { path: "/data", sizeBytes: 1e10, availableBytes: 1e6, inodes: 0, freeInodes: 0 };
 
