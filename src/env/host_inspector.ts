@@ -5,6 +5,8 @@ export interface HostInspector {
     readonly dataDir: string;
     /** The address of the Docker daemon, such as "unix:///var/run/docker.sock". */
     readonly dockerHost: string;
+    /** If true, `listening` and `inotify` stay empty. They need a slow scan of every process's open files. */
+    readonly skipsProcesses?: boolean;
   }): Promise<HostDiagnostics>;
   /** Runs a shell command with this process's standard streams, and resolves to its exit code. */
   run(commandLine: string): Promise<number>;

@@ -12,7 +12,7 @@ const host: HostDiagnostics = {
   dockerSettings: "",
   inotify: undefined,
   units: { wherry: "disabled", docker: "enabled" },
-  listening: [{ protocol: "TCP", port: 6443, program: "other" }],
+  listening: [],
   routes: [],
   missingPrograms: [],
   firewall: undefined,

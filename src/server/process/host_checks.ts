@@ -19,11 +19,11 @@ const fatalIds: readonly Finding["id"][] = ["AddressesTaken", "DockerOld", "Prog
 
 export async function checkHost(inspector: HostInspector, config: CheckedConfig): Promise<Finding[]> {
   const { dataDir, dockerHost = defaultDockerHost, clusterCidr, serviceCidr } = config;
-  const hostInfo = await inspector.inspect({ dataDir, dockerHost });
+  // A port that is taken fails the start with its own error.
+  const hostInfo = await inspector.inspect({ dataDir, dockerHost, skipsProcesses: true });
   return [
     ...rangeFindings(hostInfo, { "cluster-cidr": clusterCidr, "service-cidr": serviceCidr }),
-    // A port that is taken fails the start with its own error.
-    ...preflightFindings({ ...hostInfo, listening: [] }, {}, /* runsPods */ !config.disable.includes("kubelet")),
+    ...preflightFindings(hostInfo, {}, /* runsPods */ !config.disable.includes("kubelet")),
   ];
 }
 

@@ -20,7 +20,7 @@ import { run } from "./run_tool.ts";
 const readTextOrEmpty = (path: string) => readFile(path, "utf8").catch(() => "");
 
 export const realHostInspector: HostInspector = {
-  async inspect({ dataDir, dockerHost }) {
+  async inspect({ dataDir, dockerHost, skipsProcesses }) {
     const docker = await inspectDocker(dockerHost);
     const dockerRoot = "problem" in docker ? "/var/lib/docker" : docker.rootDir;
     const [disks, memory, clockSynchronised, settings, listenersAndInotify, routes] = await Promise.all([
@@ -28,7 +28,7 @@ export const realHostInspector: HostInspector = {
       inspectMemory(),
       isClockSynchronised(),
       readTextOrEmpty("/etc/docker/daemon.json"),
-      inspectListenersAndInotify(),
+      skipsProcesses ? { listening: [], inotify: undefined } : inspectListenersAndInotify(),
       run("ip", ["-4", "route", "show"]).then(
         ({ stdout }) => stdout,
         () => "",
