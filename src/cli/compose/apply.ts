@@ -15,6 +15,7 @@ import { buildWithLocalDocker } from "./builds/local_docker.ts";
 import { withBaseBuilds } from "./builds/selection.ts";
 import { listContainers, specOf } from "./containers.ts";
 import { type ComposeDeployment, checkDataNotInUseOnHost, manifestFilter, replanDeployment } from "./deployment.ts";
+import { noteFirewallGaps } from "./firewall_notes.ts";
 import { checkPreview, reportAllowedHazards, unconfirmedHazards, withAllowFlagHints } from "./hazards.ts";
 import { workloadNameOf } from "./lifecycle.ts";
 import { dockerHostsIfAllReachable, outdatedContainers } from "./node_images.ts";
@@ -101,6 +102,7 @@ export async function applyProject(
     for (const container of await outdatedContainers(cli, hosts, containersToCheck))
       outdatedWorkloads.add(workloadNameOf(container));
     await releasePortReservations(cli, bundle.manifests.filter(isSelected));
+    await noteFirewallGaps(cli, bundle.manifests, result);
   };
   const appliedByKey = new Map<string, ApplyObjectResult>();
   const write = async (manifest: Manifest) => {
