@@ -58,7 +58,9 @@ const causeIds: Partial<Record<NonNullable<DomainCheck["cause"]>, CauseId>> = {
   notHttp: "WrongPort",
 };
 
-export function routeRemedy({ route, cause }: DomainCheck): Remedy {
+export function routeRemedy({ route, result, cause }: DomainCheck): Remedy {
+  if (result === "unreachable" && cause === "closed")
+    return { text: "Start the login service. To see the state of all apps", command: wherryCommand(["status"]) };
   const verb = cause === "portTaken" || cause === "incomplete" ? "describe" : "edit";
   const text =
     cause === "portTaken"

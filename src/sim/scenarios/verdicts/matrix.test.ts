@@ -245,4 +245,5 @@ scenario("a domain is down while its login service is stopped", async (shop) => 
   await shop.mustRun("compose -p shop stop login");
   await shop.cluster.sleep(alertDeadlineMs);
   await expectRed(reports, /login service login\.shop/);
+  expect((await reports.why("web")).text).toContain("Start the login service");
 });
