@@ -4,12 +4,12 @@
  */
 
 import type { Namespace } from "../kinds/core/namespace.ts";
-import { copyOfAnnotation, dnsAliasesOf, networksAnnotation } from "../kinds/core/service/annotations.ts";
+import { dnsAliasesOf, networksAnnotation } from "../kinds/core/service/annotations.ts";
 import type { Service } from "../kinds/core/service.ts";
 import type { EndpointSlice } from "../kinds/discovery/endpoint_slice.ts";
 import type { Observed } from "../kinds/kind.ts";
 import { ipFamily } from "../lib/ip.ts";
-import { composeProjectLabel } from "../wherry_api/deploy/compose_label.ts";
+import { isMarkedAsCopy } from "../wherry_api/storage/namespace_copy.ts";
 import type { Directive } from "./directives.ts";
 
 /** No Compose file can name the result, because network names have no slash. */
@@ -133,15 +133,10 @@ export function clusterRecordsOf({
     if (group === undefined) continue;
     groupsByService.set(key, [...(groupsByService.get(key) ?? []), { slice: name, group }]);
   }
-  const projectOf = ({ namespace, labels }: Observed<Service>["metadata"]) =>
-    `${namespace}/${labels?.[composeProjectLabel]}`;
-  const allServices = [...services];
-  // By project, so that a service that is added to a copy does not resolve the original's names either.
-  const copiedProjects = new Set(
-    allServices.flatMap(({ metadata }) => (metadata.annotations?.[copyOfAnnotation] ? projectOf(metadata) : [])),
-  );
+  const allNamespaces = [...namespaces];
+  const copies = new Set(allNamespaces.filter(isMarkedAsCopy).map(({ metadata }) => metadata.name));
   const dnsServices: DnsService[] = [];
-  for (const { metadata, spec } of allServices) {
+  for (const { metadata, spec } of services) {
     const { namespace = "", name } = metadata;
     if (spec.type === "ExternalName") {
       const alias = (spec.externalName ?? "").toLowerCase().replace(/\.$/, "");
@@ -157,7 +152,7 @@ export function clusterRecordsOf({
     const otherNames = dnsAliasesOf({ metadata });
     const networks = (metadata.annotations?.[networksAnnotation] || undefined)
       ?.split(",")
-      .map((network) => (copiedProjects.has(projectOf(metadata)) ? privateNetwork(namespace, network) : network));
+      .map((network) => (copies.has(namespace) ? privateNetwork(namespace, network) : network));
     dnsServices.push({
       namespace,
       name,
@@ -170,7 +165,7 @@ export function clusterRecordsOf({
   }
   const keyOf = ({ namespace, name }: DnsService) => `${namespace}/${name}`;
   return {
-    namespaces: [...namespaces].map(({ metadata }) => metadata.name).sort(),
+    namespaces: allNamespaces.map(({ metadata }) => metadata.name).sort(),
     services: dnsServices.sort((a, b) => (keyOf(a) < keyOf(b) ? -1 : 1)),
   };
 }

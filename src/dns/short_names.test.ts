@@ -5,15 +5,16 @@ import { ShortNames } from "./short_names.ts";
 test.each(["shared:backend", "backend"])("a copy and other projects do not find each other on %s", (network) => {
   const members = [
     ["store", "db", network],
-    ["copy", "db", network, "store"],
+    ["copy", "db", network],
     ["copy", "added", network],
     ["blog", "app", "shared:backend"],
   ];
-  const services = members.map(([namespace, name, networks, copyOf], index) => ({
-    metadata: { namespace, name, annotations: { "compose.wherry.io/networks": networks, "wherry.io/copy-of": copyOf } },
+  const services = members.map(([namespace, name, networks], index) => ({
+    metadata: { namespace, name, annotations: { "compose.wherry.io/networks": networks } },
     spec: { clusterIP: `10.43.0.${index}` },
   }));
-  const records = clusterRecordsOf({ namespaces: [], slices: [], services } as never).services.map((service) => ({
+  const namespaces = [{ metadata: { name: "copy", annotations: { "wherry.io/copy-of": "store" } } }];
+  const records = clusterRecordsOf({ namespaces, slices: [], services } as never).services.map((service) => ({
     ...service,
     pods: [{ name: "pod", address: `${service.namespace}/${service.name}` }],
   }));

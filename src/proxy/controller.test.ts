@@ -459,6 +459,20 @@ describe("the proxy controller", () => {
       hosts: [],
     });
 
+    const mergePatch = "application/merge-patch+json";
+    await client.patch(serviceKind, { namespace: "default", name: "web" }, mergePatch, {
+      metadata: { annotations: { "compose.wherry.io/networks": "shared:backend" } },
+    });
+    for (const [copyOf, network] of [
+      [null, "shared:backend"],
+      ["shop", "default/backend"],
+      [null, "shared:backend"],
+    ] as const) {
+      const metadata = { annotations: { "wherry.io/copy-of": copyOf } };
+      await client.patch(namespaceKind, { name: "default" }, mergePatch, { metadata });
+      await cluster.until(() => dnsRecords()?.services[0]?.networks?.[0] === network, `the network ${network}`);
+    }
+
     await client.create(nodeKind, {
       metadata: { name: "boat" },
       status: { addresses: [{ type: "InternalIP", address: "192.0.2.7" }] },

@@ -192,7 +192,13 @@ class Controller implements ProxyController {
         return options.nodeName === undefined ? undefined : zoneOf(nodes?.get(undefined, options.nodeName));
       },
     };
-    this.#observedServices = new ObservedServices(this.#services, this.#slices, ruleOptions, notifyChange);
+    this.#observedServices = new ObservedServices(
+      this.#services,
+      this.#slices,
+      options.dns?.namespaces,
+      ruleOptions,
+      notifyChange,
+    );
     const noteServerPorts = (service: Observed<Service>) => {
       if (!isKubernetesService(service)) return;
       // The `kubernetes` Service records which ports the cluster's servers listen on. If that list is missing, such as

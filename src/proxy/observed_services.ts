@@ -1,10 +1,12 @@
 import { Buffer } from "node:buffer";
 import type { Informer } from "../client/informer.ts";
 import { clusterRecordsOf, type DnsService } from "../dns/cluster_records.ts";
+import type { Namespace } from "../kinds/core/namespace.ts";
 import type { Service } from "../kinds/core/service.ts";
 import type { EndpointSlice } from "../kinds/discovery/endpoint_slice.ts";
 import type { Observed } from "../kinds/kind.ts";
 import { tooLargeReason } from "../wherry_api/networking/host_record.ts";
+import { isMarkedAsCopy } from "../wherry_api/storage/namespace_copy.ts";
 import {
   healthCheckOf,
   localEndpointAddresses,
@@ -72,6 +74,7 @@ const serviceIndexName = "service";
 export class ObservedServices {
   readonly #services: Informer<Service>;
   readonly #slices: Informer<EndpointSlice>;
+  readonly #namespaces: Informer<Namespace> | undefined;
   readonly #options: RuleOptions;
   readonly #configsByService = new Map<string, ServiceConfig & SizedService>();
   /** What replaces the configuration of each Service that is over the size limit. */
@@ -84,11 +87,13 @@ export class ObservedServices {
   constructor(
     services: Informer<Service>,
     slices: Informer<EndpointSlice>,
+    namespaces: Informer<Namespace> | undefined,
     options: RuleOptions,
     onChange: () => void,
   ) {
     this.#services = services;
     this.#slices = slices;
+    this.#namespaces = namespaces;
     this.#options = options;
     slices.addIndex(serviceIndexName, (slice) => serviceKeyOf(slice) ?? []);
     const serviceChanged = ({ metadata }: Observed<Service>) => {
@@ -102,6 +107,12 @@ export class ObservedServices {
     };
     services.on({ add: serviceChanged, update: serviceChanged, delete: serviceChanged });
     slices.on({ add: (slice) => sliceChanged(slice), update: sliceChanged, delete: (slice) => sliceChanged(slice) });
+    const namespaceChanged = (namespace: Observed<Namespace>, old?: Observed<Namespace>) => {
+      if (isMarkedAsCopy(namespace) === isMarkedAsCopy(old)) return;
+      this.recomputeAll();
+      onChange();
+    };
+    namespaces?.on({ add: (namespace) => namespaceChanged(namespace), update: namespaceChanged });
   }
 
   get reservedPorts(): ReadonlySet<string> | undefined {
@@ -188,12 +199,13 @@ export class ObservedServices {
   #compute(service: Observed<Service>, slices: readonly Observed<EndpointSlice>[]): ServiceConfig {
     const check = healthCheckOf(service, slices, this.#options);
     const listeners = serviceListeners(service, slices, this.#options).sort((a, b) => (a.key < b.key ? -1 : 1));
+    const namespace = this.#namespaces?.get(undefined, service.metadata.namespace ?? "");
     return {
       listeners,
       wildcardListeners: wildcardListenersOf(service, listeners, this.#options),
       ownEndpoints: localEndpointAddresses(slices, this.#options.nodeName),
       healthChecks: check === undefined ? [] : [check],
-      dnsRecords: clusterRecordsOf({ namespaces: [], services: [service], slices }).services,
+      dnsRecords: clusterRecordsOf({ namespaces: namespace ? [namespace] : [], services: [service], slices }).services,
       problems: [
         ...parseProxyAnnotations(service).problems.map((message) => ({
           service,

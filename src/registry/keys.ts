@@ -64,9 +64,6 @@ export const registeredKeys: readonly Key[] = [
     ["wherry.io/retry-refused", "object", "Tries another pod if one refuses a connection", "true"],
     ["compose.wherry.io/networks", "shared", "Lists the Compose networks in which the Service's names resolve", "default", "shared:{namespace}_default"],
   ]),
-  ...group("annotation", "Service, Namespace", "editor", [
-    ["wherry.io/copy-of", "namespace", "Names the namespace that a restore copied. On a Service, keeps its project off the networks of other namespaces", "{namespace}"],
-  ]),
   ...group("annotation", "Pod", "editor", [
     ["wherry.io/backup-pre-command", "object", "Runs a command in the pod before its volumes are saved", ...commands],
     ["wherry.io/backup-post-command", "object", "Runs a command in the pod after its volumes are saved", ...commands],
@@ -156,6 +153,7 @@ export const registeredKeys: readonly Key[] = [
   ...group("annotation", "Namespace", "admin", [
     ["wherry.io/hosts", "shared", "Records the hosts that the namespace owns or shares, with its UID"],
     ["compose.wherry.io/project-name", "namespace", "Holds the exact name of the project that the namespace was created for"],
+    ["wherry.io/copy-of", "shared", "Names the namespace that a restore copied, and keeps the copy off the Compose networks of other namespaces"],
   ]),
   ...group("annotation", "Namespace kube-system", "admin", [
     ["wherry.io/ingress-class", "cluster", "Records that the IngressClass was created, so that it is not re-created"],

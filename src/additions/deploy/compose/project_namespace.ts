@@ -6,11 +6,15 @@ import { jobKind } from "../../../kinds/batch/job.ts";
 import { namespaceKind } from "../../../kinds/core/namespace.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
 import { composeProjectLabel } from "../../../wherry_api/storage/image_volumes.ts";
+import { isMarkedAsCopy } from "../../../wherry_api/storage/namespace_copy.ts";
 import { objectName } from "../../compose/names.ts";
 import { projectNamespace, projectOfNamespace } from "../../compose/namespace.ts";
 import { DeployError } from "../context.ts";
 import { areDifferentProjects, findOriginalProjectName } from "../record/project_name.ts";
 import { ignoreForbiddenOrNotFound, readRecord } from "../record/store.ts";
+
+const findNamespace = (api: RestClient, name: string) =>
+  findObject(api, resourcePath(namespaceKind, undefined, name)).catch(ignoreForbiddenOrNotFound);
 
 /** Lists the workloads and PVCs that have the Compose project's label. */
 async function listProjectObjects(
@@ -32,9 +36,7 @@ async function listProjectObjects(
 async function exactProjectName(api: RestClient, namespace: string, name: string, objects: readonly AnyObject[]) {
   const record = await readRecord(api, { type: "compose", name, namespace });
   if (record !== undefined) return record.id.name;
-  const namespaceObject = await findObject(api, resourcePath(namespaceKind, undefined, namespace)).catch(
-    ignoreForbiddenOrNotFound,
-  );
+  const namespaceObject = await findNamespace(api, namespace);
   return findOriginalProjectName(objectName(name), [...objects, { ...namespaceObject, kind: "Namespace" }]);
 }
 
@@ -65,13 +67,15 @@ export async function findNamespaceWithRecord(
 /**
  * Chooses a project's namespace when the user has not specified one. The result is normally the namespace named after
  * the project. If the project already runs in `default` (as after `wherry apply`), it stays there. Throws DeployError
- * if the project runs in some other namespace instead.
+ * if the project runs in some other namespace instead, unless that namespace is a restored copy.
  */
 export async function findProjectNamespace(api: RestClient, project: string): Promise<string> {
   const ownNamespace = projectNamespace(project);
   const labelled = await listProjectObjects(api, undefined, project);
   const usedNamespaces = new Set<string>();
   for (const [namespace, objects] of Map.groupBy(labelled, ({ metadata }) => metadata?.namespace ?? "")) {
+    const isElsewhere = namespace !== ownNamespace && namespace !== "default";
+    if (isElsewhere && isMarkedAsCopy(await findNamespace(api, namespace))) continue;
     // Compare the exact names, because my_app and my-app have the same label.
     const name = await exactProjectName(api, namespace, project, objects);
     if (name === undefined || !areDifferentProjects(name, project)) usedNamespaces.add(namespace);
@@ -89,9 +93,7 @@ export async function findProjectNamespace(api: RestClient, project: string): Pr
     throw new DeployError(
       `the project ${project} already has objects in the namespace ${firstNamespace}. To continue there, choose that namespace (-n ${firstNamespace}). For a separate copy, choose ${ownNamespace}`,
     );
-  const namespaceObject = await findObject(api, resourcePath(namespaceKind, undefined, ownNamespace)).catch(
-    ignoreForbiddenOrNotFound,
-  );
+  const namespaceObject = await findNamespace(api, ownNamespace);
   const { labels, annotations } = namespaceObject?.metadata ?? {};
   const owningProject = projectOfNamespace({ labels: labels ?? {}, annotations: annotations ?? {} });
   if (owningProject !== undefined && owningProject !== project)

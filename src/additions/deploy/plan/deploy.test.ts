@@ -223,6 +223,14 @@ test("finds a project's namespace by its original name, with or without a deploy
   expect(await findNamespaces()).toEqual(["default", "my-app"]);
 });
 
+test("a restored copy is not taken for the project's namespace", async () => {
+  const cluster = new Cluster();
+  await cluster.deploy({ ...composeFile(db("db")), namespace: "copy" });
+  await expect(findProjectNamespace(cluster.api, "shop")).rejects.toThrow("already has objects in the namespace copy");
+  cluster.put("/api/v1/namespaces/copy", { metadata: { name: "copy", annotations: { "wherry.io/copy-of": "shop" } } });
+  expect(await findProjectNamespace(cluster.api, "shop")).toBe("shop");
+});
+
 test("does not throw on a field of the wrong type, leaving validation to the API server", async () => {
   const container = {
     name: "a",

@@ -73,8 +73,8 @@ async function mountPointOf(files: PathEffects["files"], path: string): Promise<
 }
 
 /**
- * Returns the mount point that contains `path`. Throws BackupError if the path is missing, or if it has lost both its
- * data and its disk. A path that is only empty, such as an inbox, is no error.
+ * Returns the mount point that contains `path`. Throws BackupError if the path is missing, or if it has lost its data
+ * and is not known to be on the same disk. On the same disk, a path that empties, such as an inbox, is no error.
  */
 export async function checkDataExists(
   { files, nodeName }: PathEffects,
@@ -85,14 +85,15 @@ export async function checkDataExists(
   if (kind === undefined)
     throw new BackupError(`${path} does not exist on node ${nodeName}: mount its disk, or restore it`);
   const mountPoint = await mountPointOf(files, await files.resolve(path));
-  if (!mustHaveFiles || lastMountPoint === undefined || lastMountPoint === mountPoint) return mountPoint;
+  if (!mustHaveFiles || lastMountPoint === mountPoint) return mountPoint;
   const isEmpty =
     kind === "directory"
       ? (await files.list(path)).every((name) => name === restoreDirectoryName)
       : (await files.readFile(path, 1))?.length === 0;
   if (!isEmpty) return mountPoint;
   const advice = kind === "directory" ? "create a file in it" : "write a line to it";
+  const disk = lastMountPoint === undefined ? "its disk" : `the disk at ${lastMountPoint}`;
   throw new BackupError(
-    `${path} on node ${nodeName} is empty, but had data at the last backup, on the disk at ${lastMountPoint}: mount that disk, or ${advice} if it is meant to be empty`,
+    `${path} on node ${nodeName} is empty, but had data at the last backup: mount ${disk}, or ${advice} if it is meant to be empty`,
   );
 }

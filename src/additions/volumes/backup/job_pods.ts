@@ -21,6 +21,9 @@ export function canWriteToJobStorage(pod: Observed<Pod>, job: StorageJob): boole
       claims.some((name) => `${namespace}/${name}` === job.claim) ||
       (job.service !== undefined && isSameService(composeService, job.service))
     );
-  const overlaps = (path: string) => isWithin(path, job.path) || isWithin(job.path, path);
+  // Across namespaces only the same path counts. Otherwise a file manager that mounts /srv would be frozen with every
+  // database below it, and its freeze limit would apply to them.
+  const overlaps = (path: string) =>
+    namespace === job.namespace ? isWithin(path, job.path) || isWithin(job.path, path) : path === job.path;
   return writableMounts(workload).some(({ path }) => !isSystemPath(path) && overlaps(path));
 }

@@ -5,8 +5,8 @@
 
 import { configMapKind } from "../../../kinds/core/config_map.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
-import { copyOfAnnotation } from "../../../kinds/core/service/annotations.ts";
 import { normalizedTag } from "../../../node/images/exchange.ts";
+import { isMarkedAsCopy } from "../../../wherry_api/storage/namespace_copy.ts";
 import type { Encryption } from "../../backup/encryption.ts";
 import { recordLabel } from "../../deploy/record/keys.ts";
 import { builtImagesOfReleases } from "../../deploy/releases/built_images.ts";
@@ -87,7 +87,7 @@ export async function prepareVolumeBackup(options: VolumeBackupOptions): Promise
     password: hasVolumeData ? password : undefined,
     clusterUid: inventoryInput.namespaces?.find(({ metadata }) => metadata.name === "kube-system")?.metadata.uid ?? "",
     newCopies: (inventoryInput.namespaces ?? [])
-      .filter(({ metadata }) => metadata.annotations?.[copyOfAnnotation] !== undefined)
+      .filter(isMarkedAsCopy)
       .filter(({ metadata }) => options.clock.now() - Date.parse(metadata.creationTimestamp) < newCopyMs)
       .map(({ metadata }) => metadata.name),
     deletedItemIds: Object.keys(statuses).filter(

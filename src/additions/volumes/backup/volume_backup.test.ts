@@ -40,7 +40,7 @@ import {
 import { findPassword } from "./password.ts";
 import type { BackupSettings } from "./plan.ts";
 import { prepareVolumeBackup } from "./prepare_backup.ts";
-import { readItemStatuses } from "./record_status.ts";
+import { readItemStatuses, updateItemStatuses } from "./record_status.ts";
 import { describeMissingData, describeProgress, overallResultOf } from "./report.ts";
 import { type BackupOptions, ResticError, type ResticRepository, type Snapshot } from "./restic.ts";
 import { parseSnapshotLabels } from "./tags.ts";
@@ -529,6 +529,30 @@ scenario("a path's writers in other namespaces are frozen too", async (cluster) 
   await cluster.addPod(["/srv/shared"], {}, { namespace: "blog" });
   await cluster.backUp();
   expect(cluster.steps).toContain("frozen /srv/shared");
+});
+
+scenario("another namespace's pod that mounts a parent path does not decide about the freeze", async (cluster) => {
+  await cluster.files.writeFile("/srv/db/file", new Uint8Array(1), 0o644);
+  await cluster.addPod(["/srv/db"], {}, { isCompose: true });
+  await cluster.addPod(["/srv"], { "freeze-limit": "0" }, { namespace: "files" });
+  await cluster.backUp();
+  expect(cluster.steps).toContain("frozen /srv/db");
+});
+
+scenario("a directory that empties is an error if its disk is not recorded", async (cluster) => {
+  await cluster.addPod(["/srv/db"], {}, { isCompose: true });
+  await cluster.files.writeFile("/srv/db/file", new Uint8Array(1), 0o644);
+  await cluster.backUp();
+  await updateItemStatuses(cluster.client, (statuses) =>
+    Object.fromEntries(
+      Object.entries(statuses).map(([id, status]) => [
+        id,
+        { ...status, lastGood: status.lastGood && { ...status.lastGood, mountPoint: undefined } },
+      ]),
+    ),
+  );
+  await cluster.files.removeTree("/srv/db/file");
+  expect(overallResultOf(await cluster.backUp())).toBe("failed");
 });
 
 scenario("skips system paths, Wherry's and Docker's directories, and the backup destination", async (cluster) => {

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { withoutSharedWrites } from "./copy.ts";
+import { unpublished, withoutSharedWrites } from "./copy.ts";
 
 test.each([
   [{ containers: [{ ports: [{ containerPort: 80 }] }] }, 1],
@@ -8,4 +8,23 @@ test.each([
 ])("a copy does not compete for the original's host ports: %j", (spec, replicas) => {
   const object = { apiVersion: "apps/v1", spec: { replicas: 1, template: { spec } } };
   expect(withoutSharedWrites({ plural: "deployments", object }).copy?.object).toMatchObject({ spec: { replicas } });
+});
+
+test.each([
+  ["networking.k8s.io/v1", "ingresses", 0],
+  ["gateway.networking.k8s.io/v1", "gateways", 0],
+  ["gateway.networking.k8s.io/v1", "httproutes", 0],
+  ["gateway.networking.k8s.io/v1alpha2", "tcproutes", 0],
+  ["networking.k8s.io/v1", "networkpolicies", 1],
+])("a copy has no routes: %s %s", (apiVersion, plural, count) => {
+  expect(unpublished([{ plural, object: { apiVersion } }])).toHaveLength(count);
+});
+
+test.each([
+  { type: "LoadBalancer", externalTrafficPolicy: "Local", loadBalancerSourceRanges: ["192.0.2.0/24"] },
+  { type: "ClusterIP", externalIPs: ["192.0.2.1"], externalTrafficPolicy: "Cluster" },
+])("a copy's Service is internal: %j", (spec) => {
+  const ports = [{ port: 8080 }];
+  const [copy] = unpublished([{ plural: "services", object: { spec: { ...spec, ports } } }]);
+  expect(copy?.object.spec).toEqual({ type: "ClusterIP", ports });
 });

@@ -4,8 +4,9 @@
  */
 
 import type { PodSpec } from "../../../kinds/core/pod/spec.ts";
-import { copyOfAnnotation, networksAnnotation } from "../../../kinds/core/service/annotations.ts";
-import { fieldOf, isRecord } from "../../../lib/record.ts";
+import { networksAnnotation } from "../../../kinds/core/service/annotations.ts";
+import { fieldOf, isRecord, listAt } from "../../../lib/record.ts";
+import { copyOfAnnotation } from "../../../wherry_api/storage/namespace_copy.ts";
 import { type AnyRecord, type RestorableObject, withoutAllocatedAddresses } from "../../backup/restored_objects.ts";
 import { podSpecsOf, withMappedPodSpecs } from "./pod_specs.ts";
 
@@ -112,15 +113,53 @@ export function withoutSharedWrites(original: RestorableObject): CopiedObject {
   };
 }
 
-/** Marks the copy's Namespace and Compose Services, which takes the Services off the original's networks. */
+/** Marks the copy's Namespace, which takes its Services off the original's networks. */
 export function markedAsCopy({ plural, object }: RestorableObject, from: string): RestorableObject {
+  if (plural !== "namespaces") return { plural, object };
   const metadata = isRecord(object.metadata) ? object.metadata : {};
-  const annotations = isRecord(metadata.annotations) ? metadata.annotations : {};
-  if (plural !== "namespaces" && !(plural === "services" && annotations[networksAnnotation])) return { plural, object };
-  return {
-    plural,
-    object: { ...object, metadata: { ...metadata, annotations: { ...annotations, [copyOfAnnotation]: from } } },
-  };
+  const annotations = { ...(isRecord(metadata.annotations) ? metadata.annotations : {}), [copyOfAnnotation]: from };
+  return { plural, object: { ...object, metadata: { ...metadata, annotations } } };
+}
+
+/** Matches "GROUP/VERSION/PLURAL" of the kinds that claim a domain or a port. */
+const routingResources =
+  /^networking\.k8s\.io\/\w+\/ingresses$|^gateway\.networking\.k8s\.io\/\w+\/(gateways|listenersets|\w+routes)$/;
+
+const isRouting = ({ plural, object }: RestorableObject) => routingResources.test(`${object.apiVersion}/${plural}`);
+
+const isPublishedService = ({ plural, object }: RestorableObject) =>
+  plural === "services" &&
+  (fieldOf(object, "spec", "type") === "LoadBalancer" || listAt(object, "spec", "externalIPs").length > 0);
+
+const publishingFields = new Set([
+  ...["externalIPs", "externalTrafficPolicy", "allocateLoadBalancerNodePorts"],
+  ...["loadBalancerClass", "loadBalancerIP", "loadBalancerSourceRanges"],
+]);
+
+/**
+ * Leaves out routes, and makes published Services internal. They would wait for the original's domains and ports, and
+ * take them at its next `compose down`.
+ */
+export function unpublished(objects: readonly RestorableObject[]): RestorableObject[] {
+  return objects
+    .filter((each) => !isRouting(each))
+    .map((each) => {
+      const { plural, object } = each;
+      if (!isPublishedService(each) || !isRecord(object.spec)) return each;
+      const kept = Object.entries(object.spec).filter(([field]) => !publishingFields.has(field));
+      return { plural, object: { ...object, spec: { ...Object.fromEntries(kept), type: "ClusterIP" } } };
+    });
+}
+
+/** Returns a warning if `unpublished` changes any of the objects. */
+export function unpublishedWarnings(objects: readonly RestorableObject[], namespace: string): string[] {
+  const names = objects
+    .filter((each) => isRouting(each) || isPublishedService(each))
+    .map(({ plural, object }) => `${plural}/${fieldOf(object, "metadata", "name")}`);
+  if (names.length === 0) return [];
+  return [
+    `the copy does not get the original's published ports and domains (${names.join(", ")}). To publish it, deploy the app's files with -n ${namespace}, and with other ports and domains unless it replaces the original`,
+  ];
 }
 
 /** Returns a warning if the copy leaves a network that its Compose file shares with other projects. */
@@ -130,6 +169,6 @@ export function sharedNetworkWarnings(objects: readonly RestorableObject[], name
     .flatMap((network) => /^shared:(.+)/.exec(network)?.[1] ?? []);
   if (shared.length === 0) return [];
   return [
-    `the copy is not on the shared network ${[...new Set(shared)].join(", ")}, so it and other projects do not find each other's services. If it replaces the original, run: wherry annotate services --all -n ${namespace} ${copyOfAnnotation}-`,
+    `the copy is not on the shared network ${[...new Set(shared)].join(", ")}, so it and other projects do not find each other's services. If it replaces the original, run: wherry annotate namespace ${namespace} ${copyOfAnnotation}-`,
   ];
 }

@@ -5,6 +5,10 @@ import { describeError } from "../../../env/log.ts";
 import { namespaceKind } from "../../../kinds/core/namespace.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
+import { networksAnnotation } from "../../../kinds/core/service/annotations.ts";
+import { serviceKind } from "../../../kinds/core/service.ts";
+import { fieldOf } from "../../../lib/record.ts";
+import { copyOfAnnotation, isMarkedAsCopy } from "../../../wherry_api/storage/namespace_copy.ts";
 import type { Backup } from "../../backup/archive.ts";
 import { BackupError } from "../../backup/backup_error.ts";
 import { type BackedUpObject, objectNamesInBackup, readNamespaceFromBackup } from "../../backup/objects.ts";
@@ -14,7 +18,14 @@ import { createIfMissing, kindOf } from "../trash/create_objects.ts";
 import { keyOf, metadataOf } from "../trash/undeleted_objects.ts";
 import { imageUsagePredicate, type SavedImage, type SourceBackup } from "./contents.ts";
 import type { RestoreContext } from "./context.ts";
-import { markedAsCopy, movedToNamespace, sharedNetworkWarnings, withoutSharedWrites } from "./copy.ts";
+import {
+  markedAsCopy,
+  movedToNamespace,
+  sharedNetworkWarnings,
+  unpublished,
+  unpublishedWarnings,
+  withoutSharedWrites,
+} from "./copy.ts";
 import { type BackedUpStorage, NamespaceVolumeRestorer, readVolumeState } from "./namespace_volumes.ts";
 import { newerDataInTrash } from "./newer_in_trash.ts";
 import { withNodeNames } from "./node_names.ts";
@@ -37,6 +48,8 @@ export interface NamespaceRestoreOptions extends Omit<DataRestoreOptions, "path"
 export interface NamespacePlan {
   /** The namespace that is restored into. */
   readonly namespace: string;
+  /** Whether the namespace exists already, and must be marked as a copy. */
+  readonly needsCopyMark: boolean;
   readonly origin: BackupOrigin;
   /** The objects as they are in the backup. */
   readonly originals: readonly BackedUpObject[];
@@ -79,6 +92,7 @@ export async function planNamespaceRestore(
       `nothing was restored: ${otherUsersProblem}. To restore beside it, use --new-name with an unused name`,
     );
   if (!isCopy && !options.allowSecondWriter) await checkNoSecondWriter(context, backup, revision, namespace, originals);
+  const needsCopyMark = isCopy && (await checkCopyMark(client, namespace, restorableInTarget));
   const origin = await readBackupOrigin(client, backup);
   const request = { ...options, namespace: sourceNamespace, revision, newName: isCopy ? namespace : undefined };
   const dataPlan =
@@ -93,7 +107,7 @@ export async function planNamespaceRestore(
   const supersededClaimNames = (dataPlan?.groups.flat() ?? []).flatMap(({ saved, claimName }) =>
     saved?.claim === undefined || saved.claim.metadata.name === claimName ? [] : [saved.claim.metadata.name],
   );
-  const preparedObjects = restorableInTarget
+  const preparedObjects = (isCopy ? unpublished(restorableInTarget) : restorableInTarget)
     .filter((each) => !(isClaim(each) && supersededClaimNames.includes(nameOf(each))))
     .map(({ plural, object }) => ({
       plural,
@@ -105,7 +119,7 @@ export async function planNamespaceRestore(
     }));
   const isImageUsed = imageUsagePredicate(() => originals);
   return {
-    ...{ namespace, origin, originals, dataPlan },
+    ...{ namespace, needsCopyMark, origin, originals, dataPlan },
     restorable: preparedObjects.flatMap(({ copy }) => copy ?? []),
     storage: {
       ...storage,
@@ -114,6 +128,7 @@ export async function planNamespaceRestore(
     images: data?.contents.images(isImageUsed).filter(({ image }) => isImageUsed(image)) ?? [],
     warnings: [
       ...preparedObjects.flatMap(({ label, warning }) => (warning === undefined ? [] : [`${label} ${warning}`])),
+      ...(isCopy ? unpublishedWarnings(restorableInTarget, namespace) : []),
       ...(isCopy ? sharedNetworkWarnings(restorableInTarget, namespace) : []),
       ...(isCopy ? [] : (data?.onlyInEarlierBackups(sourceNamespace, revision) ?? [])).map(
         ({ name, backup }) =>
@@ -122,6 +137,28 @@ export async function planNamespaceRestore(
       ...(isCopy || dataPlan === undefined ? [] : await newerDataInTrash(context, dataPlan)),
     ],
   };
+}
+
+/**
+ * Returns whether a copy adds Compose services to an existing namespace that lacks the mark. Throws if that namespace
+ * has Compose services already, because the mark would take them off their shared networks too.
+ */
+async function checkCopyMark(
+  client: Client,
+  namespace: string,
+  objects: readonly RestorableObject[],
+): Promise<boolean> {
+  const isOnNetwork = (service: unknown) => Boolean(fieldOf(service, "metadata", "annotations", networksAnnotation));
+  const copied = objects.filter(({ plural, object }) => plural === "services" && isOnNetwork(object)).map(nameOf);
+  if (copied.length === 0) return false;
+  const present = await getIfExists(client, namespaceKind, { name: namespace });
+  if (present === undefined || isMarkedAsCopy(present)) return false;
+  const { items } = await client.listAll(serviceKind, { namespace });
+  if (copied.every((name) => items.some(({ metadata }) => metadata.name === name))) return false;
+  if (!items.some(isOnNetwork)) return true;
+  throw new BackupError(
+    `nothing was restored: the namespace ${namespace} has Compose services, and as a copy it would leave their shared networks. Use --new-name with an unused name`,
+  );
 }
 
 /**
@@ -201,6 +238,10 @@ export async function restoreNamespace(
   const isRestoredWithData = (name: string) => volumesToWrite.some(({ claimName }) => claimName === name);
   const creator = new ObjectCreator(context, volumesToWrite.length > 0);
 
+  if (plan.needsCopyMark)
+    await context.client.patch(namespaceKind, { name: namespace }, "application/merge-patch+json", {
+      metadata: { annotations: { [copyOfAnnotation]: sourceNamespace } },
+    });
   // Restore the data before any workload, because a StatefulSet would create its missing PVC with an empty volume.
   const [namespaceObject, ...remainingObjects] = restorable;
   if (namespaceObject !== undefined && !(await creator.create(namespaceObject)) && data !== undefined) return false;

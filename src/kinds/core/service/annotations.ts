@@ -21,11 +21,6 @@ export const allAddressesAnnotation = "wherry.io/all-addresses";
  * "shared:NAME" spans all namespaces.
  */
 export const networksAnnotation = "compose.wherry.io/networks";
-/**
- * Names the namespace from which a restore copied a Service or a Namespace. The networks of a copied Compose project
- * end at its namespace. A deploy or a rollback keeps the annotation, because no applied configuration has it.
- */
-export const copyOfAnnotation = "wherry.io/copy-of";
 
 export const usesAllNodeAddresses = ({ metadata }: Annotated) =>
   metadata?.annotations?.[allAddressesAnnotation] === "true";

@@ -175,7 +175,7 @@ export const strings = {
     modeLabel: "How to restore",
     onlyMissing: "Restore what is missing. Existing objects and volumes are not changed.",
     namespaceInPlace: "In place: restore what is missing, and replace the data in existing volumes.",
-    asNewNamespace: "Beside it, as a new namespace. Its apps start, with the same hostnames and ports.",
+    asNewNamespace: "Beside it, as a new namespace. Its apps start, without their domains and published ports.",
     inPlace: "In place: replace the current data.",
     asNewVolume: "Beside it, as a new volume.",
     newName: "New name",
