@@ -32,11 +32,13 @@ async function startNodeWith(settings: Partial<NodeSettings>, ...pods: readonly 
   await node.until(() => pods.every(([name]) => node.isReady(name)), "ready pods");
 }
 
+const thresholds = parseThresholds({ ...defaultThresholdFlags, hard: "memory.available<100Mi" });
+const ownMemoryThreshold = { eviction: { ...defaultEvictionSettings, thresholds } };
+
 const nodeCondition = (type: string) => node.nodeObject()?.status.conditions?.find((each) => each.type === type);
 
 test("a memory threshold that the owner has set evicts one pod, and keeps new pods away", async () => {
-  const thresholds = parseThresholds({ ...defaultThresholdFlags, hard: "memory.available<100Mi" });
-  await startNodeWith({ eviction: { ...defaultEvictionSettings, thresholds } }, ["greedy", "10Mi"], ["modest", "1Gi"]);
+  await startNodeWith(ownMemoryThreshold, ["greedy", "10Mi"], ["modest", "1Gi"]);
   node.kernelFiles.setUsage("greedy", { cores: 0, memoryBytes: 500 * 2 ** 20 });
   node.kernelFiles.setUsage("modest", { cores: 0, memoryBytes: 900 * 2 ** 20 });
   setFreeMemory(50);
@@ -64,19 +66,13 @@ test("a memory threshold that the owner has set evicts one pod, and keeps new po
   expect(node.isReady("modest")).toBe(true);
 });
 
-test("low memory evicts only a pod that holds a large share of it, and not its replacement", async () => {
-  await startNode(["web"], ["leaky"]);
-  for (const name of ["web", "leaky"]) node.kernelFiles.setUsage(name, { cores: 0, memoryBytes: 500 * 2 ** 20 });
+test("with the default threshold, low memory evicts no pod, however large", async () => {
+  await startNode(["web"], ["database"]);
+  node.kernelFiles.setUsage("database", { cores: 0, memoryBytes: 4 * 2 ** 30 });
   setFreeMemory(50);
   await node.clock.advance(60_000);
   expect(nodeCondition("MemoryPressure")?.message).toEndWith("but still admits pods");
-  expect([node.isReady("web"), node.isReady("leaky")]).toEqual([true, true]);
-  node.kernelFiles.setUsage("leaky", { cores: 0, memoryBytes: 4 * 2 ** 30 });
-  await node.until(() => node.pod("leaky")?.status.reason === "Evicted", "the eviction");
-  await node.createPod("next", { containers: [{ name: "main", image: "nginx" }] });
-  node.kernelFiles.setUsage("next", { cores: 0, memoryBytes: 4 * 2 ** 30 });
-  await node.clock.advance(60_000);
-  expect([node.isReady("web"), node.isReady("next")]).toEqual([true, true]);
+  expect([node.isReady("web"), node.isReady("database")]).toEqual([true, true]);
 });
 
 test("file cache that the kernel can reclaim causes no memory pressure", async () => {
@@ -130,6 +126,23 @@ test("a pod that fills the disk gets its grace period, and fails only when it ha
   await node.until(() => node.pod("hog")?.status.reason === "Evicted", "the end of the grace period");
   await node.until(() => nodeCondition("DiskPressure")?.status === "False", "the freed space", 120_000);
   expect([node.isReady("web"), node.isReady("second")]).toEqual([true, true]);
+});
+
+test("an evicted pod's data is removed even if the full disk keeps its phase from being stored", async () => {
+  await startNode(["hog"], ["second"]);
+  const hogId = containerIdOf("hog");
+  node.diskStats.usedBytesByPath.set(`/var/lib/containerd/${hogId}`, 20 * 2 ** 30);
+  node.diskStats.usedBytesByPath.set(`/var/lib/containerd/${containerIdOf("second")}`, 2 ** 30);
+  const { stats } = node.diskStats;
+  const isFull = () => node.docker.containers.has(hogId);
+  node.diskStats.fileSystem = async () => (isFull() ? { ...stats, availableBytes: 0 } : stats);
+  node.api.intercept = ({ verb }) => {
+    if (isFull() && verb !== "get" && verb !== "list") throw new Error("no space left on device");
+  };
+  await node.until(() => node.pod("hog")?.status.reason === "Evicted", "the stored eviction", 180_000);
+  await node.clock.advance(60_000);
+  expect(node.pod("hog")?.status.containerStatuses?.[0]?.state?.terminated).toBeDefined();
+  expect(node.isReady("second")).toBe(true);
 });
 
 test("disk pressure keeps the image of a workload without pods", async () => {
@@ -202,12 +215,16 @@ test("a pod is evicted if its emptyDir exceeds its sizeLimit, even if the disk h
 
 test("with reserved memory, a pod is evicted when the pods' cgroup is nearly full", async () => {
   const reserved = { cpuMillis: 0, storageBytes: 0, memoryBytes: simHostInfo.memoryBytes - 500 * 2 ** 20 };
-  await startNodeWith({ reserved, maxPods: 1 }, ["greedy"]);
+  await startNodeWith({ ...ownMemoryThreshold, reserved, maxPods: 1 }, ["greedy"]);
   expect(node.nodeObject()?.status.allocatable).toMatchObject({ memory: "400Mi", pods: "1" });
   await node.createPod("surplus", { containers: [{ name: "main", image: "nginx" }] });
   await node.until(() => node.pod("surplus")?.status.reason === "OutOfpods", "the rejection of the second pod");
   node.kernelFiles.setUsage("greedy", { cores: 0, memoryBytes: 450 * 2 ** 20 });
   node.kernelFiles.contentsByPath.set("/sys/fs/cgroup/wherry.slice/memory.current", String(450 * 2 ** 20));
+  node.kernelFiles.contentsByPath.set("/sys/fs/cgroup/wherry.slice/memory.stat", `active_file ${300 * 2 ** 20}\n`);
+  await node.clock.advance(30_000);
+  expect(node.isReady("greedy")).toBe(true);
+  node.kernelFiles.contentsByPath.set("/sys/fs/cgroup/wherry.slice/memory.stat", "active_file 0\n");
   await node.until(() => node.pod("greedy")?.status.reason === "Evicted", "the eviction");
   expect(node.pod("greedy")?.status.message).toContain("available: 50Mi");
 });
@@ -250,7 +267,7 @@ test("an unmeasurable image file system causes a warning, and a full image file 
 });
 
 test("under memory pressure, a pod is evicted if the attempt to stop an image build never finishes", async () => {
-  await startNode(["web", "10Mi"]);
+  await startNodeWith(ownMemoryThreshold, ["web", "10Mi"]);
   // Before it evicts a pod, the kubelet calls `reclaimBuilds` to stop any image build that is running on the node.
   node.reclaimBuilds = () => new Promise(() => {});
   node.kernelFiles.setUsage("web", { cores: 0, memoryBytes: 4 * 2 ** 30 });

@@ -94,8 +94,8 @@ export class EvictionManager {
   #conditions: readonly PressureCondition[] = [];
   /** True if no pod could be evicted the last time that a threshold was met. */
   #hasNoCandidate = false;
-  /** The pods that were running when the current MemoryPressure began. */
-  #uidsBeforeMemoryPressure: ReadonlySet<string> = new Set();
+  /** The evicted pods that are still assigned to this node. */
+  #evictedUids: readonly string[] = [];
   /** The evicted pods that are still within their grace period. */
   #stoppingUids: readonly string[] = [];
   /** When each warning was last reported. */
@@ -166,7 +166,7 @@ export class EvictionManager {
     const { files, hostInfo, disks, dataDir, reservedBytes, cgroups } = this.#options;
     // Memory is short if either the host or the pods' cgroup is nearly full.
     const hostBytes = hostUnavailableBytes(files);
-    const podsBytes = reservedBytes > 0 ? cgroups.podsWorkingSetBytes() : undefined;
+    const podsBytes = reservedBytes > 0 ? cgroups.podsUnavailableBytes() : undefined;
     const usedMemoryBytes = podsBytes === undefined ? hostBytes : Math.max(hostBytes ?? 0, podsBytes + reservedBytes);
     const processes = hostProcessCounts(files);
     const [nodeFs, imageFs] = await Promise.all([disks.fileSystem(dataDir), this.#imageFileSystem()]);
@@ -244,14 +244,13 @@ export class EvictionManager {
 
   /** Updates the pressure conditions and reclaims resources. Returns the UIDs of the evicted pods. */
   async #sync(observations: Observations): Promise<string[]> {
-    const { events, log, onConditionsChanged } = this.#options;
+    const { events, log, onConditionsChanged, pods } = this.#options;
     const { state, conditions, shortages } = this.#assess(observations);
     this.#state = state;
     const before = this.#conditions;
     this.#conditions = conditions;
     if (before.join() !== conditions.join()) onConditionsChanged();
-    if (conditions.includes("MemoryPressure") && !before.includes("MemoryPressure"))
-      this.#uidsBeforeMemoryPressure = new Set(this.#runningPods().map(({ metadata }) => metadata.uid));
+    this.#evictedUids = this.#evictedUids.filter((uid) => pods().some(({ metadata }) => metadata.uid === uid));
     this.#stoppingUids = this.#stoppingUids.filter((uid) => this.#isRunning(uid));
 
     const evictedUids = await this.#evictOverStorageLimits();
@@ -297,7 +296,7 @@ export class EvictionManager {
     const { imageGc, podFiles, dockerRootDir, runtimeCache, reclaimVolumeSpace, log } = this.#options;
     let shortages: Shortage[] = [];
     const steps = [
-      () => removeTerminatedPodData(this.#options),
+      () => removeTerminatedPodData(this.#options, this.#evictedUids),
       () => imageGc.removeUnused(),
       async () => removeRotatedLogs(podFiles, await dockerRootDir(), runtimeCache.containers()),
       async () => {
@@ -313,15 +312,8 @@ export class EvictionManager {
   }
 
   async #choosePod(shortage: Shortage, observations: Observations): Promise<Candidate | undefined> {
-    const { hostInfo, reservedBytes } = this.#options;
-    const { signal, isDefault } = shortage.threshold;
-    // A replacement that is as large as the evicted pod shows that a restart does not help.
-    const mayBeReplacement = ({ pod }: Candidate) =>
-      isDefault && signal === "memory.available" && !this.#uidsBeforeMemoryPressure.has(pod.metadata.uid);
-    const candidates = (await this.#candidates(signal, observations)).filter(
-      (candidate) =>
-        !mayBeReplacement(candidate) && evictionHelps(candidate, shortage, hostInfo.memoryBytes - reservedBytes),
-    );
+    const { signal } = shortage.threshold;
+    const candidates = (await this.#candidates(signal, observations)).filter((one) => evictionHelps(one, shortage));
     return rankForEviction(candidates, resourceOf(signal))[0];
   }
 
@@ -350,6 +342,7 @@ export class EvictionManager {
     events.report(pod, "Warning", "Evicted", failure.message);
     metrics.evictions.add({ eviction_signal: evictionSignal });
     this.#stoppingUids = [...this.#stoppingUids, uid];
+    this.#evictedUids = [...this.#evictedUids, uid];
     failPod(uid, { reason: "Evicted", ...failure });
   }
 

@@ -14,10 +14,18 @@ export interface PodLeftoversOptions {
   pods(): readonly Observed<Pod>[];
 }
 
-/** Removes the containers and the emptyDir volumes of terminated pods. */
-export async function removeTerminatedPodData(options: PodLeftoversOptions): Promise<void> {
+/**
+ * Removes the containers and the emptyDir volumes of terminated pods. An evicted pod counts as soon as it has stopped,
+ * because its phase cannot be stored while the disk is full.
+ */
+export async function removeTerminatedPodData(
+  options: PodLeftoversOptions,
+  evictedUids: readonly string[],
+): Promise<void> {
   const { pods, runtimeCache, runtime, podFiles, podsDir } = options;
-  for (const pod of pods().filter(({ status }) => status.phase === "Succeeded" || status.phase === "Failed")) {
+  const isTerminated = ({ metadata, status }: Observed<Pod>) =>
+    status.phase === "Succeeded" || status.phase === "Failed" || evictedUids.includes(metadata.uid);
+  for (const pod of pods().filter(isTerminated)) {
     const { containers } = runtimeCache.forPod(pod.metadata.uid);
     if (containers.some(({ state }) => state === "running")) continue;
     for (const { id, state } of containers) if (state === "exited") await runtime.removeContainer(id);

@@ -61,16 +61,14 @@ const significantDiskBytes = 512 * 2 ** 20;
 /** A pod's inodes are not counted, so they are estimated from its size, at one block for each file. */
 const bytesPerInode = 4096;
 
-/** Whether the pod holds so much of the resource that its removal helps. `podsMemoryBytes` is what all pods may use. */
-export function evictionHelps(
-  candidate: Candidate,
-  { threshold, observation }: Shortage,
-  podsMemoryBytes: number,
-): boolean {
+/**
+ * Whether the pod's removal helps. By default, a shortage of memory is left to the kernel: the largest pod is often not
+ * its cause, and the replacement would take the same memory.
+ */
+export function evictionHelps(candidate: Candidate, { threshold, observation }: Shortage): boolean {
   const resource = resourceOf(threshold.signal);
   if (resource === "pids") return true;
-  if (resource === "memory")
-    return !threshold.isDefault || usageAboveRequest(candidate, resource) >= podsMemoryBytes / 4;
+  if (resource === "memory") return !threshold.isDefault;
   const thresholdBytes =
     absoluteAmount(threshold.minAvailable, observation.capacity) * (resource === "inodes" ? bytesPerInode : 1);
   const freedBytes = sum(candidate.diskBytesByContainer) + candidate.volumeBytes;

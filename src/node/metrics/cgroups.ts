@@ -65,24 +65,25 @@ export class Cgroups {
   cpuAndMemory(id: string): CpuAndMemory | undefined {
     const cpuMicros = this.cpuUsageMicros(id);
     const path = this.pathOf(id);
-    const workingSetBytes = path === undefined ? undefined : this.#workingSetBytes(path);
+    const workingSetBytes = path === undefined ? undefined : this.#usageBytesWithout(path, ["inactive_file"]);
     return cpuMicros === undefined || workingSetBytes === undefined ? undefined : { cpuMicros, workingSetBytes };
   }
 
   /**
-   * Returns the combined working set of all pods, read from their parent cgroup. That cgroup's name depends on the
-   * cgroup driver. Returns undefined if the cgroup does not exist.
+   * Returns the memory of all pods without their file cache, which the kernel can reclaim. The name of their parent
+   * cgroup depends on the cgroup driver. Returns undefined if the cgroup does not exist.
    */
-  podsWorkingSetBytes(): number | undefined {
-    return this.#workingSetBytes("/wherry.slice") ?? this.#workingSetBytes("/wherry");
+  podsUnavailableBytes(): number | undefined {
+    const cache = ["inactive_file", "active_file"];
+    return this.#usageBytesWithout("/wherry.slice", cache) ?? this.#usageBytesWithout("/wherry", cache);
   }
 
-  #workingSetBytes(path: string): number | undefined {
+  #usageBytesWithout(path: string, statKeys: readonly string[]): number | undefined {
     const usage = this.read(path, "memory", this.version === 2 ? "memory.current" : "memory.usage_in_bytes");
     if (usage === undefined) return undefined;
-    const inactiveKey = this.version === 2 ? "inactive_file" : "total_inactive_file";
-    const { [inactiveKey]: inactive = 0 } = parseFlatKeyed(this.read(path, "memory", "memory.stat"));
-    return Math.max(0, Number(usage) - inactive);
+    const stats = parseFlatKeyed(this.read(path, "memory", "memory.stat"));
+    const excluded = statKeys.reduce((sum, key) => sum + (stats[this.version === 2 ? key : `total_${key}`] ?? 0), 0);
+    return Math.max(0, Number(usage) - excluded);
   }
 
   /**

@@ -191,7 +191,7 @@ function nodeFindings({ metadata: { name }, status, spec }: Observed<Node>): Fin
     add(
       "MemoryPressure",
       `the node ${name} is low on memory`,
-      "the pods that use the most memory are evicted or killed",
+      "if memory runs out, the pods that use the most are killed",
       wherryCommand(["top", "pods", "-A", "--sort-by=memory"]),
     );
   if (spec.unschedulable === true)
