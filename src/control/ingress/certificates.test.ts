@@ -242,6 +242,15 @@ test.concurrent("orders a certificate behind a proxy that passes the challenge o
   await cluster.waitForCertificate("guarded");
 });
 
+test.concurrent("orders a first certificate behind a proxy that redirects to HTTPS", async () => {
+  await using fixture = await setUp();
+  const { cluster } = fixture;
+  cluster.otherServers.set("203.0.113.2", 301);
+  cluster.dns.set(host, ["203.0.113.2"]);
+  await cluster.addIngress("web", [host]);
+  await cluster.waitForCertificate("web");
+});
+
 test.concurrent("renews a certificate after its host has moved behind a proxy that blocks the check", async () => {
   await using fixture = await setUp();
   const { cluster } = fixture;

@@ -226,7 +226,9 @@ export class AcmeIssuer {
       const destination = await destinationOf(this.#challenges, host, foreign);
       // Without proof, a first order is not worth the back-off that follows a refusal, unless the owner asks for it.
       const isWorthTrying = matchesHost(current?.names ?? [], host) || retryTokens(spec).length > 0;
-      if (destination === "cluster" || (destination === "unknown" && isWorthTrying)) return undefined;
+      if (destination === "unknown" && isWorthTrying) return undefined;
+      // The CA follows a CDN's redirect to HTTPS, and the challenge is served there too.
+      if (destination === "cluster" || destination === "redirect") return undefined;
       const problem = `${host} resolves to ${foreign.join(", ")}, but this cluster is at ${nodeAddresses.join(", ")}: change its A record`;
       return destination === "unknown"
         ? `${problem}. If a proxy there forwards port 80 to this cluster, set the annotation ${tlsRetryAnnotation} on the Ingress`
