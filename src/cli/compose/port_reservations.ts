@@ -10,22 +10,30 @@ import { readObject } from "../../client/rest/object.ts";
 import { retryOnConflict } from "../../client/retry_on_conflict.ts";
 import { describeError } from "../../env/log.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
-import { fieldOf } from "../../lib/record.ts";
+import { fieldOf, listAt } from "../../lib/record.ts";
 import { hostReportAnnotations, hostReportOf } from "../../wherry_api/node/host_report.ts";
 import type { Cli } from "../cli.ts";
 import { localNodeName } from "./files.ts";
 
 const maxAttempts = 3;
 
+type HasObject = Pick<Manifest, "object">;
+
+/** The host ports that an object needs, such as "80/TCP". */
+export function portsNeededBy({ object }: HasObject): string[] {
+  if (object.kind === "Ingress") return ["80/TCP", "443/TCP"];
+  if (fieldOf(object, "spec", "type") !== "LoadBalancer") return [];
+  return listAt(object, "spec", "ports").map(
+    (port) => `${fieldOf(port, "port")}/${fieldOf(port, "protocol") ?? "TCP"}`,
+  );
+}
+
 /**
- * Releases the local node's reservations of the ports that `manifests` publish, unless a process is listening on them.
+ * Releases the local node's reservations of the ports that `manifests` need, unless a process is listening on them.
  * Does nothing if this host is not a node. A failure only prints a note, because the reservation expires anyway.
  */
-export async function releasePortReservations(cli: Cli, manifests: readonly Manifest[]): Promise<void> {
-  const publishedPorts = manifests
-    .filter(({ object }) => fieldOf(object, "spec", "type") === "LoadBalancer")
-    .flatMap(({ object }) => [fieldOf(object, "spec", "ports")].flat())
-    .map((port) => `${fieldOf(port, "port")}/${fieldOf(port, "protocol") ?? "TCP"}`);
+export async function releasePortReservations(cli: Cli, manifests: readonly HasObject[]): Promise<void> {
+  const publishedPorts = manifests.flatMap(portsNeededBy);
   if (publishedPorts.length === 0) return;
   const nodeName = await localNodeName(cli).catch(() => undefined);
   if (nodeName === undefined) return;

@@ -3,7 +3,6 @@ import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { type AnyObject, anyObject, findObject } from "../../../client/rest/object.ts";
 import { serviceKind } from "../../../kinds/core/service.ts";
 import { firstDifference } from "../../../kinds/machinery/equality.ts";
-import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import { exposedService } from "../../../wherry_api/networking/exposed_service.ts";
 import { tlsModes } from "../../../wherry_api/networking/tls_annotation.ts";
 import type { Cli } from "../../cli.ts";
@@ -81,8 +80,7 @@ Examples:
       if (flags.host !== undefined) chooseHttpPort(`${kind.kind} ${name}`, ports, flags.port);
       const parsedTargetPort = flags.targetPort === undefined ? undefined : portOrName(flags.targetPort);
       const labels = flags.labels === undefined ? object.metadata?.labels : parseLabels(flags.labels);
-      const isComposeService = selector[composeProjectLabel] !== undefined;
-      if (flags.host !== undefined && (flags.tls !== undefined || isComposeService) && flags.dryRun !== "client") {
+      if (flags.host !== undefined && flags.dryRun !== "client") {
         // Reuse an existing Service with the same selector, unless a flag such as --type sets a field of the Service.
         const { targetPort, protocol, type, clusterIp, sessionAffinity } = flags;
         const serviceFlagValues = [targetPort, protocol, type, clusterIp, sessionAffinity, flags.labels];

@@ -114,7 +114,6 @@ export class IngressProxy implements HttpServer {
       dependencies,
       keyPairFor: (name) => this.#certificates.forServerName(name),
       ingressTable: (isSecure) => this.#ingressTable(isSecure),
-      keptUntilMs: new Map(),
     };
   }
 

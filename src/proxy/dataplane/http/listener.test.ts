@@ -69,7 +69,7 @@ describe("certificates", () => {
 });
 
 describe("listening ports", () => {
-  test("serves the other ports, and takes another process's port only when it has been free for a while", async () => {
+  test.each(["expires", "is released"])("takes another process's port only when its reservation %s", async (end) => {
     let skippedMs = 0;
     await fixture.close();
     fixture = new HttpFixture(undefined, {
@@ -109,8 +109,10 @@ describe("listening ports", () => {
       return fixture.ingressProxy.status.listeners.find(({ port }) => port === takenPort)?.problem;
     };
     const kept = keptPortProblem(takenPort);
-    expect([await problemAfterApply({ unavailable: kept }), await problemAfterApply({})]).toEqual([kept, kept]);
-    skippedMs = 30_000;
+    expect(await problemAfterApply({})).toBe(kept);
+    if (end === "expires") skippedMs = 30_000;
+    else
+      expect([await problemAfterApply({ unavailable: kept }), await problemAfterApply({})]).toEqual([kept, undefined]);
     await until(() => fixture.ingressProxy.status.listeners.every(({ problem }) => problem === undefined), "the port");
     expect(await (await fetch(`http://${address}:${takenPort}/`)).text()).toBe("served");
   });

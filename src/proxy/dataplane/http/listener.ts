@@ -28,13 +28,12 @@ export interface ListenerOptions {
   readonly keyPairFor: (serverName: string) => KeyPair;
   /** Returns the route table of port 443 if `isSecure` is true, and of port 80 otherwise. */
   readonly ingressTable: (isSecure: boolean) => RouteTable<LiveRoute> | undefined;
-  /** Until when each port is left to the process that was last seen on it, on the monotonic clock. */
-  readonly keptUntilMs: Map<number, number>;
 }
 
 /**
  * How long a port is left to a process that has closed it. The control plane extends this (`HttpListener.unavailable`),
- * but only for a process that it has seen at the node's IP.
+ * but only for a process that it has seen at the node's IP. A change of that mark replaces the listener, so a port that
+ * the control plane releases is opened at once.
  */
 const keepPortMs = 30_000;
 
@@ -66,6 +65,8 @@ export class Listener implements HttpConnectionOwner, LinkOwner {
   /** The listening sockets: IPv4 first, then IPv6 if the host supports it. */
   #sockets: readonly ListeningSocket[] = [];
   #opening: Promise<void> | undefined;
+  /** Until when the port is left to the process that was last seen on it, on the monotonic clock. */
+  #keptUntilMs = 0;
 
   constructor(config: HttpListener, table: RouteTable<LiveRoute>, options: ListenerOptions) {
     this.#config = config;
@@ -108,7 +109,7 @@ export class Listener implements HttpConnectionOwner, LinkOwner {
 
   async #open(): Promise<void> {
     const { port, address = wildcardAddress, unavailable } = this.#config;
-    const { keptUntilMs, dependencies } = this.#options;
+    const { dependencies } = this.#options;
     if (unavailable !== undefined && unavailable !== keptPortProblem(port)) {
       this.problem = unavailable;
       return;
@@ -120,10 +121,10 @@ export class Listener implements HttpConnectionOwner, LinkOwner {
       this.problem = `port ${port} is in use by ${otherProcesses.map(nameOf).join(" and ")}`;
       // A process without a command line is exiting, and may be the previous proxy.
       if (otherProcesses.some(({ command }) => command.length > 0))
-        keptUntilMs.set(port, dependencies.monotonicMs() + keepPortMs);
+        this.#keptUntilMs = dependencies.monotonicMs() + keepPortMs;
       return;
     }
-    if (unavailable !== undefined || dependencies.monotonicMs() < (keptUntilMs.get(port) ?? 0)) {
+    if (unavailable !== undefined || dependencies.monotonicMs() < this.#keptUntilMs) {
       this.problem = keptPortProblem(port);
       return;
     }
