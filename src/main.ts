@@ -162,7 +162,7 @@ async function runCli(): Promise<number> {
     isNodeLockHeld: async () => (await import("./server/process/host.ts")).isNodeLockHeld(),
     runningNodeDataDir: async () => (await import("./server/process/host.ts")).runningNodeDataDir(),
     listeningPorts: async () => (await import("./env/real/net/listening_ports.ts")).readListeningPorts(),
-    hasDockerUserRules: async () => (await import("./env/real/net/iptables.ts")).hasDockerUserRules(),
+    dockerUserRules: async () => (await import("./env/real/net/iptables.ts")).dockerUserRules(),
     onSignal: (signals, callback) => {
       for (const signal of signals) process.on(signal, callback);
       return () => {

@@ -52,8 +52,8 @@ export interface CliEnv {
   readonly restoreFiles?: Pick<RestoreFiles, "freeBytes" | "list" | "kindOf" | "resolve">;
   /** The ports on which this host's processes listen. */
   listeningPorts?(): Promise<readonly { readonly port: number; readonly protocol: string }[]>;
-  /** Whether this host's owner has rules in the iptables chain DOCKER-USER. False if this user may not read them. */
-  hasDockerUserRules?(): Promise<boolean>;
+  /** The owner's rules in this host's iptables chain DOCKER-USER. Empty if this user may not read them. */
+  dockerUserRules?(): Promise<readonly string[]>;
   /** Makes these signals call `callback` instead of ending the process. Returns a function that removes the handler. */
   onSignal?(signals: readonly ("SIGINT" | "SIGTERM" | "SIGHUP")[], callback: () => void): () => void;
   /** Rolls the node in `dataDir` back to the executable that it ran before its last upgrade. */

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { bridgesInDockerChains, planForwardRules } from "./forward_rules.ts";
+import { bridgesInDockerChains, ownerRules, planForwardRules } from "./forward_rules.ts";
 
 const own = (match: string) => `${match} -m comment --comment "wherry pods" -j ACCEPT`;
 const [internal, first, second, old] = [own("-d internal"), own("-i first"), own("-o second"), own("-o old")];
@@ -61,4 +61,9 @@ test("finds Docker's bridges in the chains of Docker 20.10 and 28, but not in th
     "DOCKER-BRIDGE": ["-o mailcow -j DOCKER"],
   };
   expect(bridgesInDockerChains(dumpOf(chains))).toEqual(["br-1", "docker0", "mailcow"]);
+});
+
+test("the owner's rules include those of the chains that DOCKER-USER jumps to", () => {
+  const dump = ["-A DOCKER-USER -j mine", "-A DOCKER-USER -j RETURN", `-A mine ${drop}`, `-A other ${reject}`];
+  expect(ownerRules(dump.join("\n"))).toEqual(["-j mine", drop]);
 });

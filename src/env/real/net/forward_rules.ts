@@ -22,8 +22,21 @@ const isForeign = (rule: string) => !/--comment "?wherry/.test(rule);
 const rulesIn = (ruleDump: string, chain: string): string[] =>
   ruleDump.match(new RegExp(`(?<=^-A ${chain} ).*`, "gm")) ?? [];
 
-export const hasOwnerRules = (ruleDump: string): boolean =>
-  rulesIn(ruleDump, "DOCKER-USER").some((rule) => isForeign(rule) && rule !== "-j RETURN");
+const hasOwnerRules = (ruleDump: string): boolean => ownerRules(ruleDump).length > 0;
+
+/** The owner's rules in DOCKER-USER, and in the chains that they jump to. */
+export function ownerRules(ruleDump: string): string[] {
+  const chains = new Set(["DOCKER-USER"]);
+  const rules: string[] = [];
+  // The loop also visits the chains that it adds.
+  for (const chain of chains)
+    for (const rule of rulesIn(ruleDump, chain).filter((one) => isForeign(one) && one !== "-j RETURN")) {
+      rules.push(rule);
+      const target = /(?:^| )-[jg] ([\w-]+)$/.exec(rule)?.[1];
+      if (target !== undefined) chains.add(target);
+    }
+  return rules;
+}
 
 /** Rules that belong directly after the first `foreignCount` rules that others have in the chain. */
 interface Group {

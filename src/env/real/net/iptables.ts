@@ -1,6 +1,6 @@
 import { readFile } from "node:fs/promises";
 import { batchInput, run, runOrThrow } from "../host/run_tool.ts";
-import { type ForwardRules, hasOwnerRules, planForwardRules } from "./forward_rules.ts";
+import { type ForwardRules, ownerRules, planForwardRules } from "./forward_rules.ts";
 
 /**
  * The name of an iptables binary. On current systems, `iptables` stores its rules in nftables. It cannot see the rules
@@ -29,9 +29,9 @@ export const dumpFilterTable = (tool: IptablesTool) =>
     () => undefined,
   );
 
-export async function hasDockerUserRules(): Promise<boolean> {
+export async function dockerUserRules(): Promise<string[]> {
   const dumps = await Promise.all((await iptablesTools()).map(dumpFilterTable));
-  return dumps.some((dump) => hasOwnerRules(dump ?? ""));
+  return dumps.flatMap((dump) => ownerRules(dump ?? ""));
 }
 
 const commit = (tool: IptablesTool, commands: readonly string[]) =>
