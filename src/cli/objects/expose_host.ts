@@ -29,7 +29,6 @@ import {
 import { internalCaConfigMap, type TlsMode, tlsAnnotation } from "../../wherry_api/networking/tls_annotation.ts";
 import { composeProjectLabel } from "../../wherry_api/storage/image_volumes.ts";
 import type { Cli } from "../cli.ts";
-import { releasePortReservations } from "../compose/port_reservations.ts";
 import { UsageError } from "../errors.ts";
 import { printChange } from "../output/formats.ts";
 import { type CreateFlags, createObject } from "./create.ts";
@@ -139,7 +138,6 @@ export async function exposeHost(cli: Cli, service: AnyObject, host: string, fla
     },
   );
   if ((flags.dryRun ?? "none") !== "none") return;
-  await releasePortReservations(cli, [{ object: { kind: ingressKind.kind } }]);
   await waitUntilServed(cli, name);
   // Wait for a certificate only if this command requested one. An unchanged Ingress gets no new certificate event.
   if (flags.tls === undefined || isNewEvent === undefined) return;
@@ -181,7 +179,7 @@ async function addTls(cli: Cli, name: string, host: string, { tls, port, output,
   const problem = whyTlsCannotBeAdded(existing, host, port, tls);
   if (problem !== undefined) throw new Error(`the Ingress ${name} already exists, and ${problem}`);
   const { uid, resourceVersion, annotations } = existing.metadata;
-  if (tls === undefined || annotations?.[tlsAnnotation] === tls) {
+  if (annotations?.[tlsAnnotation] === tls) {
     await printChange(cli, anyObject(existing), "unchanged", { output, dryRun });
     return { ingress: anyObject(existing), isNewEvent: undefined };
   }
@@ -224,7 +222,8 @@ function whyTlsCannotBeAdded(
     (candidate) => candidate.name === name && (port === undefined || candidate.port?.number === port),
   );
   if (!hasSameBackend) return `routes to another Service or port. To change that, run: ${editCommand}`;
-  if (tls === undefined || annotations?.[tlsAnnotation] === tls) return undefined;
+  if (tls === undefined) return `routes ${host}. To add a certificate, use --tls auto or --tls internal`;
+  if (annotations?.[tlsAnnotation] === tls) return undefined;
   if (hosts.length > 1)
     return `has several hosts (${hosts.join(", ")}). To use TLS for all of them, run: ${annotateCommand}`;
   if (secrets.length > 0 && annotations?.[tlsAnnotation] === undefined)

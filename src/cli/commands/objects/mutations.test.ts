@@ -268,14 +268,9 @@ describe("run and expose", () => {
     }
     const again = await expose("web --host=a.test --tls=auto", {}, { "wherry.io/tls": "auto" });
     expect([again.code, again.out]).toEqual([0, "ingress.networking.k8s.io/web unchanged\n"]);
-    for (const target of ["web", "deployment/web --port=80"]) {
-      const repeated = await expose(`${target} --host=a.test`, {}, { "wherry.io/tls": "auto" });
-      expect([repeated.code, repeated.out]).toEqual([0, "ingress.networking.k8s.io/web unchanged\n"]);
-      expect(repeated.requests.map(({ method }) => method)).not.toContain("PATCH");
-    }
     const rejections = [
       ["web --host=b.test --tls=auto", {}, "wherry edit ingress web"],
-      ["web --host=b.test", {}, "wherry edit ingress web"],
+      ["web --host=a.test", {}, "use --tls"],
       ["web --host=a.test --tls=auto", { tls: [{ secretName: "own" }] }, "has its own certificate"],
       ["web --host=a.test --tls=auto", { rules: [{ host: "a.test", http }, { host: "b.test" }] }, "wherry annotate"],
     ] as const;

@@ -3,9 +3,11 @@ import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { type AnyObject, anyObject, findObject } from "../../../client/rest/object.ts";
 import { serviceKind } from "../../../kinds/core/service.ts";
 import { firstDifference } from "../../../kinds/machinery/equality.ts";
+import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import { exposedService } from "../../../wherry_api/networking/exposed_service.ts";
 import { tlsModes } from "../../../wherry_api/networking/tls_annotation.ts";
 import type { Cli } from "../../cli.ts";
+import { releasePortReservations } from "../../compose/port_reservations.ts";
 import { UsageError } from "../../errors.ts";
 import { dryRunOption, outputOption, parseInteger } from "../../flags.ts";
 import { parseLabels } from "../../key_value_args.ts";
@@ -59,6 +61,9 @@ Examples:
       const { api, namespace } = await cli.session();
       if (flags.host === undefined && flags.tls !== undefined) throw new UsageError("--tls needs --host");
       const targetArgs = flags.host === undefined ? args : await resolveExposeTarget(api, namespace, args);
+      // This comes first, because a repeated command fails on the objects that it has created.
+      if (flags.host !== undefined && (flags.dryRun ?? "none") === "none")
+        await releasePortReservations(cli, [{ object: { kind: "Ingress" } }]);
       const { kind, name } = parseObjectRef(cli.kinds, targetArgs, "expose");
       const object = anyObject(await api.json({ method: "GET", path: resourcePath(kind, namespace, name) }));
       if (flags.host !== undefined && object.kind === "Service") {
@@ -80,7 +85,8 @@ Examples:
       if (flags.host !== undefined) chooseHttpPort(`${kind.kind} ${name}`, ports, flags.port);
       const parsedTargetPort = flags.targetPort === undefined ? undefined : portOrName(flags.targetPort);
       const labels = flags.labels === undefined ? object.metadata?.labels : parseLabels(flags.labels);
-      if (flags.host !== undefined && flags.dryRun !== "client") {
+      const isComposeService = selector[composeProjectLabel] !== undefined;
+      if (flags.host !== undefined && (flags.tls !== undefined || isComposeService) && flags.dryRun !== "client") {
         // Reuse an existing Service with the same selector, unless a flag such as --type sets a field of the Service.
         const { targetPort, protocol, type, clusterIp, sessionAffinity } = flags;
         const serviceFlagValues = [targetPort, protocol, type, clusterIp, sessionAffinity, flags.labels];
