@@ -43,6 +43,7 @@ export const operations: readonly NodeOperation[] = [
     "replica-delete": "Deletes a kept snapshot or an unused standby copy",
     "images-fetch": "Fetches the images of a replicated volume's workloads in advance",
     "image-replace": "Replaces a tag's image with the one that another server has just built",
+    "image-describe": "Identifies the image that has a name on the node",
     "trash-list": "Lists the node's trash",
     "trash-recover": "Moves data out of the trash",
     "trash-purge": "Permanently deletes data in the trash",

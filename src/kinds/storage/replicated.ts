@@ -231,6 +231,9 @@ export function whyNotMountable(record: ReplicaRecord | undefined, nodeName: str
 /** The part of a record's `reason` by which the holder reports that its pool lacks the volume. */
 export const lostDataReason = (holder: string): string => `node ${holder} has lost the data`;
 
+/** The part of a record's `standbyObstacle` by which the standby reports a fetch that has only recently begun. */
+export const stillFetchingText = "is still fetching the image";
+
 /** Whether this record allows the node to renew its lease. The record must come from a linearizable read. */
 export function grantsLease(record: ReplicaRecord | undefined, nodeName: string): boolean {
   return record?.holder === nodeName && record.state !== "Fencing";

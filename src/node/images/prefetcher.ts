@@ -1,12 +1,13 @@
 /** Gets images onto this node before a pod needs them here. See "Fetching in advance" in DESIGN.md. */
 import { abortAfter, type Clock, sleep } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
+import { stillFetchingText } from "../../kinds/storage/replicated.ts";
 import { builtImagePrefix } from "../../wherry_api/deploy/built_images.ts";
-import type { ContainerRuntime, ObservedImage, RegistryCredentials } from "../container/runtime.ts";
+import type { ContainerRuntime, RegistryCredentials } from "../container/runtime.ts";
 import type { ImageExchange } from "./exchange.ts";
 import { isSameImage } from "./image_policy.ts";
 import type { ImageOrigins } from "./origins.ts";
-import type { ImageOffer, ImagePeers } from "./peers.ts";
+import type { ImagePeers } from "./peers.ts";
 import { ImagePuller } from "./puller.ts";
 
 export interface PrefetcherOptions {
@@ -14,6 +15,8 @@ export interface PrefetcherOptions {
   readonly exchange: ImageExchange;
   readonly origins: ImageOrigins;
   readonly peers: ImagePeers;
+  /** Calls `describe` on another node. Throws if that node does not answer. */
+  describeOn(node: string, image: string): Promise<ImageIdentity | undefined>;
   readonly clock: Clock;
   readonly signal: AbortSignal;
 }
@@ -24,7 +27,9 @@ export interface WantedImage {
   readonly namespace: string;
   /** The node that runs the image now. Its content is the one that counts. */
   readonly from?: string | undefined;
+  readonly isFromDown?: boolean | undefined;
   readonly neverPulls?: boolean | undefined;
+  readonly alwaysPulls?: boolean | undefined;
   credentials(): Promise<readonly RegistryCredentials[]>;
 }
 
@@ -34,20 +39,54 @@ export interface PrefetchState {
   readonly isFetching: boolean;
 }
 
-/** This node's image of one name, and the other node's. */
-export interface ImagePair {
-  readonly local: Pick<ObservedImage, "id" | "content" | "architecture">;
-  readonly offer: ImageOffer;
+export interface ImageIdentity {
+  readonly id: string;
+  readonly content?: string | undefined;
+  readonly architecture?: string | undefined;
+  /** Whether the image came from the repository of its name. */
+  readonly isPulled: boolean;
 }
 
+/** This node's image of one name, and the other node's. */
+export interface ImagePair {
+  readonly local: ImageIdentity;
+  readonly remote: ImageIdentity;
+}
+
+const areBothPulled = ({ local, remote }: ImagePair) => local.isPulled && remote.isPulled;
+const areComparable = ({ local, remote }: ImagePair) =>
+  (local.architecture ?? remote.architecture) === (remote.architecture ?? local.architecture);
+const differs = (pair: ImagePair) => areComparable(pair) && !isSameImage(pair.local, pair.remote);
+
 /**
- * Decides what to do with a tag that both nodes have. The tag follows the other node only if it has moved there and not
- * here, so that a build on this node is never undone.
+ * Decides what to do with a tag that both nodes have. The tag follows the other node if it has moved there and not
+ * here. If that is unknown, it follows only if both images were pulled and no container here uses this one. So neither
+ * a build on this node nor the update of another app is undone.
  */
-export function planTag({ local, offer }: ImagePair, before: ImagePair | undefined): "keep" | "replace" | "differs" {
-  if (isSameImage(local, offer) || (local.architecture ?? offer.architecture) !== offer.architecture) return "keep";
-  if (before !== undefined && isSameImage(before.local, local) && !isSameImage(before.offer, offer)) return "replace";
-  return offer.isPublic ? "keep" : "differs";
+export function planTag(
+  now: ImagePair,
+  before: ImagePair | undefined,
+  isInUse: boolean,
+): "keep" | "replace" | "differs" {
+  const { local, remote } = now;
+  if (isSameImage(local, remote)) return "keep";
+  const follows =
+    before === undefined
+      ? areBothPulled(now) && !isInUse
+      : isSameImage(before.local, local) && !isSameImage(before.remote, remote);
+  if (!areComparable(now)) return follows && areBothPulled(now) ? "replace" : "keep";
+  return follows ? "replace" : "differs";
+}
+
+function differenceProblem({ image, from, alwaysPulls }: WantedImage, pair: ImagePair): string | undefined {
+  const [cause, removal] = [
+    `has another image named ${image} than node ${from}`,
+    `remove this one with "docker rmi ${image}"`,
+  ];
+  if (!areBothPulled(pair)) return `${cause}. To use that of ${from}, ${removal}`;
+  // Such a pod starts with the registry's current image on either node.
+  if (alwaysPulls) return undefined;
+  return `${cause}. Pull it on both nodes, and restart the workload. If ${from} is lost, ${removal}`;
 }
 
 interface Entry {
@@ -56,11 +95,16 @@ interface Entry {
   problem?: string | undefined;
   failures: number;
   retryAtMs: number;
+  /** What `planTag` compares with. It is not updated while the tag still has to follow. */
   lastPair?: ImagePair | undefined;
+  /** The latest pair, which stands in for the other node while that does not answer. */
+  seenPair?: ImagePair | undefined;
 }
 
 /** Shorter than fencing, so that a missing image is known before a failover promotes this node. */
 const slowFetchMs = 20_000;
+/** Until then, a fetch disarms failover but raises no finding. */
+const overdueFetchMs = slowFetchMs + 60_000;
 const fetchTimeoutMs = 30 * 60_000;
 const [firstRetryMs, longestRetryMs] = [20_000, 10 * 60_000];
 const forgetAfterMs = 3_600_000;
@@ -93,11 +137,20 @@ export class ImagePrefetcher {
       sleep(clock, waitMs, waited.signal).then(() => true),
     ]);
     waited.abort();
-    const isSlow = isFetching && clock.monotonicMs() - sinceMs >= slowFetchMs;
+    const fetchingForMs = isFetching ? clock.monotonicMs() - sinceMs : 0;
+    const slowness = fetchingForMs < overdueFetchMs ? stillFetchingText : "needs more than a minute to fetch the image";
     return {
       isFetching,
-      problem: entry.problem ?? (isSlow ? `is still fetching the image ${wanted.image}` : undefined),
+      problem: entry.problem ?? (fetchingForMs >= slowFetchMs ? `${slowness} ${wanted.image}` : undefined),
     };
+  }
+
+  /** Identifies this node's image of that name, even if the node does not offer it. */
+  async describe(image: string): Promise<ImageIdentity | undefined> {
+    const found = await this.#options.runtime.imageStatus(image);
+    if (found === undefined) return undefined;
+    const { followsRegistry } = await this.#options.origins.policyWithSourceLookup(found, image);
+    return { id: found.id, content: found.content, architecture: found.architecture, isPulled: followsRegistry };
   }
 
   /** Makes the tag refer to the image that it refers to on the node `from`. Returns the problem if that fails. */
@@ -123,30 +176,57 @@ export class ImagePrefetcher {
   async #check(wanted: WantedImage, entry: Entry): Promise<string | undefined> {
     const { runtime, peers, clock } = this.#options;
     const { image, from } = wanted;
-    const local = await runtime.imageStatus(image);
     // Such an image is named after its content.
-    if (local !== undefined && image.startsWith(builtImagePrefix)) return undefined;
-    const [offer] = from === undefined ? [] : await peers.offers(image, from);
+    const isImmutable = image.startsWith(builtImagePrefix) || image.includes("@");
+    if (isImmutable && (await runtime.imageStatus(image)) !== undefined) return undefined;
+    const local = await this.describe(image);
+    const remote = isImmutable ? undefined : await this.#remoteImage(wanted, local, entry.seenPair);
+    const pair = local && remote && { local, remote };
+    entry.seenPair = pair;
     if (local !== undefined) {
-      if (offer === undefined) return undefined;
-      const action = planTag({ local, offer }, entry.lastPair);
-      if (action !== "replace") entry.lastPair = { local, offer };
-      if (action === "keep") return undefined;
-      if (action === "differs")
-        return `has another image named ${image} than node ${from}. To use that of ${from}, remove this one with "docker rmi ${image}"`;
+      if (pair === undefined) return undefined;
+      const isInUse =
+        !isSameImage(local, pair.remote) &&
+        (await runtime.list()).containers.some(({ state, imageId }) => state === "running" && imageId === local.id);
+      const action = planTag(pair, entry.lastPair, isInUse);
+      if (action !== "replace") {
+        // The containers of a former holder are about to be removed, and then the tag can follow.
+        if (action === "keep" || !isInUse) entry.lastPair = pair;
+        entry.retryAtMs = 0;
+        return action === "keep" ? undefined : differenceProblem(wanted, pair);
+      }
     }
     if (clock.monotonicMs() < entry.retryAtMs) return entry.problem;
-    let failure = offer === undefined ? "" : await this.#transfer(image, from);
+    const [offer] = from === undefined || wanted.isFromDown ? [] : await peers.offers(image, from);
+    let failure = offer === undefined ? `node ${from} does not offer it` : await this.#transfer(image, from);
     // The registry may have other content under the name of an image that was built.
-    if (failure !== undefined && offer?.isPublic !== false) failure = await this.#pull(wanted);
-    entry.failures = failure === undefined ? 0 : entry.failures + 1;
-    if (failure !== undefined) {
-      entry.retryAtMs = clock.monotonicMs() + Math.min(firstRetryMs * 2 ** (entry.failures - 1), longestRetryMs);
-      return `cannot get the image ${image}: ${failure}. Pull or build it there, or correct the workload's image or its pull secret`;
+    const mayPull = offer?.isPublic ?? (local === undefined || remote?.isPulled);
+    if (failure !== undefined && mayPull) failure = await this.#pull(wanted, local !== undefined);
+    const fetched = await this.describe(image);
+    const outcome = fetched && remote && { local: fetched, remote };
+    entry.seenPair = outcome;
+    if (failure === undefined && !(outcome && differs(outcome))) {
+      entry.failures = 0;
+      entry.lastPair = outcome;
+      return undefined;
     }
-    const fetched = await runtime.imageStatus(image);
-    entry.lastPair = fetched && offer && { local: fetched, offer };
-    return undefined;
+    entry.failures++;
+    entry.retryAtMs = clock.monotonicMs() + Math.min(firstRetryMs * 2 ** (entry.failures - 1), longestRetryMs);
+    // This pull must not count as a change by the owner, which would end the retries.
+    if (fetched?.id !== local?.id) entry.lastPair = undefined;
+    if (failure === undefined) return outcome && differenceProblem(wanted, outcome);
+    return `cannot get the image ${image}: ${failure}. Pull or build it there, or correct the workload's image or its pull secret`;
+  }
+
+  /** Without the other node, its last answer holds until the owner removes or replaces the image here. */
+  async #remoteImage(
+    { image, from, isFromDown }: WantedImage,
+    local: ImageIdentity | undefined,
+    seen: ImagePair | undefined,
+  ): Promise<ImageIdentity | undefined> {
+    const remembered = seen?.local.id === local?.id ? seen?.remote : undefined;
+    if (from === undefined || isFromDown) return remembered;
+    return this.#options.describeOn(from, image).catch(() => remembered);
   }
 
   /** Returns the cause of a failure. */
@@ -161,9 +241,10 @@ export class ImagePrefetcher {
   }
 
   /** Returns the cause of a failure. */
-  #pull({ image, neverPulls, credentials }: WantedImage): Promise<string | undefined> {
+  #pull({ image, neverPulls, credentials }: WantedImage, isPresent: boolean): Promise<string | undefined> {
     return this.#withTimeLimit(async (signal) => {
-      const container = { name: "prefetch", image, imagePullPolicy: neverPulls ? "Never" : "IfNotPresent" };
+      const policy = isPresent ? "Always" : "IfNotPresent";
+      const container = { name: "prefetch", image, imagePullPolicy: neverPulls ? "Never" : policy };
       const outcome = await this.#puller.ensure(container.name, container, () => undefined, signal, credentials);
       this.#puller.forget(container.name);
       return "image" in outcome ? undefined : (outcome.waiting.message ?? outcome.waiting.reason);

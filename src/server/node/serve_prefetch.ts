@@ -1,12 +1,16 @@
 import type { OperationHandlers } from "../../additions/rpc/operation.ts";
-import { fetchImagesOperation, replaceImageOperation } from "../../additions/volumes/groups/images.ts";
+import {
+  describeImageOperation,
+  fetchImagesOperation,
+  replaceImageOperation,
+} from "../../additions/volumes/groups/images.ts";
 import type { Client } from "../../client/client.ts";
 import type { ImagePrefetcher } from "../../node/images/prefetcher.ts";
 import { readPullCredentials } from "../../node/pod/sources.ts";
 
 /** `prefetcher` resolves when the kubelet exists, which is after the handlers must be registered. */
 export function servePrefetch(handlers: OperationHandlers, client: Client, prefetcher: Promise<ImagePrefetcher>): void {
-  handlers.handle(fetchImagesOperation, async ({ images, from, waitMs, skipsBackOff = false }) => {
+  handlers.handle(fetchImagesOperation, async ({ images, from, isFromDown, waitMs, skipsBackOff = false }) => {
     const states = await Promise.all(
       images.map(async ({ pullSecrets, isOptional, ...wanted }) => {
         const owner = {
@@ -14,7 +18,11 @@ export function servePrefetch(handlers: OperationHandlers, client: Client, prefe
           spec: { imagePullSecrets: pullSecrets.map((name) => ({ name })) },
         };
         const credentials = () => readPullCredentials(client, owner, wanted.image);
-        const state = await (await prefetcher).ensure({ ...wanted, from, credentials }, waitMs, skipsBackOff);
+        const state = await (await prefetcher).ensure(
+          { ...wanted, from, isFromDown, credentials },
+          waitMs,
+          skipsBackOff,
+        );
         return isOptional ? { isFetching: false, problem: undefined } : state;
       }),
     );
@@ -23,6 +31,9 @@ export function servePrefetch(handlers: OperationHandlers, client: Client, prefe
       isFetching: states.some(({ isFetching }) => isFetching),
     };
   });
+  handlers.handle(describeImageOperation, async ({ image }) => ({
+    identity: await (await prefetcher).describe(image),
+  }));
   handlers.handle(replaceImageOperation, async ({ image, from }) => ({
     problem: await (await prefetcher).replace(image, from),
   }));

@@ -1,6 +1,7 @@
 /** Starts the components that every node runs, whether it is a server or an agent. */
 
 import { upgradeOperation } from "../../additions/upgrade/node_protocol.ts";
+import { describeImageOperation } from "../../additions/volumes/groups/images.ts";
 import type { ImageService } from "../../api/image_service.ts";
 import type { Informer } from "../../client/informer.ts";
 import type { HttpState } from "../../ingress/http_state.ts";
@@ -8,7 +9,7 @@ import type { Pod } from "../../kinds/core/pod.ts";
 import type { ContainerRuntime } from "../../node/container/runtime.ts";
 import type { ImageExchange } from "../../node/images/exchange.ts";
 import { ImageOrigins } from "../../node/images/origins.ts";
-import { noImagePeers } from "../../node/images/peers.ts";
+import { noImagePeers, offerTimeoutMs } from "../../node/images/peers.ts";
 import { ImagePrefetcher } from "../../node/images/prefetcher.ts";
 import type { Kubelet } from "../../node/kubelet.ts";
 import type { ProxyController } from "../../proxy/controller.ts";
@@ -133,6 +134,8 @@ export async function startNode(
       exchange,
       origins: imageOrigins,
       peers: access.imagePeers ?? noImagePeers,
+      describeOn: async (node, image) =>
+        (await nodeRpc.call(node, describeImageOperation, { image }, { timeoutMs: offerTimeoutMs })).identity,
       clock: env.clock,
       signal: lifecycle.stopSignal,
     }),

@@ -1,7 +1,9 @@
 /** Tests that a replicated volume counts as protected only if its workload would start on the standby. */
 import { expect, setDefaultTimeout, test } from "bun:test";
+import { changeRecord } from "../../additions/volumes/replication/change_record.ts";
 import { deploymentKind } from "../../kinds/apps/deployment.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
+import { SimDockerVolumes } from "../devices/docker_volumes.ts";
 import { simulationTimeoutMs } from "../limits.test_support.ts";
 import type { SimulatedNode } from "../node.ts";
 import { automaticFailover, powerOff, runDatabaseScenario } from "./database.test_support.ts";
@@ -49,6 +51,34 @@ test("the standby fetches an image that only the holder has, and an image that i
     await untilRunningOn(standby);
   }));
 
+test("the standby follows a private tag, and another image stays an obstacle after the holder is lost", () =>
+  runDatabaseScenario({}, async (fixture) => {
+    const { holder, standby, wherry, until, untilBothVolumes, untilRunningOn, wait } = fixture;
+    const image = "private:1";
+    const pullByHand = (id: string) => {
+      holder.docker.movedTags.set(image, id);
+      holder.docker.pull(image);
+    };
+    for (const { docker } of [holder, standby]) docker.addRegistryImage(image);
+    holder.docker.pull(image);
+    await useImage(fixture, image);
+    await until("pulled", () => standby.docker.image(image));
+    standby.docker.movedTags.set(image, "sha256:2");
+    pullByHand("sha256:2");
+    await until("pulled again", () => standby.docker.image(image)?.id === "sha256:2");
+    // The standby's registry does not serve this one.
+    pullByHand("sha256:3");
+    await untilBothVolumes("different", ({ standbyObstacle }) => standbyObstacle?.includes("has another image"));
+    powerOff(holder);
+    await wait(60_000);
+    expect((await wherry("status")).stdout).toContain("has another image");
+    const promote = () => wherry("volume", "promote", "data", "--yes");
+    expect(await promote()).toMatchObject({ code: 1, stderr: expect.stringContaining(`docker rmi ${image}`) });
+    standby.docker.removeImage(image);
+    expect(await promote()).toMatchObject({ code: 0 });
+    await untilRunningOn(standby);
+  }));
+
 test("a service that is tied to a lost node is promoted once its template names the standby", () =>
   runDatabaseScenario({}, async (fixture) => {
     const { holder, standby, third, wherry, untilBothVolumes, untilRunningOn, wait } = fixture;
@@ -79,6 +109,32 @@ test("a service that is tied to a lost node is promoted once its template names 
     await untilRunningOn(standby);
   }));
 
+test("a repeated promotion releases the image volume that an interrupted one has left", () =>
+  runDatabaseScenario({}, async (fixture) => {
+    const { sim, holder, standby, third, volumeNames, wherry, untilBothVolumes, untilRunningOn, wait } = fixture;
+    holder.cutPower();
+    holder.dockerVolumes = new SimDockerVolumes(holder.docker, holder.files, () => "/cache");
+    await holder.start();
+    await patchTemplate(fixture, {
+      metadata: { labels: { "compose.wherry.io/project": "shop", "app.kubernetes.io/name": "db" } },
+    });
+    await untilBothVolumes("tied", ({ standbyObstacle }) => standbyObstacle?.includes("After you have copied"));
+    await wait(15_000);
+    powerOff(holder);
+    await wait(20_000);
+    // The interrupted command got as far as its request.
+    const requested = { node: standby.name, action: "promote", allowMixed: true } as const;
+    await changeRecord(third.client, volumeNames[0] ?? "", sim.clock.now(), (record) => ({ ...record, requested }));
+    await untilBothVolumes("promoted", (record) => record.holder === standby.name && record.state !== "Promoting");
+    await wait(15_000);
+    expect((await wherry("get", "pods")).stdout).toContain("Pending");
+    expect(await wherry("volume", "promote", "data", "--yes", "--allow-mixed")).toMatchObject({
+      code: 0,
+      stderr: expect.stringContaining("is replaced by an empty volume"),
+    });
+    await untilRunningOn(standby);
+  }));
+
 test("without Docker, a volume moves without loss once its containers have stopped, and not before", () =>
   runDatabaseScenario({}, async ({ holder, standby, wherry, counters, wait, untilRunningOn }) => {
     const move = () => wherry("volume", "move", "data", "--to", standby.name);
@@ -87,6 +143,8 @@ test("without Docker, a volume moves without loss once its containers have stopp
     expect((await wherry("get", "pods")).stdout).toContain("1/1");
     for (const { stderr } of [await move(), await wherry("volume", "promote", "data", "--yes")])
       expect(stderr).toContain("containers there still use the volume");
+    await wait(40_000);
+    expect((await wherry("status")).stdout).not.toContain("wherry volume move");
     stopDocker(holder);
     await wait(70_000);
     const [written = 0] = counters(holder);
@@ -97,10 +155,10 @@ test("without Docker, a volume moves without loss once its containers have stopp
     await untilRunningOn(standby);
   }));
 
-test("an armed volume fails over if Docker stays down, after its surviving containers are frozen", () =>
+test("an armed volume fails over if Docker stays down and a pod is out of service, after its surviving containers are frozen", () =>
   runDatabaseScenario(
     automaticFailover,
-    async ({ holder, standby, state, records, counters, wait, untilRunningOn }) => {
+    async ({ holder, standby, state, records, counters, wherry, wait, untilRunningOn }) => {
       holder.docker.becomeUnavailable();
       await wait(20_000);
       holder.docker.becomeAvailable();
@@ -108,6 +166,12 @@ test("an armed volume fails over if Docker stays down, after its surviving conta
       expect(await records()).toMatchObject([{ epoch: 1 }, { epoch: 1 }]);
       state.writesPaused = true;
       holder.docker.becomeUnavailable();
+      await wait(100_000);
+      expect(await records()).toMatchObject([
+        { epoch: 1, state: "Protected" },
+        { epoch: 1, state: "Protected" },
+      ]);
+      await wherry("delete", "pods", "--all", "--wait=false");
       await untilRunningOn(standby);
       state.writesPaused = false;
       const before = counters(holder);
@@ -115,6 +179,12 @@ test("an armed volume fails over if Docker stays down, after its surviving conta
       expect(counters(holder)).toEqual(before);
     },
   ));
+
+test("an armed volume fails over if its containers stop with Docker", () =>
+  runDatabaseScenario(automaticFailover, async ({ holder, standby, untilRunningOn }) => {
+    stopDocker(holder);
+    await untilRunningOn(standby);
+  }));
 
 test("failover that is turned on later is armed only when no unfenced pod is left, and can be turned off", () =>
   runDatabaseScenario({}, async ({ holder, standby, wherry, records, untilBothVolumes, untilRunningOn, wait }) => {

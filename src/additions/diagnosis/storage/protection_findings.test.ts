@@ -206,6 +206,7 @@ describe("backups", () => {
 
 describe("replicated volumes", () => {
   const autoFailoverParameters = { failoverAfter: "30s" };
+  const fetching = "node n2 is still fetching the image shop:2";
 
   test.each([
     [{}, {}, []],
@@ -219,6 +220,8 @@ describe("replicated volumes", () => {
     [{ armed: true, failoverBlocked: "the standby is cordoned" }, autoFailoverParameters, ["FailoverNotArmed medium"]],
     [{ standbyObstacle: "no image" }, {}, ["StandbyCannotRun medium"]],
     [{ standbyObstacle: "no image", failoverBlocked: "no image" }, autoFailoverParameters, ["FailoverNotArmed medium"]],
+    [{ standbyObstacle: fetching }, {}, []],
+    [{ standbyObstacle: fetching, failoverBlocked: fetching }, autoFailoverParameters, []],
     [{ state: "Behind", reason: "cannot copy to node n2: node n1 has lost the data" }, {}, ["VolumeOnLostNode high"]],
     [{ state: "Conflict" }, {}, ["VolumeConflict high"]],
     [{ state: "Fencing", armed: true }, autoFailoverParameters, ["VolumeFrozen high"]],

@@ -18,9 +18,10 @@ import {
   type ReplicaRecord,
   replicaAnnotation,
   replicationParameters,
+  stillFetchingText,
 } from "../../../kinds/storage/replicated.ts";
 import { humanDuration } from "../../../lib/duration.ts";
-import { isRuntimeDown } from "../../../wherry_api/node/runtime_down.ts";
+import { isOutOfService, isRuntimeDown } from "../../../wherry_api/node/runtime_down.ts";
 import { isUnreachable } from "../causes/node_causes.ts";
 import { wherryCommand } from "../command_text.ts";
 import type { Cause } from "../diagnosis.ts";
@@ -148,7 +149,11 @@ function outageOf(protection: VolumeProtection, input: ReplicaInput): Outage | u
       remedyCommand: wherryCommand(["volume", "promote", claim], namespace),
       hint: `continue from the copy on ${standby}, which may lack the last writes`,
     };
-  if (state === "Protected" && dockerDownForMs(holder, input) >= transitionGraceMs)
+  if (
+    state === "Protected" &&
+    dockerDownForMs(holder, input) >= transitionGraceMs &&
+    podsUsing(input.pods ?? [], { namespace, name: claim }).some(isOutOfService)
+  )
     return {
       id: "VolumeOnLostNode",
       summary: `the replicated volume of the PVC ${about} is held by the node ${holder}, whose Docker is down`,
@@ -208,6 +213,9 @@ function riskFindings(protection: VolumeProtection, record: ReplicaRecord, input
         : `${wherryCommand(["volume", "copies", claim], namespace)}   # copying resumes after you fix the cause`,
     );
   }
+  // An ordinary deploy causes this. The standby reports a fetch in other words once its grace period is over.
+  if (standbyObstacle?.includes(stillFetchingText) && (failoverBlocked ?? standbyObstacle) === standbyObstacle)
+    return [];
   const wantsFailover = replicationParameters(volume).failoverAfterMs !== undefined;
   if (state === "Protected" && standbyObstacle !== undefined && failoverBlocked !== standbyObstacle)
     return makeFinding(

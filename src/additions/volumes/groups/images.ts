@@ -11,12 +11,15 @@ const FetchImagesRequest = z.object({
       namespace: z.string(),
       pullSecrets: z.array(z.string()),
       neverPulls: z.boolean().optional(),
+      alwaysPulls: z.boolean().optional(),
       /** Such an image is fetched too, but is no obstacle if that fails. */
       isOptional: z.boolean().optional(),
     }),
   ),
   /** The node that runs the images now. */
   from: z.string().optional(),
+  /** Spares the node the wait for an answer from `from`. */
+  isFromDown: z.boolean().optional(),
   waitMs: z.number().min(0).max(3_600_000),
   skipsBackOff: z.boolean().optional(),
 });
@@ -42,6 +45,25 @@ export const replaceImageOperation: Operation<{ image: string; from: string }, {
   result: z.object({ problem: z.string().optional() }),
 };
 
+const DescribeImageResult = z.object({
+  identity: z
+    .object({
+      id: z.string(),
+      content: z.string().optional(),
+      architecture: z.string().optional(),
+      isPulled: z.boolean(),
+    })
+    .optional(),
+});
+
+/** Identifies the image that has this name on the node, so that a standby can compare its own. */
+export const describeImageOperation: Operation<{ image: string }, z.infer<typeof DescribeImageResult>> = {
+  name: "image-describe",
+  allowed: "admins",
+  request: z.object({ image: z.string() }),
+  result: DescribeImageResult,
+};
+
 export function imagesOf(workloads: readonly Workload[]): FetchImagesRequest["images"] {
   const images = workloads.flatMap(({ namespace, spec, isIdle, pod }) =>
     [
@@ -55,6 +77,7 @@ export function imagesOf(workloads: readonly Workload[]): FetchImagesRequest["im
             namespace,
             pullSecrets: (spec.imagePullSecrets ?? []).flatMap(({ name }) => name ?? []),
             neverPulls: policy === "Never",
+            alwaysPulls: policy === "Always",
             isOptional: isIdle || pod?.metadata.deletionTimestamp !== undefined,
           },
     ),

@@ -132,8 +132,8 @@ export async function runVolumeReplicaController(
     );
     if (first === undefined || !standby?.isReady || standby.unschedulableReason !== undefined) return resyncMs;
     if (["Switching", "Promoting", "Conflict"].includes(first.record.state)) return resyncMs;
-    const from = holder?.isReady ? holder.name : undefined;
-    return images.refresh(first.name, standby.name, from, clusterObserver.workloadsToStart(group));
+    const source = { from: first.record.holder, isFromDown: !holder?.isReady };
+    return images.refresh(first.name, standby.name, source, clusterObserver.workloadsToStart(group));
   };
 
   const syncClaims = async ({ members, items }: ReplicaGroup) => {

@@ -42,6 +42,8 @@ export interface MemberState extends VolumeRecord {
   readonly unchangedForMs: number;
   /** Whether a pod that is not terminating uses the volume on the holder. */
   readonly isInUse: boolean;
+  /** Whether a pod that uses the volume is not ready or is terminating. Finished pods do not count. */
+  readonly hasUnreadyPod: boolean;
   /**
    * Whether a restore or a rollback has put a hold on the volume, which keeps pods from using it. This is unrelated to
    * the holder node.

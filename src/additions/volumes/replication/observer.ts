@@ -22,7 +22,7 @@ import type { Kind, KubeObject, Observed } from "../../../kinds/kind.ts";
 import { timeMs } from "../../../kinds/meta/timestamp.ts";
 import { isReplicated, replicationParameters } from "../../../kinds/storage/replicated.ts";
 import { holdOf } from "../../../kinds/storage/volume_hold.ts";
-import { isRuntimeDown } from "../../../wherry_api/node/runtime_down.ts";
+import { isOutOfService, isRuntimeDown } from "../../../wherry_api/node/runtime_down.ts";
 import { groupOfVolume, type InventoryInput, takeInventory } from "../../inventory/inventory.ts";
 import type { Workload } from "../../inventory/workloads.ts";
 import { PlacementChecker } from "../groups/placement.ts";
@@ -236,6 +236,7 @@ export class Observer {
       isInUse: this.podsOf(member).some(
         ({ metadata, spec }) => spec.nodeName === record.holder && metadata.deletionTimestamp === undefined,
       ),
+      hasUnreadyPod: this.podsOf(member).some(isOutOfService),
       isOnHold: holdOf(volume) !== undefined,
       wantedGroup: toGroupFieldValue(wantedMembers.map((each) => each.name)),
     };

@@ -91,7 +91,7 @@ function hostPortTie(workload: Workload, node: Observed<Node>): Obstacle | undef
   return undefined;
 }
 
-function unreplicatedData({ items }: GroupContents, nodeName: string): Obstacle | undefined {
+export function unreplicatedData({ items }: GroupContents, nodeName: string): Obstacle | undefined {
   const dataLeftBehind = items.filter(({ volume, node, path }) => {
     if (node === undefined || node === nodeName) return false;
     if (volume === undefined) return true;
@@ -109,7 +109,7 @@ function unreplicatedData({ items }: GroupContents, nodeName: string): Obstacle 
     remedy:
       imageVolume === undefined
         ? "Keep that data in a replicated volume too"
-        : `Mount a replicated volume at ${imageVolume.path}, or a tmpfs if it holds no data, and then run "wherry delete pvc ${item.claim?.metadata.name} -n ${item.namespace}"`,
+        : `Mount a replicated volume at ${imageVolume.path}, or a tmpfs if it holds no data. After you have copied any files that you need, run "wherry delete pvc ${item.claim?.metadata.name} -n ${item.namespace}"`,
     dataLeftBehind,
   };
 }

@@ -55,6 +55,7 @@ function plannedRecords(records: Record<string, Partial<ReplicaRecord>>, nodes: 
       parameters: { failoverAfterMs: 30_000, maxLossMs: 60_000 },
       unchangedForMs: 0,
       isInUse: true,
+      hasUnreadyPod: false,
       isOnHold: false,
       wantedGroup: group,
       ...overrides,

@@ -65,13 +65,15 @@ export function planFailoverBlockedUpdate(observation: HolderObservation): Plan 
 }
 
 /**
- * Whether the group fails over although its holder responds, because Docker is down there. Containers can outlive
- * Docker, so this needs fencing like any failover. A requested move goes first, because it loses nothing.
+ * Whether the group fails over although its holder responds, because Docker is down there and a pod does not serve.
+ * Containers can outlive Docker, so this needs fencing like any failover. A requested move goes first, because it loses
+ * nothing.
  */
 export function failsOverFromDocker(observation: HolderObservation): boolean {
   const { holderVolumes, holder } = observation;
   return (
     (nodeOf(observation, holder)?.dockerDownForMs ?? 0) >= dockerGraceMs &&
+    holderVolumes.some(({ hasUnreadyPod, record }) => hasUnreadyPod || record.state === "Fencing") &&
     whyCannotFailOver(observation) === undefined &&
     holderVolumes.every(
       ({ record: { state, armed, requested, standby } }) =>

@@ -15,7 +15,7 @@ import type { Item } from "../../inventory/item.ts";
 import { changeRecord } from "./change_record.ts";
 import { readCopyStatusByNode, type StatusReader } from "./copy_status.ts";
 import { displayNameOf, type GroupMember } from "./groups.ts";
-import type { Obstacle } from "./obstacles.ts";
+import { type Obstacle, unreplicatedData } from "./obstacles.ts";
 import { choosePromotionSources, type PromotionSource } from "./promotion.ts";
 import { checkStartOn, readReplicaGroup } from "./read_group.ts";
 import { type ClientAndClock, unstoppableText, type WaitOptions, waitForNextEpoch } from "./switchover.ts";
@@ -164,6 +164,26 @@ export async function findAlreadyPromotedNode(
   const isSameChoice = (to ?? holder) === holder && (snapshot ?? promotion.snapshot) === promotion.snapshot;
   if (!isRecent || !isSameChoice || state === "Conflict" || state === "Promoting") return undefined;
   return (await readCopyStatusByNode(reader, [holder], volume.metadata.name)).get(holder)?.hasData ? holder : undefined;
+}
+
+/**
+ * Does the last step of a `promote --allow-mixed` that was interrupted after the holder had changed. Returns the image
+ * volumes that it has released.
+ */
+export async function finishPromotion(
+  reader: ClientAndClock & StatusReader,
+  volume: Observed<PersistentVolume>,
+  { to, snapshot, allowMixed }: PromotionChoice,
+): Promise<readonly Item[]> {
+  const { holder = "", promotion, state } = replicaRecordOf(volume) ?? {};
+  if (!allowMixed || promotion === undefined || promotion.kind === "switchover" || state === "Conflict") return [];
+  if ((to ?? holder) !== holder || (snapshot ?? promotion.snapshot) !== promotion.snapshot) return [];
+  const leftBehind = unreplicatedData(await readReplicaGroup(reader.client, volume), holder)?.dataLeftBehind ?? [];
+  const items = leftBehind.filter(({ kind, node }) => kind === "image-volume" && node === promotion.from);
+  if (items.length === 0) return [];
+  if (!(await readCopyStatusByNode(reader, [holder], volume.metadata.name)).get(holder)?.hasData) return [];
+  await releaseImageVolumes(reader, items);
+  return items;
 }
 
 /**

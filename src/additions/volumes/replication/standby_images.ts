@@ -2,7 +2,7 @@
 import type { Clock } from "../../../env/clock.ts";
 import type { Workload } from "../../inventory/workloads.ts";
 import type { NodeRpcClient } from "../../rpc/operation.ts";
-import { fetchImagesOn, imagesOf } from "../groups/images.ts";
+import { type FetchImagesRequest, fetchImagesOn, imagesOf } from "../groups/images.ts";
 
 interface Answer {
   readonly standby: string;
@@ -10,6 +10,8 @@ interface Answer {
   readonly problem: string | undefined;
   readonly expiresAtMs: number;
 }
+
+type Holder = Pick<FetchImagesRequest, "from" | "isFromDown">;
 
 const waitMs = 1000;
 const [fetchingPollMs, settledPollMs] = [2000, 25_000];
@@ -31,15 +33,15 @@ export class StandbyImages {
   }
 
   /** Asks the standby unless the last answer is current. Returns how long it remains so, or 0 after asking. */
-  async refresh(volume: string, standby: string, from: string | undefined, workloads: readonly Workload[]) {
+  async refresh(volume: string, standby: string, holder: Holder, workloads: readonly Workload[]) {
     const images = imagesOf(workloads);
     // A pod that runs another image under the same name shows that a tag has moved.
     const imageIds = workloads.flatMap(({ pod }) => pod?.status.containerStatuses?.map(({ imageID }) => imageID) ?? []);
-    const question = JSON.stringify([standby, from, images, imageIds]);
+    const question = JSON.stringify([standby, holder, images, imageIds]);
     const last = this.#answers.get(volume);
     const leftMs = last?.question === question ? last.expiresAtMs - this.#clock.monotonicMs() : 0;
     if (leftMs > 0) return leftMs;
-    const result = await fetchImagesOn(this.#nodeRpc, standby, { images, from, waitMs }).catch(() => undefined);
+    const result = await fetchImagesOn(this.#nodeRpc, standby, { images, ...holder, waitMs }).catch(() => undefined);
     const isSettled = result?.isFetching === false;
     this.#answers.set(volume, {
       standby,

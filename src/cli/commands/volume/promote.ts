@@ -3,11 +3,13 @@ import type { Item } from "../../../additions/inventory/item.ts";
 import { displayNameOf } from "../../../additions/volumes/replication/groups.ts";
 import {
   findAlreadyPromotedNode,
+  finishPromotion,
   type PreparedPromotion,
   preparePromotion,
   promote,
 } from "../../../additions/volumes/replication/promote.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
+import { replicaRecordOf } from "../../../kinds/storage/replicated.ts";
 import { holdOf } from "../../../kinds/storage/volume_hold.ts";
 import { humanDuration } from "../../../lib/duration.ts";
 import type { Cli } from "../../cli.ts";
@@ -32,7 +34,12 @@ export function define(cli: Cli) {
       const cluster = await connectVolumeCluster(cli);
       const name = await volumeNameOf(cli, cluster.client, claim);
       const volume = await cluster.client.get(persistentVolumeKind, { name });
-      const promotedNode = await findAlreadyPromotedNode(cluster, volume, { to, snapshot });
+      const released = await finishPromotion(cluster, volume, { to, snapshot, allowMixed });
+      for (const item of released) await cli.warn(describeLeftBehind(item));
+      const promotedNode =
+        released.length > 0
+          ? replicaRecordOf(volume)?.holder
+          : await findAlreadyPromotedNode(cluster, volume, { to, snapshot });
       if (promotedNode !== undefined)
         return cli.print(`persistentvolume/${name} was already promoted on ${promotedNode}`);
       const onProgress = (message: string) => void cli.print(message);
