@@ -19,7 +19,7 @@ import { poolImageName } from "../../additions/volumes/pool/pool_files.ts";
 import { unmountPoolImage } from "../../additions/volumes/pool/real/unmount_pool.ts";
 import { TrashIndex, trashDirectoryName, trashIndexName } from "../../additions/volumes/trash/node_trash.ts";
 import type { LocalNode } from "../../cli/cli.ts";
-import type { Log } from "../../env/log.ts";
+import { describeError, type Log } from "../../env/log.ts";
 import { realEnv } from "../../env/real/env.ts";
 import { realDisk } from "../../env/real/fs/disk.ts";
 import { removeUnlessMounted } from "../../env/real/fs/mount_safe_remove.ts";
@@ -213,7 +213,10 @@ async function removeStateOutsideDataDir(
     const volumes = await volumesOfCluster(connection, clusterUid);
     const count = await removeContainers(runtime, dockerVolumes(connection, clusterUid));
     await rm(markerDirectory(dataDir), { recursive: true, force: true });
-    await removeBrokenLogLinks(realPodFiles);
+    // Another node on this host may be changing the same directories, and a leftover link does no harm.
+    await removeBrokenLogLinks(realPodFiles).catch((error: unknown) =>
+      print(`Some links to container logs were kept: ${describeError(error)}`),
+    );
     await print(`Removed ${count} containers.`);
     if (volumes.length > 0)
       await print(

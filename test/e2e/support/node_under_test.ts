@@ -151,7 +151,9 @@ export class NodeUnderTest {
   }
 
   async uninstall(): Promise<void> {
-    await capture(executable, ["uninstall", "--yes", "--data-dir", this.dataDir], { timeoutMs: 120_000 });
+    const args = ["uninstall", "--yes", "--data-dir", this.dataDir];
+    const { code, stderr } = await capture(executable, args, { timeoutMs: 120_000 });
+    if (code !== 0) console.error(`wherry uninstall exited with ${code}: ${stderr}`);
   }
 
   /** Stops the node and removes everything that it created. */
