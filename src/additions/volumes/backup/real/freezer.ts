@@ -21,6 +21,7 @@ export interface FreezerOptions {
 }
 
 const guardMarginSeconds = 10;
+const pauseAttempts = 5;
 const thawAttempts = 3;
 /**
  * How long `wasPausedSince` remembers a pause. The kubelet uses it to find out whether a container was paused during a
@@ -44,6 +45,16 @@ async function isPaused(docker: DockerConnection, id: string): Promise<boolean> 
     if (error instanceof Error && "statusCode" in error && error.statusCode === 404) return false;
     throw error;
   }
+}
+
+/** With cgroups v1, runc gives up if a busy container takes long to freeze, and leaves it running. */
+async function pause(docker: DockerConnection, id: string): Promise<unknown> {
+  for (let attempt = 1; ; attempt++)
+    try {
+      return await docker.request("POST", `/containers/${id}/pause`);
+    } catch (error) {
+      if (attempt === pauseAttempts || !describeError(error).includes("unable to freeze")) throw error;
+    }
 }
 
 /** Unpauses the containers, and returns how many of them needed unpausing. */
@@ -117,7 +128,7 @@ export function dockerFreezer({ dockerHost, clock, statePath, thawCommand }: Fre
     };
     for (const id of ids) pausedByThisProcess.add(id);
     const result = await saveState()
-      .then(() => awaitAll(ids.map((id) => docker.request("POST", `/containers/${id}/pause`))))
+      .then(() => awaitAll(ids.map((id) => pause(docker, id))))
       .then(work)
       .catch(async (error: unknown) => {
         await thaw();
