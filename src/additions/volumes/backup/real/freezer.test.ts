@@ -10,7 +10,7 @@ const docker = new Docker();
 const hasDocker = await docker.ping().then(Boolean, () => false);
 
 test.each([
-  ["unable to freeze", 4, "frozen"],
+  ["unable to freeze", 4, "copied"],
   ["unable to freeze", 5, "unable to freeze"],
   ["is not running", 1, "is not running"],
 ])("if Docker responds with %j to %d pause requests, the result is %j", async (message, failures, expected) => {
@@ -19,16 +19,17 @@ test.each([
   let [requests, Paused] = [0, false];
   const server = Bun.serve({
     unix,
-    fetch({ url }) {
+    fetch(request) {
+      const url = new URL(request.url).pathname;
       if (url.endsWith("/pause") && ++requests <= failures) return Response.json({ message }, { status: 500 });
       if (url.endsWith("pause")) Paused = url.endsWith("/pause");
-      return Response.json({ ApiVersion: "1.45", MinAPIVersion: "1.24", Version: "26.1.5", State: { Paused } });
+      return Response.json({ ApiVersion: "1.45", MinAPIVersion: "1.24", Version: "26.1.5", Arch: "amd64", State: { Paused } });
     },
   });
   try {
     const paths = { dockerHost: `unix://${unix}`, statePath: join(directory, "frozen.json") };
     const freezer = dockerFreezer({ ...paths, clock: realClock, thawCommand: { executable: "true", args: [] } });
-    expect(await freezer.whileFrozen(["db"], 60_000, async () => "frozen").catch(String)).toContain(expected);
+    expect(await freezer.whileFrozen(["db"], 60_000, async () => "copied").catch(String)).toContain(expected);
     expect(Paused).toBe(false);
   } finally {
     await server.stop(true);
