@@ -21,7 +21,8 @@ Parts:
   check     Check types, formatting, lint and import rules
   unit      Run the unit and contract tests, including those that need root or Docker
   sim       Run the simulator tests, fleet seeds 1 to 10 and volume sequences 1 to 35
-  e2e       Build the executable and run the end-to-end tests
+  e2e       Build the executable and run the end-to-end tests, except those of "release"
+  release   Build the executable and run the end-to-end tests of installation and of whole user journeys
   long      Run fleet seeds 11 to 200, and volume sequences 36 to 2000
 
 Options:
@@ -40,7 +41,7 @@ if (args.includes("--help") || args.includes("-h")) {
 }
 const isSerial = args.includes("--serial");
 const named = args.filter((arg) => arg !== "--serial" && !arg.startsWith("--since="));
-const unknown = named.find((part) => ![...ciParts, "changed", "quick", "long"].includes(part));
+const unknown = named.find((part) => ![...ciParts, "changed", "quick", "release", "long"].includes(part));
 if (unknown !== undefined) {
   console.error(`error: unknown part "${unknown}"\n\n${usage}`);
   process.exit(2);
@@ -196,6 +197,11 @@ const runtimeContract = "src/node/docker/real/runtime.test.ts";
 /** These files run a second time, on the host's own Docker with the classic image store: 20.10 on Debian 12. */
 const installedDockerSuite = [runtimeContract, "test/e2e/crash.test.ts", "test/e2e/pod_details.test.ts"];
 
+/** These files take too long for CI. They test the packages, or combine features that other files test one by one. */
+const releaseSuite = ["application", "console_journey", "packages", "push_journey", "systemd"].map(
+  (name) => `test/e2e/${name}.test.ts`,
+);
+
 /** Together with the runs on the host's daemon, these cover both image stores. */
 function otherDockerRuns(isHostDaemonNewest: boolean): EndToEndRun[] {
   if (selectedRelease() === "installed") {
@@ -233,7 +239,12 @@ async function endToEnd(isHostDaemonNewest: boolean): Promise<void> {
     if (path.endsWith("/packages.test.ts")) return "packages";
     return isIsolated || docker !== undefined ? "isolated" : "host";
   };
-  const runs = [...filesOf("e2e").map((file) => ({ file })), ...otherDockerRuns(isHostDaemonNewest)];
+  const selected = filesOf("e2e").filter(({ path }) => parts.has(releaseSuite.includes(path) ? "release" : "e2e"));
+  if (!parts.has("release")) log(`left for "./scripts/test.sh release": ${releaseSuite.join(", ")}`);
+  const runs = [
+    ...selected.map((file) => ({ file })),
+    ...(parts.has("e2e") ? otherDockerRuns(isHostDaemonNewest) : []),
+  ];
   const { host, isolated, packages } = Object.groupBy(runs, laneOf);
   // The isolated files take the longest, so the host's lane shares them once it has finished.
   await Promise.all([drain(host).then(() => drain(isolated)), drain(isolated), drain(packages)]);
@@ -276,7 +287,7 @@ async function privilegedTests(): Promise<void> {
       log("the comparisons with Kubernetes' Go modules will be skipped: Go is missing");
     await step("test images", [bun, "scripts/test_images.ts"]);
     if (parts.has("unit")) await runTasks(batchTasks("unit", filesPerBatch), isSerial ? 1 : cores);
-    if (parts.has("e2e")) await endToEnd(dockerDaemon.startedHere);
+    if (parts.has("e2e") || parts.has("release")) await endToEnd(dockerDaemon.startedHere);
   } finally {
     await dockerDaemon.stop();
   }
@@ -286,7 +297,7 @@ if (parts.has("changed")) await changed();
 if (parts.has("quick")) await quick();
 const background = [...(parts.has("sim") ? [simulate()] : []), ...(parts.has("unit") ? [soak()] : [])];
 if (parts.has("check")) await runTasks(checkTasks, cores);
-if (parts.has("unit") || parts.has("e2e"))
+if (parts.has("unit") || parts.has("e2e") || parts.has("release"))
   await privilegedTests().catch((error: unknown) => {
     outcomes.push({ passed: 0, failed: [error instanceof Error ? error.message : String(error)], skipped: [] });
   });
