@@ -23,7 +23,13 @@ test.each([
       const url = new URL(request.url).pathname;
       if (url.endsWith("/pause") && ++requests <= failures) return Response.json({ message }, { status: 500 });
       if (url.endsWith("pause")) Paused = url.endsWith("/pause");
-      return Response.json({ ApiVersion: "1.45", MinAPIVersion: "1.24", Version: "26.1.5", Arch: "amd64", State: { Paused } });
+      return Response.json({
+        ApiVersion: "1.45",
+        MinAPIVersion: "1.24",
+        Version: "26.1.5",
+        Arch: "amd64",
+        State: { Paused },
+      });
     },
   });
   try {
