@@ -5,7 +5,7 @@ import type { Preview } from "../../additions/deploy/preview.ts";
 import { readList } from "../../client/rest/object.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { cidrsOverlap } from "../../lib/ipv4.ts";
-import { fieldOf } from "../../lib/record.ts";
+import { fieldOf, listAt } from "../../lib/record.ts";
 import type { Cli } from "../cli.ts";
 import { localNodeName } from "./files.ts";
 
@@ -70,7 +70,7 @@ export function rulesThatMissPods(rules: readonly string[], podCidr: string | un
 export function firewallGaps(objects: readonly Manifest["object"][], otherNodes: readonly string[]): string[] {
   const ports = objects
     .filter((object) => fieldOf(object, "spec", "type") === "LoadBalancer")
-    .flatMap((object) => [fieldOf(object, "spec", "ports")].flat())
+    .flatMap((object) => listAt(object, "spec", "ports"))
     .map((port) => fieldOf(port, "port"));
   const portsText = `${ports.length === 1 ? "port" : "ports"} ${ports.join(", ")}`;
   return [
