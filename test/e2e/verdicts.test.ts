@@ -163,8 +163,10 @@ test("a deploy fails while another program has port 80, and the app is healthy o
   expect([code, await curl("shadowed")], stderr).toEqual([1, 202]);
   expect(stderr).toMatch(/port 80\b.*bun/);
   expect(await statusOf("shadowed")).toMatchObject({ health: "down", reason: expect.stringMatching(/port 80\b/) });
+  // Once the node has reported the port, it stays reserved for up to two minutes after the program has exited.
+  await eventually("the node's report", async () => /[",]80\/TCP/.test(await wherry("get nodes -o json")), 60_000);
   otherProgram.kill("SIGKILL");
-  await eventually("the app to respond", async () => (await curl("shadowed")) === 200, 60_000);
+  await eventually("the app to respond", async () => (await curl("shadowed")) === 200, 150_000);
   slowDeploy = deploy("slow", `sleep 120 && ${serve()}`, { timeout: "240s" });
   await eventually("status to follow", async () => (await statusOf("shadowed"))?.health === "healthy", 60_000);
 });
