@@ -151,6 +151,7 @@ async function runCli(): Promise<number> {
     files: realLocalFiles,
     commandRunner: realCommandRunner,
     restic: (await import("./additions/volumes/backup/real/lazy_restic.ts")).lazyRestic(),
+    hostRoutes: async () => (await import("./env/real/host/inspector.ts")).readHostRoutes(),
     hostInspector: {
       inspect: async (options) => (await import("./env/real/host/inspector.ts")).realHostInspector.inspect(options),
       run: async (commandLine) => (await import("./env/real/host/inspector.ts")).realHostInspector.run(commandLine),

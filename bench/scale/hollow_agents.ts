@@ -59,6 +59,7 @@ function hollowHost(nodeName: string, dataDir: string, random: SeededRandom): Se
     kernelFiles: new SimKernelFiles(clock, docker),
     diskStats: new SimDiskStats(),
     listeningPorts: async () => [],
+    hostRoutes: async () => [],
     localNetworks: () => ["198.18.0.0/16"],
     resolveHost: async () => [],
     connectProxy: async () => new SimulatedProxy(clock, random),

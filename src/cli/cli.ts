@@ -6,7 +6,7 @@ import type { CommandRunner } from "../env/command_runner.ts";
 import type { DiffTool } from "../env/diff_tool.ts";
 import type { Disk } from "../env/disk.ts";
 import type { Editor } from "../env/editor.ts";
-import type { HostInspector } from "../env/host_inspector.ts";
+import type { HostInspector, HostRoute } from "../env/host_inspector.ts";
 import type { HttpClient, HttpRelay, HttpServer, WebSocketClient } from "../env/http.ts";
 import type { LocalFiles } from "../env/local_files.ts";
 import type { Pki } from "../env/pki.ts";
@@ -32,6 +32,7 @@ export interface CliEnv {
   readonly tcpServer: TcpServer;
   readonly files: LocalFiles;
   readonly hostInspector: HostInspector;
+  readonly hostRoutes?: () => Promise<readonly HostRoute[]>;
   readonly commandRunner: CommandRunner;
   /** Reads volume backups without a cluster. */
   readonly restic?: Restic;

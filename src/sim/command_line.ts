@@ -90,6 +90,7 @@ export async function runWherry(
     pki: new SimulatedPki(sim.clock),
     httpClient: node.http.client(),
     ...(httpRelay && { httpRelay }),
+    hostRoutes: async () => node.routes,
     restic: node.restic,
     restoreFiles: node.restoreFiles,
     environment: {

@@ -11,6 +11,7 @@ import { httpTransport } from "../client/http_transport.ts";
 import type { Transport } from "../client/transport.ts";
 import { sleep } from "../env/clock.ts";
 import type { Disk } from "../env/disk.ts";
+import type { HostRoute } from "../env/host_inspector.ts";
 import type { HttpClient, HttpRelay, RawConnection, RelayedRequest, RelayedResponse } from "../env/http.ts";
 import { describeError } from "../env/log.ts";
 import { StatusError } from "../kinds/meta/status_error.ts";
@@ -152,6 +153,7 @@ export class SimulatedNode {
   readonly #sim: Simulation;
   readonly #random: SeededRandom;
   readonly #dialer: SimDialer;
+  routes: readonly HostRoute[] = [];
   readonly #pki: SimulatedPki;
   /** The raw connections that the process has opened through HTTP Upgrade requests. */
   readonly #upgradedConnections: RawConnection[] = [];
@@ -305,6 +307,7 @@ export class SimulatedNode {
         kernelFiles: this.kernelFiles,
         diskStats: this.diskStats,
         listeningPorts: async () => [],
+        hostRoutes: async () => this.routes,
         localNetworks: () => ["192.0.2.0/24"],
         resolveHost: async () => [],
         connectProxy: async () => lifetime.bind(this.proxy),

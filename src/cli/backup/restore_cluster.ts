@@ -8,6 +8,7 @@ import { BackupError } from "../../additions/backup/backup_error.ts";
 import { objectNamesInBackup, readNamespaceFromBackup } from "../../additions/backup/objects.ts";
 import { restoreBackup } from "../../additions/backup/restore.ts";
 import { restoredSettingsFile } from "../../additions/backup/restored_settings.ts";
+import { rangeConflict } from "../../additions/diagnosis/findings/preflight.ts";
 import { protectExistingEntries } from "../../additions/installation/data_directory.ts";
 import { findLocalNode } from "../../additions/installation/local_node.ts";
 import { ResticError, type ResticRepository } from "../../additions/volumes/backup/restic.ts";
@@ -37,6 +38,7 @@ import { isReplicated } from "../../kinds/storage/replicated.ts";
 import { formatBytes } from "../../lib/byte_size.ts";
 import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
 import type { Cli } from "../cli.ts";
+import { UsageError } from "../errors.ts";
 import { directoryOf } from "../path.ts";
 import { describeCredentials } from "./restored_credentials.ts";
 
@@ -63,6 +65,8 @@ export async function restoreCluster(cli: Cli, source: RestoreSource, flags: Clu
   const { path, backup, repository } = source;
   const { dataDir, revision } = flags;
   const { manifest } = backup;
+  const conflict = rangeConflict((await env.hostRoutes?.()) ?? [], manifest.settings);
+  if (conflict !== undefined) throw new UsageError(`cannot restore the cluster: ${conflict}`);
   const nodeMap = parseNodeMap(flags.mapNode ?? [], objectNamesInBackup(backup, "nodes", revision));
   const resticRepository = repository && requireRestoreTools(cli).restic.open(repository, new AbortController().signal);
   const inventoryInput = savedInventoryInput(

@@ -6,6 +6,7 @@
 import { z } from "zod";
 import { abortAfter } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
+import type { HostRoute } from "../../env/host_inspector.ts";
 import type { ClientTls } from "../../env/http.ts";
 import { describeError } from "../../env/log.ts";
 import { caHash, parseJoinToken } from "../../wherry_api/cluster/bootstrap_token.ts";
@@ -14,6 +15,7 @@ import { ConfigError } from "../config/settings.ts";
 import { saveClusterUid } from "../datastore/cluster_uid.ts";
 import { fetchCa, requestJoin } from "../members/join.ts";
 import { checkTokenAfterJoin } from "../members/token_flag.ts";
+import type { ServerEnv } from "../server_env.ts";
 import { AgentJoinResponse, AgentSettings, agentPaths } from "../tunnel/agent_protocol.ts";
 import { agentStatePath, assertNotServerOrWitnessDirectory } from "./agent_files.ts";
 
@@ -26,6 +28,8 @@ const AgentState = z.object({ version: z.literal(1), nodeName: z.string(), setti
  */
 const ingressRejoinTimeoutMs = 10_000;
 const probeTimeoutMs = 3000;
+/** Keeps the join request of a host with a large routing table below the size limit. */
+const maxRoutes = 1000;
 
 export const wantsIngress = ({ disable }: Config) => !disable.includes("ingress") && !disable.includes("proxy");
 
@@ -50,12 +54,17 @@ export class AgentIdentity {
   /**
    * Loads the identity, and first joins the cluster if the agent has not joined yet. Throws ConfigError or JoinError.
    */
-  static async open(config: Config, env: IdentityEnv, signal: AbortSignal): Promise<AgentIdentity> {
+  static async open(
+    config: Config,
+    env: IdentityEnv & Pick<ServerEnv, "hostRoutes">,
+    signal: AbortSignal,
+  ): Promise<AgentIdentity> {
     const { dataDir } = config;
     await assertNotServerOrWitnessDirectory(env.disk, dataDir);
     if (!(await env.disk.exists(agentStatePath(dataDir)))) {
       const key = await loadOrCreateKey(dataDir, env);
-      return new AgentIdentity(config, env, key, await join(config, env, key, signal));
+      const routes = (await env.hostRoutes()).slice(0, maxRoutes);
+      return new AgentIdentity(config, env, key, await join(config, env, key, signal, routes));
     }
     const { key, grant } = await load(config, env);
     const tokenWarning = await checkTokenAfterJoin(config, env.disk);
@@ -178,14 +187,20 @@ async function assertServerInSameCluster(
   );
 }
 
-async function join(config: Config, env: IdentityEnv, key: string, signal: AbortSignal): Promise<AgentJoinResponse> {
+async function join(
+  config: Config,
+  env: IdentityEnv,
+  key: string,
+  signal: AbortSignal,
+  routes: HostRoute[] = [],
+): Promise<AgentJoinResponse> {
   const { server, token, nodeName, dataDir } = config;
   if (server === undefined)
     throw new ConfigError(
       "this agent has not joined a cluster yet: start it with --server https://ADDRESS:6443 and --token TOKEN. " +
         'To get a token, run "wherry token create --role agent" on that server',
     );
-  const joiningNode = { nodeName, publicKeyPem: await env.pki.publicKeyOf(key), ingress: wantsIngress(config) };
+  const joiningNode = { nodeName, publicKeyPem: await env.pki.publicKeyOf(key), ingress: wantsIngress(config), routes };
   const grant = await requestJoin(
     { server, token, role: "agent", path: agentPaths.join, joiningNode, responseSchema: AgentJoinResponse },
     env,

@@ -1,5 +1,6 @@
 /** Admits agents to the cluster, issues their certificates, and removes them. */
 
+import { rangeConflict } from "../../additions/diagnosis/findings/preflight.ts";
 import { agentsGroup } from "../../api/rbac/node_authorizer.ts";
 import type { Client } from "../../client/client.ts";
 import { markFormatInUse } from "../../client/stored_formats.ts";
@@ -57,8 +58,10 @@ export class Enrollment {
    * join again with the same key, which renews its certificate and updates its permission to read Ingress Secrets.
    */
   async join(request: AgentJoinRequest): Promise<AgentJoinResponse> {
-    const { datastore, client, ca, log } = this.#options;
-    const { nodeName: name, publicKeyPem: publicKey } = request;
+    const { datastore, client, ca, log, config } = this.#options;
+    const { nodeName: name, publicKeyPem: publicKey, routes = [] } = request;
+    const conflict = rangeConflict(routes, { "cluster-cidr": config.clusterCidr, "service-cidr": config.serviceCidr });
+    if (conflict !== undefined) throw badRequest(conflict);
     // Record that the cluster now stores agent records. This throws if any node runs a release that is too old to
     // support agents.
     await markFormatInUse(client, "agents");

@@ -3,9 +3,11 @@
  * as a member.
  */
 
+import { rangeConflict } from "../../additions/diagnosis/findings/preflight.ts";
 import { adoptCredentials, type CredentialOptions, loadPeerIdentity } from "../../api/credentials.ts";
 import type { Disk } from "../../env/disk.ts";
 import type { Env } from "../../env/env.ts";
+import type { HostRoute } from "../../env/host_inspector.ts";
 import type { EmbeddedStoreOptions } from "../../store/embedded_store.ts";
 import type { RenameGuard } from "../../store/membership/peer_discovery.ts";
 import { containsStore, recoveryDirectory } from "../../store/recovery/recovery.ts";
@@ -25,6 +27,7 @@ import { startWithQuorumRecovery } from "./quorum_recovery.ts";
 export interface EmbeddedDatastoreEnv extends Env {
   /** Wherry's version, such as "0.1.0". */
   readonly version: string;
+  readonly hostRoutes: () => Promise<readonly HostRoute[]>;
   /**
    * Called once if the process must exit: either the store has failed, such as after a disk error, or this server was
    * removed from its cluster (a ConfigError).
@@ -50,6 +53,7 @@ export async function openEmbeddedDatastore(
   const warning = hasJoined ? await checkTokenAfterJoin(config, disk) : undefined;
   if (warning !== undefined) log.warn(warning);
   if (!hasJoined && server === undefined) rejectJoinTokenWithoutServer(config);
+  if (!hasJoined && server !== undefined) await rejectRangeConflict(config, env);
   // If this server joins now, the cluster responds with its member ID and the shared credentials.
   const joinGrant =
     server === undefined || hasJoined
@@ -161,4 +165,13 @@ async function rejectMissingStore(disk: Disk, dataDir: string, directory: string
   throw new ConfigError(
     `${dataDir} belongs to a cluster but contains no store, and starting would create an empty one. Start with the --datastore-endpoint that was used before, restore ${directory} from a backup, or choose an empty --data-dir`,
   );
+}
+
+async function rejectRangeConflict({ clusterCidr, serviceCidr, disable }: Config, env: EmbeddedDatastoreEnv) {
+  if (disable.includes("kubelet") && disable.includes("proxy")) return;
+  const conflict = rangeConflict(await env.hostRoutes(), { "cluster-cidr": clusterCidr, "service-cidr": serviceCidr });
+  if (conflict !== undefined)
+    throw new ConfigError(
+      `cannot join the cluster: ${conflict}. If the cluster has other ranges, set --cluster-cidr and --service-cidr to them`,
+    );
 }

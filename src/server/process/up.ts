@@ -31,7 +31,7 @@ import { realPodFiles } from "../../env/real/fs/pod_files.ts";
 import { realVolumeDirectories } from "../../env/real/fs/volume_directories.ts";
 import { readHostInfo } from "../../env/real/host/host_info.ts";
 import { releaseMemoryWhenIdle } from "../../env/real/host/idle_memory.ts";
-import { realHostInspector } from "../../env/real/host/inspector.ts";
+import { readHostRoutes, realHostInspector } from "../../env/real/host/inspector.ts";
 import { delayJitDuringStartup } from "../../env/real/host/jit_delay.ts";
 import { realKernelFiles } from "../../env/real/host/kernel_files.ts";
 import { createShutdownInhibitor } from "../../env/real/host/shutdown_inhibitor.ts";
@@ -305,6 +305,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
       diskStats: realDiskStats,
       listeningPorts: readListeningPorts,
       readFlows: readKernelFlows,
+      hostRoutes: readHostRoutes,
       localNetworks: hostNetworks,
       localAddresses: hostAddresses,
       resolveHost: publicAddressesOf,

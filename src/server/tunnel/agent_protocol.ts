@@ -47,6 +47,8 @@ export const AgentSyncRequest = z.object({
 export const AgentJoinRequest = AgentSyncRequest.extend({
   nodeName: dnsNameSchema,
   publicKeyPem: z.string().max(1024),
+  /** Sent with the first join, because the agent does not know the cluster's ranges yet. */
+  routes: z.array(z.object({ cidr: z.cidrv4(), hasGateway: z.boolean() })).optional(),
 });
 export type AgentJoinRequest = z.infer<typeof AgentJoinRequest>;
 

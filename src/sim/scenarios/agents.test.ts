@@ -291,6 +291,26 @@ test("a join is rejected if the token, name or data directory is wrong", async (
   });
 });
 
+test.each(["agent", "server"])("a new %s is refused on a LAN in the cluster's ranges, but a member starts", (role) =>
+  simulate(1, async (sim) => {
+    const { server, flags, complete, outcome, admin } = await oneServer(sim);
+    const options = { name: "n2", address: "192.0.2.2", sharedNetwork: server.sharedNetwork, flags };
+    const node = role === "agent" ? await createAgent(sim, server, 1) : new SimulatedNode(sim, options);
+    const startWithRoute = async (cidr: string) => {
+      node.routes = [{ cidr, hasGateway: false }];
+      const result = await outcome(node.start());
+      if (result === "ok") await complete(node.server.ready);
+      await complete(node.stop());
+      return result;
+    };
+    expect(await startWithRoute("10.42.0.0/24")).toContain("inside the cluster's address range for pods");
+    expect(await startWithRoute("10.43.0.0/16")).toContain("inside the cluster's address range for Services");
+    expect((await complete(admin().list(nodeKind))).items).toHaveLength(1);
+    expect(await startWithRoute("10.0.0.0/8")).toBe("ok");
+    expect(await startWithRoute("10.42.0.0/24")).toBe("ok");
+  }),
+);
+
 test("a partitioned agent keeps restarting crashed containers", async () => {
   await simulate(4, async (sim) => {
     const { server, complete, admin, runPod, join, until, readiness } = await oneServer(sim);

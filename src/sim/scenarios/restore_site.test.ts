@@ -212,6 +212,16 @@ test("a restored cluster writes nothing to the original's destination until it a
     expect((await run("status")).stdout).toContain("last taken");
   }));
 
+test("a cluster is not restored on a host whose LAN is in the cluster's ranges", () =>
+  simulate(1, async (sim) => {
+    const { node, run } = await backUpShopAndReplaceHost(sim);
+    node.routes = [{ cidr: "10.42.0.0/24", hasGateway: false }];
+    const stderr = expect.stringContaining("inside the cluster's address range for pods");
+    expect(await run("restore /mnt/backups")).toMatchObject({ code: 2, stderr });
+    node.routes = [];
+    expect(await run("restore /mnt/backups")).toMatchObject({ code: 0 });
+  }));
+
 test("a restore under another node name changes Jobs and old ReplicaSets too", () =>
   simulate(1, async (sim) => {
     const old = await startShop(sim);

@@ -59,6 +59,23 @@ export function rangeFindings({ routes }: Pick<HostDiagnostics, "routes">, setti
   });
 }
 
+/**
+ * Why a host with these routes must not become a node of an existing cluster. A network that is wider than a range is
+ * no reason, because most of it stays reachable and the cluster's ranges can no longer be chosen.
+ */
+export function rangeConflict(routes: readonly HostRoute[], settings: NodeSettings): string | undefined {
+  for (const { flag, defaultRange, purpose } of ranges) {
+    const range = settings[flag] ?? defaultRange;
+    const route = routes.find(({ cidr }) => cidrsOverlap(cidr, range) && prefixLength(cidr) >= prefixLength(range));
+    if (route !== undefined)
+      return (
+        `this host has a route to ${route.cidr}, which is inside the cluster's address range for ${purpose} (${range}), ` +
+        "so the host would be cut off from that network. Move that network to other addresses, or use another host"
+      );
+  }
+  return undefined;
+}
+
 export function firewallFindings({ firewall }: HostDiagnostics): Finding[] {
   if (firewall === undefined) return [];
   const openPortCommand = { firewalld: "firewall-cmd --permanent --add-port=", ufw: "ufw allow " }[firewall];

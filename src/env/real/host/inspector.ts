@@ -8,6 +8,7 @@ import type {
   DockerDiagnostics,
   HostDiagnostics,
   HostInspector,
+  HostRoute,
   Listener,
   MemoryDiagnostics,
 } from "../../host_inspector.ts";
@@ -19,6 +20,12 @@ import { run } from "./run_tool.ts";
 
 const readTextOrEmpty = (path: string) => readFile(path, "utf8").catch(() => "");
 
+export const readHostRoutes = (): Promise<HostRoute[]> =>
+  run("ip", ["-4", "route", "show"]).then(
+    ({ stdout }) => parseRoutes(stdout),
+    () => [],
+  );
+
 export const realHostInspector: HostInspector = {
   async inspect({ dataDir, dockerHost, skipsProcesses }) {
     const docker = await inspectDocker(dockerHost);
@@ -29,10 +36,7 @@ export const realHostInspector: HostInspector = {
       isClockSynchronised(),
       readTextOrEmpty("/etc/docker/daemon.json"),
       skipsProcesses ? { listening: [], inotify: undefined } : inspectListenersAndInotify(),
-      run("ip", ["-4", "route", "show"]).then(
-        ({ stdout }) => stdout,
-        () => "",
-      ),
+      readHostRoutes(),
     ]);
     return {
       hostName: hostname(),
@@ -44,7 +48,7 @@ export const realHostInspector: HostInspector = {
       dockerSetsGogc: await isGogcSetForDocker(),
       ...listenersAndInotify,
       units: inspectUnits(),
-      routes: parseRoutes(routes),
+      routes,
       missingPrograms: findMissingPrograms(["nft", "ip", "nsenter"]),
       hasGit: findProgram("git") !== undefined,
       hasBuildx: findBuildx() !== undefined,
