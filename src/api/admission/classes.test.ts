@@ -86,6 +86,25 @@ describe("a PersistentVolumeClaim", () => {
     expect(valueAt(await cluster.create("persistentvolumeclaims", classlessClaim), "spec.storageClassName")).toBe("");
   });
 
+  test("accepts a failover setting only if its class is replicated", async () => {
+    await createStorageClass("local", true);
+    await createClusterScoped("storageclasses", "copied", { provisioner: "replicated.wherry.io" });
+    const annotations = { "wherry.io/failover-after": "30s" };
+    const create = (storageClassName?: string) =>
+      cluster.create("persistentvolumeclaims", {
+        ...claim("1Gi", { storageClassName }),
+        metadata: { name: `of-${storageClassName}-class`, annotations },
+      });
+    for (const name of [undefined, "local", ""])
+      expect((await rejectionOf(create(name))).message).toContain("is not replicated");
+    await create("copied");
+    await create("later");
+    await cluster.create("persistentvolumeclaims", claim());
+    const patch = { metadata: { annotations } };
+    const annotating = cluster.patch("persistentvolumeclaims", "data", "application/merge-patch+json", patch);
+    expect((await rejectionOf(annotating)).message).toContain("is not replicated");
+  });
+
   test("can be expanded only if its class allows expansion", async () => {
     await createStorageClass("grows", false);
     await createStorageClass("stays", false);

@@ -34,7 +34,7 @@ import { PodSecurity } from "./pod_security/pod_security.ts";
 import { Priority } from "./priority.ts";
 import { RuntimeClassAdmission } from "./runtime_class.ts";
 import { ServiceAccountAdmission } from "./service_account.ts";
-import { ClaimResize, storageObjectInUseProtection } from "./storage_objects.ts";
+import { ClaimFailover, ClaimResize, storageObjectInUseProtection } from "./storage_objects.ts";
 import { ValidatingPolicies } from "./validating_policies.ts";
 import { ValidatingWebhooks } from "./validating_webhooks.ts";
 import { WebhookSource } from "./webhook_source.ts";
@@ -86,6 +86,7 @@ export function standardPlugins(
     new DefaultClass(defaultStorageClassConfig, storageClasses),
     storageObjectInUseProtection,
     new ClaimResize(storageClasses),
+    new ClaimFailover(storageClasses),
     new RuntimeClassAdmission(watchObjects(runtimeClassKind)),
     new DefaultClass(defaultIngressClassConfig, watchObjects(ingressClassKind)),
     ...extraPlugins,

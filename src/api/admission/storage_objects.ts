@@ -1,4 +1,6 @@
 import { compareQuantities, parseQuantity } from "../../kinds/machinery/quantity.ts";
+import { failoverAfterAnnotation, replicatedDriver } from "../../kinds/storage/failover_setting.ts";
+import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
 import { isRecord } from "../../lib/record.ts";
 import type { Fields } from "../registry/object.ts";
 import type { WatchedObjects } from "../registry/watch/watched_objects.ts";
@@ -49,6 +51,41 @@ export class ClaimResize implements AdmissionPlugin {
         throw admissionForbidden(
           request,
           "only dynamically provisioned pvc can be resized and the storageclass that provisions the pvc must support resize",
+        );
+    };
+    const loading = this.#classes.ensureLoaded();
+    return loading ? loading.then(check) : check();
+  }
+}
+
+/** Rejects a failover setting on a claim that is not replicated, where it would have no effect. */
+export class ClaimFailover implements AdmissionPlugin {
+  readonly name = "PersistentVolumeClaimFailover";
+  readonly #classes: WatchedObjects;
+
+  constructor(classes: WatchedObjects) {
+    this.#classes = classes;
+  }
+
+  validate(request: AdmissionRequest): void | Promise<void> {
+    const { kind, subresource, object, old } = request;
+    if (kind.group !== "" || kind.plural !== "persistentvolumeclaims" || subresource !== undefined) return;
+    const value = object?.metadata.annotations?.[failoverAfterAnnotation];
+    const oldAnnotations = old?.metadata.annotations ?? {};
+    if (object === undefined || value === undefined || value === oldAnnotations[failoverAfterAnnotation]) return;
+    const check = () => {
+      const name = classOf(object);
+      const provisioner =
+        oldAnnotations[volumeAnnotations.provisioner] ?? this.#classes.byName().get(name)?.provisioner;
+      if (provisioner === replicatedDriver) return;
+      const rule = `${failoverAfterAnnotation} needs a replicated volume`;
+      // A claim may be created before its class.
+      if (provisioner === undefined && name !== "")
+        request.warnings.push(`${rule}, and class "${name}" does not exist`);
+      else
+        throw admissionForbidden(
+          request,
+          `${rule}, and class "${name}" is not replicated. Remove the annotation, or use a replicated class`,
         );
     };
     const loading = this.#classes.ensureLoaded();

@@ -2,7 +2,6 @@
 import type { Errors } from "../machinery/validation.ts";
 import { invalidValue } from "../meta/status_error.ts";
 import { parseGoDurationMs } from "../meta/timestamp.ts";
-import { volumeAnnotations } from "./volume_annotations.ts";
 
 /** The provisioner of the class, and the CSI driver name of its volumes. The driver is built into the kubelet. */
 export const replicatedDriver = "replicated.wherry.io";
@@ -19,13 +18,11 @@ export const fencingMs = 30_000;
 
 type StringMap = Readonly<Record<string, string>>;
 
-/** Validates a changed `failoverAfterAnnotation` of a claim. */
+/** Validates a changed `failoverAfterAnnotation` of a claim. Admission checks the claim's class. */
 export function checkFailoverAnnotation(annotations: StringMap = {}, old: StringMap = {}): Errors {
   const value = annotations[failoverAfterAnnotation];
   if (value === undefined || value === old[failoverAfterAnnotation]) return [];
   const path = `metadata.annotations[${failoverAfterAnnotation}]`;
-  if ((old[volumeAnnotations.provisioner] ?? replicatedDriver) !== replicatedDriver)
-    return [invalidValue(path, value, "only a replicated volume can fail over")];
   if (value === "never" || (parseGoDurationMs(value) ?? 0) >= fencingMs) return [];
   return [invalidValue(path, value, `must be "never", or a duration of at least ${fencingMs / 1000}s, such as "60s"`)];
 }
