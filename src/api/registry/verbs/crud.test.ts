@@ -1,5 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { StoreError } from "../../../store/store.ts";
+import { restoreIdentity } from "../../admission/matching.ts";
 import { admin, rejectionOf, TestCluster, valueAt } from "../cluster.test_support.ts";
 
 const configMap = (name: string, data: Record<string, string> = {}) => ({
@@ -574,5 +575,28 @@ describe("authorization", () => {
       cluster.core.call({ ...request, resource: { group: "", version: "v1", plural: "pots" } }),
     );
     expect([error.code, error.message]).toEqual([404, "the server could not find the requested resource"]);
+  });
+});
+
+describe("a cluster restore", () => {
+  const podSpec = (node: string, command: string) => ({
+    restartPolicy: "Never",
+    nodeSelector: { "kubernetes.io/hostname": node },
+    containers: [{ name: "a", image: "a", command: [command] }],
+  });
+
+  test.each<[string, (spec: object) => object]>([
+    ["pods", (spec) => ({ spec })],
+    ["jobs", (spec) => ({ spec: { template: { spec } } })],
+    ["controllerrevisions", (spec) => ({ revision: 1, data: { spec: { template: { spec } } } })],
+  ])("can change the node of %s, but no other immutable field", async (plural, around) => {
+    const cluster = await TestCluster.started();
+    await cluster.create(plural, { metadata: { name: "a" }, ...around(podSpec("n1", "run")) });
+    const patch = (spec: object, identity = restoreIdentity) =>
+      cluster.patch(plural, "a", "application/merge-patch+json", around(spec), { identity });
+    const { nodeSelector } = podSpec("n2", "run");
+    expect((await rejectionOf(patch({ nodeSelector }, admin))).code).toBe(422);
+    expect((await rejectionOf(patch(podSpec("n2", "other")))).code).toBe(422);
+    await patch({ nodeSelector });
   });
 });

@@ -2,7 +2,7 @@ import type { AnyKind } from "../../../kinds/kind.ts";
 import { errorsBlockingUpdate } from "../../../kinds/machinery/ratchet.ts";
 import { metadataWarnings, validateMetadataUpdate } from "../../../kinds/meta/metadata_validation.ts";
 import { badRequest, conflict, invalid, notFound, validateWithErrorLimit } from "../../../kinds/meta/status_error.ts";
-import { isRecord } from "../../../lib/record.ts";
+import { fieldOf, isRecord } from "../../../lib/record.ts";
 import {
   type AdmissionRequest,
   admissionRequest,
@@ -227,10 +227,8 @@ async function admitAndValidate(
   if (request.part === "main") kind.prepareForUpdate?.(desired, old, registry.clock.now());
   else kind.prepareForStatusUpdate?.(desired, old, registry.clock.now());
   updateGeneration(kind, desired, old);
-  // A cluster restore may change immutable fields, because a Job's template can name a node that is gone.
-  const isRestore = scope.identity === restoreIdentity && request.part === "main";
   const context = {
-    ...(!isRestore && { old }),
+    old: scope.identity === restoreIdentity ? withPlacementOf(desired, old) : old,
     subresource: request.subresource,
     nowMs: registry.clock.now(),
     warnings: isFirstAttempt ? request.warnings : [],
@@ -252,6 +250,21 @@ async function admitAndValidate(
       request.warnings.push(...(kind.warnings?.(desired, old) ?? []));
   }
   return admission.storeComparisons;
+}
+
+/** Where a pod, a Job and a ControllerRevision have their immutable pod spec. */
+const podSpecPaths = [["spec"], ["spec", "template", "spec"], ["data", "spec", "template", "spec"]];
+
+/** Returns `old` with the node selection of `desired`, which a cluster restore changes if it renames a node. */
+function withPlacementOf(desired: ApiObject, old: StoredObject): StoredObject {
+  const result = draftOf(old);
+  for (const path of podSpecPaths) {
+    const [from, to] = [fieldOf(desired, ...path), fieldOf(result, ...path)];
+    if (!isRecord(from) || !isRecord(to) || !Array.isArray(to.containers)) continue;
+    for (const field of ["nodeName", "nodeSelector", "affinity"]) if (field in from) to[field] = from[field];
+  }
+  // Safe cast: the metadata is that of the stored object.
+  return result as StoredObject;
 }
 
 /** Restores the metadata that an update cannot change. */
