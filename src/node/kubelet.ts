@@ -20,7 +20,7 @@ import { ImageExchange } from "./images/exchange.ts";
 import { createKeptImagesReader } from "./images/kept_images.ts";
 import { ImageOrigins } from "./images/origins.ts";
 import { noImagePeers } from "./images/peers.ts";
-import { listWorkloadImages } from "./images/workload_images.ts";
+import { imagesNamedByWorkloads } from "./images/workload_images.ts";
 import type { KubeletOptions } from "./kubelet_options.ts";
 import { KubeletRequestHandler } from "./kubelet_request_handler.ts";
 import { KubeletRoot } from "./kubelet_root.ts";
@@ -97,7 +97,7 @@ export function createKubelet(options: KubeletOptions): Kubelet {
   const imageOrigins = options.imageOrigins ?? new ImageOrigins(files, options.dataDir, runtime);
   const listNeededImages = createKeptImagesReader(
     options.adminClient ?? client,
-    options.listWorkloadImages ?? (() => listWorkloadImages(client)),
+    options.imagesNamedByWorkloads ?? ((images) => imagesNamedByWorkloads(client, images)),
     clock,
   );
   const peers = options.imagePeers ?? noImagePeers;

@@ -73,8 +73,8 @@ export interface KubeletOptions {
   readonly policies?: PolicyGate;
   /** Absent if there are no other nodes to fetch images from. */
   readonly imagePeers?: ImagePeers;
-  /** Lists the images that the cluster's workloads name (default: with `client`). */
-  readonly listWorkloadImages?: () => Promise<readonly string[]>;
+  /** Returns those of the images that the cluster's workloads name (default: with `client`). */
+  readonly imagesNamedByWorkloads?: (images: readonly string[], signal: AbortSignal) => Promise<readonly string[]>;
   /** Records which images this node has pulled. The kubelet shares this record with the backup code. */
   readonly imageOrigins?: ImageOrigins;
   /**

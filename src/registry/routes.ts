@@ -68,7 +68,7 @@ export const routes: readonly Route[] = [
     ["POST /wherry/v1/agent/certificate", "agents", agentCertificate, "Renews the agent's certificate"],
     ["POST /wherry/v1/agent/volumes", "agents", agentCertificate, "Calls another node about a volume that the agent holds, replicates or receives"],
     ["GET /wherry/v1/agent/pods", "agents", agentCertificate, "Lists the labels, IPs and ports of all pods, for NetworkPolicies"],
-    ["GET /wherry/v1/agent/images", "agents", agentCertificate, "Lists the names of all workloads' images, which the agent does not remove"],
+    ["POST /wherry/v1/agent/images", "agents", agentCertificate, "Returns those of the agent's images that a workload names, which the agent does not remove"],
     ["GET /wherry/v1/image", "nodes", "A server, or an agent with a pod that uses the image", "Downloads an image from this server"],
 
     ["GET /wherry/v1/history", "signed-in", "`list` on `events`; log lines need `get` on `pods/log`", "Returns a namespace's past events"],

@@ -61,10 +61,10 @@ export interface ImageGcOptions {
   readonly origins: ImageOrigins;
   readonly settings: ImageGcSettings;
   /**
-   * Lists the IDs, digests and names of the images that workloads and rollbacks need. If the list cannot be read,
-   * this resolves to undefined and no image is removed.
+   * Lists the IDs, digests and names of the images that workloads and rollbacks need, at least those among `present`.
+   * If the list cannot be read, this resolves to undefined and no image is removed.
    */
-  listNeededImages(): Promise<readonly string[] | undefined>;
+  listNeededImages(present: readonly string[]): Promise<readonly string[] | undefined>;
   readonly clock: Clock;
   readonly log: Log;
 }
@@ -101,20 +101,20 @@ export class ImageGc {
 
   async #excludeNeededImages(images: readonly UnusedImage[]): Promise<UnusedImage[]> {
     const { runtime, origins, listNeededImages } = this.#options;
-    const references = images.length === 0 ? undefined : await listNeededImages();
-    if (references === undefined) return [];
-    const kept = new Set(references.flatMap((reference) => [reference, normalizedName(reference)]));
-    const keptIds = new Set<string>();
+    if (images.length === 0) return [];
+    const namesById = new Map<string, string[]>();
     for (const image of await runtime.listImages()) {
       // Docker knows no digest for an image that was copied from another node. Wherry records the digest in `origins`,
       // so check that digest too.
       const recordedDigests = await Promise.all(
         image.tags.map(async (tag) => (await origins.policy(image, tag)).digest ?? tag),
       );
-      const names = [...image.tags, ...(image.digests ?? []), ...recordedDigests];
-      if (kept.has(image.id) || names.some((name) => kept.has(normalizedName(name)))) keptIds.add(image.id);
+      namesById.set(image.id, [image.id, ...image.tags, ...(image.digests ?? []), ...recordedDigests]);
     }
-    return images.filter(({ id }) => !keptIds.has(id));
+    const references = await listNeededImages([...new Set([...namesById.values()].flat())]);
+    if (references === undefined) return [];
+    const kept = new Set(references.map(normalizedName));
+    return images.filter(({ id }) => !namesById.get(id)?.some((name) => kept.has(normalizedName(name))));
   }
 
   async #listUnused(): Promise<UnusedImage[]> {

@@ -10,14 +10,21 @@ import type { PodSpec } from "../../kinds/core/pod/spec.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import { replicationControllerKind } from "../../kinds/core/replication_controller.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
+import { normalizedName } from "./reference.ts";
 
 const imagesOf = (spec: DeepReadonly<PodSpec> | undefined): string[] => [
   ...[...(spec?.containers ?? []), ...(spec?.initContainers ?? [])].flatMap(({ image }) => image ?? []),
   ...(spec?.volumes ?? []).flatMap(({ image }) => image?.reference ?? []),
 ];
 
+/** Returns those of a node's image names, digests and IDs that a workload names. */
+export async function imagesNamedByWorkloads(client: Client, images: readonly string[]): Promise<string[]> {
+  const named = new Set((await listWorkloadImages(client)).map(normalizedName));
+  return images.filter((image) => named.has(normalizedName(image)));
+}
+
 /** Leaves out what cannot start again: finished pods and Jobs, and a Deployment's old revisions. */
-export async function listWorkloadImages(client: Client): Promise<string[]> {
+async function listWorkloadImages(client: Client): Promise<string[]> {
   const workloads = [
     ...(await client.listAll(deploymentKind)).items,
     ...(await client.listAll(statefulSetKind)).items,

@@ -21,13 +21,7 @@ import type { NodeAccess } from "../node/node_access.ts";
 import { type RunningNode, startNode } from "../node/start_node.ts";
 import type { Server } from "../running_server.ts";
 import type { ServerEnv } from "../server_env.ts";
-import {
-  AgentCertificate,
-  AgentImagesResponse,
-  AgentSettings,
-  agentPaths,
-  clonedReason,
-} from "../tunnel/agent_protocol.ts";
+import { AgentCertificate, AgentImages, AgentSettings, agentPaths, clonedReason } from "../tunnel/agent_protocol.ts";
 import { fetchViaTunnel } from "../tunnel/http_stream.ts";
 import { operationResponseBody } from "../tunnel/operation_stream.ts";
 import { offlineCacheDirectory } from "./agent_files.ts";
@@ -159,13 +153,14 @@ function createNodeAccess(pool: ServerPool, cache: OfflineCache, settings: Agent
         return tunnelClient(server).fetch(url, { signal });
       },
     }),
-    async listWorkloadImages() {
-      const server = await pool.preferredServer();
-      const response = await tunnelClient(server).fetch(`${server.url}${agentPaths.images}`);
+    async imagesNamedByWorkloads(images, signal) {
+      const { tunnel } = await pool.preferredServer();
+      const init = { method: "POST", body: JSON.stringify({ images }), signal };
+      const response = await fetchViaTunnel(tunnel, "api", agentPaths.images, init);
       const text = await response.text();
       // A server of an earlier release does not know the route.
       if (response.status === 403 || response.status === 404) return [];
-      return AgentImagesResponse.parse(JSON.parse(text)).images;
+      return AgentImages.parse(JSON.parse(text)).images;
     },
     localServer: undefined,
     podCidr: async () => settings.podCidr,

@@ -2,7 +2,7 @@
 
 import { errorResponse, jsonResponse } from "../../api/http/respond.ts";
 import { pullStream } from "../../api/http/streams/pull_stream.ts";
-import { readJson } from "../../api/http/wherry/json_body.ts";
+import { describeIssues, type JsonBodyOptions, readJson } from "../../api/http/wherry/json_body.ts";
 import { operationResponse } from "../../api/http/wherry/volume_route.ts";
 import { storeUnavailable } from "../../api/registry/storage/object_storage.ts";
 import type { RunNodeOperation } from "../../api/volume_service.ts";
@@ -10,11 +10,12 @@ import type { Client } from "../../client/client.ts";
 import type { Clock } from "../../env/clock.ts";
 import { type HttpHandler, notifyWritten, type Peer, type ProtocolSwitch, whenWritten } from "../../env/http.ts";
 import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
-import { listWorkloadImages } from "../../node/images/workload_images.ts";
+import { imagesNamedByWorkloads } from "../../node/images/workload_images.ts";
 import { Tunnel } from "../../protocols/tunnel/tunnel.ts";
 import { StoreError } from "../../store/store.ts";
 import { checkJoinToken } from "../members/join_tokens.ts";
 import {
+  AgentImages,
   AgentJoinRequest,
   AgentOperationCall,
   AgentSyncRequest,
@@ -43,6 +44,12 @@ export interface AgentRoutesOptions {
   readonly client: Client;
   readonly clock: Clock;
 }
+
+/** Has room for several thousand images. */
+const imagesBodyOptions: JsonBodyOptions = {
+  maxBytes: 2 * 1024 * 1024,
+  createError: (issues) => badRequest(describeIssues(issues)),
+};
 
 /** Wraps the `api` handler with the routes for agents. The requests of all other clients pass through unchanged. */
 export function withAgentRoutes(api: HttpHandler, options: AgentRoutesOptions): HttpHandler {
@@ -74,8 +81,10 @@ export function withAgentRoutes(api: HttpHandler, options: AgentRoutesOptions): 
       }
       case `GET ${agentPaths.pods}`:
         return servePolicyPods(client, url.searchParams);
-      case `GET ${agentPaths.images}`:
-        return jsonResponse(200, { images: await listWorkloadImages(client) });
+      case `POST ${agentPaths.images}`: {
+        const { images } = await readJson(request, AgentImages, imagesBodyOptions);
+        return jsonResponse(200, { images: await imagesNamedByWorkloads(client, images) });
+      }
       default:
         return (await options.routeSecrets.serve(agent.name, request.method, url)) ?? api.fetch(request, peer);
     }

@@ -28,8 +28,8 @@ export interface NodeAccess {
   readonly imagePeers: ImagePeers;
   /** The API port and all other TCP ports of the server process on this host. Undefined on an agent. */
   readonly localServer: { readonly apiPort: number; readonly ports: readonly number[] } | undefined;
-  /** The images that the cluster's workloads name. */
-  listWorkloadImages(): Promise<readonly string[]>;
+  /** Returns those of the images that the cluster's workloads name. */
+  imagesNamedByWorkloads(images: readonly string[], signal: AbortSignal): Promise<readonly string[]>;
   /** This node's part of the cluster CIDR. */
   podCidr(): Promise<string>;
   /** Resolves if a quorum of servers is reachable from this node. */

@@ -1,7 +1,7 @@
 /** Connects the node components of a server to its own API. */
 
 import { namespaceKind } from "../../kinds/core/namespace.ts";
-import { listWorkloadImages } from "../../node/images/workload_images.ts";
+import { imagesNamedByWorkloads } from "../../node/images/workload_images.ts";
 import type { ApiServer } from "../api/api_server.ts";
 import type { Config } from "../config/config.ts";
 import type { Datastore } from "../members/membership.ts";
@@ -33,7 +33,7 @@ export function serverAccess(
     policyClient: api.admin,
     client: api.admin,
     imagePeers: serverImagePeers(rpc, servers),
-    listWorkloadImages: () => listWorkloadImages(api.admin),
+    imagesNamedByWorkloads: (images) => imagesNamedByWorkloads(api.admin, images),
     localServer: { apiPort, ports: serverPortsOf(config, apiPort) },
     podCidr: () => podCidrs.allocate(config.nodeName),
     // A server may keep its load balancer addresses only while it can reach a quorum. Check that with a linearizable

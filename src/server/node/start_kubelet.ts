@@ -114,7 +114,7 @@ export async function startKubelet(
     networkClient: access.proxyClient,
     runtime: await withImageVolumes({ access, pods, runtime, trash }, config, env, lifecycle),
     imagePeers: access.imagePeers,
-    listWorkloadImages: () => access.listWorkloadImages(),
+    imagesNamedByWorkloads: (images, signal) => access.imagesNamedByWorkloads(images, signal),
     imageOrigins,
     lastFrozenMs: (podUid) => fence.lastFrozenMs(podUid),
     paused: env.freezer,

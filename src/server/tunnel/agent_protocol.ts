@@ -18,7 +18,7 @@ export const agentPaths = {
   volumes: "/wherry/v1/agent/volumes",
   /** Lists and watches all pods, reduced to what NetworkPolicies need. */
   pods: "/wherry/v1/agent/pods",
-  /** Lists the images that workloads name, which garbage collection keeps. */
+  /** Returns those of the agent's images that workloads name, which garbage collection keeps. */
   images: "/wherry/v1/agent/images",
 } as const;
 
@@ -37,7 +37,8 @@ export const clonedReason = "AgentCloned";
  */
 export const hostIdHeader = "wherry-host";
 
-export const AgentImagesResponse = z.object({ images: z.array(z.string()) });
+/** The request and the response of `agentPaths.images`. */
+export const AgentImages = z.object({ images: z.array(z.string()) });
 
 export const AgentSyncRequest = z.object({
   /** Whether the agent serves Ingresses. If false, the agent loses the right to read Ingress Secrets. */

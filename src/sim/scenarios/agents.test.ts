@@ -183,7 +183,15 @@ test("an agent reads only what its pods and its proxy need, and writes only its 
       expect([path, (await requestAsAgent(ingressAgent, path)).status]).toEqual([path, 403]);
     const pods = await complete((await requestAsAgent(ingressAgent, "/wherry/v1/agent/pods")).text());
     expect([pods.includes('"other"'), pods.includes("hunter2")]).toEqual([true, false]);
-    expect(await complete((await requestAsAgent(ingressAgent, "/wherry/v1/agent/images")).text())).toContain("nginx");
+    const namedAmong = async (...images: string[]) => {
+      const init = { method: "POST", body: JSON.stringify({ images }) };
+      return complete((await requestAsAgent(ingressAgent, "/wherry/v1/agent/images", init)).json());
+    };
+    expect(await namedAmong("unused:1")).toEqual({ images: [] });
+    expect(await namedAmong("unused:1", "docker.io/library/nginx:1")).toEqual({
+      images: ["docker.io/library/nginx:1"],
+    });
+    expect((await requestAsAgent(ingressAgent, "/wherry/v1/agent/images")).status).toBe(403);
     // To enforce the NetworkPolicy above, an agent must be able to watch the pods of all nodes. The next pod starts
     // only if that watch works.
     await runPod("policed", "a2");
