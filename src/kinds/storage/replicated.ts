@@ -129,6 +129,10 @@ const ReplicaRecord = z.object({
   failoverBlocked: z.optional(z.string()),
   /** Why the volume's workloads would not start on the standby, and the remedy. */
   standbyObstacle: z.optional(z.string()),
+  /** True if `standbyObstacle` is only a fetch of an image that has recently begun. */
+  standbyIsFetching: z.optional(z.boolean()),
+  /** The epoch in which the holder has found that its pool lacks the volume. It counts only in the state Behind. */
+  dataLostInEpoch: z.optional(z.int()),
   /**
    * The sorted names of all volumes in this volume's group, including this volume. Absent if the volume is used alone.
    */
@@ -227,12 +231,6 @@ export function whyNotMountable(record: ReplicaRecord | undefined, nodeName: str
   if (state === "Promoting") return `node ${holder} is still taking it over${reason ? `: ${reason}` : ""}`;
   return undefined;
 }
-
-/** The part of a record's `reason` by which the holder reports that its pool lacks the volume. */
-export const lostDataReason = (holder: string): string => `node ${holder} has lost the data`;
-
-/** The part of a record's `standbyObstacle` by which the standby reports a fetch that has only recently begun. */
-export const stillFetchingText = "is still fetching the image";
 
 /** Whether this record allows the node to renew its lease. The record must come from a linearizable read. */
 export function grantsLease(record: ReplicaRecord | undefined, nodeName: string): boolean {

@@ -1,7 +1,6 @@
 /** Gets images onto this node before a pod needs them here. See "Fetching in advance" in DESIGN.md. */
 import { abortAfter, type Clock, sleep } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
-import { stillFetchingText } from "../../kinds/storage/replicated.ts";
 import { builtImagePrefix } from "../../wherry_api/deploy/built_images.ts";
 import type { ContainerRuntime, RegistryCredentials } from "../container/runtime.ts";
 import type { ImageExchange } from "./exchange.ts";
@@ -36,6 +35,8 @@ export interface WantedImage {
 export interface PrefetchState {
   /** Completes the sentence "node n2 ...". */
   readonly problem?: string | undefined;
+  /** True if `problem` is only a fetch that has recently begun. */
+  readonly isRecentFetch?: boolean | undefined;
   readonly isFetching: boolean;
 }
 
@@ -138,11 +139,10 @@ export class ImagePrefetcher {
     ]);
     waited.abort();
     const fetchingForMs = isFetching ? clock.monotonicMs() - sinceMs : 0;
-    const slowness = fetchingForMs < overdueFetchMs ? stillFetchingText : "needs more than a minute to fetch the image";
-    return {
-      isFetching,
-      problem: entry.problem ?? (fetchingForMs >= slowFetchMs ? `${slowness} ${wanted.image}` : undefined),
-    };
+    if (entry.problem !== undefined || fetchingForMs < slowFetchMs) return { isFetching, problem: entry.problem };
+    const isRecentFetch = fetchingForMs < overdueFetchMs;
+    const slowness = isRecentFetch ? "is still fetching" : "needs more than a minute to fetch";
+    return { isFetching, isRecentFetch, problem: `${slowness} the image ${wanted.image}` };
   }
 
   /** Identifies this node's image of that name, even if the node does not offer it. */

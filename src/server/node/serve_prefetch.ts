@@ -5,14 +5,14 @@ import {
   replaceImageOperation,
 } from "../../additions/volumes/groups/images.ts";
 import type { Client } from "../../client/client.ts";
-import type { ImagePrefetcher } from "../../node/images/prefetcher.ts";
+import type { ImagePrefetcher, PrefetchState } from "../../node/images/prefetcher.ts";
 import { readPullCredentials } from "../../node/pod/sources.ts";
 
 /** `prefetcher` resolves when the kubelet exists, which is after the handlers must be registered. */
 export function servePrefetch(handlers: OperationHandlers, client: Client, prefetcher: Promise<ImagePrefetcher>): void {
   handlers.handle(fetchImagesOperation, async ({ images, from, isFromDown, waitMs, skipsBackOff = false }) => {
     const states = await Promise.all(
-      images.map(async ({ pullSecrets, isOptional, ...wanted }) => {
+      images.map(async ({ pullSecrets, isOptional, ...wanted }): Promise<PrefetchState> => {
         const owner = {
           metadata: { namespace: wanted.namespace },
           spec: { imagePullSecrets: pullSecrets.map((name) => ({ name })) },
@@ -26,8 +26,9 @@ export function servePrefetch(handlers: OperationHandlers, client: Client, prefe
         return isOptional ? { isFetching: false, problem: undefined } : state;
       }),
     );
+    const troubled = states.filter(({ problem }) => problem !== undefined);
     return {
-      problem: states.find(({ problem }) => problem !== undefined)?.problem,
+      ...(troubled.find(({ isRecentFetch }) => !isRecentFetch) ?? troubled[0]),
       isFetching: states.some(({ isFetching }) => isFetching),
     };
   });

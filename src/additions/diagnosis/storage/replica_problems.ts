@@ -14,11 +14,9 @@ import { timeMs } from "../../../kinds/meta/timestamp.ts";
 import {
   estimateReplicationLagMs,
   isReplicated,
-  lostDataReason,
   type ReplicaRecord,
   replicaAnnotation,
   replicationParameters,
-  stillFetchingText,
 } from "../../../kinds/storage/replicated.ts";
 import { humanDuration } from "../../../lib/duration.ts";
 import { isOutOfService, isRuntimeDown } from "../../../wherry_api/node/runtime_down.ts";
@@ -141,7 +139,7 @@ function outageOf(protection: VolumeProtection, input: ReplicaInput): Outage | u
       remedyCommand: wherryCommand(["get", "nodes"]),
       hint: "if it takes longer, check that the other node is ready",
     };
-  if (state === "Behind" && reason?.includes(lostDataReason(holder)))
+  if (state === "Behind" && record.dataLostInEpoch === record.epoch)
     return {
       id: "VolumeOnLostNode",
       summary: `the node ${holder} does not have the data of the PVC ${about}: its disk was lost, or a new server has its name`,
@@ -213,9 +211,8 @@ function riskFindings(protection: VolumeProtection, record: ReplicaRecord, input
         : `${wherryCommand(["volume", "copies", claim], namespace)}   # copying resumes after you fix the cause`,
     );
   }
-  // An ordinary deploy causes this. The standby reports a fetch in other words once its grace period is over.
-  if (standbyObstacle?.includes(stillFetchingText) && (failoverBlocked ?? standbyObstacle) === standbyObstacle)
-    return [];
+  // An ordinary deploy causes this.
+  if (record.standbyIsFetching && (failoverBlocked ?? standbyObstacle) === standbyObstacle) return [];
   const wantsFailover = replicationParameters(volume).failoverAfterMs !== undefined;
   if (state === "Protected" && standbyObstacle !== undefined && failoverBlocked !== standbyObstacle)
     return makeFinding(

@@ -26,7 +26,11 @@ const FetchImagesRequest = z.object({
 export type FetchImagesRequest = z.infer<typeof FetchImagesRequest>;
 
 /** `problem` completes the sentence "node n2 ...". */
-const FetchImagesResult = z.object({ problem: z.string().optional(), isFetching: z.boolean() });
+const FetchImagesResult = z.object({
+  problem: z.string().optional(),
+  isRecentFetch: z.boolean().optional(),
+  isFetching: z.boolean(),
+});
 export type FetchImagesResult = z.infer<typeof FetchImagesResult>;
 
 /** Starts to fetch the images that the node lacks, and reports the state after `waitMs` at the latest. */
@@ -97,8 +101,8 @@ export async function fetchImagesOn(
   if (request.images.length === 0) return { isFetching: false };
   try {
     const options = { timeoutMs: request.waitMs + responseMarginMs };
-    const { problem, isFetching } = await nodeRpc.call(node, fetchImagesOperation, request, options);
-    return { problem: problem && `node ${node} ${problem}`, isFetching };
+    const { problem, ...state } = await nodeRpc.call(node, fetchImagesOperation, request, options);
+    return { ...state, problem: problem && `node ${node} ${problem}` };
   } catch (error) {
     if (isForbidden(error) || (error instanceof StatusError && [404, 501].includes(error.code)))
       return { isFetching: false };

@@ -5,9 +5,11 @@
  * - The "holder" is the node that serves a volume, and the "standby" is the node that stores a copy.
  * - A "record" is a volume's replication state. It is stored in an annotation of the PersistentVolume.
  */
+
 import type { ReplicaRecord, ReplicationParameters } from "../../../kinds/storage/replicated.ts";
 import type { CopyStatus } from "./operations.ts";
 import type { VolumeRecord } from "./promotion.ts";
+import type { ImageProblem } from "./standby_images.ts";
 
 export interface NodeState {
   readonly name: string;
@@ -66,7 +68,7 @@ export interface Observation {
    * Why the standby lacks an image of the workloads. It is no reason to replace the standby, because another server
    * would have the same sources.
    */
-  readonly standbyImageProblem?: string | undefined;
+  readonly standbyImageProblem?: ImageProblem | undefined;
   /** The estimated time since each deleted node failed. A node is listed only if this leader observed its deletion. */
   readonly deletedNodes?: ReadonlyMap<string, Pick<NodeState, "sinceFailureMs">>;
   /**

@@ -181,6 +181,7 @@ export function withStandby(record: ReplicaRecord, standby: string): ReplicaReco
     copiedTogether: undefined,
     idleCopy: undefined,
     standbyObstacle: undefined,
+    standbyIsFetching: undefined,
   };
   return { ...record, ...clearedCopyFields, standby, state: "Copying", reason: undefined };
 }

@@ -47,20 +47,23 @@ function whyCannotFailOver(observation: HolderObservation): string | undefined {
     return `${displayNamesOf(holderVolumes)} have not been copied at one instant yet; if this persists, upgrade the holder and the standby`;
   const standby = nodeOf(observation, holderVolumes[0]?.record.standby);
   if (standby?.isCordoned) return `the standby is cordoned; run "wherry uncordon ${standby.name}"`;
-  return standbyObstacleOf(observation);
+  return standbyObstacleOf(observation)?.text;
 }
 
-function standbyObstacleOf(observation: HolderObservation): string | undefined {
+function standbyObstacleOf(observation: HolderObservation): HolderObservation["standbyImageProblem"] {
   const standby = nodeOf(observation, observation.holderVolumes[0]?.record.standby);
-  return standby && (standby.unschedulableReason ?? observation.standbyImageProblem);
+  if (standby?.unschedulableReason !== undefined) return { text: standby.unschedulableReason };
+  return standby && observation.standbyImageProblem;
 }
 
 /** Updates each record's `failoverBlocked` and `standbyObstacle`. Returns undefined if nothing changes. */
 export function planFailoverBlockedUpdate(observation: HolderObservation): Plan | undefined {
   const blockedReason = whyCannotFailOver(observation);
+  const obstacle = standbyObstacleOf(observation);
   return planRecordUpdate(observation.holderVolumes, (_, { parameters }) => ({
     failoverBlocked: parameters.failoverAfterMs === undefined ? undefined : blockedReason,
-    standbyObstacle: standbyObstacleOf(observation),
+    standbyObstacle: obstacle?.text,
+    standbyIsFetching: obstacle?.isRecentFetch || undefined,
   }));
 }
 

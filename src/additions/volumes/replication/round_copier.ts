@@ -5,7 +5,6 @@
  */
 
 import { StatusError } from "../../../kinds/meta/status_error.ts";
-import { lostDataReason } from "../../../kinds/storage/replicated.ts";
 import { readGroupStatus } from "./copy_status.ts";
 import { descendsFrom, type Lineage, readLineage, withSnapshot, writeLineage } from "./lineage.ts";
 import type { NodeContext } from "./node_context.ts";
@@ -18,6 +17,9 @@ import { type Copy, copiesOf, copyName, roundIdOf } from "./snapshot_names.ts";
 
 /** Thrown if the standby has data that the holder lacks. */
 export class StandbyIsNewerError extends Error {}
+
+/** The holder's pool lacks a volume. */
+export class LostDataError extends Error {}
 
 export interface ConfirmedRound {
   /** The round's snapshots, one for each volume. Both nodes have them. */
@@ -111,7 +113,9 @@ export class RoundCopier {
     const { pool, nodeName } = this.#context;
     const { volume } = state;
     if (!(await pool.hasData(volume)))
-      throw new Error(`${lostDataReason(nodeName)}; to use the copy, run "wherry volume promote ${volume}"`);
+      throw new LostDataError(
+        `node ${nodeName} has lost the data; to use the copy, run "wherry volume promote ${volume}"`,
+      );
     await ensureEpochMarker(this.#context, volume, state.epoch);
     state.localCopies = await copiesOf(pool, volume);
     state.lineage = await readLineage(pool, volume, state.localCopies);

@@ -21,7 +21,7 @@ import type { GroupMember } from "./groups.ts";
 import type { NodeContext } from "./node_context.ts";
 import { withConflict } from "./node_plan.ts";
 import { promotionRecords, type VolumeRecord } from "./promotion.ts";
-import { type ConfirmedRound, RoundCopier, StandbyIsNewerError } from "./round_copier.ts";
+import { type ConfirmedRound, LostDataError, RoundCopier, StandbyIsNewerError } from "./round_copier.ts";
 import { copiesOf } from "./snapshot_names.ts";
 
 /**
@@ -56,6 +56,7 @@ export class Sender {
   /** How many of the `#failedRounds` failed because the standby rejected the data or had no space. */
   #failedTransfers = 0;
   #isStandbyFull = false;
+  #hasLostData = false;
   #lastError = tooSlowReason;
   #reasonWrittenAtMs = Number.NEGATIVE_INFINITY;
   /** True once this sender has written the state Behind, even if the cached records do not show it yet. */
@@ -175,6 +176,7 @@ export class Sender {
       for (const timer of statusTimers) timer.cancel();
     }
     [this.#failedRounds, this.#failedTransfers, this.#isStandbyFull, this.#lastError] = [0, 0, false, tooSlowReason];
+    this.#hasLostData = false;
     if (nestedSubvolumeProblem !== undefined) return this.#markBehind(nestedSubvolumeProblem, members);
     if (this.#msUntilBehind() <= 0) return;
     await (isFinalRound ? this.#handOver(round) : this.#markProtected(members, round));
@@ -202,6 +204,7 @@ export class Sender {
     const code = error instanceof StatusError ? error.code : undefined;
     if (code === 422 || code === 507) this.#failedTransfers++;
     this.#isStandbyFull = code === 507;
+    this.#hasLostData = error instanceof LostDataError;
     // Retry the first failures quickly, because a new standby often has not yet learned of its role. Back off after
     // failed transfers, which are expensive.
     const retriesQuickly = this.#failedRounds < 4 && !this.#isStandbyFull;
@@ -239,6 +242,7 @@ export class Sender {
       state: record.state === "Switching" ? record.state : "Protected",
       reason: undefined,
       noSpaceOn: undefined,
+      dataLostInEpoch: undefined,
     }));
   }
 
@@ -295,6 +299,7 @@ export class Sender {
       ...record,
       state: "Behind",
       reason,
+      dataLostInEpoch: this.#hasLostData ? record.epoch : undefined,
       requested: undefined,
       copiedAt:
         record.copiedAt ??

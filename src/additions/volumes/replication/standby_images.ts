@@ -4,10 +4,15 @@ import type { Workload } from "../../inventory/workloads.ts";
 import type { NodeRpcClient } from "../../rpc/operation.ts";
 import { type FetchImagesRequest, fetchImagesOn, imagesOf } from "../groups/images.ts";
 
+export interface ImageProblem {
+  readonly text: string;
+  readonly isRecentFetch?: boolean | undefined;
+}
+
 interface Answer {
   readonly standby: string;
   readonly question: string;
-  readonly problem: string | undefined;
+  readonly problem: ImageProblem | undefined;
   readonly expiresAtMs: number;
 }
 
@@ -27,7 +32,7 @@ export class StandbyImages {
     this.#clock = clock;
   }
 
-  problemOf(volume: string, standby: string | undefined): string | undefined {
+  problemOf(volume: string, standby: string | undefined): ImageProblem | undefined {
     const answer = this.#answers.get(volume);
     return answer?.standby === standby ? answer?.problem : undefined;
   }
@@ -42,11 +47,13 @@ export class StandbyImages {
     const leftMs = last?.question === question ? last.expiresAtMs - this.#clock.monotonicMs() : 0;
     if (leftMs > 0) return leftMs;
     const result = await fetchImagesOn(this.#nodeRpc, standby, { images, ...holder, waitMs }).catch(() => undefined);
+    const problem =
+      result?.problem === undefined ? undefined : { text: result.problem, isRecentFetch: result.isRecentFetch };
     const isSettled = result?.isFetching === false;
     this.#answers.set(volume, {
       standby,
       question,
-      problem: result?.problem ?? (isSettled ? undefined : this.problemOf(volume, standby)),
+      problem: problem ?? (isSettled ? undefined : this.problemOf(volume, standby)),
       expiresAtMs: this.#clock.monotonicMs() + (isSettled ? settledPollMs : fetchingPollMs),
     });
     return 0;
