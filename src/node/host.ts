@@ -131,7 +131,7 @@ export interface ShutdownInhibitor {
   ): Promise<{ readonly seconds: number; release(): void } | undefined>;
 }
 
-/** Host information, read once at startup. Only `resolvConf` is also read again later. */
+/** Host information, read once at startup. Only the two resolv.conf files are also read again later. */
 export interface HostInfo {
   readonly cpus: number;
   readonly memoryBytes: number;
@@ -151,10 +151,12 @@ export interface HostInfo {
   readonly bootId: string;
   readonly hostName: string;
   /**
-   * The text of the resolv.conf to use for pods. It lists no loopback stub resolver, because pods cannot reach such a
-   * resolver.
+   * The text of the resolv.conf to use for pods if Wherry's DNS server is disabled. It lists no loopback stub resolver,
+   * because pods cannot reach such a resolver.
    */
   readonly resolvConf: string;
+  /** The text of /etc/resolv.conf. */
+  readonly hostResolvConf: string;
   /** The text of /etc/hosts, for host-network pods. */
   readonly hosts: string;
 }

@@ -73,7 +73,7 @@ export interface WorkerContext extends SourcesOptions {
   /** Delays the start of a one-off container until its client has attached. */
   readonly attachGate: AttachGate;
   readonly dns: DnsSettings;
-  /** Reads the node's current resolv.conf, with nameservers that pods can reach. */
+  /** Reads the node's current resolv.conf. */
   readonly nodeResolvConf: () => Promise<string>;
   readonly kubeletRoot: KubeletRoot;
   /** The directory of Localhost seccomp profiles. */

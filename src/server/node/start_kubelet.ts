@@ -132,7 +132,12 @@ export async function startKubelet(
     random: env.random,
     log: env.log,
     hostInfo,
-    resolvConf: async () => (await env.readHostInfo()).resolvConf,
+    // Only Wherry's DNS server can stand in for a loopback resolver. Another one, such as CoreDNS, would get itself as
+    // its upstream server.
+    resolvConf: async () => {
+      const { resolvConf, hostResolvConf } = await env.readHostInfo();
+      return config.disable.includes("dns") || config.disable.includes("proxy") ? resolvConf : hostResolvConf;
+    },
     kernelFiles: env.kernelFiles,
     disks: env.diskStats,
     reclaimBuilds,

@@ -249,5 +249,6 @@ export const simHostInfo: HostInfo = {
   bootId: "fedcba98-7654-3210-fedc-ba9876543210",
   hostName: "boat",
   resolvConf: "nameserver 192.0.2.53\nsearch example.com\n",
+  hostResolvConf: "nameserver 127.0.0.53\nsearch example.com\n",
   hosts: "127.0.0.1\tlocalhost\n",
 };

@@ -319,6 +319,25 @@ test.each(["agent", "server"])("a new %s is refused on a LAN in the cluster's ra
   }),
 );
 
+test.each([
+  [[], ["10.43.0.10", "127.0.0.53"]],
+  [
+    ["--disable", "dns"],
+    ["192.0.2.53", "192.0.2.53"],
+  ],
+])("with the flags %j, pods that inherit systemd-resolved from their node ask %j", (flags, servers) =>
+  simulate(1, async (sim) => {
+    const { server, runPod, complete } = await oneServer(sim, { flags });
+    await runPod("default", "n1", { dnsPolicy: "Default" });
+    await runPod("host", "n1", { hostNetwork: true });
+    const paths = [...server.docker.containers.values()]
+      .flatMap(({ config }) => config.mounts)
+      .flatMap(({ containerPath, hostPath }) => (containerPath === "/etc/resolv.conf" ? hostPath : []));
+    const texts = await complete(Promise.all(paths.map((path) => server.files.readFile(path))));
+    expect(texts.map((text) => /nameserver (.*)/.exec(new TextDecoder().decode(text))?.[1])).toEqual(servers);
+  }),
+);
+
 test("a partitioned agent keeps restarting crashed containers", async () => {
   await simulate(4, async (sim) => {
     const { server, complete, admin, runPod, join, until, readiness } = await oneServer(sim);

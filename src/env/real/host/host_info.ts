@@ -65,6 +65,7 @@ export async function readHostInfo(dataDir: string) {
     bootId,
     hostName: hostname(),
     resolvConf: `${resolvConfText}\n`,
+    hostResolvConf: `${await readFirstAvailable("/etc/resolv.conf")}\n`,
     hosts: `${hosts}\n`,
   };
 }
