@@ -307,8 +307,7 @@ test.each(["agent", "server"])("a new %s is refused on a LAN in the cluster's ra
     const startWithRoute = async (cidr: string) => {
       node.routes = [{ cidr, hasGateway: false }];
       const result = await outcome(node.start());
-      if (result === "ok") await complete(node.server.ready);
-      await complete(node.stop());
+      if (result === "ok") await complete(node.server.ready.then(() => node.stop()));
       return result;
     };
     expect(await startWithRoute("10.42.0.0/24")).toContain("inside the cluster's address range for pods");
@@ -333,7 +332,7 @@ test.each([
     const paths = [...server.docker.containers.values()]
       .flatMap(({ config }) => config.mounts)
       .flatMap(({ containerPath, hostPath }) => (containerPath === "/etc/resolv.conf" ? hostPath : []));
-    const texts = await complete(Promise.all(paths.map((path) => server.files.readFile(path))));
+    const texts = await complete(Promise.all(paths.map((path) => server.files.readFile(path, 4096))));
     expect(texts.map((text) => /nameserver (.*)/.exec(new TextDecoder().decode(text))?.[1])).toEqual(servers);
   }),
 );
