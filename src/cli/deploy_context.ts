@@ -1,5 +1,8 @@
 import type { DeployContext, DeployEvent } from "../additions/deploy/context.ts";
 import { type Hazard, hazardText } from "../additions/deploy/plan/hazard.ts";
+import type { HostFirewall } from "../additions/deploy/plan/plan.ts";
+import { readObject } from "../client/rest/object.ts";
+import { nodeKind } from "../kinds/core/node.ts";
 import type { Cli } from "./cli.ts";
 import { localNodeName } from "./compose/files.ts";
 import { acceptsHazards, type Question } from "./hazard_prompt.ts";
@@ -15,11 +18,21 @@ export async function deployContext(cli: Cli): Promise<DeployContext> {
     clock: cli.env.clock,
     report: (event) => printEvent(cli, event),
     confirm: (hazards) => acceptsHazards(cli, hazards.map(questionOf)),
+    hostFirewall: () => readHostFirewall(cli),
     hasFiles: async (node, path) => ((await localNodeName(cli)) === node ? hasFiles(cli, path) : undefined),
   };
 }
 
 export const questionOf = (hazard: Hazard): Question => ({ id: hazard.id, text: hazardText(hazard) });
+
+async function readHostFirewall(cli: Cli): Promise<HostFirewall | undefined> {
+  const rules = (await cli.env.dockerUserRules?.()) ?? [];
+  const nodeName = rules.length === 0 ? undefined : await localNodeName(cli).catch(() => undefined);
+  if (nodeName === undefined) return undefined;
+  const node = await readObject((await cli.session()).api, nodeKind, undefined, nodeName).catch(() => undefined);
+  // Without the Node, assume the default range, so that ufw-docker's rules are still recognized.
+  return { rules, podCidr: node?.spec.podCIDR ?? "10.42.0.0/16" };
+}
 
 async function hasFiles({ env: { files } }: Cli, path: string): Promise<boolean> {
   try {

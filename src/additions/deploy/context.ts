@@ -2,6 +2,7 @@ import type { RestClient } from "../../client/rest/api_connection.ts";
 import type { Clock } from "../../env/clock.ts";
 import type { ObjectRef } from "./manifest.ts";
 import type { Hazard } from "./plan/hazard.ts";
+import type { HostFirewall } from "./plan/plan.ts";
 
 /**
  * The I/O dependencies of a deploy: API client, clock and event reporting. A deploy has only the permissions of `api`.
@@ -16,6 +17,8 @@ export interface DeployContext {
   report(event: DeployEvent): void | Promise<void>;
   /** Whether a path on a node is a file or a directory with entries. Undefined if the node is not this host. */
   readonly hasFiles?: ((node: string, path: string) => Promise<boolean | undefined>) | undefined;
+  /** Undefined if this host is not a node, or has no such rules. */
+  readonly hostFirewall?: (() => Promise<HostFirewall | undefined>) | undefined;
   /** Asks the user about hazards that nothing has confirmed, if they are the only obstacle. */
   readonly confirm?: ((hazards: readonly Hazard[]) => Promise<boolean>) | undefined;
   /** Aborts the deploy. Objects that were already applied are not rolled back. */

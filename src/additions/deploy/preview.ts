@@ -26,7 +26,11 @@ export async function checkBundle(
   options: PreviewOptions,
 ): Promise<CheckedPlan> {
   const inCluster = await observe(context.api, bundle, options);
-  const observed = { ...inCluster, hostPathHasFiles: await inspectChangedHostPaths(context, bundle, inCluster) };
+  const observed = {
+    ...inCluster,
+    hostPathHasFiles: await inspectChangedHostPaths(context, bundle, inCluster),
+    hostFirewall: await context.hostFirewall?.(),
+  };
   const plan = planDeploy(observed, bundle, { ...options, recreatedJobs: await findJobsToRecreate(bundle, options) });
   return checkPlan(context, { observed, plan, bundle, namespace: bundle.namespace, project: bundle.project }, options);
 }

@@ -14,6 +14,7 @@ import { withRunningConfigMaps } from "./copied_files.ts";
 import { dataHazards, reusedVolumeNotes } from "./hazards/data.ts";
 import { volumeOnOtherNodeHazards } from "./hazards/data_node.ts";
 import { emptiedValueHazards } from "./hazards/emptied_values.ts";
+import { firewallHazards } from "./hazards/firewall.ts";
 import { missingConfigHazards, routedServiceHazards } from "./hazards/in_use.ts";
 import { ownerHazards } from "./hazards/owner.ts";
 import { blockedRouteHazards, restrictionHazards } from "./hazards/restriction.ts";
@@ -65,6 +66,7 @@ export function planDeploy(observed: ClusterSnapshot, originalBundle: Bundle, op
     ...handovers.flatMap((one) => one.hazards),
     ...emptiedValueHazards(comparison),
     ...restrictionHazards(comparison, deleted),
+    ...firewallHazards(comparison),
     ...blockedRouteHazards(comparison, deleted),
     ...missingConfigHazards(comparison, deleted),
     ...routedServiceHazards(comparison, deleted),

@@ -10,6 +10,12 @@ import type { Manifest, ObjectRef, Target } from "../manifest.ts";
 import type { DeploymentRecord, RecordedObject } from "../record/record.ts";
 import type { Hazard } from "./hazard.ts";
 
+/** The owner's rules in a node's chain DOCKER-USER, as `iptables-save` prints them. */
+export interface HostFirewall {
+  readonly rules: readonly string[];
+  readonly podCidr: string | undefined;
+}
+
 /** An object that was read from the cluster. `object` always includes `apiVersion` and `kind`. */
 export interface LiveObject extends Target {
   readonly object: AnyObject;
@@ -38,6 +44,8 @@ export interface ClusterSnapshot {
   readonly objectsInOtherNamespaces?: readonly LiveObject[] | undefined;
   /** Whether the old and the new source of each changed bind mount have files. Known only on the mount's node. */
   readonly hostPathHasFiles?: ReadonlyMap<string, boolean> | undefined;
+  /** Known only to a command that runs as root on a node. */
+  readonly hostFirewall?: HostFirewall | undefined;
   /**
    * The kinds that the caller may not list, each with its namespace. If pods cannot be listed, the planner deletes
    * nothing that a pod might use.
