@@ -262,6 +262,18 @@ test.concurrent("renews a certificate after its host has moved behind a proxy th
   await cluster.waitForCertificate("web", old.certificatePem);
 });
 
+test.concurrent("does not reissue an internal certificate at once if its Secret stays unusable", async () => {
+  using cluster = new CertificateCluster();
+  let issuedCount = 0;
+  const issue = async () => ({ certificatePem: `unusable ${++issuedCount}`, privateKeyPem: "unusable" });
+  cluster.startController({ directoryUrl: "https://ca.invalid", pki: { ...pki, issue } });
+  await cluster.addIngress("web", [host], "internal");
+  await cluster.waitUntil(() => issuedCount > 1 || cluster.events.some((event) => event.includes("has just stored")));
+  expect(issuedCount).toBe(1);
+  await cluster.client.delete(secretKind, { namespace: "default", name: "web-tls" });
+  await cluster.waitUntil(() => issuedCount === 2);
+});
+
 test.concurrent("publishes the new internal CA after its Secret is re-created", async () => {
   using cluster = new CertificateCluster();
   const { client } = cluster;

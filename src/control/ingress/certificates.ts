@@ -25,6 +25,8 @@ export type CertificateOptions = AcmeOptions;
 /** How often to recompute the renewal times. This is needed because timers do not follow changes of the wall clock. */
 const resyncMs = 6 * 3_600_000;
 const concurrentOrders = 8;
+/** Each write to a Secret triggers a reconcile, so without a limit a Secret that never becomes valid causes a loop. */
+const minReissueMs = 60_000;
 
 export async function runCertificates(
   context: ControlContext & { readonly certificates: CertificateOptions },
@@ -41,6 +43,8 @@ export async function runCertificates(
   const queues: Record<TlsMode, WorkQueue> = { auto: new WorkQueue(clock), internal: new WorkQueue(clock) };
 
   let specs = new Map<string, CertificateSpec>();
+  /** When the internal CA issued each recent certificate, by its Secret and hosts. */
+  const issuedAtMs = new Map<string, number>();
   let isSynced = false;
   const enqueueAll = () => {
     // Wait for the caches to sync. Until then, a hostname that belongs to another namespace could look unclaimed.
@@ -93,12 +97,20 @@ export async function runCertificates(
     }
     if (spec.mode === "auto") return acme.sync(spec, secret, state);
     if (isUpToDate) return untilRenewalMs;
+    for (const [key, atMs] of issuedAtMs) if (clock.monotonicMs() - atMs >= minReissueMs) issuedAtMs.delete(key);
+    const issueKey = `${spec.namespace}/${spec.secretName} ${spec.hosts.join()}`;
+    if (secret !== undefined && issuedAtMs.has(issueKey)) {
+      const message = `Secret ${spec.secretName} does not hold the certificate that Wherry has just stored. Wherry tries again every minute. If another controller or a webhook changes the Secret, use another secretName`;
+      events.reportState(spec, "Warning", "CertificateNotManaged", message);
+      return minReissueMs;
+    }
     await storeCertificate(
       client,
       spec,
       await issueFromInternalCa(client, acmeOptions.pki, spec.hosts),
       acmeOptions.directoryUrl,
     );
+    issuedAtMs.set(issueKey, clock.monotonicMs());
     const { namespace, name } = internalCaConfigMap;
     events.reportIssued(
       spec,
