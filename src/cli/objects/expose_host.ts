@@ -29,6 +29,8 @@ import {
 import { internalCaConfigMap, type TlsMode, tlsAnnotation } from "../../wherry_api/networking/tls_annotation.ts";
 import { composeProjectLabel } from "../../wherry_api/storage/image_volumes.ts";
 import type { Cli } from "../cli.ts";
+import { localNodeName } from "../compose/files.ts";
+import { releasePortReservations } from "../compose/port_reservations.ts";
 import { UsageError } from "../errors.ts";
 import { printChange } from "../output/formats.ts";
 import { type CreateFlags, createObject } from "./create.ts";
@@ -112,6 +114,15 @@ async function addComposePort(
   return port;
 }
 
+/** Ends this node's reservation of ports 80 and 443 if the Ingress `name` routes the host, so bad input ends none. */
+export async function releaseWebPorts(cli: Cli, name: string, host: string, { dryRun = "none" }: ExposeHostFlags) {
+  if (dryRun !== "none" || (await localNodeName(cli).catch(() => undefined)) === undefined) return;
+  const { api, namespace } = await cli.session();
+  const ingress = await readObject(api, ingressKind, namespace, name).catch(() => undefined);
+  if (ingress?.spec.rules?.some((rule) => rule.host === host))
+    await releasePortReservations(cli, [{ object: { kind: ingressKind.kind } }]);
+}
+
 /** Creates an Ingress that routes the host to the Service, and reports the status of its certificate. */
 export async function exposeHost(cli: Cli, service: AnyObject, host: string, flags: ExposeHostFlags): Promise<void> {
   const name = service.metadata?.name ?? "";
@@ -127,7 +138,7 @@ export async function exposeHost(cli: Cli, service: AnyObject, host: string, fla
     hostIngress(name, host, serviceBackend(name, portNumber), flags.tls),
     flags,
     { operation: "exposed", fieldManager: "kubectl-expose" },
-  );
+  ).finally(() => releaseWebPorts(cli, name, host, flags));
   // If the Ingress already exists, add TLS to it instead. `isNewEvent` is a predicate that skips the events from before
   // this command. It is undefined if the Ingress was left unchanged.
   const { ingress, isNewEvent } = await creation.then(

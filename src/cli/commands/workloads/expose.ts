@@ -7,12 +7,17 @@ import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts
 import { exposedService } from "../../../wherry_api/networking/exposed_service.ts";
 import { tlsModes } from "../../../wherry_api/networking/tls_annotation.ts";
 import type { Cli } from "../../cli.ts";
-import { releasePortReservations } from "../../compose/port_reservations.ts";
 import { UsageError } from "../../errors.ts";
 import { dryRunOption, outputOption, parseInteger } from "../../flags.ts";
 import { parseLabels } from "../../key_value_args.ts";
 import { createObject } from "../../objects/create.ts";
-import { chooseHttpPort, exposeHost, portsOfComposeImage, resolveExposeTarget } from "../../objects/expose_host.ts";
+import {
+  chooseHttpPort,
+  exposeHost,
+  portsOfComposeImage,
+  releaseWebPorts,
+  resolveExposeTarget,
+} from "../../objects/expose_host.ts";
 import { podSpecOf, selectorOf } from "../../objects/pod_owner.ts";
 import { parseObjectRef } from "../../objects/resource_args.ts";
 import { portOrName } from "../../objects/service_ports.ts";
@@ -61,9 +66,6 @@ Examples:
       const { api, namespace } = await cli.session();
       if (flags.host === undefined && flags.tls !== undefined) throw new UsageError("--tls needs --host");
       const targetArgs = flags.host === undefined ? args : await resolveExposeTarget(api, namespace, args);
-      // This comes first, because a repeated command fails on the objects that it has created.
-      if (flags.host !== undefined && (flags.dryRun ?? "none") === "none")
-        await releasePortReservations(cli, [{ object: { kind: "Ingress" } }]);
       const { kind, name } = parseObjectRef(cli.kinds, targetArgs, "expose");
       const object = anyObject(await api.json({ method: "GET", path: resourcePath(kind, namespace, name) }));
       if (flags.host !== undefined && object.kind === "Service") {
@@ -117,7 +119,11 @@ Examples:
         },
         flags,
         { operation: "exposed", fieldManager: "kubectl-expose" },
-      );
+      ).catch(async (error: unknown) => {
+        // A repeated command fails on the Service that it has created.
+        if (flags.host !== undefined) await releaseWebPorts(cli, flags.name ?? name, flags.host, flags);
+        throw error;
+      });
       if (flags.host !== undefined) await exposeHost(cli, service, flags.host, flags);
     });
 }
