@@ -101,7 +101,7 @@ export async function runCertificates(
     const issueKey = `${spec.namespace}/${spec.secretName} ${spec.hosts.join()}`;
     if (secret !== undefined && issuedAtMs.has(issueKey)) {
       const message = `Secret ${spec.secretName} does not hold the certificate that Wherry has just stored. Wherry tries again every minute. If another controller or a webhook changes the Secret, use another secretName`;
-      events.reportState(spec, "Warning", "CertificateNotManaged", message);
+      events.reportState(spec, "Warning", "CertificateFailed", message);
       return minReissueMs;
     }
     await storeCertificate(
