@@ -29,7 +29,7 @@ export function firewallHazards({ observed: { hostFirewall }, manifestsToApply, 
       return hazard(
         "restriction",
         ["firewall", keyOf(port)],
-        `port ${keyOf(port)} would be open to other hosts, because the firewall rule "${rule}" in DOCKER-USER matches only Docker's addresses or bridges`,
+        `port ${keyOf(port)} would be open to other hosts: the firewall rule "${rule}" in DOCKER-USER matches only Docker's addresses or bridges`,
         "Add the same rule for pods, with -d and the pod range or with -o wherry0, or publish the port on 127.0.0.1",
       );
     });
