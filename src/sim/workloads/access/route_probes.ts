@@ -96,6 +96,8 @@ function variantsOf({ server }: AccessCluster, { method, path, listener }: Route
       return { "": { upgrade: tunnelProtocol } };
     case "agent/sync":
       return { "": { body: { ingress: true } } };
+    case "agent/images":
+      return { "": { body: { images: [] } } };
     case "agent/volumes":
       return perOperation((operation) => ({ body: { nodeName: otherLocation.node, operation, body: {} } }));
     case "nodes/:node/volumes/:operation":
