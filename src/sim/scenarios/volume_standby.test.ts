@@ -180,6 +180,17 @@ test("an armed volume fails over if Docker stays down and a pod is out of servic
     },
   ));
 
+test("a holder whose pool has lost the volumes records that", () =>
+  runDatabaseScenario({}, async ({ holder, volumeNames, untilBothVolumes }) => {
+    powerOff(holder);
+    for (const name of volumeNames) await holder.pool.remove(name);
+    await holder.start();
+    await untilBothVolumes(
+      "lost",
+      ({ state, epoch, dataLostInEpoch }) => state === "Behind" && dataLostInEpoch === epoch,
+    );
+  }));
+
 test("an armed volume fails over if its containers stop with Docker", () =>
   runDatabaseScenario(automaticFailover, async ({ holder, standby, untilRunningOn }) => {
     stopDocker(holder);

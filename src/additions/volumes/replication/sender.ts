@@ -290,6 +290,7 @@ export class Sender {
       record.state === "Behind" &&
       !record.requested &&
       !isNewlyFull(record) &&
+      (record.dataLostInEpoch === record.epoch) === this.#hasLostData &&
       (record.reason === reason || isReasonRecent);
     if (cachedMembers?.every(isMarkedBehind)) return;
     // The oldest local snapshot is the fallback for `copiedAt`. The standby's copy is at least as new as that snapshot,
