@@ -98,6 +98,30 @@ test("if other files fill the disk, pods keep running and new pods start", async
   expect(node.isReady("web")).toBe(true);
 });
 
+const gibibyte = 2 ** 30;
+const ownDiskThreshold = {
+  eviction: {
+    ...defaultEvictionSettings,
+    thresholds: parseThresholds({ ...defaultThresholdFlags, hard: "nodefs.available<2Gi" }),
+  },
+};
+
+test.each<[string, Partial<NodeSettings>, startGiB: number, laterGiB: number, isEvicted: boolean]>([
+  ["wrote its files at the start keeps running", {}, 3, 3, false],
+  ["goes on growing is evicted", {}, 3, 3.2, true],
+  ["has written most of the disk is evicted", {}, 40, 40, true],
+  ["holds real space is evicted below the owner's threshold", ownDiskThreshold, 3, 3, true],
+])("on a nearly full disk, a pod that %s", async (_, settings, startGiB, laterGiB, isEvicted) => {
+  await startNodeWith(settings, ["web"]);
+  const layer = `/var/lib/containerd/${containerIdOf("web")}`;
+  node.diskStats.stats = { ...node.diskStats.stats, availableBytes: gibibyte };
+  for (const size of [startGiB / 2, startGiB, startGiB, startGiB, startGiB, laterGiB]) {
+    node.diskStats.usedBytesByPath.set(layer, size * gibibyte);
+    await node.clock.advance(40_000);
+  }
+  expect(node.pod("web")?.status.reason === "Evicted").toBe(isEvicted);
+});
+
 test("a pod that fills the disk gets its grace period, and fails only when it has stopped", async () => {
   await startNode(["web"], ["second"]);
   const uid = await node.createPod("hog", {

@@ -31,6 +31,8 @@ import {
 } from "./pressure.ts";
 import {
   type Candidate,
+  type DiskHistory,
+  diskBytesOf,
   evictionGraceSeconds,
   evictionHelps,
   evictionMessage,
@@ -87,6 +89,8 @@ const warningRepeatIntervalMs = 1_800_000;
 const cleanupTimeoutMs = 30_000;
 /** The maximum age of the disk usage data that eviction decisions use. */
 const maxDiskUsageAgeMs = 15_000;
+/** What a container writes this soon after its start is not growth, because its replacement would write it too. */
+const startupMs = 120_000;
 
 export class EvictionManager {
   readonly #options: EvictionOptions;
@@ -98,6 +102,10 @@ export class EvictionManager {
   #evictedUids: readonly string[] = [];
   /** The evicted pods that are still within their grace period. */
   #stoppingUids: readonly string[] = [];
+  /** Each pod's disk usage when the current shortage began or the pod had started, by signal and pod UID. */
+  readonly #initialDiskBytes = new Map<string, number>();
+  /** The UIDs of the controllers whose pods were evicted for a shortage. */
+  readonly #evictedControllerUids = new Set<string>();
   /** When each warning was last reported. */
   readonly #warnedAtMs = new Map<string, number>();
 
@@ -252,6 +260,7 @@ export class EvictionManager {
     if (before.join() !== conditions.join()) onConditionsChanged();
     this.#evictedUids = this.#evictedUids.filter((uid) => pods().some(({ metadata }) => metadata.uid === uid));
     this.#stoppingUids = this.#stoppingUids.filter((uid) => this.#isRunning(uid));
+    if (!conditions.includes("DiskPressure")) this.#initialDiskBytes.clear();
 
     const evictedUids = await this.#evictOverStorageLimits();
     if (evictedUids.length > 0) return evictedUids;
@@ -280,6 +289,7 @@ export class EvictionManager {
       const message = evictionMessage(candidate, threshold, observation);
       const graceSeconds = evictionGraceSeconds(candidate.pod, threshold, this.#options.settings.maxGraceSeconds);
       this.#evict(candidate.pod, threshold.signal, { message, isDisruption: true, graceSeconds });
+      this.#evictedControllerUids.add(controllerUidOf(candidate.pod));
       return candidate.pod.metadata.uid;
     }
     return undefined;
@@ -313,8 +323,25 @@ export class EvictionManager {
 
   async #choosePod(shortage: Shortage, observations: Observations): Promise<Candidate | undefined> {
     const { signal } = shortage.threshold;
-    const candidates = (await this.#candidates(signal, observations)).filter((one) => evictionHelps(one, shortage));
+    const candidates = (await this.#candidates(signal, observations)).filter((one) =>
+      evictionHelps(one, shortage, this.#trackDiskUsage(one, signal)),
+    );
     return rankForEviction(candidates, resourceOf(signal))[0];
+  }
+
+  #trackDiskUsage(candidate: Candidate, signal: Signal): DiskHistory {
+    const { runtimeCache, clock } = this.#options;
+    const { uid } = candidate.pod.metadata;
+    const [key, bytes] = [`${signal} ${uid}`, diskBytesOf(candidate)];
+    const isStarting = runtimeCache
+      .forPod(uid)
+      .containers.some(({ startedAtMs = 0 }) => clock.now() - startedAtMs < startupMs);
+    const initialBytes = isStarting ? bytes : (this.#initialDiskBytes.get(key) ?? bytes);
+    if (conditionOf(signal) === "DiskPressure") this.#initialDiskBytes.set(key, initialBytes);
+    return {
+      grownBytes: bytes - initialBytes,
+      isReplacement: this.#evictedControllerUids.has(controllerUidOf(candidate.pod)),
+    };
   }
 
   async #evictOverStorageLimits(): Promise<string[]> {
@@ -415,6 +442,9 @@ export class EvictionManager {
     return { apiVersion: "v1", kind: "Node", metadata: { name: nodeName, uid: nodeName } };
   }
 }
+
+const controllerUidOf = ({ metadata }: Observed<Pod>) =>
+  metadata.ownerReferences?.find(({ controller }) => controller)?.uid ?? metadata.uid;
 
 const isDiskShortage = ({ threshold }: Shortage) => conditionOf(threshold.signal) === "DiskPressure";
 

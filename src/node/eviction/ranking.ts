@@ -35,7 +35,7 @@ function usageAboveRequest(candidate: Candidate, resource: StarvedResource): num
   const [used, name] =
     resource === "memory"
       ? [sum(candidate.memoryBytesByContainer), "memory"]
-      : [sum(candidate.diskBytesByContainer) + candidate.volumeBytes, "ephemeral-storage"];
+      : [diskBytesOf(candidate), "ephemeral-storage"];
   const request = podResourcesWithOverhead(candidate.pod.spec, "requests").get(name);
   return used - (request === undefined ? 0 : integerValue(request));
 }
@@ -61,18 +61,42 @@ const significantDiskBytes = 512 * 2 ** 20;
 /** A pod's inodes are not counted, so they are estimated from its size, at one block for each file. */
 const bytesPerInode = 4096;
 
+const bytesOf = ({ signal }: Threshold, amount: number) =>
+  amount * (resourceOf(signal) === "inodes" ? bytesPerInode : 1);
+
+/** The least amount that is worth an eviction, or the loss of a deleted volume. */
+export const realSpaceBytes = ({ threshold, observation }: Shortage): number =>
+  Math.min(bytesOf(threshold, absoluteAmount(threshold.minAvailable, observation.capacity)) / 4, significantDiskBytes);
+
+export const availableBytesOf = ({ threshold, observation }: Shortage): number =>
+  bytesOf(threshold, observation.available);
+
+export const diskBytesOf = (candidate: Candidate): number =>
+  sum(candidate.diskBytesByContainer) + candidate.volumeBytes;
+
+export interface DiskHistory {
+  /** How much the pod has grown during this shortage, apart from what it wrote while it started. */
+  readonly grownBytes: number;
+  /** Whether an earlier pod of the same controller was evicted. */
+  readonly isReplacement: boolean;
+}
+
 /**
- * Whether the pod's removal helps. By default, a shortage of memory is left to the kernel: the largest pod is often not
- * its cause, and the replacement would take the same memory.
+ * Whether the pod's removal helps. With the default thresholds, holding a resource is not enough, because the
+ * replacement would take as much. Memory is then left to the kernel, and a pod must be what fills the disk.
  */
-export function evictionHelps(candidate: Candidate, { threshold, observation }: Shortage): boolean {
+export function evictionHelps(candidate: Candidate, shortage: Shortage, history: DiskHistory): boolean {
+  const { threshold, observation } = shortage;
   const resource = resourceOf(threshold.signal);
   if (resource === "pids") return true;
   if (resource === "memory") return !threshold.isDefault;
-  const thresholdBytes =
-    absoluteAmount(threshold.minAvailable, observation.capacity) * (resource === "inodes" ? bytesPerInode : 1);
-  const freedBytes = sum(candidate.diskBytesByContainer) + candidate.volumeBytes;
-  return freedBytes >= Math.min(thresholdBytes / 4, significantDiskBytes);
+  const [heldBytes, realBytes] = [diskBytesOf(candidate), realSpaceBytes(shortage)];
+  if (heldBytes < realBytes) return false;
+  const isGrowing = history.grownBytes >= realBytes / 4;
+  // No pod can be seen to grow on a disk without room, and no app can store its data there.
+  const isExhausted = availableBytesOf(shortage) < realBytes / 4;
+  const hasFilledDisk = heldBytes >= bytesOf(threshold, observation.capacity) / 4 && !history.isReplacement;
+  return !threshold.isDefault || isGrowing || isExhausted || hasFilledDisk;
 }
 
 export const immediateGraceSeconds = 1;
@@ -90,7 +114,11 @@ export function evictionGraceSeconds(
   return conditionOf(signal) === "DiskPressure" ? Math.min(ownSeconds, longestGraceSeconds) : immediateGraceSeconds;
 }
 
-const formatBytes = (bytes: number) => formatQuantity(quantityOf(Math.floor(bytes), "BinarySI"));
+/** Rounds large amounts down to whole mebibytes, because a quantity is otherwise printed as a count of bytes. */
+function formatBytes(bytes: number): string {
+  const unit = bytes < 10 * 2 ** 20 ? 1 : 2 ** 20;
+  return formatQuantity(quantityOf(Math.floor(bytes / unit) * unit, "BinarySI"));
+}
 
 export function evictionMessage(
   { pod, memoryBytesByContainer, diskBytesByContainer }: Candidate,

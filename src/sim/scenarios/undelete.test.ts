@@ -343,6 +343,8 @@ test("under disk pressure the trash is emptied before a pod is evicted", () =>
     const pod = { namespace, name: "db-0" };
     const { uid } = (await runToCompletion(client.get(podKind, pod))).metadata;
     const { stats } = node.diskStats;
+    node.diskStats.usedBytes = async (paths) =>
+      new Map(paths.map((path) => [path, path.includes("/.trash/") ? 2 ** 30 : 0]));
     node.diskStats.fileSystem = async () =>
       (await node.files.list("/var/lib/wherry/storage/.trash")).length > 0 ? { ...stats, availableBytes: 0 } : stats;
     await clock.advance(30_000);

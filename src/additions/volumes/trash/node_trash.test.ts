@@ -19,6 +19,9 @@ async function setUp({ clock, random, log, signal }: Simulation, retentionMs = 7
   const directories = new SimStorageDirectories(files);
   const disk = new SimulatedDisk({ random: random.fork(), clock });
   const diskStats = new SimDiskStats();
+  // An entry holds 1 GiB, unless its name ends in a size such as "5MiB".
+  diskStats.usedBytes = async (paths) =>
+    new Map(paths.map((path) => [path, Number(/_([\d.]+)MiB$/.exec(path)?.[1] ?? 1024) * 2 ** 20]));
   await complete(disk.makeDirectory("/data"));
   const { thresholds } = defaultEvictionSettings;
   const paths = { dataDir: "/data", baseDirectory: "/data/storage" };
@@ -137,6 +140,22 @@ test("on a full disk, purges the oldest entries first and stops once there is en
     expect(await names(trash)).toEqual(["a", "b"]);
     expect(removed[0]).toEndWith("_c.purging");
   }));
+
+test.each([
+  [1900, ["1MiB"], ["1MiB"]],
+  [1900, ["1MiB", "900MiB"], ["1MiB"]],
+  [1900, ["300MiB", "301MiB", "302MiB"], ["300MiB"]],
+  [0, ["1MiB", "300MiB"], ["1MiB"]],
+])("with %d MiB free, the entries of %j that free no real space stay", (freeMiB, entries, kept) =>
+  simulate(1, async (sim) => {
+    const { clock, diskStats, start, put, names } = await setUp(sim);
+    const trash = start();
+    for (const name of entries) await put(trash, name);
+    diskStats.stats = { ...diskStats.stats, availableBytes: freeMiB * 2 ** 20 };
+    await clock.advance(5 * 60_000);
+    expect(await names(trash)).toEqual(kept);
+  }),
+);
 
 test("a large disk keeps its entries while gigabytes are free, even if that is under 1%", () =>
   simulate(1, async (sim) => {

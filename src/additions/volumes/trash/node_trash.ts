@@ -15,7 +15,8 @@ import { isReplicated, replicaRecordOf } from "../../../kinds/storage/replicated
 import { untilAborted } from "../../../lib/abort.ts";
 import { isRecord } from "../../../lib/record.ts";
 import { KeyedMutex } from "../../../node/csi/keyed_mutex.ts";
-import { conditionOf, isMet } from "../../../node/eviction/pressure.ts";
+import { conditionOf, isMet, type Shortage } from "../../../node/eviction/pressure.ts";
+import { availableBytesOf, realSpaceBytes } from "../../../node/eviction/ranking.ts";
 import { maxDefaultThreshold } from "../../../node/eviction/settings.ts";
 import type { Threshold } from "../../../node/eviction/thresholds.ts";
 import type { StorageDirectories } from "../../../node/local_path/storage_directories.ts";
@@ -75,6 +76,8 @@ export const TrashIndex = z.object({ version: z.literal(1), baseDirectories: z.a
 
 const checkEveryMs = 60_000;
 const claimTimeoutMs = 5000;
+/** Less than this does not relieve even a disk that is completely full. */
+const negligibleBytes = 16 * 2 ** 20;
 /** Entries are purged early if free space falls below this threshold, even if the kubelet's eviction is turned off. */
 const fallbackThreshold: Threshold = {
   signal: "nodefs.available",
@@ -313,8 +316,8 @@ export class NodeTrash implements Trash {
   }
 
   /**
-   * Purges entries, the least valuable first, while their file system has less free space than the threshold. It never
-   * throws.
+   * Purges entries, the least valuable first, while their file system has less free space than the threshold. Entries
+   * that would free no real space are kept. It never throws.
    */
   async reclaimDiskSpace(threshold: Threshold): Promise<void> {
     if (conditionOf(threshold.signal) !== "DiskPressure") return;
@@ -323,9 +326,32 @@ export class NodeTrash implements Trash {
       for (const entry of await this.#readRecords())
         if (!(await this.#exists(entry.path))) await this.#runAndLogErrors(() => this.#purge(entry, "leftover"));
         else if (await this.#isLowOnSpace(entry, [threshold])) lowOnSpace.push(entry);
-      for (const { entry, purge } of await this.#purgeCandidates(lowOnSpace))
-        if (await this.#isLowOnSpace(entry, [threshold])) await this.#runAndLogErrors(purge);
+      const candidates = await this.#purgeCandidates(lowOnSpace);
+      const kept = await this.#tooSmallToHelp(
+        candidates.map(({ entry }) => entry),
+        threshold,
+      );
+      for (const { entry, purge } of candidates)
+        if (!kept.has(entry) && (await this.#isLowOnSpace(entry, [threshold]))) await this.#runAndLogErrors(purge);
     });
+  }
+
+  /** The smallest entries of each trash directory, as long as they together hold no real space. */
+  async #tooSmallToHelp(entries: readonly TrashEntry[], threshold: Threshold): Promise<Set<TrashEntry>> {
+    const sizes = await this.#options.diskStats.usedBytes(entries.map((entry) => this.contentsPathOf(entry)));
+    const sizeOf = (entry: TrashEntry) => sizes.get(this.contentsPathOf(entry)) ?? Number.MAX_SAFE_INTEGER;
+    const kept = new Set<TrashEntry>();
+    const totals = new Map<string, number>();
+    for (const entry of entries.toSorted((a, b) => sizeOf(a) - sizeOf(b))) {
+      const shortage = await this.#shortageOf(entry, [threshold]);
+      const totalBytes = (totals.get(parentOf(entry.path)) ?? 0) + sizeOf(entry);
+      totals.set(parentOf(entry.path), totalBytes);
+      // The fuller the disk, the less it takes to help.
+      const helpfulBytes =
+        shortage && Math.min(realSpaceBytes(shortage), Math.max(availableBytesOf(shortage), negligibleBytes));
+      if (helpfulBytes === undefined || totalBytes < helpfulBytes) kept.add(entry);
+    }
+    return kept;
   }
 
   /** The entries that may be purged early, in the order in which to purge them. */
@@ -421,18 +447,20 @@ export class NodeTrash implements Trash {
     });
   }
 
-  async #isLowOnSpace({ path }: TrashEntry, thresholds: readonly Threshold[]): Promise<boolean> {
+  async #isLowOnSpace(entry: TrashEntry, thresholds: readonly Threshold[]): Promise<boolean> {
+    return (await this.#shortageOf(entry, thresholds)) !== undefined;
+  }
+
+  async #shortageOf({ path }: TrashEntry, thresholds: readonly Threshold[]): Promise<Shortage | undefined> {
     const stats = await this.#options.diskStats.fileSystem(parentOf(path));
-    if (stats === undefined) return false;
+    if (stats === undefined) return undefined;
     const bytes = { available: stats.availableBytes, capacity: stats.sizeBytes };
     const inodes = { available: stats.freeInodes, capacity: stats.inodes };
     // The last argument of `isMet` adds `minimumReclaim` to the threshold, so purging goes on until that much extra
     // space is free.
-    return thresholds.some((threshold) =>
-      threshold.signal.endsWith(".inodesFree")
-        ? stats.inodes > 0 && isMet(threshold, inodes, true)
-        : isMet(threshold, bytes, true),
-    );
+    return thresholds
+      .map((threshold) => ({ threshold, observation: threshold.signal.endsWith(".inodesFree") ? inodes : bytes }))
+      .find(({ threshold, observation }) => observation.capacity > 0 && isMet(threshold, observation, true));
   }
 
   #storageOf(name: string | undefined): TrashStorage {
