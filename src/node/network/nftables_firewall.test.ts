@@ -49,6 +49,24 @@ test("a chain that could drop pod traffic gets the accept rules once", () => {
   expect(missingAcceptRules(forwardChain, dropPolicy, config)).toHaveLength(3);
 });
 
+test.each([
+  ['iifname "uplink0" meta l4proto tcp ct original proto-dst { 8085, 9081 } drop', false],
+  ["ip saddr 192.0.2.0/24 counter packets 0 bytes 0 reject", false],
+  ['iifname "uplink0" jump mine', false],
+  ['ct state invalid drop\n\t\tlog prefix "would drop "', false],
+  ["reject with icmpx admin-prohibited", true],
+  ['counter packets 0 bytes 0 log prefix "x" drop', true],
+  ["jump zones", true],
+])("a forward chain that accepts by default, with the rule %j, is opened for published ports: %p", (rule, isOpened) => {
+  const listing = `\t\ttype filter hook forward priority -10; policy accept;\n\t\t${rule} # handle 2\n`;
+  const matches = missingAcceptRules(forwardChain, listing).map((one) => one.replace(/ accept .*/, ""));
+  expect(matches).toEqual(
+    isOpened
+      ? ['iifname "wherry0"', 'oifname "wherry0" ct mark & 0x1000 == 0x0', "ct mark & 0x9000 == 0x8000"]
+      : ['iifname "wherry0"', 'oifname "wherry0" ct direction reply', 'oifname "wherry0" ct mark & 0x9000 == 0x0'],
+  );
+});
+
 test("Wherry's outdated and duplicate rules are deleted, and other rules are kept", () => {
   const listing = [
     "type filter hook forward priority filter; policy drop;",

@@ -62,8 +62,19 @@ const proxiedMatch = `ct mark & ${proxiedMask} == ${forwardedMark}`;
 /** Matches connections that lack `externalConnectionMark`, the mark for clients outside the cluster. */
 const notExternalMatch = `ct mark & ${externalConnectionMark} == 0x0`;
 
+/** Whether the chain may drop whatever it does not list: by its policy, or by a rule without a match. */
+const isClosedByDefault = (hostRules: string) =>
+  /policy drop|^\s*((counter|log)\b.* )?(drop|reject|jump|goto|queue)\b/m.test(hostRules.replace(/"[^"]*"/g, '""'));
+
 function wantedMatches({ family, hook }: FirewallChain, hostRules: string, config: FirewallConfig): string[] {
   if (!/policy drop|\b(drop|reject|jump|goto|queue)\b/.test(hostRules)) return [];
+  // A chain that drops only what it names keeps its verdict on published ports, as it does on Docker's.
+  if (hook === "forward" && !isClosedByDefault(hostRules))
+    return [
+      `iifname "${config.bridge}"`,
+      `oifname "${config.bridge}" ct direction reply`,
+      `oifname "${config.bridge}" ct mark & ${proxiedMask} == 0x0`,
+    ];
   if (hook === "forward")
     return [`iifname "${config.bridge}"`, `oifname "${config.bridge}" ${notExternalMatch}`, proxiedMatch];
   // If the chain already accepts DNATed connections, as firewalld's chain does, IPv4 needs no rule. IPv6 still needs a
