@@ -18,7 +18,7 @@ export const portAdvice = ": stop that process, or start this node with --disabl
 
 /** The problem of a port that is free, but that the proxy leaves to the host process that had it. */
 export const keptPortProblem = (port: number) =>
-  `port ${port} stays reserved for a few minutes, in case the program that used it is only restarting`;
+  `port ${port} stays reserved, usually for a minute or two, in case the program that used it is only restarting`;
 
 /**
  * Returns the reason for each port that the node could not open, by port number. The reasons are parsed from the

@@ -1,5 +1,6 @@
 import type { Informer } from "../client/informer.ts";
 import type { Informers } from "../client/informers.ts";
+import type { Timer } from "../env/clock.ts";
 import { type ConfigMap, configMapKind } from "../kinds/core/config_map.ts";
 import type { Secret } from "../kinds/core/secret.ts";
 import type { Service } from "../kinds/core/service.ts";
@@ -25,6 +26,8 @@ import { type SecretUse, secretDataFor } from "./secret_uses.ts";
 /** The label that names an EndpointSlice's Service. */
 const serviceNameLabel = "kubernetes.io/service-name";
 const sliceIndexName = "route-backend";
+/** How long ports 80 and 443 answer 404 after the last Ingress is gone, so that re-creating it refuses no client. */
+const lingerMs = 30_000;
 
 /** The sources of the objects that routes are computed from. The caller must start the informers. */
 export interface RouteSources extends WatchOptions {
@@ -56,8 +59,10 @@ export class ObservedRoutes {
   readonly #secretUses = new Map<string, Set<SecretUse>>();
   readonly #configMaps: OnDemandWatcher<ConfigMap>;
   readonly synced: Promise<unknown>;
-  /** Ports 80 and 443 are opened only once there is an Ingress to serve. Those that did open stay open after it. */
+  /** Ports 80 and 443 are opened only once there is an Ingress to serve. Those that did open linger after it. */
   #ingressPorts: readonly number[] = [];
+  #closeTimer: Timer | undefined;
+  readonly #onChange: () => void;
   /**
    * The last known entries in the PortsHeld condition of the `kubernetes` Service. They include `addressPoolEntry` if
    * there is an address pool.
@@ -66,6 +71,8 @@ export class ObservedRoutes {
 
   constructor(options: RoutesOptions, onChange: () => void, signal: AbortSignal) {
     this.#options = options;
+    this.#onChange = onChange;
+    signal.addEventListener("abort", () => this.#closeTimer?.cancel(), { once: true });
     const { informers, services, slices } = options;
     this.hosts = new ObservedHosts(informers, onChange);
     this.#secrets = new OnDemandSecretWatcher(options, onChange, signal);
@@ -158,13 +165,24 @@ export class ObservedRoutes {
     readonly translation: Translation;
   } {
     const { ingresses, gateways } = this.routes();
-    this.#ingressPorts =
-      ingresses.served.length > 0 ? [80, 443] : this.#ingressPorts.filter((port) => !takenPorts.includes(port));
+    this.#updateIngressPorts(ingresses.served.length > 0, takenPorts);
     const merged = mergedState(ingresses, gateways, this.#ingressPorts.length > 0);
     const wantedPorts = [...this.#ingressPorts, ...gateways.listeners.map(({ port }) => port)];
     const listeners = merged.listeners.filter(({ port }) => wantedPorts.includes(port));
     const { http } = applySizeLimit({ ...merged, listeners }, { ingresses, gateways });
     return { http, forwardedPorts: gateways.forwardedPorts, translation: { ingresses, gateways } };
+  }
+
+  #updateIngressPorts(hasIngresses: boolean, takenPorts: readonly number[]): void {
+    this.#ingressPorts = hasIngresses ? [80, 443] : this.#ingressPorts.filter((port) => !takenPorts.includes(port));
+    if (hasIngresses) {
+      this.#closeTimer?.cancel();
+      this.#closeTimer = undefined;
+    } else if (this.#ingressPorts.length > 0)
+      this.#closeTimer ??= this.#options.clock.schedule(lingerMs, () => {
+        this.#ingressPorts = [];
+        this.#onChange();
+      });
   }
 
   /** What to check for each domain. `http` is the state that was built from `translation` and sent to the proxy. */

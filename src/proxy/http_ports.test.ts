@@ -59,6 +59,8 @@ test("the node's IngressReady condition reports which HTTP ports are in use by a
     await clock.runUntil(() => condition() === "True PortTaken", 1000, "a route needs it again");
     problemsByPort.clear();
     await clock.runUntil(() => condition() === "True PortsOpen", 60_000, "both are served");
+    await reportingLink.apply(stateWithHttpPorts());
+    await clock.runUntil(() => condition() === undefined, 1000, "the ports are closed");
   }));
 
 test("the proxy's own HTTP ports do not count as host process ports", async () => {

@@ -24,7 +24,7 @@ const pollIntervalMs = 30_000;
 
 /**
  * Wraps the link to the proxy process, and maintains the node's IngressReady condition until `signal` is aborted. The
- * condition reports whether the HTTP ports are open or held by another process. It is absent until the proxy has an
+ * condition reports whether the HTTP ports are open or held by another process. It is absent while the proxy has no
  * HTTP port.
  */
 export function withHttpPortStatus(link: ProxyLink, options: HttpPortsOptions, signal: AbortSignal): ProxyLink {
@@ -36,7 +36,7 @@ export function withHttpPortStatus(link: ProxyLink, options: HttpPortsOptions, s
   const check = async () => {
     if (portsKey === undefined) return;
     if (portsKey === "") {
-      if (lastReportedKey !== "") await forgetTakenPorts(options);
+      if (lastReportedKey !== "") await removeCondition(options);
       lastReportedKey = "";
       return;
     }
@@ -103,14 +103,12 @@ export function excludingProxyHttpPorts(
   };
 }
 
-/** Removes a condition that reports a conflict, because no route needs the port any more. */
-function forgetTakenPorts({ client, nodeName }: HttpPortsOptions): Promise<void> {
+/** A condition that outlived its ports would be taken for the state of the next Ingress's ports. */
+function removeCondition({ client, nodeName }: HttpPortsOptions): Promise<void> {
   return retryOnConflict(async () => {
     const node = mutableCopy(await client.get(nodeKind, { name: nodeName }));
     const { conditions = [] } = node.status;
-    node.status.conditions = conditions.filter(
-      ({ type, reason }) => type !== ingressReadyCondition || reason !== "PortTaken",
-    );
+    node.status.conditions = conditions.filter(({ type }) => type !== ingressReadyCondition);
     if (node.status.conditions.length < conditions.length) await client.updateStatus(nodeKind, node);
   }, Number.POSITIVE_INFINITY);
 }

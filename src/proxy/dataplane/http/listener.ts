@@ -118,7 +118,7 @@ export class Listener implements HttpConnectionOwner, LinkOwner {
     // each process would then get half of the clients.
     const otherProcesses = port === 0 ? [] : conflictingProcesses(address, port).filter((other) => !isProxy(other));
     if (otherProcesses.length > 0) {
-      this.problem = `port ${port} is in use by ${otherProcesses.map(nameOf).join(" and ")}`;
+      this.problem = `port ${port} is in use by ${namesOf(otherProcesses)}`;
       // A process without a command line is exiting, and may be the previous proxy.
       if (otherProcesses.some(({ command }) => command.length > 0))
         this.#keptUntilMs = dependencies.monotonicMs() + keepPortMs;
@@ -282,6 +282,15 @@ export class Listener implements HttpConnectionOwner, LinkOwner {
 /** Whether the process is another Wherry proxy, which shares the port during a handover. */
 function isProxy({ command }: ListeningProcess): boolean {
   return command.includes("data-plane") && command.includes("--directory");
+}
+
+/** Names each program once, by its lowest process ID, because a web server's workers all share the socket. */
+function namesOf(processes: readonly ListeningProcess[]): string {
+  return processes
+    .toSorted((a, b) => a.pid - b.pid)
+    .filter((one, at, all) => all.findIndex(({ processName }) => processName === one.processName) === at)
+    .map(nameOf)
+    .join(" and ");
 }
 
 function nameOf({ processName, pid }: ListeningProcess): string {
