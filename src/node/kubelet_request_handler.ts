@@ -2,7 +2,7 @@
 
 import { abortAfter, type Clock } from "../env/clock.ts";
 import type { ContainerStatus } from "../kinds/core/pod/status.ts";
-import { containerWaitingMessage } from "../kinds/core/pod/waiting_container.ts";
+import { containerWaitingMessage, logRemovedText } from "../kinds/core/pod/waiting_container.ts";
 import type { Pod } from "../kinds/core/pod.ts";
 import type { Observed } from "../kinds/kind.ts";
 import { badRequest, notFound, StatusError } from "../kinds/meta/status_error.ts";
@@ -113,6 +113,8 @@ export class KubeletRequestHandler {
     const instance = previous ? this.#previousInstance(pod, container, instances) : instances[0];
     if (instance === undefined) {
       if (previous) throw badRequest(`previous terminated container "${container}" in pod "${pod.name}" not found`);
+      if (this.#statusOf(pod, container)?.state?.terminated?.containerID)
+        throw badRequest(`the log of container "${container}" in pod "${pod.name}" ${logRemovedText}`);
       throw this.#waitingError(pod, container);
     }
     const since =

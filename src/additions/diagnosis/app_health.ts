@@ -231,8 +231,18 @@ function isStarting(pod: Observed<Pod>, { nowMs, portChecks }: HealthInput): boo
   });
 }
 
+function evictionText({ spec, status: { message = "" } }: Observed<Pod>): string {
+  const resource = /low on resource: ([\w-]+)/.exec(message)?.[1];
+  if (resource === undefined)
+    return `a pod was evicted${/limit/.test(message) ? " because it exceeded its storage limit" : ""}`;
+  return resource === "ephemeral-storage" || resource === "inodes"
+    ? `a pod was evicted because the disk of node ${spec.nodeName} was nearly full`
+    : `a pod was evicted because node ${spec.nodeName} was low on ${resource}`;
+}
+
 function podProblem(pod: Observed<Pod>, { nowMs, portChecks }: HealthInput): string {
   if (isRejected(pod)) return `the node rejected the pod (${pod.status.reason})`;
+  if (pod.status.reason === "Evicted") return evictionText(pod);
   const statuses = containerStatusesOf(pod);
   if (statuses.some(({ state }) => isRateLimitError(state?.waiting?.message ?? "")))
     return "the registry is rate-limiting image pulls";

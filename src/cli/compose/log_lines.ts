@@ -4,6 +4,7 @@ import { readLines } from "../../client/rest/watch.ts";
 import { rfc3339, sleep } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import { BrokenPipe } from "../../env/terminal.ts";
+import { logRemovedText } from "../../kinds/core/pod/waiting_container.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import type { Cli } from "../cli.ts";
 import { type Container, listContainers, type ServiceSelection } from "./containers.ts";
@@ -25,6 +26,10 @@ const colors = [36, 33, 32, 35, 34];
 
 /** Pads the fraction of a timestamp to nine digits, so that timestamps can be compared as strings. */
 const padTimestamp = (time: string) => time.replace(/(?:\.(\d+))?Z$/, (_, digits = "") => `.${digits.padEnd(9, "0")}Z`);
+
+/** A node of an earlier release does not say that it has removed the log of an evicted pod. */
+const isLogRemoved = ({ pod }: Container, error: unknown) =>
+  describeError(error).includes(logRemovedText) || pod.status.reason === "Evicted";
 
 export class LogPrinter {
   readonly #cli: Cli;
@@ -69,8 +74,7 @@ export class LogPrinter {
     for (const container of (await this.#listSelectedContainers()).filter(({ id }) => id !== ""))
       await this.#printLogs(container, { tail: this.#options.tail, follow: false }).catch((error: unknown) => {
         if (error instanceof BrokenPipe) throw error;
-        // A node that is short of space removes the containers of finished pods, with their logs.
-        if (container.pod.status.reason === "Evicted") return;
+        if (isLogRemoved(container, error)) return this.#noteRemovedLog(container);
         isComplete = false;
         return this.#cli.warn(`error: cannot read the logs of ${this.#label(container)}: ${describeError(error)}`);
       });
@@ -120,12 +124,18 @@ export class LogPrinter {
         this.#finished.add(id);
         await this.#cli.print(`${this.#label(container)} exited with code ${exitCode}`);
       })
-      .catch((error: unknown) => {
+      .catch(async (error: unknown) => {
         // Only a broken output pipe is fatal. Other failures are retried at the next poll.
         if (error instanceof BrokenPipe) this.#failure = error;
+        else if (hasExited && isLogRemoved(container, error)) await this.#noteRemovedLog(container);
       })
       .finally(() => this.#streams.delete(id));
     this.#streams.set(id, stream);
+  }
+
+  async #noteRemovedLog(container: Container): Promise<void> {
+    this.#finished.add(container.id);
+    await this.#cli.warn(`note: the log of ${this.#label(container)} ${logRemovedText}`);
   }
 
   #label({ name, index }: Container): string {

@@ -65,7 +65,7 @@ const cluster = {
   PodStuckOnLostNode: withAlert("medium; high for a StatefulSet", "Pods stay `Terminating` on an unreachable node", "Start the node, or [release its pods](../guides/high-availability.md#a-lost-node)"),
   PodsCutOff: withAlert("high", "A node has a network problem that affects its pods", "Follow the Node's `NetworkProblem` condition"),
   ClockOff: withAlert("high", "A node's clock is wrong", "`timedatectl set-ntp true`"),
-  DiskFull: withAlert("medium; high below 10% (at most 10 GiB), or with `DiskPressure`", "A disk has less than 20% free space", "`wherry images prune`"),
+  DiskFull: withAlert("medium; high below 10% (at most 10 GiB), or with `DiskPressure`", "A disk has less than 20% free space (at most 20 GiB)", "`wherry images prune`"),
   DiskFills: withoutAlert("medium; high under 3 days", "A disk will be full within 14 days. In a node's first two hours, only less than a day counts", "Find what grows"),
   NoInodes: withAlert("medium; high below 5%", "A disk has less than 10% free inodes", "`wherry images prune`"),
   DiskPressure: withAlert("high", "A node's disk is nearly full", "`wherry why node/NAME`"),

@@ -29,8 +29,8 @@ export function hostFindings(
 
 const percent = (part: number, total: number) => Math.round((100 * part) / total);
 
-function severityOf(freeFraction: number, highBelow: number, mediumBelow: number): Severity | undefined {
-  return freeFraction < highBelow ? "high" : freeFraction < mediumBelow ? "medium" : undefined;
+function severityOf(free: number, highBelow: number, mediumBelow: number): Severity | undefined {
+  return free < highBelow ? "high" : free < mediumBelow ? "medium" : undefined;
 }
 
 const gibibyte = 2 ** 30;
@@ -44,7 +44,8 @@ export function diskFindings({ path, sizeBytes, availableBytes, inodes, freeInod
   });
   const pressureBytes = Math.min(0.15 * sizeBytes, 2 * gibibyte);
   const highBelowBytes = Math.max(pressureBytes, Math.min(0.1 * sizeBytes, 10 * gibibyte));
-  const spaceSeverity = severityOf(availableBytes / sizeBytes, highBelowBytes / sizeBytes, 0.2);
+  const mediumBelowBytes = Math.min(0.2 * sizeBytes, 20 * gibibyte);
+  const spaceSeverity = severityOf(availableBytes, highBelowBytes, mediumBelowBytes);
   const inodeSeverity = inodes === 0 ? undefined : severityOf(freeInodes / inodes, 0.05, 0.1);
   const risk =
     "the trash is emptied and builds fail; on a completely full disk, apps and the cluster cannot store changes";

@@ -11,3 +11,6 @@ export function containerWaitingMessage(container: string, pod: string, reason: 
         : reason;
   return `container ${JSON.stringify(container)} in pod ${JSON.stringify(pod)} is waiting to start: ${explanation}`;
 }
+
+/** Ends the kubelet's error message for the logs of a finished container that no longer exists. */
+export const logRemovedText = "was removed with the container, which happens if the node's disk is nearly full";
