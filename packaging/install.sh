@@ -16,7 +16,7 @@ ARCHIVE is the path or https URL of wherry-VERSION-linux-ARCH.tar.xz (default: t
 Flags:
   -y, --yes       Do not ask for confirmation
       --force     Install even if the preflight checks fail
-      --tune-host Apply the recommended kernel and Docker settings without asking
+      --tune-host Apply the recommended kernel, Docker and clock settings without asking
       --dry-run   Run the checks and list the changes, without making them
       --root DIR  Install under DIR, for example into a disk image (default: /)
   -h, --help      Show this help
@@ -121,7 +121,9 @@ echo "$plan" | while read -r what from to; do
   printf '  %-10s %s\n' "$what" "$root$to"
   [ "$what" != kept ] || echo "             It may have been edited. Compare it with the new unit, $share/wherry/$from."
 done
-if [ -n "$tune" ]; then echo "The recommended kernel and Docker settings are applied. Wherry is not started."
+if [ -n "$tune" ]; then
+  echo "The automatic fixes for the findings above are applied: kernel and Docker settings, missing packages, and"
+  echo "\"timedatectl set-ntp true\" if the clock is not synchronized. Wherry is not started."
 else echo "No other files are changed without confirmation, and no service is started."; fi
 [ -z "$dry" ] || exit 0
 

@@ -139,7 +139,10 @@ async function checkBeforeInstall(
   const hostInfo = await inspectHost(cli, dataDir, dockerHost);
   let findings = check(hostInfo);
   if (output === "json") await cli.print(JSON.stringify(findings.map(withLegacyFieldNames), null, 4));
-  else for (const finding of findings) await cli.print(`\n${findingText(finding, textWidth(cli.env.terminal))}`);
+  // With --yes, `applyFixes` prints each fixable finding, and nobody needs its risk to decide.
+  else
+    for (const finding of findings.filter(({ autoFixable }) => !(yes && autoFixable)))
+      await cli.print(`\n${findingText(finding, textWidth(cli.env.terminal))}`);
   if (bundle !== undefined)
     await writeBundle(cli, absolutePath(cli.env.workingDirectory, bundle), {
       findings,
