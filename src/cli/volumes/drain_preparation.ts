@@ -46,6 +46,13 @@ export interface VolumeMovePreparation {
   readonly stayingVolumes: readonly string[];
 }
 
+interface PreparationOptions {
+  readonly remainingMs: () => number;
+  /** Only look for a server where the pods can run, and copy nothing. */
+  readonly isDryRun: boolean;
+  readonly onProgress: (line: string) => void;
+}
+
 /**
  * Ensures that each volume group used by `pods` has an up-to-date copy on a server where the pods can run. A volume
  * without a standby stays on the node, like a local volume.
@@ -54,7 +61,7 @@ export async function prepareVolumeMoves(
   cli: Cli,
   node: string,
   pods: readonly Observed<Pod>[],
-  remainingMs: () => number,
+  { remainingMs, isDryRun }: Omit<PreparationOptions, "onProgress">,
 ): Promise<VolumeMovePreparation> {
   const cluster = await connectVolumeCluster(cli);
   const [errors, stayingVolumes]: [string[], string[]] = [[], []];
@@ -77,7 +84,11 @@ export async function prepareVolumeMoves(
       if (firstMemberOnNode?.name !== name || firstMemberOnNode.record.standby === undefined) continue;
       if (!group.workloads.some(({ pod }) => evictedPodUids.has(pod?.metadata.uid ?? ""))) continue;
       const onProgress = (line: string) => void cli.print(line);
-      const problem = await prepareGroup(cluster, group, firstMemberOnNode, servers, { remainingMs, onProgress });
+      const problem = await prepareGroup(cluster, group, firstMemberOnNode, servers, {
+        remainingMs,
+        isDryRun,
+        onProgress,
+      });
       const claims = group.members.map(
         (member) => `${firstMemberOnNode.volume.spec.claimRef?.namespace}/${displayNameOf(member)}`,
       );
@@ -126,7 +137,7 @@ async function prepareGroup(
   group: ReplicaGroup,
   member: GroupMember,
   availableServers: readonly string[],
-  { remainingMs, onProgress }: { readonly remainingMs: () => number; readonly onProgress: (line: string) => void },
+  { remainingMs, isDryRun, onProgress }: PreparationOptions,
 ): Promise<string | undefined> {
   const { name, record } = member;
   // A "hold" locks a volume during an operation such as a restore.
@@ -151,6 +162,7 @@ async function prepareGroup(
     problems.add(problem);
   }
   if (target === undefined) return [...problems].join("; ") || "no other server is ready";
+  if (isDryRun) return undefined;
   if (target !== record.standby || record.state === "Copying")
     return prepareStandby(cluster, name, target, { onProgress, timeoutMs: Math.min(remainingMs(), dayMs) }).then(
       () => undefined,

@@ -41,7 +41,11 @@ async function deployDatabase(sim: Simulation, nodes: SimulatedNode[], parameter
   const hasWritingPod = ({ docker, freezer }: SimulatedNode) =>
     [...docker.containers.values()].some(
       ({ id, state, config: { pod } }) =>
-        pod.namespace === namespace && state === "running" && !docker.frozenPods.has(pod.uid) && !freezer.isPaused(id),
+        pod.name.startsWith("db-") &&
+        pod.namespace === namespace &&
+        state === "running" &&
+        !docker.frozenPods.has(pod.uid) &&
+        !freezer.isPaused(id),
     );
 
   for (const node of [standby, third]) await patchNode(node, { unschedulable: true });

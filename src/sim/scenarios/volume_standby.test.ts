@@ -3,6 +3,7 @@ import { expect, setDefaultTimeout, test } from "bun:test";
 import { changeRecord } from "../../additions/volumes/replication/change_record.ts";
 import { deploymentKind } from "../../kinds/apps/deployment.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
+import { podKind } from "../../kinds/core/pod.ts";
 import { SimDockerVolumes } from "../devices/docker_volumes.ts";
 import { simulationTimeoutMs } from "../limits.test_support.ts";
 import type { SimulatedNode } from "../node.ts";
@@ -39,7 +40,10 @@ test("the standby fetches an image that only the holder has, and an image that i
       /DataOnly.*failover NOT armed[\s\S]*cannot get the image private:1/,
     );
     expect((await wherry("volume", "move", "data", "--to", standby.name)).stderr).toContain("cannot get the image");
-    expect((await wherry("drain", holder.name, "--ignore-daemonsets")).stderr).toContain("cannot get the image");
+    for (const dryRun of ["--dry-run=server", "--dry-run=none"])
+      expect((await wherry("drain", holder.name, "--ignore-daemonsets", dryRun)).stderr).toContain(
+        "cannot get the image",
+      );
     await wherry("uncordon", holder.name);
 
     holder.docker.addImage("built:1");
@@ -133,6 +137,50 @@ test("a repeated promotion releases the image volume that an interrupted one has
       stderr: expect.stringContaining("is replaced by an empty volume"),
     });
     await untilRunningOn(standby);
+  }));
+
+test("a standby without Docker is an obstacle until Docker is back", () =>
+  runDatabaseScenario(automaticFailover, async ({ standby, wherry, untilBothVolumes, untilProtected, wait }) => {
+    stopDocker(standby);
+    await untilBothVolumes("disarmed", ({ armed }) => !armed);
+    await wait(15_000);
+    expect((await wherry("status")).stdout).toMatch(/DataOnly.*failover NOT armed[\s\S]*Docker is down on node/);
+    standby.docker.becomeAvailable();
+    await untilProtected();
+  }));
+
+test("a failover takes along the app's Compose services without data, and no other pod", () =>
+  runDatabaseScenario(automaticFailover, async (fixture) => {
+    const { holder, standby, third, patchNode, until, untilProtected, untilRunningOn, wait } = fixture;
+    const compose = { "compose.wherry.io/project": "shop" };
+    const workloads = {
+      web: [compose, {}],
+      manifest: [{}, {}],
+      mounted: [compose, { volumes: [{ name: "files", hostPath: { path: "/srv" } }] }],
+      pinned: [compose, { nodeSelector: { "kubernetes.io/hostname": holder.name } }],
+    } as const;
+    for (const node of [standby, third]) await patchNode(node, { unschedulable: true });
+    for (const [name, [extraLabels, fields]] of Object.entries(workloads)) {
+      const labels = { app: name, ...extraLabels };
+      const template = { metadata: { labels }, spec: { containers: [{ name, image: "nginx:1" }], ...fields } };
+      await third.client.create(deploymentKind, {
+        metadata: { ...db, name },
+        spec: { selector: { matchLabels: labels }, template },
+      });
+    }
+    const appsOnHolder = async () =>
+      (await third.client.list(podKind)).items
+        .filter(({ metadata, spec }) => spec.nodeName === holder.name && metadata.deletionTimestamp === undefined)
+        .map(({ metadata }) => metadata.labels?.app)
+        .sort();
+    await until("scheduled", async () => (await appsOnHolder()).length === 5);
+    for (const node of [standby, third]) await patchNode(node, { unschedulable: false });
+    await untilProtected();
+    await wait(15_000);
+    powerOff(holder);
+    await untilRunningOn(standby);
+    await wait(5000);
+    expect(await appsOnHolder()).toEqual(["manifest", "mounted", "pinned"]);
   }));
 
 test("without Docker, a volume moves without loss once its containers have stopped, and not before", () =>

@@ -65,7 +65,7 @@ export async function runVolumeReplicaController(
   let observer: Observer | undefined;
 
   const deletePodsIfNeeded = async (clusterObserver: Observer, member: GroupMember) => {
-    for (const { metadata, spec } of clusterObserver.podsOf(member)) {
+    for (const { metadata, spec } of [...clusterObserver.podsOf(member), ...clusterObserver.podsLeftBehind(member)]) {
       const nodeName = spec.nodeName || undefined;
       const isTerminating = metadata.deletionTimestamp !== undefined;
       const createdAtMs = Date.parse(metadata.creationTimestamp);

@@ -35,8 +35,8 @@ import {
   toGroupMember,
 } from "./groups.ts";
 import type { MemberState, NodeState, Observation } from "./observation.ts";
-import { groupAsItWouldStart, obstacleOn, obstacleText } from "./obstacles.ts";
-import { claimKeyOfVolume, claimKeysOfPod } from "./volume_pods.ts";
+import { dockerObstacleOn, groupAsItWouldStart, obstacleOn, obstacleText } from "./obstacles.ts";
+import { claimKeyOfVolume, claimKeysOfPod, isMovableComposePod } from "./volume_pods.ts";
 
 export interface ObserverOptions {
   readonly client: Client;
@@ -182,6 +182,16 @@ export class Observer {
     return this.#options.informers.of(podKind).byIndex(claimIndex, claimKeyOfVolume(volume) ?? "");
   }
 
+  /**
+   * The app's services without data, on the node that the volume was promoted away from. The site needs them too, and
+   * they would otherwise wait for their five-minute toleration.
+   */
+  podsLeftBehind({ volume, record: { promotion } }: GroupMember): readonly Observed<Pod>[] {
+    if (promotion === undefined || promotion.kind === "switchover" || !this.isLost(promotion.from)) return [];
+    const pods = this.#options.informers.of(podKind).list(volume.spec.claimRef?.namespace ?? "");
+    return pods.filter((pod) => pod.spec.nodeName === promotion.from && isMovableComposePod(pod));
+  }
+
   /** Whether the node cannot confirm that a pod has stopped: it is unreachable or deleted, or its Docker is down. */
   isLost(nodeName: string): boolean {
     return (
@@ -249,7 +259,7 @@ export class Observer {
     const obstacle =
       isServer && isReady
         ? obstacleOn(starting, node, this.#placement.whyUnschedulable(starting, name, { ignoreCordon: true }))
-        : undefined;
+        : dockerObstacleOn(node);
     const unschedulableReason = obstacle && obstacleText(obstacle);
     const histories = group.members.map((member) => this.#historyOf(member));
     for (const { unschedulableSinceMs } of histories)

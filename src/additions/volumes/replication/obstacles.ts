@@ -6,6 +6,7 @@ import type { Node } from "../../../kinds/core/node.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { replicaRecordOf } from "../../../kinds/storage/replicated.ts";
 import { hostReportOf } from "../../../wherry_api/node/host_report.ts";
+import { isRuntimeDown } from "../../../wherry_api/node/runtime_down.ts";
 import { imageVolumeOf } from "../../../wherry_api/storage/image_volumes.ts";
 import { type Group, type InventoryInput, takeInventory } from "../../inventory/inventory.ts";
 import type { Item } from "../../inventory/item.ts";
@@ -51,6 +52,10 @@ export function obstacleOn(
     return { cause: unschedulableReason, remedy: "Change the workload or the node" };
   return unreplicatedData(group, name);
 }
+
+/** Such a node still receives copies, so the volume's state does not show the problem. */
+export const dockerObstacleOn = (node: Observed<Node>): Obstacle | undefined =>
+  isRuntimeDown(node) ? { cause: `Docker is down on node ${node.metadata.name}`, remedy: "Start it" } : undefined;
 
 const hostPortsOf = ({ spec }: Workload) =>
   [...(spec.initContainers ?? []), ...spec.containers].flatMap(({ ports = [] }) => ports.filter((one) => one.hostPort));

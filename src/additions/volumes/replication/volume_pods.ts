@@ -2,6 +2,8 @@
 import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
 import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
+import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
+import { pinnedNodeOf } from "../../inventory/workloads.ts";
 
 /**
  * Returns the PVCs that a pod uses, as "NAMESPACE/NAME". Returns none for a finished pod that is not being deleted.
@@ -17,6 +19,18 @@ export function claimKeysOfPod({ metadata, spec, status }: Observed<Pod>): strin
       persistentVolumeClaim?.claimName ?? (ephemeral === undefined ? [] : `${metadata.name}-${name}`),
   );
   return [...new Set(names)].map((name) => `${metadata.namespace}/${name}`);
+}
+
+/** Whether a Compose service's pod would be replaced on another node, where it would miss no data. */
+export function isMovableComposePod({ metadata, spec }: Observed<Pod>): boolean {
+  return (
+    metadata.labels?.[composeProjectLabel] !== undefined &&
+    metadata.ownerReferences?.some(({ kind }) => kind === "ReplicaSet") === true &&
+    pinnedNodeOf(spec) === undefined &&
+    !spec.volumes?.some(
+      ({ persistentVolumeClaim, ephemeral, hostPath }) => persistentVolumeClaim ?? ephemeral ?? hostPath,
+    )
+  );
 }
 
 /**

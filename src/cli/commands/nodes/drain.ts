@@ -79,9 +79,13 @@ export function define(cli: Cli) {
         // An evicted pod can restart elsewhere only if its replicated volumes move with it. So first make sure that
         // another node has an up-to-date copy of each volume. `stayingVolumes` lists the volumes that can stay on this
         // node.
-        const shouldCheckVolumes = dryRunSuffix === "" && plan.errors.length === 0 && flags.allowDowntime !== true;
+        const shouldCheckVolumes =
+          flags.dryRun !== "client" && plan.errors.length === 0 && flags.allowDowntime !== true;
         const { errors, stayingVolumes } = shouldCheckVolumes
-          ? await prepareVolumeMoves(cli, name, plan.toEvict, options.remainingMs)
+          ? await prepareVolumeMoves(cli, name, plan.toEvict, {
+              remainingMs: options.remainingMs,
+              isDryRun: dryRunSuffix !== "",
+            })
           : { errors: plan.errors, stayingVolumes: [] };
         let nodeErrors = await drainNode(cli, name, { ...plan, errors }, options, dryRunSuffix);
         if (nodeErrors.length === 0 && dryRunSuffix === "") {
