@@ -116,6 +116,25 @@ describe("the link to the proxy", () => {
     expect(requests.map(({ type }) => type)).toEqual(["retire"]);
   });
 
+  test("replaces a proxy of another version that misses the first attempt to connect", async () => {
+    respond = async () => {
+      realClock.schedule(20, () => {
+        server?.close();
+        rmSync(join(directory, "control.sock"), { force: true });
+      });
+      return {};
+    };
+    const startCount = () => readFileSync(join(directory, "proxy.log"), "utf8").length;
+    writeFileSync(join(directory, "proxy.log"), "");
+    const connecting = connect("sh", ["-c", `echo; while [ -d ${directory} ]; do sleep 0.1; done`]);
+    await until(() => startCount() === 1);
+    await startFakeProxy("0.9.0");
+    await until(() => startCount() === 2);
+    await startFakeProxy();
+    link = await connecting;
+    expect(requests.map(({ type }) => type)).toEqual(["retire"]);
+  });
+
   test("waits a minute for a proxy that starts slowly", async () => {
     let nowMs = 0;
     // Each read of this clock advances it by a second. The fake proxy starts listening only after 59 seconds.

@@ -193,16 +193,16 @@ class ReconnectingProxyConnection implements ProxyConnection {
   /** Connects to a proxy of this version, and starts one if necessary. */
   async #connectOrStart(): Promise<ControlConnection> {
     const { clock, version, log } = this.#options;
-    const existingProxy = await connectControl(this.#directory.socketPath, clock).catch(() => undefined);
-    if (existingProxy !== undefined) {
-      if (existingProxy.hello.protocol === protocolVersion && existingProxy.hello.version === version)
-        return existingProxy;
-      log.info("replacing a proxy that runs another version", {
-        running: existingProxy.hello.version,
-        wanted: version,
-      });
-      await this.#requestHandover(existingProxy);
-    }
+    // A busy proxy can miss the first attempt, and then responds in place of the one that we start.
+    const proxy = await connectControl(this.#directory.socketPath, clock).catch(() => this.#startProxy());
+    if (proxy.hello.protocol === protocolVersion && proxy.hello.version === version) return proxy;
+    log.info("replacing a proxy that runs another version", { running: proxy.hello.version, wanted: version });
+    await this.#requestHandover(proxy);
+    return this.#startProxy();
+  }
+
+  async #startProxy(): Promise<ControlConnection> {
+    const { log } = this.#options;
     if (this.#options.systemd) {
       try {
         return await this.#spawnAndConnect((command) =>
