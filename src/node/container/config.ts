@@ -121,15 +121,20 @@ export function resourcesOf(container: AnyContainer, pod: Observed<Pod>, nodeMem
 
 /**
  * Returns the container's `oom_score_adj`. The scores make the OOM killer pick BestEffort containers first, then
- * containers that exceed their memory request.
+ * containers that exceed their memory request. They are Kubernetes' scores less 900, because with those the kernel
+ * kills every app before a program on the host that leaks. The lowest Burstable score is above dockerd's -500.
  */
-function oomScore(container: AnyContainer, qosClass: string | undefined, nodeMemoryBytes: number): number {
+export function oomScore(
+  container: Pick<AnyContainer, "resources">,
+  qosClass: string | undefined,
+  nodeMemoryBytes: number,
+): number {
   if (qosClass === "Guaranteed") return -997;
-  if (qosClass === "BestEffort") return 1000;
+  if (qosClass === "BestEffort") return 100;
   const request = container.resources?.requests?.memory ?? container.resources?.limits?.memory;
   const bytes = request === undefined ? 0 : integerValue(parseQuantity(request));
-  const score = 1000 - Math.floor((1000 * bytes) / Math.max(nodeMemoryBytes, 1));
-  return Math.min(999, Math.max(3, score));
+  const score = 100 - Math.floor((1000 * bytes) / Math.max(nodeMemoryBytes, 1));
+  return Math.min(99, Math.max(-400, score));
 }
 
 function seccompOf({ type, localhostProfile = "" }: SeccompProfile, seccompProfileRoot: string) {
