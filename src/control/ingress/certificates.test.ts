@@ -1,4 +1,6 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
+import type { Clock } from "../../env/clock.ts";
+import { realClock } from "../../env/real/clock.ts";
 import { challengePath, challengeSecret } from "../../ingress/managed_tls.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
@@ -6,8 +8,8 @@ import { ingressKind } from "../../kinds/networking/ingress.ts";
 import { internalCaConfigMap } from "../../wherry_api/networking/tls_annotation.ts";
 import { startTestCa } from "./acme/ca.test_support.ts";
 import { certificateId } from "./acme/renewal_info.ts";
-import { CertificateCluster, certificateFor, nodeAddress, pki } from "./certificates.test_support.ts";
-import { issueFromInternalCa } from "./internal_ca.ts";
+import { CertificateCluster, certificateFor, dayMs, nodeAddress, pki } from "./certificates.test_support.ts";
+import { issueFromInternalCa, wasIssuedAhead } from "./internal_ca.ts";
 import { mergeIntoSecret, secretText } from "./secret_data.ts";
 
 setDefaultTimeout(60_000);
@@ -58,6 +60,34 @@ test.concurrent("renews a certificate when a third of its lifetime remains", asy
   const { pem } = await fixture.cluster.waitForCertificate("web", old.certificatePem);
   await fixture.cluster.waitUntil(() => fixture.cluster.servedCertificate === pem.trim());
   expect(fixture.orders()).toEqual([host]);
+});
+
+test.concurrent.each([400, -0.25, -30])("reissues an internal certificate if the clock jumps %d days", async (days) => {
+  using cluster = new CertificateCluster();
+  let offsetMs = 0;
+  const clock: Clock = {
+    ...realClock,
+    now: () => realClock.now() + offsetMs,
+    // A certificate is issued at most once a minute.
+    monotonicMs: () => realClock.monotonicMs() + (offsetMs === 0 ? 0 : 60_000),
+    // Short waits pass quickly, and the wait for the next renewal does not.
+    schedule: (delayMs, callback) => realClock.schedule(delayMs > 60_000 ? delayMs : delayMs / 100, callback),
+  };
+  cluster.startController({ directoryUrl: "https://ca.invalid" }, clock);
+  await cluster.addIngress("web", [host], "internal");
+  const old = await cluster.waitForCertificate("web");
+  // The controller checks a new certificate once more after a second.
+  await Bun.sleep(1200);
+  offsetMs = days * dayMs;
+  const { notBefore, notAfter } = await pki.inspect((await cluster.waitForCertificate("web", old.pem)).pem);
+  expect([notBefore < clock.now(), clock.now() < notAfter]).toEqual([true, true]);
+});
+
+test.concurrent("keeps an internal certificate while the clock is unset", async () => {
+  using cluster = new CertificateCluster();
+  const { notBefore } = await pki.inspect((await issueFromInternalCa(cluster.client, pki, [host])).certificatePem);
+  const isReplacedAt = (nowMs: number) => wasIssuedAhead(cluster.client, pki, { notBeforeMs: notBefore }, nowMs);
+  expect(await Promise.all([0, notBefore - 1, notBefore].map(isReplacedAt))).toEqual([false, true, false]);
 });
 
 test.concurrent("postpones the DNS check until a node is serving Ingresses", async () => {

@@ -1,5 +1,6 @@
 import { Client } from "../../client/client.ts";
 import { Informers } from "../../client/informers.ts";
+import type { Clock } from "../../env/clock.ts";
 import type { HttpClient } from "../../env/http.ts";
 import type { Log } from "../../env/log.ts";
 import type { KeyPair } from "../../env/pki.ts";
@@ -91,11 +92,14 @@ export class CertificateCluster implements Disposable {
   }
 
   /** Starts the certificate controller as a newly elected leader would, and stops the previous instance. */
-  startController(settings: Pick<CertificateOptions, "directoryUrl"> & Partial<CertificateOptions>): void {
+  startController(
+    settings: Pick<CertificateOptions, "directoryUrl"> & Partial<CertificateOptions>,
+    clock: Clock = realClock,
+  ): void {
     this.#certificateControllerAbort.abort();
     this.#certificateControllerAbort = new AbortController();
     const certificates: CertificateOptions = {
-      pki,
+      pki: realPki(clock, realRandom),
       http: this.#http,
       resolveHost: async (host) => this.dns.get(host) ?? [nodeAddress],
       caPem: async () => undefined,
@@ -103,7 +107,7 @@ export class CertificateCluster implements Disposable {
       ...settings,
     };
     const informers = new Informers(this.#options);
-    void runCertificates({ ...this.#options, informers, certificates }, this.#certificateControllerAbort.signal);
+    void runCertificates({ ...this.#options, clock, informers, certificates }, this.#certificateControllerAbort.signal);
     informers.start(this.#certificateControllerAbort.signal);
   }
 

@@ -2,6 +2,7 @@
 
 import { type ControllerOptions, runController } from "../../client/controller.ts";
 import { WorkQueue } from "../../client/workqueue.ts";
+import { sleepUntilNextTick } from "../../env/clock.ts";
 import { createServingCheck } from "../../ingress/ingress_classes.ts";
 import { OnDemandSecretWatcher } from "../../ingress/on_demand_watcher.ts";
 import { ingressesOverRouteLimit } from "../../ingress/owners/namespace_limits.ts";
@@ -17,13 +18,14 @@ import { challengeNodes } from "./acme/http_challenges.ts";
 import { CertificateEvents, eventRepeatMs } from "./certificate_events.ts";
 import { type CertificateSpec, certificateSpecs, secretState, uncoveredHosts } from "./certificate_plan.ts";
 import { storeCertificate } from "./certificate_secrets.ts";
-import { issueFromInternalCa } from "./internal_ca.ts";
+import { issueFromInternalCa, wasIssuedAhead } from "./internal_ca.ts";
 import { readSecret } from "./secret_data.ts";
 
 export type CertificateOptions = AcmeOptions;
 
-/** How often to recompute the renewal times. This is needed because timers do not follow changes of the wall clock. */
+/** Timers do not follow the wall clock, so renewal times are recomputed this often, and when the clock jumps. */
 const resyncMs = 6 * 3_600_000;
+const clockCheckMs = 30_000;
 const concurrentOrders = 8;
 /** Each write to a Secret triggers a reconcile, so without a limit a Secret that never becomes valid causes a loop. */
 const minReissueMs = 60_000;
@@ -96,7 +98,8 @@ export async function runCertificates(
       return Math.min(untilRenewalMs, eventRepeatMs);
     }
     if (spec.mode === "auto") return acme.sync(spec, secret, state);
-    if (isUpToDate) return untilRenewalMs;
+    if (isUpToDate && !(await wasIssuedAhead(client, acmeOptions.pki, state.current, clock.now())))
+      return untilRenewalMs;
     for (const [key, atMs] of issuedAtMs) if (clock.monotonicMs() - atMs >= minReissueMs) issuedAtMs.delete(key);
     const issueKey = `${spec.namespace}/${spec.secretName} ${spec.hosts.join()}`;
     if (secret !== undefined && issuedAtMs.has(issueKey)) {
@@ -128,5 +131,17 @@ export async function runCertificates(
     };
     return runController({ ...context, name, queue: queues[mode], synced, reconcile, workers }, signal);
   };
-  await Promise.all([run("auto", "certificates", concurrentOrders), run("internal", "internal-certificates", 1)]);
+  const followClock = async () => {
+    const offsetMs = () => clock.now() - clock.monotonicMs();
+    while (!signal.aborted) {
+      const beforeMs = offsetMs();
+      await sleepUntilNextTick(clock, clockCheckMs, signal);
+      if (!signal.aborted && Math.abs(offsetMs() - beforeMs) > clockCheckMs) enqueueAll();
+    }
+  };
+  await Promise.all([
+    run("auto", "certificates", concurrentOrders),
+    run("internal", "internal-certificates", 1),
+    followClock(),
+  ]);
 }

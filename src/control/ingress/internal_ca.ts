@@ -27,6 +27,21 @@ export async function issueFromInternalCa(
   return { certificatePem: certificatePem + ca.certificatePem, privateKeyPem };
 }
 
+/**
+ * Whether the certificate is not valid yet, because the clock has been set back since it was issued. A clock that is
+ * before the CA's own start is certainly wrong, and a certificate issued by it would have expired for every client.
+ */
+export async function wasIssuedAhead(
+  client: Client,
+  pki: Pick<Pki, "inspect">,
+  certificate: { readonly notBeforeMs: number } | undefined,
+  nowMs: number,
+): Promise<boolean> {
+  if (certificate === undefined || certificate.notBeforeMs <= nowMs) return false;
+  const caPem = secretText(await readSecret(client, caSecretRef), "tls.crt");
+  return caPem !== undefined && (await pki.inspect(caPem)).notBefore <= nowMs;
+}
+
 async function ensureCa(client: Client, pki: Pick<Pki, "createCa">): Promise<KeyPair> {
   const secret = await readSecret(client, caSecretRef);
   const [certificatePem, privateKeyPem] = [secretText(secret, "tls.crt"), secretText(secret, "tls.key")];
