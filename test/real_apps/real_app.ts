@@ -11,6 +11,8 @@ export interface RealApp {
   readonly webService: string;
   /** Does what the app needs once, such as creating its first user. */
   install?(visitor: Visitor, owner: Owner): Promise<void>;
+  /** Starts a session, if `publish` or `version` needs one. */
+  logIn?(visitor: Visitor): Promise<void>;
   /** Stores `text` under `title`, in each kind of storage that the app has. Resolves to the paths that show it. */
   publish(visitor: Visitor, title: string, text: string): Promise<string[]>;
   /** Asks the site which version it runs. */

@@ -66,6 +66,7 @@ export const steps: Readonly<Record<string, (journey: Journey) => Promise<void>>
   async use(journey) {
     const { app, owner, visitor } = journey;
     await app.install?.(visitor, owner);
+    await app.logIn?.(visitor);
     await publish(journey, "first");
     await checkServing(journey, app.firstVersion);
   },

@@ -9,7 +9,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type Architecture, architectureNames, processArchitecture } from "../../src/env/architecture.ts";
 import { freePort } from "../../src/env/real/real.test_support.ts";
-import { capture, eventually, must } from "../e2e/support/command.ts";
+import { type CommandOptions, type CommandResult, capture, eventually, must } from "../e2e/support/command.ts";
 import { type DiskImage, type DiskImageOptions, ensureDiskImage } from "./disk_image.ts";
 
 export interface VirtualMachineOptions extends DiskImageOptions {
@@ -17,8 +17,8 @@ export interface VirtualMachineOptions extends DiskImageOptions {
   readonly name?: string;
   /** Default: 1024, like a small server. */
   readonly memoryMb?: number;
-  /** The sizes in GB of additional empty disks: /dev/vdb, /dev/vdc and so on. */
-  readonly disks?: readonly number[];
+  /** Additional disks, from /dev/vdb on: the size in GB of an empty one, or a raw image, which stays unchanged. */
+  readonly disks?: readonly (number | string)[];
   /** Adds a second interface, eth1, which has the default route. It connects only the VMs with the same `port`. */
   readonly lan?: {
     /** An unused port on the host, from `freePort()`. */
@@ -26,6 +26,8 @@ export interface VirtualMachineOptions extends DiskImageOptions {
     /** In CIDR notation, such as 192.168.77.1/24. */
     readonly address: string;
   };
+  /** Instead of `lan`: connects eth1, without an address, to a tap device in a network namespace. */
+  readonly tap?: { readonly namespace: string; readonly device: string };
   /** Additional parameters for the kernel's command line. */
   readonly kernelParameters?: string;
 }
@@ -38,9 +40,12 @@ const hasKvm = existsSync("/dev/kvm") && !existsSync("/sys/module/kvm_pvm");
 /** Emulate only one CPU. With two, one may run code that the other has just patched, which can crash the kernel. */
 const emulated = ["-accel", "tcg,tb-size=512", "-smp", "1"];
 
-/** The emulated arm64 CPU is the Raspberry Pi 5's. "max" is much slower, because of its pointer authentication. */
+/**
+ * The emulated arm64 CPU is the Raspberry Pi 5's. "max" is much slower, because of its pointer authentication. The amd64
+ * CPU lacks ERMS, with which memory would be copied a byte at a time, and five-level paging.
+ */
 const boards: Readonly<Record<Architecture, { options: readonly string[]; emulatedCpu: string; console: string }>> = {
-  amd64: { options: ["-bios", "qboot.rom"], emulatedCpu: "max", console: "ttyS0" },
+  amd64: { options: ["-bios", "qboot.rom"], emulatedCpu: "max,erms=off,la57=off", console: "ttyS0" },
   arm64: { options: ["-machine", "virt,gic-version=max"], emulatedCpu: "cortex-a76", console: "ttyAMA0" },
 };
 
@@ -63,7 +68,10 @@ export class VirtualMachine {
     const vm = new VirtualMachine(await ensureDiskImage(options), options, await freePort());
     const image = (...args: string[]) => must("qemu-img", ["create", "-q", "-f", "qcow2", ...args]);
     await image("-b", vm.#image.disk, "-F", "raw", vm.#disk(0));
-    for (const [index, size] of (options.disks ?? []).entries()) await image(vm.#disk(index + 1), `${size}G`);
+    for (const [index, disk] of (options.disks ?? []).entries()) {
+      const path = vm.#disk(index + 1);
+      await (typeof disk === "number" ? image(path, `${disk}G`) : image("-b", disk, "-F", "raw", path));
+    }
     await vm.boot();
     await vm.#configureIdentity();
     return vm;
@@ -101,7 +109,7 @@ export class VirtualMachine {
 
   /** Resolves when SSH login works. The VM's traffic cannot leave the host. */
   async boot(): Promise<void> {
-    const { memoryMb = 1024, disks = [], lan, kernelParameters = "" } = this.#options;
+    const { memoryMb = 1024, disks = [], lan, tap, kernelParameters = "" } = this.#options;
     const { architecture = processArchitecture() } = this.#options;
     const board = boards[architecture];
     const program = `qemu-system-${architectureNames[architecture].uname}`;
@@ -124,27 +132,43 @@ export class VirtualMachine {
       emulator.push("-netdev", `socket,id=lan,mcast=230.0.0.1:${lan.port},localaddr=127.0.0.1`);
       emulator.push("-device", `virtio-net-pci,netdev=lan,romfile=,mac=52:54:00:77:${macSuffix}`);
     }
+    if (tap !== undefined) {
+      emulator.push("-netdev", `tap,id=lan,ifname=${tap.device},script=no,downscript=no`);
+      emulator.push("-device", "virtio-net-pci,netdev=lan,romfile=,mac=52:54:00:77:00:01");
+    }
     // Kill QEMU when this process exits for any reason.
     const command = ["--pdeathsig", "KILL", program, ...emulator];
-    const child = spawn("setpriv", command, { stdio: ["ignore", "inherit", "inherit"] });
+    const child = spawn(...this.#inNamespace("setpriv", command), { stdio: ["ignore", "inherit", "inherit"] });
     this.#process = child;
     const bootState = async () => {
       if (child.exitCode !== null) return "exited";
-      return (await capture("ssh", this.#ssh("true"))).code === 0 && "booted";
+      return (await capture(...this.#ssh("true"))).code === 0 && "booted";
     };
     if ((await eventually("the VM to boot", bootState, bootTimeoutMs)) === "exited")
       throw new Error(`${program} exited`);
   }
 
-  #ssh(command: string): string[] {
+  /** QEMU runs in the namespace of its tap device, so the SSH port is there too. */
+  #inNamespace(program: string, args: readonly string[]): [string, readonly string[]] {
+    const { tap } = this.#options;
+    if (tap === undefined) return [program, args];
+    return ["nsenter", [`--net=/var/run/netns/${tap.namespace}`, program, ...args]];
+  }
+
+  #ssh(...args: string[]): [string, readonly string[]] {
     const options = ["ConnectTimeout=60", "StrictHostKeyChecking=no", "UserKnownHostsFile=/dev/null"];
     const flags = options.flatMap((option) => ["-o", option]);
-    return ["-q", ...flags, "-i", this.#image.key, "-p", String(this.#port), "root@127.0.0.1", command];
+    const login = ["-i", this.#image.key, "-p", String(this.#port), "root@127.0.0.1"];
+    return this.#inNamespace("ssh", ["-q", ...flags, ...login, ...args]);
+  }
+
+  attempt(command: string, options: Pick<CommandOptions, "timeoutMs"> = {}): Promise<CommandResult> {
+    return capture(...this.#ssh(command), { timeoutMs: 900_000, ...options });
   }
 
   /** Runs a command over SSH, and resolves to its standard output. Rejects if the command fails. */
   run(command: string, input?: string | Uint8Array): Promise<string> {
-    return must("ssh", this.#ssh(command), { timeoutMs: 900_000, ...(input === undefined ? {} : { input }) });
+    return must(...this.#ssh(command), { timeoutMs: 900_000, ...(input === undefined ? {} : { input }) });
   }
 
   async put(path: string, content: string | Uint8Array, mode = "644"): Promise<void> {
@@ -153,7 +177,7 @@ export class VirtualMachine {
 
   /** Calls `onLine` for each line of the command's output, until the command exits or the power is cut. */
   follow(command: string, onLine: (text: string) => void): void {
-    const child = spawn("ssh", this.#ssh(command), { stdio: ["ignore", "pipe", "ignore"] });
+    const child = spawn(...this.#ssh(command), { stdio: ["ignore", "pipe", "ignore"] });
     let rest = "";
     child.stdout.on("data", (chunk: Buffer) => {
       const lines = (rest + chunk.toString()).split("\n");
@@ -168,8 +192,7 @@ export class VirtualMachine {
   async forward(socket: string): Promise<string> {
     const local = this.#path("forwarded.sock");
     rmSync(local, { force: true });
-    const forwarding = ["-N", "-L", `${local}:${socket}`, ...this.#ssh("").slice(0, -1)];
-    spawn("ssh", forwarding, { stdio: "ignore" });
+    spawn(...this.#ssh("-N", "-L", `${local}:${socket}`), { stdio: "ignore" });
     await eventually("the socket", () => existsSync(local));
     return local;
   }
@@ -177,7 +200,7 @@ export class VirtualMachine {
   /** Reboots cleanly with systemctl, so services stop in order and can delay the shutdown. */
   async reboot(): Promise<void> {
     const exited = this.#process && once(this.#process, "exit");
-    await capture("ssh", this.#ssh("systemctl reboot"), { timeoutMs: bootTimeoutMs });
+    await capture(...this.#ssh("systemctl reboot"), { timeoutMs: bootTimeoutMs });
     await exited;
     await this.boot();
   }

@@ -182,12 +182,24 @@ export class SystemdHost {
     await eventually(`${this.name} to stop`, () => !this.#isRunning, timeoutMs);
   }
 
+  /** Limits the whole host, so that a program in it can use up its memory and not this machine's. */
+  limitMemory(bytes: number): void {
+    const paths = this.#cgroups.flatMap((cgroup) => [`${cgroup}/memory.limit_in_bytes`, `${cgroup}/memory.max`]);
+    const path = paths.find((one) => existsSync(one));
+    if (path === undefined) throw new Error(`Cannot limit ${this.name}: its cgroup has no memory controller`);
+    writeFileSync(path, String(bytes));
+  }
+
+  shutDown(): Promise<void> {
+    return this.#stopWith("RTMIN+4");
+  }
+
   /**
    * Shuts down, and boots again. The network namespace survives, so its rules and devices are removed. A power cut
    * kills every process, but cannot drop unsynced writes, because the kernel goes on.
    */
   async reboot({ isPowerCut = false } = {}): Promise<void> {
-    await this.#stopWith(isPowerCut ? "KILL" : "RTMIN+4");
+    await (isPowerCut ? this.#stopWith("KILL") : this.shutDown());
     const devices = "ip -o link | cut -d' ' -f2 | sed 's/[:@].*//' | grep -vx -e lo -e uplink0";
     const reset = `nft flush ruleset; for device in $(${devices}); do ip link del $device || true; done`;
     await must("nsenter", [`--net=/var/run/netns/${this.name}`, "sh", "-ec", reset]);

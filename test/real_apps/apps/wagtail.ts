@@ -19,11 +19,14 @@ export const wagtail: RealApp = {
   images: { "python:3": "python:3", "postgres:15": "postgres:15" },
   webService: "web",
 
-  async install(visitor, owner) {
+  async install(_visitor, owner) {
     await owner.mustRun(
       ...["compose", "exec", "-T", "web", "env", `DJANGO_SUPERUSER_PASSWORD=${password}`, "python", "manage.py"],
       ...["createsuperuser", "--noinput", "--username", username, "--email", "ada@example.com"],
     );
+  },
+
+  async logIn(visitor) {
     const csrfmiddlewaretoken = await csrfToken(visitor, "/admin/login/");
     await visitor.submit("/admin/login/", { csrfmiddlewaretoken, username, password });
   },

@@ -29,6 +29,9 @@ export const wordpress: RealApp = {
       admin_password2: password,
       admin_email: "ada@example.com",
     });
+  },
+
+  async logIn(visitor) {
     await visitor.submit("/wp-login.php", { log: user, pwd: password });
   },
 

@@ -1,10 +1,10 @@
 /** What happens to a server in a year, in order. No event runs a `wherry` command to repair anything. */
 import assert from "node:assert/strict";
 import { eventually } from "../../e2e/support/command.ts";
-import type { SystemdHost } from "../../e2e/support/systemd_host.ts";
+import type { Host } from "./host.ts";
 
 export interface Year {
-  readonly host: SystemdHost;
+  readonly host: Host;
   /** Throws unless every site shows its data now. */
   checkSites(): Promise<void>;
   /** Points the domains at another address. */
@@ -14,8 +14,35 @@ export interface Year {
 export interface HostEvent {
   /** Whether every container must run throughout. */
   readonly keepsContainers?: boolean;
+  /** Such an event happens only in the VM, because a container has this machine's clock. It ends all logins. */
+  readonly setsClock?: boolean;
   happen(year: Year): Promise<unknown>;
 }
+
+/** Sets the clock to this far from the true time. */
+const clockOffBy = (hours: number): HostEvent => ({
+  keepsContainers: true,
+  setsClock: true,
+  async happen({ host }) {
+    assert(host.hasOwnClock);
+    await host.run(`date --set=@${Math.round(Date.now() / 1000) + hours * 3600}`);
+  },
+});
+
+/**
+ * Takes memory until less is left than the eviction threshold, keeps it for several rounds of eviction, and then takes
+ * the rest. A container sees this machine's free memory, so it skips the pause. The program must be a service, because
+ * the commands that we run in a container are outside its cgroup and its limit. LimitAS is a second safeguard.
+ */
+const memoryLeak = `
+  cat >/run/leak.pl <<'END'
+    sub available { open my $file, "/proc/meminfo"; local $/; <$file> =~ /MemAvailable: *(\\d+)/; $1 }
+    sub take { $blocks[@blocks] = "x"; $blocks[-1] x= 8 << 20 }
+    take while available() > 80 << 10;
+    sleep 45;
+    take while 1;
+END
+  systemd-run --wait --property LimitAS=4G perl /run/leak.pl`;
 
 const diskPressure = `wherry get nodes -o jsonpath='{.items[0].status.conditions[?(@.type=="DiskPressure")].status}'`;
 
@@ -28,17 +55,26 @@ export const events: Readonly<Record<string, HostEvent>> = {
   "full-disk": {
     keepsContainers: true,
     async happen({ host, checkSites }) {
-      await host.run(`
+      // Wherry frees its build cache first, so the disk is filled again until nothing is left to free.
+      const fill = `
         read -r size free < <(df -B1 --output=size,avail /srv | tail -n1)
-        fallocate -l $((free - size / 100)) /srv/other-files`);
-      await eventually("DiskPressure", async () => (await host.run(diskPressure)) === "True", 120_000);
+        ((free <= size / 100)) || fallocate -l $((free - size / 100)) "$(mktemp /srv/other-files.XXXXXX)"
+        sleep 10`;
+      const hasPressure = async () => (await host.run(`${fill}; ${diskPressure}`)) === "True";
+      await eventually("DiskPressure", hasPressure, 120_000 * host.slowness);
       // Long enough for several rounds of eviction.
       for (const untilMs = performance.now() + 45_000; performance.now() < untilMs; await Bun.sleep(5000))
         await checkSites();
       assert.match((await host.attempt("wherry status")).stdout, /99 % full/);
-      await host.run("rm /srv/other-files");
+      await host.run("rm /srv/other-files.*");
     },
   },
+
+  "clock-hours-ahead": clockOffBy(6),
+  "clock-hours-behind": clockOffBy(-6),
+  "clock-days-ahead": clockOffBy(400 * 24),
+  "clock-days-behind": clockOffBy(-30 * 24),
+  "clock-corrected": clockOffBy(0),
 
   "rename-and-reboot": {
     async happen({ host }) {
@@ -50,17 +86,20 @@ export const events: Readonly<Record<string, HostEvent>> = {
 
   "new-address": {
     async happen({ host, moveDomains }) {
-      await host.run(`
-        ip address flush dev uplink0
-        ip address add 192.0.2.77/24 dev uplink0
-        ip route replace default via 192.0.2.1`);
+      await host.setAddress("192.0.2.77");
       moveDomains("192.0.2.77");
       const isReported = async () => (await host.run("wherry get nodes -o wide")).includes("192.0.2.77");
-      await eventually("the node to report its new address", isReported, 120_000);
+      await eventually("the node to report its new address", isReported, 120_000 * host.slowness);
     },
   },
 
-  "power-cut": { happen: ({ host }) => host.reboot({ isPowerCut: true }) },
+  "power-cut": {
+    async happen({ host }) {
+      // The applications do not sync their uploads, so they would lose the newest on any host.
+      await host.run("sync --file-system /srv; sleep 15");
+      await host.reboot({ isPowerCut: true });
+    },
+  },
 
   "docker-restart": { happen: ({ host }) => host.run("systemctl restart docker") },
 
@@ -71,5 +110,13 @@ export const events: Readonly<Record<string, HostEvent>> = {
           install /shared/docker/$program "$(command -v $program)"
         done
         systemctl restart containerd docker`),
+  },
+
+  // Last, because the containers that an earlier release has started keep its OOM scores until they restart.
+  "memory-leak": {
+    keepsContainers: true,
+    async happen({ host }) {
+      assert.match((await host.attempt(memoryLeak)).stderr, /code=killed.*KILL/);
+    },
   },
 };

@@ -1,29 +1,36 @@
-/** One server with systemd, on a disk of its own, so that filling the disk harms nothing else. */
+/**
+ * One server with systemd, with its own disk and a memory limit, so that using them up harms nothing else. It starts as
+ * a container, and can move to a VM.
+ */
 import { execFileSync } from "node:child_process";
 import { cp, mkdir, mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { systemdUnit } from "../../../packaging/systemd_unit.ts";
-import { pathForBuilds } from "../../../scripts/docker_releases.ts";
+import { debianDocker, pathForBuilds } from "../../../scripts/docker_releases.ts";
 import { capture, eventually, must } from "../../e2e/support/command.ts";
 import { TestNetwork } from "../../e2e/support/docker_in_namespace.ts";
 import { executable } from "../../e2e/support/node_under_test.ts";
 import { SystemdHost } from "../../e2e/support/systemd_host.ts";
 import type { AppHost } from "../app_host.ts";
 import type { RealApp } from "../real_app.ts";
+import { containerHost, type Host, quoted, startVmHost } from "./host.ts";
 
 const imagePrefix = "localhost:5000";
-const quoted = (word: string) => `'${word.replaceAll("'", "'\\''")}'`;
+const address = "192.0.2.10";
+const memoryMb = 3072;
 
 export class Server {
-  readonly host: SystemdHost;
+  host: Host;
+  readonly #container: SystemdHost;
   readonly #directory: string;
   readonly #network: TestNetwork;
 
   private constructor(directory: string, network: TestNetwork) {
     this.#directory = directory;
     this.#network = network;
-    this.host = new SystemdHost(`year${process.pid}`, "192.0.2.10", this.#disk, this.#shared);
+    this.#container = new SystemdHost(`year${process.pid}`, address, this.#disk, this.#shared);
+    this.host = containerHost(this.#container);
   }
 
   /** The caller must call `destroy`, even if `start` fails. */
@@ -37,18 +44,22 @@ export class Server {
     return join(this.#directory, "disk");
   }
 
-  get #shared(): string {
-    return join(this.#directory, "shared");
+  get #diskImage(): string {
+    return join(this.#directory, "disk.img");
   }
 
-  /** Runs `wherry` on the server, where the directory is /srv. */
+  get #shared(): string {
+    return join(this.#disk, "shared");
+  }
+
+  /** Runs `wherry` in the container, where the directory is /srv. */
   get owner(): AppHost {
-    const directory = join(this.#disk, this.host.name, "data");
+    const directory = join(this.#disk, this.#container.name, "data");
     return {
       directory,
       client: (_path, args, { cwd = directory, timeoutMs = 60_000 } = {}) => {
         const command = `cd ${quoted(cwd.replace(directory, "/srv"))}; wherry ${args.map(quoted).join(" ")}`;
-        return this.host.attempt(command, { timeoutMs });
+        return this.#container.attempt(command, { timeoutMs });
       },
     };
   }
@@ -63,16 +74,28 @@ export class Server {
 
   /** Boots the host, and starts `firstExecutable` as a service. /shared has the newest Docker and dist/wherry. */
   async start(firstExecutable: string): Promise<void> {
-    const image = join(this.#directory, "disk.img");
-    for (const directory of [this.#disk, this.#shared]) await mkdir(directory);
+    const image = this.#diskImage;
+    await mkdir(this.#disk);
     await must("mkfs.ext4", ["-q", "-m0", "-E", "lazy_itable_init=1,lazy_journal_init=1", image, "30G"]);
     await must("mount", ["-o", "loop,noinit_itable", image, this.#disk]);
+    await mkdir(this.#shared);
     await cp(firstExecutable, join(this.#shared, "first"), { dereference: true });
     await cp(executable, join(this.#shared, "wherry"), { dereference: true });
     for (const directory of pathForBuilds().split(":", 2))
       await cp(directory, join(this.#shared, "docker"), { recursive: true });
+    await cp(debianDocker("trixie"), join(this.#shared, "first-docker"), { recursive: true });
     await this.#network.inside("ip", "address", "add", "192.0.2.1/24", "dev", "wharf0");
-    await this.host.create(this.#network);
+    await this.#container.create(this.#network);
+    this.#container.limitMemory(memoryMb * 1024 ** 2);
+    // Debian 13's Docker, as in the VM. Debian 12's cannot start a builder if this machine lacks any capability.
+    await this.host.run(`
+      for path in /shared/first-docker/*; do install $path "$(command -v $(basename $path))"; done
+      install /shared/docker/docker-buildx /usr/local/bin
+      systemctl restart containerd docker`);
+    await this.#installWherry();
+  }
+
+  async #installWherry(): Promise<void> {
     await this.host.run(
       `
       # Gitea mounts this file, and the host has no tzdata.
@@ -82,7 +105,28 @@ export class Server {
       systemctl enable --now wherry`,
       systemdUnit(),
     );
-    await eventually("the server", () => this.host.run("wherry status"), 300_000);
+    await eventually("the server", () => this.host.run("wherry get --raw /readyz"), 300_000 * this.host.slowness);
+  }
+
+  /**
+   * Shuts the container down, and starts a VM with its name, its address and its data. Under emulation, loading the
+   * images and building would take far longer than the events.
+   */
+  async moveToVm(): Promise<void> {
+    const { name } = this.#container;
+    await this.#container.shutDown();
+    await this.#container.destroy();
+    // This completes the image even if another mount namespace has a copy of the mount.
+    await must("mount", ["-o", "remount,ro", this.#disk]);
+    const mounts = {
+      "/shared": "shared",
+      "/srv": `${name}/data`,
+      "/var/lib/docker": `${name}/docker`,
+      "/var/lib/wherry": `${name}/upper/var/lib/wherry`,
+    };
+    this.host = await startVmHost({ name, memoryMb, network: this.#network, disk: this.#diskImage, mounts });
+    await this.host.setAddress(address);
+    await this.#installWherry();
   }
 
   async loadImages(apps: readonly RealApp[]): Promise<void> {
