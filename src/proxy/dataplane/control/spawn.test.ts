@@ -1,10 +1,11 @@
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Log } from "../../../env/log.ts";
 import { realClock } from "../../../env/real/clock.ts";
 import { proxyState } from "../../state.test_support.ts";
+import { ProxyDirectory } from "../directory.ts";
 import { until } from "../relay/tcp_contract.ts";
 import { maxLineBytes, protocolVersion, type Request } from "./protocol.ts";
 import { type ControlServer, serveControl } from "./server.ts";
@@ -116,20 +117,26 @@ describe("the link to the proxy", () => {
     expect(requests.map(({ type }) => type)).toEqual(["retire"]);
   });
 
-  test("replaces a proxy of another version that misses the first attempt to connect", async () => {
+  test("replaces an old proxy that misses the first attempt, with whichever new one gets the lock", async () => {
+    const logPath = join(directory, "proxy.log");
+    const startedPids = () => readFileSync(logPath, "utf8").split("\n").slice(0, -1).map(Number);
     respond = async () => {
       realClock.schedule(20, () => {
         server?.close();
         rmSync(join(directory, "control.sock"), { force: true });
+        new ProxyDirectory(directory).lock(startedPids()[0] ?? 0);
       });
       return {};
     };
-    const startCount = () => readFileSync(join(directory, "proxy.log"), "utf8").length;
-    writeFileSync(join(directory, "proxy.log"), "");
-    const connecting = connect("sh", ["-c", `echo; while [ -d ${directory} ]; do sleep 0.1; done`]);
-    await until(() => startCount() === 1);
+    writeFileSync(logPath, "");
+    // The first process is slow to start. The second one finds the lock taken.
+    const script = `echo $$; [ ! -e ${directory}/proxy.pid ] || exit 1; while [ -d ${directory} ]; do sleep 0.1; done`;
+    const connecting = connect("sh", ["-c", script]);
+    await until(() => startedPids().length === 1);
     await startFakeProxy("0.9.0");
-    await until(() => startCount() === 2);
+    await until(() => startedPids().length === 2 && !existsSync(`/proc/${startedPids()[1]}`));
+    // Long enough for several polls.
+    await Bun.sleep(100);
     await startFakeProxy();
     link = await connecting;
     expect(requests.map(({ type }) => type)).toEqual(["retire"]);

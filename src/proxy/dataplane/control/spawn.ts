@@ -80,6 +80,8 @@ class ReconnectingProxyConnection implements ProxyConnection {
   /** The last state that was sent on this connection. The next state is sent as a change relative to it. */
   #lastSent: ProxyState | undefined;
   #waiters: Waiter[] = [];
+  /** The proxies that we have started, and that have not exited. */
+  readonly #childPids = new Set<number | undefined>();
 
   constructor(options: ConnectProxyOptions, directory: ProxyDirectory) {
     this.#options = options;
@@ -238,7 +240,9 @@ class ReconnectingProxyConnection implements ProxyConnection {
       this.#shutdown.signal.throwIfAborted();
       const connection = await connectControl(this.#directory.socketPath, clock).catch(() => undefined);
       if (connection !== undefined) return connection;
-      if (child.failure !== undefined) throw child.failure;
+      // A proxy that we started before a handover may have taken the lock first. It will respond instead.
+      if (child.failure !== undefined && !this.#childPids.has(this.#directory.lockHolderPid() ?? 0))
+        throw child.failure;
     }
     throw new Error(`The proxy did not respond within ${startTimeoutMs / 1000} s; see ${this.#directory.logPath}`);
   }
@@ -281,10 +285,12 @@ class ReconnectingProxyConnection implements ProxyConnection {
         // need.
         env: { PATH: process.env.PATH ?? "/usr/sbin:/usr/bin:/sbin:/bin", LANG: "C.UTF-8" },
       });
+      this.#childPids.add(child.pid);
       child.on("error", (cause) => {
         outcome.failure = new Error(`Cannot start the proxy (${program})`, { cause });
       });
       child.on("exit", (code, signal) => {
+        this.#childPids.delete(child.pid);
         const exitDescription = `exited with ${signal ?? `exit code ${code}`}: ${lastLine(logPath)}`;
         outcome.failure = new Error(`The proxy (${[program, ...args].join(" ")}) ${exitDescription}`);
       });
