@@ -55,18 +55,22 @@ export const events: Readonly<Record<string, HostEvent>> = {
   "full-disk": {
     keepsContainers: true,
     async happen({ host, checkSites }) {
-      // Wherry frees its build cache first, so the disk is filled again until nothing is left to free.
+      // Wherry frees its build cache and old images, so the disk is filled again and again.
       const fill = `
         read -r size free < <(df -B1 --output=size,avail /srv | tail -n1)
         ((free <= size / 100)) || fallocate -l $((free - size / 100)) "$(mktemp /srv/other-files.XXXXXX)"
         sleep 10`;
-      const hasPressure = async () => (await host.run(`${fill}; ${diskPressure}`)) === "True";
-      await eventually("DiskPressure", hasPressure, 120_000 * host.slowness);
-      // Long enough for several rounds of eviction.
-      for (const untilMs = performance.now() + 45_000; performance.now() < untilMs; await Bun.sleep(5000))
-        await checkSites();
-      assert.match((await host.attempt("wherry status")).stdout, /99 % full/);
-      await host.run("rm /srv/other-files.*");
+      try {
+        const isFull = async () =>
+          (await host.run(`${fill}; ${diskPressure}`)) === "True" &&
+          (await host.attempt("wherry status")).stdout.includes("99 % full");
+        await eventually("DiskPressure, and a status of 99 % full", isFull, 180_000 * host.slowness);
+        // Long enough for several rounds of eviction.
+        for (const untilMs = performance.now() + 45_000; performance.now() < untilMs; await host.run(fill))
+          await checkSites();
+      } finally {
+        await host.run("rm -f /srv/other-files.*");
+      }
     },
   },
 
