@@ -10,6 +10,7 @@ import { jsonWithStoredKeys } from "../../lib/rename_keys.ts";
 import { BackupError } from "./backup_error.ts";
 import type { Destination } from "./destination.ts";
 import { directoryDestination } from "./directory.ts";
+import { parseBackupName } from "./names.ts";
 import { s3Destination } from "./s3.ts";
 
 export const scheduleObjectRef = { namespace: "kube-system", name: "wherry-backup" };
@@ -145,6 +146,12 @@ export const BackupState = z.object({
 });
 export type BackupState = z.infer<typeof BackupState>;
 export type VolumeState = Pick<BackupState, "volumeProblem" | "checked" | "checkedPart" | "checkProblem">;
+
+/** Whether the scheduled backup that wrote the archive still runs. It writes the archive before the volume data. */
+export function isRunningBackup(archive: string, state: Pick<BackupState, "running"> | undefined): boolean {
+  const name = parseBackupName(archive);
+  return name?.owner !== undefined && state?.running !== undefined && name.created >= state.running;
+}
 
 /**
  * A backup that is kept although the policy would delete it. `reason` completes the sentence "It is kept because ...".

@@ -15,6 +15,7 @@ import { parseDurationMs } from "../flags.ts";
 import { baseName, directoryOf } from "../path.ts";
 import { isBucket, openDestination, resolveLocation, s3AccessOf } from "./destination.ts";
 import { type DecryptionFlags, readDecryptionKey } from "./keys.ts";
+import { runningBackupsAmong } from "./running_backups.ts";
 
 export interface SourceFlags extends DecryptionFlags {
   /** The time of --at, in milliseconds since the Unix epoch. */
@@ -58,8 +59,9 @@ export async function openSource(
     throw new UsageError(`--at chooses among the backups in a directory or bucket, and ${location} is not one`);
   const archives = await Archives.open(cli, files === undefined ? directoryOf(location) : location, flags);
   if (files === undefined) return archives.readRestoreSource(baseName(location));
+  const finished = clusterUid === undefined ? files : await withoutRunningBackup(cli, location, files);
   const { name, otherClusterArchives, undecryptableArchives } = await chooseBackup(
-    { source: location, files, atMs: flags.at, clusterUid },
+    { source: location, files: finished, atMs: flags.at, clusterUid },
     archives,
   );
   await archives.rejectUndecryptableFromSameCluster(undecryptableArchives, name);
@@ -79,10 +81,22 @@ export async function newestBackupIn(cli: Cli, pathOrUrl: string): Promise<strin
   const location = resolveLocation(cli, pathOrUrl).replace(/(?<=.)\/+$/, "");
   const files = location.endsWith(".age") ? undefined : await listIfDestination(cli, location);
   if (files === undefined) return pathOrUrl;
-  const name = files.toSorted().findLast(parseBackupName);
+  const name = (await withoutRunningBackup(cli, location, files)).toSorted().findLast(parseBackupName);
   if (name === undefined) throw new BackupError(`there are no backups in ${location}`);
   await cli.warn(`Using ${name}, the backup of ${parseBackupName(name)?.created}`);
   return `${location}/${name}`;
+}
+
+async function withoutRunningBackup(cli: Cli, location: string, files: readonly string[]): Promise<string[]> {
+  const running = await runningBackupsAmong(cli, files);
+  const others = files.filter((name) => !running.includes(name));
+  if (running.length === 0) return others;
+  if (!others.some(parseBackupName))
+    throw new BackupError(
+      `the only backup in ${location} is still running. Try again when it has finished: wherry backup schedule shows its progress`,
+    );
+  await cli.warn(`Ignoring ${running.join(", ")}, because that backup is still running`);
+  return others;
 }
 
 /** The archives of one destination. The user is prompted for the key once. */

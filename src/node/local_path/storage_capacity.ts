@@ -36,3 +36,9 @@ export async function reportStorageCapacity(
     });
   }
 }
+
+/** Deletes what `reportStorageCapacity` published for a node that is gone. */
+export async function removeStorageCapacity(client: Client, nodeName: string): Promise<void> {
+  for (const { metadata, storageClassName } of (await client.listAll(csiStorageCapacityKind, { namespace })).items)
+    if (metadata.name === `${storageClassName}-${nodeName}`) await client.delete(csiStorageCapacityKind, metadata);
+}

@@ -52,3 +52,38 @@ scenario("a copy marks an existing namespace, unless that has other Compose serv
     stderr: expect.stringContaining("the namespace blog has Compose services"),
   });
 });
+
+scenario("a copy has the original's variables, but no release or saved domain to publish", async (shop, cluster) => {
+  const web = (fields: object) => composeFile(service("web", { environment: { LEVEL: `\${LEVEL:?}` }, ...fields }));
+  await cluster.writeProjectFiles(projectDir, web({ ports: ["8080:80"] }));
+  await shop.mustRun("deploy --host web=shop.test --port 80 --tls internal -e LEVEL=1");
+  await shop.mustRun("backup now --to /mnt/backups");
+  await shop.mustRun(copyTo("copy"));
+  expect(await shop.mustRun("get secrets -n copy -o name")).not.toContain(".release-");
+  expect((await shop.run("rollback shop -n copy")).code).toBe(1);
+  expect(await shop.mustRun("compose -n copy ps")).toContain("web");
+  await cluster.writeProjectFiles(projectDir, web({}));
+  expect(await shop.mustRun("deploy -n copy")).not.toContain("shop.test");
+  expect(await shop.mustRun("get ingresses,services -n copy")).not.toMatch(/shop\.test|LoadBalancer/);
+  expect(JSON.parse(await shop.mustRun("releases shop -n copy -o json")).items).toHaveLength(1);
+});
+
+scenario("a copy does not start on the original's bind mount, even if the original is down", async (_, cluster) => {
+  const onNode = { host: "node", project: "shop" } as const;
+  const run = (line: string) => cluster.wherry(onNode, line.split(" "), 600_000);
+  const mounting = (path: string) => composeFile(service("db", { volumes: [`${path}:/data`] }));
+  await cluster.writeProjectFiles(onNode, mounting("/srv/db"));
+  for (const line of ["compose up -d", "backup now --to /mnt/backups"])
+    expect(await run(line)).toMatchObject({ code: 0 });
+  expect((await run("restore /mnt/backups -n shop --new-name copy")).stderr).toContain("/srv/db is NOT restored");
+  for (const original of ["ps", "stop", "down"]) {
+    expect(await run(`compose ${original}`)).toMatchObject({ code: 0 });
+    for (const command of ["start", "up -d"]) {
+      const { code, stderr } = await run(`compose -n copy ${command}`);
+      expect({ code, stderr }).toEqual({ code: 1, stderr: expect.stringContaining("Give it other storage") });
+      expect(stderr).not.toContain("Stop that");
+    }
+  }
+  await run("annotate namespace copy wherry.io/copy-of-");
+  expect(await run("compose -n copy start")).toMatchObject({ code: 0 });
+});

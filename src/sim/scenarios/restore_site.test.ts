@@ -222,13 +222,30 @@ test("a cluster is not restored on a host whose LAN is in the cluster's ranges",
     expect(await run("restore /mnt/backups")).toMatchObject({ code: 0 });
   }));
 
-test("a restore under another node name changes Jobs and old ReplicaSets too", () =>
+test("a backup that is still running is marked, and not chosen", () =>
+  simulate(1, async (sim) => {
+    const { node, wherry } = await startShop(sim);
+    const [finished] = /wherry-\S+\.age/.exec(await wherry("backup now --to /mnt/backups --volumes")) ?? [];
+    await sim.clock.advance(2000);
+    node.restic.commandMs = 10_000;
+    await wherry("backup schedule @daily --to /mnt/backups");
+    const list = () => wherry("backup list /mnt/backups");
+    for (let i = 0; i < 30 && (await list()).match(/\.age/g)?.length === 1; i++) await sim.clock.advance(2000);
+    expect((await list()).match(/\(running\)/g)).toHaveLength(1);
+    for (const command of ["restore /mnt/backups -n default --dry-run", "backup verify /mnt/backups"])
+      expect(await wherry(`${command} --no-volumes`)).toContain(`Using ${finished}`);
+  }));
+
+test("a restore under another node name changes Jobs, old ReplicaSets and the trash too", () =>
   simulate(1, async (sim) => {
     const old = await startShop(sim);
     const containers = [{ name: "step", image: "nginx:1" }];
     const template = { spec: { restartPolicy: "Never", nodeSelector: { "kubernetes.io/hostname": "n1" }, containers } };
     const job = { apiVersion: "batch/v1", kind: "Job", metadata: { name: "step" }, spec: { suspend: true, template } };
     await old.wherry("apply -f -", JSON.stringify(job));
+    await old.wherry("create namespace gone");
+    await old.wherry("apply -n gone -f -", JSON.stringify(job));
+    await old.wherry("delete namespace gone");
     await old.wherry("backup now --to /mnt/backups --volumes");
     old.cutPower();
     const { wherry, waitForFileContents, start } = createHost(sim, "spare", old.node);
@@ -236,6 +253,9 @@ test("a restore under another node name changes Jobs and old ReplicaSets too", (
     await start();
     expect(await waitForFileContents(120_000)).toEqual(allSaved);
     expect(await wherry("get jobs,deployments,replicasets,pods -o json")).not.toMatch(/\bn1\b/);
+    expect(await wherry("get csistoragecapacities -A")).not.toMatch(/\bn1\b/);
+    await wherry("undelete namespace gone");
+    expect(await wherry("get job step -n gone -o jsonpath={.spec.template.spec.nodeSelector}")).toContain("spare");
   }));
 
 test("a restore names the bind mounts and volumes that only an earlier backup has", () =>

@@ -4,7 +4,9 @@
  * - A "record" is the stored description of what was last deployed.
  * - A "hazard" is a risky change that the user must confirm.
  */
+
 import type { AnyObject } from "../../../client/rest/object.ts";
+import type { Original } from "../../../wherry_api/storage/namespace_copy.ts";
 import type { Mount } from "../../compose/mounts.ts";
 import type { Manifest, ObjectRef, Target } from "../manifest.ts";
 import type { DeploymentRecord, RecordedObject } from "../record/record.ts";
@@ -42,6 +44,8 @@ export interface ClusterSnapshot {
    * named volume, because another namespace may already use the same data.
    */
   readonly objectsInOtherNamespaces?: readonly LiveObject[] | undefined;
+  /** Set if the namespace is a copy. Read only if a workload may start to write to a host path. */
+  readonly original?: Original | undefined;
   /** Whether the old and the new source of each changed bind mount have files. Known only on the mount's node. */
   readonly hostPathHasFiles?: ReadonlyMap<string, boolean> | undefined;
   /** Known only to a command that runs as root on a node. */

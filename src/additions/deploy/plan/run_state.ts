@@ -10,6 +10,7 @@ import { isFinished, isStopped, startPatch, stopPatch } from "../execute/stopped
 import { keyOf } from "../manifest.ts";
 import { lastApplied } from "../patch/last_applied.ts";
 import { isActive, isKind, isServiceOf, targetKey } from "../record/workloads.ts";
+import { withCopyHazards } from "./hazards/writer_copy.ts";
 import { oneOffHazards } from "./hazards/writer_one_off.ts";
 import { hazardsOfStarting } from "./hazards/writer_start.ts";
 import type { ClusterSnapshot, LiveObject, Plan } from "./plan.ts";
@@ -100,7 +101,7 @@ export function planRunState(observed: ClusterSnapshot, request: RunRequest): Ru
     ],
     awaitableWorkloads,
     hazards: [
-      ...hazardsOfStarting(observed, newlyStartedWorkloads),
+      ...withCopyHazards(observed, newlyStartedWorkloads, hazardsOfStarting(observed, newlyStartedWorkloads)),
       ...oneOffHazards(observed.objects, newlyStartedWorkloads),
     ],
     problems: [

@@ -30,6 +30,7 @@ import { fieldOf, listAt } from "../../../lib/record.ts";
 import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import { sourceSecretRef } from "../../../wherry_api/deploy/source_secret.ts";
 import { environmentOwnerLabel } from "../../../wherry_api/deploy/values_label.ts";
+import { originalOf } from "../../../wherry_api/storage/namespace_copy.ts";
 import type { Bundle } from "../bundle.ts";
 import { DeployError } from "../context.ts";
 import type { ObjectRef, Target } from "../manifest.ts";
@@ -45,7 +46,7 @@ import { type ListRequest, LiveObjects } from "./live_objects.ts";
 import { withoutForeignObjects } from "./membership.ts";
 import { type DeploymentId, type DeploymentRecord, isSameOwner, type Owner } from "./record.ts";
 import { dataKey, mountsOfWorkload } from "./services.ts";
-import { listRecords, readRecord, recordName, withoutGitOwner } from "./store.ts";
+import { ignoreForbiddenOrNotFound, listRecords, readRecord, recordName, withoutGitOwner } from "./store.ts";
 import { keyReferenceOf } from "./variables.ts";
 import { containersOf, isActive, isTopLevelWorkload, targetKey } from "./workloads.ts";
 
@@ -115,9 +116,12 @@ export async function observe(api: RestClient, bundle: Bundle, options: PlanOpti
     ],
     objects,
     unreadable,
-    objectsInOtherNamespaces: await readOtherNamespaces(api, bundle, objects, record),
+    ...(await readOtherNamespaces(api, bundle, objects, record)),
   };
 }
+
+const readOriginal = async (api: RestClient, namespace: string) =>
+  originalOf(await findObject(api, resourcePath(namespaceKind, undefined, namespace)).catch(ignoreForbiddenOrNotFound));
 
 /**
  * Reads the state needed to plan a removal. Throws if the caller may not list the objects to remove, because they would
@@ -155,9 +159,10 @@ export async function observeRunState(
   ]);
   requireListPermission(live, namespace, [deploymentKind, daemonSetKind, jobKind, podKind]);
   const mayWriteToHost = (one: LiveObject) => isTopLevelWorkload(one) && !isActive(one) && writesToHost(one);
-  if (action !== "stop" && live.objects.some(mayWriteToHost))
-    await live.list(writerKinds.map((kind) => ({ kind, namespace: undefined })));
-  return { record, otherRecords: [], objects: live.objects, unreadable: live.unreadable };
+  const startsHostWriter = action !== "stop" && live.objects.some(mayWriteToHost);
+  if (startsHostWriter) await live.list(writerKinds.map((kind) => ({ kind, namespace: undefined })));
+  const original = startsHostWriter ? await readOriginal(api, namespace) : undefined;
+  return { record, otherRecords: [], objects: live.objects, unreadable: live.unreadable, original };
 }
 
 function requireListPermission(
@@ -263,7 +268,7 @@ async function readOtherNamespaces(
   bundle: Bundle,
   objects: readonly LiveObject[],
   record: DeploymentRecord | undefined,
-): Promise<LiveObject[]> {
+): Promise<Pick<ClusterSnapshot, "objectsInOtherNamespaces" | "original">> {
   const writableHostPaths = (workloads: readonly LiveObject[]) =>
     workloads.flatMap((workload) =>
       mountsOfWorkload(workload)
@@ -287,5 +292,8 @@ async function readOtherNamespaces(
       : []),
   ]);
   const alreadyReadKeys = new Set(objects.map(targetKey));
-  return live.objects.filter((one) => !alreadyReadKeys.has(targetKey(one)));
+  return {
+    objectsInOtherNamespaces: live.objects.filter((one) => !alreadyReadKeys.has(targetKey(one))),
+    original: addsDirectory ? await readOriginal(api, bundle.namespace) : undefined,
+  };
 }

@@ -17,11 +17,16 @@ import { readReleases } from "../releases/ledger.ts";
 import { savedSettingsSecretName } from "../route/protocol.ts";
 import { SavedSettings } from "./schema.ts";
 
-const settingsLabel = "wherry.io/settings";
+export const settingsLabel = "wherry.io/settings";
 const settingsKey = "settings.json";
 const secretName = (project: string) => savedSettingsSecretName(objectName(project));
 
 export const settingsPath = ({ name, namespace }: ProjectRef) => resourcePath(secretKind, namespace, secretName(name));
+
+// Parsing puts the keys in the schema's order, so that equal settings give an unchanged Secret.
+export const settingsData = (settings: SavedSettings) => ({
+  [settingsKey]: Buffer.from(JSON.stringify(SavedSettings.parse(settings))).toString("base64"),
+});
 
 export const settingsSecret = (project: string, settings: SavedSettings): ComposedObject => ({
   apiVersion: "v1",
@@ -30,8 +35,7 @@ export const settingsSecret = (project: string, settings: SavedSettings): Compos
     name: secretName(project),
     labels: { [composeProjectLabel]: objectName(project), [settingsLabel]: "true" },
   },
-  // Parsing puts the keys in the schema's order, so that equal settings give an unchanged Secret.
-  data: { [settingsKey]: Buffer.from(JSON.stringify(SavedSettings.parse(settings))).toString("base64") },
+  data: settingsData(settings),
 });
 
 /** Returns undefined if the Secret is missing or damaged. */

@@ -11,7 +11,7 @@ import { backupStatusAnnotation } from "../../../wherry_api/storage/volume_backu
 import { TestBucket, testAccess } from "../../backup/bucket.test_support.ts";
 import { backupName, backupOwnerOf } from "../../backup/names.ts";
 import { destinationAt, scheduleObjectRef } from "../../backup/schedule.ts";
-import { addBackupToHistory, checkDestination } from "./destination_history.ts";
+import { addBackupToHistory, checkDestination, updateDestinationRecord } from "./destination_history.ts";
 import { lastGoodBackups } from "./last_good.ts";
 import { ensurePassword } from "./password.ts";
 import { repositoryName } from "./repository.ts";
@@ -58,6 +58,24 @@ describe.each(["/backups", "s3://harbour"])("the check for lost backups at the d
     await destination.remove(resticConfig);
     await expect(check()).rejects.toThrow("Missing: the volume data");
   });
+
+  test.each(["scheduled", "manual"])(
+    "a restored cluster refuses the original's %s archives under any name",
+    async (type) => {
+      const { client, destination, createFile, check } = await setUp();
+      const { uid } = (await client.get(namespaceKind, { name: "kube-system" })).metadata;
+      const archive = type === "manual" ? backupName(0) : scheduledArchiveName(1, uid);
+      await updateDestinationRecord(client, "/another/name", { isPaused: true });
+      await createFile(scheduledArchiveName(2, "another"));
+      await createFile(archive);
+      await expect(check(true)).rejects.toThrow("wherry backup adopt");
+      await destination.remove(archive);
+      await check();
+      // The archives that it then writes itself do not count.
+      await createFile(archive);
+      await check();
+    },
+  );
 
   test("detects lost backups from the status that an older Wherry release recorded", async () => {
     const { client, check } = await setUp();

@@ -10,12 +10,13 @@ import { z } from "zod";
 import type { Client } from "../../../client/client.ts";
 import { retryOnConflict } from "../../../client/retry_on_conflict.ts";
 import { configMapKind } from "../../../kinds/core/config_map.ts";
+import { namespaceKind } from "../../../kinds/core/namespace.ts";
 import { mutableCopy } from "../../../kinds/kind.ts";
 import { isNotFound } from "../../../kinds/meta/status_error.ts";
 import { BackupError } from "../../backup/backup_error.ts";
 import { lostBackupsPhrase, whyPaused } from "../../backup/backup_problem.ts";
 import type { Destination } from "../../backup/destination.ts";
-import { parseBackupName } from "../../backup/names.ts";
+import { backupOwnerOf, parseBackupName } from "../../backup/names.ts";
 import {
   BackupSchedule,
   BackupState,
@@ -55,7 +56,10 @@ const DestinationRecord = z.object({
    * call forgets the missing backups and clears the flag.
    */
   acceptsMissing: z.boolean().optional(),
-  /** True if the destination belongs to the cluster that this one was restored from (adoption.ts). */
+  /**
+   * True if the destination belongs to the cluster that this one was restored from (adoption.ts). False if it had none
+   * of that cluster's archives when this one began to use it.
+   */
   isPaused: z.boolean().optional(),
   /** The retention policy of the last schedule that wrote to this destination. */
   retention: BackupSchedule.shape.retention,
@@ -162,8 +166,7 @@ export async function checkDestination(
   { acceptMissing }: CheckDestinationOptions = {},
 ): Promise<void> {
   const to = destination.name;
-  if ((await findDestinationRecord(client, to))?.isPaused)
-    throw new BackupError(`nothing was written, because ${whyPaused(to)}. Otherwise, use another destination`);
+  await checkNotOriginals(client, destination);
   const inspection = await inspectDestination(client, destination);
   const { names, archive, repository, lacksArchive, lacksRepository } = inspection;
   if (acceptMissing === true || inspection.isLossAccepted) {
@@ -176,6 +179,29 @@ export async function checkDestination(
   }
   const loss = describeLoss(to, inspection);
   if (loss !== undefined) throw new BackupError(`${lostBackupsPhrase} ${to}, so nothing was written there. ${loss}`);
+}
+
+/**
+ * Until a restored cluster adopts its original's backups, throws for a destination that has them, under any name. A
+ * paused destination is refused even if it is empty, because its disk may not be mounted.
+ */
+async function checkNotOriginals(client: Client, destination: Destination): Promise<void> {
+  const to = destination.name;
+  const records = await listDestinationRecords(client);
+  const isPaused = records.find((record) => isSameDestination(record.to, to))?.isPaused;
+  if (isPaused === false || !records.some((record) => record.isPaused)) return;
+  if (isPaused || (await mayHaveOwnArchives(client, destination)))
+    throw new BackupError(`nothing was written, because ${whyPaused(to)}. Otherwise, use another destination`);
+  // From now on, its archives are this cluster's, and their names do not differ from the original's.
+  await updateDestinationRecord(client, to, { isPaused: false });
+}
+
+/** A restored cluster has its original's UID. The name of a manual backup names no cluster, so it counts too. */
+async function mayHaveOwnArchives(client: Client, destination: Destination): Promise<boolean> {
+  const { uid } = (await client.get(namespaceKind, { name: "kube-system" })).metadata;
+  const { cluster } = backupOwnerOf(uid, "", "");
+  const archives = (await destination.list()).flatMap(({ name }) => parseBackupName(name) ?? []);
+  return archives.some(({ owner }) => owner === undefined || owner.cluster === cluster);
 }
 
 /** Describes the backups that the destination has lost, if any. Unlike `checkDestination`, it changes nothing. */

@@ -1,5 +1,6 @@
 import { expect, test } from "bun:test";
-import { unpublished, withoutSharedWrites } from "./copy.ts";
+import { parseSettingsSecret, settingsSecret } from "../../deploy/settings/saved.ts";
+import { unpublished, withoutDeployHistory, withoutSharedWrites } from "./copy.ts";
 
 test.each([
   [{ containers: [{ ports: [{ containerPort: 80 }] }] }, 1],
@@ -27,4 +28,18 @@ test.each([
   const ports = [{ port: 8080 }];
   const [copy] = unpublished([{ plural: "services", object: { spec: { ...spec, ports } } }]);
   expect(copy?.object.spec).toEqual({ type: "ClusterIP", ports });
+});
+
+test("a copy's settings lose what belongs to the original, and keep the rest", () => {
+  const kept = { variables: { A: "1" }, directories: ["/srv/shop"], isDockerfileApp: true, port: 80 };
+  const volumes = { "/data": "data", "/conf": "./conf:ro" };
+  const original = {
+    ...kept,
+    host: "shop.test",
+    hostService: "web",
+    tls: "auto" as const,
+    volumes: { ...volumes, "/a": "./a", "/b": "/srv/b" },
+  };
+  const [copy] = withoutDeployHistory([{ plural: "secrets", object: { ...settingsSecret("shop", original) } }]);
+  expect(parseSettingsSecret(copy?.object)).toEqual({ ...kept, volumes });
 });

@@ -6,8 +6,14 @@
 import type { PodSpec } from "../../../kinds/core/pod/spec.ts";
 import { networksAnnotation } from "../../../kinds/core/service/annotations.ts";
 import { fieldOf, isRecord, listAt } from "../../../lib/record.ts";
-import { copyOfAnnotation } from "../../../wherry_api/storage/namespace_copy.ts";
+import { copyOfAnnotation, originalPathsAnnotation } from "../../../wherry_api/storage/namespace_copy.ts";
 import { type AnyRecord, type RestorableObject, withoutAllocatedAddresses } from "../../backup/restored_objects.ts";
+import { lastAppliedAnnotation } from "../../deploy/patch/last_applied.ts";
+import { recordLabel, releasesKey } from "../../deploy/record/keys.ts";
+import { releaseLabel } from "../../deploy/releases/content.ts";
+import { savedFilesLabel } from "../../deploy/route/protocol.ts";
+import { settingsForCopy } from "../../deploy/settings/for_copy.ts";
+import { parseSettingsSecret, settingsData, settingsLabel } from "../../deploy/settings/saved.ts";
 import { podSpecsOf, withMappedPodSpecs } from "./pod_specs.ts";
 
 /** Moves an object from the namespace `from` to `to`. References to `from` are updated only in RoleBinding subjects. */
@@ -113,12 +119,39 @@ export function withoutSharedWrites(original: RestorableObject): CopiedObject {
   };
 }
 
-/** Marks the copy's Namespace, which takes its Services off the original's networks. */
-export function markedAsCopy({ plural, object }: RestorableObject, from: string): RestorableObject {
+/** The annotations that take a copy's Services off the original's networks, and guard the original's host paths. */
+export function copyMarkFor(from: string, originals: readonly RestorableObject[]): Record<string, string> {
+  const locations = originals.flatMap(({ object }) => podSpecsOf(object)).flatMap(sharedWritableLocations);
+  const paths = new Set(locations.filter((location) => location.startsWith("/")));
+  return { [copyOfAnnotation]: from, ...(paths.size > 0 && { [originalPathsAnnotation]: JSON.stringify([...paths]) }) };
+}
+
+export function markedAsCopy({ plural, object }: RestorableObject, mark: AnyRecord): RestorableObject {
   if (plural !== "namespaces") return { plural, object };
   const metadata = isRecord(object.metadata) ? object.metadata : {};
-  const annotations = { ...(isRecord(metadata.annotations) ? metadata.annotations : {}), [copyOfAnnotation]: from };
+  const annotations = { ...(isRecord(metadata.annotations) ? metadata.annotations : {}), ...mark };
   return { plural, object: { ...object, metadata: { ...metadata, annotations } } };
+}
+
+const omitting = (value: unknown, key: string) =>
+  Object.fromEntries(Object.entries(isRecord(value) ? value : {}).filter(([each]) => each !== key));
+
+/**
+ * Leaves out the apps' releases, saved files and saved domains. A rollback or a change of settings would deploy the
+ * original's ports, domains and host paths from them.
+ */
+export function withoutDeployHistory(objects: readonly RestorableObject[]): RestorableObject[] {
+  return objects.flatMap(({ plural, object }) => {
+    const hasLabel = (label: string) => fieldOf(object, "metadata", "labels", label) !== undefined;
+    if (plural === "configmaps" && hasLabel(recordLabel))
+      return { plural, object: { ...object, data: omitting(object.data, releasesKey) } };
+    if (plural !== "secrets") return { plural, object };
+    if (hasLabel(releaseLabel) || hasLabel(savedFilesLabel)) return [];
+    const saved = hasLabel(settingsLabel) ? parseSettingsSecret(object) : undefined;
+    if (saved === undefined || !isRecord(object.metadata)) return { plural, object };
+    const metadata = { ...object.metadata, annotations: omitting(object.metadata.annotations, lastAppliedAnnotation) };
+    return { plural, object: { ...object, metadata, data: settingsData(settingsForCopy(saved)) } };
+  });
 }
 
 /** Matches "GROUP/VERSION/PLURAL" of the kinds that claim a domain or a port. */
@@ -172,3 +205,10 @@ export function sharedNetworkWarnings(objects: readonly RestorableObject[], name
     `the copy is not on the shared network ${[...new Set(shared)].join(", ")}, so it and other projects do not find each other's services. If it replaces the original, run: wherry annotate namespace ${namespace} ${copyOfAnnotation}-`,
   ];
 }
+
+/** Returns a warning for each host path whose data the copy does not get. */
+export const hostPathWarnings = (paths: readonly string[]): string[] =>
+  [...new Set(paths)].map(
+    (path) =>
+      `the data of ${path} is NOT restored, because that path is the original's. To put it in another directory, run "restic restore latest --tag path=${path} --target DIRECTORY", as "Get files back without Wherry" in the backup guide describes`,
+  );

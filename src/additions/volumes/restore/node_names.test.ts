@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { gunzipSync, gzipSync } from "node:zlib";
 import { fieldOf } from "../../../lib/record.ts";
-import { withNodeNames } from "./node_names.ts";
+import { deletedWithNodeNames, withNodeNames } from "./node_names.ts";
 
 const templateOn = (node: string) => ({
   template: { spec: { containers: [], nodeSelector: { "kubernetes.io/hostname": node } } },
@@ -47,4 +47,12 @@ test("replaces a node's name in a release, but not in its variables and files", 
   });
   const json = gunzipSync(Buffer.from(String(fieldOf(data, "content.json.gz")), "base64"));
   expect(JSON.parse(json.toString())).toEqual(contentOn("new"));
+});
+
+test("replaces a node's name in a deleted volume once", () => {
+  const volumeOn = (node: string) => ({
+    ...annotated("wherry.io/example", { node, holder: node, service: "old" }),
+    spec: { nodeAffinity: { required: { nodeSelectorTerms: [{ matchExpressions: [{ values: [node] }] }] } } },
+  });
+  expect(deletedWithNodeNames(volumeOn("old"), () => ({ old: "new", new: "other" }))).toEqual(volumeOn("new"));
 });

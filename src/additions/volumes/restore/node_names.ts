@@ -72,3 +72,35 @@ export function withNodeNames(original: AnyRecord, nodeMapFor: NodeMapLookup): A
         : content.definition,
   }));
 }
+
+/** Also changes where a volume was. A restore does that for live volumes when their data is back. */
+export function deletedWithNodeNames(original: AnyRecord, nodeMapFor: NodeMapLookup): AnyRecord {
+  const object = { ...withNodeNames(original, nodeMapFor) };
+  const renamed = (node: string) => mappedNode(nodeMapFor({ containers: [] }), node) ?? node;
+  const { metadata, spec } = object;
+  if (isRecord(metadata) && isRecord(metadata.annotations)) {
+    const keys = Object.keys(metadata.annotations).filter(
+      (key) => /\bwherry\.io\//.test(key) && key !== lastImagesAnnotation,
+    );
+    const inRoles = (value: unknown) => withChangedFields(value, ["node", "holder", "standby"], renamed);
+    object.metadata = { ...metadata, annotations: withChangedJson(metadata.annotations, keys, inRoles) };
+  }
+  if (isRecord(spec) && spec.nodeAffinity !== undefined)
+    object.spec = { ...spec, nodeAffinity: withChangedFields(spec.nodeAffinity, ["values"], renamed) };
+  return object;
+}
+
+/** Applies `change` to the strings, and lists of strings, under `keys` at any depth. */
+function withChangedFields(
+  value: unknown,
+  keys: readonly string[],
+  change: (text: string) => string,
+  key = "",
+): unknown {
+  if (typeof value === "string") return keys.includes(key) ? change(value) : value;
+  if (Array.isArray(value)) return value.map((each) => withChangedFields(each, keys, change, key));
+  if (!isRecord(value)) return value;
+  return Object.fromEntries(
+    Object.entries(value).map(([name, each]) => [name, withChangedFields(each, keys, change, name)]),
+  );
+}

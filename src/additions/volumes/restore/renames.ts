@@ -1,4 +1,5 @@
 /** Finds and changes the objects of a restored cluster that still name a replaced node. */
+import { isDeepStrictEqual } from "node:util";
 import { z } from "zod";
 import type { Client } from "../../../client/client.ts";
 import { controllerRevisionKind } from "../../../kinds/apps/controller_revision.ts";
@@ -19,7 +20,9 @@ import { isNotFound } from "../../../kinds/meta/status_error.ts";
 import { isRecord } from "../../../lib/record.ts";
 import { recordLabel } from "../../deploy/record/keys.ts";
 import { releaseLabel } from "../../deploy/releases/content.ts";
-import { withNodeNames } from "./node_names.ts";
+import { listDeletionRecords, patchesToReplaceRecord, readDeletionRecord } from "../trash/deletion_records.ts";
+import { mappedNode } from "./node_map.ts";
+import { deletedWithNodeNames, withNodeNames } from "./node_names.ts";
 import type { NodeMapLookup } from "./repin.ts";
 
 type Source = readonly [kind: Kind<KubeObject>, selectors?: { labelSelector?: string; fieldSelector?: string }];
@@ -63,6 +66,28 @@ export async function planRenames(client: Client, nodeMapFor: NodeMapLookup): Pr
       const { namespace = "", name } = object.metadata;
       if (patch !== undefined) renames.push({ plural: kind.plural, namespace, name, patch });
     }
+  return [...renames, ...(await planTrashRenames(client, nodeMapFor))];
+}
+
+/** An undelete would otherwise bring back workloads that select the replaced node. */
+async function planTrashRenames(client: Client, nodeMapFor: NodeMapLookup): Promise<Rename[]> {
+  const renames: Rename[] = [];
+  for (const summary of (await listDeletionRecords(client)).summaries) {
+    // A damaged record must not stop the restore.
+    const contents = await readDeletionRecord(client, summary).catch(() => undefined);
+    if (contents === undefined) continue;
+    const changed = {
+      objects: contents.objects.map(({ plural, object }) => ({
+        plural,
+        object: deletedWithNodeNames(object, nodeMapFor),
+      })),
+      volumes: contents.volumes.map((volume) => deletedWithNodeNames(volume, nodeMapFor)),
+    };
+    const nodeName = mappedNode(nodeMapFor({ containers: [] }), summary.nodeName ?? "") ?? summary.nodeName;
+    if (nodeName === summary.nodeName && isDeepStrictEqual(changed, contents)) continue;
+    for (const patch of patchesToReplaceRecord({ ...summary, nodeName }, changed))
+      renames.push({ plural: secretKind.plural, ...patch });
+  }
   return renames;
 }
 

@@ -8,7 +8,7 @@ import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume
 import { networksAnnotation } from "../../../kinds/core/service/annotations.ts";
 import { serviceKind } from "../../../kinds/core/service.ts";
 import { fieldOf } from "../../../lib/record.ts";
-import { copyOfAnnotation, isMarkedAsCopy } from "../../../wherry_api/storage/namespace_copy.ts";
+import { isMarkedAsCopy } from "../../../wherry_api/storage/namespace_copy.ts";
 import type { Backup } from "../../backup/archive.ts";
 import { BackupError } from "../../backup/backup_error.ts";
 import { type BackedUpObject, objectNamesInBackup, readNamespaceFromBackup } from "../../backup/objects.ts";
@@ -19,13 +19,17 @@ import { keyOf, metadataOf } from "../trash/undeleted_objects.ts";
 import { imageUsagePredicate, type SavedImage, type SourceBackup } from "./contents.ts";
 import type { RestoreContext } from "./context.ts";
 import {
+  copyMarkFor,
+  hostPathWarnings,
   markedAsCopy,
   movedToNamespace,
   sharedNetworkWarnings,
   unpublished,
   unpublishedWarnings,
+  withoutDeployHistory,
   withoutSharedWrites,
 } from "./copy.ts";
+import { isHostPath, isRestorableItem } from "./members.ts";
 import { type BackedUpStorage, NamespaceVolumeRestorer, readVolumeState } from "./namespace_volumes.ts";
 import { newerDataInTrash } from "./newer_in_trash.ts";
 import { withNodeNames } from "./node_names.ts";
@@ -48,8 +52,8 @@ export interface NamespaceRestoreOptions extends Omit<DataRestoreOptions, "path"
 export interface NamespacePlan {
   /** The namespace that is restored into. */
   readonly namespace: string;
-  /** Whether the namespace exists already, and must be marked as a copy. */
-  readonly needsCopyMark: boolean;
+  /** The annotations to add, if the namespace exists already and must be marked as a copy. */
+  readonly missingCopyMark: Readonly<Record<string, string>> | undefined;
   readonly origin: BackupOrigin;
   /** The objects as they are in the backup. */
   readonly originals: readonly BackedUpObject[];
@@ -107,7 +111,9 @@ export async function planNamespaceRestore(
   const supersededClaimNames = (dataPlan?.groups.flat() ?? []).flatMap(({ saved, claimName }) =>
     saved?.claim === undefined || saved.claim.metadata.name === claimName ? [] : [saved.claim.metadata.name],
   );
-  const preparedObjects = (isCopy ? unpublished(restorableInTarget) : restorableInTarget)
+  const copyMark = copyMarkFor(sourceNamespace, restorableInTarget);
+  const skippedItems = (isCopy && data?.readNamespace(sourceNamespace, revision).items.filter(isHostPath)) || [];
+  const preparedObjects = (isCopy ? withoutDeployHistory(unpublished(restorableInTarget)) : restorableInTarget)
     .filter((each) => !(isClaim(each) && supersededClaimNames.includes(nameOf(each))))
     .map(({ plural, object }) => ({
       plural,
@@ -115,11 +121,12 @@ export async function planNamespaceRestore(
     }))
     .map((each) => ({
       label: objectDisplayName(each),
-      ...(isCopy ? withoutSharedWrites(markedAsCopy(each, sourceNamespace)) : { copy: each }),
+      ...(isCopy ? withoutSharedWrites(markedAsCopy(each, copyMark)) : { copy: each }),
     }));
   const isImageUsed = imageUsagePredicate(() => originals);
   return {
-    ...{ namespace, needsCopyMark, origin, originals, dataPlan },
+    ...{ namespace, origin, originals, dataPlan },
+    missingCopyMark: needsCopyMark ? copyMark : undefined,
     restorable: preparedObjects.flatMap(({ copy }) => copy ?? []),
     storage: {
       ...storage,
@@ -128,6 +135,7 @@ export async function planNamespaceRestore(
     images: data?.contents.images(isImageUsed).filter(({ image }) => isImageUsed(image)) ?? [],
     warnings: [
       ...preparedObjects.flatMap(({ label, warning }) => (warning === undefined ? [] : [`${label} ${warning}`])),
+      ...hostPathWarnings(skippedItems.filter(isRestorableItem).flatMap(({ path }) => path ?? [])),
       ...(isCopy ? unpublishedWarnings(restorableInTarget, namespace) : []),
       ...(isCopy ? sharedNetworkWarnings(restorableInTarget, namespace) : []),
       ...(isCopy ? [] : (data?.onlyInEarlierBackups(sourceNamespace, revision) ?? [])).map(
@@ -238,9 +246,9 @@ export async function restoreNamespace(
   const isRestoredWithData = (name: string) => volumesToWrite.some(({ claimName }) => claimName === name);
   const creator = new ObjectCreator(context, volumesToWrite.length > 0);
 
-  if (plan.needsCopyMark)
+  if (plan.missingCopyMark !== undefined)
     await context.client.patch(namespaceKind, { name: namespace }, "application/merge-patch+json", {
-      metadata: { annotations: { [copyOfAnnotation]: sourceNamespace } },
+      metadata: { annotations: plan.missingCopyMark },
     });
   // Restore the data before any workload, because a StatefulSet would create its missing PVC with an empty volume.
   const [namespaceObject, ...remainingObjects] = restorable;

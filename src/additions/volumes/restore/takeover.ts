@@ -16,6 +16,7 @@ import { isAlreadyExists, isConflict, isNotFound } from "../../../kinds/meta/sta
 import type { DeepReadonly } from "../../../kinds/schema.ts";
 import { replicaRecordOf, replicaRecordPatch } from "../../../kinds/storage/replicated.ts";
 import { holdOf } from "../../../kinds/storage/volume_hold.ts";
+import { removeStorageCapacity } from "../../../node/local_path/storage_capacity.ts";
 import { imageVolumeOf } from "../../../wherry_api/storage/image_volumes.ts";
 import { pinnedNodeOf, type WorkloadObjects } from "../../inventory/workloads.ts";
 import { readInventoryInput } from "../groups/read_inventory.ts";
@@ -237,6 +238,7 @@ export async function applyTakeover(options: TakeoverOptions, plan: ClusterPlan,
     const podsOnNode = pods.filter(({ spec }) => spec.nodeName === name);
     if (replacedNames.includes(name)) {
       for (const pod of podsOnNode.filter((each) => !hasFinished(each))) await deletePod(client, pod, 0);
+      await removeStorageCapacity(client, name);
       await client.delete(nodeKind, { name });
       log.info("removed a node of the backup; another node takes its place", {
         node: name,
@@ -270,6 +272,7 @@ export async function replaceDeletedNode(
   const objects = await readInventoryInput(client);
   await applyRepins(options, planRepins(objects, nodeMapFor));
   await applyRenames(options, await planRenames(client, nodeMapFor));
+  await removeStorageCapacity(client, deletedNode);
   for (const pod of objects.pods ?? [])
     if (pod.spec.nodeName === deletedNode && !hasFinished(pod)) await deletePod(client, pod, 0);
   await createPods(

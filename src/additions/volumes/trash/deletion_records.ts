@@ -83,6 +83,19 @@ export async function saveDeletionRecord(
   }
 }
 
+/** Returns the merge patches that replace a record. It keeps its number of Secrets, so none is created or deleted. */
+export function patchesToReplaceRecord(summary: DeletionSummary, contents: DeletionContents) {
+  const packed = packContents(contents);
+  const partBytes = Math.ceil(packed.length / summary.parts);
+  return Array.from({ length: summary.parts }, (_, part) => {
+    const data = {
+      contents: base64(packed.subarray(part * partBytes, (part + 1) * partBytes)),
+      ...(part === 0 && { summary: base64(JSON.stringify({ ...summary, bytes: packed.length })) }),
+    };
+    return { namespace, name: secretName(summary.id, part), patch: { data } };
+  });
+}
+
 function summaryOf({ data }: Observed<Secret>): DeletionSummary[] {
   try {
     return [Summary.parse(JSON.parse(Buffer.from(data?.summary ?? "", "base64").toString()))];

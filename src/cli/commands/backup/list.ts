@@ -3,6 +3,7 @@ import { listBackups } from "../../../additions/backup/save.ts";
 import { formatFileSize } from "../../../lib/byte_size.ts";
 import { ageOf } from "../../../lib/duration.ts";
 import { openDestination } from "../../backup/destination.ts";
+import { runningBackupsAmong } from "../../backup/running_backups.ts";
 import { findBackupState, findSchedule } from "../../backup/schedule.ts";
 import { keptBackupsText } from "../../backup/schedule_report.ts";
 import { backupAgeTable } from "../../backup/volume_ages.ts";
@@ -32,8 +33,13 @@ export function define(cli: Cli) {
       const backups = await listBackups(destination);
       if (backups.length === 0) return cli.print(`There are no backups in ${destination.name}.`);
       const now = cli.env.clock.now();
+      const running = await runningBackupsAmong(
+        cli,
+        backups.map(({ name }) => name),
+      );
       const lines = backups.map(
-        ({ name, created, bytes }) => `${name}\t${formatFileSize(bytes)}\t${ageOf(created, now)}`,
+        ({ name, created, bytes }) =>
+          `${name}\t${formatFileSize(bytes)}\t${ageOf(created, now)}${running.includes(name) ? " (running)" : ""}`,
       );
       await cli.print(alignTabs(["NAME\tSIZE\tAGE", ...lines].join("\n"), kubectlDescribeTabStops));
       const keptBackupsNote = schedule && keptBackupsText(await findBackupState((await cli.session()).api));

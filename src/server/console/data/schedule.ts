@@ -4,7 +4,7 @@ import { backupProblem, lostBackupsPhrase } from "../../../additions/backup/back
 import { encryptBackup } from "../../../additions/backup/encryption.ts";
 import { keyFileName, parseBackupName } from "../../../additions/backup/names.ts";
 import { policyOf } from "../../../additions/backup/retention.ts";
-import { type BackupSchedule, keptBackupsOf } from "../../../additions/backup/schedule.ts";
+import { type BackupSchedule, isRunningBackup, keptBackupsOf } from "../../../additions/backup/schedule.ts";
 import type { Finding } from "../../../additions/diagnosis/finding.ts";
 import {
   isNotBackedUpFinding,
@@ -80,9 +80,7 @@ export async function backupsOverview({ client, clock, destinations }: BackupCon
   const names = new Set(files.map(({ name }) => name));
   const backups = files.toReversed().flatMap(({ name, bytes }) => {
     const { created, owner } = parseBackupName(name) ?? {};
-    if (created === undefined) return [];
-    // The archive is written first, so the running backup's archive is no backup yet.
-    if (owner !== undefined && state?.running !== undefined && created >= state.running) return [];
+    if (created === undefined || isRunningBackup(name, state)) return [];
     const hasVolumeData = names.has(keyFileName(name));
     return [
       // A backup's name contains an `owner` ID only if a schedule created the backup. `keptBecause` is set if the

@@ -25,6 +25,7 @@ import type { Hazard } from "../hazard.ts";
 import type { Leftovers } from "../leftovers.ts";
 import type { LiveObject } from "../plan.ts";
 import { describeBacking } from "../reuse_volumes.ts";
+import { withCopyHazards } from "./writer_copy.ts";
 
 /** The steps and hazards involved in transferring data or ports from old workloads to new ones. */
 export interface Handover {
@@ -77,7 +78,8 @@ export function planDataHandover(
         `If both are the same app, deploy it there (-n ${namespace}). Otherwise use other data, or mount it read-only`,
       );
   }
-  return { objectsToDeleteFirst, hazards };
+  const starting = manifestsToApply.filter((one) => isTopLevelWorkload(one) && isActive(one));
+  return { objectsToDeleteFirst, hazards: withCopyHazards(comparison.observed, starting, hazards) };
 }
 
 interface Conflict {

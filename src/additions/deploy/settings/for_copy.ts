@@ -1,0 +1,13 @@
+/** The saved settings that a namespace's copy starts with. Pure. */
+import { appKindOf, mergeSettings, type SavedSettings, type SettingsChange } from "./schema.ts";
+
+const isWritableBindMount = (source: string) => /^[./]/.test(source) && !source.endsWith(":ro");
+
+/** Removes the domain, the settings that need one, and writable bind mounts, because they are the original's. */
+export function settingsForCopy(saved: SavedSettings): SavedSettings {
+  const { variables, ignoresDotEnv, files, isDockerfileApp, directories } = saved;
+  const bindMounts = Object.entries(saved.volumes ?? {}).filter(([, source]) => isWritableBindMount(source));
+  const removal: SettingsChange = { host: null, volumes: Object.fromEntries(bindMounts.map(([path]) => [path, null])) };
+  const settings = mergeSettings(saved, removal, appKindOf(saved));
+  return { ...settings, variables, ignoresDotEnv, files, isDockerfileApp, directories };
+}
