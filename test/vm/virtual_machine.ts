@@ -41,8 +41,8 @@ const hasKvm = existsSync("/dev/kvm") && !existsSync("/sys/module/kvm_pvm");
 const emulated = ["-accel", "tcg,tb-size=512", "-smp", "1"];
 
 /**
- * The emulated arm64 CPU is the Raspberry Pi 5's. "max" is much slower, because of its pointer authentication. The amd64
- * CPU lacks ERMS, with which memory would be copied a byte at a time, and five-level paging.
+ * The emulated arm64 CPU is the Raspberry Pi 5's. "max" is much slower, because of its pointer authentication. The
+ * amd64 CPU lacks ERMS, with which memory would be copied a byte at a time, and five-level paging.
  */
 const boards: Readonly<Record<Architecture, { options: readonly string[]; emulatedCpu: string; console: string }>> = {
   amd64: { options: ["-bios", "qboot.rom"], emulatedCpu: "max,erms=off,la57=off", console: "ttyS0" },

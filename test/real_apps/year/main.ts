@@ -1,7 +1,7 @@
 /**
  * Deploys the real applications on one server with systemd, and takes the server through the events of events.ts. It
- * needs root, Debian and Docker, and is run by hand: `bun run year [--vm] [APP...] [EVENT...]`. FROM names the executable
- * that the server starts with (default: dist/wherry).
+ * needs root, Debian and Docker, and is run by hand: `bun run year [--vm] [APP...] [EVENT...]`. FROM names the
+ * executable that the server starts with (default: dist/wherry).
  */
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
