@@ -57,6 +57,9 @@ test.each([
   ["reject with icmpx admin-prohibited", true],
   ['counter packets 0 bytes 0 log prefix "x" drop', true],
   ["jump zones", true],
+  ['jump blocklist\n\t\tiifname "uplink0" tcp dport 7001 drop', false],
+  ['iifname "uplink0" oifname "docker0" accept\n\t\tiifname "uplink0" drop', true],
+  ['oifname { "br-*", "docker0" } counter packets 0 bytes 0 accept\n\t\tiifname "uplink0" drop', true],
 ])("a forward chain that accepts by default, with the rule %j, is opened for published ports: %p", (rule, isOpened) => {
   const listing = `\t\ttype filter hook forward priority -10; policy accept;\n\t\t${rule} # handle 2\n`;
   const matches = missingAcceptRules(forwardChain, listing).map((one) => one.replace(/ accept .*/, ""));

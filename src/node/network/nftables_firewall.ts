@@ -62,9 +62,18 @@ const proxiedMatch = `ct mark & ${proxiedMask} == ${forwardedMark}`;
 /** Matches connections that lack `externalConnectionMark`, the mark for clients outside the cluster. */
 const notExternalMatch = `ct mark & ${externalConnectionMark} == 0x0`;
 
-/** Whether the chain may drop whatever it does not list: by its policy, or by a rule without a match. */
-const isClosedByDefault = (hostRules: string) =>
-  /policy drop|^\s*((counter|log)\b.* )?(drop|reject|jump|goto|queue)\b/m.test(hostRules.replace(/"[^"]*"/g, '""'));
+/**
+ * Whether the chain may drop whatever it does not list: by its policy, by a verdict without a match, or by a final
+ * jump. A chain with an exception for Docker's bridges counts too, because it would otherwise need none.
+ */
+function isClosedByDefault(hostRules: string): boolean {
+  const rules = hostRules.replace(/"[^"]*"/g, '""');
+  return (
+    /policy drop|^\s*((counter|log)\b.* )?(drop|reject|goto|queue)\b/m.test(rules) ||
+    /\n\s*((counter|log)\b.* )?jump\b.*[\s}]*$/.test(rules) ||
+    /oifname [^!\n]*"(docker|br-).* accept\b/.test(hostRules)
+  );
+}
 
 function wantedMatches({ family, hook }: FirewallChain, hostRules: string, config: FirewallConfig): string[] {
   if (!/policy drop|\b(drop|reject|jump|goto|queue)\b/.test(hostRules)) return [];

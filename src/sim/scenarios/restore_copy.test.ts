@@ -27,7 +27,14 @@ scenario("a copy gets no port or domain until it is deployed, and keeps its mark
   await shop.mustRun("compose down");
   await cluster.sleep(10_000);
   expect(backendCounts(8080)).toEqual([0, 0]);
-  await shop.mustRun("compose up -d");
+  for (const original of ["down", "up -d"]) {
+    await shop.mustRun(`compose ${original}`);
+    const { code, stderr } = await shop.run("compose -n copy up -d");
+    expect(code).toBe(1);
+    for (const address of ["8080/TCP", "p8080.test"])
+      expect(stderr).toContain(`${address}, which belongs to the original`);
+    expect(await shop.mustRun("get ingresses,services -n copy")).not.toMatch(/p8080|LoadBalancer/);
+  }
   await cluster.writeProjectFiles(projectDir, files(8081));
   await shop.mustRun("compose -n copy up -d");
   await cluster.sleep(10_000);
@@ -35,6 +42,18 @@ scenario("a copy gets no port or domain until it is deployed, and keeps its mark
   await shop.mustRun("compose -n copy down");
   await shop.mustRun("compose -n copy up -d");
   expect(await markOf(shop, "copy")).toBe("shop");
+});
+
+scenario("a rollback in a copy does not publish the original's port", async (shop, cluster) => {
+  await deployAndBackUp(shop, cluster);
+  await shop.mustRun(copyTo("copy"));
+  await shop.mustRun("compose down");
+  // The original's namespace keeps its domain for two minutes.
+  await cluster.sleep(130_000);
+  await shop.mustRun("compose -n copy up -d --allow owner:original:8080/TCP --allow owner:original:p8080.test");
+  await cluster.writeProjectFiles(projectDir, files(8081));
+  await shop.mustRun("compose -n copy up -d");
+  expect((await shop.run("rollback shop -n copy")).stderr).toContain("8080/TCP, which belongs to the original");
 });
 
 scenario("a copy marks an existing namespace, unless that has other Compose services", async (shop, cluster) => {

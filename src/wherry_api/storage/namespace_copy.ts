@@ -1,3 +1,5 @@
+import { fieldOf, listAt } from "../../lib/record.ts";
+
 /**
  * Marks a Namespace that a restore created as a copy, and names the original. The copy's Compose networks end at its
  * namespace. The mark is on the Namespace, because `compose down` deletes the Services.
@@ -5,6 +7,8 @@
 export const copyOfAnnotation = "wherry.io/copy-of";
 /** The host paths that the original wrote to, as a JSON array. They stay known after the original's `compose down`. */
 export const originalPathsAnnotation = "wherry.io/original-paths";
+/** The ports and domains that the original published, as a JSON array. */
+export const originalAddressesAnnotation = "wherry.io/original-addresses";
 
 type Annotated = {
   readonly metadata?: { readonly annotations?: Readonly<Record<string, unknown>> | null | undefined } | undefined;
@@ -16,16 +20,36 @@ export const isMarkedAsCopy = (namespace: Annotated | undefined): boolean =>
 export interface Original {
   readonly namespace: string;
   readonly paths: readonly string[];
+  readonly addresses: readonly string[];
 }
 
 /** Returns undefined if the namespace is not a copy. */
 export function originalOf(copy: Annotated | undefined): Original | undefined {
   if (!isMarkedAsCopy(copy)) return undefined;
   const annotations = copy?.metadata?.annotations ?? {};
-  const namespace = String(annotations[copyOfAnnotation]);
-  try {
-    return { namespace, paths: JSON.parse(String(annotations[originalPathsAnnotation])).map(String) };
-  } catch {
-    return { namespace, paths: [] };
-  }
+  const listOf = (key: string): string[] => {
+    try {
+      return JSON.parse(String(annotations[key])).map(String);
+    } catch {
+      return [];
+    }
+  };
+  return {
+    namespace: String(annotations[copyOfAnnotation]),
+    paths: listOf(originalPathsAnnotation),
+    addresses: listOf(originalAddressesAnnotation),
+  };
+}
+
+/** The domains and host ports that an Ingress, a Service or a workload claims, such as "shop.test" and "80/TCP". */
+export function addressesOf(object: unknown): string[] {
+  const portText = (port: unknown, field: string) =>
+    fieldOf(port, field) ? `${fieldOf(port, field)}/${fieldOf(port, "protocol") ?? "TCP"}` : [];
+  if (fieldOf(object, "kind") === "Ingress")
+    return listAt(object, "spec", "rules").map((rule) => String(fieldOf(rule, "host") ?? "*"));
+  if (fieldOf(object, "spec", "type") === "LoadBalancer")
+    return listAt(object, "spec", "ports").flatMap((port) => portText(port, "port"));
+  return listAt(object, "spec", "template", "spec", "containers").flatMap((container) =>
+    listAt(container, "ports").flatMap((port) => portText(port, "hostPort")),
+  );
 }

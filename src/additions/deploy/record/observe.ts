@@ -30,7 +30,7 @@ import { fieldOf, listAt } from "../../../lib/record.ts";
 import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import { sourceSecretRef } from "../../../wherry_api/deploy/source_secret.ts";
 import { environmentOwnerLabel } from "../../../wherry_api/deploy/values_label.ts";
-import { originalOf } from "../../../wherry_api/storage/namespace_copy.ts";
+import { addressesOf, originalOf } from "../../../wherry_api/storage/namespace_copy.ts";
 import type { Bundle } from "../bundle.ts";
 import { DeployError } from "../context.ts";
 import type { ObjectRef, Target } from "../manifest.ts";
@@ -261,7 +261,7 @@ function referencedConfigObjects({ namespace, object }: LiveObject): Target[] {
 
 /**
  * Lists workloads and PVCs in other namespaces that could share data with this deployment. They are read only if the
- * deploy adds a writable host directory or a named volume.
+ * deploy adds a writable host directory or a named volume. A copy's original also matters for a new port or domain.
  */
 async function readOtherNamespaces(
   api: RestClient,
@@ -292,8 +292,14 @@ async function readOtherNamespaces(
       : []),
   ]);
   const alreadyReadKeys = new Set(objects.map(targetKey));
+  const published = objects.flatMap((one) =>
+    isTopLevelWorkload(one) && !isActive(one) ? [] : addressesOf(one.object),
+  );
+  const addsAddress = bundle.manifests.some(({ object }) =>
+    addressesOf(object).some((one) => !published.includes(one)),
+  );
   return {
     objectsInOtherNamespaces: live.objects.filter((one) => !alreadyReadKeys.has(targetKey(one))),
-    original: addsDirectory ? await readOriginal(api, bundle.namespace) : undefined,
+    original: addsDirectory || addsAddress ? await readOriginal(api, bundle.namespace) : undefined,
   };
 }

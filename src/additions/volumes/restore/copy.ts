@@ -6,7 +6,12 @@
 import type { PodSpec } from "../../../kinds/core/pod/spec.ts";
 import { networksAnnotation } from "../../../kinds/core/service/annotations.ts";
 import { fieldOf, isRecord, listAt } from "../../../lib/record.ts";
-import { copyOfAnnotation, originalPathsAnnotation } from "../../../wherry_api/storage/namespace_copy.ts";
+import {
+  addressesOf,
+  copyOfAnnotation,
+  originalAddressesAnnotation,
+  originalPathsAnnotation,
+} from "../../../wherry_api/storage/namespace_copy.ts";
 import { type AnyRecord, type RestorableObject, withoutAllocatedAddresses } from "../../backup/restored_objects.ts";
 import { lastAppliedAnnotation } from "../../deploy/patch/last_applied.ts";
 import { recordLabel, releasesKey } from "../../deploy/record/keys.ts";
@@ -119,11 +124,16 @@ export function withoutSharedWrites(original: RestorableObject): CopiedObject {
   };
 }
 
-/** The annotations that take a copy's Services off the original's networks, and guard the original's host paths. */
+/** The annotations that take a copy's Services off the original's networks, and guard what is the original's. */
 export function copyMarkFor(from: string, originals: readonly RestorableObject[]): Record<string, string> {
   const locations = originals.flatMap(({ object }) => podSpecsOf(object)).flatMap(sharedWritableLocations);
   const paths = new Set(locations.filter((location) => location.startsWith("/")));
-  return { [copyOfAnnotation]: from, ...(paths.size > 0 && { [originalPathsAnnotation]: JSON.stringify([...paths]) }) };
+  const addresses = new Set(originals.flatMap(({ object }) => addressesOf(object)));
+  return {
+    [copyOfAnnotation]: from,
+    ...(paths.size > 0 && { [originalPathsAnnotation]: JSON.stringify([...paths]) }),
+    ...(addresses.size > 0 && { [originalAddressesAnnotation]: JSON.stringify([...addresses]) }),
+  };
 }
 
 export function markedAsCopy({ plural, object }: RestorableObject, mark: AnyRecord): RestorableObject {

@@ -12,6 +12,9 @@ test.each([
   ["! -o docker0 -j RETURN", true],
   ["-d 172.18.0.2/32 -j ACCEPT", false],
   ["-s 172.16.0.0/12 -j RETURN", false],
+  ["-s 172.17.0.0/16 -d 192.168.1.0/24 -j DROP", false],
+  ["-d 192.168.1.0/24 -i br-+ -j DROP", false],
+  ["! -i docker0 -o docker0 -j DROP", true],
   ["-i eth0 -p tcp -m conntrack --ctorigdstport 5432 -j DROP", false],
 ])("whether the rule %s misses pods", (rule, missesPods) => {
   expect(rulesThatMissPods([rule], "10.42.0.0/24")).toEqual(missesPods ? [rule] : []);

@@ -72,6 +72,8 @@ function mayMatch(rule: string, { published, target, protocol }: PublishedPort):
 const dockerRanges = ["172.16.0.0/12", "192.168.0.0/16"];
 const destinationPattern = /(?<=^| )(! )?-d (\S+) ?/;
 const bridgePattern = /(?<=^| )(! )?-o (?:docker|br-|wherry)\S* ?/;
+/** Matches a rule for the containers' own connections, which closes no published port. */
+const fromDockerPattern = /(?<!! )(?<=^| )(-i (docker|br-)|-s 172\.(1[6-9]|2\d|3[01])\.)/;
 
 /** The rules that keep clients away from Docker's containers, but not from pods. */
 export function rulesThatMissPods(rules: readonly string[], podCidr: string | undefined): string[] {
@@ -86,6 +88,7 @@ export function rulesThatMissPods(rules: readonly string[], podCidr: string | un
     .map(withoutDestination);
   return rules.filter((rule) => {
     if (rulesForPods.includes(withoutDestination(rule)) || /-j (NF)?LOG\b/.test(rule)) return false;
+    if (fromDockerPattern.test(rule)) return false;
     const match = bridgePattern.exec(rule) ?? (namesRange(rule, dockerRanges) ? destinationPattern.exec(rule) : null);
     // A rule that lets traffic pass protects the containers only if it excludes them with "!".
     return match !== null && /-j (ACCEPT|RETURN)$/.test(rule) === (match[1] !== undefined);

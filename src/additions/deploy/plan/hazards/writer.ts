@@ -78,7 +78,7 @@ export function planDataHandover(
         `If both are the same app, deploy it there (-n ${namespace}). Otherwise use other data, or mount it read-only`,
       );
   }
-  const starting = manifestsToApply.filter((one) => isTopLevelWorkload(one) && isActive(one));
+  const starting = manifestsToApply.filter((one) => !isTopLevelWorkload(one) || isActive(one));
   return { objectsToDeleteFirst, hazards: withCopyHazards(comparison.observed, starting, hazards) };
 }
 

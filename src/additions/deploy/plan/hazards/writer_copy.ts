@@ -1,5 +1,5 @@
-/** Keeps a namespace's copy from writing to its original's host paths, whether or not the original runs. */
-import { copyOfAnnotation } from "../../../../wherry_api/storage/namespace_copy.ts";
+/** Keeps a namespace's copy from its original's host paths, ports and domains, whether or not the original runs. */
+import { addressesOf, copyOfAnnotation } from "../../../../wherry_api/storage/namespace_copy.ts";
 import { containsData, mountsOfWorkload, overlapsData } from "../../record/services.ts";
 import { isActive, isTopLevelWorkload, targetKey } from "../../record/workloads.ts";
 import { hazard } from "../comparison.ts";
@@ -10,15 +10,40 @@ import { describeBacking } from "../reuse_volumes.ts";
 const hostWritesOf = (workload: LiveObject) =>
   mountsOfWorkload(workload).filter(({ isWritable, backing }) => isWritable && backing.type === "hostPath");
 
+const replacementAdvice = (copy: string | undefined) =>
+  `If this copy replaces the original, run: wherry annotate namespace ${copy} ${copyOfAnnotation}-`;
+
+/** An object that is refused a port or a domain waits for it, and takes it at the original's next `compose down`. */
+function addressHazards({ original, objects }: ClusterSnapshot, starting: readonly LiveObject[]): Hazard[] {
+  const inUse = objects.filter((one) => !isTopLevelWorkload(one) || isActive(one));
+  return starting.flatMap((next) => {
+    if (original === undefined || next.namespace === original.namespace) return [];
+    const current = inUse
+      .filter((one) => targetKey(one) === targetKey(next))
+      .flatMap(({ object }) => addressesOf(object));
+    return [...new Set(addressesOf(next.object))]
+      .filter((address) => original.addresses.includes(address) && !current.includes(address))
+      .map((address) =>
+        hazard(
+          "owner",
+          ["original", address],
+          `${next.name} would publish ${address}, which belongs to the original in the namespace ${original.namespace}`,
+          `Deploy the copy with other ports and domains. ${replacementAdvice(next.namespace)}`,
+        ),
+      );
+  });
+}
+
 /**
- * Adds a hazard for each workload that starts to write to such a path. It replaces one of `hazards` with the same ID,
- * whose advice to stop the original would be wrong.
+ * Adds a hazard for each object that starts to use such a path, port or domain. It replaces one of `hazards` with the
+ * same ID, whose advice to stop the original would be wrong.
  */
 export function withCopyHazards(
-  { original, objects, objectsInOtherNamespaces = [] }: ClusterSnapshot,
+  observed: ClusterSnapshot,
   starting: readonly LiveObject[],
   hazards: readonly Hazard[],
 ): Hazard[] {
+  const { original, objects, objectsInOtherNamespaces = [] } = observed;
   if (original === undefined) return [...hazards];
   const { namespace, paths } = original;
   const workloads = [...objects, ...objectsInOtherNamespaces].filter(isTopLevelWorkload);
@@ -26,7 +51,7 @@ export function withCopyHazards(
     ...paths.map((path) => ({ backing: { type: "hostPath" as const, path }, namespace })),
     ...workloads.filter((one) => one.namespace === namespace).flatMap(hostWritesOf),
   ];
-  const own = starting.flatMap((workload) => {
+  const own = starting.filter(isTopLevelWorkload).flatMap((workload) => {
     if (workload.namespace === namespace) return [];
     const current = workloads.filter((one) => targetKey(one) === targetKey(workload) && isActive(one));
     const mount = hostWritesOf(workload).find(
@@ -39,8 +64,12 @@ export function withCopyHazards(
       "writer",
       [workload.name, workload.name],
       `${workload.name} would write to ${describeBacking(mount.backing)} (${mount.path}), which belongs to the original in the namespace ${namespace}`,
-      `Give it other storage: change the mount in the app's files, and deploy them with -n ${workload.namespace}. If this copy replaces the original, run: wherry annotate namespace ${workload.namespace} ${copyOfAnnotation}-`,
+      `Give it other storage: change the mount in the app's files, and deploy them with -n ${workload.namespace}. ${replacementAdvice(workload.namespace)}`,
     );
   });
-  return [...own, ...hazards.filter(({ id }) => !own.some((one) => one.id === id))];
+  return [
+    ...own,
+    ...addressHazards(observed, starting),
+    ...hazards.filter(({ id }) => !own.some((one) => one.id === id)),
+  ];
 }
