@@ -153,12 +153,12 @@ test("a failover takes along the app's Compose services without data, and no oth
   runDatabaseScenario(automaticFailover, async (fixture) => {
     const { holder, standby, third, patchNode, until, untilProtected, untilRunningOn, wait } = fixture;
     const compose = { "compose.wherry.io/project": "shop" };
-    const workloads = {
+    const workloads: Record<string, [object, object]> = {
       web: [compose, {}],
       manifest: [{}, {}],
       mounted: [compose, { volumes: [{ name: "files", hostPath: { path: "/srv" } }] }],
       pinned: [compose, { nodeSelector: { "kubernetes.io/hostname": holder.name } }],
-    } as const;
+    };
     for (const node of [standby, third]) await patchNode(node, { unschedulable: true });
     for (const [name, [extraLabels, fields]] of Object.entries(workloads)) {
       const labels = { app: name, ...extraLabels };
