@@ -2,42 +2,27 @@
  * Takes real applications through the steps of steps.ts, one at a time, each on a new server (dist/wherry in a network
  * namespace). It needs root, Debian, Docker and restic, and is run by hand: `bun run real-apps [APP...]`.
  */
-import { execFileSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { mkdir } from "node:fs/promises";
-import { join } from "node:path";
 import { pathForBuilds } from "../../scripts/docker_releases.ts";
 import { describeError } from "../../src/env/log.ts";
-import { must } from "../e2e/support/command.ts";
 import { DockerInNamespace } from "../e2e/support/docker_in_namespace.ts";
 import { executable } from "../e2e/support/node_under_test.ts";
 import { gitea } from "./apps/gitea.ts";
 import { nodeRed } from "./apps/node_red.ts";
 import { wagtail } from "./apps/wagtail.ts";
 import { wordpress } from "./apps/wordpress.ts";
+import { loadImages } from "./load_images.ts";
 import { Owner } from "./owner.ts";
 import type { RealApp } from "./real_app.ts";
 import { type Journey, steps } from "./steps.ts";
 import { Visitor } from "./visitor.ts";
 
 const apps = [wordpress, gitea, nodeRed, wagtail];
-const imagePrefix = "localhost:5000";
 
 function exitWithUsage(problem: string): never {
   console.error(`${problem}\nUsage: bun run real-apps [${apps.map(({ name }) => name).join("|")}]...`);
   process.exit(2);
-}
-
-async function loadImages(host: DockerInNamespace, { images }: RealApp): Promise<void> {
-  const recipes = Object.values(images).map((image) => image.replace(/:.*/, ""));
-  const env = { ...process.env, PREFIX: imagePrefix };
-  execFileSync(join(import.meta.dirname, "images/build.sh"), recipes, { env, stdio: "inherit" });
-  const docker = ["docker", "-H", `unix://${host.socket}`];
-  const built = Object.values(images).map((image) => `${imagePrefix}/${image}`);
-  // One archive has the layers that the images share only once.
-  await must("sh", ["-c", `docker save ${built.join(" ")} | "$@" load`, "sh", ...docker], { timeoutMs: 900_000 });
-  for (const [usualName, image] of Object.entries(images))
-    await host.inside(...docker, "tag", `${imagePrefix}/${image}`, usualName);
 }
 
 async function runSteps(host: DockerInNamespace, app: RealApp): Promise<boolean> {
@@ -68,7 +53,7 @@ async function check(app: RealApp): Promise<boolean> {
   process.once("SIGINT", interrupt);
   try {
     await host.startDocker();
-    await loadImages(host, app);
+    await loadImages(host, app.images);
     await host.startNode({ program: ["env", `PATH=${pathForBuilds()}`, executable] });
     return await runSteps(host, app);
   } finally {
