@@ -1,6 +1,7 @@
 /** Inspects and controls a project that runs under Docker Compose on this host. */
 import { z } from "zod";
 import { sleep } from "../../../env/clock.ts";
+import { describeError } from "../../../env/log.ts";
 import type { Cli } from "../../cli.ts";
 import { type DockerHost, localDockerFlags, localDockerHost, shellDockerHost } from "../../images/docker_hosts.ts";
 import { readOutput } from "../../ssh.ts";
@@ -102,13 +103,22 @@ const stopTimeoutMs = 3_600_000;
 
 const lines = (text: string) => text.split("\n").filter((line) => line !== "");
 
+const maxListAttempts = 10;
+
 /** Lists containers, including stopped ones. `filter` is as for `docker ps`. `host` defaults to the node's daemon. */
 export async function dockerContainers(cli: Cli, filter: string, host?: DockerHost): Promise<DockerContainer[]> {
   const { docker } = host ?? (await localDockerHost(cli));
-  const listing = docker(["ps", "-aq", "--no-trunc", `--filter=${filter}`]);
-  const ids = lines(await dockerOutput(cli, listing, "list Docker's containers"));
-  if (ids.length === 0) return [];
-  const text = await dockerOutput(cli, docker(["container", "inspect", ...ids]), "inspect Docker's containers");
+  const inspectAll = async (attemptsLeft: number): Promise<string> => {
+    const listing = docker(["ps", "-aq", "--no-trunc", `--filter=${filter}`]);
+    const ids = lines(await dockerOutput(cli, listing, "list Docker's containers"));
+    if (ids.length === 0) return "[]";
+    return dockerOutput(cli, docker(["container", "inspect", ...ids]), "inspect Docker's containers").catch((error) => {
+      // A container can be removed between the two commands.
+      if (attemptsLeft === 1 || !/no such container/i.test(describeError(error))) throw error;
+      return inspectAll(attemptsLeft - 1);
+    });
+  };
+  const text = await inspectAll(maxListAttempts);
   return z
     .array(ContainerInspection)
     .parse(JSON.parse(text))
