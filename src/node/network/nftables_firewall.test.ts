@@ -57,6 +57,8 @@ test.each([
   ["reject with icmpx admin-prohibited", true],
   ['counter packets 0 bytes 0 log prefix "x" drop', true],
   ["jump zones", true],
+  ['oifname "docker0" ct state established,related accept\n\t\ttcp dport 80 drop', false],
+  ['oifname "docker0" tcp dport 443 accept\n\t\ttcp dport 80 drop', false],
   ['jump blocklist\n\t\tiifname "uplink0" tcp dport 7001 drop', false],
   ['iifname "uplink0" oifname "docker0" accept\n\t\tiifname "uplink0" drop', true],
   ['oifname { "br-*", "docker0" } counter packets 0 bytes 0 accept\n\t\tiifname "uplink0" drop', true],

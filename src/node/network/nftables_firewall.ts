@@ -64,14 +64,14 @@ const notExternalMatch = `ct mark & ${externalConnectionMark} == 0x0`;
 
 /**
  * Whether the chain may drop whatever it does not list: by its policy, by a verdict without a match, or by a final
- * jump. A chain with an exception for Docker's bridges counts too, because it would otherwise need none.
+ * jump. A chain that accepts all traffic to Docker's bridges counts too, because an open one need not.
  */
 function isClosedByDefault(hostRules: string): boolean {
   const rules = hostRules.replace(/"[^"]*"/g, '""');
   return (
     /policy drop|^\s*((counter|log)\b.* )?(drop|reject|goto|queue)\b/m.test(rules) ||
     /\n\s*((counter|log)\b.* )?jump\b.*[\s}]*$/.test(rules) ||
-    /oifname [^!\n]*"(docker|br-).* accept\b/.test(hostRules)
+    /^(?!.*\b(ct|dport|[sd]addr)\b).*oifname [^!\n]*"(docker|br-).* accept\b/m.test(hostRules)
   );
 }
 

@@ -106,6 +106,8 @@ export interface Plan {
 }
 
 export interface PlanOptions {
+  /** True in an automatic rollback. A variable that only the failed release has set is then no loss. */
+  readonly undoesFailedRelease?: boolean | undefined;
   /**
    * Whether to treat unchanged Compose services as `docker compose up` does: those that have exited run again, and
    * `pull_policy: always` pulls. It is off for a rollback and for a drift check.

@@ -78,7 +78,8 @@ export async function rollBackTrial(
       await context.report({ type: "progress", text: `rolling back to release ${number}` });
     };
     const automatic = { ...origin, isAutomatic: true, resumes: fallback.trial };
-    return { result: await applyRollback(context, rollback, automatic, { ...options, onChecked }), release: number };
+    const applyOptions = { ...options, onChecked, undoesFailedRelease: true };
+    return { result: await applyRollback(context, rollback, automatic, applyOptions), release: number };
   } catch (error) {
     if (error instanceof LockLostError) return { obstacle: "another command has interrupted the rollback" };
     if (isForbidden(error)) return { obstacle: describeRbacDenial(error) ?? "the deploying user lacks a right" };

@@ -274,3 +274,9 @@ scenario("a commit is rolled back if its new port is already in use", async (sho
   expect(output).toMatch(/rolled back to release 1.*cannot publish 8081/s);
   expect(await cluster.respondingService({ port: 8080, address: "node" })).toBe("shop/web");
 });
+
+scenario("a release is rolled back if it has given an optional variable its first value", async (shop) => {
+  const web = (more = {}) => composeFile(serviceWithLevel("web", `\${LEVEL:-}`, more));
+  await addSource(shop, web());
+  expect(await pushFailingCommit(shop, { ...web(crash), ".env": "LEVEL=bad\n" })).toContain("rolled back to release 1");
+});

@@ -22,6 +22,7 @@ interface LostVariable {
 }
 
 export function emptiedValueHazards(comparison: Comparison): Hazard[] {
+  if (comparison.options.undoesFailedRelease) return emptiedSecretKeyHazards(comparison);
   const lost = comparison.changes.flatMap((change) => lostVariables(comparison, change));
   // One answer covers all of them, because they usually have one cause. Each can also be confirmed by its own ID.
   const confirmed = lost.filter((one) => comparison.options.allow?.includes(lostVariablesHazard([one]).id));
