@@ -44,7 +44,7 @@ export interface ClusterSnapshot {
    * named volume, because another namespace may already use the same data.
    */
   readonly objectsInOtherNamespaces?: readonly LiveObject[] | undefined;
-  /** Set if the namespace is a copy. Read only if a workload may start to write to a host path. */
+  /** Set if the namespace is a copy. Read only for a new writable host path, port or domain. */
   readonly original?: Original | undefined;
   /** Whether the old and the new source of each changed bind mount have files. Known only on the mount's node. */
   readonly hostPathHasFiles?: ReadonlyMap<string, boolean> | undefined;
