@@ -1,5 +1,6 @@
 /** The flags for an app's settings, which `wherry deploy` and `wherry source` share. */
 import { InvalidArgumentError, Option } from "@commander-js/extra-typings";
+import { parseDatabaseText, parseScheduleText } from "../additions/deploy/settings/added_service_text.ts";
 import type { SettingsChange } from "../additions/deploy/settings/schema.ts";
 import { parseVolumeText } from "../additions/deploy/settings/volume_text.ts";
 import { type TlsMode, tlsModes } from "../wherry_api/networking/tls_annotation.ts";
@@ -24,6 +25,9 @@ interface SettingFlags {
   buildContext?: string;
   target?: string;
   volume?: string[];
+  with?: string[];
+  releaseCommand?: string;
+  schedule?: string[];
 }
 
 /** Adds the flags to the command, whose type does not change. */
@@ -50,6 +54,18 @@ export function withSettingFlags<
     new Option("--build-context <dir>", "Directory that a Dockerfile app is built from (default: the Dockerfile's)"),
     new Option("--target <stage>", 'Stage of a Dockerfile app to build, or "" for the last'),
     repeatable("-v, --volume <name:path>", "Mount a volume in a Dockerfile app, or remove it with PATH-"),
+    repeatable(
+      "--with <database>",
+      "Add postgres, mariadb or redis to a Dockerfile app as NAME[:VERSION], or remove it with NAME-",
+    ),
+    new Option(
+      "--release-command <command>",
+      'Command that runs before each version of a Dockerfile app starts, or "" for none',
+    ),
+    repeatable(
+      "--schedule <name=line>",
+      'Run a command as in a crontab: "[SERVICE/]NAME=0 3 * * * COMMAND", or remove it with NAME-',
+    ),
   ];
   // Commander would let the last flag win, and `--host a --no-host` would remove the domain.
   for (const name of ["host", "port", "probe"]) {
@@ -82,7 +98,24 @@ export async function settingsChangeOf(cli: Cli, parsedFlags: object): Promise<S
     buildContext: orRemoved(flags.buildContext),
     target: orRemoved(flags.target),
     volumes: flags.volume && parseVolumes(flags.volume),
+    databases: flags.with && entriesOnce("--with", flags.with, parseDatabaseText),
+    releaseCommand: orRemoved(flags.releaseCommand),
+    schedules: flags.schedule && entriesOnce("--schedule", flags.schedule, parseSchedule),
   };
+}
+
+function entriesOnce(flag: string, texts: readonly string[], parse: (text: string) => [string, string | null]) {
+  for (const [name, same] of Map.groupBy(new Set(texts), (text) => parse(text)[0]))
+    if (same.length > 1) throw new UsageError(`${flag} is given twice for ${name}: give it once`);
+  return Object.fromEntries(texts.map(parse));
+}
+
+function parseSchedule(text: string): [string, string | null] {
+  const entry = parseScheduleText(text);
+  if (entry !== undefined) return entry;
+  throw new UsageError(
+    `--schedule ${JSON.stringify(text)} has no name: use a value such as "cleanup=0 3 * * * ./cleanup", or NAME- to remove a command`,
+  );
 }
 
 function parseVolumes(texts: readonly string[]): Record<string, string | null> {

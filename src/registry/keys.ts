@@ -113,6 +113,9 @@ export const registeredKeys: readonly Key[] = [
     ["compose.wherry.io/run", "namespace", "Lets a `compose run` pod's NetworkPolicy select it", "{name}"],
     ["wherry.io/image-pull", "object", "Marks a pod that only pulls images, and is deleted afterwards", "true"],
   ]),
+  ...group("label", "CronJob, Pod, NetworkPolicy", "editor", [
+    ["compose.wherry.io/scheduled-for", "namespace", "Names the service of a scheduled command", "{name}"],
+  ]),
   ...group("label", "PersistentVolumeClaim, PersistentVolume", "editor", [
     ["compose.wherry.io/image-volume", "namespace", "Marks the volume of an image's `VOLUME`. Also an annotation, and the provisioner's name", "true"],
   ]),

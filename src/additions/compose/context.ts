@@ -60,6 +60,8 @@ export interface EarlierChoices {
   readonly dataSources: readonly string[];
   /** The bind mounts that are copied, as "SERVICE:SOURCE:PATH" with the service's object name. */
   readonly copiedMounts: readonly string[];
+  /** The images that wrote the data of the databases of `--with`, by service. */
+  readonly databaseImages?: Readonly<Record<string, string>> | undefined;
 }
 
 /** The state shared by all steps that convert a Compose project to Kubernetes objects. */

@@ -1,11 +1,14 @@
-/** Creates a single-service Compose project for a directory that has a Dockerfile but no Compose file. */
+/** Writes the Compose file that a Dockerfile and its settings stand for, and reads it as any other. */
 import { posix } from "node:path";
+import { parseCommand } from "./command_line.ts";
 import { ComposeError } from "./compose_error.ts";
 import type { BuiltImages, EarlierChoices } from "./context.ts";
+import { databaseService, databasesOf, databaseVolume, passwordVariables } from "./databases.ts";
 import type { DomainOptions } from "./domain.ts";
 import { normalisedProjectName } from "./namespace.ts";
-import type { Project, Source } from "./project.ts";
+import { type Project, readProject, type Source } from "./project.ts";
 import { likelyHttpPort } from "./route_port.ts";
+import { schedulesKey } from "./schedules.ts";
 
 export interface DockerfileApp extends DomainOptions {
   readonly name: string;
@@ -20,6 +23,11 @@ export interface DockerfileApp extends DomainOptions {
   readonly target?: string | undefined;
   /** "SOURCE", "SOURCE:MODE" or "", by the path in the container. */
   readonly volumes?: Values | undefined;
+  /** The version, or "" for none, by the database's name. */
+  readonly databases?: Values | undefined;
+  readonly releaseCommand?: string | undefined;
+  /** Lines of a crontab, by name. */
+  readonly schedules?: Values | undefined;
   readonly setsPortVariable?: boolean | undefined;
   readonly images?: BuiltImages | undefined;
   readonly earlier?: EarlierChoices | undefined;
@@ -29,65 +37,135 @@ export interface DockerfileApp extends DomainOptions {
 
 type Values = Readonly<Record<string, string>>;
 
+export const releaseService = "release";
+
 /**
  * Returns the app as a Compose project. If the image declares a VOLUME path, the node persists that path automatically,
  * as it does for every Compose service.
  */
-export function dockerfileProject(app: DockerfileApp): Project {
+export async function dockerfileProject(app: DockerfileApp): Promise<Project> {
+  const { dockerfile, variables = {} } = app;
+  const file = dockerfileComposeFile(app);
+  const source = { path: posix.join(dockerfile.path, "../compose.yaml"), text: JSON.stringify(file) };
+  const project = await readProject([source], {
+    environment: { ...variables, COMPOSE_PROJECT_NAME: file.name },
+    ...{ profiles: [], envFiles: [], files: { readText: async () => undefined } },
+  });
+  return { ...project, dockerfile, environment: variables, isCoolify: false, notes: notesOn(app) };
+}
+
+/** Returns the content of a Compose file beside the Dockerfile. It names the variables without their values. */
+export function dockerfileComposeFile(app: DockerfileApp) {
   const name = normalisedProjectName(app.name);
   if (name === "") throw new ComposeError("the app has no name with a letter or digit: give it one");
-  const { root, variables = {}, buildArgs, buildContext, target } = app;
-  const directory = posix.dirname(app.dockerfile.path);
-  const context = buildContext ? posix.resolve(root, buildContext) : directory;
-  const ports = candidatePorts(app);
-  const deployedPorts = ports.filter((one) => app.earlier?.routes.some((route) => route.port === one));
-  const port = likelyHttpPort(deployedPorts) ?? likelyHttpPort(ports) ?? ports[0];
-  const mounts = Object.entries(app.volumes ?? {}).map(([path, text]) => mountOf(root, path, text));
+  const { root, buildArgs, buildContext, target, releaseCommand, schedules } = app;
+  const context = buildContext ? posix.resolve(root, buildContext) : posix.dirname(app.dockerfile.path);
+  const port = portOf(app);
+  const databases = databasesOf(app.databases);
+  const mounts = Object.entries(app.volumes ?? {}).map(([path, text]) => mountOf(app, path, text));
+  const volumes = mounts.length > 0 && { volumes: escaped(mounts) };
+  const environment = environmentOf(app, port);
+  const healthy = Object.fromEntries(databases.map(([service]) => [service, { condition: "service_healthy" }]));
+  const afterDatabases = databases.length > 0 && { depends_on: healthy };
   const web = {
-    build: {
-      context,
+    build: escaped({
+      context: pathInFile(app, context),
       dockerfile: posix.relative(context, app.dockerfile.path),
       ...(buildArgs && { args: buildArgs }),
       ...(target && { target }),
-    },
+    }),
     restart: "unless-stopped",
     expose: port === undefined ? [] : [port],
-    // In Compose, a null value means "take the value from the project's environment", which is set to `variables`
-    // below. Values from that environment are stored in a Secret.
-    environment: {
-      ...(port !== undefined && needsPortVariable(app) && { PORT: `${port}` }),
-      ...Object.fromEntries(Object.keys(variables).map((variable) => [variable, null])),
-    },
-    ...(mounts.length > 0 && { volumes: mounts }),
+    ...{ environment, ...volumes, ...afterDatabases },
+    ...(releaseCommand && {
+      depends_on: { ...healthy, [releaseService]: { condition: "service_completed_successfully" } },
+    }),
+    ...(schedules && { [schedulesKey]: escaped(schedules) }),
   };
-  const unsetArgs = namesAfter("ARG", app.dockerfile).filter((one) => one in variables && !(one in (buildArgs ?? {})));
-  const notes = [
-    ports.length > 1 && `the image exposes ${ports.join(", ")}. The app uses ${port}; choose another with --port`,
-    !app.host && "the app has no domain, so it is reachable only inside the cluster. Add one with --host",
-    app.hasEnvFile === true &&
-      Object.keys(variables).length === 0 &&
-      ".env is not read without a Compose file. Give the app its variables, for example with --env-file .env",
-    unsetArgs.length > 0 &&
-      `variables do not reach the build. To set ARG ${unsetArgs.join(", ")} too, use --build-arg ${unsetArgs[0]}=VALUE`,
-  ].filter((note) => note !== false);
-  const sourcesOf = (type: string) => mounts.flatMap((one) => (one.type === type ? (one.source ?? []) : []));
+  const release = releaseCommand && {
+    image: `${name}-web`,
+    entrypoint: escaped(parseCommand(releaseCommand)),
+    restart: "no",
+    ...{ environment, ...afterDatabases },
+    // Only `volumes_from` can share a volume without a name.
+    ...(mounts.every(({ source }) => source) ? volumes : { volumes_from: ["web"] }),
+  };
+  const added = databases.map(([service, database]) => [
+    service,
+    databaseService(service, database, app.databases?.[service] ?? "", app.earlier?.databaseImages?.[service]),
+  ]);
+  const volumeNames = [
+    ...mounts.flatMap(({ type, source }) => (type === "volume" && source ? source : [])),
+    ...databases.map(([service]) => databaseVolume(service)),
+  ];
   return {
-    ...{ name, directory, dockerfile: app.dockerfile, services: { web }, environment: variables, notes },
-    ...{ configs: {}, secrets: {}, networks: {}, otherKeys: [] },
-    volumes: Object.fromEntries(sourcesOf("volume").map((volume) => [volume, {}])),
-    relativePaths: new Set(sourcesOf("bind").filter((path) => `${path}/`.startsWith(`${root}/`))),
+    name,
+    services: { web, ...(release && { [releaseService]: release }), ...Object.fromEntries(added) },
+    ...(volumeNames.length > 0 && { volumes: Object.fromEntries(volumeNames.map((volume) => [volume, {}])) }),
   };
 }
 
-function mountOf(root: string, target: string, text: string) {
+function environmentOf(app: DockerfileApp, port: number | undefined) {
+  const databases = databasesOf(app.databases);
+  // The generated passwords arrive among the variables, but the app needs only the URLs.
+  const names = Object.keys(app.variables ?? {}).filter((one) => !databases.length || !passwordVariables.includes(one));
+  // A null value is taken from the project's variables, and stored in a Secret. In a file with a generated password,
+  // some names without a value would declare a domain.
+  const valueFor = (one: string) =>
+    databases.length > 0 && /^SERVICE_(URL|FQDN)_\w+$/.test(one) ? `\${${one}}` : null;
+  return {
+    ...(port !== undefined && needsPortVariable(app) && { PORT: `${port}` }),
+    ...Object.fromEntries(databases.map(([, { urlVariable, url }]) => [urlVariable, url])),
+    ...Object.fromEntries(names.map((one) => [one, valueFor(one)])),
+  };
+}
+
+/** Protects the strings in `value` from Compose's interpolation. */
+const escaped = (value: unknown): unknown =>
+  JSON.parse(JSON.stringify(value), (_, one: unknown) => (typeof one === "string" ? one.split("$").join("$$") : one));
+
+/** A path of the project is relative, because that identifies its data on every host. */
+function pathInFile({ root, dockerfile }: DockerfileApp, path: string): string {
+  if (!`${path}/`.startsWith(`${root}/`)) return path;
+  const relative = posix.relative(posix.dirname(dockerfile.path), path);
+  return /^\.\.(\/|$)/.test(relative) ? relative : `./${relative}`;
+}
+
+function mountOf(app: DockerfileApp, target: string, text: string) {
   const [source = "", mode] = text.split(":");
   const isPath = /^[./]/.test(source);
   return {
     type: isPath ? "bind" : "volume",
-    ...(source && { source: isPath ? posix.resolve(root, source) : source }),
+    ...(source && { source: isPath ? pathInFile(app, posix.resolve(app.root, source)) : source }),
     target,
     ...(mode === "ro" && { read_only: true }),
   };
+}
+
+function notesOn(app: DockerfileApp): string[] {
+  const { variables = {}, buildArgs = {}, volumes = {} } = app;
+  const ports = candidatePorts(app);
+  const unsetArgs = namesAfter("ARG", app.dockerfile).filter((one) => one in variables && !(one in buildArgs));
+  const [unshared] = app.images?.web?.volumes?.filter((path) => !(path in volumes)) ?? [];
+  return [
+    ports.length > 1 &&
+      `the image exposes ${ports.join(", ")}. The app uses ${portOf(app)}; choose another with --port`,
+    !app.host && "the app has no domain, so it is reachable only inside the cluster. Add one with --host",
+    app.hasEnvFile === true &&
+      Object.keys(variables).every((one) => passwordVariables.includes(one)) &&
+      ".env is not read without a Compose file. Give the app its variables, for example with --env-file .env",
+    unsetArgs.length > 0 &&
+      `variables do not reach the build. To set ARG ${unsetArgs.join(", ")} too, use --build-arg ${unsetArgs[0]}=VALUE`,
+    unshared !== undefined &&
+      Boolean(app.releaseCommand || app.schedules) &&
+      `release and scheduled commands do not see the data in the image's VOLUME ${unshared}. To share it, add --volume ${unshared}`,
+  ].filter((note) => note !== false);
+}
+
+function portOf(app: DockerfileApp): number | undefined {
+  const ports = candidatePorts(app);
+  const deployedPorts = ports.filter((one) => app.earlier?.routes.some((route) => route.port === one));
+  return likelyHttpPort(deployedPorts) ?? likelyHttpPort(ports) ?? ports[0];
 }
 
 /** The names that the Dockerfile's ARG or ENV lines declare. */

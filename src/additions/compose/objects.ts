@@ -16,6 +16,7 @@ import { objectName, objectNames } from "./names.ts";
 import { projectNamespace } from "./namespace.ts";
 import { mainServiceOf } from "./pod_groups.ts";
 import type { Project, ProjectFiles } from "./project.ts";
+import { scheduleObjectsOf } from "./schedules.ts";
 import { assignBuiltImages, type ServiceBuild, serviceBuilds } from "./service_builds.ts";
 import { readService, type ServiceSpec } from "./service_spec.ts";
 import { networkObjectsOf } from "./services.ts";
@@ -41,6 +42,7 @@ export interface ConvertedProject {
   readonly builds: readonly ServiceBuild[];
   /** The project's domain. Set only if `ConversionOptions.host` was given. */
   readonly domain?: Domain | undefined;
+  readonly isDockerfileApp?: boolean | undefined;
 }
 
 export interface ConversionOptions extends DomainOptions {
@@ -107,6 +109,8 @@ export async function projectToObjects(
     workloads.push([service, spec, await workloadOf(context, effects.files, service, spec)]);
   const configText = [...workloads.map(([, , workload]) => workload.configText), ...context.fileTexts].join("\n");
   const networkObjects = workloads.flatMap(([service, spec]) => networkObjectsOf(context, service, spec, configText));
+  const workloadObjects = workloads.map(([, , { object }]) => object);
+  const scheduleObjects = scheduleObjectsOf(context, workloadObjects);
   if (rejections.size > 0 && !isLenient)
     throw new ComposeError(
       `nothing was changed, because the project would lose data or a protection:\n  ${[...rejections].join("\n  ")}`,
@@ -114,7 +118,7 @@ export async function projectToObjects(
   return {
     project: objectName(project.name),
     dedicatedNamespace: projectNamespace(project.name),
-    objects: [...supportingObjects.values(), ...networkObjects, ...workloads.map(([, , { object }]) => object)],
+    objects: [...supportingObjects.values(), ...networkObjects, ...workloadObjects, ...scheduleObjects],
     services: workloads
       .flatMap(([, , { services }]) => services)
       .map((one) => {
@@ -125,6 +129,7 @@ export async function projectToObjects(
     notes: mergeSimilarNotes([...notes]),
     builds: serviceBuilds(context),
     domain: context.domain,
+    isDockerfileApp: project.dockerfile !== undefined,
   };
 }
 

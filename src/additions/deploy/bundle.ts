@@ -56,6 +56,8 @@ export interface Bundle {
    * The Compose project's name as the user wrote it, before it was normalized to a label value (default: `project`).
    */
   readonly projectName?: string | undefined;
+  /** True if the objects were just made from a Dockerfile and its settings. A rollback does not set it. */
+  readonly isDockerfileApp?: boolean | undefined;
   /** The Compose services. Empty for plain manifests. */
   readonly services: readonly ServiceInfo[];
   /** The object names of all Compose services, including those in inactive profiles. Empty for plain manifests. */
@@ -135,6 +137,7 @@ export async function resolveBundle(
     services,
     declared,
     domain: readResult.domain?.host,
+    isDockerfileApp: readResult.isDockerfileApp,
     fileNotes: [...notes, ...readResult.notes],
     notes: [],
   };
@@ -150,6 +153,7 @@ export function composeBundle(converted: ConvertedProject, namespace: string, so
     services,
     declared,
     domain: domain?.host,
+    isDockerfileApp: converted.isDockerfileApp,
     fileNotes: notes,
     notes: [],
     manifests: objects.map((object) => resolveManifest(kinds, { source, object }, namespace)),

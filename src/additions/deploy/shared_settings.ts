@@ -37,8 +37,8 @@ export async function withSettingsSecret(
     if (!isForbidden(error)) throw error;
     return "forbidden" as const;
   });
-  if (secret === "forbidden" || !(creates || secret || request.host || request.probe || readResult.isDockerfileApp))
-    return bundle;
+  const hasSettings = request.host || request.probe || request.schedules || readResult.isDockerfileApp;
+  if (secret === "forbidden" || !(creates || secret || hasSettings)) return bundle;
   const stored = parseSettingsSecret(secret);
   const previousSettings = stored && (await withoutRolledBackSettings(api, { name, namespace }, stored));
   const object = settingsSecret(name, settingsToSave(request, readResult, previousSettings, replaces));

@@ -5,7 +5,8 @@ import { stopHolderIdentity, withLock } from "./execute/lock.ts";
 import { reportOutcomes } from "./execute/outcome.ts";
 import { inspectThroughApi, pinnedImages } from "./execute/pinned_images.ts";
 import { runStopsThenStarts } from "./execute/run_groups.ts";
-import { startWorkload, stopWorkload } from "./execute/run_steps.ts";
+import { patchWorkload, startWorkload, stopWorkload } from "./execute/run_steps.ts";
+import { startPatch, stopPatch } from "./execute/stopped.ts";
 import { refOf } from "./manifest.ts";
 import { hazardText } from "./plan/hazard.ts";
 import type { LiveObject } from "./plan/plan.ts";
@@ -56,7 +57,7 @@ export function changeRunState(
   const { namespace, project: name, graceSeconds } = request;
   const isStop = request.action === "stop";
   const work = async (context: DeployContext) => {
-    const { groups, awaitableWorkloads, notes } = await planRunStateOrThrow(context, request);
+    const { groups, awaitableWorkloads, schedules, notes } = await planRunStateOrThrow(context, request);
     for (const text of notes) await context.report({ type: "note", text });
     if (isStop) await recordPodStates(context, { type: "compose", name, namespace });
     const workloadsToStart = groups.flat().flatMap(({ type, target }) => (type === "start" ? [target] : []));
@@ -69,7 +70,9 @@ export function changeRunState(
       await wrapStep(step, perform, context.signal);
       await context.report({ type: "object", object: refOf(step.target), action: "configured" });
     };
+    for (const one of isStop ? schedules : []) await patchWorkload(context, one, stopPatch(one.object));
     await runStopsThenStarts(context, groups, run);
+    for (const one of isStop ? [] : schedules) await patchWorkload(context, one, startPatch(one.object));
     return workloadsToStart;
   };
   const holder = isStop ? stopHolderIdentity : baseContext.holder;

@@ -19,7 +19,9 @@ export function withChange(before: DraftDefinition, change: SourceChange): Draft
   const { url = spec.url, ref = spec.ref, path = spec.path, prune = spec.prune } = change;
   const { intervalSeconds = spec.intervalSeconds, autoRollback = spec.autoRollback } = change;
   const { buildsNamedImages = spec.buildsNamedImages } = change;
-  const settings = mergeSettings({ ...spec, variables: before.variables }, change, appKindOf(before));
+  // A Compose file replaces the settings that only a Dockerfile app has.
+  const kind = before.isDockerfileApp && path !== spec.path && /\.ya?ml$/.test(path) ? "compose" : appKindOf(before);
+  const settings = mergeSettings({ ...spec, variables: before.variables }, change, kind);
   try {
     if (before.isDockerfileApp && path === spec.path) checkSettings(settings, "dockerfile");
   } catch (error) {

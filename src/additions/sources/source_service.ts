@@ -10,6 +10,7 @@ import { nameSuffix } from "../../env/random.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { isAlreadyExists, isNotFound, StatusError } from "../../kinds/meta/status_error.ts";
 import { equalJson } from "../../lib/json/fields.ts";
+import { isAddedDatabaseHazard } from "../deploy/plan/hazards/added_services.ts";
 import { preview } from "../deploy/preview.ts";
 import { readSettings } from "../deploy/settings/saved.ts";
 import { withOptIns } from "../deploy/settings/schema.ts";
@@ -331,7 +332,7 @@ export class SourceService {
       // require confirmation of its data-loss hazards here. The leader checks for them after the build.
       const { isDockerfileApp, domain } = loaded;
       const knownHazards = previewResult.hazards.filter(
-        ({ id, kind }) => !isDockerfileApp || kind !== "data" || allow.includes(id),
+        (one) => !isDockerfileApp || one.kind !== "data" || isAddedDatabaseHazard(one) || allow.includes(one.id),
       );
       const allHazards = skipsHazardCheck ? [] : [...sourceHazards, ...knownHazards];
       const hazards = [...new Map(allHazards.map((hazard) => [hazard.id, hazard])).values()];

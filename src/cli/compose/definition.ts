@@ -45,7 +45,7 @@ export interface ProjectDefinition {
    * Returns the project after its images have been built. Set only for an app that has a Dockerfile and no Compose
    * file, because such an app gets its port from the built image.
    */
-  readonly projectForImages?: (images: BuiltImages, earlier?: EarlierChoices) => Project;
+  readonly projectForImages?: (images: BuiltImages, earlier?: EarlierChoices) => Promise<Project>;
 }
 
 type DefinitionOptions = Omit<ProjectOptions, "files"> & Pick<ProjectDefinition, "settings">;

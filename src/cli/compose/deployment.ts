@@ -83,8 +83,8 @@ export async function planDeployment(
   const { settings, projectForImages } = target.definition;
   const collector = new DefinitionCollector(projectFiles(cli), localDirectories(cli));
   const projectWith = (earlier?: EarlierChoices) => projectForImages?.(images, earlier) ?? projectWithGuests;
-  const convert = (earlier?: EarlierChoices) =>
-    convertApp(projectWith(earlier), collector.effects, settings ?? {}, { ...options, images, earlier });
+  const convert = async (earlier?: EarlierChoices) =>
+    convertApp(await projectWith(earlier), collector.effects, settings ?? {}, { ...options, images, earlier });
   const guessed = await convert();
   const earlier = await findEarlierChoices(api, async () => target, guessed);
   const converted = earlier === undefined ? guessed : await convert(earlier);
@@ -98,7 +98,7 @@ export async function planDeployment(
     ...composeBundle({ ...converted, objects }, target.namespace, source),
     projectName: target.name,
     generated: target.definition.generated,
-    definition: await collector.definitionOf(target.definition, projectWith(earlier), converted, images),
+    definition: await collector.definitionOf(target.definition, await projectWith(earlier), converted, images),
     requestedSettings: target.hasNewSettings ? settings : undefined,
   };
   const names = services.map(objectName);

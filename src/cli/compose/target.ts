@@ -9,6 +9,7 @@ import {
 } from "../../additions/deploy/compose/project_namespace.ts";
 import { DeployError } from "../../additions/deploy/context.ts";
 import { loadOrGenerateValues } from "../../additions/deploy/generated_values.ts";
+import { databaseVariables } from "../../additions/deploy/read/generated.ts";
 import { readSettings } from "../../additions/deploy/settings/saved.ts";
 import type { SavedSettings } from "../../additions/deploy/settings/schema.ts";
 import { resourcePath } from "../../client/rest/api_connection.ts";
@@ -132,14 +133,15 @@ export async function warnAboutOverriddenVariables(
 /** Sets generated variables such as SERVICE_PASSWORD_DB to their stored values, or generates new values. */
 export async function withGeneratedValues(cli: Cli, target: TargetWithFiles): Promise<TargetWithFiles> {
   const { name, namespace, definition } = target;
-  if (!definition.texts.some((text) => text.includes("SERVICE_"))) return target;
+  const passwords = definition.fullProject.dockerfile ? databaseVariables(definition.settings?.databases) : [];
+  if (passwords.length === 0 && !definition.texts.some((text) => text.includes("SERVICE_"))) return target;
   const { variablesIn } = await import("../../additions/deploy/read/variables.ts");
   const { api } = await cli.session();
   const givenVariables = definition.fullProject.environment;
   const values = await loadOrGenerateValues(
     api,
     { name, namespace },
-    variablesIn(definition.texts, ""),
+    [...passwords, ...variablesIn(definition.texts, "")],
     cli.env.random,
     givenVariables,
   );

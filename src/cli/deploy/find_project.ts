@@ -154,13 +154,15 @@ async function dockerfileDefinition(
   directory: string,
   detected: DetectedFiles,
   settings: SavedSettings,
+  generated: ProjectDefinition["generated"] = {},
 ): Promise<ProjectDefinition> {
   const [relativePath = ""] = detected.paths;
   const path = absolutePath(directory, relativePath);
   const dockerfile = { path, text: new TextDecoder().decode(detected.tree.get(relativePath)?.bytes) };
   const hasEnvFile = await cli.env.disk.exists(`${directoryOf(path)}/.env`);
+  const variables = { ...settings.variables, ...generated };
   const projectForImages = (images: BuiltImages, earlier?: EarlierChoices) =>
-    dockerfileProject({ ...settings, name, root: directory, dockerfile, hasEnvFile, images, earlier });
+    dockerfileProject({ ...settings, variables, name, root: directory, dockerfile, hasEnvFile, images, earlier });
   const definition: ProjectDefinition = {
     name,
     givenName: name,
@@ -169,13 +171,13 @@ async function dockerfileDefinition(
     texts: [],
     readTexts: new Map(),
     root: directory,
-    generated: {},
+    generated,
     settings,
     projectForImages,
-    fullProject: projectForImages({}),
+    fullProject: await projectForImages({}),
     enabledProject: async () => definition.fullProject,
     withName: (newName) => dockerfileDefinition(cli, newName, directory, detected, settings),
-    withGenerated: async () => definition,
+    withGenerated: (values) => dockerfileDefinition(cli, name, directory, detected, settings, values),
   };
   return definition;
 }

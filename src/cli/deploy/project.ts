@@ -1,6 +1,7 @@
 /** Checks, builds and applies a Compose project or a Dockerfile app for `wherry deploy`. */
 
 import type { BuiltImages } from "../../additions/compose/context.ts";
+import { databasesOf } from "../../additions/compose/databases.ts";
 import type { BuiltServices } from "../../additions/deploy/builds/build_services.ts";
 import type { Preview } from "../../additions/deploy/preview.ts";
 import { unusedVariablesNotes } from "../../additions/deploy/read/convert.ts";
@@ -111,10 +112,12 @@ async function checkNothingIsDropped(cli: Cli, target: TargetWithFiles, request:
     const domain = services.flatMap(({ routes }) => routes)[0]?.split("/")[0] ?? "DOMAIN";
     throw wouldLoseError(`its domain. Keep it with --host ${domain}, or remove it with --no-host`);
   }
-  // A Dockerfile app has a single service, named "web".
   const deployedVariables = services.find((service) => isDockerfileApp && service.name === "web")?.variables ?? [];
+  const databases = databasesOf(Object.fromEntries(services.flatMap((one) => (one.isRemoved ? [] : [[one.name, ""]]))));
+  const automatic = ["PORT", ...databases.map(([, { urlVariable }]) => urlVariable)];
   const lost = deployedVariables.filter(
-    (variable) => variable !== "PORT" && !(variable in variables || variable in (request.change.variables ?? {})),
+    (variable) =>
+      !automatic.includes(variable) && !(variable in variables || variable in (request.change.variables ?? {})),
   );
   if (lost.length > 0)
     throw wouldLoseError(

@@ -1,4 +1,5 @@
 /** Merges the flags of `wherry deploy` with the settings saved by earlier deploys. Does no I/O. */
+import { databaseText } from "../../additions/deploy/settings/added_service_text.ts";
 import type { SavedSettings, Settings } from "../../additions/deploy/settings/schema.ts";
 import {
   appKindOf,
@@ -59,10 +60,13 @@ export function withFlags(
 
 /** Lists the settings that come from an earlier deploy, without the values of variables and build arguments. */
 export function describeReusedSettings(settings: SavedSettings, { change, files }: DeployRequest): string[] {
-  const reusedEntries = (name: "variables" | "buildArgs" | "volumes") =>
+  const reusedEntries = (name: "variables" | "buildArgs" | "volumes" | "databases" | "schedules") =>
     Object.entries(settings[name] ?? {}).filter(([key]) => !Object.hasOwn(change[name] ?? {}, key));
   const valuesOf = (name: Exclude<SettingName, "variables">) => {
-    if (name === "buildArgs") return reusedEntries(name).map(([key]) => key);
+    if (name === "databases") return reusedEntries(name).map(databaseText);
+    if (name === "releaseCommand")
+      return change[name] === undefined && settings[name] ? [JSON.stringify(settings[name])] : [];
+    if (name === "buildArgs" || name === "schedules") return reusedEntries(name).map(([key]) => key);
     if (name === "volumes") return reusedEntries(name).map(volumeText);
     return change[name] === undefined ? [settings[name] ?? []].flat() : [];
   };

@@ -3,6 +3,7 @@
  * polls and deploys from.
  */
 
+import { databaseText } from "../../additions/deploy/settings/added_service_text.ts";
 import { volumeText } from "../../additions/deploy/settings/volume_text.ts";
 import type { Commit } from "../../additions/sources/git/git.ts";
 import type { Source } from "../../additions/sources/source.ts";
@@ -121,6 +122,19 @@ export function sourceDetails(source: Source, nowMs: number): string {
       Object.entries(spec.volumes ?? {})
         .map(volumeText)
         .join(", "),
+    ],
+    [
+      "Databases",
+      Object.entries(spec.databases ?? {})
+        .map(databaseText)
+        .join(", "),
+    ],
+    ["Release command", spec.releaseCommand],
+    [
+      "Schedules",
+      Object.entries(spec.schedules ?? {})
+        .map((entry) => entry.join("="))
+        .join("\n"),
     ],
     ["Variables", source.variables.join(", ")],
     ["Credentials", source.credentials.join(", ")],

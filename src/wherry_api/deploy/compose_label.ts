@@ -43,6 +43,8 @@ export const imagePulledReason = "ImagePulled";
 export const oneOffLabel = "compose.wherry.io/one-off";
 /** Labels a `compose run` pod with the pod's name, so that a NetworkPolicy can select just that pod. */
 export const runLabel = "compose.wherry.io/run";
+/** Labels the objects and pods of a service's scheduled commands with the name of the service's workload. */
+export const scheduledForLabel = "compose.wherry.io/scheduled-for";
 
 type Labels = Readonly<Record<string, string>> | null | undefined;
 

@@ -1,4 +1,4 @@
-/** Reads what earlier deploys of a project decided, so that the conversion keeps a route's port and a mount's kind. */
+/** Reads what earlier deploys of a project decided, so that the conversion keeps ports, mounts and versions. */
 import type { RestClient } from "../../../client/rest/api_connection.ts";
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { daemonSetKind } from "../../../kinds/apps/daemon_set.ts";
@@ -8,12 +8,15 @@ import { serviceKind } from "../../../kinds/core/service.ts";
 import { ingressKind } from "../../../kinds/networking/ingress.ts";
 import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import type { EarlierChoices } from "../../compose/context.ts";
+import { isAddedDatabase } from "../../compose/databases.ts";
 import type { ServiceInfo } from "../../compose/mounts.ts";
 import { objectName } from "../../compose/names.ts";
 import type { ProjectRef } from "../generated_values.ts";
 import { LiveObjects } from "../record/live_objects.ts";
+import type { DeploymentRecord } from "../record/record.ts";
 import { mergeRoutePorts, routePortsOf } from "../record/route_ports.ts";
 import { readRecord } from "../record/store.ts";
+import { containersOf } from "../record/workloads.ts";
 import { readSettings } from "../settings/saved.ts";
 
 interface Converted {
@@ -38,7 +41,8 @@ export async function findEarlierChoices(
     ),
   );
   const hasRoutes = objects.some(({ kind }) => kind === "Ingress");
-  if (!hasRoutes && binds.length === 0) return undefined;
+  const hasDatabase = services.some(({ name, variables }) => isAddedDatabase(name, Object.keys(variables)));
+  if (!hasRoutes && binds.length === 0 && !hasDatabase) return undefined;
   const { name, namespace } = await findProject();
   const live = new LiveObjects(api);
   const labelSelector = `${composeProjectLabel}=${objectName(name)}`;
@@ -66,9 +70,21 @@ export async function findEarlierChoices(
       (copiedMounts.includes(key) && backing.type !== "copy") ||
       (dataSources.includes(source) && (backing.type === "copy" || omitsFiles)),
   );
-  if (!changesPort && !changesKind) return undefined;
+  const databaseImages = databaseImagesIn(record);
+  const changesVersion = objects
+    .flatMap(containersOf)
+    .some(({ name = "", image }) => Object.hasOwn(databaseImages, name) && databaseImages[name] !== image);
+  if (!changesPort && !changesKind && !changesVersion) return undefined;
   // A port from --port was no guess, and --no-port asks for one.
   const settings = changesPort ? await readSettings(api, { name, namespace }) : undefined;
   const routes = deployedRoutes.filter(({ isDomain, port }) => !isDomain || port !== settings?.port);
-  return { routes, dataSources, copiedMounts };
+  return { routes, dataSources, copiedMounts, databaseImages };
 }
+
+/** The record lists a removed database for as long as its volume exists. */
+export const databaseImagesIn = (record: DeploymentRecord | undefined): Record<string, string> =>
+  Object.fromEntries(
+    (record?.services ?? []).flatMap(({ name, interpolated, image, mounts }) =>
+      isAddedDatabase(name, interpolated) && mounts.length > 0 ? [[name, image]] : [],
+    ),
+  );

@@ -28,6 +28,8 @@ export function isFinished(object: AnyObject): boolean {
   return /^(Succeeded|Failed)$/.test(phase) || isConditionTrue(object, "Complete") || hasJobFailed(object);
 }
 
+const canSuspend = ({ kind }: AnyObject) => kind === "Job" || kind === "CronJob";
+
 export interface ResumeChange {
   /** A strategic merge patch. */
   readonly patch: unknown;
@@ -40,7 +42,7 @@ export interface ResumeChange {
  * does not restore the replica count, so use it together with re-applying the manifest.
  */
 export function resumeChangeFor(live: AnyObject): ResumeChange | undefined {
-  if (live.kind === "Job" && fieldThatStopsWorkload(live) === "suspend")
+  if (canSuspend(live) && fieldThatStopsWorkload(live) === "suspend")
     return { patch: { spec: { suspend: false } }, field: { path: "spec.suspend", before: "true", after: "false" } };
   if (fieldThatStopsWorkload(live) === "nodeSelector")
     return {
@@ -62,7 +64,7 @@ export function stopPatch(live: AnyObject): AnyObject | undefined {
     const annotations = { [stoppedKey]: String(fieldOf(live, "spec", "replicas")) };
     return { metadata: { annotations }, spec: { replicas: 0 } };
   }
-  if (live.kind === "Job") return { spec: { suspend: true } };
+  if (canSuspend(live)) return { spec: { suspend: true } };
   // A DaemonSet cannot be scaled to zero, so give it a node selector that matches no node.
   return { spec: { template: { spec: { nodeSelector: { [stoppedKey]: "true" } } } } };
 }

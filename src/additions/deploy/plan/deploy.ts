@@ -11,6 +11,7 @@ import { bindMountNotes, hiddenCodeNotes, tooLargeProblems } from "./bind_mounts
 import { withExistingClaimSettings } from "./claim_settings.ts";
 import { type Comparison, serviceChanges } from "./comparison.ts";
 import { withRunningConfigMaps } from "./copied_files.ts";
+import { addedDatabaseHazards, droppedWorkloads } from "./hazards/added_services.ts";
 import { dataHazards, reusedVolumeNotes } from "./hazards/data.ts";
 import { volumeOnOtherNodeHazards } from "./hazards/data_node.ts";
 import { emptiedValueHazards } from "./hazards/emptied_values.ts";
@@ -29,21 +30,26 @@ import { removalSteps } from "./removal_steps.ts";
 import { withKeptRestrictions } from "./restricted_routes.ts";
 import { reuseExistingVolumes } from "./reuse_volumes.ts";
 import { withRollingUpdates } from "./rolling_updates.ts";
+import { withStorageOfServices } from "./scheduled_commands.ts";
 import { orderedSteps } from "./steps.ts";
+import { belongsToAny } from "./usage.ts";
 
 /** Plans how to deploy a bundle (a set of manifests and settings) to the observed cluster. */
 export function planDeploy(observed: ClusterSnapshot, originalBundle: Bundle, options: PlanOptions = {}): Plan {
   const { bundle, notes } = fitToCluster(observed, originalBundle);
   const comparison = compare(observed, bundle, originalBundle, options);
-  // Leftovers are the app's live objects that are not in the new files. They are split into four groups. The first
-  // three are removed automatically, but `orphans` are removed only if pruning is enabled.
+  // Leftovers are the app's live objects that are not in the new files. They are removed automatically, except
+  // for `orphans`, which are removed only on request.
   const leftovers = leftoversOf(comparison);
-  const { superseded, obsoleteServicesAndIngresses, oldEnvSecrets, orphans } = leftovers;
+  const { superseded, obsoleteServicesAndIngresses, obsoleteSchedules, oldEnvSecrets, orphans } = leftovers;
 
-  const prunable = options.prunes ? orphans.filter((one) => whyNotPruned(comparison, one) === undefined) : [];
+  const dropped = droppedWorkloads(comparison).map(({ object }) => object);
+  const prunable = orphans.filter(
+    (one) => (options.prunes || belongsToAny(one.object, dropped)) && whyNotPruned(comparison, one) === undefined,
+  );
   const removalPlan = removalSteps(
     observed,
-    [...superseded, ...obsoleteServicesAndIngresses, ...prunable, ...oldEnvSecrets],
+    [...superseded, ...obsoleteServicesAndIngresses, ...obsoleteSchedules, ...prunable, ...oldEnvSecrets],
     comparison.manifestsToApply,
   );
   const deleteSteps = removalPlan.steps.filter((step) => step.type === "delete");
@@ -61,6 +67,7 @@ export function planDeploy(observed: ClusterSnapshot, originalBundle: Bundle, op
   const hazards = [
     ...ownerHazards(comparison),
     ...dataHazards(comparison),
+    ...addedDatabaseHazards(comparison),
     ...volumeOnOtherNodeHazards(comparison),
     ...oneOffHazardsForDeploy(comparison),
     ...handovers.flatMap((one) => one.hazards),
@@ -106,7 +113,7 @@ function fitToCluster(observed: ClusterSnapshot, original: Bundle): { bundle: Bu
     return { bundle: withRollingUpdates(observed, bundle), notes: [...reused.notes, ...notes] };
   };
   const fitted = withFinalTemplates(withRunningConfigMaps(observed, original, (one) => withFinalTemplates(one).bundle));
-  const { bundle, notes } = withKeptRestrictions(observed, fitted.bundle);
+  const { bundle, notes } = withKeptRestrictions(observed, withStorageOfServices(fitted.bundle));
   return { bundle, notes: [...fitted.notes, ...notes] };
 }
 

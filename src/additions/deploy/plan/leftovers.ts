@@ -12,7 +12,7 @@ import { imageVolumeClaims, recordedServicesOf } from "../record/services.ts";
 import { isKind, isServiceOf, projectOf, targetKey } from "../record/workloads.ts";
 import { type Comparison, isDeclaredInComposeFiles } from "./comparison.ts";
 import type { LiveObject } from "./plan.ts";
-import { belongsToAny, selects } from "./usage.ts";
+import { belongsToAny, scheduledFor, selects } from "./usage.ts";
 
 export interface Leftovers {
   /** Workloads whose Compose service now runs elsewhere: in a workload with a different kind or name. */
@@ -21,6 +21,8 @@ export interface Leftovers {
   readonly obsoleteServicesAndIngresses: readonly LiveObject[];
   /** The NetworkPolicies that a redeployed Compose service no longer needs. */
   readonly obsoletePolicies: readonly LiveObject[];
+  /** The objects of the scheduled commands that a redeployed Compose service no longer has. */
+  readonly obsoleteSchedules: readonly LiveObject[];
   /** Old versions of the Secrets with the services' variables, and ConfigMaps whose files have moved to Secrets. */
   readonly oldEnvSecrets: readonly LiveObject[];
   /** All other objects that were removed from the files. */
@@ -38,7 +40,8 @@ export function leftoversOf(comparison: Comparison): Leftovers {
   if (project === undefined) {
     const previous = new Set(comparison.options.previous?.map(keyOf));
     const orphans = notInFiles.filter((one) => recorded.has(targetKey(one)) || previous.has(targetKey(one)));
-    return { superseded: [], obsoleteServicesAndIngresses: [], obsoletePolicies: [], oldEnvSecrets: [], orphans };
+    const none = { obsoleteServicesAndIngresses: [], obsoletePolicies: [], obsoleteSchedules: [], oldEnvSecrets: [] };
+    return { ...none, superseded: [], orphans };
   }
   const projectObjects = notInFiles.filter((one) => projectOf(one) === project && one.namespace === namespace);
   const appliedServiceNames = changes.map(({ next }) => next.name);
@@ -60,6 +63,9 @@ export function leftoversOf(comparison: Comparison): Leftovers {
   const obsoletePolicies = projectObjects.filter(
     (one) => isKind(one, "NetworkPolicy") && isGeneratedFor(one.name, /^(.+)-networks$/),
   );
+  const obsoleteSchedules = projectObjects.filter(({ object }) =>
+    appliedServiceNames.includes(scheduledFor(object) ?? ""),
+  );
   const oldEnvSecrets = projectObjects.filter(
     (one) =>
       one.object.metadata?.labels?.[composeEnvironmentLabel] !== undefined ||
@@ -80,7 +86,9 @@ export function leftoversOf(comparison: Comparison): Leftovers {
       return next === undefined ? !isDeclaredInComposeFiles(bundle, service) : next.workload !== workload || !isUsed;
     })
     .map(({ claim }) => claim);
-  const classified = new Set([...superseded, ...obsoleteServicesAndIngresses, ...obsoletePolicies, ...oldEnvSecrets]);
+  const classified = new Set(
+    [superseded, obsoleteServicesAndIngresses, obsoletePolicies, obsoleteSchedules, oldEnvSecrets].flat(),
+  );
   const possibleDependents = [...inactiveProfileWorkloads, ...bundle.manifests].map(({ object }) => object);
   const orphans = projectObjects.filter((one) => {
     if (isKind(one, "PersistentVolumeClaim") && unusedImageVolumeClaims.includes(one.name)) return true;
@@ -95,7 +103,7 @@ export function leftoversOf(comparison: Comparison): Leftovers {
     );
     return recorded.has(targetKey(one)) && !classified.has(one) && !isStillNeeded && !isWorkloadStillNamedInFiles;
   });
-  return { superseded, obsoleteServicesAndIngresses, obsoletePolicies, oldEnvSecrets, orphans };
+  return { superseded, obsoleteServicesAndIngresses, obsoletePolicies, obsoleteSchedules, oldEnvSecrets, orphans };
 }
 
 /**

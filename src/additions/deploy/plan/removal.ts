@@ -26,7 +26,7 @@ import { hazard } from "./comparison.ts";
 import type { Hazard } from "./hazard.ts";
 import type { ClusterSnapshot, KeptObject, LiveObject, Plan, RemovalRequest } from "./plan.ts";
 import { removalSteps } from "./removal_steps.ts";
-import { backendNames, belongsTo, podTemplateOf, referencesObject, selects } from "./usage.ts";
+import { backendNames, belongsTo, podTemplateOf, referencesObject, scheduledFor, selects } from "./usage.ts";
 
 const labelOf = (object: AnyObject, key: string) => object.metadata?.labels?.[key];
 const ofKinds = (objects: readonly LiveObject[], ...kinds: readonly string[]) =>
@@ -98,7 +98,7 @@ interface Selection {
   readonly kept: readonly KeptObject[];
 }
 
-/** Selects the Ingresses, Services, NetworkPolicies, ConfigMaps and Secrets that were created for the workloads. */
+/** Selects the CronJobs, Ingresses, Services, NetworkPolicies, ConfigMaps and Secrets of the workloads. */
 function attachedObjects({ request, objects, project, workloads, isEntireProject }: Scope): Selection {
   const isAttached = (one: LiveObject, workload: LiveObject) => {
     const { object } = one;
@@ -110,7 +110,11 @@ function attachedObjects({ request, objects, project, workloads, isEntireProject
     return projectOf(one) === projectOf(workload) && (isEnvironment || belongsTo(object, workload.object));
   };
   const isSavedFiles = ({ object }: LiveObject) => labelOf(object, savedFilesLabel) === project;
-  const attached = ofKinds(objects, "Ingress", "Service", "NetworkPolicy", "ConfigMap", "Secret").filter(
+  const schedules = ofKinds(objects, "CronJob").filter(({ object }) => scheduledFor(object) !== undefined);
+  const attached = [
+    ...schedules,
+    ...ofKinds(objects, "Ingress", "Service", "NetworkPolicy", "ConfigMap", "Secret"),
+  ].filter(
     (one) =>
       workloads.some((workload) => isAttached(one, workload)) ||
       (isEntireProject && (projectOf(one) === project || (request.forgets === true && isSavedFiles(one)))),

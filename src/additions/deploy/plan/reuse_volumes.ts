@@ -268,8 +268,9 @@ class DataLocator {
     const hasClaim = backing.type === "claim" && this.#findClaim(backing.name) !== undefined;
     if (identity?.type !== "anonymous" || hasClaim || replicasOf(manifest.object) > 1) return undefined;
     const { namespace, project } = this.#bundle;
+    const isInherited = identity.service !== next.name;
     const [only, ...more] = imageVolumeClaims(this.#observed.objects, namespace, project).filter(
-      (one) => one.service === identity.service && one.path === path && one.workload === next.workload,
+      (one) => one.service === identity.service && one.path === path && (isInherited || one.workload === next.workload),
     );
     return only === undefined || more.length > 0 ? undefined : { type: "claim", name: only.claim };
   }

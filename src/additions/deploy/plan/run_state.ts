@@ -14,7 +14,7 @@ import { withCopyHazards } from "./hazards/writer_copy.ts";
 import { oneOffHazards } from "./hazards/writer_one_off.ts";
 import { hazardsOfStarting } from "./hazards/writer_start.ts";
 import type { ClusterSnapshot, LiveObject, Plan } from "./plan.ts";
-import { dependenciesOf, isOwnedBy, podTemplateOf, writableVolumeKeys } from "./usage.ts";
+import { dependenciesOf, isOwnedBy, podTemplateOf, scheduledFor, writableVolumeKeys } from "./usage.ts";
 
 export interface RunRequest {
   readonly namespace: string;
@@ -61,6 +61,8 @@ export interface RunPlan extends Pick<Plan, "hazards" | "problems" | "notes"> {
    * that is not in this list.
    */
   readonly awaitableWorkloads: readonly LiveObject[];
+  /** The CronJobs of the selected services. A stop suspends them first, and a start resumes them last. */
+  readonly schedules: readonly LiveObject[];
 }
 
 export function planRunState(observed: ClusterSnapshot, request: RunRequest): RunPlan {
@@ -100,6 +102,9 @@ export function planRunState(observed: ClusterSnapshot, request: RunRequest): Ru
       ...inStartOrder(workloadsToStart).map((group) => group.map(start)),
     ],
     awaitableWorkloads,
+    schedules: observed.objects.filter(
+      (one) => isKind(one, "CronJob") && selectedWorkloads.some(({ name }) => name === scheduledFor(one.object)),
+    ),
     hazards: [
       ...withCopyHazards(observed, newlyStartedWorkloads, hazardsOfStarting(observed, newlyStartedWorkloads)),
       ...oneOffHazards(observed.objects, newlyStartedWorkloads),

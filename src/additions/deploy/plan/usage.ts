@@ -9,6 +9,7 @@ import { writableStoragePaths } from "../../../kinds/core/pod/writable_data.ts";
 import { matchesMap, matchesSelector } from "../../../kinds/meta/label_selector.ts";
 import type { DeepReadonly } from "../../../kinds/schema.ts";
 import { fieldOf, isRecord, listAt } from "../../../lib/record.ts";
+import { scheduledForLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import { composeProjectLabel, imageVolumeOf } from "../../../wherry_api/storage/image_volumes.ts";
 import { dependsOnAnnotation } from "../../compose/context.ts";
 
@@ -167,13 +168,18 @@ export function backendNames(ingress: AnyObject): string[] {
     .filter((name) => typeof name === "string");
 }
 
+/** Returns the workload of the service whose scheduled commands the object is for. */
+export const scheduledFor = (object: AnyObject): string | undefined => object.metadata?.labels?.[scheduledForLabel];
+
 /**
  * Whether `object`, from a Compose project, belongs to the workload. That is the case if the object:
  * - is the workload itself,
+ * - is for its scheduled commands,
  * - selects the workload's pods or routes to them, or
  * - is used by the workload's pods.
  */
 export function belongsTo(object: AnyObject, workload: AnyObject): boolean {
+  if (scheduledFor(object) !== undefined) return scheduledFor(object) === nameOf(workload);
   if (object.kind === "Ingress") return backendNames(object).includes(nameOf(workload));
   if (podTemplateOf(object) !== undefined) return nameOf(object) === nameOf(workload);
   return selects(object, workload) || referencesObject(workload, object);

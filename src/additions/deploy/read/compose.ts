@@ -1,5 +1,4 @@
 import { posix } from "node:path";
-import { describePasteMistake } from "../../../lib/yaml/documents.ts";
 import { ComposeError } from "../../compose/compose_error.ts";
 import { dockerfileProject } from "../../compose/dockerfile_app.ts";
 import { normalisedProjectName } from "../../compose/namespace.ts";
@@ -9,6 +8,7 @@ import type { ServiceBuild } from "../../compose/service_builds.ts";
 import { DeployError } from "../context.ts";
 import { locationOf } from "../location.ts";
 import { convertApp } from "./convert.ts";
+import { databaseVariables } from "./generated.ts";
 import { type DeployInput, failedRead, type ReadResult } from "./input.ts";
 import { fieldLines } from "./lines.ts";
 import { imagesOrPlaceholders, withProjectRelativePaths } from "./project_relative_paths.ts";
@@ -34,10 +34,6 @@ export async function readCompose(input: DeployInput, paths: readonly string[]):
   };
   const result = await read().catch((error: unknown) => {
     if (!(error instanceof ComposeError || error instanceof DeployError)) throw error;
-    for (const [path, text] of texts) {
-      const mistake = describePasteMistake(text);
-      if (mistake !== undefined) return failedRead(`${path} is not valid YAML: ${mistake}`);
-    }
     return failedRead(withFileLocation(withRelativePaths(error.message).replace(/:$/, ""), texts));
   });
   const includedYamlTexts = [...files.texts].flatMap(([path, text]) => (/\.ya?ml$/.test(path) ? [text] : []));
@@ -59,17 +55,19 @@ export async function readCompose(input: DeployInput, paths: readonly string[]):
 /** Converts a Dockerfile to the objects of an app with one service. */
 export async function readDockerfileApp(input: DeployInput, path: string): Promise<ReadResult> {
   const files = new TreeFiles(input.files, input.origin);
+  const variables = databaseVariables(input.databases);
   try {
-    const project = dockerfileProject({
+    const project = await dockerfileProject({
       ...input,
       name: input.project || input.defaultProject || "",
       root: files.root,
       dockerfile: { path: posix.join(files.root, path), text: new TextDecoder().decode(input.files.get(path)?.bytes) },
       hasEnvFile: input.files.has(path.replace(/[^/]*$/, ".env")),
     });
-    return { ...(await convert(input, project, path, files)), requestedPaths: files.requestedPaths };
+    return { ...(await convert(input, project, path, files)), variables, requestedPaths: files.requestedPaths };
   } catch (error) {
-    if (error instanceof ComposeError || error instanceof DeployError) return failedRead(error.message);
+    if (error instanceof ComposeError || error instanceof DeployError)
+      return { ...failedRead(error.message), variables };
     throw error;
   }
 }

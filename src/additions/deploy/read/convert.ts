@@ -6,6 +6,7 @@ import type { ComposedObject } from "../../compose/context.ts";
 import type { DomainOptions } from "../../compose/domain.ts";
 import { type ConversionOptions, type ConvertedProject, projectToObjects } from "../../compose/objects.ts";
 import type { Project } from "../../compose/project.ts";
+import { withSchedules } from "../../compose/schedules.ts";
 import type { ConversionSettings } from "../settings/schema.ts";
 
 export interface ConvertedApp extends ConvertedProject {
@@ -23,7 +24,7 @@ export async function convertApp(
 ): Promise<ConvertedApp> {
   const { variables = {}, probe, extendsDotEnv } = settings;
   const addedToDotEnv = extendsDotEnv && Object.keys(variables).length > 0 ? variables : undefined;
-  const converted = await projectToObjects({ ...project, addedToDotEnv }, effects, {
+  const converted = await projectToObjects({ ...withSchedules(project, settings.schedules), addedToDotEnv }, effects, {
     ...options,
     ...domainOptionsOf(settings, project),
   });

@@ -5,6 +5,7 @@
 
 import { nameSuffix, type Random } from "../../../env/random.ts";
 import { canonicalVariableName, coolifyGeneratorOf, type ValueGenerator } from "../../compose/coolify.ts";
+import { databasesOf } from "../../compose/databases.ts";
 import type { Variable } from "./input.ts";
 
 type Values = Readonly<Record<string, string | undefined>>;
@@ -22,6 +23,13 @@ export interface GenerateOptions {
   /** An IPv4 address of the cluster's ingress proxy. Without it, no domain is generated. */
   readonly address?: string | undefined;
 }
+
+/** Returns the variables to generate for the `databases` setting of a Dockerfile app. */
+export const databaseVariables = (databases: Values | undefined): Variable[] =>
+  databasesOf(databases).map(([, { passwordVariable: name }]) => ({
+    ...{ name, isNeeded: false, isInEnvFile: false },
+    generate: "secret",
+  }));
 
 /**
  * Returns the stored values plus newly generated ones. The caller must store them before deploying. A stored secret is

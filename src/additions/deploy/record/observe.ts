@@ -155,7 +155,7 @@ export async function observeRunState(
   const live = new LiveObjects(api);
   const [record] = await Promise.all([
     readRecord(api, { type: "compose", name: project, namespace }),
-    live.list([...writerKinds, podKind].map((kind) => ({ kind, namespace }))),
+    live.list([...writerKinds, cronJobKind, podKind].map((kind) => ({ kind, namespace }))),
   ]);
   requireListPermission(live, namespace, [deploymentKind, daemonSetKind, jobKind, podKind]);
   const mayWriteToHost = (one: LiveObject) => isTopLevelWorkload(one) && !isActive(one) && writesToHost(one);

@@ -5,7 +5,7 @@ import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts
 import { isFinished, isStopped } from "../execute/stopped.ts";
 import { keyOf, refOf, type Target } from "../manifest.ts";
 import type { LiveObject } from "../plan/plan.ts";
-import { podTemplateOf } from "../plan/usage.ts";
+import { podTemplateOf, scheduledFor } from "../plan/usage.ts";
 
 export const targetKey = (target: Target): string => keyOf(refOf(target));
 export const projectOf = ({ object }: LiveObject): string | undefined => object.metadata?.labels?.[composeProjectLabel];
@@ -25,10 +25,10 @@ export function findByKindAndName<T extends Target>(
 
 /**
  * Whether the object is a top-level workload: it runs pods, and is not a ReplicaSet, Job or pod owned by another
- * object.
+ * object, or a scheduled command of a service.
  */
 export function isTopLevelWorkload(one: LiveObject): boolean {
-  if (podTemplateOf(one.object) === undefined) return false;
+  if (podTemplateOf(one.object) === undefined || scheduledFor(one.object) !== undefined) return false;
   return !isKind(one, "Pod", "ReplicaSet", "Job") || listAt(one.object, "metadata", "ownerReferences").length === 0;
 }
 

@@ -3,6 +3,7 @@
 import type { RestClient } from "../../../client/rest/api_connection.ts";
 import { findObject } from "../../../client/rest/object.ts";
 import type { BuiltImages } from "../../compose/context.ts";
+import { databasesOf, passwordVariables } from "../../compose/databases.ts";
 import { treeBuildFiles } from "../builds/build_files.ts";
 import { type Bundle, resolveBundle } from "../bundle.ts";
 import { findProjectNamespace } from "../compose/project_namespace.ts";
@@ -199,8 +200,12 @@ function editorsScope({ namespace, manifests }: Bundle): Pick<PreviewOptions, "o
  */
 async function withPreviouslyUsedVariables(api: RestClient, bundle: Bundle): Promise<Bundle> {
   const record = await readRecord(api, { type: "compose", name: bundle.project ?? "", namespace: bundle.namespace });
+  // Adding or removing a database is a change of its own.
+  const databases = databasesOf(Object.fromEntries(bundle.declared.map((name) => [name, ""])));
+  const ofDatabases = [...passwordVariables, ...databases.map(([, { urlVariable }]) => urlVariable)];
   const services = bundle.services.map((service) => {
-    const names = record?.services.find(({ name }) => name === service.name)?.interpolated ?? [];
+    const used = record?.services.find(({ name }) => name === service.name)?.interpolated ?? [];
+    const names = used.filter((name) => !ofDatabases.includes(name));
     return {
       ...service,
       variables: { ...Object.fromEntries(names.map((name) => [name, false])), ...service.variables },

@@ -8,6 +8,7 @@ import { checkValueProblem } from "../../../kinds/networking/check_annotation.ts
 import { equalJson } from "../../../lib/json/fields.ts";
 import { tlsModes } from "../../../wherry_api/networking/tls_annotation.ts";
 import { DeployError } from "../context.ts";
+import { commandsProblem, databasesProblem } from "./added_services.ts";
 import { volumeText } from "./volume_text.ts";
 
 const Text = z.string().max(1024);
@@ -31,6 +32,12 @@ export const AppSettings = z
     target: Text,
     /** "SOURCE" or "SOURCE:MODE", by the path in the container. An empty source is an anonymous volume. */
     volumes: Values,
+    /** The version, by the database's name. An empty version is that of the existing data, or else the default. */
+    databases: Values,
+    /** Runs before each new version starts. */
+    releaseCommand: Text,
+    /** Lines of a crontab, by "NAME" in a Dockerfile app and by "SERVICE/NAME" in a Compose project. */
+    schedules: Values,
   })
   .partial();
 export type AppSettings = z.infer<typeof AppSettings>;
@@ -127,6 +134,15 @@ export const settingRules: Readonly<Record<SettingName, Rule>> = {
   buildContext: { flag: "--build-context", whyIneffective: needsDockerfile("build.context"), isForBuild: true },
   target: { flag: "--target", whyIneffective: needsDockerfile("build.target"), isForBuild: true },
   volumes: { flag: "--volume", whyIneffective: needsDockerfile("volumes") },
+  databases: { flag: "--with", whyIneffective: needsDockerfile("a service for the database") },
+  releaseCommand: { flag: "--release-command", whyIneffective: needsDockerfile("a one-shot service") },
+  schedules: {
+    flag: "--schedule",
+    whyIneffective: ({ schedules = {} }, kind) =>
+      kind === "compose" &&
+      Object.keys(schedules).some((key) => !key.includes("/")) &&
+      "needs a service in a Compose project: write SERVICE/NAME in place of NAME",
+  },
 };
 
 export const settingNames = AppSettings.keyof().options;
@@ -204,5 +220,5 @@ function settingsProblem(settings: Settings, kind: AppKind): string | undefined 
     return `--port ${port} contradicts the variable PORT, which is ${JSON.stringify(givenPort)}. Give both the same value, or remove the variable with -e PORT-`;
   if (Buffer.byteLength(JSON.stringify([variables, buildArgs])) > maxVariableBytes)
     return `the variables are larger than ${maxVariableBytes / 1024} KiB. Put large values in a file or a Secret`;
-  return undefined;
+  return databasesProblem(settings) ?? commandsProblem(settings, kind === "compose");
 }

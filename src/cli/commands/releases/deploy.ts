@@ -5,6 +5,7 @@ import { allowOption, withAllowFlagHints } from "../../compose/hazards.ts";
 import { detectAppType } from "../../deploy/detect.ts";
 import { findProject } from "../../deploy/find_project.ts";
 import { deployManifests } from "../../deploy/manifests.ts";
+import { printComposeFile } from "../../deploy/print_compose.ts";
 import { deployProject } from "../../deploy/project.ts";
 import { reportDeploy } from "../../deploy/report.ts";
 import { deploySavedApp, findAppToReconfigure } from "../../deploy/saved_app.ts";
@@ -28,9 +29,10 @@ export function define(cli: Cli) {
     .option("--no-auto-rollback", "Leave a release that fails in place")
     .option("--timeout <duration>", "How long the app may take to serve (default: 5m)", parseDurationMs)
     .option("--dry-run", "Print what would change, and build and change nothing")
+    .option("--print-compose", "Print the Compose file that a deployed Dockerfile app stands for, and change nothing")
     .addHelpText(
       "after",
-      "\nLater deploys of a project keep its settings. With --name, they can be changed without the directory.\n\nExamples:\n  wherry deploy --host shop.example.com --env-file production.env\n  wherry deploy\n  wherry deploy --name shop -e LOG_LEVEL=debug\n  wherry deploy ./k8s --name shop",
+      "\nLater deploys of a project keep its settings. With --name, they can be changed without the directory.\n\nExamples:\n  wherry deploy --host shop.example.com --env-file production.env\n  wherry deploy --with postgres --release-command './manage.py migrate'\n  wherry deploy\n  wherry deploy --name shop -e LOG_LEVEL=debug\n  wherry deploy ./k8s --name shop",
     )
     .action(async (givenPath, flags) => {
       const path = givenPath ?? ".";
@@ -52,6 +54,7 @@ export function define(cli: Cli) {
         rollsBack: flags.autoRollback,
         isDryRun: flags.dryRun,
       };
+      if (flags.printCompose) return printComposeFile(cli, request);
       const namesFiles = givenPath !== undefined || flags.file !== undefined;
       if (namesFiles && flags.savedFiles) throw new UsageError("--saved-files cannot be combined with DIR or --file");
       const savedApp = namesFiles ? undefined : await findAppToReconfigure(cli, request, flags.savedFiles === true);

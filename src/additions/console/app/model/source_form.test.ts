@@ -32,3 +32,13 @@ test("a domain can be pasted as a URL, and an empty field removes the domain", (
   expect(changedFieldsOf(withDomain, emptyForm)).toEqual({ host: "shop.example.com", port: 8080, tls: "auto" });
   expect(changedFieldsOf(emptyForm, withDomain)).toEqual({ host: null, port: null });
 });
+
+test("an update removes a database or a command only if the user has deleted it", () => {
+  const stored = { ...emptyForm, databases: "postgres, redis:7", releaseCommand: "a", schedules: "a=@daily a" };
+  expect(changedFieldsOf({ ...stored, ref: "v2" }, stored)).toEqual({ ref: "v2" });
+  expect(changedFieldsOf({ ...stored, databases: "postgres", releaseCommand: "", schedules: "" }, stored)).toEqual({
+    databases: { postgres: "", redis: null },
+    releaseCommand: null,
+    schedules: { a: null },
+  });
+});

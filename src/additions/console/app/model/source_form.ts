@@ -100,12 +100,13 @@ export function changedFieldsOf(form: SourceForm, initial: SourceForm): SourceCh
   // In an update, null removes a setting.
   const withNulls = (values: SourceForm) => {
     const settings = settingsOf(values);
-    const entries = (key: "buildArgs" | "volumes") => ({
+    const entries = (key: "buildArgs" | "volumes" | "databases" | "schedules") => ({
       ...Object.fromEntries(Object.keys(domainOf(initial)[key] ?? {}).map((name) => [name, null])),
       ...settings[key],
     });
-    const removed = { host: null, port: null, probe: null, buildContext: null, target: null };
-    return { ...removed, ...settings, buildArgs: entries("buildArgs"), volumes: entries("volumes") };
+    const removed = { host: null, port: null, probe: null, buildContext: null, target: null, releaseCommand: null };
+    const added = { databases: entries("databases"), schedules: entries("schedules") };
+    return { ...removed, ...settings, ...added, buildArgs: entries("buildArgs"), volumes: entries("volumes") };
   };
   const change = editedFields(withNulls(initial), withNulls(form));
   return change.url === undefined ? change : { ...change, keepCredentials: form.keepCredentials };

@@ -1,6 +1,7 @@
 /** The form fields for an app's settings, other than its variables and profiles. */
 
 import type { TlsMode } from "../../../../../wherry_api/networking/tls_annotation.ts";
+import { databaseText, parseDatabaseText, parseScheduleText } from "../../../../deploy/settings/added_service_text.ts";
 import type { AppSettings } from "../../../../deploy/settings/schema.ts";
 import { parseVolumeText, volumeText } from "../../../../deploy/settings/volume_text.ts";
 
@@ -15,6 +16,11 @@ export interface DomainForm {
   readonly target: string;
   /** Lines of NAME:/PATH. */
   readonly volumes: string;
+  /** NAME or NAME:VERSION, separated by commas or spaces. */
+  readonly databases: string;
+  readonly releaseCommand: string;
+  /** Lines of NAME=SCHEDULE COMMAND. */
+  readonly schedules: string;
 }
 
 type FormSettings = Omit<AppSettings, "variables" | "profiles">;
@@ -37,6 +43,13 @@ export function domainFormOf(settings: FormSettings): DomainForm {
       .map(([name, value]) => `${name}=${value}`)
       .join("\n"),
     volumes: Object.entries(volumes).map(volumeText).join("\n"),
+    databases: Object.entries(settings.databases ?? {})
+      .map(databaseText)
+      .join(", "),
+    releaseCommand: settings.releaseCommand ?? "",
+    schedules: Object.entries(settings.schedules ?? {})
+      .map((entry) => entry.join("="))
+      .join("\n"),
   };
 }
 
@@ -48,9 +61,27 @@ function parseBuildArg(line: string): [string, string] {
   return [line.slice(0, at), line.slice(at + 1)];
 }
 
+function parseSchedule(line: string): [string, string] {
+  const [name, text] = parseScheduleText(line) ?? [];
+  if (!name || !text) throw new Error(`The scheduled command "${line}" is not NAME=SCHEDULE COMMAND.`);
+  return [name, text];
+}
+
+function addedServicesOf(form: DomainForm): FormSettings {
+  const databases = (form.databases.match(/[^\s,]+/g) ?? [])
+    .map(parseDatabaseText)
+    .flatMap(([name, version]) => (version === null ? [] : [[name, version]]));
+  const schedules = linesOf(form.schedules).map(parseSchedule);
+  return {
+    ...(databases.length > 0 ? { databases: Object.fromEntries(databases) } : {}),
+    ...(form.releaseCommand.trim() ? { releaseCommand: form.releaseCommand } : {}),
+    ...(schedules.length > 0 ? { schedules: Object.fromEntries(schedules) } : {}),
+  };
+}
+
 /**
  * Converts the form to settings, omitting empty fields. A pasted URL such as https://shop.example.com/ is reduced to
- * its hostname. Throws if a build argument is malformed.
+ * its hostname. Throws if a build argument or a scheduled command is malformed.
  */
 export function domainOf(form: DomainForm): FormSettings {
   const host = form.host.trim().replace(/^https?:\/\/|\/$/g, "");
@@ -67,5 +98,6 @@ export function domainOf(form: DomainForm): FormSettings {
     ...(target ? { target } : {}),
     ...(buildArgs.length > 0 ? { buildArgs: Object.fromEntries(buildArgs) } : {}),
     ...(volumes.length > 0 ? { volumes: Object.fromEntries(volumes) } : {}),
+    ...addedServicesOf(form),
   };
 }

@@ -1,5 +1,6 @@
 import { expect, test } from "bun:test";
-import { emptyFileForm, positionOf, rebaseForm, requestOf, toRequestFile, withFiles } from "./file_form.ts";
+import type { AppSettings } from "../../../../deploy/settings/schema.ts";
+import { emptyFileForm, formOf, positionOf, rebaseForm, requestOf, toRequestFile, withFiles } from "./file_form.ts";
 
 test("an uploaded file keeps its exact bytes, and replaces an existing file with the same name", () => {
   const script = toRequestFile("a.sh", Buffer.from("#!/bin/sh\r\n"));
@@ -59,4 +60,13 @@ test("pasted text with a FROM line is treated as a Dockerfile, unless that line 
   expect(nameOf("\uFEFFFROM busybox\r\nEXPOSE 80")).toEqual(["Dockerfile"]);
   expect(nameOf("# The shop\nARG V=1\nfrom busybox:$V")).toEqual(["Dockerfile"]);
   expect(nameOf("kind: ConfigMap\ndata:\n  file: |\n    FROM busybox")).toEqual(["manifest.yaml"]);
+});
+
+test("editing an app keeps its databases and commands", () => {
+  const settings: AppSettings = {
+    databases: { postgres: "16", redis: "" },
+    releaseCommand: "./migrate &&\n./seed",
+    schedules: { tidy: "TZ=Europe/Berlin 0 3 * * * A=b ./tidy -" },
+  };
+  expect(requestOf(formOf({ files: [{ path: "Dockerfile", text: "FROM a" }], ...settings }))).toMatchObject(settings);
 });

@@ -11,7 +11,9 @@ interface DomainFieldsProps {
 
 export function DomainFields({ values, onChange, isDockerfileApp }: DomainFieldsProps) {
   const { domain: texts } = strings;
-  const textProps = (key: "probe" | "buildArgs" | "buildContext" | "target" | "volumes") => ({
+  const textProps = (
+    key: "probe" | "buildArgs" | "buildContext" | "target" | "volumes" | "databases" | "releaseCommand" | "schedules",
+  ) => ({
     ...plainTextInputProps,
     value: values[key],
     onInput: ({ currentTarget }: { readonly currentTarget: { readonly value: string } }) =>
@@ -51,6 +53,23 @@ export function DomainFields({ values, onChange, isDockerfileApp }: DomainFields
       </Field>
       <Field label={texts.probe} hint={texts.probeHint}>
         <input {...textProps("probe")} placeholder="/" />
+      </Field>
+      {(isDockerfileApp || Boolean(values.databases || values.releaseCommand)) && (
+        <>
+          <Field label={texts.databases} hint={texts.databasesHint}>
+            <input {...textProps("databases")} />
+          </Field>
+          <Field label={texts.releaseCommand} hint={texts.releaseCommandHint}>
+            <textarea {...textProps("releaseCommand")} rows={2} />
+          </Field>
+        </>
+      )}
+      <Field label={texts.schedules} hint={texts.schedulesHint}>
+        <textarea
+          {...textProps("schedules")}
+          rows={2}
+          placeholder={`${isDockerfileApp ? "" : "web/"}cleanup=0 3 * * * ./cleanup`}
+        />
       </Field>
       {(isDockerfileApp || hasBuildValues) && (
         <>

@@ -1,0 +1,102 @@
+// biome-ignore-all lint/suspicious/noTemplateCurlyInString: they are Compose variables
+/**
+ * The services that `--with` adds to a Dockerfile app, in Compose's syntax. Editing a definition restarts that database
+ * in every app, and the names of its volume and its password identify stored data. Only `defaultVersion` may change.
+ */
+
+export interface Database {
+  readonly defaultVersion: string;
+  /** The generated variable (see coolify.ts). */
+  readonly passwordVariable: string;
+  readonly urlVariable: string;
+  readonly url: string;
+  dataPath(version: string): string;
+  readonly settings: Readonly<Record<string, unknown>>;
+  readonly healthTest: readonly string[];
+  readonly dumpCommand: string;
+}
+
+const databases = new Map<string, Database>([
+  [
+    "postgres",
+    {
+      defaultVersion: "17",
+      passwordVariable: "SERVICE_PASSWORD_POSTGRES",
+      urlVariable: "DATABASE_URL",
+      url: "postgresql://app:${SERVICE_PASSWORD_POSTGRES}@postgres:5432/app",
+      // The image's VOLUME moved in version 18.
+      dataPath: (version) => (Number.parseInt(version, 10) < 18 ? "/var/lib/postgresql/data" : "/var/lib/postgresql"),
+      settings: { environment: { POSTGRES_USER: "app", POSTGRES_PASSWORD: "${SERVICE_PASSWORD_POSTGRES}" } },
+      // The server that initializes a new database listens only on a Unix socket.
+      healthTest: ["CMD", "pg_isready", "-h", "127.0.0.1", "-U", "app"],
+      dumpCommand: "pg_dump -U app --clean --if-exists app",
+    },
+  ],
+  [
+    "mariadb",
+    {
+      defaultVersion: "11.8",
+      passwordVariable: "SERVICE_PASSWORD_MARIADB",
+      urlVariable: "DATABASE_URL",
+      url: "mysql://app:${SERVICE_PASSWORD_MARIADB}@mariadb:3306/app",
+      dataPath: () => "/var/lib/mysql",
+      settings: {
+        environment: {
+          MARIADB_DATABASE: "app",
+          MARIADB_USER: "app",
+          MARIADB_PASSWORD: "${SERVICE_PASSWORD_MARIADB}",
+          MARIADB_ROOT_PASSWORD: "${SERVICE_PASSWORD_MARIADB}",
+          MARIADB_ROOT_HOST: "localhost",
+          MARIADB_AUTO_UPGRADE: "1",
+        },
+      },
+      healthTest: ["CMD", "healthcheck.sh", "--connect", "--innodb_initialized"],
+      dumpCommand:
+        'MYSQL_PWD="$$MARIADB_ROOT_PASSWORD" mariadb-dump -u root --single-transaction --routines --events app',
+    },
+  ],
+  [
+    "redis",
+    {
+      defaultVersion: "8",
+      passwordVariable: "SERVICE_PASSWORD_REDIS",
+      urlVariable: "REDIS_URL",
+      url: "redis://:${SERVICE_PASSWORD_REDIS}@redis:6379/0",
+      dataPath: () => "/data",
+      settings: {
+        command: ["redis-server", "--appendonly", "yes", "--requirepass", "${SERVICE_PASSWORD_REDIS}"],
+        environment: { REDISCLI_AUTH: "${SERVICE_PASSWORD_REDIS}" },
+      },
+      healthTest: ["CMD-SHELL", "redis-cli ping | grep -q PONG"],
+      dumpCommand: "redis-cli --rdb -",
+    },
+  ],
+]);
+
+export const databaseNames = [...databases.keys()];
+export const passwordVariables = [...databases.values()].map(({ passwordVariable }) => passwordVariable);
+export const databaseVolume = (name: string) => `${name}-data`;
+
+/** Returns the definitions for the `databases` setting. Unknown names are left out. */
+export const databasesOf = (setting: Readonly<Record<string, unknown>> = {}): [name: string, Database][] =>
+  [...databases].filter(([name]) => Object.hasOwn(setting, name));
+
+/** Recognizes a service of `--with` by its name and by the variables that its definition uses. */
+export function isAddedDatabase(service: string, variables: readonly string[] = []): boolean {
+  const database = databases.get(service);
+  return database !== undefined && variables.includes(database.passwordVariable);
+}
+
+/** `version` is empty if the owner has chosen none. The data then keeps the version of `earlierImage`. */
+export function databaseService(name: string, database: Database, version: string, earlierImage = "") {
+  const earlierVersion = earlierImage.startsWith(`${name}:`) && earlierImage.slice(name.length + 1);
+  const tag = version || earlierVersion || database.defaultVersion;
+  return {
+    image: `${name}:${tag}`,
+    restart: "unless-stopped",
+    ...database.settings,
+    volumes: [`${databaseVolume(name)}:${database.dataPath(tag)}`],
+    healthcheck: { test: database.healthTest, interval: "10s", start_period: "5m", start_interval: "1s" },
+    labels: { "wherry.io/backup-dump-command": database.dumpCommand },
+  };
+}

@@ -1,0 +1,51 @@
+/** Finds the changes to the services that a Dockerfile app's settings add: its databases and its release command. */
+import { databaseNames, isAddedDatabase } from "../../../compose/databases.ts";
+import { releaseService } from "../../../compose/dockerfile_app.ts";
+import type { RecordedService } from "../../record/record.ts";
+import { findByKindAndName } from "../../record/workloads.ts";
+import { type Comparison, hazard, isDeclaredInComposeFiles } from "../comparison.ts";
+import type { Hazard } from "../hazard.ts";
+import type { LiveObject } from "../plan.ts";
+
+const isDatabase = ({ name, interpolated }: RecordedService) => isAddedDatabase(name, interpolated);
+
+const droppedServices = ({ observed, bundle }: Comparison): RecordedService[] =>
+  (bundle.isDockerfileApp ? (observed.record?.services ?? []) : []).filter(
+    ({ name, isRemoved }) => !isRemoved && !isDeclaredInComposeFiles(bundle, name),
+  );
+
+/** Returns the workloads whose setting this deploy removes. They are deleted without a request to prune. */
+export const droppedWorkloads = (comparison: Comparison): LiveObject[] =>
+  droppedServices(comparison).flatMap((service) => {
+    const kind = isDatabase(service) ? "Deployment" : service.name === releaseService ? "Job" : "";
+    return findByKindAndName(comparison.observed.objects, kind, service.namespace, service.workload) ?? [];
+  });
+
+/** Whether the hazard is about a database of `--with`. Unlike other data hazards, it does not depend on a build. */
+export const isAddedDatabaseHazard = ({ id }: Hazard): boolean =>
+  databaseNames.some((name) => id === `data:${name}` || id === `data:${name}:version`);
+
+export function addedDatabaseHazards(comparison: Comparison): Hazard[] {
+  const hasData = (service: RecordedService) => isDatabase(service) && service.mounts.length > 0;
+  const removals = droppedServices(comparison)
+    .filter(hasData)
+    .map(({ name }) =>
+      hazard(
+        "data",
+        [name],
+        `${name} would be removed, so the app would no longer have its data. The volume stays, and --with ${name} brings it back`,
+        `To keep it, deploy with --with ${name}`,
+      ),
+    );
+  const upgrades = (comparison.bundle.isDockerfileApp ? comparison.changes : []).flatMap(({ before, next }) =>
+    before?.name === next.name && hasData(before) && before.image !== next.image
+      ? hazard(
+          "data",
+          [next.name, "version"],
+          `the data of ${next.name} was written by ${before.image}, and ${next.image} may refuse it or convert it permanently`,
+          `To keep the version, deploy with --with ${next.name}. Otherwise take a backup first`,
+        )
+      : [],
+  );
+  return [...removals, ...upgrades];
+}

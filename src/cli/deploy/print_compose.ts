@@ -1,0 +1,57 @@
+/** Prints the Compose file that a deployed Dockerfile app stands for. */
+import { posix } from "node:path";
+import { dockerfileComposeFile } from "../../additions/compose/dockerfile_app.ts";
+import { normalisedProjectName } from "../../additions/compose/namespace.ts";
+import { databaseImagesIn } from "../../additions/deploy/compose/earlier_choices.ts";
+import { selectInput } from "../../additions/deploy/read/select.ts";
+import { readRecord } from "../../additions/deploy/record/store.ts";
+import { toFileTree } from "../../additions/deploy/settings/definition.ts";
+import { appsDeployedFrom } from "../../additions/deploy/settings/saved.ts";
+import { readDefinition } from "../../additions/deploy/settings/stored_definition.ts";
+import type { Cli } from "../cli.ts";
+import { findTarget } from "../compose/target.ts";
+import { UsageError } from "../errors.ts";
+import { baseName } from "../path.ts";
+import { printableLines } from "../sources/source_details.ts";
+import type { DeployRequest } from "./settings.ts";
+
+export async function printComposeFile(cli: Cli, request: DeployRequest): Promise<void> {
+  if (request.files !== undefined || Object.values(request.change).some((one) => one !== undefined))
+    throw new UsageError("--print-compose describes the app as it is deployed. Deploy other files or settings first");
+  const { api } = await cli.session();
+  const known = request.name === undefined ? await appsDeployedFrom(api, request.directory, cli.flags.namespace) : [];
+  if (known.length > 1) throw new UsageError("this directory was deployed as several apps: choose one with --name");
+  const projectName = request.name ?? known[0]?.name ?? normalisedProjectName(baseName(request.directory));
+  const { name, namespace } = await findTarget(cli, { projectName });
+  const id = { type: "compose", name, namespace } as const;
+  const [record, definition] = await Promise.all([readRecord(api, id), readDefinition(api, id)]);
+  if (record === undefined || definition === undefined)
+    throw new Error(
+      `there is no app ${name} with saved files in the namespace ${namespace}, or you may not read Secrets. Deploy it first, or name another with --name`,
+    );
+  const { settings, origin, keptImages } = definition;
+  const files = toFileTree(definition.files);
+  const { isDockerfileApp, paths } = selectInput({ ...settings, files, paths: definition.paths });
+  const [path = ""] = paths;
+  if (!isDockerfileApp) throw new Error(printableLines(`${name} is already deployed from a Compose file: ${path}`));
+  const root = origin?.root ?? "/app";
+  const routes = record.routePorts ?? [];
+  // The definition of an upload has no images, so only the domain shows a port that the base image exposes.
+  const ports = routes.flatMap(({ port }) => (port === undefined ? [] : { port, protocol: "TCP" }));
+  const file = dockerfileComposeFile({
+    ...{ ...settings, name, root },
+    dockerfile: { path: posix.join(root, path), text: new TextDecoder().decode(files.get(path)?.bytes) },
+    images: keptImages ?? { web: { image: "", ports: ports.length > 0 ? ports : undefined } },
+    earlier: { routes, dataSources: [], copiedMounts: [], databaseImages: databaseImagesIn(record) },
+  });
+  const target = posix.join(posix.dirname(path), "compose.yaml");
+  const command =
+    record.owner.type === "source"
+      ? `commit it, and run: wherry source set ${record.owner.name} --path ${target}`
+      : `run: wherry deploy --name ${name} -n ${namespace} -f ${target}`;
+  const { stringify } = await import("yaml");
+  await cli.env.terminal.write(stringify(file, { version: "1.1", lineWidth: 0, aliasDuplicateObjects: false }));
+  await cli.warn(
+    printableLines(`Save this as ${target}, and ${command}\nThe app keeps its data, variables and domains`),
+  );
+}

@@ -1,0 +1,142 @@
+/** Tests the databases, release commands and scheduled commands that an app's settings add, in every entry point. */
+import { expect } from "bun:test";
+import type { SimCluster } from "../../workloads/deploys/sim_cluster.ts";
+import { composeFile, projectDir, type Shop, savedRequest, scenario, service } from "../shop.test_support.ts";
+
+const dockerfile = (level = 1) => ({
+  Dockerfile: `FROM base\nENV PROJECT=shop SERVICE=web LEVEL=${level}\nEXPOSE 80`,
+});
+const exitsWith = (code: number) => `["sim","exit","${code}"]`;
+
+async function prepare(cluster: SimCluster, files: Record<string, string> = dockerfile()) {
+  for (const image of ["postgres:15", "postgres:17"]) cluster.node.docker.addRegistryImage(image);
+  cluster.node.docker.programs.set("pg_isready", () => ["sim", "exit", "0"]);
+  await cluster.writeProjectFiles(projectDir, files);
+}
+
+async function failureOf(shop: Shop, line: string): Promise<string> {
+  const { code, stderr } = await shop.run(line);
+  expect(code, stderr).not.toBe(0);
+  return stderr;
+}
+
+async function schedule({ cluster }: Shop, value: string) {
+  const { code, stderr } = await cluster.wherry(projectDir, ["deploy", "--schedule", value], 600_000);
+  expect(code, stderr).toBe(0);
+}
+
+const field = async (shop: Shop, object: string, path: string) =>
+  (await shop.run(`get ${object} -n shop -o jsonpath={${path}}`)).stdout;
+const databaseImage = (shop: Shop) => field(shop, "deployment/postgres", "..image");
+const databaseUrl = async (cluster: SimCluster) => (await cluster.containers("shop"))[0]?.environment.DATABASE_URL;
+
+scenario("a database keeps its version and password for as long as its data exists", async (shop, cluster) => {
+  await prepare(cluster);
+  await shop.mustRun("deploy --with postgres:15");
+  const url = await databaseUrl(cluster);
+  expect(url).toMatch(/^postgresql:\/\/app:\w{32}@postgres:5432\/app$/);
+  expect(await shop.mustRun("deploy")).toContain("up to date");
+  expect(await failureOf(shop, "deploy --with postgres:17")).toContain("--allow data:postgres:version");
+  expect(await failureOf(shop, "deploy --with postgres-")).toContain("--allow data:postgres");
+  await shop.mustRun("deploy --with postgres- --allow data:postgres");
+  expect(await field(shop, "deployments,services,pvc", ".items[*].metadata.name")).toBe("web web postgres-data");
+  await shop.mustRun("deploy");
+  await shop.mustRun("deploy --name shop --saved-files --with postgres");
+  expect([await databaseImage(shop), await databaseUrl(cluster)]).toEqual(["postgres:15", url]);
+  await shop.mustRun("compose -p shop down");
+  await shop.mustRun("deploy");
+  expect([await databaseImage(shop), await databaseUrl(cluster)]).toEqual(["postgres:15", url]);
+  await shop.mustRun("delete secret wherry-generated-shop -n shop");
+  expect(await failureOf(shop, "deploy")).toContain("SERVICE_PASSWORD_POSTGRES has no value");
+});
+
+scenario(
+  "the console and a Git source deploy the same database, and must confirm its removal",
+  async (shop, cluster) => {
+    await prepare(cluster);
+    const settings = { databases: { postgres: "" }, releaseCommand: exitsWith(0), schedules: { tidy: "@daily tidy" } };
+    await shop.deploy(dockerfile(), { name: "shop", ...settings });
+    const url = await databaseUrl(cluster);
+    const request = await savedRequest(cluster);
+    expect(request).toMatchObject(settings);
+    const { preview } = JSON.parse(await cluster.post("/wherry/v1/deploy/preview", { ...request, databases: {} }));
+    expect(preview.hazards).toMatchObject([{ id: "data:postgres" }]);
+    const { stdout: file } = await shop.run("deploy --name shop --print-compose");
+    const repository = await cluster.push("shop", dockerfile());
+    const add = `source add ${repository} --allow owner:project:shop`;
+    expect(await failureOf(shop, add)).toContain("--with, --release-command, --schedule");
+    await shop.mustRun(`${add} --with postgres --release-command ${exitsWith(0)} --allow blank:settings:shop`);
+    expect(await failureOf(shop, "source set shop --with postgres-")).toContain("--allow data:postgres");
+    await cluster.push("shop", { ...dockerfile(), "compose.yaml": file });
+    await shop.mustRun("source set shop --path compose.yaml");
+    expect((await shop.gitSource("shop")).spec.databases).toBeUndefined();
+    expect([await databaseImage(shop), await databaseUrl(cluster)]).toEqual(["postgres:17", url]);
+  },
+);
+
+scenario("the printed Compose file restarts nothing", async (shop, cluster) => {
+  await prepare(cluster);
+  expect(await failureOf(shop, "deploy --print-compose")).toContain("Deploy it first");
+  await shop.mustRun(`deploy --host shop.example.com --with postgres:15 -e A=1 -v media:/media -v ./data:/data`);
+  await shop.mustRun(`deploy --with postgres --release-command ${exitsWith(0)}`);
+  await schedule(shop, "tidy=@daily tidy");
+  const state = () => field(shop, "deployments,cronjobs,pvc,ingress", ".items[*].spec");
+  const before = await state();
+  const { stdout } = await shop.run("deploy --print-compose");
+  await cluster.writeProjectFiles(projectDir, { ...dockerfile(), "compose.yaml": stdout });
+  await shop.mustRun("deploy -f compose.yaml");
+  expect(await shop.mustRun("deploy")).toContain("from compose.yaml");
+  expect(await state()).toBe(before);
+  expect(await failureOf(shop, "deploy --print-compose")).toContain("already deployed from a Compose file");
+});
+
+scenario(
+  "after a failed release command, the app and its scheduled commands keep their version",
+  async (shop, cluster) => {
+    await prepare(cluster);
+    await shop.mustRun(`deploy --release-command ${exitsWith(0)}`);
+    await schedule(shop, "tidy=@daily tidy");
+    const image = () => field(shop, "cronjob/web-tidy", "..image");
+    const first = await image();
+    await cluster.writeProjectFiles(projectDir, dockerfile(2));
+    expect(await failureOf(shop, `deploy --release-command ${exitsWith(1)}`)).toContain("release failed");
+    expect([await shop.levelEnvByService(), await image()]).toEqual([{ web: "1" }, first]);
+    await shop.mustRun("deploy --release-command=");
+    expect(await field(shop, "jobs", ".items[*].metadata.name")).toBe("");
+    expect(await image()).toBe(await field(shop, "deployment/web", "..image"));
+    expect(await image()).not.toBe(first);
+  },
+);
+
+scenario("a scheduled command follows its Compose service, and its failure is reported", async (shop, cluster) => {
+  const files = (volume: string) => {
+    const text = composeFile(service("web", { volumes: [`${volume}:/data`] }))["compose.yaml"];
+    return { "compose.yaml": `${text}\nvolumes: {${volume}: ${volume === "data" ? "{}" : "{name: shop_data}"}}` };
+  };
+  await prepare(cluster, files("data"));
+  await shop.mustRun("deploy");
+  const containers = await shop.containerIds();
+  await schedule(shop, `web/tidy=* * * * * ${exitsWith(3)}`);
+  expect(await shop.containerIds()).toEqual(containers);
+  await cluster.sleep(70_000);
+  expect((await shop.run("status")).stdout).toMatch(/web-tidy.*failed/i);
+  await cluster.writeProjectFiles(projectDir, files("renamed"));
+  await shop.mustRun("deploy");
+  expect(await field(shop, "cronjob/web-tidy", "..claimName")).toBe("data");
+  for (const [line, isSuspended] of [
+    ["compose stop", "true"],
+    ["compose start", "false"],
+    ["compose stop web", "true"],
+    ["compose up -d web", "false"],
+  ] as const) {
+    await shop.mustRun(line);
+    expect(await field(shop, "cronjob/web-tidy", ".spec.suspend"), line).toBe(isSuspended);
+  }
+  const objects = () => field(shop, "cronjobs,networkpolicies", ".items[*].metadata.name");
+  await schedule(shop, "web/tidy-");
+  expect(await objects()).toBe("web-networks");
+  await shop.mustRun("rollback shop");
+  expect(await objects()).toBe("web-tidy web-networks web-schedules");
+  await shop.mustRun("compose down");
+  expect(await objects()).toBe("");
+});
