@@ -4,6 +4,7 @@ import { derivedDomainVariables, isCoolifyTemplate } from "./coolify.ts";
 import { parseEnvFile } from "./env_file.ts";
 import { type InterpolationContext, interpolate, interpolateAll, VariableResolutions } from "./interpolation.ts";
 import { type Directive, mergeMappings } from "./merge.ts";
+import { describePasteMistake } from "./paste_mistakes.ts";
 import { toLongSyntax, withDefaultContexts, type YamlMapping } from "./short_syntax.ts";
 import { parseYamlNumber, type YamlNumber } from "./yaml_scalars.ts";
 
@@ -436,9 +437,14 @@ const maxAliasCount = 1_000_000;
 
 async function parse(path: string, text: string): Promise<{ value: unknown; directives: Directive[] }> {
   const { parseDocument, visit, isScalar, isPair } = await import("yaml");
-  const document = parseDocument(text.replaceAll(/\r\n?/g, "\n"), { merge: true, logLevel: "silent" });
-  const [error] = document.errors;
-  if (error !== undefined) throw new ComposeError(`${path} is not valid YAML: ${error.message.split("\n")[0]}`);
+  const normalized = text.replaceAll(/\r\n?/g, "\n");
+  const document = parseDocument(normalized, { merge: true, logLevel: "silent" });
+  const strings: [number, number][] = [];
+  visit(document, {
+    Scalar: (_, { type, range }) => void (type !== "PLAIN" && range && strings.push([range[0], range[1]])),
+  });
+  const problem = describePasteMistake(normalized, strings) ?? document.errors[0]?.message.split("\n")[0];
+  if (problem !== undefined) throw new ComposeError(`${path} is not valid YAML: ${problem}`);
   const directives: Directive[] = [];
   visit(document, {
     Node: (position, node, ancestors) => {

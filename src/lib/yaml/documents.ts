@@ -58,12 +58,6 @@ function isJson(text: string): boolean {
   }
 }
 
-/** Explains a likely copy-and-paste error in invalid YAML: a Markdown fence or a no-break space from a web page. */
-export function describePasteMistake(text: string): string | undefined {
-  const lines = normalizeLineEndings(text).split("\n");
-  return fenceProblem(text) ?? lines.map((line, at) => noBreakSpaceProblem(line.trimStart(), at + 1)).find(Boolean);
-}
-
 /** Detects a Markdown code fence that was copied along with the YAML. */
 function fenceProblem(text: string): string | undefined {
   const match = /^\s*(```|~~~).*$/m.exec(text);

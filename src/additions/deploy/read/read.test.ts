@@ -1,4 +1,7 @@
 import { expect, test } from "bun:test";
+import { stringify } from "yaml";
+import { dockerfileComposeFile } from "../../compose/dockerfile_app.ts";
+import { podTemplateOf, selects } from "../plan/usage.ts";
 import type { DeployInput } from "./input.ts";
 import { readInput } from "./read.ts";
 
@@ -97,6 +100,31 @@ test.each<[Readonly<Record<string, string | Uint8Array>>, string]>([
   [composeFileWith("   ports: [80]"), "at line 4"],
   [composeFileWith("    user:\u00a0root"), 'line 4: "user:" is followed by a no-break space'],
   [{ "compose.yaml": "```yaml\nservices: {}\n```" }, "line 1 is a Markdown fence"],
+  [{ "compose.yaml": "Copy this:\n~~~\nservices: {}\n~~~" }, "line 2 is a Markdown fence"],
+  [composeFileWith("    command: |\n      run\n```"), "line 6 is a Markdown fence"],
+  [
+    { "compose.yaml": "services:\n\u00a0\u00a0web:\n\u00a0 \u00a0 image: a" },
+    "line 2 is indented with a no-break space",
+  ],
+  [composeFileWith("\u00a0 \u00a0 volumes: [/data]"), "line 4 is indented with a no-break space"],
+  [composeFileWith("    volumes:\n      -\u00a0/data"), "line 5 is indented with a no-break space"],
+  [
+    composeFileWith('    x-wherry-schedules: {a: "0 25 * * * x"}'),
+    "line 4: services.web.x-wherry-schedules.a has an invalid",
+  ],
+  [composeFileWith('    x-wherry-schedules: ["@daily x"]'), "must be a map"],
+  [
+    composeFileWith('    x-wherry-schedules: {a: "@daily x"}\n  web-a: {image: a}'),
+    "web-a is too long or already used",
+  ],
+  [
+    composeFileWith('  b: {image: a, network_mode: "service:web", x-wherry-schedules: {a: "@daily x"}}'),
+    "could not use the network of web",
+  ],
+  [
+    { ...composeFileWith('    x-wherry-schedules: {a: "@daily x $TOKEN"}'), ".env": "TOKEN=secret" },
+    "would show a password",
+  ],
   [
     { "compose.yaml": "services:\n  web:\n    build: .." },
     "compose.yaml, line 3: services.web.build.context: .. is outside",
@@ -129,3 +157,47 @@ test("reads only files of the requested type (Compose or manifests)", async () =
     "is a Compose file",
   );
 });
+
+test("fences and no-break spaces inside a string are accepted", async () => {
+  const lines =
+    '    command: |\n      ```\n      \u00a0a:\u00a0b\n    environment:\n      - A=5\u00a0km\n      - "B=\u00a0"';
+  expect((await read(composeFileWith(lines))).problem).toBeUndefined();
+});
+
+test("a scheduled command gets no traffic, and is as isolated as its service", async () => {
+  const lines = "    ports: [80]\n    networks: [back]\nnetworks: {back: {internal: true}}";
+  const schedules = { "web/tidy": "TZ=Europe/Berlin 0 3 * * *  echo $(date)" };
+  const objects = (await read(composeFileWith(lines), { schedules })).objects.map(({ object }) => object);
+  const cronJob = objects.find(({ kind }) => kind === "CronJob") ?? {};
+  expect(cronJob.spec).toMatchObject({ schedule: "0 3 * * *", timeZone: "Europe/Berlin" });
+  expect(podTemplateOf(cronJob)?.spec.containers).toMatchObject([{ command: ["/bin/sh", "-c", "echo $$(date)"] }]);
+  expect(objects.filter((one) => selects(one, cronJob))).toMatchObject([
+    { kind: "NetworkPolicy", spec: { policyTypes: ["Ingress", "Egress"] } },
+  ]);
+});
+
+test.each(["postgres", "mariadb", "redis"])(
+  "the Compose file of an app with %s gives the same objects",
+  async (name) => {
+    const settings = {
+      ...{ databases: { [name]: "" }, releaseCommand: "migrate $A", schedules: { tidy: "@daily tidy $A" } },
+      ...{ volumes: { "/a": "named", "/b": "./b", "/c": "" }, buildArgs: { B: "$1" } },
+    };
+    const password = "generated-password";
+    const variables = {
+      A: "$a",
+      SERVICE_URL_PAYMENTS: "http://a.example",
+      [`SERVICE_PASSWORD_${name.toUpperCase()}`]: password,
+    };
+    const text = "FROM base\nEXPOSE 80";
+    const app = { ...settings, variables, name: "shop", root: "/a", dockerfile: { path: "/a/Dockerfile", text } };
+    const file = stringify(dockerfileComposeFile(app));
+    const short = await read({ Dockerfile: text }, { ...settings, variables });
+    const long = await read({ Dockerfile: text, "compose.yaml": file }, { variables });
+    expect([short.problem, long.problem]).toEqual([undefined, undefined]);
+    expect(long.objects.map(({ object }) => object)).toEqual(short.objects.map(({ object }) => object));
+    expect([long.services, long.builds]).toEqual([short.services, short.builds]);
+    expect(short.builds).toMatchObject([{ build: { args: { B: "$1" } } }]);
+    expect(file + JSON.stringify(short.objects)).not.toContain(password);
+  },
+);
