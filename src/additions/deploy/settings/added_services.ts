@@ -27,7 +27,10 @@ export function databasesProblem({ databases = {}, variables = {}, volumes = {} 
   return undefined;
 }
 
-export function commandsProblem({ releaseCommand, schedules = {} }: Settings, hasServices: boolean): string | undefined {
+export function commandsProblem(
+  { releaseCommand, schedules = {} }: Settings,
+  hasServices: boolean,
+): string | undefined {
   const release = releaseCommand ? parseCommand(releaseCommand) : undefined;
   if (typeof release === "string") return `--release-command ${release}`;
   for (const [key, line] of Object.entries(schedules)) {
