@@ -5,6 +5,7 @@ import type { SettingsChange } from "../additions/deploy/settings/schema.ts";
 import { parseVolumeText } from "../additions/deploy/settings/volume_text.ts";
 import { type TlsMode, tlsModes } from "../wherry_api/networking/tls_annotation.ts";
 import type { Cli } from "./cli.ts";
+import { type DomainFlags, domainChangeOf } from "./domain_flags.ts";
 import { UsageError } from "./errors.ts";
 import { collect } from "./flags.ts";
 import { readVariableFlags } from "./variable_flags.ts";
@@ -13,8 +14,7 @@ import { readVariableFlags } from "./variable_flags.ts";
  * The flags' types are declared by hand. The time and memory for inferring them grow exponentially with the number of
  * options, and exceed any machine's for `wherry source add`.
  */
-interface SettingFlags {
-  host?: string | false;
+interface SettingFlags extends DomainFlags {
   tls?: TlsMode;
   port?: number | false;
   probe?: string | false;
@@ -35,12 +35,22 @@ export function withSettingFlags<
   T extends { addOption(option: never): unknown; on(event: string, listener: () => void): unknown },
 >(command: T): T {
   const options = [
-    new Option(
+    repeatable(
       "--host <domain>",
-      "Serve the app at this domain with TLS; SERVICE=DOMAIN selects a Compose service",
-    ).argParser(parseHost),
-    new Option("--no-host", "Remove the domain"),
-    new Option("--tls <mode>", "How the domain gets its certificate (default: auto)").choices(tlsModes),
+      "Serve the app at this domain with TLS. SERVICE[:PORT]=DOMAIN selects a service, +DOMAIN adds one without replacing the main domain, and DOMAIN- removes one",
+    ),
+    new Option("--no-host", "Remove all domains"),
+    repeatable("--redirect <from=to>", "Redirect a domain to one of the app's domains, or stop that with FROM-"),
+    repeatable("--password <user:password>", "Require a password on all domains, or on one with DOMAIN=USER:PASSWORD"),
+    new Option("--no-password", "Remove all passwords; --password DOMAIN- removes one"),
+    repeatable(
+      "--allow-from <addresses>",
+      "Admit only these addresses to all domains, or to one with DOMAIN=ADDRESSES",
+    ),
+    new Option("--no-allow-from", "Remove all allow-lists; --allow-from DOMAIN- removes one"),
+    new Option("--https-redirect", "Redirect HTTP to HTTPS on all domains (default: on new domains)"),
+    new Option("--no-https-redirect", "Serve the domains over HTTP too"),
+    new Option("--tls <mode>", "How the domains get their certificates (default: auto)").choices(tlsModes),
     new Option("--port <port>", "Port on which the app listens (default: from EXPOSE)").argParser(parsePort),
     new Option("--no-port", "Use the default port again"),
     new Option("--probe <path>", "Path that is requested to check the app's domains (default: /)").argParser(
@@ -68,7 +78,7 @@ export function withSettingFlags<
     ),
   ];
   // Commander would let the last flag win, and `--host a --no-host` would remove the domain.
-  for (const name of ["host", "port", "probe"]) {
+  for (const name of ["host", "port", "probe", "password", "allow-from", "https-redirect"]) {
     const given = new Set<string>();
     for (const flag of [name, `no-${name}`])
       command.on(`option:${flag}`, () => {
@@ -88,7 +98,7 @@ export async function settingsChangeOf(cli: Cli, parsedFlags: object): Promise<S
   const flags: SettingFlags = parsedFlags;
   const orRemoved = <T>(value: T | false | "") => (value === false || value === "" ? null : value);
   return {
-    host: orRemoved(flags.host),
+    ...domainChangeOf(flags),
     port: orRemoved(flags.port),
     tls: flags.tls,
     probe: flags.probe === false ? "off" : flags.probe,
@@ -131,11 +141,6 @@ function parseBuildArg({ env }: Cli, text: string): [string, string | null] {
   if (removal !== undefined) return [name, null];
   if (name !== "" && value !== undefined) return [name, value];
   throw new UsageError(`--build-arg ${JSON.stringify(text)} must be NAME=VALUE, or NAME- to remove an argument`);
-}
-
-function parseHost(text: string): string {
-  if (text === "") throw new UsageError("--host is empty: specify a domain, or remove it with --no-host");
-  return text;
 }
 
 function parseProbe(text: string): string {

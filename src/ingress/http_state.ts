@@ -224,6 +224,8 @@ export type HttpFilter =
       readonly port?: number;
       readonly path?: HttpPathChange;
       readonly status: number;
+      /** True to skip the redirect if the visitor may have used HTTPS to reach a proxy in front of this one. */
+      readonly onlyIfPlainHttp?: boolean;
     }
   | { readonly type: "rewrite"; readonly host?: string; readonly path?: HttpPathChange }
   /** Sends a copy of the request to another backend, and discards the response. */

@@ -45,6 +45,7 @@ export const registeredKeys: readonly Key[] = [
   ...group("annotation", "Ingress", "editor", [
     ["wherry.io/tls", "shared", "Requests a certificate for the Ingress's hosts. On a Secret, marks it as managed", "auto", "internal"],
     ["wherry.io/tls-retry", "object", "Retries a failed certificate order", "1"],
+    ["wherry.io/https-redirect", "object", "Redirects HTTP to HTTPS for hosts that have a certificate: `true`, `false`, or a list of `HOST=true`", "true", "false"],
     ["wherry.io/addresses", "object", "Selects the node addresses in the Ingress's status", "one", "all"],
     ["wherry.io/check", "object", "The path that Wherry requests to check the domain, or `off`. Also on an HTTPRoute", "/healthz", "off"],
     ["wherry.io/serve-without", "object", "Serves the Ingress without the listed access controls", "server-snippet,auth-tls-secret"],

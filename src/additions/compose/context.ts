@@ -62,6 +62,8 @@ export interface EarlierChoices {
   readonly copiedMounts: readonly string[];
   /** The images that wrote the data of the databases of `--with`, by service. */
   readonly databaseImages?: Readonly<Record<string, string>> | undefined;
+  /** The hosts with a certificate for which no redirect to HTTPS was decided. They keep serving HTTP. */
+  readonly plainHttpHosts?: readonly string[];
 }
 
 /** The state shared by all steps that convert a Compose project to Kubernetes objects. */
@@ -71,7 +73,7 @@ export interface ConversionContext {
   readonly specs: ReadonlyMap<string, ServiceSpec>;
   /** The images that the cluster has built, by service. A built image overrides the service's `image` setting. */
   readonly builtImages: ReadonlyMap<string, ServiceImage>;
-  readonly domain: Domain | undefined;
+  readonly domains: readonly Domain[];
   readonly earlier: EarlierChoices;
   /** See `ServiceInfo.blockedRouteReason`. The keys are the services' object names. */
   readonly blockedRoutes: Map<string, string>;

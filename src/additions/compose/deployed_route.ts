@@ -7,7 +7,7 @@ export const RoutePort = z.object({
   workload: z.string(),
   /** Undefined if the node takes the port from the image. */
   port: z.optional(z.number()),
-  /** True for the domain of `--host`, which keeps its port when the hostname changes. */
+  /** True for a domain of `--host`, which keeps its port when the hostname changes. */
   isDomain: z.optional(z.boolean()),
   /** All ports that the service was known to have. */
   knownPorts: z.array(z.number()),

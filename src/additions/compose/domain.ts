@@ -6,43 +6,55 @@ import { mayServeHttp } from "../../wherry_api/deploy/image_ports.ts";
 import type { TlsMode } from "../../wherry_api/networking/tls_annotation.ts";
 import { ComposeError } from "./compose_error.ts";
 import type { ConversionContext, Domain } from "./context.ts";
+import { domainTexts, parseDomainText } from "./domain_text.ts";
 import { mainServiceOf } from "./pod_groups.ts";
 import { chooseRoutePort, declaredTcpPorts } from "./route_port.ts";
 import { isHostname } from "./routes.ts";
 import { isRunToCompletionDependency, type ServiceSpec } from "./service_spec.ts";
 
 export interface DomainOptions {
-  /** "HOSTNAME", or "SERVICE=HOSTNAME" to choose the service. */
+  /** The main domain, as `parseDomainText` reads it. */
   readonly host?: string | undefined;
-  /** The container port that serves HTTP (default: from the service's ports, or else from its image's EXPOSE). */
+  /** The container port of the main domain (default: from the service's ports, or else from its image's EXPOSE). */
   readonly port?: number | undefined;
-  /** The issuer of the certificate (default: "auto"). */
+  /** The other domains, as "SERVICE:PORT" by hostname. One without a service follows the main domain. */
+  readonly domains?: Readonly<Record<string, string>> | undefined;
+  /** The issuer of the certificates (default: "auto"). */
   readonly tls?: TlsMode | undefined;
 }
 
 type DomainContext = Pick<ConversionContext, "specs" | "builtImages" | "objectNames" | "earlier" | "note">;
 
-export function resolveDomain(
-  context: DomainContext,
-  { host: hostOption, port, tls }: DomainOptions,
-): Domain | undefined {
-  if (!hostOption) {
-    if (port !== undefined) throw new ComposeError(`the port ${port} applies only to a domain: add one with --host`);
-    if (tls !== undefined)
-      throw new ComposeError(`the TLS mode "${tls}" applies only to a domain: add one with --host`);
-    return undefined;
+/** Returns the domains, the main one first. */
+export function resolveDomains(context: DomainContext, options: DomainOptions): Domain[] {
+  const { tls = "auto" } = options;
+  const domains: Domain[] = [];
+  for (const text of domainTexts(options)) {
+    const { host, service: namedService, port: portText } = parseDomainText(text);
+    if (!isHostname(host))
+      throw new ComposeError(
+        `the domain ${JSON.stringify(host)} is not a hostname: use a name such as shop.example.com`,
+      );
+    if (domains.some((one) => one.host === host))
+      throw new ComposeError(`the domain ${host} is given twice: remove one`);
+    if (portText !== undefined && !(/^[1-9]\d*$/.test(portText) && Number(portText) <= 65_535))
+      throw new ComposeError(`the port ${JSON.stringify(portText)} of ${host} is not a number from 1 to 65535`);
+    const [main] = domains;
+    const service = namedService ?? main?.service ?? guessHttpService(context.specs, host);
+    const spec = context.specs.get(service);
+    if (spec === undefined)
+      throw new ComposeError(
+        `the domain ${host} is for the service ${JSON.stringify(service)}, which the project does not have. Use --host SERVICE=${host} with one of: ${[...context.specs.keys()].join(", ")}`,
+      );
+    const choosePort = () => {
+      if (portText !== undefined) return Number(portText);
+      if (main === undefined && options.port !== undefined) return options.port;
+      if (main?.service === service) return main.port;
+      return defaultPort(context, service, spec, host, main ? `use --host ${service}:PORT=${host}` : "use --port");
+    };
+    domains.push({ service, host, tls, port: choosePort() });
   }
-  const separator = hostOption.indexOf("=");
-  const host = hostOption.slice(separator + 1).toLowerCase();
-  if (!isHostname(host))
-    throw new ComposeError(`the domain ${JSON.stringify(host)} is not a hostname: use a name such as shop.example.com`);
-  const service = separator < 0 ? guessHttpService(context.specs, host) : hostOption.slice(0, separator);
-  const spec = context.specs.get(service);
-  if (spec === undefined)
-    throw new ComposeError(
-      `the domain ${host} is for the service ${JSON.stringify(service)}, which the project does not have. Use --host SERVICE=${host} with one of: ${[...context.specs.keys()].join(", ")}`,
-    );
-  return { service, host, tls: tls ?? "auto", port: port ?? defaultPort(context, service, spec, host) };
+  return domains;
 }
 
 /**
@@ -66,14 +78,20 @@ function guessHttpService(specs: DomainContext["specs"], host: string): string {
   );
 }
 
-function defaultPort(context: DomainContext, service: string, spec: ServiceSpec, host: string): number | undefined {
+function defaultPort(
+  context: DomainContext,
+  service: string,
+  spec: ServiceSpec,
+  host: string,
+  howToChoose: string,
+): number | undefined {
   const { specs, builtImages, objectNames, earlier } = context;
   const imagePorts = builtImages.get(service)?.ports?.flatMap(({ port, protocol }) => (protocol === "TCP" ? port : []));
   const routes = earlier.routes.filter(({ workload }) => workload === objectNames.get(mainServiceOf(specs, service)));
   const deployed = routes.find(({ route }) => route === `${host}/`) ?? routes.find(({ isDomain }) => isDomain);
-  const port = chooseRoutePort(context, { service, spec, imagePorts }, deployed, "use --port");
+  const port = chooseRoutePort(context, { service, spec, imagePorts }, deployed, howToChoose);
   if (port !== undefined || imagePorts === undefined || imagePorts.some(mayServeHttp)) return port;
   throw new ComposeError(
-    `the domain needs a port, but the image of ${service} exposes ${imagePorts.length === 0 ? "none" : `only ${imagePorts.join(", ")}`}. Add EXPOSE to the Dockerfile, or use --port`,
+    `the domain needs a port, but the image of ${service} exposes ${imagePorts.length === 0 ? "none" : `only ${imagePorts.join(", ")}`}. Add EXPOSE to the Dockerfile, or ${howToChoose}`,
   );
 }

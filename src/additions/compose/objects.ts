@@ -9,7 +9,7 @@ import type {
   LocalDirectories,
 } from "./context.ts";
 import { withCoolifyExtensions } from "./coolify.ts";
-import { type DomainOptions, resolveDomain } from "./domain.ts";
+import { type DomainOptions, resolveDomains } from "./domain.ts";
 import { parseEnvFile } from "./env_file.ts";
 import type { ServiceInfo } from "./mounts.ts";
 import { objectName, objectNames } from "./names.ts";
@@ -40,7 +40,7 @@ export interface ConvertedProject {
   readonly notes: readonly string[];
   /** Images that must be built before the objects are applied. */
   readonly builds: readonly ServiceBuild[];
-  /** The project's domain. Set only if `ConversionOptions.host` was given. */
+  /** The project's main domain. Set only if `ConversionOptions.host` was given. */
   readonly domain?: Domain | undefined;
   readonly isDockerfileApp?: boolean | undefined;
 }
@@ -93,7 +93,7 @@ export async function projectToObjects(
     directories: effects.directories,
     specs,
     builtImages,
-    domain: resolveDomain({ specs, builtImages, objectNames: names, earlier, note }, domainOptions),
+    domains: resolveDomains({ specs, builtImages, objectNames: names, earlier, note }, domainOptions),
     earlier,
     blockedRoutes: new Map(),
     fileTexts: [],
@@ -128,7 +128,7 @@ export async function projectToObjects(
     declared: [...names.values(), ...Object.keys(project.inactiveServices ?? {}).map(objectName)],
     notes: mergeSimilarNotes([...notes]),
     builds: serviceBuilds(context),
-    domain: context.domain,
+    domain: domainOptions.host ? context.domains[0] : undefined,
     isDockerfileApp: project.dockerfile !== undefined,
   };
 }

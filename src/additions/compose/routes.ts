@@ -1,5 +1,6 @@
 /** Turns the routing labels of Traefik and caddy-docker-proxy, and Coolify's domain variables, into Ingresses. */
 
+import { httpsRedirectAnnotation, httpsRedirectValue } from "../../wherry_api/networking/https_redirect.ts";
 import { type TlsMode, tlsAnnotation } from "../../wherry_api/networking/tls_annotation.ts";
 import { ComposeError } from "./compose_error.ts";
 import type { ComposedObject, ConversionContext } from "./context.ts";
@@ -17,6 +18,8 @@ export interface Route {
   /** If undefined, `chooseRoutePort` chooses it, or else the node takes it from the image. */
   readonly port: number | undefined;
   readonly tls: TlsMode | undefined;
+  /** What the labels say about HTTP requests, if anything. */
+  readonly http?: "serve" | "redirect" | undefined;
   /** Why the route cannot become an Ingress. */
   readonly unsupportedReason: string | undefined;
   /** True if the route is unsupported only because of middlewares that are known not to restrict access. */
@@ -45,8 +48,8 @@ function traefikRoutes(labels: Labels, labelsOfAllServices: readonly Labels[]): 
   const routers = keys.flatMap((key) => /^traefik\.http\.routers\.([^.]+)\.rule$/.exec(key)?.[1] ?? []);
   const services = new Set(keys.flatMap((key) => /^traefik\.http\.services\.([^.]+)\./.exec(key)?.[1] ?? []));
   /**
-   * Only two kinds of middleware can be ignored: HTTPS redirects, which Wherry's ingress proxy performs anyway, and
-   * compression, which is optional.
+   * Only two kinds of middleware are accepted: HTTPS redirects, which `ingressesOf` converts, and compression, which
+   * is optional.
    */
   const canIgnoreMiddleware = (middleware: string) => hasOnlyTypes(middleware, /^(compress|redirectscheme)\b/);
   const hasOnlyTypes = (middleware: string, types: RegExp) => {
@@ -84,11 +87,20 @@ function traefikRoutes(labels: Labels, labelsOfAllServices: readonly Labels[]): 
         `the Traefik service ${serviceName} is defined elsewhere`,
       (backendOption("server.scheme") ?? "http") !== "http" && "the backend does not use plain HTTP",
     ];
-    const tls = option("tls.certresolver") ? "auto" : isSecure ? "internal" : undefined;
+    const redirects = middlewares.some((name) =>
+      labelsOfAllServices.some(
+        (each) =>
+          each.get(`traefik.http.middlewares.${name.replace(/@docker$/, "")}.redirectscheme.scheme`) === "https",
+      ),
+    );
+    const tls = option("tls.certresolver") ? "auto" : isSecure || redirects ? "internal" : undefined;
+    const isTlsOnly = option("tls") === "true" || tls === "auto";
+    const getsHttp = !isTlsOnly && (entryPoints.length === 0 || entryPoints.some((name) => /^(web|http)$/.test(name)));
+    const http = redirects ? "redirect" : getsHttp ? "serve" : undefined;
     const port = Number(backendOption("server.port")) || undefined;
     const unsupportedReason = unsupportedReasons.find((text) => text !== false);
     if (unsupportedReason !== undefined || otherMiddleware === undefined)
-      return { hosts, path, port, tls, unsupportedReason };
+      return { hosts, path, port, tls, http, unsupportedReason };
     const harmlessReason = `the middleware ${otherMiddleware} is not supported`;
     return { hosts, path, port, tls, unsupportedReason: harmlessReason, isHarmless: true };
   });
@@ -117,15 +129,10 @@ function caddyRoutes(labels: Labels): Route[] {
       upstream === null && `${site}.reverse_proxy is not {{upstreams PORT}}`,
     ];
     const tls = addresses.startsWith("http://") ? undefined : issuer === "internal" ? "internal" : "auto";
-    return [
-      {
-        hosts,
-        path: "/",
-        port: Number(upstream?.[1] ?? 80),
-        tls,
-        unsupportedReason: unsupportedReasons.find((text) => text !== false),
-      },
-    ];
+    const unsupportedReason = unsupportedReasons.find((text) => text !== false);
+    const route: Route = { hosts, path: "/", port: Number(upstream?.[1] ?? 80), tls, unsupportedReason };
+    const plainHosts = hosts.filter((host) => listOf(addresses.toLowerCase()).includes(`http://${host}`));
+    return unsupportedReason ? [route] : [route, { ...route, hosts: plainHosts, http: "serve" }];
   });
 }
 
@@ -162,17 +169,18 @@ function routesInFile(context: ConversionContext, service: string, spec: Service
 }
 
 /**
- * Decides whether the Service for the `--host` domain can refer to the container port by the name "image-port"
+ * Decides whether the Service for a service's first domain can refer to the container port by the name "image-port"
  * (`imagePortName`). If so, returns the number of the port that gets this name. Otherwise returns undefined.
  *
  * A named target port is preferable, because Kubernetes resolves the name separately for each pod. If a rollout changes
  * the port number, the old pods therefore keep receiving traffic.
  */
 export function namedDomainPort(context: ConversionContext, service: string, spec: ServiceSpec): number | undefined {
-  if (context.domain?.service !== service || spec.network_mode !== undefined) return undefined;
-  // A route in the Compose file may already need the name "image-port": if a route specifies no port, that name goes to
+  const domains = context.domains.filter((one) => one.service === service);
+  if (domains.length === 0 || spec.network_mode !== undefined) return undefined;
+  // Another route may already need the name "image-port": if a route specifies no port, that name goes to
   // the lowest port that the image exposes. The domain's port cannot have the name too.
-  return routesInFile(context, service, spec).some(targetsPortByName) ? undefined : context.domain.port;
+  return [...routesInFile(context, service, spec), ...domains].some(targetsPortByName) ? undefined : domains[0]?.port;
 }
 
 /**
@@ -188,12 +196,12 @@ export const targetsPortByName = ({ port, isPortNamed }: Pick<Route, "port" | "i
  */
 export function routesOf(context: ConversionContext, service: string, spec: ServiceSpec): Route[] {
   const { specs, objectNames, note } = context;
-  const domain = context.domain?.service === service ? context.domain : undefined;
+  const domains = context.domains.filter((one) => one.service === service);
+  const [domain] = domains;
   const name = objectNames.get(mainServiceOf(specs, service));
   const parsedRoutes = routesInFile(context, service, spec);
-  if (domain !== undefined) {
-    const { host, port, tls } = domain;
-    const isPortNamed = namedDomainPort(context, service, spec) !== undefined;
+  for (const { host, port, tls } of domains) {
+    const isPortNamed = port !== undefined && port === namedDomainPort(context, service, spec);
     parsedRoutes.push({ hosts: [host], path: "/", port, isPortNamed, tls, unsupportedReason: undefined });
   }
   const [proxyService] =
@@ -257,6 +265,14 @@ export function ingressesOf(
   const entries = routes.flatMap(({ hosts, ...route }) => hosts.map((host) => ({ ...route, host })));
   const modeOf = (host: string) =>
     (["auto", "internal"] as const).find((tls) => entries.some((one) => one.host === host && one.tls === tls));
+  const redirectOf = (host: string) => {
+    const choices = entries.flatMap((one) => (one.host === host && one.http) || []);
+    return choices.length === 0 ? undefined : choices.includes("redirect");
+  };
+  const annotationsOf = (tls: TlsMode, hosts: readonly string[]) => {
+    const redirect = httpsRedirectValue(hosts, redirectOf);
+    return { [tlsAnnotation]: tls, ...(redirect && { [httpsRedirectAnnotation]: redirect }) };
+  };
   const unique = [...new Map(entries.map((entry) => [`${entry.host} ${entry.path}`, entry])).values()];
   return [...Map.groupBy(unique, ({ host }) => modeOf(host))].map(([tls, ingressEntries], at) => ({
     apiVersion: "networking.k8s.io/v1",
@@ -264,7 +280,14 @@ export function ingressesOf(
     metadata: {
       name: `${objectName(service)}-routes${at === 0 ? "" : `-${tls ?? "http"}`}`,
       labels,
-      ...(tls === undefined ? {} : { annotations: { [tlsAnnotation]: tls } }),
+      ...(tls === undefined
+        ? {}
+        : {
+            annotations: annotationsOf(
+              tls,
+              ingressEntries.map(({ host }) => host),
+            ),
+          }),
     },
     spec: {
       rules: [...Map.groupBy(ingressEntries, ({ host }) => host)].map(([host, paths]) => ({

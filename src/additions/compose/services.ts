@@ -101,7 +101,7 @@ export function networkObjectsOf(
     spec: { selector, ports: [{ name: "http", port: 80, targetPort: imagePortName, protocol: "TCP" }] },
   };
   const usesImagePort = routes.some(([, memberRoutes]) => memberRoutes.some(targetsPortByName));
-  if (usesImagePort && context.domain?.service !== service)
+  if (usesImagePort && !context.domains.some((one) => one.service === service))
     note(
       `services.${service}.labels: no port is given, so requests go to the lowest port that the image exposes, except ports such as SSH's`,
     );

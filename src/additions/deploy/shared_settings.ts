@@ -7,7 +7,7 @@ import { type Bundle, resolveBundle } from "./bundle.ts";
 import type { ReadResult } from "./read/input.ts";
 import { parseSettingsSecret, settingsPath, settingsSecret, withoutRolledBackSettings } from "./settings/saved.ts";
 import type { ConversionSettings, SavedSettings } from "./settings/schema.ts";
-import { settingsOf } from "./settings/schema.ts";
+import { isSet, settingsOf } from "./settings/schema.ts";
 
 interface SaveChoices {
   /** True to create the Secret also for a Compose project without a domain. */
@@ -37,8 +37,9 @@ export async function withSettingsSecret(
     if (!isForbidden(error)) throw error;
     return "forbidden" as const;
   });
-  const hasSettings = request.host || request.probe || request.schedules || readResult.isDockerfileApp;
-  if (secret === "forbidden" || !(creates || secret || hasSettings)) return bundle;
+  const { host, probe, redirects, passwords, allowFrom, httpsRedirect, schedules } = request;
+  const hasSettings = [host, probe, redirects, passwords, allowFrom, httpsRedirect, schedules].some(isSet);
+  if (secret === "forbidden" || !(creates || secret || hasSettings || readResult.isDockerfileApp)) return bundle;
   const stored = parseSettingsSecret(secret);
   const previousSettings = stored && (await withoutRolledBackSettings(api, { name, namespace }, stored));
   const object = settingsSecret(name, settingsToSave(request, readResult, previousSettings, replaces));

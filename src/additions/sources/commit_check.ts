@@ -113,7 +113,7 @@ export function droppedSettingsHazards(
     ...Object.keys(saved.variables).flatMap((name) => (Object.hasOwn(variables, name) ? [] : `-e ${name}`)),
   ];
   if (flags.length === 0) return [];
-  const list = flags
+  const list = [...new Set(flags)]
     .join(", ")
     .replace(/\p{Cc}/gu, "")
     .slice(0, 1000);

@@ -10,6 +10,7 @@ import { nameSuffix } from "../../env/random.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { isAlreadyExists, isNotFound, StatusError } from "../../kinds/meta/status_error.ts";
 import { equalJson } from "../../lib/json/fields.ts";
+import { withService } from "../compose/domain_text.ts";
 import { isAddedDatabaseHazard } from "../deploy/plan/hazards/added_services.ts";
 import { preview } from "../deploy/preview.ts";
 import { readSettings } from "../deploy/settings/saved.ts";
@@ -348,7 +349,9 @@ export class SourceService {
       // Store the hostname together with its service, as "SERVICE=HOSTNAME", so that a later commit cannot route the
       // hostname to another service.
       const spec =
-        domain && !isDockerfileApp ? { ...draft.spec, host: `${domain.service}=${domain.host}` } : draft.spec;
+        domain && !isDockerfileApp
+          ? { ...draft.spec, host: withService(draft.spec.host ?? domain.host, domain.service) }
+          : draft.spec;
       return { ...draft, spec, namespace, project, type, isDockerfileApp: isDockerfileApp || undefined, approval };
     } catch (error) {
       if (error instanceof NeedsApproval || (error instanceof StatusError && error.code >= 500)) throw error;

@@ -147,7 +147,7 @@ export function toApiSource(stored: StoredSource, checkedAt?: string): Source {
     type: sourceTypeOf(stored),
     isDockerfileApp: definition.isDockerfileApp,
     user: user.name,
-    spec,
+    spec: { ...spec, ...(spec.passwords && { passwords: withoutHashes(spec.passwords) }) },
     credentials: Object.keys(credentials),
     variables: Object.keys(variables).sort(),
     revision,
@@ -159,3 +159,7 @@ export function toApiSource(stored: StoredSource, checkedAt?: string): Source {
     commitStatus: stored.statusTarget && commitStatusSummary(stored.statusTarget, stored.statusReports),
   };
 }
+
+/** A user who may read a source may not be allowed to read Secrets. */
+const withoutHashes = (passwords: Readonly<Record<string, string>>) =>
+  Object.fromEntries(Object.entries(passwords).map(([host, lines]) => [host, lines.replace(/:.*/g, ":")]));

@@ -6,17 +6,17 @@ import { urlsOf } from "../../additions/deploy/urls.ts";
 import { readObject } from "../../client/rest/object.ts";
 import { serviceKind } from "../../kinds/core/service.ts";
 import { fieldOf } from "../../lib/record.ts";
-import { tlsAnnotation } from "../../wherry_api/networking/tls_annotation.ts";
 import type { Cli } from "../cli.ts";
+import { reportPendingCertificates } from "./pending_certificates.ts";
 
 export async function printAddresses(cli: Cli, bundle: Bundle): Promise<void> {
   const { api } = await cli.session();
+  const urls = urlsOf(bundle) ?? [];
+  const ingresses = bundle.manifests.filter((manifest) => isKind(manifest, "Ingress"));
+  for (const namespace of new Set(ingresses.flatMap((one) => one.namespace ?? [])))
+    await reportPendingCertificates(cli, namespace, urls);
   for (const manifest of bundle.manifests) {
     const { name, namespace, object } = manifest;
-    if (isKind(manifest, "Ingress") && object.metadata?.annotations?.[tlsAnnotation] === "auto")
-      await cli.warn(
-        `note: a certificate is issued once the domain resolves to the cluster. To check it, run: wherry describe ingress ${name} -n ${namespace}`,
-      );
     if (!isKind(manifest, "Service") || fieldOf(object, "spec", "type") !== "LoadBalancer") continue;
     const service = await readObject(api, serviceKind, namespace, name).catch(ignoreForbiddenOrNotFound);
     const address = service?.status.loadBalancer?.ingress?.[0]?.ip;
@@ -24,5 +24,5 @@ export async function printAddresses(cli: Cli, bundle: Bundle): Promise<void> {
     for (const { port, protocol = "TCP" } of (address && service?.spec.ports) || [])
       await cli.print(`${address}:${port}${protocol === "TCP" ? "" : `/${protocol.toLowerCase()}`}`);
   }
-  for (const url of urlsOf(bundle) ?? []) await cli.print(url);
+  for (const url of urls) await cli.print(url);
 }

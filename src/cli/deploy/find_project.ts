@@ -30,6 +30,7 @@ import {
   warnAboutOverriddenVariables,
   withGeneratedValues,
 } from "../compose/target.ts";
+import { domainChangeNotes } from "../domain_flags.ts";
 import { UsageError } from "../errors.ts";
 import { absolutePath, baseName, directoryOf } from "../path.ts";
 import { printableLines } from "../sources/source_details.ts";
@@ -74,7 +75,9 @@ export async function findProject(
     await cli.warn(
       printableLines(`Kept from the last deploy${pending ? ", whose build failed" : ""}: ${reused.join(", ")}`),
     );
-  for (const note of unsavedVariableNotes(saved, request.change)) await cli.warn(printableLines(note));
+  const domainNotes = domainChangeNotes(saved ?? {}, settings, request.change);
+  for (const note of [...domainNotes, ...unsavedVariableNotes(saved, request.change)])
+    await cli.warn(printableLines(note));
   for (const note of detected.notes) await cli.warn(`note: ${note}. To deploy other files, name them with -f`);
   if (projectSources !== undefined) await warnAboutOverriddenVariables(cli, projectSources, settings);
   return withGeneratedValues(cli, { name, namespace, definition, hasNewSettings: true });

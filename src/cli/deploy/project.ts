@@ -108,7 +108,7 @@ async function checkNothingIsDropped(cli: Cli, target: TargetWithFiles, request:
   const losesAllRoutes = ingressChanges.length > 0 && ingressChanges.every(({ action }) => action === "delete");
   const wouldLoseError = (text: string) =>
     new Error(printableLines(`nothing was changed, because ${name} would lose ${text}`));
-  if (losesAllRoutes && host === undefined && request.change.host !== null) {
+  if (losesAllRoutes && host === undefined && request.change.host !== null && request.change.domains === undefined) {
     const domain = services.flatMap(({ routes }) => routes)[0]?.split("/")[0] ?? "DOMAIN";
     throw wouldLoseError(`its domain. Keep it with --host ${domain}, or remove it with --no-host`);
   }

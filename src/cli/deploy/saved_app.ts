@@ -14,6 +14,7 @@ import type { Cli } from "../cli.ts";
 import { composeContext } from "../compose/deployment.ts";
 import { checkPreview, reportAllowedHazards } from "../compose/hazards.ts";
 import { findTarget, type TargetProject } from "../compose/target.ts";
+import { domainChangeNotes } from "../domain_flags.ts";
 import { UsageError } from "../errors.ts";
 import { acceptsHazards, canAskAboutHazards } from "../hazard_prompt.ts";
 import { baseName } from "../path.ts";
@@ -96,7 +97,9 @@ export async function deploySavedApp(
   const { bundle, buildPlan } = loaded;
   const options = { ...loaded.options, howToPrune: "add --remove-orphans" };
   await cli.warn(`Deploying the saved files of ${name} to the namespace ${namespace}`);
-  for (const note of unsavedVariableNotes(definition.settings, change)) await cli.warn(printableLines(note));
+  const domainNotes = domainChangeNotes(definition.settings, settings, change);
+  for (const note of [...domainNotes, ...unsavedVariableNotes(definition.settings, change)])
+    await cli.warn(printableLines(note));
   if (flags.isDryRun) {
     const result = await preview(context, bundle, options);
     checkPreview(result, allow);

@@ -1,5 +1,8 @@
 /** Merges the flags of `wherry deploy` with the settings saved by earlier deploys. Does no I/O. */
+
+import { entryText, perDomainText } from "../../additions/compose/domain_text.ts";
 import { databaseText } from "../../additions/deploy/settings/added_service_text.ts";
+import { usersOf } from "../../additions/deploy/settings/password_hash.ts";
 import type { SavedSettings, Settings } from "../../additions/deploy/settings/schema.ts";
 import {
   appKindOf,
@@ -60,20 +63,37 @@ export function withFlags(
 
 /** Lists the settings that come from an earlier deploy, without the values of variables and build arguments. */
 export function describeReusedSettings(settings: SavedSettings, { change, files }: DeployRequest): string[] {
-  const reusedEntries = (name: "variables" | "buildArgs" | "volumes" | "databases" | "schedules") =>
-    Object.entries(settings[name] ?? {}).filter(([key]) => !Object.hasOwn(change[name] ?? {}, key));
-  const valuesOf = (name: Exclude<SettingName, "variables">) => {
+  const reusedEntries = (
+    name:
+      | "variables"
+      | "buildArgs"
+      | "volumes"
+      | "databases"
+      | "schedules"
+      | "domains"
+      | "redirects"
+      | "passwords"
+      | "allowFrom",
+  ) => Object.entries(settings[name] ?? {}).filter(([key]) => !Object.hasOwn(change[name] ?? {}, key));
+  const valuesOf = (name: Exclude<SettingName, "variables" | "httpsRedirect">) => {
     if (name === "databases") return reusedEntries(name).map(databaseText);
     if (name === "releaseCommand")
       return change[name] === undefined && settings[name] ? [JSON.stringify(settings[name])] : [];
     if (name === "buildArgs" || name === "schedules") return reusedEntries(name).map(([key]) => key);
     if (name === "volumes") return reusedEntries(name).map(volumeText);
+    if (name === "domains") return reusedEntries(name).map((entry) => `+${entryText(entry)}`);
+    if (name === "redirects" || name === "allowFrom") return reusedEntries(name).map(perDomainText);
+    if (name === "passwords")
+      return reusedEntries(name).map(([host, lines]) => perDomainText([host, `${usersOf(lines)}`]));
     return change[name] === undefined ? [settings[name] ?? []].flat() : [];
   };
   const flags = [
     ...settingNames.flatMap((name) =>
-      name === "variables" ? [] : valuesOf(name).map((value) => `${settingRules[name].flag} ${value}`),
+      name === "variables" || name === "httpsRedirect"
+        ? []
+        : valuesOf(name).map((value) => `${settingRules[name].flag} ${value}`),
     ),
+    ...(settings.httpsRedirect === "off" && change.httpsRedirect === undefined ? ["--no-https-redirect"] : []),
     ...(files === undefined ? (settings.files ?? []) : []).map((file) => `--file ${file}`),
   ];
   const names = reusedEntries("variables").map(([name]) => name);

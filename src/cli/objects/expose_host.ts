@@ -26,6 +26,7 @@ import {
   serviceBackend,
   tcpPortsOf,
 } from "../../wherry_api/networking/host_ingress.ts";
+import { httpsRedirectAnnotation } from "../../wherry_api/networking/https_redirect.ts";
 import { internalCaConfigMap, type TlsMode, tlsAnnotation } from "../../wherry_api/networking/tls_annotation.ts";
 import { composeProjectLabel } from "../../wherry_api/storage/image_volumes.ts";
 import type { Cli } from "../cli.ts";
@@ -195,13 +196,17 @@ async function addTls(cli: Cli, name: string, host: string, { tls, port, output,
     return { ingress: anyObject(existing), isNewEvent: undefined };
   }
   const earlierEvents = await readList(api, eventKind, namespace, { fieldSelector: `involvedObject.uid=${uid}` });
+  const isFirstCertificate = annotations?.[tlsAnnotation] === undefined && !existing.spec.tls?.length;
+  const redirect = { [httpsRedirectAnnotation]: annotations?.[httpsRedirectAnnotation] ?? "true" };
   const ingress = anyObject(
     await api.json({
       method: "PATCH",
       path: resourcePath(ingressKind, namespace, name),
       query: query({ fieldManager: "kubectl-expose", dryRun: dryRun === "server" ? "All" : undefined }),
       contentType: "application/merge-patch+json",
-      body: { metadata: { resourceVersion, annotations: { [tlsAnnotation]: tls } } },
+      body: {
+        metadata: { resourceVersion, annotations: { ...(isFirstCertificate && redirect), [tlsAnnotation]: tls } },
+      },
     }),
   );
   await printChange(cli, ingress, "configured", { output, dryRun });

@@ -9,6 +9,7 @@ import { sleep } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import { isForbidden, isNotFound } from "../../kinds/meta/status_error.ts";
 import type { Cli } from "../cli.ts";
+import { reportPendingCertificates } from "../deploy/pending_certificates.ts";
 import { ExitError } from "../errors.ts";
 import { parseDurationMs } from "../flags.ts";
 import { acceptsHazards } from "../hazard_prompt.ts";
@@ -154,6 +155,7 @@ export async function waitAndReportSync(
   }
   if (output !== undefined || applied === undefined) return;
   await cli.print(printableLines(`source/${name} is at ${shortCommit(applied.commit)} ${applied.commit.subject}`));
+  await reportPendingCertificates(cli, source.namespace, source.status.urls ?? []);
   for (const url of source.status.urls ?? []) await cli.print(printableLines(url));
   if (source.isDockerfileApp && source.spec.host === undefined)
     await cli.warn(

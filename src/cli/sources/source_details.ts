@@ -3,7 +3,9 @@
  * polls and deploys from.
  */
 
+import { domainTexts, perDomainText } from "../../additions/compose/domain_text.ts";
 import { databaseText } from "../../additions/deploy/settings/added_service_text.ts";
+import { usersOf } from "../../additions/deploy/settings/password_hash.ts";
 import { volumeText } from "../../additions/deploy/settings/volume_text.ts";
 import type { Commit } from "../../additions/sources/git/git.ts";
 import type { Source } from "../../additions/sources/source.ts";
@@ -109,7 +111,26 @@ export function sourceDetails(source: Source, nowMs: number): string {
     ["Path", spec.path || "."],
     ["Type", source.isDockerfileApp ? "Dockerfile" : source.type],
     ["Compose project", source.project],
-    ["Host", spec.host],
+    ["Host", domainTexts(spec).join("\n")],
+    [
+      "Redirects",
+      Object.entries(spec.redirects ?? {})
+        .map(perDomainText)
+        .join("\n"),
+    ],
+    [
+      "Passwords",
+      Object.entries(spec.passwords ?? {})
+        .map(([host, lines]) => perDomainText([host, `${usersOf(lines)}`]))
+        .join("\n"),
+    ],
+    [
+      "Allowed from",
+      Object.entries(spec.allowFrom ?? {})
+        .map(perDomainText)
+        .join("\n"),
+    ],
+    ["HTTPS redirect", spec.httpsRedirect],
     ["Port", spec.port?.toString()],
     ["URL", status.urls?.join("\n")],
     ["Profiles", spec.profiles.join(", ")],

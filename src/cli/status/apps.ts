@@ -19,7 +19,7 @@ import type { Pod } from "../../kinds/core/pod.ts";
 import type { Service } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
-import { ingressKind } from "../../kinds/networking/ingress.ts";
+import { type Ingress, ingressKind } from "../../kinds/networking/ingress.ts";
 import { isRecord } from "../../lib/record.ts";
 import { type Forecast, legacyForecastPath } from "../../wherry_api/metrics/forecast.ts";
 import type { Cli } from "../cli.ts";
@@ -27,6 +27,7 @@ import { printable } from "../output/table.ts";
 import { readChecks, readIngressEvidence } from "../why/route_checks.ts";
 
 export interface AppsReport {
+  readonly ingresses: readonly Observed<Ingress>[];
   readonly apps: readonly ClusterApp[];
   readonly findings: readonly Finding[];
 }
@@ -66,7 +67,7 @@ export async function readApps(
     ]);
     const nowMs = cli.env.clock.now();
     const apps = clusterApps(objects, nowMs, { ...ingressChecks, ...checks, closedRoutes });
-    return { apps, findings: healthFindings(apps, objects, nowMs, checks.domainChecks) };
+    return { apps, ingresses, findings: healthFindings(apps, objects, nowMs, checks.domainChecks) };
   } catch (error) {
     if (error instanceof StatusError) return error;
     throw error;

@@ -252,7 +252,22 @@ test.concurrent("orders a certificate unless the host's AAAA record points to an
   expect(fixture.orders().sort()).toEqual(["only.example.com", "silent.example.com"]);
 });
 
-test.concurrent("orders a certificate behind a proxy that passes the challenge on, or if the owner asks", async () => {
+test.concurrent("tries an address that the node cannot reach, and retries at once after the record is corrected", async () => {
+  await using fixture = await setUp();
+  const { cluster, ca, failingHosts } = fixture;
+  cluster.dns.set(host, ["203.0.113.9"]).set(otherHost, ["203.0.113.9"]);
+  failingHosts.add(otherHost);
+  await cluster.addIngress("floating", [host]);
+  await cluster.waitForCertificate("floating");
+  await cluster.addIngress("wrong", [otherHost]);
+  await cluster.waitForEvent("wrong CertificateRefused");
+  failingHosts.clear();
+  cluster.dns.set(otherHost, [nodeAddress]);
+  cluster.startController({ directoryUrl: ca.directoryUrl });
+  await cluster.waitForCertificate("wrong");
+});
+
+test.concurrent("orders a first certificate behind a proxy, whether it passes the check on or blocks it", async () => {
   await using fixture = await setUp();
   const { cluster } = fixture;
   cluster.otherServers.set("203.0.113.1", "node").set("203.0.113.2", 403);
@@ -260,15 +275,6 @@ test.concurrent("orders a certificate behind a proxy that passes the challenge o
   await cluster.addIngress("open", [host]);
   await cluster.addIngress("guarded", [otherHost]);
   await cluster.waitForCertificate("open");
-  expect(await cluster.waitForEvent("guarded CertificateWaits")).toContain("set the annotation wherry.io/tls-retry");
-  expect(fixture.orders()).toEqual([host]);
-  const patch = { metadata: { annotations: { "wherry.io/tls-retry": "1" } } };
-  await cluster.client.patch(
-    ingressKind,
-    { namespace: "default", name: "guarded" },
-    "application/merge-patch+json",
-    patch,
-  );
   await cluster.waitForCertificate("guarded");
 });
 

@@ -8,6 +8,8 @@ import { parseTemplate, type RuleVariables, readTemplateAnnotation } from "./tem
 export interface RedirectSettings {
   /** When to redirect HTTP to HTTPS. "withTls" means only for hosts that have a certificate. */
   readonly https: "never" | "withTls" | "always";
+  /** True if an ingress-nginx annotation sets `https`, which then outranks wherry.io/https-redirect. */
+  readonly isHttpsExplicit: boolean;
   /** The redirect for all requests. It replaces every backend of the Ingress. */
   readonly allRequests: Redirect | undefined;
   /** The redirect for requests to "/". */
@@ -27,14 +29,16 @@ const redirectStatuses = [301, 302, 303, 307, 308];
 const sameOrigin = "$scheme://$http_host";
 
 export function redirectSettings(annotations: Annotations, context: AnnotationContext): RedirectSettings {
-  const wantsHttps = annotations.flag("ssl-redirect") ?? isWrittenForNginx(context.ingress);
+  const [sslRedirect, isForced] = [annotations.flag("ssl-redirect"), annotations.flag("force-ssl-redirect")];
+  const wantsHttps = sslRedirect ?? isWrittenForNginx(context.ingress);
   if (annotations.flag("preserve-trailing-slash") === false)
     annotations.ignore("preserve-trailing-slash", '"false": a redirect always keeps a trailing slash');
   const temporal = redirectOf(annotations, "temporal-redirect", 302, context);
   const permanent = redirectOf(annotations, "permanent-redirect", 301, context);
   if (temporal && permanent) annotations.ignore("permanent-redirect", "temporal-redirect takes precedence");
   return {
-    https: annotations.flag("force-ssl-redirect") ? "always" : wantsHttps ? "withTls" : "never",
+    https: isForced ? "always" : wantsHttps ? "withTls" : "never",
+    isHttpsExplicit: sslRedirect !== undefined || isForced === true,
     allRequests: temporal ?? permanent,
     appRoot: appRootOf(annotations, context),
     fromToWww: annotations.flag("from-to-www-redirect") === true,

@@ -1,6 +1,7 @@
 /** Computes the filters and backends of one rule on one listener. Filters are in the order of nginx's phases. */
 
 import { consoleBackend, consoleHosts } from "../../wherry_api/networking/console_ingress.ts";
+import { httpsRedirectOf } from "../../wherry_api/networking/https_redirect.ts";
 import { type BalancingSettings, balancingForRule } from "../annotations/balancing.ts";
 import { closedRouteFilter } from "../annotations/closing.ts";
 import { redirectFilter } from "../annotations/redirects.ts";
@@ -25,7 +26,7 @@ export interface ListenerContext {
   readonly canaries: Canaries;
 }
 
-const httpsRedirect: HttpFilter = { type: "redirect", scheme: "https", status: 308 };
+const httpsRedirect = { type: "redirect", scheme: "https", status: 308 } satisfies HttpFilter;
 /** Responds to every request with 503. A route is "closed" in this way if its access control cannot be enforced. */
 const rejectAllAction: RouteAction = { filters: [closedRouteFilter], backends: [] };
 
@@ -46,8 +47,11 @@ export function ruleAction(parsed: ParsedIngress, rule: Rule, listener: Listener
 
   const mainBackend = backendOf(parsed, rule, parsed, parsed.settings.balancing, listener);
   if (mainBackend.filters?.includes(closedRouteFilter)) return rejectAllAction;
+  const upgradesVisitors =
+    !listener.isSecure && !isChallengePath(rule.path) && ownChoice(parsed, rule) && listener.hasCertificate(rule.host);
+  const earlyFilters = upgradesVisitors ? [...corsFilters, { ...httpsRedirect, onlyIfPlainHttp: true }] : corsFilters;
   const filters = [
-    ...withAccessControl(accessControlFor(parsed, rule, listener), corsFilters, listener),
+    ...withAccessControl(accessControlFor(parsed, rule, listener), earlyFilters, listener),
     ...(rewrite === undefined ? [] : [rewrite]),
     ...headerFilters(rewrites, rule.variables, rewrite !== undefined),
   ];
@@ -105,10 +109,15 @@ function withAccessControl(
   ];
 }
 
-function needsHttps({ settings, schemes }: ParsedIngress, { host, path }: Rule, listener: ListenerContext): boolean {
+/** What wherry.io/https-redirect says. Its route keeps the backend, for visitors who come through a CDN. */
+const ownChoice = ({ settings, ingress }: ParsedIngress, { host }: Rule) =>
+  settings.redirects.isHttpsExplicit ? undefined : httpsRedirectOf(ingress.metadata.annotations, host);
+
+function needsHttps(parsed: ParsedIngress, rule: Rule, listener: ListenerContext): boolean {
+  const [{ settings, schemes }, { host, path }] = [parsed, rule];
   if (listener.isSecure) return false;
   if (!schemes.http) return true;
-  if (isChallengePath(path)) return false;
+  if (isChallengePath(path) || ownChoice(parsed, rule) !== undefined) return false;
   const { https } = settings.redirects;
   return https === "always" || (https === "withTls" && listener.hasCertificate(host));
 }

@@ -1,14 +1,20 @@
 /** Builds an Ingress that routes one hostname to one backend. Shared by the CLI and the web console. */
 import { dnsSubdomainProblems } from "../../kinds/machinery/names.ts";
 import type { Ingress, IngressBackend } from "../../kinds/networking/ingress.ts";
+import { httpsRedirectAnnotation } from "./https_redirect.ts";
 import { type TlsMode, tlsAnnotation } from "./tls_annotation.ts";
 
 /** The certificate source: a CA that Wherry requests a certificate from, or the user's own TLS Secret. */
 export type HostTls = TlsMode | { readonly secretName: string };
 
 export function hostIngress(name: string, host: string, backend: IngressBackend, tls: HostTls | undefined) {
+  const annotations = {
+    ...(typeof tls === "string" && { [tlsAnnotation]: tls }),
+    // The console's own backend always redirects.
+    ...(tls !== undefined && backend.service !== undefined && { [httpsRedirectAnnotation]: "true" }),
+  };
   return {
-    metadata: { name, ...(typeof tls === "string" ? { annotations: { [tlsAnnotation]: tls } } : {}) },
+    metadata: { name, ...(Object.keys(annotations).length > 0 ? { annotations } : {}) },
     spec: {
       rules: [{ host, http: { paths: [{ path: "/", pathType: "Prefix", backend }] } }],
       ...(typeof tls === "object" ? { tls: [{ hosts: [host], secretName: tls.secretName }] } : {}),

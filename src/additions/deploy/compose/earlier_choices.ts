@@ -7,6 +7,7 @@ import { podKind } from "../../../kinds/core/pod.ts";
 import { serviceKind } from "../../../kinds/core/service.ts";
 import { ingressKind } from "../../../kinds/networking/ingress.ts";
 import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
+import { undecidedHttpsHosts } from "../../../wherry_api/networking/https_redirect.ts";
 import type { EarlierChoices } from "../../compose/context.ts";
 import { isAddedDatabase } from "../../compose/databases.ts";
 import type { ServiceInfo } from "../../compose/mounts.ts";
@@ -74,11 +75,12 @@ export async function findEarlierChoices(
   const changesVersion = objects
     .flatMap(containersOf)
     .some(({ name = "", image }) => Object.hasOwn(databaseImages, name) && databaseImages[name] !== image);
-  if (!changesPort && !changesKind && !changesVersion) return undefined;
+  const plainHttpHosts = live.objects.flatMap(({ object }) => undecidedHttpsHosts(object));
+  if (!changesPort && !changesKind && !changesVersion && plainHttpHosts.length === 0) return undefined;
   // A port from --port was no guess, and --no-port asks for one.
   const settings = changesPort ? await readSettings(api, { name, namespace }) : undefined;
   const routes = deployedRoutes.filter(({ isDomain, port }) => !isDomain || port !== settings?.port);
-  return { routes, dataSources, copiedMounts, databaseImages };
+  return { routes, dataSources, copiedMounts, databaseImages, plainHttpHosts };
 }
 
 /** The record lists a removed database for as long as its volume exists. */

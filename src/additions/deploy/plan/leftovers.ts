@@ -23,7 +23,7 @@ export interface Leftovers {
   readonly obsoletePolicies: readonly LiveObject[];
   /** The objects of the scheduled commands that a redeployed Compose service no longer has. */
   readonly obsoleteSchedules: readonly LiveObject[];
-  /** Old versions of the Secrets with the services' variables, and ConfigMaps whose files have moved to Secrets. */
+  /** Old Secrets with services' variables or domains' passwords, and ConfigMaps whose files have moved to Secrets. */
   readonly oldEnvSecrets: readonly LiveObject[];
   /** All other objects that were removed from the files. */
   readonly orphans: readonly LiveObject[];
@@ -56,7 +56,7 @@ export function leftoversOf(comparison: Comparison): Leftovers {
         (recorded.has(targetKey(one)) || /-(published|image-port)$/.test(one.name)) &&
         appliedOrSuperseded.some(({ object }) => selects(one.object, object))
       );
-    const pattern = /^(.+)-routes(-http|-auto|-internal)?$/;
+    const pattern = /^(.+)-routes(-http|-auto|-internal)?(-[0-9a-f]{8})?$/;
     if (!isKind(one, "Ingress") || !pattern.test(one.name)) return false;
     return isGeneratedFor(one.name, pattern) || routesOf(one.object).some((route) => newRoutes.includes(route));
   });
@@ -69,7 +69,8 @@ export function leftoversOf(comparison: Comparison): Leftovers {
   const oldEnvSecrets = projectObjects.filter(
     (one) =>
       one.object.metadata?.labels?.[composeEnvironmentLabel] !== undefined ||
-      (isKind(one, "ConfigMap") && recorded.has(targetKey(one))),
+      (isKind(one, "ConfigMap") && recorded.has(targetKey(one))) ||
+      (isKind(one, "Secret") && recorded.has(targetKey(one)) && /-routes(-\w+){0,2}-users$/.test(one.name)),
   );
   // A user can enable a profile for one command, so its services stay, as in Compose. A source's profiles are fixed.
   const inactiveProfileWorkloads = workloads.filter(

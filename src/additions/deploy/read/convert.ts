@@ -4,10 +4,14 @@ import { checkAnnotation } from "../../../kinds/networking/check_annotation.ts";
 import { fieldOf, listAt } from "../../../lib/record.ts";
 import type { ComposedObject } from "../../compose/context.ts";
 import type { DomainOptions } from "../../compose/domain.ts";
+import { entryText, parseDomainText, withService } from "../../compose/domain_text.ts";
 import { type ConversionOptions, type ConvertedProject, projectToObjects } from "../../compose/objects.ts";
 import type { Project } from "../../compose/project.ts";
 import { withSchedules } from "../../compose/schedules.ts";
-import type { ConversionSettings } from "../settings/schema.ts";
+import { externalPortsOf } from "../record/exposure.ts";
+import { hostsOf } from "../settings/domains.ts";
+import { type ConversionSettings, isSet, settingRules } from "../settings/schema.ts";
+import { withDomainSettings } from "./domain_ingresses.ts";
 
 export interface ConvertedApp extends ConvertedProject {
   /** The names of the variables that no Compose file and no service uses. */
@@ -24,11 +28,16 @@ export async function convertApp(
 ): Promise<ConvertedApp> {
   const { variables = {}, probe, extendsDotEnv } = settings;
   const addedToDotEnv = extendsDotEnv && Object.keys(variables).length > 0 ? variables : undefined;
+  const domainOptions = domainOptionsOf(settings, project);
   const converted = await projectToObjects({ ...withSchedules(project, settings.schedules), addedToDotEnv }, effects, {
     ...options,
-    ...domainOptionsOf(settings, project),
+    ...domainOptions,
   });
-  const hasIdleProbe = probe && !converted.objects.some(isIngress);
+  const idleHosts = hostsOf(settings).filter((host) => !hostsOf(domainOptions).includes(host));
+  const objects = withDomainSettings(converted.objects, settings, {
+    plainHttpHosts: options.earlier?.plainHttpHosts ?? [],
+    isInactive: (host) => idleHosts.includes(host) || JSON.stringify(project.inactiveServices ?? {}).includes(host),
+  });
   const dotEnvReaders = Object.keys(project.services).filter((service) =>
     listAt(project.services[service], "env_file").some((file) => fieldOf(file, "path") === `${project.directory}/.env`),
   );
@@ -37,8 +46,8 @@ export async function convertApp(
     dotEnvReaders.length > 0 && converted.services.some(({ fromEnvFiles }) => fromEnvFiles?.includes(name));
   return {
     ...converted,
-    objects: converted.objects.map((object) => (probe && isIngress(object) ? withProbe(object, probe) : object)),
-    notes: [...converted.notes, ...(hasIdleProbe ? ["--probe has no effect until the app has a domain"] : [])],
+    objects: objects.map((object) => (probe && isIngress(object) ? withProbe(object, probe) : object)),
+    notes: [...converted.notes, ...domainNotes(settings, converted, idleHosts)],
     readsDotEnv: dotEnvReaders.length > 0,
     unusedVariables: Object.keys(variables).filter(
       (name) => variables[name] && !isInDotEnv(name) && !isUsed(project, converted, name),
@@ -46,11 +55,35 @@ export async function convertApp(
   };
 }
 
-/** A domain whose service belongs to a disabled profile is left out. */
+/** Leaves out the domains whose service belongs to a disabled profile. */
 function domainOptionsOf(settings: ConversionSettings, { inactiveServices = {} }: Project): DomainOptions {
-  const { host, hostService, port, tls } = settings;
-  if (!host || (hostService !== undefined && hostService in inactiveServices)) return {};
-  return { host: hostService === undefined || host.includes("=") ? host : `${hostService}=${host}`, port, tls };
+  const { host, hostService, port, tls, domains = {} } = settings;
+  const isActive = (service = hostService) => service === undefined || !Object.hasOwn(inactiveServices, service);
+  const active = Object.entries(domains).filter((entry) => isActive(parseDomainText(entryText(entry)).service));
+  const main = host && isActive() ? { host: withService(host, hostService), port } : {};
+  return { ...main, tls, domains: Object.fromEntries(active) };
+}
+
+/** The settings that apply to domains, also to those of labels, and that wait if there is none. */
+const routeSettings = ["probe", "passwords", "allowFrom", "httpsRedirect"] as const;
+
+function domainNotes(
+  settings: ConversionSettings,
+  { objects }: ConvertedProject,
+  idleHosts: readonly string[],
+): string[] {
+  const notes = idleHosts.map((host) => `${host} is not served until the profile of its service is enabled`);
+  if (!objects.some(isIngress))
+    return [
+      ...notes,
+      ...routeSettings.flatMap((name) =>
+        isSet(settings[name]) ? `${settingRules[name].flag} has no effect until the app has a domain` : [],
+      ),
+    ];
+  const ports = objects.flatMap(externalPortsOf).filter((port) => !port.startsWith("127."));
+  return ports.length > 0 && (isSet(settings.passwords) || isSet(settings.allowFrom))
+    ? [...notes, `a password or an allow-list protects only domains, not the published ports ${ports.join(", ")}`]
+    : notes;
 }
 
 const isIngress = ({ kind }: ComposedObject) => kind === "Ingress";

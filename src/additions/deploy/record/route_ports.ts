@@ -13,7 +13,7 @@ export function routePortsOf(objects: readonly AnyObject[]): RoutePort[] {
   const findService = (name: unknown) =>
     objects.find(({ kind, metadata }) => kind === "Service" && metadata?.name === name);
   const paths = objects
-    .filter(({ kind, metadata }) => kind === "Ingress" && /-routes(-\w+)?$/.test(metadata?.name ?? ""))
+    .filter(({ kind, metadata }) => kind === "Ingress" && /-routes(-\w+){0,2}$/.test(metadata?.name ?? ""))
     .flatMap((ingress) => listAt(ingress, "spec", "rules"))
     .flatMap((rule) => listAt(rule, "http", "paths").map((path) => ({ host: fieldOf(rule, "host"), path })));
   return paths.flatMap(({ host, path }): RoutePort[] => {

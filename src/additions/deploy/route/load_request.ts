@@ -4,6 +4,7 @@ import type { RestClient } from "../../../client/rest/api_connection.ts";
 import { findObject } from "../../../client/rest/object.ts";
 import type { BuiltImages } from "../../compose/context.ts";
 import { databasesOf, passwordVariables } from "../../compose/databases.ts";
+import { withService } from "../../compose/domain_text.ts";
 import { treeBuildFiles } from "../builds/build_files.ts";
 import { type Bundle, resolveBundle } from "../bundle.ts";
 import { findProjectNamespace } from "../compose/project_namespace.ts";
@@ -135,9 +136,10 @@ export async function loadRequest(
       result.isDockerfileApp && !isCommand ? await withPreviouslyUsedVariables(api, resolved.bundle) : resolved.bundle;
     const { domain, isDockerfileApp, unusedVariables = [] } = result;
     // The hostname stays with its service if the files are edited later.
+    const mainService = domain?.service ?? definition.settings.hostService;
     const isPinned = isDockerfileApp || definition.keptImages !== undefined;
-    const host = domain && !isPinned ? `${domain.service}=${domain.host}` : request.host;
-    const toSave = { ...definition.settings, host, hostService: domain?.service ?? definition.settings.hostService };
+    const host = request.host && !isPinned ? withService(request.host, mainService) : request.host;
+    const toSave = { ...definition.settings, host, hostService: mainService };
     const isNew = (variable: string) => variable in variables && variables[variable] !== before?.variables?.[variable];
     const replacedByDotEnv = isCommand || definition.keptImages ? [] : replacedVariables(result, variables, before);
     const skipsNamespace = request.saved && bundle.manifests.some(({ kind }) => kind.kind === "Namespace");

@@ -7,8 +7,10 @@ import { z } from "zod";
 import { checkValueProblem } from "../../../kinds/networking/check_annotation.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
 import { tlsModes } from "../../../wherry_api/networking/tls_annotation.ts";
+import { parseDomainText } from "../../compose/domain_text.ts";
 import { DeployError } from "../context.ts";
 import { commandsProblem, databasesProblem } from "./added_services.ts";
+import { domainSettingsProblem, withDomainEdits } from "./domains.ts";
 import { volumeText } from "./volume_text.ts";
 
 const Text = z.string().max(1024);
@@ -16,12 +18,18 @@ const Values = z.record(Text, z.string());
 
 export const AppSettings = z
   .object({
-    /** "HOSTNAME", or "SERVICE=HOSTNAME". The Compose converter validates it. */
+    /** The main domain, as "HOSTNAME" or "SERVICE:PORT=HOSTNAME". The Compose converter validates it. */
     host: Text,
     /** The port on which the app listens (default: from EXPOSE). */
     port: z.number().refine((port) => Number.isInteger(port) && port >= 1 && port <= 65_535, "must be 1 to 65535"),
-    /** How `host` gets its certificate (default: auto). */
+    /** How the domains get their certificates (default: auto). */
     tls: z.enum(tlsModes),
+    /** The other domains. DESIGN.md describes this and the next four settings. */
+    domains: Values,
+    redirects: Values,
+    passwords: Values,
+    allowFrom: Values,
+    httpsRedirect: z.enum(["on", "off"]),
     /** The path that is requested to check the app's domains, or "off". */
     probe: Text,
     profiles: z.array(Text).max(100),
@@ -124,9 +132,17 @@ export const settingRules: Readonly<Record<SettingName, Rule>> = {
   port: {
     flag: "--port",
     whyIneffective: ({ host }, kind) =>
-      !host && kind !== "dockerfile" && `${needsDomain}, or publish the port in the Compose file`,
+      kind !== "dockerfile" &&
+      (host
+        ? parseDomainText(host).port !== undefined && `has no effect, because ${host} names its port: give one of them`
+        : `${needsDomain}, or publish the port in the Compose file`),
   },
   tls: { flag: "--tls", whyIneffective: ({ host }) => !host && needsDomain },
+  domains: { flag: "--host", whyIneffective: ({ host }) => !host && "needs a main domain: set host too" },
+  redirects: { flag: "--redirect" },
+  passwords: { flag: "--password" },
+  allowFrom: { flag: "--allow-from" },
+  httpsRedirect: { flag: "--https-redirect" },
   probe: { flag: "--probe", whyIneffective: ({ host }, kind) => !host && kind === "dockerfile" && needsDomain },
   profiles: { flag: "--profile", whyIneffective: (_, kind) => kind === "dockerfile" && "needs a Compose file" },
   variables: { flag: "--env" },
@@ -162,9 +178,10 @@ const isMap = (value: unknown): value is Readonly<Record<string, string | null>>
 
 /**
  * Applies a change to an app's settings. `before` is undefined for a new app. A kept setting that has lost its purpose,
- * such as the TLS mode of a removed domain, is dropped. One that `change` sets is left for `checkSettings` to reject.
+ * such as the TLS mode of a removed domain, is dropped. One that the change sets is left for `checkSettings` to reject.
  */
-export function mergeSettings(before: Settings | undefined, change: SettingsChange, kind: AppKind): Settings {
+export function mergeSettings(before: Settings | undefined, requested: SettingsChange, kind: AppKind): Settings {
+  const change: SettingsChange = { ...requested, ...withDomainEdits(before ?? {}, requested, kind === "dockerfile") };
   const mergedValue = (name: SettingName) => {
     const [earlier, value] = [before?.[name], change[name]];
     if (!isMap(value)) return value === undefined ? earlier : (value ?? undefined);
@@ -220,5 +237,5 @@ function settingsProblem(settings: Settings, kind: AppKind): string | undefined 
     return `--port ${port} contradicts the variable PORT, which is ${JSON.stringify(givenPort)}. Give both the same value, or remove the variable with -e PORT-`;
   if (Buffer.byteLength(JSON.stringify([variables, buildArgs])) > maxVariableBytes)
     return `the variables are larger than ${maxVariableBytes / 1024} KiB. Put large values in a file or a Secret`;
-  return databasesProblem(settings) ?? commandsProblem(settings, kind === "compose");
+  return domainSettingsProblem(settings) ?? databasesProblem(settings) ?? commandsProblem(settings, kind === "compose");
 }

@@ -32,19 +32,22 @@ const firstEventTimeoutMs = 45_000;
 export interface CertificateInput {
   readonly ingress: Observed<Ingress>;
   readonly host: string;
+  /** Hosts of other Ingresses that may share the Secret, and therefore the events. */
+  readonly siblingHosts?: readonly string[];
   readonly nowMs: number;
   readonly events: readonly Observed<Event>[];
   /** Null if the Secret does not exist. Undefined if the user may not read it. */
   readonly secret: DeepReadonly<ObjectMeta> | null | undefined;
 }
 
-export function certificateStatus({ ingress, host, events, secret, nowMs }: CertificateInput): CertificateStatus {
+export function certificateStatus(input: CertificateInput): CertificateStatus {
+  const { ingress, host, siblingHosts = [], events, secret, nowMs } = input;
   const secretName = tlsSecretName(ingress, host);
   if (secretName === undefined) return { state: "none" };
   const { uid, annotations = {}, creationTimestamp } = ingress.metadata;
   // How Wherry issues the certificate. Undefined if the user or cert-manager provides the Secret.
   const issuerMode = annotations[tlsAnnotation];
-  const otherHosts = (ingress.spec.rules ?? []).flatMap((rule) => (rule.host && rule.host !== host ? rule.host : []));
+  const otherHosts = [...(ingress.spec.rules ?? []).flatMap((rule) => rule.host || []), ...siblingHosts];
   const isAboutHost = ({ message = "" }: Observed<Event>) =>
     mentions(message, host) || !otherHosts.some((other) => mentions(message, other));
   const failureReasons = issuerMode === undefined ? secretFailureReasons : issuanceFailureReasons;

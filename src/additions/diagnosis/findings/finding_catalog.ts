@@ -41,6 +41,7 @@ const apps = {
   PodFails: withoutAlert("medium", "A pod is failing. It appears in JSON, and if the apps could not be checked", whyCommand),
   PodsFail: withoutAlert("medium", "More than five pods are failing", "`wherry status --watch`"),
   ServiceWithoutEndpoints: withoutAlert("medium", "A published Service selects no pod", "Correct its selector"),
+  PlainHttp: withoutAlert("low", "A domain has a certificate from Wherry, but [does not redirect HTTP to HTTPS](../guides/domains.md#https)", "Run the command that it shows"),
   RouteClosed: withoutAlert("high", "An Ingress is [closed](ingress-annotations.md#closed-routes)", "Change its annotations"),
   AppsNotChecked: withoutAlert("low", "The apps could not be read", "`wherry auth can-i --list`"),
   SourceFails: withAlert("medium", "A [Git source](../guides/git-sources.md#states) cannot be read, or its commit cannot be built or applied", showSourceCommand),

@@ -10,6 +10,7 @@ import {
 import { dockerHeapFindings } from "../../../additions/diagnosis/findings/docker_heap.ts";
 import { isPodFinding } from "../../../additions/diagnosis/findings/health_findings.ts";
 import { hostFindings } from "../../../additions/diagnosis/findings/host_findings.ts";
+import { plainHttpFindings } from "../../../additions/diagnosis/findings/plain_http_findings.ts";
 import { firewallFindings, preflightFindings, rangeFindings } from "../../../additions/diagnosis/findings/preflight.ts";
 import { sourceFindings } from "../../../additions/diagnosis/findings/source_findings.ts";
 import { findLocalNode } from "../../../additions/installation/local_node.ts";
@@ -81,6 +82,7 @@ export function define(cli: Cli) {
         // forecasts that a disk will fill up ("DiskFills").
         ...diskFindings.filter(({ id }) => id === "DiskFills" || hostInfo === undefined),
         ...closedRouteFindings(closedRoutes),
+        ...plainHttpFindings(appsReport?.ingresses ?? []),
         ...buildxFindings(hostInfo?.hasBuildx),
         ...sourceFindings(sources, agent === undefined ? hostInfo?.hasGit : undefined),
       ]);

@@ -223,7 +223,7 @@ describe("run and expose", () => {
     expect(err).toContain("CertificateMade: for shop.example.com");
     const backend = { service: { name: "web", port: { number: 8080 } } };
     expect(requests.find(({ method }) => method === "POST")?.body).toMatchObject({
-      metadata: { name: "web", annotations: { "wherry.io/tls": "auto" } },
+      metadata: { name: "web", annotations: { "wherry.io/tls": "auto", "wherry.io/https-redirect": "true" } },
       spec: { rules: [{ host: "shop.example.com", http: { paths: [{ path: "/", pathType: "Prefix", backend }] } }] },
     });
     expect((await wherry(["expose", "deployment", "web", "--tls=auto"], { respond })).code).toBe(2);
@@ -263,7 +263,10 @@ describe("run and expose", () => {
       expect([code, out]).toEqual([0, "ingress.networking.k8s.io/web configured\n"]);
       expect(err).toContain("CertificateMade: now");
       expect(requests.find(({ method }) => method === "PATCH")?.body).toEqual({
-        metadata: { resourceVersion: "7", annotations: { "wherry.io/tls": "internal" } },
+        metadata: {
+          resourceVersion: "7",
+          annotations: { "wherry.io/tls": "internal", "wherry.io/https-redirect": "true" },
+        },
       });
     }
     const again = await expose("web --host=a.test --tls=auto", {}, { "wherry.io/tls": "auto" });

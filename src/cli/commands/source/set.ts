@@ -1,6 +1,8 @@
 import type { Cli } from "../../cli.ts";
+import { domainChangeNotes } from "../../domain_flags.ts";
 import { UsageError } from "../../errors.ts";
-import { callSourceApiAndConfirm, waitAndReportSync } from "../../sources/source_api.ts";
+import { callSourceApi, callSourceApiAndConfirm, waitAndReportSync } from "../../sources/source_api.ts";
+import { printableLines } from "../../sources/source_details.ts";
 import { commandWithSettingFlags, settingsFromFlags } from "../../sources/source_flags.ts";
 
 /**
@@ -32,7 +34,10 @@ export function define(cli: Cli) {
       const change = { ...(await settingsFromFlags(cli, flags)), url, keepCredentials, takeOver };
       if (Object.values(change).every((value) => value === undefined))
         throw new UsageError("nothing to change: give at least one setting, such as --ref");
+      const before = (change.host ?? change.domains) && (await callSourceApi(cli, "GET", [name]));
       const source = await callSourceApiAndConfirm(cli, "PATCH", [name], change);
+      for (const note of before ? domainChangeNotes(before.spec, source.spec, change) : [])
+        await cli.warn(printableLines(note));
       if (flags.output === undefined) await cli.print(`source/${name} configured`);
       // A commit that is waiting for approval normally makes this command fail. Tolerate it if the changed settings do
       // not affect what is deployed.

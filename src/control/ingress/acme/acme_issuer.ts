@@ -73,6 +73,8 @@ export class AcmeIssuer {
    * orders for a host.
    */
   readonly #hostsInFlight = new Set<string>();
+  /** The hosts whose addresses may or may not lead to the cluster, as of their last check. */
+  readonly #unprovenHosts = new Set<string>();
   #noIngressNodesSinceMs: number | undefined;
 
   constructor(
@@ -170,7 +172,7 @@ export class AcmeIssuer {
     isSameCa: boolean,
   ): Promise<number> {
     const { clock } = this.#context;
-    const { records, problems } = await this.#checkDns(spec, current);
+    const { records, problems } = await this.#checkDns(spec);
     const backoffs = await this.#store.backoffs();
     let waitMs = problems.length > 0 ? dnsRecheckMs : eventRepeatMs;
     const isBackingOff = (key: string): boolean => {
@@ -216,23 +218,21 @@ export class AcmeIssuer {
    * Resolves the hosts. Hosts that point to the cluster are returned in `records`, with their addresses. All other
    * hosts are returned in `problems`.
    */
-  async #checkDns(spec: CertificateSpec, current: ServedCertificate | undefined) {
+  async #checkDns(spec: CertificateSpec) {
     const nodeAddresses = [...new Set(this.#challenges.nodes().flatMap(({ allAddresses }) => allAddresses))].sort();
     const records = new Map<string, readonly string[]>();
     const problems: HostProblem[] = [];
+    const unproven = this.#unprovenHosts;
     const routeProblem = async (host: string, addresses: readonly string[]) => {
+      unproven.delete(host);
       const foreign = foreignAddresses(addresses, nodeAddresses);
       if (foreign.length === 0) return undefined;
       const destination = await destinationOf(this.#challenges, host, foreign);
-      // Without proof, a first order is not worth the back-off that follows a refusal, unless the owner asks for it.
-      const isWorthTrying = matchesHost(current?.names ?? [], host) || retryTokens(spec).length > 0;
-      if (destination === "unknown" && isWorthTrying) return undefined;
-      // The CA follows a CDN's redirect to HTTPS, and the challenge is served there too.
-      if (destination === "cluster" || destination === "redirect") return undefined;
-      const problem = `${host} resolves to ${foreign.join(", ")}, but this cluster is at ${nodeAddresses.join(", ")}: change its A record`;
-      return destination === "unknown"
-        ? `${problem}. If a proxy there forwards port 80 to this cluster, set the annotation ${tlsRetryAnnotation} on the Ingress`
-        : problem;
+      // The CA may reach an address that this node cannot, such as its own floating address. It also follows a CDN's
+      // redirect to HTTPS, and the challenge is served there too.
+      if (destination === "unknown") unproven.add(host);
+      if (destination !== "otherServer") return undefined;
+      return `${host} resolves to ${foreign.join(", ")}, but this cluster is at ${nodeAddresses.join(", ")}: change its A record`;
     };
     const check = async (host: string) => {
       const addressesOrError = host.startsWith("*.") ? [] : await this.#options.resolveHost(host).catch(describeError);
@@ -329,8 +329,9 @@ export class AcmeIssuer {
     );
   }
 
+  /** An unproven host has its own back-off, so that correcting its DNS record takes effect at once. */
   #hostBackoffKey(host: string): string {
-    return `${this.#options.directoryUrl} host ${host}`;
+    return `${this.#options.directoryUrl} host ${host}${this.#unprovenHosts.has(host) ? " unproven" : ""}`;
   }
 
   /**

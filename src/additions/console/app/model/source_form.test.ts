@@ -1,4 +1,5 @@
 import { expect, test } from "bun:test";
+import { domainFormOf, domainOf } from "./deploy/domain_form.ts";
 import { changedFieldsOf, emptyForm, newSourceOf, parseVariables, type SourceForm } from "./source_form.ts";
 
 test("variables are read like a .env file, and a malformed line is reported without its content", () => {
@@ -37,8 +38,30 @@ test("an update removes a database or a command only if the user has deleted it"
   const stored = { ...emptyForm, databases: "postgres, redis:7", releaseCommand: "a", schedules: "a=@daily a" };
   expect(changedFieldsOf({ ...stored, ref: "v2" }, stored)).toEqual({ ref: "v2" });
   expect(changedFieldsOf({ ...stored, databases: "postgres", releaseCommand: "", schedules: "" }, stored)).toEqual({
-    databases: { postgres: "", redis: null },
+    databases: { redis: null },
     releaseCommand: null,
     schedules: { a: null },
+  });
+});
+
+test("the form keeps every setting of the domains, and does not send a saved password again", () => {
+  const settings = {
+    host: "web=a.test",
+    tls: "auto",
+    domains: { "b.test": "api:81" },
+    httpsRedirect: "off",
+    ...{ redirects: { "www.test": "a.test" }, allowFrom: { "*": "::1,::2", "b.test": "::3" } },
+    passwords: { "*": "ann:\nbob:" },
+  } as const;
+  const stored = { ...emptyForm, ...domainFormOf(settings) };
+  expect(domainOf(stored)).toEqual(settings);
+  const passwords = [...stored.passwords, { host: "b.test", user: "cy", hash: "h" }];
+  expect(changedFieldsOf({ ...stored, passwords, redirects: "" }, stored)).toEqual({
+    passwords: { "b.test": "cy:h" },
+    redirects: { "www.test": null },
+  });
+  expect(changedFieldsOf({ ...stored, host: "" }, stored)).toEqual({
+    host: "api:81=b.test",
+    domains: { "b.test": null },
   });
 });

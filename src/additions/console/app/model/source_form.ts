@@ -92,6 +92,17 @@ function settingsOf(form: SourceForm) {
   };
 }
 
+const mapSettings = [
+  "buildArgs",
+  "volumes",
+  "databases",
+  "schedules",
+  "domains",
+  "redirects",
+  "passwords",
+  "allowFrom",
+] as const;
+
 /**
  * Builds an update with only the fields that differ from `initial`, because another client may have changed the source
  * while the form was open.
@@ -100,13 +111,24 @@ export function changedFieldsOf(form: SourceForm, initial: SourceForm): SourceCh
   // In an update, null removes a setting.
   const withNulls = (values: SourceForm) => {
     const settings = settingsOf(values);
-    const entries = (key: "buildArgs" | "volumes" | "databases" | "schedules") => ({
-      ...Object.fromEntries(Object.keys(domainOf(initial)[key] ?? {}).map((name) => [name, null])),
-      ...settings[key],
-    });
-    const removed = { host: null, port: null, probe: null, buildContext: null, target: null, releaseCommand: null };
-    const added = { databases: entries("databases"), schedules: entries("schedules") };
-    return { ...removed, ...settings, ...added, buildArgs: entries("buildArgs"), volumes: entries("volumes") };
+    // Only edited entries are sent, because the form lacks the hashes of saved passwords.
+    const entries = (key: (typeof mapSettings)[number]) => {
+      const before = domainOf(initial)[key] ?? {};
+      return editedFields<Record<string, string | null>>(before, {
+        ...Object.fromEntries(Object.keys(before).map((name) => [name, null])),
+        ...settings[key],
+      });
+    };
+    const removed = {
+      host: null,
+      port: null,
+      httpsRedirect: null,
+      probe: null,
+      buildContext: null,
+      target: null,
+      releaseCommand: null,
+    };
+    return { ...removed, ...settings, ...Object.fromEntries(mapSettings.map((key) => [key, entries(key)])) };
   };
   const change = editedFields(withNulls(initial), withNulls(form));
   return change.url === undefined ? change : { ...change, keepCredentials: form.keepCredentials };

@@ -66,14 +66,12 @@ function ingressHazards(comparison: Comparison): Hazard[] {
       );
       if (removedRestrictions.length === 0 || route === undefined) return [];
       const message = `${route} would stay reachable without the restriction of the Ingress ${old.name} (${removedRestrictions.join(", ")})`;
-      return [
-        hazard(
-          "restriction",
-          ["ingress", manifest.name],
-          message,
-          `Add those annotations to the Ingress ${manifest.name}`,
-        ),
-      ];
+      const isFromSettings =
+        comparison.bundle.project !== undefined && accessRestrictionTypes(manualAnnotationsOf(old.object)).length === 0;
+      const remedy = isFromSettings
+        ? "To stay protected, keep the domain's password and allow-list"
+        : `Add those annotations to the Ingress ${manifest.name}`;
+      return [hazard("restriction", ["ingress", manifest.name], message, remedy)];
     }),
   );
 }

@@ -9,7 +9,7 @@ import { encodeUnprintable } from "../routing/request_path.ts";
 import type { Match } from "../routing/route_table.ts";
 import { corsOutcome } from "./cors.ts";
 import { rewriteTarget } from "./path_change.ts";
-import { redirectResponse } from "./redirect.ts";
+import { mayHaveUsedHttps, redirectResponse } from "./redirect.ts";
 
 const isAccessFilter = (filter: HttpFilter): filter is HttpAccessFilter => accessFilterTypes.includes(filter.type);
 
@@ -67,6 +67,7 @@ export class RequestPlan {
         this.responseChanges.push(filter.change);
         break;
       case "redirect":
+        if (filter.onlyIfPlainHttp && mayHaveUsedHttps(request.headers)) break;
         this.response = redirectResponse(filter, request, client.publicListener, match);
         break;
       case "rewrite":

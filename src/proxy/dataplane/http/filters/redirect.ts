@@ -1,6 +1,7 @@
 import type { HttpFilter } from "../../../../ingress/http_state.ts";
 import type { LocalResponse } from "../error_pages.ts";
 import type { ClientRequest, PublicListener } from "../interfaces.ts";
+import type { Headers } from "../messages/fields.ts";
 import type { Match } from "../routing/route_table.ts";
 import { rewriteTarget } from "./path_change.ts";
 
@@ -25,4 +26,20 @@ export function redirectResponse(
     headers: ["location", `${scheme}://${redirect.host ?? request.host}${portSuffix}${target}`],
     body: "",
   };
+}
+
+const schemeHeaders = ["x-forwarded-proto", "forwarded", "cf-visitor", "cloudfront-forwarded-proto"];
+const proxyHeaders = ["via", "cdn-loop", "x-forwarded-for", "forwarded"];
+
+/**
+ * Whether the request came through a proxy that reports HTTPS, or reports no scheme. Redirecting it could loop. The
+ * proxy need not be trusted, because a client that forges these headers only loses its own redirect.
+ */
+export function mayHaveUsedHttps(headers: Headers): boolean {
+  const valuesOf = (names: readonly string[]) =>
+    headers.filter((_, at) => at % 2 === 1 && names.includes(headers[at - 1] ?? ""));
+  const schemes = valuesOf(schemeHeaders)
+    .join()
+    .match(/\b(http|ws)s?\b/gi);
+  return schemes === null ? valuesOf(proxyHeaders).length > 0 : /https|wss/i.test(schemes.join());
 }

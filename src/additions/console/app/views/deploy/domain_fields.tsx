@@ -1,5 +1,6 @@
 import type { DomainForm } from "../../model/deploy/domain_form.ts";
 import { Field } from "../../ui/index.ts";
+import { DomainOptions } from "./domain_options.tsx";
 import { plainTextInputProps } from "./preview_button.tsx";
 import { strings } from "./strings.ts";
 
@@ -22,71 +23,76 @@ export function DomainFields({ values, onChange, isDockerfileApp }: DomainFields
   // A field with a value stays visible, so that the user can clear it.
   const hasBuildValues = [values.buildArgs, values.buildContext, values.target, values.volumes].some(Boolean);
   return (
-    <div class="fields">
-      <Field label={texts.host} hint={texts.hostHint}>
-        <input
-          {...plainTextInputProps}
-          inputMode="url"
-          placeholder="shop.example.com"
-          value={values.host}
-          onInput={({ currentTarget }) => onChange({ host: currentTarget.value })}
-        />
-      </Field>
-      <Field label={texts.port} hint={texts.portHint}>
-        <input
-          type="number"
-          min={1}
-          max={65_535}
-          placeholder={texts.automatic}
-          value={values.port}
-          onInput={({ currentTarget }) => onChange({ port: currentTarget.value })}
-        />
-      </Field>
-      <Field label={strings.image.tls}>
-        <select
-          value={values.tls}
-          onChange={({ currentTarget }) => onChange({ tls: currentTarget.value === "internal" ? "internal" : "auto" })}
-        >
-          <option value="auto">{strings.image.tlsModes.auto}</option>
-          <option value="internal">{strings.image.tlsModes.internal}</option>
-        </select>
-      </Field>
-      <Field label={texts.probe} hint={texts.probeHint}>
-        <input {...textProps("probe")} placeholder="/" />
-      </Field>
-      {(isDockerfileApp || Boolean(values.databases || values.releaseCommand)) && (
-        <>
-          <Field label={texts.databases} hint={texts.databasesHint}>
-            <input {...textProps("databases")} />
-          </Field>
-          <Field label={texts.releaseCommand} hint={texts.releaseCommandHint}>
-            <textarea {...textProps("releaseCommand")} rows={2} />
-          </Field>
-        </>
-      )}
-      <Field label={texts.schedules} hint={texts.schedulesHint}>
-        <textarea
-          {...textProps("schedules")}
-          rows={2}
-          placeholder={`${isDockerfileApp ? "" : "web/"}cleanup=0 3 * * * ./cleanup`}
-        />
-      </Field>
-      {(isDockerfileApp || hasBuildValues) && (
-        <>
-          <Field label={texts.buildContext} hint={texts.buildContextHint}>
-            <input {...textProps("buildContext")} />
-          </Field>
-          <Field label={texts.target} hint={texts.targetHint}>
-            <input {...textProps("target")} />
-          </Field>
-          <Field label={texts.buildArgs} hint={texts.buildArgsHint}>
-            <textarea {...textProps("buildArgs")} rows={2} placeholder="NAME=value" />
-          </Field>
-          <Field label={texts.volumes} hint={texts.volumesHint}>
-            <textarea {...textProps("volumes")} rows={2} placeholder="data:/var/lib/app" />
-          </Field>
-        </>
-      )}
-    </div>
+    <>
+      <div class="fields">
+        <Field label={texts.host} hint={texts.hostHint}>
+          <input
+            {...plainTextInputProps}
+            inputMode="url"
+            placeholder="shop.example.com"
+            value={values.host}
+            onInput={({ currentTarget }) => onChange({ host: currentTarget.value })}
+          />
+        </Field>
+        <Field label={texts.port} hint={texts.portHint}>
+          <input
+            type="number"
+            min={1}
+            max={65_535}
+            placeholder={texts.automatic}
+            value={values.port}
+            onInput={({ currentTarget }) => onChange({ port: currentTarget.value })}
+          />
+        </Field>
+        <Field label={strings.image.tls}>
+          <select
+            value={values.tls}
+            onChange={({ currentTarget }) =>
+              onChange({ tls: currentTarget.value === "internal" ? "internal" : "auto" })
+            }
+          >
+            <option value="auto">{strings.image.tlsModes.auto}</option>
+            <option value="internal">{strings.image.tlsModes.internal}</option>
+          </select>
+        </Field>
+        <Field label={texts.probe} hint={texts.probeHint}>
+          <input {...textProps("probe")} placeholder="/" />
+        </Field>
+        {(isDockerfileApp || Boolean(values.databases || values.releaseCommand)) && (
+          <>
+            <Field label={texts.databases} hint={texts.databasesHint}>
+              <input {...textProps("databases")} />
+            </Field>
+            <Field label={texts.releaseCommand} hint={texts.releaseCommandHint}>
+              <textarea {...textProps("releaseCommand")} rows={2} />
+            </Field>
+          </>
+        )}
+        <Field label={texts.schedules} hint={texts.schedulesHint}>
+          <textarea
+            {...textProps("schedules")}
+            rows={2}
+            placeholder={`${isDockerfileApp ? "" : "web/"}cleanup=0 3 * * * ./cleanup`}
+          />
+        </Field>
+        {(isDockerfileApp || hasBuildValues) && (
+          <>
+            <Field label={texts.buildContext} hint={texts.buildContextHint}>
+              <input {...textProps("buildContext")} />
+            </Field>
+            <Field label={texts.target} hint={texts.targetHint}>
+              <input {...textProps("target")} />
+            </Field>
+            <Field label={texts.buildArgs} hint={texts.buildArgsHint}>
+              <textarea {...textProps("buildArgs")} rows={2} placeholder="NAME=value" />
+            </Field>
+            <Field label={texts.volumes} hint={texts.volumesHint}>
+              <textarea {...textProps("volumes")} rows={2} placeholder="data:/var/lib/app" />
+            </Field>
+          </>
+        )}
+      </div>
+      <DomainOptions values={values} onChange={onChange} />
+    </>
   );
 }

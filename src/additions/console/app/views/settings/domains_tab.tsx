@@ -17,7 +17,7 @@ import { tlsSecretSelector } from "../../../../diagnosis/causes/ingress_causes.t
 import { wherryCommand } from "../../../../diagnosis/command_text.ts";
 import { applyChange, fetchJson } from "../../api.ts";
 import { Card, Command, Failure, TableHead } from "../../components.tsx";
-import { useLiveObjects } from "../../hooks.ts";
+import { linkTo, useLiveObjects } from "../../hooks.ts";
 import type { App } from "../../model/apps.ts";
 import { pathOf } from "../../model/paths.ts";
 import { type Domain, domainsOf, withoutDomain } from "../../model/settings/domains.ts";
@@ -47,13 +47,14 @@ export function DomainsTab({ app, cluster, nowMs }: AppTabProps) {
   );
   const managers = useManagers(app);
   const { run, failure } = useAction();
+  const siblingHosts = domainsOf(app).map(({ host }) => host);
   const domains = domainsOf(app).map((domain) => {
     const name = tlsSecretName(domain.ingress, domain.host);
     // `secret` is null if the Secret does not exist, and undefined if the Secrets have not been loaded.
     const secret = secrets.loaded
       ? (secrets.items.find(({ metadata }) => metadata.name === name)?.metadata ?? null)
       : undefined;
-    return { ...domain, status: certificateStatus({ ...domain, events: events.items, secret, nowMs }) };
+    return { ...domain, status: certificateStatus({ ...domain, siblingHosts, events: events.items, secret, nowMs }) };
   });
   const retryIssuance = ({ ingress }: Domain) =>
     mergePatch(ingressPath(ingress), { metadata: { annotations: { [tlsRetryAnnotation]: `${Date.now()}` } } });
@@ -102,6 +103,11 @@ export function DomainsTab({ app, cluster, nowMs }: AppTabProps) {
           </>
         )}
       </Card>
+      {managers.project !== undefined && (
+        <Notice tone="info">
+          {texts.projectHint} <a href={linkTo("project", app.namespace, managers.project)}>{managers.project}</a>.
+        </Notice>
+      )}
       <AddDomain
         key={app.uid}
         app={app}

@@ -136,6 +136,8 @@ export const strings = {
       none: "Traffic is not encrypted.",
     },
     dnsRecord: (address: string) => `${address.includes(":") ? "AAAA" : "A"} ${address}`,
+    projectHint:
+      "A domain that you add below is separate: it is not in releases, and gets no password or allow-list. For those and for redirects, edit the project",
     noAddress: "No node serves it yet",
     dnsHint: "Create the record at your DNS provider. If the cluster is behind NAT, use its public address.",
     trustCaHint: "To trust the cluster's CA, install the certificate that this command prints:",

@@ -11,7 +11,7 @@ import { strings } from "./strings.ts";
 
 const checkboxKeys = ["prune", "autoRollback", "buildsNamedImages"] as const;
 
-type TextKey = Exclude<keyof SourceForm, (typeof checkboxKeys)[number] | "keepCredentials">;
+type TextKey = Exclude<keyof SourceForm, (typeof checkboxKeys)[number] | "keepCredentials" | "passwords">;
 
 /** The form's state. A field that the user has not edited shows the current value from `stored`. */
 export function useSourceForm(stored: SourceForm) {

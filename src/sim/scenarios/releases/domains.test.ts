@@ -1,0 +1,73 @@
+/** Tests an app's domains and their settings across deploys, rollbacks and entry points. */
+import { expect } from "bun:test";
+import { plainHttpFindings } from "../../../additions/diagnosis/findings/plain_http_findings.ts";
+import { composeFile, projectDir, savedRequest, scenario, service } from "../shop.test_support.ts";
+
+const files = composeFile(service("web", { expose: [80] }), service("api", { expose: [80] }));
+// A hash, because bcryptjs reads the real clock, which the simulator forbids.
+const login = `ann:$2b$10$${"a".repeat(53)}`;
+const flags = `--host web=a.test --host api=b.test --redirect www.test=a.test --password b.test=${login}`;
+
+scenario(
+  "domains and their passwords outlive later deploys, and are removed only on request",
+  async (shop, cluster) => {
+    const ingresses = () => shop.mustRun("get ingress -n shop -o yaml");
+    await cluster.writeProjectFiles(projectDir, files);
+    expect(await shop.mustRun(`deploy ${flags}`)).toContain("the certificate of b.test is pending");
+    expect(await cluster.respondingService({ host: "a.test" })).toBe("shop/web");
+    const [containers, before] = [await shop.containerIds(), await ingresses()];
+    expect(await shop.mustRun("deploy")).toContain("is up to date");
+    await shop.mustRun("compose up -d");
+    expect(await ingresses()).toBe(before);
+    const saved = await savedRequest(cluster);
+    expect(saved).toMatchObject({
+      domains: { "b.test": "api" },
+      passwords: { "b.test": login },
+    });
+
+    const refusal = await shop.run("deploy --no-password");
+    expect(refusal).toMatchObject({ code: 1, stderr: expect.stringContaining("restriction:ingress:api-routes") });
+    await shop.mustRun("deploy --no-password --allow restriction:ingress:api-routes --redirect www.test-");
+    expect(await cluster.respondingService({ host: "b.test" })).toBe("shop/api");
+    expect(await shop.mustRun("get ingress,secret -n shop")).not.toMatch(/www.test|-users/);
+    await shop.mustRun("rollback shop");
+    await shop.mustRun("deploy --host +c.test");
+    expect(await ingresses()).toMatch(/auth-secret/);
+    expect(await cluster.respondingService({ host: "c.test" })).toBe("shop/web");
+    expect(await shop.containerIds()).toEqual(containers);
+    await shop.mustRun("deploy --host a.test-");
+    expect(await ingresses()).not.toMatch(/host: (a|www).test/);
+    expect(await cluster.respondingService({ host: "c.test" })).toBe("shop/web");
+  },
+);
+
+scenario("a source has the same settings, and does not show a hash", async (shop, cluster) => {
+  await shop.mustRun(`source add ${await cluster.push("app", files)} ${flags}`);
+  expect(await shop.mustRun("source set app --host web=c.test --redirect www.test=c.test")).toContain(
+    "replaces the domain a.test",
+  );
+  expect((await shop.gitSource("app")).spec).toMatchObject({ host: "web=c.test", passwords: { "b.test": "ann:" } });
+  expect(await shop.mustRun("get ingress -n shop -o yaml")).toMatch(/auth-secret/);
+  expect((await shop.run("source set app --redirect c.test=www.test")).stderr).toContain("could loop");
+});
+
+scenario(
+  "a domain of an earlier release serves HTTP until the fix that doctor shows is applied",
+  async (shop, cluster) => {
+    const redirect = async () =>
+      /^ +wherry.io\/https-redirect: "?([^"\n]*)/m.exec(await shop.mustRun("get ingress -n shop -o yaml"))?.[1];
+    await cluster.writeProjectFiles(projectDir, files);
+    await shop.mustRun("deploy --host web=a.test --tls internal");
+    expect(await redirect()).toBe("true");
+    await shop.mustRun("annotate ingress web-routes -n shop wherry.io/https-redirect-");
+    await shop.mustRun("deploy --host +b.test");
+    expect(await redirect()).toBe("b.test=true");
+    const fixes = async () =>
+      plainHttpFindings(JSON.parse((await shop.run("get ingress -n shop -o json")).stdout).items);
+    const [{ command = "" } = {}] = await fixes();
+    await shop.mustRun(command.replace(/^wherry /, ""));
+    await shop.mustRun("deploy");
+    expect(await redirect()).toBe("true");
+    expect(await fixes()).toEqual([]);
+  },
+);
