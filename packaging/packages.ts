@@ -20,7 +20,7 @@ Architecture: ${architecture}
 Maintainer: The Wherry project
 Installed-Size: ${kilobytes}
 Depends: nftables, iproute2, util-linux
-Recommends: docker.io | docker-ce, restic (>= 0.14), git, openssh-client
+Recommends: docker.io | docker-ce, docker-buildx | docker-buildx-plugin, restic (>= 0.14), git, openssh-client
 Suggests: btrfs-progs
 Section: admin
 Priority: optional

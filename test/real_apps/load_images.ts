@@ -6,15 +6,20 @@ import type { RealApp } from "./real_app.ts";
 
 const imagePrefix = "localhost:5000";
 
-/** Builds the images that this machine lacks, and loads them into the host's Docker under their usual names. */
-export async function loadImages(host: DockerInNamespace, images: RealApp["images"]): Promise<void> {
+/** Builds the images that this machine lacks. Returns their names here, by their usual names. */
+export function buildImages(images: RealApp["images"]): Record<string, string> {
   const recipes = Object.values(images).map((image) => image.replace(/:.*/, ""));
   const env = { ...process.env, PREFIX: imagePrefix };
   execFileSync(join(import.meta.dirname, "images/build.sh"), recipes, { env, stdio: "inherit" });
+  return Object.fromEntries(Object.entries(images).map(([usualName, image]) => [usualName, `${imagePrefix}/${image}`]));
+}
+
+/** Loads the images into the host's Docker under their usual names. */
+export async function loadImages(host: DockerInNamespace, images: RealApp["images"]): Promise<void> {
+  const built = buildImages(images);
   const docker = ["docker", "-H", `unix://${host.socket}`];
-  const built = Object.values(images).map((image) => `${imagePrefix}/${image}`);
   // One archive has the layers that the images share only once.
-  await must("sh", ["-c", `docker save ${built.join(" ")} | "$@" load`, "sh", ...docker], { timeoutMs: 900_000 });
-  for (const [usualName, image] of Object.entries(images))
-    await host.inside(...docker, "tag", `${imagePrefix}/${image}`, usualName);
+  const script = `docker save ${Object.values(built).join(" ")} | "$@" load`;
+  await must("sh", ["-c", script, "sh", ...docker], { timeoutMs: 900_000 });
+  for (const [usualName, image] of Object.entries(built)) await host.inside(...docker, "tag", image, usualName);
 }

@@ -1,6 +1,7 @@
 /**
  * Takes real applications through the steps of steps.ts, one at a time, each on a new server (dist/wherry in a network
- * namespace). It needs root, Debian, Docker and restic, and is run by hand: `bun run real-apps [APP...]`.
+ * namespace), and then runs the journeys of journeys/ on hosts with systemd. It needs root, Debian, Docker and restic,
+ * and is run by hand: `bun run real-apps [NAME...]`.
  */
 import { existsSync } from "node:fs";
 import { mkdir } from "node:fs/promises";
@@ -12,6 +13,8 @@ import { gitea } from "./apps/gitea.ts";
 import { nodeRed } from "./apps/node_red.ts";
 import { wagtail } from "./apps/wagtail.ts";
 import { wordpress } from "./apps/wordpress.ts";
+import { runJourney } from "./journeys/journey.ts";
+import { wagtailJourney } from "./journeys/wagtail.ts";
 import { loadImages } from "./load_images.ts";
 import { Owner } from "./owner.ts";
 import type { RealApp } from "./real_app.ts";
@@ -19,9 +22,11 @@ import { type Journey, steps } from "./steps.ts";
 import { Visitor } from "./visitor.ts";
 
 const apps = [wordpress, gitea, nodeRed, wagtail];
+const journeys = [wagtailJourney];
+const all = [...apps, ...journeys];
 
 function exitWithUsage(problem: string): never {
-  console.error(`${problem}\nUsage: bun run real-apps [${apps.map(({ name }) => name).join("|")}]...`);
+  console.error(`${problem}\nUsage: bun run real-apps [${all.map(({ name }) => name).join("|")}]...`);
   process.exit(2);
 }
 
@@ -64,6 +69,7 @@ async function check(app: RealApp): Promise<boolean> {
 
 const chosen = process.argv
   .slice(2)
-  .map((name) => apps.find((app) => app.name === name) ?? exitWithUsage(`Unknown application "${name}"`));
+  .map((name) => all.find((one) => one.name === name) ?? exitWithUsage(`Unknown application "${name}"`));
 if (!existsSync(executable)) exitWithUsage(`Cannot find ${executable}: run ./scripts/build.sh first`);
-for (const app of chosen.length > 0 ? chosen : apps) if (!(await check(app))) process.exitCode = 1;
+for (const one of chosen.length > 0 ? chosen : all)
+  if (!(await ("steps" in one ? runJourney(one) : check(one)))) process.exitCode = 1;

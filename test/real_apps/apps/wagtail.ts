@@ -1,7 +1,7 @@
 import type { RealApp } from "../real_app.ts";
 import type { Visitor } from "../visitor.ts";
 
-const [username, password] = ["ada", "made-for-the-test"];
+export const [username, password] = ["ada", "made-for-the-test"];
 
 const migration = (previous: string, operation: string) => `from django.db import migrations, models
 
@@ -10,7 +10,7 @@ class Migration(migrations.Migration):
     operations = [migrations.${operation}]
 `;
 
-async function csrfToken(visitor: Visitor, path: string): Promise<string> {
+export async function csrfToken(visitor: Visitor, path: string): Promise<string> {
   return /name="csrfmiddlewaretoken" value="(\w+)"/.exec(await visitor.read(path))?.[1] ?? "";
 }
 

@@ -1,0 +1,173 @@
+/**
+ * A fresh Debian host with systemd that gets Wherry from its package, and is later replaced by a restore on another one.
+ * The commands for both are those of the tutorial.
+ */
+import assert from "node:assert/strict";
+import { cp, mkdir, mkdtemp, readFile, rename, rm, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { writePackages } from "../../../packaging/packages.ts";
+import { installMissing } from "../../../scripts/docker.ts";
+import { debianDocker, pathForBuilds } from "../../../scripts/docker_releases.ts";
+import { capture, eventually, must } from "../../e2e/support/command.ts";
+import { DocPage } from "../../e2e/support/doc_page.ts";
+import { TestNetwork } from "../../e2e/support/docker_in_namespace.ts";
+import { executable } from "../../e2e/support/node_under_test.ts";
+import { SystemdHost } from "../../e2e/support/systemd_host.ts";
+import { buildImages } from "../load_images.ts";
+import type { RealApp } from "../real_app.ts";
+import { Visitor } from "../visitor.ts";
+import { quoted } from "../year/host.ts";
+
+const timeoutMs = 900_000;
+const passphrase = "WHERRY_BACKUP_PASSPHRASE='a passphrase made for the test'";
+
+export class FreshServer {
+  readonly tutorial = new DocPage("tutorials/first-site");
+  /** Another machine on the server's network. A browser runs in the network namespace `network.name`. */
+  readonly network: TestNetwork;
+  /** Follows the site to the new host. */
+  readonly visitor: Visitor;
+  readonly #directory: string;
+  readonly #domain: string;
+  #host: SystemdHost;
+
+  private constructor(directory: string, network: TestNetwork, domain: string) {
+    this.#directory = directory;
+    this.#domain = domain;
+    this.network = network;
+    this.#host = this.#hostAt(10);
+    const enter = `--net=/var/run/netns/${network.name}`;
+    this.visitor = new Visitor(
+      { directory, client: (path, args, options) => capture("nsenter", [enter, path, ...args], options) },
+      domain,
+    );
+  }
+
+  /** The caller must call `destroy`. */
+  static async create(domain: string): Promise<FreshServer> {
+    installMissing({ restic: "restic", curl: "curl" }, console.log);
+    await SystemdHost.prepare();
+    const directory = await mkdtemp(join(tmpdir(), "wherry-journey-"));
+    return new FreshServer(directory, await TestNetwork.create(`fresh-lan${process.pid}`), domain);
+  }
+
+  /** The address of the current host. */
+  get address(): string {
+    return this.#host.address;
+  }
+
+  #hostAt(number: number): SystemdHost {
+    return new SystemdHost(`f${number}-${process.pid}`, `192.0.2.${number}`, this.#directory, this.#shared);
+  }
+
+  get #shared(): string {
+    return join(this.#directory, "shared");
+  }
+
+  /** Where this machine sees the host's /srv. */
+  get #srv(): string {
+    return join(this.#directory, this.#host.name, "data");
+  }
+
+  /** Runs a script as root in /srv, with the backup's passphrase set. Resolves to all its output, or rejects. */
+  async run(script: string): Promise<string> {
+    const { code, stdout } = await this.#host.attempt(`exec 2>&1; export ${passphrase}; cd /srv; ${script}`, {
+      timeoutMs,
+    });
+    if (process.env.VERBOSE) console.log(`$ ${script}\n${stdout}`);
+    if (code !== 0) throw new Error(`${script}\nexited with ${code}:\n${stdout}`);
+    return stdout;
+  }
+
+  /** `path` is relative to /srv. */
+  async write(path: string, text: string): Promise<void> {
+    await mkdir(join(this.#srv, path, ".."), { recursive: true });
+    await writeFile(join(this.#srv, path), text);
+  }
+
+  /** The host has no internet access, so it gets the recommended packages and `images` from this machine. */
+  async install(images: RealApp["images"]): Promise<void> {
+    const shared = this.#shared;
+    await cp(debianDocker("trixie"), join(shared, "docker"), { recursive: true });
+    await cp(join(pathForBuilds().split(":")[0] ?? "", "docker-buildx"), join(shared, "docker-buildx"));
+    await cp(Bun.which("restic") ?? "restic", join(shared, "restic"), { dereference: true });
+    writePackages(executable, shared, [], { compress: false });
+    const built = buildImages(images);
+    await must("docker", ["save", "-o", join(shared, "images.tar"), ...Object.values(built)], { timeoutMs });
+    await this.network.inside("ip", "address", "add", "192.0.2.1/24", "dev", "wharf0");
+    await this.#boot();
+    const tags = Object.entries(built).map(([usualName, image]) => `docker tag ${image} ${usualName}`);
+    await this.run(["docker load -q -i /shared/images.tar", ...tags].join("; "));
+    await this.run(`cd /shared; ${this.tutorial.script("apt install")}`);
+    await eventually("the server", () => this.#host.run("wherry get --raw /readyz"), 120_000);
+  }
+
+  async #boot(): Promise<void> {
+    await this.#host.create(this.network);
+    // Debian 12's Docker cannot start a builder if this machine lacks any capability.
+    await this.#host.run(`
+      for path in /shared/docker/*; do install $path "$(command -v $(basename $path))"; done
+      install /shared/docker-buildx /shared/restic /usr/local/bin
+      systemctl restart containerd docker
+      mkdir -p /srv/backups /mnt/backups
+      mount --bind /srv/backups /mnt/backups`);
+  }
+
+  /** Waits until the schedule's first backup is complete, and checks that the next one is at night. */
+  async awaitNightlyBackup(): Promise<void> {
+    const report = await eventually(
+      "the first backup",
+      async () => {
+        await Bun.sleep(2000);
+        const output = await this.#host.run("wherry backup schedule 2>&1");
+        return /^last: /m.test(output) && !output.includes("has been running") && output;
+      },
+      timeoutMs,
+    );
+    assert.match(report, /next: \S+T03:00:00/);
+    assert.doesNotMatch(report, /warning/i);
+  }
+
+  /** Checks that HTTP redirects to HTTPS, and that the certificate is from the CA that the first host had. */
+  async checkHttps(): Promise<void> {
+    const ca = join(this.#directory, "ca.crt");
+    const read = "wherry get configmap wherry-internal-authority -n kube-public -o jsonpath='{.data.ca\\.crt}'";
+    await readFile(ca).catch(async () => writeFile(ca, await this.#host.run(read)));
+    const resolve = [80, 443].flatMap((port) => ["--resolve", `${this.#domain}:${port}:${this.address}`]);
+    const flags = ["-fsSL", "--noproxy", "*", "--cacert", ca, "-o", "/dev/null", "-w", "%{url_effective}"];
+    const url = await this.network.inside("curl", ...flags, ...resolve, `http://${this.#domain}/`);
+    assert(url.startsWith(`https://${this.#domain}/`), `HTTP led to ${url}`);
+  }
+
+  /** Takes a backup, and destroys the host. The new one gets only the backups. Resolves when the site answers there. */
+  async restoreOnNewHost(): Promise<void> {
+    await this.run(this.tutorial.command("backup now"));
+    await this.#host.destroy();
+    const backups = join(this.#srv, "backups");
+    this.#host = this.#hostAt(20);
+    await mkdir(this.#srv, { recursive: true });
+    await rename(backups, join(this.#srv, "backups"));
+    await this.#boot();
+    const restore = this.tutorial.command("wherry restore");
+    // The restore asks on a terminal whether this server replaces the original.
+    const answered = `echo y | script -qec ${quoted(restore)} /dev/null`;
+    await this.run(`cd /shared; ${this.tutorial.script("wherry restore", { [restore]: answered })}`);
+    this.visitor.address = this.address;
+    await this.visitor.forgetCookies();
+    await eventually("the restored site", () => this.visitor.read("/"), 300_000);
+    await eventually("a healthy status", () => this.#host.run("wherry status"), 300_000);
+    assert.doesNotMatch(await this.run("wherry backup schedule"), /paused|No backups/);
+  }
+
+  /** What explains a failure. */
+  describe(): Promise<string> {
+    return this.run("wherry status || true; journalctl -n 30 -u wherry").catch(String);
+  }
+
+  async destroy(): Promise<void> {
+    await this.#host.destroy();
+    await this.network.destroy();
+    await rm(this.#directory, { recursive: true, force: true });
+  }
+}
