@@ -11,15 +11,18 @@ import {
   publicSettingsOf,
   scheduleObjectRef,
 } from "../../additions/backup/schedule.ts";
+import { dumpAnnotation } from "../../additions/inventory/item.ts";
 import { lastArchive } from "../../additions/volumes/backup/destination_history.ts";
 import { findSchedule } from "../../additions/volumes/backup/schedule_objects.ts";
 import type { Client } from "../../client/client.ts";
 import { EventRecorder } from "../../client/events.ts";
+import { isPodReady, isPodTerminal } from "../../control/pod_state.ts";
 import { nextScheduledTime } from "../../control/workloads/cron_job/schedule_times.ts";
 import { rfc3339, sleepUntilNextTick } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import { parseSchedule } from "../../kinds/batch/cron_schedule.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
+import { podKind } from "../../kinds/core/pod.ts";
 import { mutableCopy } from "../../kinds/kind.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
 import {
@@ -54,6 +57,7 @@ const stallTimeoutMs = 20 * 60_000;
  * that takes hours would be reported as missed.
  */
 const heartbeatIntervalMs = 10 * 60_000;
+const maxDatabaseWaitMs = 10 * 60_000;
 
 /**
  * Returns when the next backup is due, or undefined if the schedule is paused or has no next time.
@@ -101,6 +105,7 @@ class Scheduler {
    * call into a hung file system blocks a thread and cannot be cancelled.
    */
   readonly #busyDirectories = new Set<string>();
+  #databaseDeadlineMs: number | undefined;
 
   constructor(options: ScheduledBackupsOptions, signal: AbortSignal) {
     const { client, clock, log, nodeName } = options;
@@ -116,6 +121,7 @@ class Scheduler {
     const { data: previousState } = BackupState.safeParse((await findState(client))?.data);
     const due = dueAt(schedule, previousState, clock.timeZone ?? "UTC");
     if (due === undefined || clock.now() < due) return;
+    if (previousState?.restored !== undefined && schedule.volumes && (await this.#waitsForDatabase())) return;
     const startedAt = rfc3339(clock.now());
     const outcome = await this.#runSupervisedAttempt(
       schedule,
@@ -127,6 +133,15 @@ class Scheduler {
     if (outcome === undefined || (await this.#rereadSchedule(schedule)) === undefined) return;
     if ("result" in outcome) await this.#recordSuccess(schedule, startedAt, outcome.result);
     else await this.#recordFailure(schedule, startedAt, previousState, outcome.error);
+  }
+
+  /** After a restore, a database may still be starting. Its dump would fail, and be retried only by the next backup. */
+  async #waitsForDatabase(): Promise<boolean> {
+    const { client, clock } = this.#options;
+    this.#databaseDeadlineMs ??= clock.monotonicMs() + maxDatabaseWaitMs;
+    if (clock.monotonicMs() >= this.#databaseDeadlineMs) return false;
+    const { items } = await client.list(podKind);
+    return items.some((pod) => pod.metadata.annotations?.[dumpAnnotation] && !isPodReady(pod) && !isPodTerminal(pod));
   }
 
   /**

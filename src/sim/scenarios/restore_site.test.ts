@@ -190,6 +190,41 @@ test("a restored cluster's first scheduled backup waits until the data is restor
     expect(items).toMatchObject([{ lastBackupResult: "good" }, { lastBackupResult: "good" }]);
   }));
 
+const slowDatabase = (startupMs: number) => `
+kind: Deployment
+apiVersion: apps/v1
+metadata: { name: slow }
+spec:
+  selector: { matchLabels: { app: slow } }
+  template:
+    metadata:
+      labels: { app: slow }
+      annotations: { wherry.io/backup-dump-command: '["sim", "print", "rows", "exit", "0"]' }
+    spec:
+      initContainers: [{ name: recover, image: "nginx:1", command: [sim, sleep, "${startupMs}", exit, "0"] }]
+      containers: [{ name: slow, image: "nginx:1" }]`;
+
+test.each([
+  ["until a database with a dump command has started", 40_000, 80_000, undefined],
+  ["at most ten minutes for a database", 3_600_000, 660_000, expect.stringContaining("its pod is not running")],
+])("a restored cluster's first scheduled backup waits %s", (_, startupMs, elapsedMs, volumeProblem) =>
+  simulate(1, async (sim) => {
+    const old = createHost(sim, "n1");
+    await old.start();
+    await old.wherry("apply -f -", slowDatabase(startupMs));
+    await old.wherry("backup schedule @daily --to /mnt/backups");
+    await sim.clock.advance(30_000);
+    old.cutPower();
+    const { wherry, start } = createHost(sim, "spare", old.node);
+    await wherry("restore /mnt/backups");
+    await start();
+    await wherry("backup adopt");
+    await sim.clock.advance(elapsedMs);
+    const { data } = JSON.parse(await wherry("get configmap wherry-backup -n kube-system -o json"));
+    expect([data.restored, data.volumeProblem]).toEqual([undefined, volumeProblem]);
+  }),
+);
+
 test("a restored cluster writes nothing to the original's destination until it adopts the backups", () =>
   simulate(1, async (sim) => {
     const schedule = "backup schedule @daily --to /mnt/backups";

@@ -114,18 +114,17 @@ export class FreshServer {
       mount --bind /srv/backups /mnt/backups`);
   }
 
-  /** Waits until the schedule's first backup is complete, and checks that the next one is at night. */
+  /** Waits until the next backup is due at night, and checks that the last one is complete. */
   async awaitNightlyBackup(): Promise<void> {
     const report = await eventually(
       "the first backup",
       async () => {
         await Bun.sleep(2000);
         const output = await this.#host.run("wherry backup schedule 2>&1");
-        return /^last: /m.test(output) && !output.includes("has been running") && output;
+        return /^last: .* next: \S+T03:00:00/m.test(output) && !output.includes("has been running") && output;
       },
       timeoutMs,
     );
-    assert.match(report, /next: \S+T03:00:00/);
     assert.doesNotMatch(report, /warning/i);
   }
 
@@ -140,7 +139,7 @@ export class FreshServer {
     assert(url.startsWith(`https://${this.#domain}/`), `HTTP led to ${url}`);
   }
 
-  /** Takes a backup, and destroys the host. The new one gets only the backups. Resolves when the site answers there. */
+  /** Takes a backup, and destroys the host. The new one gets only the backups. Waits for its site and first backup. */
   async restoreOnNewHost(): Promise<void> {
     await this.run(this.tutorial.command("backup now"));
     await this.#host.destroy();
@@ -156,8 +155,8 @@ export class FreshServer {
     this.visitor.address = this.address;
     await this.visitor.forgetCookies();
     await eventually("the restored site", () => this.visitor.read("/"), 300_000);
-    await eventually("a healthy status", () => this.#host.run("wherry status"), 300_000);
-    assert.doesNotMatch(await this.run("wherry backup schedule"), /paused|No backups/);
+    await this.awaitNightlyBackup();
+    await eventually("a healthy status", () => this.#host.run("wherry status"), 120_000);
   }
 
   /** What explains a failure. */
