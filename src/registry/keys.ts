@@ -158,7 +158,7 @@ export const registeredKeys: readonly Key[] = [
     ["wherry.io/hosts", "shared", "Records the hosts that the namespace owns or shares, with its UID"],
     ["compose.wherry.io/project-name", "namespace", "Holds the exact name of the project that the namespace was created for"],
     ["wherry.io/copy-of", "shared", "Names the namespace that a restore copied, and keeps the copy off the Compose networks of other namespaces"],
-    ["wherry.io/original-addresses", "shared", "Lists the ports and domains of a copy's original, which the copy must not publish"],
+    ["wherry.io/original-addresses", "shared", "Lists the ports, domains and scheduled commands that a copy leaves to its original"],
     ["wherry.io/original-paths", "shared", "Lists the host paths of a copy's original, which the copy's services must not write to"],
   ]),
   ...group("annotation", "Namespace kube-system", "admin", [

@@ -87,6 +87,21 @@ scenario("a copy has the original's variables, but no release or saved domain to
   expect(JSON.parse(await shop.mustRun("releases shop -n copy -o json")).items).toHaveLength(1);
 });
 
+scenario("a copy runs no scheduled command of the original, from its file or its flags", async (shop, cluster) => {
+  const schedules = () => shop.mustRun("get cronjobs -n copy -o jsonpath={.items[*].metadata.name}");
+  await cluster.writeProjectFiles(projectDir, composeFile(service("web", { "x-wherry-schedules": { a: "@daily a" } })));
+  expect((await cluster.wherry(projectDir, ["deploy", "--schedule", "web/b=@daily b"], 600_000)).code).toBe(0);
+  await shop.mustRun("backup now --to /mnt/backups");
+  expect(await shop.mustRun(copyTo("copy"))).toContain("does not run the original's scheduled commands (web-a, web-b)");
+  await shop.mustRun("compose -n copy start");
+  const allow = "--allow owner:original:schedule/web-a";
+  expect(await shop.run("deploy -n copy")).toMatchObject({ code: 1, stderr: expect.stringContaining(allow) });
+  expect(await schedules()).toBe("");
+  await shop.mustRun(`deploy -n copy ${allow}`);
+  await shop.mustRun("deploy -n copy");
+  expect(await schedules()).toBe("web-a");
+});
+
 scenario("a copy does not start on the original's bind mount, even if the original is down", async (_, cluster) => {
   const onNode = { host: "node", project: "shop" } as const;
   const run = (line: string) => cluster.wherry(onNode, line.split(" "), 600_000);

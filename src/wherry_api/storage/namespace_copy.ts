@@ -1,4 +1,5 @@
 import { fieldOf, listAt } from "../../lib/record.ts";
+import { scheduledForLabel } from "../deploy/compose_label.ts";
 
 /**
  * Marks a Namespace that a restore created as a copy, and names the original. The copy's Compose networks end at its
@@ -7,7 +8,7 @@ import { fieldOf, listAt } from "../../lib/record.ts";
 export const copyOfAnnotation = "wherry.io/copy-of";
 /** The host paths that the original wrote to, as a JSON array. They stay known after the original's `compose down`. */
 export const originalPathsAnnotation = "wherry.io/original-paths";
-/** The ports and domains that the original published, as a JSON array. */
+/** The ports, domains and scheduled commands of the original, as a JSON array. */
 export const originalAddressesAnnotation = "wherry.io/original-addresses";
 
 type Annotated = {
@@ -41,8 +42,12 @@ export function originalOf(copy: Annotated | undefined): Original | undefined {
   };
 }
 
-/** The domains and host ports that an Ingress, a Service or a workload claims, such as "shop.test" and "80/TCP". */
+export const isScheduledCommand = (object: unknown): boolean =>
+  fieldOf(object, "kind") === "CronJob" && fieldOf(object, "metadata", "labels", scheduledForLabel) !== undefined;
+
+/** What only one of a copy and its original should have, such as "shop.test", "80/TCP" and "schedule/web-mail". */
 export function addressesOf(object: unknown): string[] {
+  if (isScheduledCommand(object)) return [`schedule/${fieldOf(object, "metadata", "name")}`];
   const portText = (port: unknown, field: string) =>
     fieldOf(port, field) ? `${fieldOf(port, field)}/${fieldOf(port, "protocol") ?? "TCP"}` : [];
   if (fieldOf(object, "kind") === "Ingress")

@@ -3,11 +3,12 @@ import { appKindOf, mergeSettings, type SavedSettings, type SettingsChange } fro
 
 const isWritableBindMount = (source: string) => /^[./]/.test(source) && !source.endsWith(":ro");
 
-/** Removes the domain, the settings that need one, and writable bind mounts, because they are the original's. */
+/** Removes the domains, the settings that need one, schedules and writable bind mounts: they are the original's. */
 export function settingsForCopy(saved: SavedSettings): SavedSettings {
   const { variables, ignoresDotEnv, files, isDockerfileApp, directories } = saved;
   const bindMounts = Object.entries(saved.volumes ?? {}).filter(([, source]) => isWritableBindMount(source));
-  const removal: SettingsChange = { host: null, volumes: Object.fromEntries(bindMounts.map(([path]) => [path, null])) };
+  const volumes = Object.fromEntries(bindMounts.map(([path]) => [path, null]));
+  const removal: SettingsChange = { host: null, schedules: null, volumes };
   const settings = mergeSettings(saved, removal, appKindOf(saved));
   return { ...settings, variables, ignoresDotEnv, files, isDockerfileApp, directories };
 }

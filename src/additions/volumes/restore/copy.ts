@@ -9,6 +9,7 @@ import { fieldOf, isRecord, listAt } from "../../../lib/record.ts";
 import {
   addressesOf,
   copyOfAnnotation,
+  isScheduledCommand,
   originalAddressesAnnotation,
   originalPathsAnnotation,
 } from "../../../wherry_api/storage/namespace_copy.ts";
@@ -181,11 +182,11 @@ const publishingFields = new Set([
 
 /**
  * Leaves out routes, and makes published Services internal. They would wait for the original's domains and ports, and
- * take them at its next `compose down`.
+ * take them at its next `compose down`. Leaves out scheduled commands too, which would send its mail a second time.
  */
 export function unpublished(objects: readonly RestorableObject[]): RestorableObject[] {
   return objects
-    .filter((each) => !isRouting(each))
+    .filter((each) => !isRouting(each) && !isScheduledCommand(each.object))
     .map((each) => {
       const { plural, object } = each;
       if (!isPublishedService(each) || !isRecord(object.spec)) return each;
@@ -202,6 +203,16 @@ export function unpublishedWarnings(objects: readonly RestorableObject[], namesp
   if (names.length === 0) return [];
   return [
     `the copy does not get the original's published ports and domains (${names.join(", ")}). To publish it, deploy the app's files with -n ${namespace}, and with other ports and domains unless it replaces the original`,
+  ];
+}
+
+export function scheduleWarnings(objects: readonly RestorableObject[]): string[] {
+  const names = objects.flatMap(({ object }) =>
+    isScheduledCommand(object) ? fieldOf(object, "metadata", "name") : [],
+  );
+  if (names.length === 0) return [];
+  return [
+    `the copy does not run the original's scheduled commands (${names.join(", ")}). If it replaces the original, deploy it with them again`,
   ];
 }
 

@@ -23,6 +23,7 @@ import {
   hostPathWarnings,
   markedAsCopy,
   movedToNamespace,
+  scheduleWarnings,
   sharedNetworkWarnings,
   unpublished,
   unpublishedWarnings,
@@ -137,6 +138,7 @@ export async function planNamespaceRestore(
       ...preparedObjects.flatMap(({ label, warning }) => (warning === undefined ? [] : [`${label} ${warning}`])),
       ...hostPathWarnings(skippedItems.filter(isRestorableItem).flatMap(({ path }) => path ?? [])),
       ...(isCopy ? unpublishedWarnings(restorableInTarget, namespace) : []),
+      ...(isCopy ? scheduleWarnings(restorableInTarget) : []),
       ...(isCopy ? sharedNetworkWarnings(restorableInTarget, namespace) : []),
       ...(isCopy ? [] : (data?.onlyInEarlierBackups(sourceNamespace, revision) ?? [])).map(
         ({ name, backup }) =>

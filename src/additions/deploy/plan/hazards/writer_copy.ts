@@ -1,5 +1,5 @@
-/** Keeps a namespace's copy from its original's host paths, ports and domains, whether or not the original runs. */
-import { addressesOf, copyOfAnnotation } from "../../../../wherry_api/storage/namespace_copy.ts";
+/** Keeps a namespace's copy from its original's host paths, ports, domains and schedules, even if that is down. */
+import { addressesOf, copyOfAnnotation, isScheduledCommand } from "../../../../wherry_api/storage/namespace_copy.ts";
 import { containsData, mountsOfWorkload, overlapsData } from "../../record/services.ts";
 import { isActive, isTopLevelWorkload, targetKey } from "../../record/workloads.ts";
 import { hazard } from "../comparison.ts";
@@ -21,14 +21,17 @@ function addressHazards({ original, objects }: ClusterSnapshot, starting: readon
     const current = inUse
       .filter((one) => targetKey(one) === targetKey(next))
       .flatMap(({ object }) => addressesOf(object));
+    const [action, advice] = isScheduledCommand(next.object)
+      ? ["run", "without this scheduled command"]
+      : ["publish", "with other ports and domains"];
     return [...new Set(addressesOf(next.object))]
       .filter((address) => original.addresses.includes(address) && !current.includes(address))
       .map((address) =>
         hazard(
           "owner",
           ["original", address],
-          `${next.name} would publish ${address}, which belongs to the original in the namespace ${original.namespace}`,
-          `Deploy the copy with other ports and domains. ${replacementAdvice(next.namespace)}`,
+          `${next.name} would ${action} ${address}, which belongs to the original in the namespace ${original.namespace}`,
+          `Deploy the copy ${advice}. ${replacementAdvice(next.namespace)}`,
         ),
       );
   });
