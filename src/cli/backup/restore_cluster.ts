@@ -117,7 +117,7 @@ export async function restoreCluster(cli: Cli, source: RestoreSource, flags: Clu
     `Restored the backup of ${manifest.created} into ${dataDir} (revision ${restored.revision}, ${restored.keyCount} keys)`,
   );
   if (repository !== undefined) await cli.print(describeRemainingWork(plan));
-  if (restored.nodeNames.length > (flags.starting ? 1 : 0))
+  if (restored.nodeNames.length > 1)
     await cli.print(
       `Nodes in the backup: ${restored.nodeNames.join(", ")}. On a new host, the server replaces every node that ${flags.starting ? "--restore-map-node" : "--map-node"} does not name, and uses the backup's data even if that node has survived. On one of these nodes, it waits for the others; if one is permanently lost, run: wherry delete node NAME`,
     );
@@ -128,7 +128,10 @@ export async function restoreCluster(cli: Cli, source: RestoreSource, flags: Clu
     );
   if (flags.starting) return;
   const upFlags = nonDefaultSettings.map(([name, value]) => ` --${name} ${value}`).join("");
-  await cli.print(`To start the server, run: wherry up --data-dir ${dataDir}${upFlags}`);
+  const { isService } = await findLocalNode(env, { dataDir });
+  const start = isService ? "systemctl enable --now wherry" : `wherry up --data-dir ${dataDir}${upFlags}`;
+  await cli.print(`To start the server, run: ${start}`);
+  if (restored.nodeNames.length === 1) return;
   await cli.print(
     "Then join any other servers as new members. On a former server, first run wherry uninstall --keep-program, which keeps its volumes. For a join token, run: wherry token create --role server",
   );
