@@ -2,6 +2,7 @@
 import { expect } from "bun:test";
 import type { SimCluster } from "../../workloads/deploys/sim_cluster.ts";
 import { composeFile, projectDir, type Shop, savedRequest, scenario, service } from "../shop.test_support.ts";
+import { Reports } from "../verdicts/reports.test_support.ts";
 
 const dockerfile = (level = 1) => ({
   Dockerfile: `FROM base\nENV PROJECT=shop SERVICE=web LEVEL=${level}\nEXPOSE 80`,
@@ -139,4 +140,56 @@ scenario("a scheduled command follows its Compose service, and its failure is re
   expect(await objects()).toBe("web-tidy web-networks web-schedules");
   await shop.mustRun("compose down");
   expect(await objects()).toBe("");
+});
+
+scenario("a scheduled command has the image and variables of the current release", async (shop, cluster) => {
+  const runs: string[] = [];
+  cluster.onStart(({ environment }) => void runs.push(`${environment.LEVEL} ${environment.WORD}`));
+  const nextRun = async () => {
+    runs.length = 0;
+    await cluster.sleep(65_000);
+    return runs.at(-1);
+  };
+  const web = { build: ".", restart: "always", environment: { WORD: "$WORD" } };
+  const files = (level: number) => ({ ...dockerfile(level), ...composeFile({ web }) });
+  await prepare(cluster, files(1));
+  await shop.mustRun("deploy -e WORD=first");
+  await schedule(shop, `web/tidy=* * * * * ${exitsWith(0)}`);
+  await cluster.writeProjectFiles(projectDir, files(2));
+  await shop.mustRun("deploy -e WORD=second");
+  expect(await nextRun()).toBe("2 second");
+  await shop.mustRun("rollback shop");
+  expect(await nextRun()).toBe("1 first");
+  await shop.mustRun("deploy --name shop --saved-files -e WORD=third");
+  expect(await nextRun()).toBe("1 third");
+});
+
+scenario("a failed scheduled command sends an alert, which a good run resolves", async (shop, cluster) => {
+  const reports = await Reports.subscribe(shop);
+  await prepare(cluster);
+  await schedule(shop, `tidy=*/3 * * * * ${exitsWith(3)}`);
+  await cluster.sleep(10 * 60_000);
+  expect(reports.alerts).toMatchObject([{ status: "firing", finding: expect.stringContaining("web-tidy") }]);
+  await schedule(shop, `tidy=*/3 * * * * ${exitsWith(0)}`);
+  await cluster.sleep(6 * 60_000);
+  expect(reports.alerts.map(({ status }) => status)).toEqual(["firing", "resolved"]);
+});
+
+scenario("an invalid schedule changes nothing, and is not kept for the next deploy", async (shop, cluster) => {
+  const withSchedule = (line: string) => composeFile(service("web", { "x-wherry-schedules": { tidy: line } }));
+  await prepare(cluster, withSchedule("@daily tidy"));
+  await shop.mustRun("deploy");
+  const state = () => field(shop, "deployments,cronjobs,secrets", ".items[*].metadata.resourceVersion");
+  const before = await state();
+  for (const [value, cause] of [
+    ["web/tidy=61 * * * * tidy", "invalid schedule"],
+    ["web/tidy=0 0 31 2 * tidy", "would never run"],
+    ["api/tidy=@daily tidy", "does not have"],
+  ] as const)
+    expect((await cluster.wherry(projectDir, ["deploy", "--schedule", value], 600_000)).stderr).toContain(cause);
+  await cluster.writeProjectFiles(projectDir, withSchedule("often"));
+  expect(await failureOf(shop, "deploy")).toContain("fewer than five fields");
+  expect(await state()).toBe(before);
+  await cluster.writeProjectFiles(projectDir, withSchedule("@daily tidy"));
+  expect(await shop.mustRun("deploy")).toContain("up to date");
 });
