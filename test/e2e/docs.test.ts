@@ -7,7 +7,7 @@
  * - Only blocks below `<!-- not run: REASON -->` are skipped.
  *
  * Pages whose commands need setup in between are run by other files: backup-and-restore.md and what-survives.md by
- * backup_guide.test.ts, and install.md and upgrade.md by systemd.test.ts.
+ * backup_guide.test.ts, install.md and upgrade.md by systemd.test.ts, and first-site.md by tutorial.test.ts.
  */
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import { mkdir, writeFile } from "node:fs/promises";

@@ -1,0 +1,13 @@
+import { expect, test } from "bun:test";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+
+const commandsOf = (markdown: string) =>
+  [...markdown.matchAll(/^```sh\n(.*?)\n```$/gms)].flatMap(([, block = ""]) => block.split("\n"));
+const read = (path: string) => readFileSync(join(import.meta.dirname, "..", path), "utf8");
+
+test("the README begins with commands of the tutorial, which a test runs", () => {
+  const commands = commandsOf(read("README.md").split(/^## /m)[1] ?? "");
+  expect(commands).not.toEqual([]);
+  expect(commandsOf(read("docs/tutorials/first-site.md"))).toEqual(expect.arrayContaining(commands));
+});
