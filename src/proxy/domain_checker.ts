@@ -126,6 +126,12 @@ export class DomainChecker {
       query,
     );
     if (outcome === "unknown" || outcome === "foreign") return notChecked(domain, "the proxy cannot check it now");
+    if (outcome === "loop")
+      return notServed(
+        domain,
+        "refused",
+        `the app redirects to a domain that redirects back, in a loop. Set the app's own address to ${domain.host}, or reverse the redirect`,
+      );
     if (outcome === "response") {
       const result = (status ?? 0) >= 500 ? "serverError" : "answered";
       return { result, status, port, traffic, reason: `${name} answers with status ${status}` } as const;

@@ -22,10 +22,21 @@ export interface PortProbe {
   readonly address: string;
 }
 
-export const probeOutcomes = ["response", "connectionFailed", "notHttp", "timeout", "foreign", "unknown"] as const;
+export const probeOutcomes = [
+  "response",
+  "connectionFailed",
+  "notHttp",
+  "timeout",
+  "loop",
+  "foreign",
+  "unknown",
+] as const;
 
 export interface ProbeResult {
-  /** "foreign" means that another program answered a `PortProbe`. "unknown" means that nothing was learned. */
+  /**
+   * "loop" means that the app redirects to a route that redirects back. "foreign" means that another program answered a
+   * `PortProbe`. "unknown" means that nothing was learned.
+   */
   readonly outcome: (typeof probeOutcomes)[number];
   readonly status?: number;
   /** The route's recent requests from visitors. */

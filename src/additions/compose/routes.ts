@@ -128,11 +128,14 @@ function caddyRoutes(labels: Labels): Route[] {
       (hosts.length === 0 || !hosts.every(isHostname)) && `the address of ${site} is not a hostname`,
       upstream === null && `${site}.reverse_proxy is not {{upstreams PORT}}`,
     ];
-    const tls = addresses.startsWith("http://") ? undefined : issuer === "internal" ? "internal" : "auto";
+    const tls = issuer === "internal" ? "internal" : "auto";
     const unsupportedReason = unsupportedReasons.find((text) => text !== false);
     const route: Route = { hosts, path: "/", port: Number(upstream?.[1] ?? 80), tls, unsupportedReason };
-    const plainHosts = hosts.filter((host) => listOf(addresses.toLowerCase()).includes(`http://${host}`));
-    return unsupportedReason ? [route] : [route, { ...route, hosts: plainHosts, http: "serve" }];
+    const isPlain = (at: number) => /^http:\/\//i.test(listOf(addresses)[at] ?? "");
+    if (unsupportedReason) return [{ ...route, tls: isPlain(0) ? undefined : tls }];
+    const plain: Route = { ...route, hosts: hosts.filter((_, at) => isPlain(at)), tls: undefined, http: "serve" };
+    const secure = { ...route, hosts: hosts.filter((_, at) => !isPlain(at)) };
+    return (isPlain(0) ? [plain, secure] : [secure, plain]).filter((one) => one.hosts.length > 0);
   });
 }
 
@@ -257,7 +260,7 @@ export const namedPortServiceName = (backend: string) => `${backend.slice(0, 52)
 
 /** Builds one Ingress for each TLS mode. If any route of a host uses TLS, all routes of that host do. */
 export function ingressesOf(
-  { labels }: ConversionContext,
+  { labels, domains }: ConversionContext,
   service: string,
   backend: string,
   routes: readonly Route[],
@@ -266,8 +269,13 @@ export function ingressesOf(
   const modeOf = (host: string) =>
     (["auto", "internal"] as const).find((tls) => entries.some((one) => one.host === host && one.tls === tls));
   const redirectOf = (host: string) => {
-    const choices = entries.flatMap((one) => (one.host === host && one.http) || []);
-    return choices.length === 0 ? undefined : choices.includes("redirect");
+    const own = entries.filter((one) => one.host === host);
+    if (own.some(({ http }) => http === "redirect")) return true;
+    // The choice applies to the whole host, so HTTP stays only if no path, and no --host, asks for HTTPS alone.
+    const isServedOverHttp = (path: string) =>
+      own.some((one) => one.http === "serve" && (one.path === path || one.path === "/"));
+    const keepsHttp = own.every(({ path }) => isServedOverHttp(path)) && !domains.some((one) => one.host === host);
+    return keepsHttp ? false : undefined;
   };
   const annotationsOf = (tls: TlsMode, hosts: readonly string[]) => {
     const redirect = httpsRedirectValue(hosts, redirectOf);

@@ -3,6 +3,8 @@ import {
   ingressOrServiceTimeoutMs,
 } from "../../additions/deploy/execute/ingress_service_outcome.ts";
 import { awaitOutcome } from "../../additions/deploy/execute/outcome.ts";
+import { accessRestrictionTypes } from "../../additions/deploy/record/exposure.ts";
+import { ignoreForbiddenOrNotFound } from "../../additions/deploy/record/store.ts";
 import { wherryCommand } from "../../additions/diagnosis/command_text.ts";
 import { lastSeenMs } from "../../additions/diagnosis/pod_view.ts";
 import { backendsOf } from "../../additions/diagnosis/routing.ts";
@@ -17,11 +19,13 @@ import { serviceKind } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { type Ingress, ingressKind } from "../../kinds/networking/ingress.ts";
+import { fieldOf, listAt } from "../../lib/record.ts";
 import { imagePortsOf } from "../../wherry_api/deploy/image_ports.ts";
 import { withTcpPort } from "../../wherry_api/networking/exposed_service.ts";
 import {
   defaultHttpPort,
   hostIngress,
+  isProtectedProject,
   type NamedPort,
   serviceBackend,
   tcpPortsOf,
@@ -124,19 +128,31 @@ export async function releaseWebPorts(cli: Cli, name: string, host: string, { dr
     await releasePortReservations(cli, [{ object: { kind: ingressKind.kind } }]);
 }
 
+/** Throws if a new host would lead to a Compose project past its password or allow-list. */
+export async function refuseUnprotectedHost(cli: Cli, target: AnyObject, host: string): Promise<void> {
+  const project = selectorOf(target)?.[composeProjectLabel];
+  if (project === undefined) return;
+  const { api, namespace } = await cli.session();
+  const ingresses = (await readList(api, ingressKind, namespace).catch(ignoreForbiddenOrNotFound)) ?? [];
+  if (!isProtectedProject(project, ingresses)) return;
+  const command = wherryCommand(["deploy", "--name", project, "--host", `+SERVICE=${host}`], namespace);
+  throw new Error(`${host} would not get the password or allow-list of ${project}. Add it to the app: ${command}`);
+}
+
 /** Creates an Ingress that routes the host to the Service, and reports the status of its certificate. */
 export async function exposeHost(cli: Cli, service: AnyObject, host: string, flags: ExposeHostFlags): Promise<void> {
-  const name = service.metadata?.name ?? "";
+  const serviceName = service.metadata?.name ?? "";
+  const name = await ingressNameFor(cli, serviceName, host);
   // Safe cast: the server has validated the Service's ports.
   const ports = (service.spec as { readonly ports?: readonly NamedPort[] } | undefined)?.ports ?? [];
   // A Service generated for a Compose service forwards all ports, so it may not list the HTTP port yet.
   const portNumber = forwardsAllPorts(service)
     ? await addComposePort(cli, service, ports, flags)
-    : chooseHttpPort(`Service ${name}`, ports, flags.port);
+    : chooseHttpPort(`Service ${serviceName}`, ports, flags.port);
   const creation = createObject(
     cli,
     ingressKind,
-    hostIngress(name, host, serviceBackend(name, portNumber), flags.tls),
+    hostIngress(name, host, serviceBackend(serviceName, portNumber), flags.tls),
     flags,
     { operation: "exposed", fieldManager: "kubectl-expose" },
   ).finally(() => releaseWebPorts(cli, name, host, flags));
@@ -146,7 +162,7 @@ export async function exposeHost(cli: Cli, service: AnyObject, host: string, fla
     (object) => ({ ingress: object, isNewEvent: acceptAllEvents }),
     (error: unknown) => {
       if (!(error instanceof StatusError) || error.code !== 409) throw error;
-      return addTls(cli, name, host, flags);
+      return addTls(cli, name, serviceName, host, flags);
     },
   );
   if ((flags.dryRun ?? "none") !== "none") return;
@@ -156,6 +172,17 @@ export async function exposeHost(cli: Cli, service: AnyObject, host: string, fla
   const eventText = await firstCertificateEvent(cli, ingress, isNewEvent);
   await cli.warn(eventText ?? `The certificate has not been issued yet: see wherry describe ingress ${name}`);
   if (flags.tls === "internal") await cli.warn(trustInternalCaHint);
+}
+
+/** A Service's further hosts get their own Ingresses, unless they would bypass a restriction of the first one. */
+async function ingressNameFor(cli: Cli, service: string, host: string): Promise<string> {
+  const { api, namespace } = await cli.session();
+  const first = await findObject(api, resourcePath(ingressKind, namespace, service)).catch(ignoreForbiddenOrNotFound);
+  const hosts = listAt(first, "spec", "rules").map((rule) => fieldOf(rule, "host"));
+  const isFurther = hosts.length > 0 && !hosts.includes(host);
+  return isFurther && accessRestrictionTypes(first?.metadata?.annotations).length === 0
+    ? `${service}-${host.replace("*", "any")}`
+    : service;
 }
 
 /**
@@ -185,10 +212,16 @@ const acceptAllEvents: EventFilter = () => true;
  * Requests a certificate for an existing Ingress. Throws if that would affect the Ingress's other hosts or replace a
  * user-managed Secret.
  */
-async function addTls(cli: Cli, name: string, host: string, { tls, port, output, dryRun = "none" }: ExposeHostFlags) {
+async function addTls(
+  cli: Cli,
+  name: string,
+  service: string,
+  host: string,
+  { tls, port, output, dryRun = "none" }: ExposeHostFlags,
+) {
   const { api, namespace } = await cli.session();
   const existing = await readObject(api, ingressKind, namespace, name);
-  const problem = whyTlsCannotBeAdded(existing, host, port, tls);
+  const problem = whyTlsCannotBeAdded(existing, service, host, port, tls);
   if (problem !== undefined) throw new Error(`the Ingress ${name} already exists, and ${problem}`);
   const { uid, resourceVersion, annotations } = existing.metadata;
   if (annotations?.[tlsAnnotation] === tls) {
@@ -221,6 +254,7 @@ async function addTls(cli: Cli, name: string, host: string, { tls, port, output,
  */
 function whyTlsCannotBeAdded(
   ingress: Observed<Ingress>,
+  service: string,
   host: string,
   port: number | undefined,
   tls: TlsMode | undefined,
@@ -235,7 +269,7 @@ function whyTlsCannotBeAdded(
   );
   if (!hosts.includes(host)) return `does not route ${host}. To add or change a host, run: ${editCommand}`;
   const hasSameBackend = backendsOf(ingress).some(
-    (candidate) => candidate.name === name && (port === undefined || candidate.port?.number === port),
+    (candidate) => candidate.name === service && (port === undefined || candidate.port?.number === port),
   );
   if (!hasSameBackend) return `routes to another Service or port. To change that, run: ${editCommand}`;
   if (tls === undefined) return `routes ${host}. To add a certificate, use --tls auto or --tls internal`;

@@ -1,6 +1,8 @@
 /** Builds an Ingress that routes one hostname to one backend. Shared by the CLI and the web console. */
+import type { Observed } from "../../kinds/kind.ts";
 import { dnsSubdomainProblems } from "../../kinds/machinery/names.ts";
 import type { Ingress, IngressBackend } from "../../kinds/networking/ingress.ts";
+import { composeProjectLabel } from "../deploy/compose_label.ts";
 import { httpsRedirectAnnotation } from "./https_redirect.ts";
 import { type TlsMode, tlsAnnotation } from "./tls_annotation.ts";
 
@@ -20,6 +22,21 @@ export function hostIngress(name: string, host: string, backend: IngressBackend,
       ...(typeof tls === "object" ? { tls: [{ hosts: [host], secretName: tls.secretName }] } : {}),
     },
   } satisfies Ingress;
+}
+
+/** Whether a project's settings have a password or an allow-list, which a separate Ingress would bypass. */
+export function isProtectedProject(
+  project: string | undefined,
+  ingressesOfNamespace: readonly Observed<Ingress>[],
+): boolean {
+  return ingressesOfNamespace.some(
+    ({ metadata: { labels, annotations } }) =>
+      project !== undefined &&
+      labels?.[composeProjectLabel] === project &&
+      /\/(auth-type|allowlist-source-range)"/.test(
+        annotations?.["kubectl.kubernetes.io/last-applied-configuration"] ?? "",
+      ),
+  );
 }
 
 export const serviceBackend = (name: string, number: number): IngressBackend => ({

@@ -6,6 +6,7 @@
 import { dnsAliasesOf } from "../../../kinds/core/service/annotations.ts";
 import type { Bundle } from "../bundle.ts";
 import { keyOf, refOf } from "../manifest.ts";
+import { routesOf } from "../record/exposure.ts";
 import { isKind, projectOf, targetKey } from "../record/workloads.ts";
 import { bindMountNotes, hiddenCodeNotes, tooLargeProblems } from "./bind_mounts.ts";
 import { withExistingClaimSettings } from "./claim_settings.ts";
@@ -85,7 +86,7 @@ export function planDeploy(observed: ClusterSnapshot, originalBundle: Bundle, op
       const keptReason = removalPlan.kept.find((other) => keyOf(other.object) === keyOf(object))?.reason;
       return { object, reason: whyNotPruned(comparison, one) ?? keptReason ?? "orphans are removed only on request" };
     });
-  const problems = tooLargeProblems(comparison);
+  const problems = [...tooLargeProblems(comparison), ...takenRouteProblems(comparison)];
   const lasting = newNotes(observed, bundle, [...notes, ...dnsNameConflictNotes(comparison)]);
   const record = nextRecord(comparison, orphans, deleted);
   return {
@@ -147,6 +148,15 @@ function compare(
     changes,
     liveOf: (one) => live.get(targetKey(one)),
   };
+}
+
+function takenRouteProblems({ observed, manifestsToApply }: Comparison): string[] {
+  const routes = manifestsToApply.flatMap(({ object }) => routesOf(object));
+  return [...(observed.takenRoutes ?? [])].flatMap(([route, owner]) =>
+    routes.includes(route)
+      ? `the domain ${route.replace(/\/$/, "")} belongs to namespace "${owner}". Use another domain, or remove it there first`
+      : [],
+  );
 }
 
 /** Warns about DNS names that also resolve to another project's Service in the same namespace. */

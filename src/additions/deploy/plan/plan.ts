@@ -44,6 +44,8 @@ export interface ClusterSnapshot {
    * named volume, because another namespace may already use the same data.
    */
   readonly objectsInOtherNamespaces?: readonly LiveObject[] | undefined;
+  /** The namespace that has each new route that the project cannot get. */
+  readonly takenRoutes?: ReadonlyMap<string, string> | undefined;
   /** Set if the namespace is a copy. Read only for a new writable host path, port or domain. */
   readonly original?: Original | undefined;
   /** Whether the old and the new source of each changed bind mount have files. Known only on the mount's node. */

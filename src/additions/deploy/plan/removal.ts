@@ -26,6 +26,7 @@ import { hazard } from "./comparison.ts";
 import type { Hazard } from "./hazard.ts";
 import type { ClusterSnapshot, KeptObject, LiveObject, Plan, RemovalRequest } from "./plan.ts";
 import { removalSteps } from "./removal_steps.ts";
+import { manualAnnotationsOf } from "./restricted_routes.ts";
 import { backendNames, belongsTo, podTemplateOf, referencesObject, scheduledFor, selects } from "./usage.ts";
 
 const labelOf = (object: AnyObject, key: string) => object.metadata?.labels?.[key];
@@ -139,10 +140,10 @@ function attachedObjects({ request, objects, project, workloads, isEntireProject
   };
 }
 
-/** The access restrictions that a user has added to a project's Ingress. A Compose file cannot declare any. */
+/** The access restrictions that a user has added to a project's Ingress. Those of its settings come back with them. */
 const addedRestrictions = (one: LiveObject) =>
   one.kind.kind === "Ingress" && projectOf(one) !== undefined
-    ? accessRestrictionTypes(one.object.metadata?.annotations)
+    ? accessRestrictionTypes(manualAnnotationsOf(one.object))
     : [];
 
 const isSettingsSecret = ({ project }: Scope, { kind, name }: Pick<ObjectRef, "kind" | "name">) =>
@@ -159,9 +160,11 @@ function reasonToKeepAttachedObject(scope: Scope, one: LiveObject): string | und
     return `the next deploy would not restore its access control (${restrictions.join(", ")}). To delete it, run: wherry delete ingress ${one.name} -n ${request.namespace}`;
   if (!isSettingsSecret(scope, refOf(one))) return undefined;
   const isOrphanedByRollback = record?.objects.some((entry) => entry.isOrphan && isSettingsSecret(scope, entry));
+  const { variables = {}, passwords, allowFrom } = parseSettingsSecret(one.object) ?? {};
+  if (passwords ?? allowFrom) return "it has the domains' passwords and allow-lists. The next deploy uses them";
   // Keep the saved variables even if the project has no PVCs left. An earlier removal may have moved its volumes to the
   // trash. If they are restored, their data may still depend on a variable, such as a database password.
-  const hasVariables = Object.keys(parseSettingsSecret(one.object)?.variables ?? {}).length > 0;
+  const hasVariables = Object.keys(variables).length > 0;
   return hasVariables && !isOrphanedByRollback
     ? "the project's data may need its saved variables. The next deploy uses them"
     : undefined;

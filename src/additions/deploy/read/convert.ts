@@ -77,7 +77,9 @@ function domainNotes(
     return [
       ...notes,
       ...routeSettings.flatMap((name) =>
-        isSet(settings[name]) ? `${settingRules[name].flag} has no effect until the app has a domain` : [],
+        isSet(settings[name])
+          ? `${settingRules[name].flag} has no effect until the app has a domain from --host or labels`
+          : [],
       ),
     ];
   const ports = objects.flatMap(externalPortsOf).filter((port) => !port.startsWith("127."));

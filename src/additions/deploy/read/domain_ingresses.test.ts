@@ -86,6 +86,17 @@ test.each<[string, Partial<DeployInput>, object, boolean | undefined, boolean | 
   ["Traefik's redirect alone", {}, redirecting, true, true],
   ["a Traefik router for HTTPS only", {}, secure, true, undefined],
   ["Traefik routers for both schemes", {}, { ...secure, ...router("plain", { entrypoints: "web" }) }, false, false],
+  [
+    "a Traefik router for HTTP on one path",
+    {},
+    { ...secure, ...router("hook", { rule: "Host(`a.test`) && PathPrefix(`/hook`)" }) },
+    true,
+    undefined,
+  ],
+  ["--host for a Traefik router without TLS", { host }, router("plain", {}), true, undefined],
+  ["a Caddy site for both schemes", {}, { ...caddy, caddy: "http://a.test, https://a.test" }, false, false],
+  ["a Caddy site after one on HTTP", {}, { ...caddy, caddy: "http://b.test a.test" }, true, undefined],
+  ["a Caddy site before one on HTTPS", {}, { ...caddy, caddy: "b.test http://a.test" }, undefined, undefined],
   ["a Caddy site", {}, caddy, true, undefined],
   ["a Caddy site on HTTP", {}, { ...caddy, caddy: "http://a.test" }, undefined, undefined],
 ])(

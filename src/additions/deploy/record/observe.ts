@@ -47,6 +47,7 @@ import { withoutForeignObjects } from "./membership.ts";
 import { type DeploymentId, type DeploymentRecord, isSameOwner, type Owner } from "./record.ts";
 import { dataKey, mountsOfWorkload } from "./services.ts";
 import { ignoreForbiddenOrNotFound, listRecords, readRecord, recordName, withoutGitOwner } from "./store.ts";
+import { readTakenRoutes } from "./taken_routes.ts";
 import { keyReferenceOf } from "./variables.ts";
 import { containersOf, isActive, isTopLevelWorkload, targetKey } from "./workloads.ts";
 
@@ -117,6 +118,7 @@ export async function observe(api: RestClient, bundle: Bundle, options: PlanOpti
     objects,
     unreadable,
     ...(await readOtherNamespaces(api, bundle, objects, record)),
+    takenRoutes: await readTakenRoutes(api, bundle, objects),
   };
 }
 

@@ -8,7 +8,7 @@ export function settingsForCopy(saved: SavedSettings): SavedSettings {
   const { variables, ignoresDotEnv, files, isDockerfileApp, directories } = saved;
   const bindMounts = Object.entries(saved.volumes ?? {}).filter(([, source]) => isWritableBindMount(source));
   const volumes = Object.fromEntries(bindMounts.map(([path]) => [path, null]));
-  const removal: SettingsChange = { host: null, schedules: null, volumes };
+  const removal: SettingsChange = { host: null, redirects: null, schedules: null, volumes };
   const settings = mergeSettings(saved, removal, appKindOf(saved));
   return { ...settings, variables, ignoresDotEnv, files, isDockerfileApp, directories };
 }

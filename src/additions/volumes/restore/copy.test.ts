@@ -38,6 +38,8 @@ test("a copy's settings lose what belongs to the original, and keep the rest", (
     host: "shop.test",
     hostService: "web",
     tls: "auto" as const,
+    domains: { "api.test": "api" },
+    redirects: { "www.test": "api.test", "old.test": "from-labels.test" },
     volumes: { ...volumes, "/a": "./a", "/b": "/srv/b" },
   };
   const [copy] = withoutDeployHistory([{ plural: "secrets", object: { ...settingsSecret("shop", original) } }]);

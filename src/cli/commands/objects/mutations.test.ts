@@ -271,8 +271,10 @@ describe("run and expose", () => {
     }
     const again = await expose("web --host=a.test --tls=auto", {}, { "wherry.io/tls": "auto" });
     expect([again.code, again.out]).toEqual([0, "ingress.networking.k8s.io/web unchanged\n"]);
+    const bypass = await expose("web --host=b.test", {}, { "nginx.ingress.kubernetes.io/auth-type": "basic" });
+    expect([bypass.code, bypass.err]).toEqual([1, expect.stringContaining("wherry edit ingress web")]);
+    expect(bypass.requests.map(({ method }) => method)).not.toContain("PATCH");
     const rejections = [
-      ["web --host=b.test --tls=auto", {}, "wherry edit ingress web"],
       ["web --host=a.test", {}, "use --tls"],
       ["web --host=a.test --tls=auto", { tls: [{ secretName: "own" }] }, "has its own certificate"],
       ["web --host=a.test --tls=auto", { rules: [{ host: "a.test", http }, { host: "b.test" }] }, "wherry annotate"],

@@ -15,6 +15,7 @@ import {
   chooseHttpPort,
   exposeHost,
   portsOfComposeImage,
+  refuseUnprotectedHost,
   releaseWebPorts,
   resolveExposeTarget,
 } from "../../objects/expose_host.ts";
@@ -68,6 +69,7 @@ Examples:
       const targetArgs = flags.host === undefined ? args : await resolveExposeTarget(api, namespace, args);
       const { kind, name } = parseObjectRef(cli.kinds, targetArgs, "expose");
       const object = anyObject(await api.json({ method: "GET", path: resourcePath(kind, namespace, name) }));
+      if (flags.host !== undefined) await refuseUnprotectedHost(cli, object, flags.host);
       if (flags.host !== undefined && object.kind === "Service") {
         await exposeHost(cli, object, flags.host, flags);
         return;

@@ -118,3 +118,16 @@ test("a port probe gets its token from both listeners, and notices another serve
   expect(await outcomeAt(fixture.port, "127.0.0.2")).toBe("foreign");
   expect(requests).toEqual([]);
 });
+
+test.each([
+  ["http://www.test/", "loop"],
+  ["http://www.test/login", "response"],
+  ["http://other.test/", "response"],
+  ["/login", "response"],
+])("if the app redirects to %s and www.test redirects to the app, the outcome is %s", async (location, outcome) => {
+  const backend = fixture.startBackend(() => new Response("", { status: 301, headers: { location } }));
+  const url = [`http://${host}`, { variable: "request_uri" }] as const;
+  const back: HttpFilter = { type: "nginxRedirect", status: 308, url, keepsQuery: false };
+  await fixture.apply({ [host]: [{ to: [backend] }], "www.test": [{ filters: [back] }] });
+  expect(await probe()).toMatchObject({ outcome, status: 301 });
+});

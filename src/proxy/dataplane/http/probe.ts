@@ -78,12 +78,27 @@ export async function probeRoute(
   const deadlineMs = clock.monotonicMs() + probeTimeoutMs;
   // As for a visitor, an endpoint that fails is followed by the next.
   for (const endpoint of backend.balancer.endpoints.slice(0, maxEndpointsTried)) {
-    const { outcome, status } = await send((events) => endpoint.connect(events), head, clock, deadlineMs);
-    result = { outcome, ...(status === undefined ? {} : { status }) };
+    const { headers: answer, ...sent } = await send((events) => endpoint.connect(events), head, clock, deadlineMs);
+    const location = answer && /^30[12378]$/.test(`${sent.status}`) ? headerValue(answer, "location") : undefined;
+    result = redirectsBack(location, request, client, table) ? { ...sent, outcome: "loop" } : sent;
+    const { outcome } = sent;
     if (outcome === "response" || outcome === "timeout") break;
   }
   match.data.metrics.recordProbe((result.status ?? 500) < 500);
   return { ...result, traffic: match.data.metrics.recentTraffic(clock.monotonicMs()) };
+}
+
+/** Whether the proxy would answer a request for `location` with a redirect to the URL of `request`. */
+function redirectsBack(location = "", request: ClientRequest, client: Client, table: RouteTable<LiveRoute>): boolean {
+  const url = URL.parse(location);
+  if (url === null) return false;
+  const next = { ...request, host: url.hostname, authority: url.host, target: url.pathname + url.search };
+  const match = table.find(next);
+  if (typeof match === "string") return false;
+  const plan = new RequestPlan(client, next, match, () => 0);
+  plan.applyFilters((match.route.filters ?? []).filter(({ type }) => type === "nginxRedirect"));
+  const scheme = client.publicListener.isSecure ? "https" : "http";
+  return headerValue(plan.response?.headers ?? [], "location") === `${scheme}://${request.host}${request.target}`;
 }
 
 /** Only an HTTP response without the token counts against the port, because a handshake has other reasons to fail. */

@@ -25,6 +25,9 @@ scenario(
       passwords: { "b.test": login },
     });
 
+    const readable = "get configmap,ingress,deployment,service,event -n shop -o yaml";
+    expect(await shop.mustRun(readable)).not.toContain(login.slice(-53));
+
     const refusal = await shop.run("deploy --no-password");
     expect(refusal).toMatchObject({ code: 1, stderr: expect.stringContaining("restriction:ingress:api-routes") });
     await shop.mustRun("deploy --no-password --allow restriction:ingress:api-routes --redirect www.test-");
@@ -71,3 +74,30 @@ scenario(
     expect(await fixes()).toEqual([]);
   },
 );
+
+scenario("a taken domain changes nothing, and no domain gets past a password unnoticed", async (shop, cluster) => {
+  const expectRefusal = async (command: string, message: string) => {
+    const before = await shop.mustRun("get ingress -n shop -o jsonpath={..spec}");
+    expect(await shop.run(command)).toMatchObject({ code: 1, stderr: expect.stringContaining(message) });
+    expect(await shop.mustRun("get ingress -n shop -o jsonpath={..spec}")).toBe(before);
+  };
+  await cluster.writeProjectFiles(projectDir, files);
+  await shop.mustRun("create ingress bank -n default --rule=bank.test/*=bank:80");
+  await shop.mustRun("deploy --host web=a.test --tls internal");
+  await expectRefusal("deploy --host web=bank.test", 'bank.test belongs to namespace "default"');
+  await expectRefusal("deploy --redirect bank.test=a.test", 'bank.test belongs to namespace "default"');
+
+  for (const host of ["b.test", "c.test"]) await shop.mustRun(`expose api -n shop --host ${host}`);
+  for (const host of ["b.test", "c.test"]) expect(await cluster.respondingService({ host })).toBe("shop/api");
+  await expectRefusal(`deploy --password ${login}`, "c.test was added outside the app's settings");
+  await shop.mustRun("delete ingress api-c.test -n shop");
+  await shop.mustRun(`deploy --password ${login} --allow restriction:bypass:api`);
+  await shop.mustRun("deploy");
+  await expectRefusal("expose api -n shop --host d.test", "would not get the password");
+
+  await shop.mustRun("delete ingress api -n shop");
+  await shop.mustRun("compose down");
+  expect(await shop.mustRun("get ingress -n shop -o name")).not.toContain("web-routes");
+  await shop.mustRun("compose up -d");
+  expect(await shop.mustRun("get ingress -n shop -o yaml")).toMatch(/auth-secret/);
+});

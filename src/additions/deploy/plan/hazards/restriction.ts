@@ -3,7 +3,9 @@
  * stays reachable.
  */
 import type { AnyObject } from "../../../../client/rest/object.ts";
-import { listAt } from "../../../../lib/record.ts";
+import { fieldOf, listAt } from "../../../../lib/record.ts";
+import { composeProjectLabel } from "../../../../wherry_api/deploy/compose_label.ts";
+import { wherryCommand } from "../../../diagnosis/command_text.ts";
 import { keyOf, type Manifest } from "../../manifest.ts";
 import { lastApplied } from "../../patch/last_applied.ts";
 import {
@@ -15,8 +17,9 @@ import {
   isolatesDirection,
   routesOf,
 } from "../../record/exposure.ts";
-import { isKind, isTopLevelWorkload, targetKey } from "../../record/workloads.ts";
+import { isKind, isTopLevelWorkload, projectOf, targetKey } from "../../record/workloads.ts";
 import { type Comparison, hazard } from "../comparison.ts";
+import { opensPortOrRoute } from "../external_exposure.ts";
 import type { Hazard } from "../hazard.ts";
 import type { LiveObject } from "../plan.ts";
 import { closedRoutes, containsRoute, manualAnnotationsOf, restrictedRoutesToKeep } from "../restricted_routes.ts";
@@ -30,6 +33,7 @@ export function restrictionHazards(comparison: Comparison, deleted: readonly Liv
   return [
     ...ingressHazards(comparison),
     ...returningRouteHazards(comparison),
+    ...bypassHazards(comparison),
     ...serviceHazards(comparison),
     ...networkPolicyHazards(comparison, deleted),
   ];
@@ -74,6 +78,34 @@ function ingressHazards(comparison: Comparison): Hazard[] {
       return [hazard("restriction", ["ingress", manifest.name], message, remedy)];
     }),
   );
+}
+
+/** Reports an Ingress from `expose` or the console that leads to a project past its new password or allow-list. */
+function bypassHazards({ observed, bundle, manifestsToApply, liveOf }: Comparison): Hazard[] {
+  const { project, namespace } = bundle;
+  if (project === undefined) return [];
+  const typesOf = (object: AnyObject | undefined) => accessRestrictionTypes(object?.metadata?.annotations);
+  const newTypes = manifestsToApply.flatMap((one) => {
+    const live = liveOf(one)?.object;
+    const types = isKind(one, "Ingress") ? typesOf(one.object) : [];
+    return types.filter((type) => !typesOf(live).includes(type) || opensPortOrRoute(one.object, live));
+  });
+  const nearby = observed.objects.filter((one) => one.namespace === namespace);
+  const services: unknown[] = nearby.flatMap((one) =>
+    isKind(one, "Service") && fieldOf(one.object, "spec", "selector", composeProjectLabel) === project ? one.name : [],
+  );
+  return nearby.flatMap((one) => {
+    if (!isKind(one, "Ingress") || projectOf(one) === project) return [];
+    const missing = [...new Set(newTypes)].filter((type) => !typesOf(one.object).includes(type));
+    const rule = listAt(one.object, "spec", "rules").find((each) =>
+      listAt(each, "http", "paths").some((path) => services.includes(fieldOf(path, "backend", "service", "name"))),
+    );
+    if (missing.length === 0 || rule === undefined) return [];
+    const host = fieldOf(rule, "host") ?? "*";
+    const message = `${host} was added outside the app's settings, and would stay reachable without their restriction (${missing.join(", ")})`;
+    const remedy = `To protect it, run "${wherryCommand(["delete", "ingress", one.name], namespace)}", and add it with --host +${host}`;
+    return [hazard("restriction", ["bypass", one.name], message, remedy)];
+  });
 }
 
 /** Reports a new route that serves what an earlier, restricted one did. A Gateway route cannot have a restriction. */

@@ -14,6 +14,7 @@ import {
   type HostTls,
   hostIngress,
   hostnameProblem,
+  isProtectedProject,
   serviceBackend,
   tcpPortsOf,
 } from "../../../../../wherry_api/networking/host_ingress.ts";
@@ -80,13 +81,22 @@ export interface NewDomain {
   readonly tls: HostTls | undefined;
 }
 
-/** Plans the same objects that `wherry expose --host` creates. If their names are taken, a suffix is appended. */
+/**
+ * Plans the same objects that `wherry expose --host` creates. If their names are taken, a suffix is appended.
+ * Throws if the domain would bypass a protection.
+ */
 export function planDomain(
   app: RoutedApp,
   workload: Workload,
   { host, port, tls }: NewDomain,
   objects: Pick<ClusterObjects, "services" | "ingresses">,
 ) {
+  const project = app.metadata.labels?.[composeProjectLabel];
+  const nearby = objects.ingresses.filter(({ metadata }) => metadata.namespace === app.namespace);
+  if (isProtectedProject(project, nearby))
+    throw new Error(
+      `${host} would not get the password or allow-list of ${project}. Edit that project, and add the domain there.`,
+    );
   const unusedName = (baseName: string, existingObjects: readonly { readonly metadata: App["metadata"] }[]) => {
     for (let number = 1; ; number++) {
       const name = number === 1 ? baseName : `${baseName.slice(0, 58)}-${number}`;

@@ -184,6 +184,18 @@ describe("domains", () => {
     ]).toEqual([80, undefined]);
   });
 
+  test("no domain is added beside those that a project's settings protect", () => {
+    const labels = { "compose.wherry.io/project": "shop" };
+    const applied = JSON.stringify({ metadata: { annotations: { "nginx.ingress.kubernetes.io/auth-type": "basic" } } });
+    const annotations = { "kubectl.kubernetes.io/last-applied-configuration": applied };
+    const guarded = ingresses.map((one) => ({ ...one, metadata: { ...one.metadata, labels, annotations } }));
+    const inProject = { ...app, metadata: { ...app.metadata, labels } };
+    const domain = { host: "b.example.com", port: 8080, tls: undefined };
+    expect(() => planDomain(inProject, {}, domain, { services, ingresses: guarded })).toThrow(
+      "would not get the password",
+    );
+  });
+
   test("adding a domain to a Compose app adds the port to the app's existing Service", () => {
     const composeService = stored<Service>({
       metadata: { name: "web", annotations: { "wherry.io/all-ports": "true" } },
