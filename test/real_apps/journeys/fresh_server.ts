@@ -3,7 +3,7 @@
  * The commands for both are those of the tutorial.
  */
 import assert from "node:assert/strict";
-import { cp, mkdir, mkdtemp, readFile, rename, rm, writeFile } from "node:fs/promises";
+import { cp, mkdir, mkdtemp, readFile, rename, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { writePackages } from "../../../packaging/packages.ts";
@@ -97,6 +97,8 @@ export class FreshServer {
     await must("docker", ["save", "-o", join(shared, "images.tar"), ...Object.values(built)], { timeoutMs });
     await this.network.inside("ip", "address", "add", "192.0.2.1/24", "dev", "wharf0");
     await this.#boot();
+    // On the host's overlay file system, the builder would copy every layer in full.
+    await this.run("mkdir data /var/lib/wherry; mount --bind data /var/lib/wherry");
     const tags = Object.entries(built).map(([usualName, image]) => `docker tag ${image} ${usualName}`);
     await this.run(["docker load -q -i /shared/images.tar", ...tags].join("; "));
     await this.run(`cd /shared; ${this.tutorial.script("apt install")}`);
@@ -167,6 +169,6 @@ export class FreshServer {
   async destroy(): Promise<void> {
     await this.#host.destroy();
     await this.network.destroy();
-    await rm(this.#directory, { recursive: true, force: true });
+    await must("rm", ["-rf", this.#directory], { timeoutMs });
   }
 }
