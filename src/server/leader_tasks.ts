@@ -177,6 +177,7 @@ export function startControlLoops(
     pki,
     http: env.httpClient,
     resolveHost: (host) => env.resolveHost(host),
+    lego: env.lego,
     ...acme,
     caPem: async () => (caFile === undefined ? undefined : new TextDecoder().decode(await env.disk.readFile(caFile))),
     userAgent: `wherry/${env.version}`,

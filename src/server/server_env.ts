@@ -7,6 +7,7 @@ import type { Guard } from "../additions/volumes/fencing/guard.ts";
 import type { DirectoryCopier } from "../additions/volumes/move/directory_copier.ts";
 import type { Pool } from "../additions/volumes/pool/pool.ts";
 import type { RestoreFiles } from "../additions/volumes/restore/files.ts";
+import type { Lego } from "../control/ingress/acme/dns_challenges.ts";
 import type { WebSocketClient } from "../env/http.ts";
 import type { ContainerRuntime } from "../node/container/runtime.ts";
 import type { PluginSockets } from "../node/csi/plugin_sockets.ts";
@@ -34,6 +35,8 @@ export interface ServerEnv extends ApiAddressEnv, ApiPortEnv, EmbeddedDatastoreE
   readonly dockerVolumes?: (clusterUid: string) => DockerVolumes;
   /** Runs restic for volume backups. */
   readonly restic?: Restic;
+  /** Runs lego for DNS challenges. */
+  readonly lego?: Lego;
   /** Loads the code that runs git. */
   readonly loadGit?: () => Promise<Git>;
   /** Loads the code that runs image builds. */

@@ -6,13 +6,14 @@ import { isKind } from "./record/workloads.ts";
 const maxUrls = 20;
 
 /** Returns a URL for each hostname of the bundle's Ingresses, or undefined if there is none. */
-export function urlsOf({ manifests }: Bundle): string[] | undefined {
+export function urlsOf({ manifests }: Bundle, { withWildcards = false } = {}): string[] | undefined {
   const urls = manifests
     .filter((manifest) => isKind(manifest, "Ingress"))
     .flatMap(({ object }) => {
       const hasTls = listAt(object, "spec", "tls").length > 0 || object.metadata?.annotations?.[tlsAnnotation];
       const hosts = listAt(object, "spec", "rules").map((rule) => String(fieldOf(rule, "host") || "*"));
-      return hosts.filter((host) => !host.includes("*")).map((host) => `${hasTls ? "https" : "http"}://${host}`);
+      const listed = hosts.filter((host) => (withWildcards ? host !== "*" : !host.includes("*")));
+      return listed.map((host) => `${hasTls ? "https" : "http"}://${host}`);
     });
   return urls.length === 0 ? undefined : [...new Set(urls)].slice(0, maxUrls);
 }

@@ -65,6 +65,11 @@ export const workloadsCommands: readonly CommandEntry[] = [
         completes: "objects",
         load: () => import("../commands/set/subject.ts"),
       },
+      {
+        name: "dns-zone",
+        summary: "Get a zone's certificates through its DNS provider",
+        load: () => import("../commands/set/dns_zone.ts"),
+      },
     ],
   },
   {

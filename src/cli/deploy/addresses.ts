@@ -11,7 +11,7 @@ import { reportPendingCertificates } from "./pending_certificates.ts";
 
 export async function printAddresses(cli: Cli, bundle: Bundle): Promise<void> {
   const { api } = await cli.session();
-  const urls = urlsOf(bundle) ?? [];
+  const urls = urlsOf(bundle, { withWildcards: true }) ?? [];
   const ingresses = bundle.manifests.filter((manifest) => isKind(manifest, "Ingress"));
   for (const namespace of new Set(ingresses.flatMap((one) => one.namespace ?? [])))
     await reportPendingCertificates(cli, namespace, urls);

@@ -6,6 +6,7 @@ import { tlsSecretSelector } from "../../additions/diagnosis/causes/ingress_caus
 import type { RestClient } from "../../client/rest/api_connection.ts";
 import { readList } from "../../client/rest/object.ts";
 import { sleep } from "../../env/clock.ts";
+import { matchesHost } from "../../ingress/certificates.ts";
 import { eventKind } from "../../kinds/core/event.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";
@@ -38,7 +39,7 @@ export async function reportPendingCertificates(cli: Cli, namespace: string, url
   }
   for (const { host, reason, addresses, ingress } of pending) {
     const lines = [
-      `note: the certificate of ${host} is pending: ${reason ?? "it is issued once the domain leads to the cluster"}`,
+      `note: the certificate of ${host} is pending: ${reason ?? "it is being ordered"}`,
       ...addresses.map((address) => `  DNS record: ${host} ${address.includes(":") ? "AAAA" : "A"} ${address}`),
       "  Behind NAT, a CDN or a floating address, the record needs that public address instead.",
       `  Wherry keeps trying. To follow it, run: wherry describe ingress ${ingress} -n ${namespace}`,
@@ -71,7 +72,8 @@ async function findPending(api: RestClient, namespace: string, hosts: readonly s
 
 function covers(base64: string | undefined, host: string): boolean {
   try {
-    return new X509Certificate(Buffer.from(base64 ?? "", "base64")).checkHost(host) !== undefined;
+    const { subjectAltName = "" } = new X509Certificate(Buffer.from(base64 ?? "", "base64"));
+    return matchesHost(subjectAltName.replaceAll("DNS:", "").split(", "), host);
   } catch {
     return false;
   }

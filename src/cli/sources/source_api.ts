@@ -3,6 +3,7 @@
  * their commits.
  */
 import { Option } from "@commander-js/extra-typings";
+import { hostsOf } from "../../additions/deploy/settings/domains.ts";
 import { Source, SourceList, sourcesPath } from "../../additions/sources/source.ts";
 import { shortCommit } from "../../additions/sources/source_text.ts";
 import { sleep } from "../../env/clock.ts";
@@ -155,7 +156,9 @@ export async function waitAndReportSync(
   }
   if (output !== undefined || applied === undefined) return;
   await cli.print(printableLines(`source/${name} is at ${shortCommit(applied.commit)} ${applied.commit.subject}`));
-  await reportPendingCertificates(cli, source.namespace, source.status.urls ?? []);
+  // The status has no URL for a wildcard, because it cannot be opened.
+  const wildcardUrls = hostsOf(source.spec).flatMap((host) => (host.startsWith("*.") ? `https://${host}` : []));
+  await reportPendingCertificates(cli, source.namespace, [...(source.status.urls ?? []), ...wildcardUrls]);
   for (const url of source.status.urls ?? []) await cli.print(printableLines(url));
   if (source.isDockerfileApp && source.spec.host === undefined)
     await cli.warn(

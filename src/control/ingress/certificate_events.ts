@@ -1,4 +1,4 @@
-import type { EventRecorder } from "../../client/events.ts";
+import type { EventRecorder, EventSubject } from "../../client/events.ts";
 import type { ControlContext } from "../context.ts";
 import type { CertificateSpec } from "./certificate_plan.ts";
 
@@ -30,6 +30,11 @@ export class CertificateEvents {
 
   reportIssued(spec: CertificateSpec, message: string): void {
     this.#report(spec, "Normal", "CertificateMade", message);
+  }
+
+  /** Reports lego's output on the zones' Secret, whose events the users of other namespaces cannot read. */
+  reportLegoOutput(zonesSecret: EventSubject, message: string): void {
+    this.#recorder.report(zonesSecret, "Warning", "DNSChallengeFailed", message);
   }
 
   #report(spec: CertificateSpec, type: "Normal" | "Warning", reason: string, message: string): void {

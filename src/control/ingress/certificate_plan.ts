@@ -16,6 +16,8 @@ export interface CertificateSpec {
   readonly mode: TlsMode;
   /** The hosts of all Ingresses that name the Secret, sorted. */
   readonly hosts: readonly string[];
+  /** The wildcards among `hosts` that cover a host of another namespace. */
+  readonly overlappingWildcards: readonly string[];
   readonly ingresses: readonly Observed<Ingress>[];
 }
 
@@ -53,6 +55,7 @@ export function certificateSpecs(
         secretName,
         mode: existingSpec?.mode ?? mode,
         hosts: [...allHosts].sort(),
+        overlappingWildcards: [...allHosts].filter((host) => owners.findOtherNamespaceHostUnder(namespace, host)),
         ingresses: [...new Set([...(existingSpec?.ingresses ?? []), ingress])],
       });
     }
@@ -212,15 +215,6 @@ export function foreignAddresses(resolvedAddresses: readonly string[], nodeAddre
   return isBehindNat || resolvedV4.some((entry) => nodeAddresses.includes(entry)) ? [] : resolvedV4;
 }
 
-/** Returns an error message if the CA cannot validate the host, wherever its addresses lead. */
-export function dnsProblem(
-  host: string,
-  resolvedAddresses: readonly string[],
-  nodeAddresses: readonly string[],
-): string | undefined {
-  if (host.startsWith("*."))
-    return `${host} is a wildcard, which cannot be validated over HTTP: list each host, or provide your own certificate`;
-  return resolvedAddresses.length === 0
-    ? `${host} has no address in DNS yet: create an A record that points to this cluster (${nodeAddresses.join(", ")})`
-    : undefined;
-}
+/** Omits the hosts that a wildcard among them covers, because Let's Encrypt rejects an order with both. */
+export const withoutRedundantHosts = (hosts: readonly string[]): string[] =>
+  hosts.filter((host) => host.startsWith("*.") || !hosts.includes(host.replace(/^[^.]+/, "*")));

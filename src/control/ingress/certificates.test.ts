@@ -252,19 +252,40 @@ test.concurrent("orders a certificate unless the host's AAAA record points to an
   expect(fixture.orders().sort()).toEqual(["only.example.com", "silent.example.com"]);
 });
 
-test.concurrent("tries an address that the node cannot reach, and retries at once after the record is corrected", async () => {
+test.concurrent("orders a certificate at a floating address that the node cannot reach", async () => {
+  await using fixture = await setUp();
+  fixture.cluster.dns.set(host, ["203.0.113.9"]);
+  await fixture.cluster.addIngress("web", [host]);
+  await fixture.cluster.waitForCertificate("web");
+});
+
+test.concurrent.each([
+  ["is silent", undefined],
+  ["redirects", 301],
+  ["forbids the request", 403],
+])("orders once for a wrong address that %s, and again when the record is corrected", async (_, status) => {
   await using fixture = await setUp();
   const { cluster, ca, failingHosts } = fixture;
-  cluster.dns.set(host, ["203.0.113.9"]).set(otherHost, ["203.0.113.9"]);
-  failingHosts.add(otherHost);
-  await cluster.addIngress("floating", [host]);
-  await cluster.waitForCertificate("floating");
-  await cluster.addIngress("wrong", [otherHost]);
-  await cluster.waitForEvent("wrong CertificateRefused");
+  if (status !== undefined) cluster.otherServers.set("203.0.113.9", status);
+  failingHosts.add(host);
+  let [address, lookups] = ["203.0.113.9", 0];
+  const resolveHost = async () => {
+    lookups++;
+    return [address];
+  };
+  // Only the wait for the next DNS check is shortened.
+  const schedule: Clock["schedule"] = (delayMs, callback) =>
+    realClock.schedule(delayMs > 59_000 && delayMs <= 60_000 ? 50 : delayMs, callback);
+  cluster.startController({ directoryUrl: ca.directoryUrl, resolveHost }, { ...realClock, schedule });
+  await cluster.addIngress("web", [host]);
+  expect(await cluster.waitForEvent("web CertificateRefused")).toContain(
+    `resolves to 203.0.113.9, but this cluster is at ${nodeAddress}: change its A record`,
+  );
+  await cluster.waitUntil(() => lookups > 3);
+  expect(fixture.orders()).toEqual([host]);
   failingHosts.clear();
-  cluster.dns.set(otherHost, [nodeAddress]);
-  cluster.startController({ directoryUrl: ca.directoryUrl });
-  await cluster.waitForCertificate("wrong");
+  address = nodeAddress;
+  await cluster.waitForCertificate("web");
 });
 
 test.concurrent("orders a first certificate behind a proxy, whether it passes the check on or blocks it", async () => {

@@ -18,8 +18,9 @@ import { serviceKind } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";
 import { FakeApi } from "../../sim/fake_api.ts";
+import { type DnsZoneSettings, dnsZonesSecret } from "../../wherry_api/networking/dns_zones.ts";
 import { type CertificateOptions, runCertificates } from "./certificates.ts";
-import { secretText } from "./secret_data.ts";
+import { mergeIntoSecret, secretText } from "./secret_data.ts";
 
 export const silentLog: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () => silentLog };
 export const nodeAddress = "192.0.2.1";
@@ -116,6 +117,12 @@ export class CertificateCluster implements Disposable {
     await this.client.create(ingressKind, {
       metadata: { namespace: "default", name, annotations: { "wherry.io/tls": mode } },
       spec: { rules: hosts.map((host) => ({ host, http: { paths: [{ path: "/", pathType: "Prefix", backend }] } })) },
+    });
+  }
+
+  async setDnsZone(name: string, settings: Partial<DnsZoneSettings>): Promise<void> {
+    await mergeIntoSecret(this.client, dnsZonesSecret, {
+      [name]: JSON.stringify({ namespaces: ["default"], ...settings }),
     });
   }
 

@@ -10,6 +10,7 @@ import { ObservedHosts } from "../../ingress/owners/observed_hosts.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";
 import { ingressClassKind } from "../../kinds/networking/ingress_class.ts";
+import { dnsZonesSecret } from "../../wherry_api/networking/dns_zones.ts";
 import { internalCaConfigMap, type TlsMode } from "../../wherry_api/networking/tls_annotation.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
 import { jsonEqual } from "../json_equal.ts";
@@ -62,6 +63,7 @@ export async function runCertificates(
       // The result of `get` is not needed. The call starts a watch on the Secret, so that a new certificate is issued
       // as soon as the Secret is deleted.
       secrets.get(namespace, secretName);
+      if (mode === "auto") secrets.get(dnsZonesSecret.namespace, dnsZonesSecret.name);
       queues[mode].add(key);
     }
     secrets.unwatchUnused();

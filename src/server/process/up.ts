@@ -309,6 +309,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
       localNetworks: hostNetworks,
       localAddresses: hostAddresses,
       resolveHost: publicAddressesOf,
+      lego: async (...run) => (await import("../../control/ingress/acme/real/lego.ts")).realLego(env.pki)(...run),
       openEtcdStore: async (options) => (await import("../../store/etcd/client/store.ts")).openEtcdStore(options),
       startEtcdServer: async (options) => (await import("../../store/etcd/server/server.ts")).startEtcdServer(options),
       connectProxy: () =>

@@ -8,13 +8,12 @@ import { matchesHost, type ServedCertificate } from "../../../ingress/certificat
 import { tlsRetryAnnotation } from "../../../ingress/managed_tls.ts";
 import type { Secret } from "../../../kinds/core/secret.ts";
 import type { Observed } from "../../../kinds/kind.ts";
+import { dnsZonesSecret, parseDnsZones } from "../../../wherry_api/networking/dns_zones.ts";
 import type { ControlContext } from "../../context.ts";
 import { type CertificateEvents, eventRepeatMs } from "../certificate_events.ts";
 import {
   type CertificateSpec,
   directoryAnnotation,
-  dnsProblem,
-  foreignAddresses,
   type HostProblem,
   hostsToOrder,
   managedLabel,
@@ -23,19 +22,17 @@ import {
   retryTokens,
   type SecretState,
   uncoveredHosts,
+  withoutRedundantHosts,
 } from "../certificate_plan.ts";
 import { recordAcmeDirectory, storeCertificate } from "../certificate_secrets.ts";
+import { readSecret } from "../secret_data.ts";
 import { AccountStore, type Backoff, type Failure, isBackoffActive, nextBackoff } from "./account_store.ts";
 import { AcmeError } from "./acme_messages.ts";
-import { orderCertificate } from "./acme_order.ts";
+import { type DnsSolver, orderCertificate } from "./acme_order.ts";
 import { type AcmeServer, AcmeSession } from "./acme_session.ts";
-import {
-  type ChallengeNode,
-  type ChallengeOptions,
-  destinationOf,
-  ipv6Problems,
-  whileServingChallenges,
-} from "./http_challenges.ts";
+import { explainLegoFailure, type Lego } from "./dns_challenges.ts";
+import { checkHost, type Validation } from "./host_check.ts";
+import { type ChallengeNode, type ChallengeOptions, ipv6Problems, whileServingChallenges } from "./http_challenges.ts";
 import { certificateId, RenewalAdvisor } from "./renewal_info.ts";
 
 export interface AcmeOptions extends AcmeServer {
@@ -43,6 +40,8 @@ export interface AcmeOptions extends AcmeServer {
   readonly http: HttpClient;
   /** Returns the host's A and AAAA records. Throws if the lookup fails. */
   resolveHost(host: string): Promise<readonly string[]>;
+  /** Absent if this server cannot run programs. */
+  readonly lego?: Lego | undefined;
 }
 
 /** The state of a TLS Secret that Wherry may write, because no user or other controller manages it. */
@@ -52,6 +51,8 @@ type WritableState = Exclude<SecretState, { owner: "other" }>;
  * is "refused" if it counts against the CA's rate limits and needs a long back-off, and "failed" otherwise.
  */
 type Failures = ReadonlyMap<string, Failure>;
+/** How each host is validated. */
+type Validations = ReadonlyMap<string, Validation>;
 
 const dnsRecheckMs = 60_000;
 /**
@@ -70,11 +71,9 @@ export class AcmeIssuer {
   readonly #advisor: RenewalAdvisor;
   /**
    * The hosts with an order in progress. Each host is in at most one order at a time, because a CA may merge concurrent
-   * orders for a host.
+   * orders for a host. A wildcard counts as its parent, with which it shares the TXT record.
    */
   readonly #hostsInFlight = new Set<string>();
-  /** The hosts whose addresses may or may not lead to the cluster, as of their last check. */
-  readonly #unprovenHosts = new Set<string>();
   #noIngressNodesSinceMs: number | undefined;
 
   constructor(
@@ -109,8 +108,9 @@ export class AcmeIssuer {
       return Math.min(renewAtMs, nextCheckAtMs) - clock.now();
     if (this.#challenges.nodes().length === 0) return this.#handleNoIngressNodes(spec);
     this.#noIngressNodesSinceMs = undefined;
-    if (spec.hosts.some((host) => this.#hostsInFlight.has(host))) return 1000;
-    for (const host of spec.hosts) this.#hostsInFlight.add(host);
+    const names = spec.hosts.map((host) => host.replace(/^\*\./, ""));
+    if (names.some((host) => this.#hostsInFlight.has(host))) return 1000;
+    for (const host of names) this.#hostsInFlight.add(host);
     try {
       const isSameCa = secret?.metadata.annotations?.[directoryAnnotation] === this.#options.directoryUrl;
       // A `renewAtMs` of 0 means that the certificate must be replaced now, for example because it is from another CA.
@@ -124,7 +124,7 @@ export class AcmeIssuer {
       );
       return isRenewalDue ? waitMs : Math.min(waitMs, renewAtMs - clock.now());
     } finally {
-      for (const host of spec.hosts) this.#hostsInFlight.delete(host);
+      for (const host of names) this.#hostsInFlight.delete(host);
     }
   }
 
@@ -172,9 +172,10 @@ export class AcmeIssuer {
     isSameCa: boolean,
   ): Promise<number> {
     const { clock } = this.#context;
-    const { records, problems } = await this.#checkDns(spec);
+    const { validations, problems } = await this.#checkHosts(spec);
     const backoffs = await this.#store.backoffs();
-    let waitMs = problems.length > 0 ? dnsRecheckMs : eventRepeatMs;
+    const mayNeedDnsChange = problems.length > 0 || [...validations.values()].some(({ isUnproven }) => isUnproven);
+    let waitMs = mayNeedDnsChange ? dnsRecheckMs : eventRepeatMs;
     const isBackingOff = (key: string): boolean => {
       const backoff = backoffs[key];
       if (backoff === undefined || !isBackoffActive(backoff, retryTokens(spec), clock.now())) return false;
@@ -182,8 +183,8 @@ export class AcmeIssuer {
       waitMs = Math.min(waitMs, backoff.notBeforeMs - clock.now());
       return true;
     };
-    for (const host of records.keys())
-      if (isBackingOff(this.#hostBackoffKey(host))) problems.push({ host, lacksDnsRecords: false });
+    for (const host of validations.keys())
+      if (isBackingOff(this.#hostBackoffKey(host, validations))) problems.push({ host, lacksDnsRecords: false });
     const hosts = hostsToOrder(spec.hosts, problems, current, isRenewalDue, clock.now());
     // The renewal may be postponed while a host has a problem, but only until the certificate is close to expiry. It is
     // then renewed without that host (a "partial renewal"). Schedule the next reconcile no later than that time.
@@ -194,7 +195,7 @@ export class AcmeIssuer {
     const replacedCertificateId = isSameCa && current !== undefined ? certificateId(current.certificate) : undefined;
     const failures = await this.#issue(
       spec,
-      new Map([...records].filter(([host]) => hosts.includes(host))),
+      new Map([...validations].filter(([host]) => hosts.includes(host))),
       replacedCertificateId,
     );
     // After a failure, extend the back-off of each failed host or order. After a success, clear the back-offs of the
@@ -202,7 +203,7 @@ export class AcmeIssuer {
     const backoffKeys =
       failures.size > 0
         ? [...failures.keys()]
-        : [this.#orderBackoffKey(hosts), ...hosts.map((host) => this.#hostBackoffKey(host))];
+        : [this.#orderBackoffKey(hosts), ...hosts.map((host) => this.#hostBackoffKey(host, validations))];
     await this.#store.updateBackoffs((before) => {
       const backoffFor = (key: string) => {
         const failure = failures.get(key);
@@ -214,69 +215,55 @@ export class AcmeIssuer {
     return 0;
   }
 
-  /**
-   * Resolves the hosts. Hosts that point to the cluster are returned in `records`, with their addresses. All other
-   * hosts are returned in `problems`.
-   */
-  async #checkDns(spec: CertificateSpec) {
-    const nodeAddresses = [...new Set(this.#challenges.nodes().flatMap(({ allAddresses }) => allAddresses))].sort();
-    const records = new Map<string, readonly string[]>();
+  /** Sorts the hosts into those that can be ordered and those with a problem, which it reports. */
+  async #checkHosts(spec: CertificateSpec) {
+    const zones = parseDnsZones((await readSecret(this.#context.client, dnsZonesSecret))?.data);
+    const options = { ...this.#challenges, resolveHost: this.#options.resolveHost, zones };
+    const validations = new Map<string, Validation>();
     const problems: HostProblem[] = [];
-    const unproven = this.#unprovenHosts;
-    const routeProblem = async (host: string, addresses: readonly string[]) => {
-      unproven.delete(host);
-      const foreign = foreignAddresses(addresses, nodeAddresses);
-      if (foreign.length === 0) return undefined;
-      const destination = await destinationOf(this.#challenges, host, foreign);
-      // The CA may reach an address that this node cannot, such as its own floating address. It also follows a CDN's
-      // redirect to HTTPS, and the challenge is served there too.
-      if (destination === "unknown") unproven.add(host);
-      if (destination !== "otherServer") return undefined;
-      return `${host} resolves to ${foreign.join(", ")}, but this cluster is at ${nodeAddresses.join(", ")}: change its A record`;
-    };
     const check = async (host: string) => {
-      const addressesOrError = host.startsWith("*.") ? [] : await this.#options.resolveHost(host).catch(describeError);
-      const message =
-        typeof addressesOrError === "string"
-          ? addressesOrError
-          : (dnsProblem(host, addressesOrError, nodeAddresses) ??
-            (await routeProblem(host, addressesOrError).catch(describeError)));
-      if (message !== undefined) {
-        // Record whether the host has no DNS records at all, because only then can it safely be dropped from the
-        // certificate. A host that resolves elsewhere may still reach the cluster through a proxy.
-        problems.push({ host, lacksDnsRecords: typeof addressesOrError !== "string" && addressesOrError.length === 0 });
-        this.#events.reportState(spec, "Warning", "CertificateWaits", message);
-      } else if (typeof addressesOrError !== "string") records.set(host, addressesOrError);
+      const result = await checkHost(options, spec, host);
+      if ("problem" in result) {
+        problems.push({ host, lacksDnsRecords: result.lacksDnsRecords === true });
+        this.#events.reportState(spec, "Warning", "CertificateWaits", result.problem);
+      } else validations.set(host, result);
     };
     await Promise.all(spec.hosts.map(check));
-    return { records, problems };
+    return { validations, problems };
   }
 
-  /** Orders and stores a certificate for the hosts in `records`. */
+  /** Orders and stores a certificate for the hosts in `validations`. */
   async #issue(
     spec: CertificateSpec,
-    records: ReadonlyMap<string, readonly string[]>,
+    validations: Validations,
     replacedCertificateId: string | undefined,
   ): Promise<Failures> {
     const { client, clock } = this.#context;
-    const hosts = [...records.keys()].sort();
+    const hosts = [...validations.keys()].sort();
+    const unpublishedHosts = new Set<string>();
     try {
+      const records = new Map([...validations].map(([host, { addresses }]) => [host, addresses]));
       const ipv6Issues = await ipv6Problems(this.#challenges, records);
       const confirmedProblems = ipv6Issues.filter(({ isConfirmed }) => isConfirmed);
       if (confirmedProblems.length > 0)
         return new Map(
-          confirmedProblems.map(({ host, message }) => [this.#hostBackoffKey(host), { kind: "failed", message }]),
+          confirmedProblems.map(({ host, message }) => [
+            this.#hostBackoffKey(host, validations),
+            { kind: "failed", message },
+          ]),
         );
       for (const { message } of ipv6Issues) this.#events.reportState(spec, "Warning", "CertificateCheckAAAA", message);
-      const { requestPem, privateKeyPem } = await this.#options.pki.createRequest(hosts);
+      const names = withoutRedundantHosts(hosts);
+      const { requestPem, privateKeyPem } = await this.#options.pki.createRequest(names);
       const certificatePem = await orderCertificate({
         session: this.#session,
         clock,
         signal: this.#challenges.signal,
-        hosts,
+        hosts: names,
         requestPem,
         replacedCertificateId,
         whileServingChallenges: (challenges, action) => whileServingChallenges(this.#challenges, challenges, action),
+        dnsSolverOf: (host) => this.#dnsSolver(host, validations, unpublishedHosts),
       });
       const isAlreadyDue = await this.#verifyAndCheckIfDue({ certificatePem, privateKeyPem }, hosts);
       if (replacedCertificateId !== undefined) this.#advisor.ignoreAdviceForFirstHour(certificatePem);
@@ -287,8 +274,25 @@ export class AcmeIssuer {
       return new Map([[this.#orderBackoffKey(hosts), { kind: "refused", message }]]);
     } catch (error) {
       if (this.#challenges.signal.aborted) throw error;
-      return this.#failuresOf(error, hosts);
+      return this.#failuresOf(error, validations, unpublishedHosts);
     }
+  }
+
+  /** The solver adds the host to `unpublishedHosts` if lego fails. */
+  #dnsSolver(host: string, validations: Validations, unpublishedHosts: Set<string>): DnsSolver | undefined {
+    const zone = validations.get(host)?.zone;
+    if (zone === undefined) return undefined;
+    const { lego = async () => "notInstalled" as const, pki } = this.#options;
+    return async (token, action) => {
+      const accountKeyPem = await this.#store.keyPem(pki);
+      const result = await lego({ zone, host, token, accountKeyPem, signal: this.#challenges.signal }, action);
+      if (result === "published") return undefined;
+      unpublishedHosts.add(host);
+      const { message, output } = explainLegoFailure(result, zone, host);
+      const secret = await readSecret(this.#context.client, dnsZonesSecret);
+      if (output !== undefined && secret !== undefined) this.#events.reportLegoOutput(secret, output);
+      return message;
+    };
   }
 
   /**
@@ -303,15 +307,20 @@ export class AcmeIssuer {
     return renewalTimeMs({ notBeforeMs: info.notBefore, notAfterMs: info.notAfter }) <= this.#context.clock.now();
   }
 
-  #failuresOf(error: unknown, hosts: readonly string[]): Failures {
+  #failuresOf(error: unknown, validations: Validations, unpublishedHosts: ReadonlySet<string>): Failures {
+    const hosts = [...validations.keys()].sort();
     const acmeError = error instanceof AcmeError ? error : undefined;
     const kind = acmeError === undefined || acmeError.isTransient ? "failed" : "refused";
     const retryAfterMs = acmeError?.retryAfterMs;
     if (acmeError !== undefined && kind === "refused" && acmeError.hostErrors.size > 0)
       return new Map(
         [...acmeError.hostErrors].map(([host, message]) => [
-          this.#hostBackoffKey(host),
-          { kind, message, retryAfterMs },
+          this.#hostBackoffKey(host, validations),
+          {
+            kind: unpublishedHosts.has(host) ? "failed" : kind,
+            message: [message, ...(validations.get(host)?.advice ?? [])].join(". "),
+            retryAfterMs,
+          },
         ]),
       );
     this.#session.reset();
@@ -329,9 +338,11 @@ export class AcmeIssuer {
     );
   }
 
-  /** An unproven host has its own back-off, so that correcting its DNS record takes effect at once. */
-  #hostBackoffKey(host: string): string {
-    return `${this.#options.directoryUrl} host ${host}${this.#unprovenHosts.has(host) ? " unproven" : ""}`;
+  /** The key depends on how the host is validated, so that correcting its record or its zone ends the back-off. */
+  #hostBackoffKey(host: string, validations: Validations): string {
+    const { zone, isUnproven } = validations.get(host) ?? {};
+    const suffix = zone !== undefined ? ` dns ${digestOf(zone)}` : isUnproven ? " unproven" : "";
+    return `${this.#options.directoryUrl} host ${host}${suffix}`;
   }
 
   /**
@@ -340,9 +351,8 @@ export class AcmeIssuer {
    */
   #orderBackoffKey(hosts: readonly string[]): string {
     const { directoryUrl, email, externalAccount } = this.#options;
-    const digest = createHash("sha256")
-      .update(JSON.stringify([hosts, email, externalAccount]))
-      .digest("hex");
-    return `${directoryUrl} order ${hosts[0]} ${digest.slice(0, 12)}`;
+    return `${directoryUrl} order ${hosts[0]} ${digestOf([hosts, email, externalAccount])}`;
   }
 }
+
+const digestOf = (value: unknown) => createHash("sha256").update(JSON.stringify(value)).digest("hex").slice(0, 12);

@@ -32,6 +32,8 @@ export const Order = z.object({
 export const Authorization = z.object({
   status: z.string(),
   identifier: Identifier,
+  /** If true, the identifier lacks the host's "*.". */
+  wildcard: z.boolean().nullish(),
   challenges: z
     .array(
       z.object({ type: z.string(), url, status: z.string(), token: z.string().optional(), error: Problem.nullish() }),

@@ -19,6 +19,18 @@ export interface OrderOptions {
    * challenges.
    */
   whileServingChallenges(challenges: readonly Challenge[], action: () => Promise<void>): Promise<void>;
+  /** Returns undefined for a host that uses HTTP-01. */
+  dnsSolverOf?(host: string): DnsSolver | undefined;
+}
+
+/** Runs `action` while the TXT record of a DNS-01 challenge exists. Otherwise, returns why there is no record. */
+export type DnsSolver = (token: string, action: () => Promise<void>) => Promise<string | undefined>;
+
+interface PendingChallenge extends Challenge {
+  /** The URL of the authorization. */
+  readonly url: string;
+  readonly triggerUrl: string | undefined;
+  readonly dnsSolver: DnsSolver | undefined;
 }
 
 const pollTimeoutMs = 300_000;
@@ -66,46 +78,48 @@ async function createOrder({ session, hosts, replacedCertificateId }: OrderOptio
 }
 
 /**
- * Completes the HTTP-01 challenge of each authorization. Continues after a failure, so that the error lists every
- * failing host.
+ * Completes one challenge of each authorization. Continues after a failure, so that the error lists every failing
+ * host.
  */
 async function authorize(options: OrderOptions, urls: readonly string[]): Promise<void> {
   const { session } = options;
   const key = await session.accountKey();
   const hostErrors = new Map<string, string>();
-  const pending: (Challenge & { readonly url: string; readonly triggerUrl: string | undefined })[] = [];
+  const pending: PendingChallenge[] = [];
   for (const url of urls) {
-    const { status, identifier, challenges } = parseResponse(Authorization, await session.post(url));
+    const { status, identifier, wildcard, challenges } = parseResponse(Authorization, await session.post(url));
     if (status === "valid") continue;
-    const host = identifier.value;
-    const challenge = challenges.find(({ type }) => type === "http-01");
+    const host = wildcard ? `*.${identifier.value}` : identifier.value;
+    const dnsSolver = options.dnsSolverOf?.(host);
+    const wantedType = dnsSolver === undefined ? "http-01" : "dns-01";
+    const challenge = challenges.find(({ type }) => type === wantedType);
     const token = challenge?.token ?? "";
     if (challenge === undefined || !/^[\w-]+$/.test(token))
-      hostErrors.set(host, `the CA offers no HTTP-01 challenge for ${host}`);
+      hostErrors.set(host, `the CA offers no ${wantedType.toUpperCase()} challenge for ${host}`);
     else {
       // Trigger validation only if the challenge is still pending. A previous leader of this cluster may already have
       // triggered it.
       const triggerUrl = challenge.status === "pending" ? challenge.url : undefined;
-      pending.push({ host, token, keyAuthorization: key.keyAuthorization(token), url, triggerUrl });
+      pending.push({ host, token, keyAuthorization: key.keyAuthorization(token), url, triggerUrl, dnsSolver });
     }
   }
   let errorType = "unauthorized";
-  if (pending.length > 0)
-    await options.whileServingChallenges(pending, async () => {
-      for (const { triggerUrl } of pending) if (triggerUrl !== undefined) await session.post(triggerUrl, {});
-      for (const { host, url } of pending) {
-        const { status, challenges } = await poll(
-          options,
-          url,
-          Authorization,
-          (candidate) => candidate.status !== "pending",
-        );
-        if (status === "valid") continue;
-        const error = challenges.find((candidate) => candidate.error)?.error;
-        if (hostErrors.size === 0) errorType = error?.type || errorType;
-        hostErrors.set(host, `validation of ${host} failed: ${error?.detail?.slice(0, 600) ?? status}`);
-      }
-    });
+  const validate = async (published: readonly PendingChallenge[]) => {
+    for (const { triggerUrl } of published) if (triggerUrl !== undefined) await session.post(triggerUrl, {});
+    for (const { host, url } of published) {
+      const { status, challenges } = await poll(options, url, Authorization, (one) => one.status !== "pending");
+      if (status === "valid") continue;
+      const error = challenges.find((candidate) => candidate.error)?.error;
+      if (hostErrors.size === 0) errorType = error?.type || errorType;
+      hostErrors.set(host, `validation of ${host} failed: ${error?.detail?.slice(0, 600) ?? status}`);
+    }
+  };
+  const overHttp = pending.filter(({ dnsSolver }) => dnsSolver === undefined);
+  if (overHttp.length > 0) await options.whileServingChallenges(overHttp, () => validate(overHttp));
+  for (const challenge of pending) {
+    const problem = await challenge.dnsSolver?.(challenge.token, () => validate([challenge]));
+    if (problem !== undefined) hostErrors.set(challenge.host, problem);
+  }
   if (hostErrors.size > 0) throw new AcmeError([...hostErrors.values()].join("; "), errorType, { hostErrors });
 }
 

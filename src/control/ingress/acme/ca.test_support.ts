@@ -34,7 +34,8 @@ export interface TestCa extends AsyncDisposable {
 
 /**
  * A minimal RFC 8555 CA on loopback. It checks signatures and nonces, and validates challenges through a callback
- * instead of contacting the host. Certificates are valid for `validDays`.
+ * instead of contacting the host. The tokens of DNS challenges start with "dns-". Certificates are valid for
+ * `validDays`.
  */
 export async function startTestCa(
   fetchChallenge: (host: string, token: string) => Promise<string | undefined>,
@@ -65,7 +66,7 @@ export async function startTestCa(
   };
 
   const handle = async (request: IncomingMessage, response: ServerResponse): Promise<void> => {
-    const [, endpoint = "", resourceId = "", hostIndex = ""] = (request.url ?? "").split("/");
+    const [, endpoint = "", resourceId = "", hostIndex = "", variant] = (request.url ?? "").split("/");
     const nonce = `nonce-${nonceCounter++}`;
     nonces.add(nonce);
     response.setHeader("replay-nonce", nonce);
@@ -124,6 +125,8 @@ export async function startTestCa(
       ca.calls.push(`newOrder ${hosts.join()}${payload.replaces ? ` replaces ${payload.replaces}` : ""}`);
       if (hosts.some((host: string) => ca.stalledHosts.has(host))) return;
       if (ca.ordersToFailWith503-- > 0) return respond(503, "busy", { "retry-after": "0" });
+      if (hosts.some((host: string) => !host.startsWith("*") && hosts.includes(host.replace(/^[^.]+/, "*"))))
+        return respondWithProblem("malformed", "a name is redundant with a wildcard in the same request");
       if (ca.rejectWith) return respondWithProblem(ca.rejectWith.type, ca.rejectWith.detail, ca.rejectWith.retryAfter);
       orders.push({ hosts, state: Object.fromEntries(hosts.map((host: string) => [host, "pending"])) });
       return respond(201, orderBody(orders.length - 1), { location: `${baseUrl}/order/${orders.length - 1}` });
@@ -135,15 +138,23 @@ export async function startTestCa(
       const host = order.hosts[Number(hostIndex)] ?? "";
       const token = `token_${resourceId}-${hostIndex}`;
       if (endpoint === "challenge") {
-        const expected = `${token}.${await thumbprint(key)}`;
-        order.state[host] = (await fetchChallenge(host, token)) === expected ? "valid" : "invalid";
+        const usedToken = variant === "dns" ? `dns-${token}` : token;
+        const expected = `${usedToken}.${await thumbprint(key)}`;
+        order.state[host] = (await fetchChallenge(host, usedToken)) === expected ? "valid" : "invalid";
       }
       const error = { type: "urn:ietf:params:acme:error:unauthorized", detail: `${host} answered something else` };
       const status = order.state[host];
       const url = `${baseUrl}/challenge/${resourceId}/${hostIndex}`;
       const challenge = { type: "http-01", url, token, status, ...(status === "invalid" ? { error } : {}) };
-      const dnsChallenge = { type: "dns-01", url: `${url}/dns`, token: "other", status };
-      return respond(200, { status, identifier: { type: "dns", value: host }, challenges: [dnsChallenge, challenge] });
+      const dnsChallenge = { type: "dns-01", url: `${url}/dns`, token: `dns-${token}`, status };
+      const wildcard = host.startsWith("*.");
+      const identifier = { type: "dns", value: wildcard ? host.slice(2) : host };
+      return respond(200, {
+        status,
+        identifier,
+        wildcard,
+        challenges: [dnsChallenge, ...(wildcard ? [] : [challenge])],
+      });
     }
     if (endpoint === "finalize") {
       const der = Buffer.from(payload.csr, "base64url").toString("base64");

@@ -98,14 +98,13 @@ async function waitUntilServed(options: ChallengeOptions, challenge: Challenge):
  * from a CDN in front of the cluster that blocks this probe but lets the CA through.
  */
 const isOtherServer = (result: ProbeResult) => result === 200 || result === 404;
-const isRedirect = (result: ProbeResult) => typeof result === "number" && result >= 300 && result < 400;
 
 /** Finds out where the addresses of a host lead, by requesting a challenge through them. */
 export async function destinationOf(
   options: ChallengeOptions,
   host: string,
   addresses: readonly string[],
-): Promise<"cluster" | "otherServer" | "redirect" | "unknown"> {
+): Promise<"cluster" | "otherServer" | "unknown"> {
   // The editor of an Ingress chooses its DNS records, and must not be able to probe private networks.
   if (addresses.some(isPrivate)) return "otherServer";
   const token = nameSuffix(options.random, 32);
@@ -114,7 +113,7 @@ export async function destinationOf(
     Promise.all(addresses.map((address) => probe(options, address, challenge))),
   );
   if (results.includes("served")) return "cluster";
-  return results.some(isOtherServer) ? "otherServer" : results.some(isRedirect) ? "redirect" : "unknown";
+  return results.some(isOtherServer) ? "otherServer" : "unknown";
 }
 
 export interface Ipv6Problem {
