@@ -21,7 +21,7 @@ Maintainer: The Wherry project
 Installed-Size: ${kilobytes}
 Depends: nftables, iproute2, util-linux
 Recommends: docker.io | docker-ce, docker-buildx | docker-buildx-plugin, restic (>= 0.14), git, openssh-client
-Suggests: btrfs-progs
+Suggests: btrfs-progs, lego
 Section: admin
 Priority: optional
 Description: Kubernetes in one executable, for small Docker hosts

@@ -269,6 +269,7 @@ const testPrograms = {
   gcc: "gcc",
   git: "git",
   h2load: "nghttp2-client",
+  lego: "lego",
   nginx: "nginx",
   openssl: "openssl",
   restic: "restic",
