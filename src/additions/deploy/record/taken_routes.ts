@@ -14,7 +14,7 @@ const hostOf = (route: string) => route.replace(/\/.*/, "");
 const routesIn = (all: readonly { readonly object: AnyObject }[]) => all.flatMap(({ object }) => routesOf(object));
 
 /**
- * Returns the namespace that has each route that the bundle adds to a project with domains, and cannot have. The ingress
+ * Returns the new routes of a project with domains that another namespace has, each with that namespace. The ingress
  * controller has the last word: it also refuses what the caller cannot see here, and the deploy then fails.
  */
 export async function readTakenRoutes(
