@@ -27,8 +27,8 @@ The zone's domains then get their certificates through the DNS challenge, so the
 need not reach the servers. Every server needs lego. Flags that you omit keep their values.
 
 Examples:
-  wherry set dns-zone example.com --provider hetzner --credentials dns.env --namespaces default
-  wherry set dns-zone example.com --namespaces default,shop`;
+  wherry set dns-zone example.com --provider hetzner --credentials dns.env --namespaces shop
+  wherry set dns-zone example.com --namespaces shop,blog`;
 
 export function define(cli: Cli) {
   return new Command()

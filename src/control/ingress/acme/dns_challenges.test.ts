@@ -85,6 +85,15 @@ test.concurrent("a namespace that may not use a zone gets only what HTTP-01 prov
   expect((await cluster.waitForCertificate("web", first.pem)).names).toEqual([wildcard, "example.com"]);
 });
 
+test.concurrent("a host without an address says that its namespace may not use the zone", async () => {
+  await using fixture = await setUp();
+  const { cluster } = fixture;
+  await cluster.setDnsZone("example.com", { ...zoneSettings("right-token"), namespaces: ["other"] });
+  cluster.dns.set("example.com", []);
+  await cluster.addIngress("web", ["example.com"]);
+  expect(await cluster.waitForEvent("web CertificateWaits")).toMatch(/create an A record.*may not use its DNS zone/);
+});
+
 test.concurrent("a leader without lego says how to install it", async () => {
   await using fixture = await setUp({ hasLego: false });
   await fixture.cluster.setDnsZone("example.com", zoneSettings("right-token"));

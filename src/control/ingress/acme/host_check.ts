@@ -51,7 +51,8 @@ export async function checkHost(options: CheckOptions, requester: Requester, hos
 async function checkAddresses(options: CheckOptions, host: string, dnsAdvice: string): Promise<HostCheck> {
   const nodeAddresses = [...new Set(options.nodes().flatMap(({ allAddresses }) => allAddresses))].sort();
   const addresses = await options.resolveHost(host);
-  const adviceIfPrivate = [...nodeAddresses, ...addresses].some(isPrivate) ? [dnsAdvice] : [];
+  const mayBePrivate = zoneOf(options.zones, host) !== undefined || [...nodeAddresses, ...addresses].some(isPrivate);
+  const adviceIfPrivate = mayBePrivate ? [dnsAdvice] : [];
   if (addresses.length === 0) {
     const problem = `${host} has no address in DNS yet: create an A record that points to this cluster (${nodeAddresses.join(", ")})`;
     return { problem: [problem, ...adviceIfPrivate].join(". "), lacksDnsRecords: true };
