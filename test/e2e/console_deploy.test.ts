@@ -61,7 +61,8 @@ ui.test("a pasted Compose file is checked, previewed, deployed and edited again"
   await ui.checkLayout("deploy file");
   await ui.button("Use start.sh").click();
   await ui.button("Preview").click();
-  await shows(ui.card("Changes in the namespace shop"), "Secret shop-start-sh");
+  await page.getByText("Kubernetes objects").click();
+  await shows(ui.card("Changes to shop").locator("details li"), "Secret shop-start-sh");
   expect(await page.textContent("main")).not.toMatch(new RegExp(`s3cret-word|${btoa("s3cret-wo")}`));
   expect(await ui.kubectl(["get", "namespaces"])).not.toContain("shop");
   await ui.checkLayout("deploy preview");
@@ -80,9 +81,13 @@ ui.test("a pasted Compose file is checked, previewed, deployed and edited again"
   await page.getByRole("link", { name: "Edit shop" }).click();
   await page.getByLabel("GREETING").fill("<b>moin</b>");
   await ui.button("Preview").click();
-  await shows(page.locator("details[open]"), "Deployment web");
-  expect(await page.locator("details[open] dt").allTextContents()).toEqual([expect.stringContaining("env[GREETING]")]);
+  await shows(ui.card("Changed lines"), "+ Variable: GREETING=***");
+  await shows(page.locator(".services li"), /^db\s*unchanged$/);
   await ui.checkLayout("deploy change");
+  await page.getByText("Kubernetes objects").click();
+  const changed = page.locator("li > details[open]");
+  await shows(changed, "Deployment web");
+  expect(await changed.locator("dt").allTextContents()).toEqual([expect.stringContaining("env[GREETING]")]);
   await ui.button("Deploy").click();
   await page.getByRole("log").waitFor();
   await page.reload();
@@ -110,6 +115,8 @@ ui.test(
     await page.getByLabel("Contents of compose.yaml").fill(compose.replaceAll(/\bdata:/g, "other:"));
     await button("Preview").click();
     await shows(page.getByRole("alert"), "/tmp");
+    await shows(card("Changed lines").locator(".added"), "volumes: [other:/tmp]");
+    await shows(page.locator(".services li"), "restarts; may not keep its data");
     await ui.checkLayout("hazard");
     await button("Deploy").click();
     await page.locator(".hazard input:invalid:focus").waitFor();
@@ -161,20 +168,35 @@ ui.test("an image is deployed with a domain and a volume, but not by a user with
     .waitFor();
   expect(await ui.field("ingress/busybox", ".metadata.annotations.wherry\\.io/tls")).toBe("internal");
   expect(await ui.field("pvc/busybox-data", ".spec.resources.requests.storage")).toBe("10Gi");
+
+  await until("the volume", async () => (await ui.field("pvc/busybox-data", ".status.phase")) === "Bound");
+  await ui.open("project/default/default", viewer);
+  await shows(viewer.getByRole("status"), /has data and no backup.*Ask the cluster's administrator/);
+  await ui.checkLayout("project viewer", viewer);
 });
 
-ui.test("the Git form is a tab, and the object browser creates an object from a template", async () => {
-  const { page } = ui;
-  await ui.open("deploy/image");
-  await page.getByRole("link", { name: "Git repository" }).click();
-  await page.getByLabel("Repository URL").waitFor();
-  await ui.picture("deploy git");
-  await ui.open("browse/v1/configmaps");
-  await page.getByRole("link", { name: "Create" }).click();
-  await shows(page.locator(".editor"), "kind: ConfigMap");
-  await page.locator(".problems.fine").waitFor();
-  await ui.checkLayout("create");
-  await ui.button("Create").click();
-  await shows(page.locator(".manifest"), "key: value");
-  expect(await ui.field("configmap/example", ".data.key")).toBe("value");
-});
+ui.test(
+  "the Git form is a tab, a Dockerfile has its own fields, and the object browser creates an object from a template",
+  async () => {
+    const { page } = ui;
+    await ui.open("deploy/image");
+    await page.getByRole("link", { name: "Git repository" }).click();
+    await page.getByLabel("Repository URL").waitFor();
+    await ui.picture("deploy git");
+    await ui.open("deploy/file");
+    await page.getByLabel("Compose file or manifest").fill("FROM busybox:1.36\nEXPOSE 80\n");
+    await page.getByLabel("Name", { exact: true }).fill("blog");
+    await page.getByLabel("Databases").fill("postgres");
+    await page.getByLabel("Release command").fill("./migrate");
+    await page.getByLabel("Scheduled commands").fill("cleanup=0 3 * * * ./cleanup");
+    await ui.checkLayout("dockerfile");
+    await ui.open("browse/v1/configmaps");
+    await page.getByRole("link", { name: "Create" }).click();
+    await shows(page.locator(".editor"), "kind: ConfigMap");
+    await page.locator(".problems.fine").waitFor();
+    await ui.checkLayout("create");
+    await ui.button("Create").click();
+    await shows(page.locator(".manifest"), "key: value");
+    expect(await ui.field("configmap/example", ".data.key")).toBe("value");
+  },
+);

@@ -24,6 +24,7 @@ services:
     environment: { PGHOST: db, PGUSER: shop, PGDATABASE: postgres, PGPASSWORD: "\${DB_PASSWORD}", GREETING: hello }
     configs: [{ source: orders, target: /www/cgi-bin/orders, mode: 0755 }]
     command: [sh, -c, 'psql -c "create table if not exists orders (item text)" && exec httpd -f -p 8080 -h /www']
+    deploy: { update_config: { order: stop-first } }
     depends_on: { db: { condition: service_healthy } }
   db:
     image: postgres:test
@@ -82,18 +83,38 @@ test("a pasted Compose file is deployed, and gets a domain with TLS", async () =
   await page.getByLabel("Compose file or manifest").fill(compose);
   await page.getByLabel("DB_PASSWORD").fill("s3cret-word");
   await button("Preview").click();
-  await card("Changes in the namespace shop").waitFor();
+  await shows(card("Changes to shop").locator(".services li"), /^db\s*new$/);
   await picture("2 preview");
   await button("Deploy").click();
   await shows(page.getByRole("status"), "Deployed.");
 
   await openTab("web", "Domains");
-  await page.getByLabel("Domain", { exact: true }).fill(domain);
+  await follow("Add a domain");
+  await page.getByLabel("Domain", { exact: true }).fill(`web=${domain}`);
   await page.getByLabel("Port").fill("8080");
-  await page.getByLabel("TLS").selectOption("internal");
-  await button("Add domain").click();
-  await shows(page.locator(".domains tr"), /shop\.example\.com.*Ready/);
-  await picture("3 domain");
+  await page.getByLabel("Certificate").selectOption("internal");
+  await page.getByLabel("Other domains").fill("admin.example.com");
+  await page.getByLabel("Redirects").fill("www.example.com=other.example.com");
+  await button("Add a password").click();
+  await page.getByLabel("User name").fill("ada");
+  await page.getByLabel("Password", { exact: true }).fill("open-sesame");
+  await page.getByLabel("Protects").fill("admin.example.com");
+  await button("Preview").click();
+  await shows(page.getByRole("alert"), "other.example.com, which is not a domain of the app");
+  await ui.checkLayout("3 domain form");
+  await page.getByLabel("Redirects").fill(`www.example.com=${domain}`);
+  await button("Preview").click();
+  await shows(card("Changed lines"), "+ Password: admin.example.com=ada:***");
+  await ui.checkLayout("3 domain preview");
+  await button("Deploy").click();
+  await shows(page.getByRole("status"), "Deployed.");
+  await follow("Open the project");
+  await shows(page.locator(".domains tr"), /^shop\.example\.com.*Ready/);
+  await shows(page.locator(".domains tr"), /^admin\.example\.com.*Needs a password/);
+  await shows(page.locator(".domains tr"), /^www\.example\.com.*Redirects to shop\.example\.com/);
+  await shows(page.getByRole("status"), "shop is running.");
+  await shows(card("Logs").getByRole("log"), "ready to accept connections");
+  await ui.checkLayout("3 project");
   const path = "/api/v1/namespaces/kube-public/configmaps/wherry-internal-authority";
   const ca = await page.evaluate(
     async (from) =>
@@ -123,7 +144,7 @@ test("a variable is changed, and a wrong one is explained and rolled back", asyn
   await ui.checkLayout("5 why");
 
   await openTab("web", "History");
-  await button("Roll back to revision 2").click();
+  await button("Roll back to revision 3").click();
   await confirm("Roll back");
   await serves("welcome: anchor");
   await picture("6 history");
@@ -132,9 +153,10 @@ test("a variable is changed, and a wrong one is explained and rolled back", asyn
 test("the project is backed up, deleted and restored with its rows and domain (needs restic)", async () => {
   const { page } = ui;
   expect(await visit("rope")).toBe("welcome: anchor,rope");
-  await follow("Data");
-  await follow("Backups");
-  await follow("Set up backups");
+  await follow("Apps");
+  await follow("shop");
+  await shows(page.getByRole("status"), "shop has data and no backup.");
+  await follow("Set up nightly backups");
   await page.getByLabel("Path").fill(inHost("backups"));
   await page.getByLabel("Create the directory").check();
   await button("Generate a key").click();
@@ -145,6 +167,20 @@ test("the project is backed up, deleted and restored with its rows and domain (n
   // A new schedule takes its first backup at once.
   await shows(main().locator(".facts"), "Protected");
   await picture("7 backup");
+
+  await follow("Apps");
+  await follow("shop");
+  await shows(card("Volumes"), /orders.*ago/s);
+  expect(await main().textContent()).not.toContain("no backup");
+  await picture("7 project");
+  await follow("Restore");
+  await page.getByLabel("Key file").setInputFiles(inHost("key.txt"));
+  await button("Restore shop").waitFor();
+  await ui.checkLayout("7 restore");
+  await button("Restore shop").click();
+  await page.getByLabel("In place").check();
+  await button("Preview").click();
+  await shows(main(), "The data in volume orders is replaced");
 
   await openTab("web", "Settings");
   await page.getByRole("link", { name: "Open the project" }).click();

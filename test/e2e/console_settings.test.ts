@@ -27,6 +27,8 @@ const ui = consoleUnderTest({
       timeoutMs,
     });
     expect(applied).toMatchObject({ code: 0 });
+    // A project without saved files has no settings to edit, so its Domains tab has a form of its own.
+    expect(await server.wherry("delete", "secrets", "-l", "wherry.io/release-of")).toMatchObject({ code: 0 });
   },
 });
 const { test, open, button, confirm, kubectl, field, checkLayout } = ui;

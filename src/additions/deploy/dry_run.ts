@@ -24,6 +24,7 @@ import { lastApplied } from "./patch/last_applied.ts";
 import { hasExited, rerunOf } from "./plan/exited.ts";
 import { type Hazard, hazardText } from "./plan/hazard.ts";
 import type { ClusterSnapshot, LiveObject, Plan, Step } from "./plan/plan.ts";
+import { serviceOutcomes } from "./plan/service_outcomes.ts";
 import { podTemplateOf } from "./plan/usage.ts";
 import type { Change, Preview, PreviewOptions } from "./preview_types.ts";
 import { appliedByAnnotationToAdd } from "./record/membership.ts";
@@ -98,6 +99,7 @@ export function checkPlan(
 interface StepResult {
   readonly change?: Change;
   readonly decision?: Decision;
+  readonly after?: AnyObject;
   readonly problems?: readonly string[];
 }
 
@@ -144,10 +146,17 @@ class DryRun {
     const changes = this.#changesOf(results);
     const decisions = new Map<Step, Decision>();
     for (const [step, { decision }] of resultsByStep) if (decision !== undefined) decisions.set(step, decision);
+    const checkedSteps = steps.flatMap((step) => {
+      const { change, decision, after } = resultsByStep.get(step) ?? {};
+      return change === undefined
+        ? []
+        : { target: targetOf(step), change, after, replacesPods: decision?.replacesPods };
+    });
     const preview: Preview = {
       namespace,
       project,
       changes,
+      services: bundle && serviceOutcomes(observed, plan, bundle, checkedSteps),
       notes: [...new Set([...(bundle?.notes ?? []), ...plan.notes, ...[...this.#warnings].sort()])],
       problems: [...new Set(problems)],
       hazards: plan.hazards,
@@ -316,6 +325,7 @@ class DryRun {
     return {
       ...resultOf(manifest, fields.length === 0 ? "unchanged" : "change", fields),
       decision: { action: mustWrite || mustRestart ? "change" : "unchanged", mustRestart, replacesPods },
+      after,
     };
   }
 

@@ -2,13 +2,17 @@
  * Determines what applying a bundle (a set of manifests or a Compose project) would change, using only reads and dry
  * runs.
  */
+import type { RestClient } from "../../client/rest/api_connection.ts";
 import type { Bundle } from "./bundle.ts";
 import type { DeployContext } from "./context.ts";
 import { type CheckedPlan, checkPlan } from "./dry_run.ts";
+import { deploymentIdOf } from "./plan/comparison.ts";
 import { planDeploy } from "./plan/deploy.ts";
 import type { ClusterSnapshot } from "./plan/plan.ts";
 import type { Preview, PreviewOptions } from "./preview_types.ts";
 import { observe } from "./record/observe.ts";
+import { editsOf } from "./settings/edits.ts";
+import { readDefinition } from "./settings/stored_definition.ts";
 
 export type { Change, Preview, PreviewOptions } from "./preview_types.ts";
 
@@ -18,6 +22,13 @@ export type { Change, Preview, PreviewOptions } from "./preview_types.ts";
  */
 export async function preview(context: DeployContext, bundle: Bundle, options: PreviewOptions = {}): Promise<Preview> {
   return (await checkBundle(context, bundle, options)).preview;
+}
+
+/** Adds the changed lines for a person to read. A caller who may not read the newest release gets none. */
+export async function withEdits(api: RestClient, bundle: Bundle, result: Preview): Promise<Preview> {
+  const [id, { definition }] = [deploymentIdOf(bundle), bundle];
+  const current = id && definition && (await readDefinition(api, id));
+  return current && definition ? { ...result, edits: editsOf(current, definition) } : result;
 }
 
 export async function checkBundle(

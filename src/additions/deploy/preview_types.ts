@@ -1,4 +1,5 @@
 /** The input and output types of a deploy preview. A "hazard" is a risky change that the user must confirm. */
+import type { DiffLine } from "../../lib/line_diff.ts";
 import type { FieldChange } from "./field_diff.ts";
 import type { Manifest, ObjectRef } from "./manifest.ts";
 import type { Hazard } from "./plan/hazard.ts";
@@ -17,6 +18,22 @@ export interface Change {
   readonly rerun?: "sameInputs" | "hostFiles" | undefined;
 }
 
+export interface ServiceOutcome {
+  /** Services that share a pod are listed together. */
+  readonly name: string;
+  readonly action: Change["action"];
+  /** Such as "restarts; keeps its data". */
+  readonly text: string;
+}
+
+export interface Edit {
+  /** Undefined for the app's settings. */
+  readonly path?: string;
+  readonly action: "added" | "changed" | "removed";
+  /** Empty if the lines are not shown. Variables and credentials are masked. */
+  readonly lines: readonly DiffLine[];
+}
+
 export interface Preview {
   readonly namespace: string;
   readonly project?: string | undefined;
@@ -25,6 +42,10 @@ export interface Preview {
    * this list.
    */
   readonly changes: readonly Change[];
+  /** Undefined for a removal, and from a server of an earlier release. */
+  readonly services?: readonly ServiceOutcome[] | undefined;
+  /** The differences from the newest release's files and settings. Only `withEdits` sets it. */
+  readonly edits?: readonly Edit[] | undefined;
   readonly notes: readonly string[];
   /** Missing permissions, invalid objects and unconfirmed hazards. The deploy proceeds only if this list is empty. */
   readonly problems: readonly string[];

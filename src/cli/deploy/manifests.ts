@@ -3,7 +3,7 @@
 import { readInThisProcess, resolveBundle } from "../../additions/deploy/bundle.ts";
 import { fieldManagerForUser } from "../../additions/deploy/change_author.ts";
 import { deployApp } from "../../additions/deploy/deploy_app.ts";
-import { type Preview, preview } from "../../additions/deploy/preview.ts";
+import { type Preview, preview, withEdits } from "../../additions/deploy/preview.ts";
 import { currentUser } from "../../additions/deploy/releases/recorder.ts";
 import { toStoredFiles } from "../../additions/deploy/settings/definition.ts";
 import { isSet, settingNames, settingRules } from "../../additions/deploy/settings/schema.ts";
@@ -43,7 +43,7 @@ export async function deployManifests(
   if (request.isDryRun) {
     const result = await preview(context, bundle, options);
     checkPreview(result, allow);
-    await printChanges(cli, result);
+    await printChanges(cli, await withEdits(context.api, bundle, result));
     return undefined;
   }
   const onPreviewed = (result: Preview) => reportAllowedHazards(cli, result, allow);

@@ -2,8 +2,9 @@
 
 import type { BuiltImages } from "../../additions/compose/context.ts";
 import { databasesOf } from "../../additions/compose/databases.ts";
+import { objectName } from "../../additions/compose/names.ts";
 import type { BuiltServices } from "../../additions/deploy/builds/build_services.ts";
-import type { Preview } from "../../additions/deploy/preview.ts";
+import { type Preview, withEdits } from "../../additions/deploy/preview.ts";
 import { unusedVariablesNotes } from "../../additions/deploy/read/convert.ts";
 import { readRecord } from "../../additions/deploy/record/store.ts";
 import type { Cli } from "../cli.ts";
@@ -45,11 +46,19 @@ export async function deployProject(
     for (const note of unusedVariablesNotes(unused)) await cli.warn(`note: ${note}`);
   };
   const { builds } = preBuildPlan.converted;
+  const { api } = await cli.session();
   if (request.isDryRun) {
-    const preview = await checkDeployment(cli, preBuildPlan, options);
+    const preview = await withEdits(api, preBuildPlan.bundle, await checkDeployment(cli, preBuildPlan, options));
     await review(preview);
     const buildNotes = builds.map(({ service }) => `${service} would be built, and replaced if its image changes`);
-    await printChanges(cli, { ...preview, notes: [...preview.notes, ...buildNotes] });
+    // This plan has the current images.
+    const isBuilt = (name: string) => builds.some(({ service }) => objectName(service) === name);
+    const services = preview.services?.map((one) =>
+      isBuilt(one.name) && /^(unchanged|changes)/.test(one.text)
+        ? { ...one, text: `${one.text}, unless the build changes its image` }
+        : one,
+    );
+    await printChanges(cli, { ...preview, services, notes: [...preview.notes, ...buildNotes] });
     return undefined;
   }
   let images: BuiltServices["images"] = {};
@@ -62,7 +71,6 @@ export async function deployProject(
     outdatedWorkloads = await pullAndFindOutdated(cli, deployment);
     return deployment;
   };
-  const { api } = await cli.session();
   const result = await deployServices(cli, preBuildPlan, {
     ...{ ...options, review, build, trial: trialOnServer(cli, request), readyTimeoutMs: request.timeoutMs },
     onPreviewed: () => recordBuilds(api, target, builds, images),

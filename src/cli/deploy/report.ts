@@ -15,9 +15,22 @@ export interface DeployedApp {
   readonly variables?: Readonly<Record<string, string>> | undefined;
 }
 
-export async function printChanges(cli: Cli, { changes, notes }: Preview): Promise<void> {
-  for (const note of notes) await cli.warn(`note: ${note}`);
-  for (const { object, action } of changes) await cli.print(`${object.kind} ${object.name}: ${action}`);
+/** Prints what the console's preview shows: the changed lines, each service's outcome, and then the objects. */
+export async function printChanges(cli: Cli, preview: Preview, { showsFields = false } = {}): Promise<void> {
+  const { notes, edits = [], services = [], changes } = preview;
+  for (const note of notes) await cli.warn(printableLines(`note: ${note}`));
+  const sections = [
+    ...edits.map(({ path = "Settings", action, lines }) => [
+      `${path}: ${action}`,
+      ...lines.map(({ sign, text }) => `${sign} ${text}`),
+    ]),
+    services.map(({ name, text }) => `${name}: ${text}`),
+    changes.map(({ object, action, fields }) => {
+      const paths = showsFields && action === "change" ? fields.map(({ path }) => `\n  ${path}`) : [];
+      return `${object.kind} ${object.name}: ${action}${paths.join("")}`;
+    }),
+  ];
+  await cli.print(printableLines(sections.flatMap((lines) => lines.join("\n") || []).join("\n\n")));
 }
 
 /** Throws if the release has failed, whether or not it was rolled back. */

@@ -3,7 +3,7 @@ import { composeFileNames } from "../../additions/compose/file_names.ts";
 import { normalisedProjectName } from "../../additions/compose/namespace.ts";
 import { readInThisProcess } from "../../additions/deploy/bundle.ts";
 import { deployApp } from "../../additions/deploy/deploy_app.ts";
-import { type Preview, preview } from "../../additions/deploy/preview.ts";
+import { type Preview, preview, withEdits } from "../../additions/deploy/preview.ts";
 import { readRecord } from "../../additions/deploy/record/store.ts";
 import { loadRequest, savedRequestOf } from "../../additions/deploy/route/load_request.ts";
 import { runBuilds } from "../../additions/deploy/route/uploaded_builds.ts";
@@ -103,7 +103,7 @@ export async function deploySavedApp(
   if (flags.isDryRun) {
     const result = await preview(context, bundle, options);
     checkPreview(result, allow);
-    await printChanges(cli, result);
+    await printChanges(cli, await withEdits(context.api, bundle, result));
     return undefined;
   }
   const build =

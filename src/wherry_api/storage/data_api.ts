@@ -28,6 +28,8 @@ export interface DataJob {
 
 export interface VolumeSummary {
   readonly name: string;
+  /** `name` is then the path on the node. */
+  readonly isBindMount?: boolean | undefined;
   readonly namespace?: string | undefined;
   readonly claim?: string | undefined;
   readonly phase: string;

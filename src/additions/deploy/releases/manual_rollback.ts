@@ -5,7 +5,7 @@ import type { ApplyResult } from "../apply.ts";
 import { throwIfImportInProgress } from "../compose/import_record.ts";
 import type { DeployContext } from "../context.ts";
 import { refOf } from "../manifest.ts";
-import { type Preview, type PreviewOptions, preview } from "../preview.ts";
+import { type Preview, type PreviewOptions, preview, withEdits } from "../preview.ts";
 import type { DeploymentRecord, RecordedObject } from "../record/record.ts";
 import { defaultTrialTimeoutMs, runTrial } from "../trial/run.ts";
 import type { ReleaseOrigin } from "./recorder.ts";
@@ -58,8 +58,12 @@ export async function planManualRollback(
   return { rollback, source, options: { ...choices, previous: source?.objects } };
 }
 
-export function previewManualRollback(context: DeployContext, { rollback, options }: ManualRollback): Promise<Preview> {
-  return preview(context, rollback.bundle, { ...options, ...rollback.options });
+export async function previewManualRollback(
+  context: DeployContext,
+  { rollback, options }: ManualRollback,
+): Promise<Preview> {
+  const { bundle } = rollback;
+  return withEdits(context.api, bundle, await preview(context, bundle, { ...options, ...rollback.options }));
 }
 
 /**

@@ -12,7 +12,7 @@ import { type DeployContext, DeployError, HazardError } from "../context.ts";
 import type { FollowTrial } from "../deploy_app.ts";
 import { describeRbacDenial } from "../failure_text.ts";
 import { readWithPlaceholders } from "../generated_values.ts";
-import { type Preview, preview } from "../preview.ts";
+import { type Preview, preview, withEdits } from "../preview.ts";
 import type { Reader, ReadResult } from "../read/input.ts";
 import { readRecord, recordPath } from "../record/store.ts";
 import { readBuildLog, readDeployLog } from "../releases/content.ts";
@@ -120,7 +120,7 @@ export class DeployService {
           inspection = inspectionOf(read);
         };
         const { bundle, options, buildPlan } = await this.#load(context, request, { seed, onRead });
-        const result = await preview(context, bundle, options);
+        const result = await withEdits(context.api, bundle, await preview(context, bundle, options));
         const hasGenerated = Object.keys(bundle.generated ?? {}).length > 0;
         return {
           ...inspection,

@@ -11,6 +11,7 @@ import type { Cli } from "../../cli.ts";
 import { localDirectories } from "../../compose/files.ts";
 import { allowOption, checkPreview, reportAllowedHazards, withAllowFlagHints } from "../../compose/hazards.ts";
 import { releasePortReservations } from "../../compose/port_reservations.ts";
+import { printChanges } from "../../deploy/report.ts";
 import { deployContext } from "../../deploy_context.ts";
 import { ExitError } from "../../errors.ts";
 import { parseDurationMs } from "../../flags.ts";
@@ -56,7 +57,7 @@ export function define(cli: Cli) {
           checkPreview(result, flags.allow);
           return result;
         };
-        return printPreview(context, cli, await withAllowFlagHints(check()));
+        return printChanges(cli, await withAllowFlagHints(check()), { showsFields: true });
       }
       const onPreviewed = async (result: Preview) => {
         await reportAllowedHazards(cli, result, flags.allow);
@@ -83,12 +84,4 @@ async function sanitizingDeployContext(cli: Cli): Promise<DeployContext> {
     return event.action === "unchanged" ? undefined : context.report(event);
   };
   return { ...context, report };
-}
-
-async function printPreview({ report }: DeployContext, cli: Cli, { changes, notes }: Preview): Promise<void> {
-  for (const text of notes) await report({ type: "note", text });
-  for (const { object, action, fields } of changes) {
-    const paths = action === "change" ? fields.map(({ path }) => `\n  ${path}`) : [];
-    await cli.print(printableLines(`${object.kind} ${object.name}: ${action}${paths.join("")}`));
-  }
 }

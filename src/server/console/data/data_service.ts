@@ -72,6 +72,7 @@ export class DataService {
           adminAccess,
           this.#namespaceFilterFor(identity),
           searchParams.get("namespace") || undefined,
+          searchParams.get("project") || undefined,
         );
       case "GET /trash":
         return visibleTrash(adminAccess, this.#namespaceFilterFor(identity));

@@ -3,8 +3,11 @@
  * may see.
  */
 
+import { listItemProtections } from "../../../additions/diagnosis/storage/volume_protection.ts";
 import { describeKeepReason } from "../../../additions/inventory/gate.ts";
+import { readBackupObjects } from "../../../additions/volumes/backup/read_protection.ts";
 import type { VolumeCluster } from "../../../additions/volumes/cluster.ts";
+import { readInventoryInput } from "../../../additions/volumes/groups/read_inventory.ts";
 import { listVolumes } from "../../../additions/volumes/listing/list_volumes.ts";
 import { listDeletions, oneEntryPerVolume } from "../../../additions/volumes/trash/deletions.ts";
 import { rfc3339 } from "../../../env/clock.ts";
@@ -29,17 +32,32 @@ async function createVisibilityCheck({ client }: VolumeCluster, canSeeNamespace:
     canSeeNamespace(namespace) && atMs >= (createdMs.get(namespace ?? "") ?? 0);
 }
 
+/** With `project`, the list also has the writable bind mounts of that Compose project. */
 export async function visibleVolumes(
   cluster: VolumeCluster,
   canSeeNamespace: CanSeeNamespace,
   namespace: string | undefined,
+  project: string | undefined,
 ): Promise<DataList<VolumeSummary>> {
   const isVisibleAt = await createVisibilityCheck(cluster, canSeeNamespace);
   const { volumes, warnings } = await listVolumes(cluster, namespace, ({ metadata, spec, status }) =>
     // A bound volume has a live PVC, so it cannot come from a deleted namespace. Pass Infinity to skip the age check.
     isVisibleAt(spec.claimRef?.namespace, status.phase === "Bound" ? Infinity : Date.parse(metadata.creationTimestamp)),
   );
-  return { items: volumes, warnings, isFiltered: !canSeeNamespace(undefined) };
+  const mounts =
+    namespace && project && canSeeNamespace(namespace) ? await bindMountsOf(cluster, namespace, project) : [];
+  return { items: [...volumes, ...mounts], warnings, isFiltered: !canSeeNamespace(undefined) };
+}
+
+async function bindMountsOf({ client }: VolumeCluster, namespace: string, project: string): Promise<VolumeSummary[]> {
+  const { volumes, claims, pods, ...workloads } = await readInventoryInput(client, namespace);
+  return listItemProtections({ volumes, claims, pods, backupObjects: await readBackupObjects(client, workloads) })
+    .filter((item) => item.namespace === namespace && item.id.startsWith(`bind-mount/${namespace}/${project}/`))
+    .map(({ path = "", node, backup, lastGoodMs }) => ({
+      ...{ name: path, isBindMount: true, namespace, node, phase: "Bound" },
+      lastGoodBackup: lastGoodMs === undefined ? undefined : rfc3339(lastGoodMs),
+      lastBackupResult: backup === "none" ? undefined : backup,
+    }));
 }
 
 export async function visibleTrash(

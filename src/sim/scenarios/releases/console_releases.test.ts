@@ -3,8 +3,8 @@
  * confirm by listing its ID in `allow`. The environment variable LEVEL shows which version is running.
  */
 import { expect } from "bun:test";
-import { deployPath, type RollbackPreview } from "../../../additions/deploy/route/protocol.ts";
-import { composeFile, type Shop, scenario, service } from "../shop.test_support.ts";
+import { deployPath, type PreviewResponse, type RollbackPreview } from "../../../additions/deploy/route/protocol.ts";
+import { composeFile, projectDir, type Shop, scenario, service } from "../shop.test_support.ts";
 
 const id = { type: "compose", namespace: "shop", name: "shop" };
 const files = (level: string, extraFields: object = {}) =>
@@ -45,4 +45,45 @@ scenario("a service gets no startup probe if its port was only guessed from the 
   };
   expect(await previewOf({ expose: [9187] })).toContain("startupProbe");
   expect(await previewOf({ image: "postgres-exporter:1" })).not.toContain("startupProbe");
+});
+
+scenario("a preview says what happens to each service, and a dry run says the same", async (shop, cluster) => {
+  const project = (level: string, ...others: object[]) => {
+    const environment = { LEVEL: level };
+    const services = [
+      service("web", { environment, expose: [80] }),
+      service("worker", { environment }),
+      service("db", { environment, volumes: ["./db:/data"] }),
+      service("cache"),
+    ];
+    return composeFile(...services, ...others);
+  };
+  const outcomesOf = async (texts: Record<string, string>, options: object = {}) => {
+    const request = { files: Object.entries(texts).map(([path, text]) => ({ path, text })), ...options };
+    const { preview }: PreviewResponse = JSON.parse(await post(shop, "preview", request));
+    return Object.fromEntries(preview?.services?.map(({ name, text }) => [name, text]) ?? []);
+  };
+  const first = project("1", service("old", { volumes: ["./old:/data"] }));
+  await shop.deploy(first);
+  const second = project("2", service("added"));
+  const expected = {
+    web: "updates without downtime",
+    worker: "restarts",
+    db: "restarts; keeps its data",
+    cache: "unchanged",
+    added: "new",
+    old: "not in the files; keeps running",
+  };
+  expect(await outcomesOf(second)).toEqual(expected);
+  expect((await outcomesOf(second, { prune: true })).old).toBe("removed; its data stays");
+  expect((await outcomesOf(first, { schedules: { "web/tidy": "@daily true" } })).web).toBe("changes without a restart");
+  expect((await outcomesOf(first, { recreate: true })).cache).toBe("restarts");
+  const moved = { "compose.yaml": second["compose.yaml"].replace("./db:", "./other:") };
+  expect((await outcomesOf(moved)).db).toBe("restarts; may not keep its data");
+  await cluster.writeProjectFiles(projectDir, second);
+  const output = await shop.mustRun("deploy --dry-run");
+  for (const line of [["compose.yaml", "changed"], ...Object.entries(expected)])
+    expect(output).toContain(`${line.join(": ")}\n`);
+  await shop.mustRun("compose -p shop stop cache");
+  expect((await outcomesOf(first)).cache).toBe("starts");
 });

@@ -16,6 +16,9 @@ export interface Rating {
 /** The age at which a backup counts as stale: one week plus a day of slack. */
 const staleBackupAgeMs = 8 * 86_400_000;
 
+export const lacksBackup = ({ lastGoodBackup, lastBackupResult }: VolumeSummary): boolean =>
+  !lastGoodBackup && lastBackupResult !== "excluded";
+
 export function backupRating({ lastGoodBackup, lastBackupResult }: VolumeSummary, nowMs: number): Rating {
   if (lastBackupResult === "excluded") return { tone: "neutral", text: "Excluded" };
   const age = lastGoodBackup === undefined ? "Never" : `${ageOf(lastGoodBackup, nowMs)} ago`;

@@ -18,6 +18,8 @@ const { apps: texts } = strings;
 export const linkToApp = ({ namespace, typeName, name }: App, ...tab: readonly string[]) =>
   linkTo("app", namespace, typeName, name, ...tab);
 
+export const reasonOf = ({ status }: App) => status.reason?.replace(/^\d+ of \d+ pods ready: /, "");
+
 export function Apps({ cluster, namespace }: ViewProps) {
   const [filter, setFilter] = useState("");
   const usageOf = useAppUsage(namespace);
@@ -51,14 +53,15 @@ interface AppTableProps {
   readonly apps: readonly App[];
   readonly origins: OriginCandidates;
   readonly usageOf: (app: App) => Usage | undefined;
+  readonly nameTitle?: string;
 }
 
-export function AppTable({ apps, origins, usageOf }: AppTableProps) {
+export function AppTable({ apps, origins, usageOf, nameTitle = texts.name }: AppTableProps) {
   return (
     <table class="apps">
       <thead>
         <tr>
-          {[texts.name, strings.app.status, texts.address, texts.cpu, texts.memory].map((name, index) => (
+          {[nameTitle, strings.app.status, texts.address, texts.cpu, texts.memory].map((name, index) => (
             <th key={name} class={index > 2 ? "number" : undefined}>
               {name}
             </th>
@@ -116,7 +119,7 @@ function Row({ app, usage, isOrphan }: RowProps) {
       </td>
       <td>
         <AppStatus app={app} /> {app.wanted > 0 && <span class="quiet">{`${app.ready}/${app.wanted}`}</span>}
-        {app.status.reason && <small class="reason">{app.status.reason.replace(/^\d+ of \d+ pods ready: /, "")}</small>}
+        {app.status.reason && <small class="reason">{reasonOf(app)}</small>}
       </td>
       <td>
         {app.addresses.slice(0, app.addresses[1]?.isInternal ? 1 : 2).map((address) => (

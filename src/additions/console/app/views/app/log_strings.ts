@@ -7,6 +7,8 @@ export const logStrings = {
   noOutput: "No log output yet.",
   noMatches: "No matching lines.",
   olderLinesHidden: "Older lines are hidden. Use the search to find them.",
+  service: "Service",
+  allServices: "All services",
   allPods: "All pods",
   deletedPod: (pod: string) => `${pod} (deleted)`,
   followLimitReached: (followed: number, all: number) =>

@@ -61,11 +61,38 @@ export function Logs({ app, events }: LogsProps) {
   );
 }
 
-interface LogViewerProps extends Pick<App, "pods">, Pick<LogsProps, "events"> {
-  readonly podSelect: preact.VNode;
+/** Merges the logs of a project's services. */
+export function ProjectLogs({ apps }: { readonly apps: readonly App[] }) {
+  const [selected, setSelected] = useState("");
+  const pods = apps.flatMap((app) => (selected === "" || app.name === selected ? app.pods : []));
+  const labelOf = (label: string) =>
+    apps.find((app) => app.pods.some(({ metadata }) => metadata.name === label))?.name ?? label;
+  const serviceSelect = (
+    <select
+      aria-label={logStrings.service}
+      value={selected}
+      onChange={({ currentTarget }) => setSelected(currentTarget.value)}
+    >
+      <option value="">{logStrings.allServices}</option>
+      {apps.map(({ uid, name }) => (
+        <option key={uid}>{name}</option>
+      ))}
+    </select>
+  );
+  return (
+    <Card title={strings.app.logs}>
+      <LogViewer key={selected} pods={pods} events={[]} podSelect={serviceSelect} labelOf={labelOf} />
+    </Card>
+  );
 }
 
-function LogViewer({ pods, events, podSelect }: LogViewerProps) {
+interface LogViewerProps extends Pick<App, "pods">, Pick<LogsProps, "events"> {
+  readonly podSelect: preact.VNode;
+  /** Replaces the name of a pod before its lines. */
+  readonly labelOf?: (label: string) => string;
+}
+
+function LogViewer({ pods, events, podSelect, labelOf = (label) => label }: LogViewerProps) {
   const [search, setSearch] = useState("");
   const [isFollowing, setFollowing] = useState(true);
   const [batchCount, setBatchCount] = useState(0);
@@ -84,7 +111,7 @@ function LogViewer({ pods, events, podSelect }: LogViewerProps) {
     };
     return { lines: storedLines, addLine, liveLogs: new LiveLogs(addLine), seenPods: new Set<string>() };
   }, []);
-  const sources = useMemo(() => sourcesOf(pods), [pods]);
+  const sources = useMemo(() => sourcesOf(pods).map((one) => ({ ...one, label: labelOf(one.label) })), [pods]);
   useEffect(() => liveLogs.follow(sources.slice(0, maxFollowedLogs)), [sources]);
   useEffect(() => () => liveLogs.follow([]), []);
   useEffect(() => {

@@ -11,6 +11,7 @@ import type { Revision } from "../../model/revisions.ts";
 import { useOrigins } from "../../origins.ts";
 import { strings } from "../../strings.ts";
 import { confirmAction, Icon, Notice, useAction } from "../../ui/index.ts";
+import { DiffLines } from "../diff_lines.tsx";
 import { strings as releaseStrings } from "../releases/strings.ts";
 import { useReleases } from "../releases/use_releases.ts";
 
@@ -89,14 +90,7 @@ export function Revisions({ app, revisions, nowMs }: RevisionsProps) {
           </select>
         ))}
       </div>
-      <pre class="manifest difference">
-        {diffLines.length === 0 && texts.identical}
-        {diffLines.map(({ sign, text }, index) => (
-          <div key={`${index}${text}`} class={sign === "+" ? "added" : sign === "-" ? "removed" : ""}>
-            {sign} {text}
-          </div>
-        ))}
-      </pre>
+      <DiffLines lines={diffLines} emptyText={texts.identical} />
       {from !== current && (
         <div class="bar">
           <button type="button" disabled={isBusy} onClick={rollBack}>

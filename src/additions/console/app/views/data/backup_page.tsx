@@ -16,9 +16,15 @@ const text = strings.browse;
 /** The HTTP status that the server returns if the backup's decryption key is missing or wrong. */
 const keyRequiredStatus = 422;
 
-export function BackupPage({ backup }: { readonly backup: string }) {
+interface BackupPageProps {
+  readonly backup: string;
+  /** The app from whose page the user came. */
+  readonly app: { readonly namespace: string; readonly name: string } | undefined;
+}
+
+export function BackupPage({ backup, app }: BackupPageProps) {
   const [key, setKey] = useState<string>();
-  const [namespace, setNamespace] = useState("");
+  const [namespace, setNamespace] = useState(app?.namespace ?? "");
   const access = { backup, key };
   const { value, failure } = usePostQuery<BackupContentsSummary>("backups/contents", access);
   const time = timeOfBackup(backup);
@@ -27,7 +33,11 @@ export function BackupPage({ backup }: { readonly backup: string }) {
       <PageHeader
         title={text.title(time === undefined ? backup : localTime(time))}
         subtitle={backup}
-        back={{ title: strings.backups.title, href: linkTo("data", "backups") }}
+        back={
+          app
+            ? { title: app.name, href: linkTo("project", app.namespace, app.name) }
+            : { title: strings.backups.title, href: linkTo("data", "backups") }
+        }
       />
       {failure?.status === keyRequiredStatus ? (
         <KeyPrompt reason={failure.message} wasRejected={key !== undefined} submit={setKey} />
@@ -35,7 +45,10 @@ export function BackupPage({ backup }: { readonly backup: string }) {
         <Failure failure={failure} />
       )}
       {value === undefined && failure === undefined && <p class="loading">{strings.loading}</p>}
-      {value !== undefined && (
+      {app && value && !value.namespaces.includes(app.namespace) && (
+        <Notice tone="warning">{text.lacksApp(app.name)}</Notice>
+      )}
+      {value !== undefined && app === undefined && (
         <Field label={text.namespace}>
           <select value={namespace} onChange={({ currentTarget }) => setNamespace(currentTarget.value)}>
             <option value="">{text.chooseNamespace}</option>
@@ -45,8 +58,8 @@ export function BackupPage({ backup }: { readonly backup: string }) {
           </select>
         </Field>
       )}
-      {value !== undefined && namespace !== "" && (
-        <NamespaceContents key={namespace} access={access} namespace={namespace} />
+      {value?.namespaces.includes(namespace) && (
+        <NamespaceContents key={namespace} access={access} namespace={namespace} isApp={app?.name === namespace} />
       )}
     </>
   );
@@ -54,7 +67,14 @@ export function BackupPage({ backup }: { readonly backup: string }) {
 
 type SavedClaim = BackupContentsSummary["claims"][number];
 
-function NamespaceContents({ access, namespace }: { readonly access: BackupAccess; readonly namespace: string }) {
+interface NamespaceContentsProps {
+  readonly access: BackupAccess;
+  readonly namespace: string;
+  /** True if the namespace is that of one app, and has its name. */
+  readonly isApp: boolean;
+}
+
+function NamespaceContents({ access, namespace, isApp }: NamespaceContentsProps) {
   const { value, failure } = usePostQuery<BackupContentsSummary>("backups/contents", { ...access, namespace });
   const [browsedClaim, setBrowsedClaim] = useState<SavedClaim>();
   const [restoreScope, setRestoreScope] = useState<RestoreScope>();
@@ -67,7 +87,7 @@ function NamespaceContents({ access, namespace }: { readonly access: BackupAcces
     <>
       <div class="bar">
         <button type="button" class="primary" onClick={() => setRestoreScope({ namespace })}>
-          {text.restoreNamespace}
+          {isApp ? text.restoreItem(namespace) : text.restoreNamespace}
         </button>
       </div>
       {dataProblem !== undefined && <Notice tone="bad">{dataProblem}</Notice>}
@@ -104,9 +124,10 @@ function NamespaceContents({ access, namespace }: { readonly access: BackupAcces
           restore={(path) => setRestoreScope({ namespace, claim: browsedClaim.name, path })}
         />
       )}
-      <Card title={text.objects(objects.length)}>
+      <details class="card">
+        <summary>{text.objects(objects.length)}</summary>
         <div class="lines mono">{objects.join("\n")}</div>
-      </Card>
+      </details>
     </>
   );
 }

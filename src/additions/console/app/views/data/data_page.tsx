@@ -12,10 +12,18 @@ const pages = { volumes: Volumes, backups: Backups, trash: Trash } as const;
 const tabNames = ["volumes", "backups", "trash"] as const;
 
 export function DataPage(props: ViewProps) {
-  const [tab, subpage] = props.routeParams;
+  const [tab, subpage, namespace, name] = props.routeParams;
   const current = tabNames.find((name) => name === tab) ?? "volumes";
   if (current === "backups" && subpage)
-    return subpage === "schedule" ? <SchedulePage /> : <BackupPage key={subpage} backup={subpage} />;
+    return subpage === "schedule" ? (
+      <SchedulePage />
+    ) : (
+      <BackupPage
+        key={props.routeParams.join("/")}
+        backup={subpage}
+        app={namespace && name ? { namespace, name } : undefined}
+      />
+    );
   const Page = pages[current];
   return (
     <>

@@ -6,7 +6,7 @@ import { Failure, TableHead, useShowMore } from "../../components.tsx";
 import { linkTo, type Polled, useLiveObjects, usePolled } from "../../hooks.ts";
 import type { App } from "../../model/apps.ts";
 import { pathOf } from "../../model/paths.ts";
-import { backupRating, type Rating, replicaRating, usesVolume } from "../../model/volumes.ts";
+import { backupRating, lacksBackup, type Rating, replicaRating, usesVolume } from "../../model/volumes.ts";
 import { Badge, Empty, Notice } from "../../ui/index.ts";
 import type { ViewProps } from "../../view_props.ts";
 import type { AppTabProps } from "../app/tab_props.ts";
@@ -14,8 +14,8 @@ import { strings } from "./strings.ts";
 
 const text = strings.volumes;
 
-export const useVolumes = (namespace = "") =>
-  usePolled<DataList<VolumeSummary>>(`${dataPath}/volumes?namespace=${encodeURIComponent(namespace)}`, 30_000);
+export const useVolumes = (namespace = "", project = "") =>
+  usePolled<DataList<VolumeSummary>>(`${dataPath}/volumes?${new URLSearchParams({ namespace, project })}`, 30_000);
 
 export function Volumes({ namespace, cluster, nowMs }: ViewProps) {
   const listing = useVolumes(namespace);
@@ -81,9 +81,7 @@ export function VolumeTable({ volumes, appsOf, emptyText, nowMs }: VolumeTablePr
       </Empty>
     );
   const [, appHeader, usedHeader, nodeHeader, classHeader, replicaHeader, backupHeader] = text.columns;
-  const neverBackedUpCount = volumes.filter(
-    (each) => !each.lastGoodBackup && each.lastBackupResult !== "excluded",
-  ).length;
+  const neverBackedUpCount = volumes.filter(lacksBackup).length;
   return (
     <>
       {neverBackedUpCount > 0 && (
@@ -135,4 +133,4 @@ export function VolumeTable({ volumes, appsOf, emptyText, nowMs }: VolumeTablePr
   );
 }
 
-const RatingBadge = ({ tone, text }: Rating) => <Badge tone={tone}>{text}</Badge>;
+export const RatingBadge = ({ tone, text }: Rating) => <Badge tone={tone}>{text}</Badge>;

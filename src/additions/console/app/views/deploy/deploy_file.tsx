@@ -18,7 +18,7 @@ import { useRecordConfigMaps } from "../../origins.ts";
 import { Field, Icon, Notice, useAction } from "../../ui/index.ts";
 import type { ViewProps } from "../../view_props.ts";
 import { inspectFiles, previewFiles, readSavedRequest } from "./deploy_api.ts";
-import { DomainFields } from "./domain_fields.tsx";
+import { AddressFields, ServiceFields } from "./domain_fields.tsx";
 import { FileEditor } from "./file_editor.tsx";
 import { PreviewButton, plainTextInputProps } from "./preview_button.tsx";
 import { type Plan, Review } from "./review.tsx";
@@ -29,11 +29,12 @@ const { file: texts } = strings;
 const typingPauseMs = 600;
 
 /**
- * The page that deploys a Compose file or manifests. It has three URLs:
+ * The page that deploys a Compose file or manifests. It has these URLs:
  * - #/deploy/file starts with an empty form.
  * - #/deploy/file/NAMESPACE/NAME edits the files that an earlier deploy saved.
  * - #/deploy/file/NAMESPACE/NAME/redeploy opens the preview directly. That deploy replaces the pods even if nothing has
  *   changed.
+ * - With /domains or /variables in place of /redeploy, the form has only those fields. The project's page shows it so.
  */
 export function DeployFile({ routeParams: [, savedNamespace = "", savedName, step], namespace, nowMs }: ViewProps) {
   const [saved, setSaved] = useState<FileForm>();
@@ -51,20 +52,20 @@ export function DeployFile({ routeParams: [, savedNamespace = "", savedName, ste
       />
     );
   if (saved === undefined) return <Failure failure={failure} />;
-  return <FileFormView initial={saved} readSaved={readSaved} isRedeploy={step === "redeploy"} nowMs={nowMs} />;
+  return <FileFormView initial={saved} readSaved={readSaved} step={step} nowMs={nowMs} />;
 }
 
 interface FileFormProps {
   readonly initial: FileForm;
   /** Reads the latest saved files. Set only if the form edits the files of an earlier deploy. */
   readonly readSaved?: () => Promise<FileForm>;
-  readonly isRedeploy?: boolean;
+  readonly step?: string | undefined;
   readonly nowMs: number;
   /** The namespace whose saved files are listed (default: all). */
   readonly namespaceFilter?: string | undefined;
 }
 
-function FileFormView({ initial, readSaved, isRedeploy, nowMs, namespaceFilter }: FileFormProps) {
+function FileFormView({ initial, readSaved, step, nowMs, namespaceFilter }: FileFormProps) {
   const [form, setForm] = useState(initial);
   const [selectedIndex, setSelectedIndex] = useState(0);
   const [inspection, setInspection] = useInspection(form);
@@ -105,7 +106,7 @@ function FileFormView({ initial, readSaved, isRedeploy, nowMs, namespaceFilter }
         });
     });
   };
-  useEffect(() => void (isRedeploy && showPreview(true)), []);
+  useEffect(() => void (step === "redeploy" && showPreview(true)), []);
   if (plan !== undefined) {
     // Warn if the deploy would revert changes that were made directly in the cluster. There are two ways to detect
     // this:
@@ -148,12 +149,44 @@ function FileFormView({ initial, readSaved, isRedeploy, nowMs, namespaceFilter }
     onInput: ({ currentTarget }: { readonly currentTarget: HTMLInputElement }) =>
       update({ [key]: currentTarget.value }),
   });
+  const driftNotice = hasClusterDrifted && <Notice tone="warning">{strings.review.revertWarning}</Notice>;
+  const variablesCard = (
+    <Variables
+      variables={inspection?.variables ?? []}
+      values={form.variables}
+      canAdd={inspection?.isDockerfileApp || inspection?.readsDotEnv}
+      onChange={(name, value) =>
+        setForm((before) => ({ ...before, variables: { ...before.variables, [name]: value } }))
+      }
+    />
+  );
+  const domainsCard = (
+    <Card title={texts.domains}>
+      <AddressFields values={form} onChange={update} isExpanded={step === "domains"} />
+    </Card>
+  );
+  const footer = (
+    <>
+      {hasNewVariables && <Notice tone="info">{texts.variablesRequired}</Notice>}
+      <PreviewButton action={action} problems={problems} renderAfterProblem={goToLineButton} />
+    </>
+  );
+  if (step === "domains" || step === "variables")
+    return (
+      <form onSubmit={submit}>
+        {driftNotice}
+        {step === "domains" && domainsCard}
+        {step === "variables" && <p class="quiet">{texts.variablesInFiles}</p>}
+        {(step === "variables" || hasNewVariables) && variablesCard}
+        {footer}
+      </form>
+    );
   return (
     <form onSubmit={submit}>
       {form.files.every(({ path, text = "" }) => path === "" && text.trim() === "") && (
         <SavedFilesLinks namespace={namespaceFilter} />
       )}
-      {hasClusterDrifted && <Notice tone="warning">{strings.review.revertWarning}</Notice>}
+      {driftNotice}
       <FileEditor
         files={form.files}
         selectedIndex={selectedIndex}
@@ -164,14 +197,8 @@ function FileFormView({ initial, readSaved, isRedeploy, nowMs, namespaceFilter }
           setSelectedIndex(index);
         }}
       />
-      <Variables
-        variables={inspection?.variables ?? []}
-        values={form.variables}
-        canAdd={inspection?.isDockerfileApp || inspection?.readsDotEnv}
-        onChange={(name, value) =>
-          setForm((before) => ({ ...before, variables: { ...before.variables, [name]: value } }))
-        }
-      />
+      {variablesCard}
+      {domainsCard}
       <Card title={texts.project}>
         <div class="fields">
           <Field label={texts.name} hint={texts.nameHint}>
@@ -184,7 +211,7 @@ function FileFormView({ initial, readSaved, isRedeploy, nowMs, namespaceFilter }
             <input {...inputProps("profiles")} />
           </Field>
         </div>
-        <DomainFields values={form} onChange={update} isDockerfileApp={inspection?.isDockerfileApp} />
+        <ServiceFields values={form} onChange={update} isDockerfileApp={inspection?.isDockerfileApp} />
         {(inspection?.isDockerfileApp || form.files.some(({ text = "" }) => /\bbuild"?:/.test(text))) && (
           <label class="choice">
             <input type="checkbox" checked={form.noCache} onChange={() => update({ noCache: !form.noCache })} />
@@ -206,8 +233,7 @@ function FileFormView({ initial, readSaved, isRedeploy, nowMs, namespaceFilter }
           {texts.prune}
         </label>
       </Card>
-      {hasNewVariables && <Notice tone="info">{texts.variablesRequired}</Notice>}
-      <PreviewButton action={action} problems={problems} renderAfterProblem={goToLineButton} />
+      {footer}
     </form>
   );
 }

@@ -8,11 +8,15 @@ interface DomainFieldsProps {
   readonly values: DomainForm;
   readonly onChange: (change: Partial<DomainForm>) => void;
   readonly isDockerfileApp?: boolean | undefined;
+  /** Shows the fields for further domains, redirects and access even if they are empty. */
+  readonly isExpanded?: boolean;
 }
 
-export function DomainFields({ values, onChange, isDockerfileApp }: DomainFieldsProps) {
-  const { domain: texts } = strings;
-  const textProps = (
+const { domain: texts } = strings;
+
+const textPropsOf =
+  ({ values, onChange }: DomainFieldsProps) =>
+  (
     key: "probe" | "buildArgs" | "buildContext" | "target" | "volumes" | "databases" | "releaseCommand" | "schedules",
   ) => ({
     ...plainTextInputProps,
@@ -20,11 +24,20 @@ export function DomainFields({ values, onChange, isDockerfileApp }: DomainFields
     onInput: ({ currentTarget }: { readonly currentTarget: { readonly value: string } }) =>
       onChange({ [key]: currentTarget.value }),
   });
-  // A field with a value stays visible, so that the user can clear it.
-  const hasBuildValues = [values.buildArgs, values.buildContext, values.target, values.volumes].some(Boolean);
+
+/** All of an app's settings, other than its variables and profiles. */
+export const DomainFields = (props: DomainFieldsProps) => (
+  <>
+    <AddressFields {...props} />
+    <ServiceFields {...props} />
+  </>
+);
+
+export function AddressFields({ values, onChange, isExpanded = false }: DomainFieldsProps) {
+  const textProps = textPropsOf({ values, onChange });
   return (
     <>
-      <div class="fields">
+      <div class="fields wide">
         <Field label={texts.host} hint={texts.hostHint}>
           <input
             {...plainTextInputProps}
@@ -58,41 +71,51 @@ export function DomainFields({ values, onChange, isDockerfileApp }: DomainFields
         <Field label={texts.probe} hint={texts.probeHint}>
           <input {...textProps("probe")} placeholder="/" />
         </Field>
-        {(isDockerfileApp || Boolean(values.databases || values.releaseCommand)) && (
-          <>
-            <Field label={texts.databases} hint={texts.databasesHint}>
-              <input {...textProps("databases")} />
-            </Field>
-            <Field label={texts.releaseCommand} hint={texts.releaseCommandHint}>
-              <textarea {...textProps("releaseCommand")} rows={2} />
-            </Field>
-          </>
-        )}
-        <Field label={texts.schedules} hint={texts.schedulesHint}>
-          <textarea
-            {...textProps("schedules")}
-            rows={2}
-            placeholder={`${isDockerfileApp ? "" : "web/"}cleanup=0 3 * * * ./cleanup`}
-          />
-        </Field>
-        {(isDockerfileApp || hasBuildValues) && (
-          <>
-            <Field label={texts.buildContext} hint={texts.buildContextHint}>
-              <input {...textProps("buildContext")} />
-            </Field>
-            <Field label={texts.target} hint={texts.targetHint}>
-              <input {...textProps("target")} />
-            </Field>
-            <Field label={texts.buildArgs} hint={texts.buildArgsHint}>
-              <textarea {...textProps("buildArgs")} rows={2} placeholder="NAME=value" />
-            </Field>
-            <Field label={texts.volumes} hint={texts.volumesHint}>
-              <textarea {...textProps("volumes")} rows={2} placeholder="data:/var/lib/app" />
-            </Field>
-          </>
-        )}
       </div>
-      <DomainOptions values={values} onChange={onChange} />
+      <DomainOptions values={values} onChange={onChange} isExpanded={isExpanded} />
     </>
+  );
+}
+
+export function ServiceFields({ values, onChange, isDockerfileApp }: DomainFieldsProps) {
+  const textProps = textPropsOf({ values, onChange });
+  // A field with a value stays visible, so that the user can clear it.
+  const hasBuildValues = [values.buildArgs, values.buildContext, values.target, values.volumes].some(Boolean);
+  return (
+    <div class="fields wide">
+      {(isDockerfileApp || Boolean(values.databases || values.releaseCommand)) && (
+        <>
+          <Field label={texts.databases} hint={texts.databasesHint}>
+            <input {...textProps("databases")} />
+          </Field>
+          <Field label={texts.releaseCommand} hint={texts.releaseCommandHint}>
+            <textarea {...textProps("releaseCommand")} rows={2} />
+          </Field>
+        </>
+      )}
+      <Field label={texts.schedules} hint={texts.schedulesHint}>
+        <textarea
+          {...textProps("schedules")}
+          rows={2}
+          placeholder={`${isDockerfileApp ? "" : "web/"}cleanup=0 3 * * * ./cleanup`}
+        />
+      </Field>
+      {(isDockerfileApp || hasBuildValues) && (
+        <>
+          <Field label={texts.buildContext} hint={texts.buildContextHint}>
+            <input {...textProps("buildContext")} />
+          </Field>
+          <Field label={texts.target} hint={texts.targetHint}>
+            <input {...textProps("target")} />
+          </Field>
+          <Field label={texts.buildArgs} hint={texts.buildArgsHint}>
+            <textarea {...textProps("buildArgs")} rows={2} placeholder="NAME=value" />
+          </Field>
+          <Field label={texts.volumes} hint={texts.volumesHint}>
+            <textarea {...textProps("volumes")} rows={2} placeholder="data:/var/lib/app" />
+          </Field>
+        </>
+      )}
+    </div>
   );
 }

@@ -10,12 +10,13 @@ const { domainOptions: texts } = strings;
 interface DomainOptionsProps {
   readonly values: DomainForm;
   readonly onChange: (change: Partial<DomainForm>) => void;
+  readonly isExpanded: boolean;
 }
 
 /** The fields for further domains, redirects and access. They are collapsed until one has a value. */
-export function DomainOptions({ values, onChange }: DomainOptionsProps) {
+export function DomainOptions({ values, onChange, isExpanded }: DomainOptionsProps) {
   const { domains, redirects, allowFrom, passwords, httpsRedirect } = values;
-  const [wasOpened, setOpened] = useState(false);
+  const [wasOpened, setOpened] = useState(isExpanded);
   // Removing a row renews the others, so that no typed password is shown in the wrong row.
   const [removals, setRemovals] = useState(0);
   const change: typeof onChange = (fields) => {
@@ -32,7 +33,7 @@ export function DomainOptions({ values, onChange }: DomainOptionsProps) {
     );
   return (
     <>
-      <div class="fields">
+      <div class="fields wide">
         {(["domains", "redirects", "allowFrom"] as const).map((key) => (
           <Field key={key} label={texts[key].label} hint={texts[key].hint}>
             <textarea

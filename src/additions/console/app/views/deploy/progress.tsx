@@ -53,11 +53,12 @@ export function Progress({
     ),
   );
   const steps = events.flatMap((event) => {
-    if (event.type === "object")
-      return {
-        icon: "check",
-        text: `${texts.actions[event.action]}: ${event.object.kind} ${event.object.name}`,
-      } as const;
+    if (event.type === "object") {
+      // The release's log lists a Compose project's other objects.
+      const { kind, name } = event.object;
+      const noun = preview.project === undefined ? kind : texts.nouns[kind];
+      return noun ? ({ icon: "check", text: `${texts.actions[event.action]}: ${noun} ${name}` } as const) : [];
+    }
     if (event.type === "progress") return { icon: "clock", text: event.text } as const;
     return event.type === "note" && !preview.notes.includes(event.text)
       ? ({ icon: "info", text: event.text } as const)

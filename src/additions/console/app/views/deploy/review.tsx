@@ -4,6 +4,7 @@ import type { Change, Preview } from "../../../../deploy/preview.ts";
 import type { ApplyEvent, DeployRequest } from "../../../../deploy/route/protocol.ts";
 import { Card, Failure } from "../../components.tsx";
 import { Badge, confirmAction, Icon, Notice, useAction } from "../../ui/index.ts";
+import { DiffLines } from "../diff_lines.tsx";
 import { applyFiles, confirmationFieldsOf, previewFiles } from "./deploy_api.ts";
 import { confirmHazards, HazardCheckboxes } from "./hazards.tsx";
 import { Progress } from "./progress.tsx";
@@ -42,7 +43,7 @@ const tones = {
   create: "good",
   unchanged: "neutral",
 } as const;
-const rank = ({ action }: Change) => Object.keys(tones).indexOf(action);
+const rank = ({ action }: Pick<Change, "action">) => Object.keys(tones).indexOf(action);
 const titleOf = ({ object }: Change) => `${object.kind} ${object.name}`;
 
 /** Shows a preview, and applies it if the user agrees. */
@@ -58,15 +59,17 @@ export function Review({ request, preview, servicesToBuild = [], revertsClusterC
   }, [events === undefined]);
   const deploy = async (event: SubmitEvent) => {
     event.preventDefault();
-    const removedObjects = preview.changes
-      .filter(({ action }) => action === "delete" || action === "replace")
-      .map(titleOf);
+    // A Compose project's other objects follow from its files and settings, so only its services need a question.
+    const removed =
+      preview.project !== undefined && preview.services !== undefined
+        ? preview.services.flatMap(({ action, name, text }) => (action === "delete" ? `${name}: ${text}` : []))
+        : preview.changes.filter(({ action }) => action === "delete" || action === "replace").map(titleOf);
     const confirmation = {
       title: texts.confirmTitle,
-      text: texts.confirmText(removedObjects),
+      text: texts.confirmText(removed),
       confirmLabel: texts.deploy,
     };
-    if (removedObjects.length > 0 && !(await confirmAction(confirmation))) return;
+    if (removed.length > 0 && !(await confirmAction(confirmation))) return;
     setEvents([]);
     const hasStarted = await run(async () => {
       const confirmedRequest = { ...request, ...confirmationFieldsOf(preview) };
@@ -123,7 +126,8 @@ interface ChangesProps {
   readonly wording?: Readonly<Record<"noChanges" | "orphans", string>>;
 }
 
-export function Changes({ preview: { namespace, changes, notes, kept }, wording = texts }: ChangesProps) {
+export function Changes({ preview, wording = texts }: ChangesProps) {
+  const { namespace, project, changes, notes, kept, services = [], edits = [] } = preview;
   const changed = changes.filter(({ action }) => action !== "unchanged").sort((a, b) => rank(a) - rank(b));
   return (
     <>
@@ -137,24 +141,54 @@ export function Changes({ preview: { namespace, changes, notes, kept }, wording 
           </ul>
         </Notice>
       )}
-      <Card title={texts.title(namespace)}>
-        {changed.length === 0 && <p>{wording.noChanges}</p>}
-        <ul class="deploy-changes">
-          {changed.map((change) => (
-            <li key={JSON.stringify(change.object)}>
-              <ChangeRow change={change} namespace={namespace} />
-            </li>
+      {edits.length > 0 && (
+        <Card title={texts.edits}>
+          {edits.map(({ path = "", action, lines }) => (
+            <div key={path} class="edit">
+              <p>
+                <strong>{path || texts.settings}</strong>{" "}
+                <span class="quiet">
+                  {texts.editActions[action]}
+                  {lines.length === 0 && action !== "removed" && texts.linesHidden}
+                </span>
+              </p>
+              {lines.length > 0 && <DiffLines lines={lines} />}
+            </div>
           ))}
+        </Card>
+      )}
+      <Card title={texts.title(project ?? namespace)}>
+        {changed.length === 0 && services.every(({ action }) => action === "unchanged") && <p>{wording.noChanges}</p>}
+        <ul class="deploy-changes services">
+          {services
+            .toSorted((a, b) => rank(a) - rank(b))
+            .map(({ name, action, text }, index) => (
+              <li key={index} class="row">
+                <strong>{name}</strong>
+                <Badge tone={tones[action]}>{text}</Badge>
+              </li>
+            ))}
         </ul>
-        {changed.length < changes.length && <p class="quiet">{texts.unchanged(changes.length - changed.length)}</p>}
-        {kept.map(({ object, reason }) => (
-          <p key={JSON.stringify(object)} class="quiet">
-            {texts.keptBecause(object, reason)}
-          </p>
-        ))}
         {changed.some(({ action, object }) => action === "orphan" && object.kind !== "PersistentVolumeClaim") && (
           <p class="quiet">{wording.orphans}</p>
         )}
+        {/* Manifests are written as objects, so their owner sees those at once. */}
+        <details open={project === undefined || services.length === 0}>
+          <summary>{texts.objects(namespace)}</summary>
+          <ul class="deploy-changes">
+            {changed.map((change) => (
+              <li key={JSON.stringify(change.object)}>
+                <ChangeRow change={change} namespace={namespace} />
+              </li>
+            ))}
+          </ul>
+          {changed.length < changes.length && <p class="quiet">{texts.unchanged(changes.length - changed.length)}</p>}
+          {kept.map(({ object, reason }) => (
+            <p key={JSON.stringify(object)} class="quiet">
+              {texts.keptBecause(object, reason)}
+            </p>
+          ))}
+        </details>
       </Card>
     </>
   );

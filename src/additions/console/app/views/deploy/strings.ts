@@ -101,6 +101,7 @@ export const strings = {
     noFiles: "Paste or upload a file first.",
     variablesRequired: "The file needs variables. Enter their values, then preview again.",
     variables: "Variables",
+    variablesInFiles: "To change a value that is written in a file, choose Edit on the app's page.",
     newVariable: "New variable",
     addVariable: "Add variable",
     noCache: "Build without the cache",
@@ -112,6 +113,7 @@ export const strings = {
     generatedDomainHint: "A domain, such as app.example.com. Leave it empty to get a name under sslip.io.",
     noDefaultHint: "The file has no default.",
     project: "Project",
+    domains: "Domains",
     name: "Name",
     nameHint:
       "Required unless the Compose file has a name. The files are saved under it, so that you can edit them later.",
@@ -124,12 +126,17 @@ export const strings = {
     savedFilesUnreadable: (name: string) => `The saved files of ${name} cannot be read.`,
   },
   review: {
-    title: (namespace: string) => `Changes in the namespace ${namespace}`,
+    title: (name: string) => `Changes to ${name}`,
+    edits: "Changed lines",
+    settings: "Settings",
+    editActions: { added: "is added", changed: "", removed: "is removed" },
+    linesHidden: " (the contents are not shown)",
+    objects: (namespace: string) => `Kubernetes objects in ${namespace}`,
     noChanges: "The cluster already matches these files.",
     notes: "Notes",
     buildNotice: (services: readonly string[]) =>
       `The cluster first builds ${services.join(", ")}. If a build fails, the running app is not changed.`,
-    recreateNotice: "The pods are replaced even if nothing has changed. Files outside volumes are lost.",
+    recreateNotice: "The services restart even if nothing has changed. Files outside volumes are lost.",
     revertWarning:
       "The saved files or variables differ from what runs. If the app was changed in another way, for example with wherry compose up, this deployment reverts that change.",
     hazardsTitle: "Deploy anyway?",
@@ -145,14 +152,13 @@ export const strings = {
       unchanged: "Unchanged",
     },
     unchanged: (number: number) => `${pluralize(number, "object")} unchanged`,
-    orphans:
-      "Objects that are no longer in the file keep running. To delete them, go back and select the option under Project.",
+    orphans: "What is no longer in the files stays. To delete it, go back and select the option under Project.",
     before: "Before",
     after: "After",
     deploy: "Deploy",
     back: "Back",
     confirmTitle: "Delete and deploy?",
-    confirmText: (names: readonly string[]) => `These objects are deleted or re-created:\n${names.join("\n")}`,
+    confirmText: (names: readonly string[]) => `These are deleted or re-created:\n${names.join("\n")}`,
   },
   progress: {
     title: "Progress",
@@ -166,6 +172,9 @@ export const strings = {
         : `The server restarted during the deployment. ${remainingCount === 0 ? "All changes were applied." : `Deploy again to apply the remaining ${pluralize(remainingCount, "change")}.`}`,
     openProject: "Open the project",
     actions: { created: "Created", configured: "Changed", unchanged: "Unchanged", deleted: "Deleted" },
+    nouns: { Deployment: "service", DaemonSet: "service", Job: "service", PersistentVolumeClaim: "volume" } as Readonly<
+      Record<string, string>
+    >,
     apps: "Apps",
     back: "Back to the form",
   },

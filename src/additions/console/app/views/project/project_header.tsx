@@ -125,7 +125,7 @@ export function ProjectHeader({ project, composeName, cronJobs, sources, savedFi
       <PageHeader
         back={{ title: sharedStrings.app.backToApps, href: linkTo("apps") }}
         title={name}
-        subtitle={strings.subtitle(namespace)}
+        subtitle={name === namespace ? undefined : strings.subtitle(namespace)}
       >
         {editLink && (
           <a class="button primary" href={editLink}>

@@ -1,7 +1,8 @@
 import type { PersistentVolumeClaim } from "../../../../../kinds/core/persistent_volume_claim.ts";
 import type { Observed } from "../../../../../kinds/kind.ts";
+import { formatBytes } from "../../../../../lib/byte_size.ts";
 import { composeProjectLabel } from "../../../../../wherry_api/deploy/compose_label.ts";
-import { Card } from "../../components.tsx";
+import { Card, TableHead } from "../../components.tsx";
 import { linkTo, useLiveObjects } from "../../hooks.ts";
 import type { App } from "../../model/apps.ts";
 import { originOf } from "../../model/origins.ts";
@@ -9,24 +10,42 @@ import { pathOf } from "../../model/paths.ts";
 import { type Project, projectsOf } from "../../model/projects.ts";
 import { sourcesOf, variablesOf } from "../../model/settings/environment.ts";
 import { containersOf } from "../../model/settings/workload.ts";
-import { usesVolume } from "../../model/volumes.ts";
+import { verdictOf } from "../../model/verdict.ts";
+import { backupRating, usesVolume } from "../../model/volumes.ts";
 import { useOrigins } from "../../origins.ts";
 import { useAppUsage } from "../../pod_usage.ts";
 import { strings as sharedStrings } from "../../strings.ts";
-import { Empty } from "../../ui/index.ts";
+import { Empty, Notice, PageHeader } from "../../ui/index.ts";
 import type { ViewProps } from "../../view_props.ts";
-import { AddressLink, AppTable, linkToApp } from "../apps.tsx";
-import { ListingNotices, useVolumes, VolumeTable } from "../data/volumes.tsx";
+import { ProjectLogs } from "../app/logs.tsx";
+import { AppTable, linkToApp, reasonOf } from "../apps.tsx";
+import { useBackups } from "../data/backups.tsx";
+import { ListingNotices, RatingBadge, useVolumes } from "../data/volumes.tsx";
+import { DeployFile } from "../deploy/deploy_file.tsx";
 import { Releases } from "../releases/releases.tsx";
 import { useReleases } from "../releases/use_releases.ts";
 import { useConfigObjects } from "../settings/config_objects.ts";
+import { DomainsCard } from "../settings/domains_tab.tsx";
 import { Commits, SourceLine, StateNotice } from "../sources/source_parts.tsx";
+import { BackupsCard, NoBackupNotice } from "./backups.tsx";
 import { ProjectHeader } from "./project_header.tsx";
-import { useLegacyFilesId, useSavedFiles } from "./saved_files.tsx";
+import { settingsLinkOf, useLegacyFilesId, useSavedFiles } from "./saved_files.tsx";
 import { strings } from "./strings.ts";
 
-/** The page #/project/NAMESPACE/NAME. */
-export function ProjectPage({ cluster, nowMs, routeParams: [namespace, name] }: ViewProps) {
+/** The page #/project/NAMESPACE/NAME. The suffixes /domains and /variables edit those settings. */
+export function ProjectPage(props: ViewProps) {
+  const { cluster, nowMs } = props;
+  const [namespace = "", name = "", part] = props.routeParams;
+  if (part === "domains" || part === "variables")
+    return (
+      <div class="deploy">
+        <PageHeader
+          title={strings.partOf[part](name)}
+          back={{ title: name, href: linkTo("project", namespace, name) }}
+        />
+        <DeployFile key={props.routeParams.join("/")} {...props} routeParams={["file", namespace, name, part]} />
+      </div>
+    );
   const project = projectsOf(cluster.apps).find(({ key }) => key === `${namespace}/${name}`);
   if (project !== undefined) return <ProjectView key={project.key} project={project} cluster={cluster} nowMs={nowMs} />;
   if (!cluster.loaded) return <p class="loading">{sharedStrings.loading}</p>;
@@ -65,7 +84,9 @@ function ProjectView({ project, cluster, nowMs }: ProjectProps & Pick<ViewProps,
     `${newest?.number} ${newest?.isSaved}`,
   );
   const isLoaded = origins.loaded && legacyFiles.loaded && savedFiles.loaded;
-  const addresses = apps.flatMap((app) => app.addresses.filter(({ isInternal }) => !isInternal));
+  const settingsLink = (part: "domains" | "variables") =>
+    isCompose ? settingsLinkOf(project, part, sources[0]?.name, savedFiles.files) : undefined;
+  const [data, backups] = [useProjectVolumes(project), useBackups(30_000)];
   const variables = sources.flatMap((source) => source.variables).concat(savedFiles.files?.variables ?? []);
   return (
     <>
@@ -77,21 +98,30 @@ function ProjectView({ project, cluster, nowMs }: ProjectProps & Pick<ViewProps,
         savedFiles={savedFiles.files}
         isLoaded={isLoaded}
       />
+      <Verdict project={project} isKnown={cluster.isHealthKnown} />
+      <NoBackupNotice project={project} overview={backups} volumes={data.volumes ?? []} />
       <section class="card project">
         <div class="project-header">
           <h2>{strings.services}</h2>
         </div>
-        <AppTable apps={apps} origins={origins} usageOf={useAppUsage(namespace)} />
+        <AppTable
+          apps={apps}
+          origins={origins}
+          usageOf={useAppUsage(namespace)}
+          nameTitle={strings.volumeColumns.service}
+        />
       </section>
-      <Card title={strings.source}>
-        {sources.map((source) => (
-          <div key={source.name}>
-            <SourceLine source={source} />
-            <StateNotice source={source} />
-          </div>
-        ))}
-        {sources.length === 0 && isLoaded && <p>{savedFiles.files ? strings.filesSaved : strings.filesNotSaved}</p>}
-      </Card>
+      <DomainsCard namespace={namespace} apps={apps} editLink={settingsLink("domains")} nowMs={nowMs}>
+        {isLoaded && settingsLink("domains") === undefined && (
+          <TabLinks
+            title={strings.addDomain}
+            apps={apps.filter(({ typeName }) => !typeName.endsWith("job"))}
+            tab="domains"
+          />
+        )}
+      </DomainsCard>
+      <Variables apps={apps} namespace={namespace} projectVariables={variables} editLink={settingsLink("variables")} />
+      <ProjectLogs apps={apps} />
       {records.map(({ id: { type, name } }) => (
         <Releases key={`${type}/${name}`} id={{ type, name, namespace }} showsName={records.length > 1} nowMs={nowMs} />
       ))}
@@ -103,22 +133,38 @@ function ProjectView({ project, cluster, nowMs }: ProjectProps & Pick<ViewProps,
           <TabLinks title={strings.revisions} apps={apps} tab="history" />
         </Card>
       )}
-      <Card title={strings.domains}>
-        <p>
-          {addresses.length === 0 && strings.noDomains}
-          {addresses.map((address) => (
-            <AddressLink key={address.text} address={address} />
-          ))}
-        </p>
-        <TabLinks
-          title={strings.addDomain}
-          apps={apps.filter(({ typeName }) => !typeName.endsWith("job"))}
-          tab="domains"
-        />
+      <Volumes {...data} nowMs={nowMs} />
+      <BackupsCard project={project} overview={backups} />
+      <Card title={strings.source}>
+        {sources.map((source) => (
+          <div key={source.name}>
+            <SourceLine source={source} />
+            <StateNotice source={source} />
+          </div>
+        ))}
+        {sources.length === 0 && isLoaded && <p>{savedFiles.files ? strings.filesSaved : strings.filesNotSaved}</p>}
       </Card>
-      <Volumes project={project} nowMs={nowMs} />
-      <Variables apps={apps} namespace={namespace} projectVariables={variables} />
     </>
+  );
+}
+
+function Verdict({ project: { name, apps }, isKnown }: { readonly project: Project; readonly isKnown: boolean }) {
+  const verdict = verdictOf(apps);
+  // A problem is shown at once, and success only after every check has finished.
+  const [tone, text] = verdict === "running" && !isKnown ? strings.checking : strings.verdicts[verdict];
+  return (
+    <Notice tone={tone}>
+      <p>
+        <b>{`${name} ${text}.`}</b>
+      </p>
+      {apps
+        .filter(({ health }) => health === "bad")
+        .map((app) => (
+          <p key={app.uid}>
+            {app.name}: {reasonOf(app)} <a href={linkToApp(app)}>{strings.seeWhy}</a>
+          </p>
+        ))}
+    </Notice>
   );
 }
 
@@ -141,29 +187,48 @@ function TabLinks({ title, apps, tab }: TabLinksProps) {
   );
 }
 
-function Volumes({ project: { namespace, name, apps }, nowMs }: ProjectProps) {
-  const listing = useVolumes(namespace);
+/** Returns the project's volumes and writable bind mounts, each with the services that use it. */
+function useProjectVolumes({ namespace, name, apps }: Project) {
+  const listing = useVolumes(namespace, name);
   const claims = useLiveObjects<Observed<PersistentVolumeClaim>>(
     pathOf("v1", "persistentvolumeclaims", namespace),
   ).items;
   // Include all PVCs with the project's label, because the volume of a removed service still holds data.
   const projectClaims = claims.filter(({ metadata }) => metadata.labels?.[composeProjectLabel] === name);
-  const volumes = listing.value?.items.filter(
-    (volume) =>
-      projectClaims.some(({ metadata }) => metadata.name === volume.claim) ||
-      apps.some((app) => usesVolume(app, volume, claims)),
-  );
+  const volumes = listing.value?.items
+    .map((volume) => ({ ...volume, users: apps.filter((app) => usesVolume(app, volume, claims)) }))
+    .filter(
+      ({ claim, users, isBindMount }) =>
+        isBindMount || users.length > 0 || projectClaims.some(({ metadata }) => metadata.name === claim),
+    );
+  return { listing, volumes };
+}
+
+function Volumes({ listing, volumes, nowMs }: ReturnType<typeof useProjectVolumes> & { readonly nowMs: number }) {
+  const { volume, service, size, backup } = strings.volumeColumns;
   return (
-    <Card title={strings.volumes} actions={<a href={linkTo("data", "backups")}>{strings.backups}</a>}>
+    <Card title={strings.volumes} actions={<a href={linkTo("data")}>{strings.volumeDetails}</a>}>
       <ListingNotices listing={listing} />
       {volumes?.length === 0 && <p>{strings.noVolumes}</p>}
       {volumes?.[0] && (
-        <VolumeTable
-          volumes={volumes}
-          appsOf={(volume) => apps.filter((app) => usesVolume(app, volume, claims))}
-          emptyText={strings.noVolumes}
-          nowMs={nowMs}
-        />
+        <table>
+          <TableHead names={[volume, service, size, backup]} />
+          <tbody>
+            {volumes.map((one) => (
+              <tr key={`${one.name} ${one.node}`}>
+                <td>
+                  <b>{one.claim ?? one.name}</b>
+                  {one.hold && <small class="problem">{one.hold.message}</small>}
+                </td>
+                <td data-name={service}>{one.users.map(({ name }) => name).join(", ") || "–"}</td>
+                <td data-name={size}>{one.usedBytes === undefined ? "–" : formatBytes(one.usedBytes)}</td>
+                <td data-name={backup}>
+                  <RatingBadge {...backupRating(one, nowMs)} />
+                </td>
+              </tr>
+            ))}
+          </tbody>
+        </table>
       )}
     </Card>
   );
@@ -173,10 +238,11 @@ interface VariablesProps {
   readonly apps: readonly App[];
   readonly namespace: string;
   readonly projectVariables: readonly string[];
+  readonly editLink: string | undefined;
 }
 
 /** Lists only the variables' names. Each service's Environment tab shows and changes the values. */
-function Variables({ apps, namespace, projectVariables }: VariablesProps) {
+function Variables({ apps, namespace, projectVariables, editLink }: VariablesProps) {
   const containers = (app: App) => containersOf(app.template);
   const { objectOf } = useConfigObjects(namespace, apps.flatMap(containers).flatMap(sourcesOf));
   const namesOf = (app: App) => containers(app).flatMap((one) => variablesOf(one, objectOf).map(({ name }) => name));
@@ -184,7 +250,16 @@ function Variables({ apps, namespace, projectVariables }: VariablesProps) {
     <dd class="mono">{[...new Set(names)].join(", ") || strings.none}</dd>
   );
   return (
-    <Card title={strings.variables}>
+    <Card
+      title={strings.variables}
+      actions={
+        editLink && (
+          <a class="button" href={editLink}>
+            {strings.editVariables}
+          </a>
+        )
+      }
+    >
       <dl class="project-variables">
         {projectVariables.length > 0 && (
           <div>

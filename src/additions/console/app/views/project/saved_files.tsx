@@ -13,6 +13,17 @@ export interface SavedFiles {
   readonly variables: readonly string[];
 }
 
+/** Returns the form for one part of a Compose project's settings, or undefined if the user can reach none. */
+export function settingsLinkOf(
+  { namespace, name }: Pick<Project, "namespace" | "name">,
+  part: "domains" | "variables",
+  source: string | undefined,
+  files: SavedFiles | undefined,
+): string | undefined {
+  if (source !== undefined) return linkTo("sources", source, "edit");
+  return files && linkTo("project", namespace, name, part);
+}
+
 type SavedSecret = ConfigObject & { readonly metadata: { readonly labels?: Readonly<Record<string, string>> } };
 
 /**
