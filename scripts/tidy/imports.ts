@@ -36,6 +36,7 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
   compose: ["kinds"],
   deploy: ["client", "builds", "compose", "diagnosis", "kinds", "env"],
   sources: ["builds", "client", "compose", "deploy", "diagnosis", "kinds", "env"],
+  templates: ["client", "compose", "deploy", "sources", "kinds", "env"],
   upgrade: ["client", "installation", "kinds", "env"],
   volumes: ["backup", "client", "control", "deploy", "inventory", "node", "rpc", "kinds", "env"],
   cli: [
@@ -48,6 +49,7 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
     "compose",
     "deploy",
     "sources",
+    "templates",
     "alerts",
     "ingress",
     "installation",
@@ -56,7 +58,19 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
     "volumes",
     "upgrade",
   ],
-  console: ["compose", "client", "kinds", "env", "diagnosis", "inventory", "backup", "sources", "upgrade", "deploy"],
+  console: [
+    "compose",
+    "client",
+    "kinds",
+    "env",
+    "diagnosis",
+    "inventory",
+    "backup",
+    "sources",
+    "templates",
+    "upgrade",
+    "deploy",
+  ],
 };
 const pureModules = ["lib", "raft", "kinds", "cel", "wherry_api"];
 const entryPoints = ["src/main.ts", "src/additions/console/app/main.tsx"];

@@ -35,8 +35,8 @@ export async function acceptsHazards({ env, flags }: Asker, hazards: readonly Qu
 }
 
 /** Reads a line in raw mode, so that Ctrl-C means "no". As a signal, it would make `compose up` stop the services. */
-async function ask(terminal: Terminal, question: string): Promise<string> {
-  await terminal.writeError(question);
+export async function ask(terminal: Terminal, question: string, isSecret = false): Promise<string> {
+  await terminal.writeError(printableLines(question));
   terminal.setRaw(true);
   let line = "";
   try {
@@ -45,7 +45,7 @@ async function ask(terminal: Terminal, question: string): Promise<string> {
         if (key === "\r" || key === "\n") return line.trim();
         if (key === "\x03" || key === "\x04") return "";
         const edited = key === "\x7f" || key === "\b" ? line.slice(0, -1) : line + key.replace(/[^ -~]/u, "");
-        await terminal.writeError(edited.length < line.length ? "\b \b" : edited.slice(line.length));
+        if (!isSecret) await terminal.writeError(edited.length < line.length ? "\b \b" : edited.slice(line.length));
         line = edited;
       }
     return "";

@@ -193,6 +193,7 @@ export const registeredKeys: readonly Key[] = [
   ]),
   ...group("name", "A Secret's type", "editor", [
     ["wherry.io/git-source", "namespace", "Marks a Git source. It is polled only if a server has signed it"],
+    ["wherry.io/template-repository", "object", "Marks a repository of templates. It counts only in `kube-system`"],
     ["wherry.io/deleted", "object", "Marks the saved objects of a deleted namespace. It counts only in `kube-system`"],
   ]),
   ...group("name", "A kubeconfig's extension", "root", [["wherry.io/ssh", "object", "Holds the SSH login for the cluster's servers"]]),

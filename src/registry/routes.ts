@@ -118,6 +118,11 @@ export const routes: readonly Route[] = [
     ["POST /wherry/v1/source-inspection", "admins", "`create` on `sources.wherry`", "Reports what a repository would deploy, and stores nothing"],
     ["GET /wherry/v1/source-checks", "servers", "`list` on `sources.wherry`", "Returns the times of the leader's last polls"],
 
+    ["GET /wherry/v1/templates", "users", "Nothing", "Lists the templates, and returns the files of one"],
+    ["POST /wherry/v1/template-repositories", "admins", "Writing Secrets in `kube-system`", "Fetches and stores a Git repository of templates"],
+    ["POST /wherry/v1/template-repositories/:name/refresh", "admins", "Writing Secrets in `kube-system`", "Fetches its templates again"],
+    ["DELETE /wherry/v1/template-repositories/:name", "admins", "Writing Secrets in `kube-system`", "Removes a repository of templates"],
+
     ["GET /wherry/v1/data/volumes", "users", "`list` on claims, for each namespace shown", "Lists volumes with their sizes and backups"],
     ["GET /wherry/v1/data/trash", "users", "`list` on claims, for each namespace shown", "Lists deleted volumes and namespaces"],
     ["GET /wherry/v1/data/jobs", "users", `Nothing; other users' jobs need ${createBackups}`, "Lists the console's backups, restores and undeletes"],

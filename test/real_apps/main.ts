@@ -14,7 +14,9 @@ import { nodeRed } from "./apps/node_red.ts";
 import { wagtail } from "./apps/wagtail.ts";
 import { wordpress } from "./apps/wordpress.ts";
 import { runJourney } from "./journeys/journey.ts";
+import { templatesJourney } from "./journeys/templates.ts";
 import { wagtailJourney } from "./journeys/wagtail.ts";
+import { wordpressJourney } from "./journeys/wordpress.ts";
 import { loadImages } from "./load_images.ts";
 import { Owner } from "./owner.ts";
 import type { RealApp } from "./real_app.ts";
@@ -22,7 +24,7 @@ import { type Journey, steps } from "./steps.ts";
 import { Visitor } from "./visitor.ts";
 
 const apps = [wordpress, gitea, nodeRed, wagtail];
-const journeys = [wagtailJourney];
+const journeys = [wagtailJourney, wordpressJourney, templatesJourney];
 const all = [...apps, ...journeys];
 
 function exitWithUsage(problem: string): never {

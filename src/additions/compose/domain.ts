@@ -11,6 +11,7 @@ import { mainServiceOf } from "./pod_groups.ts";
 import { chooseRoutePort, declaredTcpPorts } from "./route_port.ts";
 import { isHostname } from "./routes.ts";
 import { isRunToCompletionDependency, type ServiceSpec } from "./service_spec.ts";
+import { mainDomainBackend } from "./template/main_domain.ts";
 
 export interface DomainOptions {
   /** The main domain, as `parseDomainText` reads it. */
@@ -23,12 +24,13 @@ export interface DomainOptions {
   readonly tls?: TlsMode | undefined;
 }
 
-type DomainContext = Pick<ConversionContext, "specs" | "builtImages" | "objectNames" | "earlier" | "note">;
+type DomainContext = Pick<ConversionContext, "project" | "specs" | "builtImages" | "objectNames" | "earlier" | "note">;
 
 /** Returns the domains, the main one first. */
 export function resolveDomains(context: DomainContext, options: DomainOptions): Domain[] {
   const { tls = "auto" } = options;
   const domains: Domain[] = [];
+  const ofTemplate = mainDomainBackend(context.project.mainDomain, context.project.services);
   for (const text of domainTexts(options)) {
     const { host, service: namedService, port: portText } = parseDomainText(text);
     if (!isHostname(host))
@@ -40,7 +42,7 @@ export function resolveDomains(context: DomainContext, options: DomainOptions): 
     if (portText !== undefined && !(/^[1-9]\d*$/.test(portText) && Number(portText) <= 65_535))
       throw new ComposeError(`the port ${JSON.stringify(portText)} of ${host} is not a number from 1 to 65535`);
     const [main] = domains;
-    const service = namedService ?? main?.service ?? guessHttpService(context.specs, host);
+    const service = namedService ?? main?.service ?? ofTemplate?.service ?? guessHttpService(context.specs, host);
     const spec = context.specs.get(service);
     if (spec === undefined)
       throw new ComposeError(
@@ -50,6 +52,7 @@ export function resolveDomains(context: DomainContext, options: DomainOptions): 
       if (portText !== undefined) return Number(portText);
       if (main === undefined && options.port !== undefined) return options.port;
       if (main?.service === service) return main.port;
+      if (ofTemplate?.service === service && ofTemplate.port !== undefined) return ofTemplate.port;
       return defaultPort(context, service, spec, host, main ? `use --host ${service}:PORT=${host}` : "use --port");
     };
     domains.push({ service, host, tls, port: choosePort() });

@@ -93,7 +93,7 @@ export async function projectToObjects(
     directories: effects.directories,
     specs,
     builtImages,
-    domains: resolveDomains({ specs, builtImages, objectNames: names, earlier, note }, domainOptions),
+    domains: resolveDomains({ project, specs, builtImages, objectNames: names, earlier, note }, domainOptions),
     earlier,
     blockedRoutes: new Map(),
     fileTexts: [],

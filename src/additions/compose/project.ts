@@ -6,6 +6,7 @@ import { type InterpolationContext, interpolate, interpolateAll, VariableResolut
 import { type Directive, mergeMappings } from "./merge.ts";
 import { describePasteMistake } from "./paste_mistakes.ts";
 import { toLongSyntax, withDefaultContexts, type YamlMapping } from "./short_syntax.ts";
+import { type MainDomain, mainDomainOf, mainDomainVariables } from "./template/main_domain.ts";
 import { parseYamlNumber, type YamlNumber } from "./yaml_scalars.ts";
 
 /** The interface for reading the files that a Compose file refers to. */
@@ -24,6 +25,8 @@ export interface ProjectOptions {
   readonly environment: Readonly<Record<string, string | undefined>>;
   readonly profiles: readonly string[];
   readonly files: ProjectFiles;
+  /** The app's main domain. Only a template's variables depend on it. */
+  readonly host?: string | undefined;
   /** `--project-directory`, absolute (default: the directory of the first file). */
   readonly directory?: string | undefined;
   /**
@@ -74,6 +77,8 @@ export interface Project {
    * Compose extensions.
    */
   readonly isCoolify?: boolean;
+  /** Set if the files are from a template that declares a domain. */
+  readonly mainDomain?: MainDomain | undefined;
   readonly notes: readonly string[];
 }
 
@@ -102,7 +107,9 @@ export async function readProject(sources: readonly Source[], options: ProjectOp
   const nameInFile = await readProjectName(sources, { values: inputVariables, onUnset });
   const name = inputVariables.COMPOSE_PROJECT_NAME || nameInFile || directory.slice(directory.lastIndexOf("/") + 1);
   const allText = sources.map(({ text }) => text).join("\n");
-  const domainVariables = derivedDomainVariables(allText, inputVariables);
+  const mainDomain = mainDomainOf(first.text);
+  const fromHost = mainDomainVariables(mainDomain, options.host, inputVariables);
+  const domainVariables = { ...fromHost, ...derivedDomainVariables(allText, { ...inputVariables, ...fromHost }) };
   const environment: Readonly<Record<string, string>> = {
     ...inputVariables,
     ...domainVariables,
@@ -154,6 +161,7 @@ export async function readProject(sources: readonly Source[], options: ProjectOp
       Object.entries(sections.services).filter(([service]) => !(service in services)),
     ),
     isCoolify: isCoolifyTemplate(allText),
+    mainDomain,
     environment,
     referencedVariables,
     substitutedTexts,

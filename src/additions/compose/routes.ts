@@ -140,7 +140,7 @@ function caddyRoutes(labels: Labels): Route[] {
 }
 
 function coolifyRoutes(
-  { project, note }: ConversionContext,
+  { project, domains, note }: ConversionContext,
   service: string,
   { environment = {} }: ServiceSpec,
 ): Route[] {
@@ -156,9 +156,13 @@ function coolifyRoutes(
     }
     const { hosts, isPlainHttp } = domain;
     const path = `${domain.path}${declared.path}`.replace(/\/+$/, "") || "/";
+    // In a template, the app's own domain has the route for all paths, and decides on the certificate.
+    const own = project.mainDomain && domains.find(({ host }) => hosts.join() === host);
+    if (own && path === "/") return [];
+    const tls = own?.tls ?? (isPlainHttp ? undefined : "auto");
     const unsupportedReason =
       hosts.every(isHostname) && /^[\w./~-]+$/.test(path) ? undefined : `${name} is not a hostname or a URL`;
-    return [{ hosts, path, port: declared.port, tls: isPlainHttp ? undefined : "auto", unsupportedReason }];
+    return [{ hosts, path, port: declared.port, tls, unsupportedReason }];
   });
 }
 

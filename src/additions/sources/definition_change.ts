@@ -61,7 +61,7 @@ function keptCredentials({ spec, credentials }: DraftDefinition, url: string, ch
   throw new StatusError(409, "Conflict", message, {});
 }
 
-function checkCredentials(url: string, { username, token, ca, sshKey, knownHosts }: Credentials): void {
+export function checkCredentials(url: string, { username, token, ca, sshKey, knownHosts }: Credentials): void {
   const { transport, host, port } = parseRepositoryUrl(url);
   if (transport === "ssh" && sshKey === undefined)
     throw invalid("an SSH URL requires a deploy key. Give one, or use the https URL if the repository is public");

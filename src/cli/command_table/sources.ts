@@ -74,6 +74,30 @@ export const sourcesCommands: readonly CommandEntry[] = [
     ],
   },
   {
+    name: "template",
+    aliases: ["templates"],
+    example: "wherry template list",
+    group: "workloads",
+    summary: "List ready-made apps, and add more from Git",
+    subcommands: [
+      { name: "list", aliases: ["ls"], summary: "List templates", load: () => import("../commands/template/list.ts") },
+      { name: "show", summary: "Print a template's Compose file", load: () => import("../commands/template/show.ts") },
+      { name: "login", summary: "Print an app's generated login", load: () => import("../commands/template/login.ts") },
+      { name: "add", summary: "Add a Git repository of templates", load: () => import("../commands/template/add.ts") },
+      {
+        name: "refresh",
+        summary: "Fetch a repository's newest templates",
+        load: () => import("../commands/template/refresh.ts"),
+      },
+      {
+        name: "remove",
+        aliases: ["rm"],
+        summary: "Remove a repository of templates",
+        load: () => import("../commands/template/remove.ts"),
+      },
+    ],
+  },
+  {
     name: "releases",
     group: "workloads",
     summary: "List an app's releases, or show one",

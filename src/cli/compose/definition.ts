@@ -152,6 +152,7 @@ export async function readDefinition(
       environment: name === undefined ? environment : { ...environment, COMPOSE_PROJECT_NAME: name },
       envFiles,
       profiles,
+      host: settings?.host,
       files: { readText },
     });
 

@@ -6,6 +6,7 @@ import { deployApp } from "../../additions/deploy/deploy_app.ts";
 import { type Preview, preview, withEdits } from "../../additions/deploy/preview.ts";
 import { readRecord } from "../../additions/deploy/record/store.ts";
 import { loadRequest, savedRequestOf } from "../../additions/deploy/route/load_request.ts";
+import type { DeployRequest as FilesRequest } from "../../additions/deploy/route/protocol.ts";
 import { runBuilds } from "../../additions/deploy/route/uploaded_builds.ts";
 import { appsDeployedFrom, readSettings } from "../../additions/deploy/settings/saved.ts";
 import { appKindOf, mergeSettings } from "../../additions/deploy/settings/schema.ts";
@@ -72,8 +73,9 @@ export async function findAppToReconfigure(
 export async function deploySavedApp(
   cli: Cli,
   { name, namespace }: TargetProject,
-  { change, hasEnvFile, allow, prunes, noCache, ...flags }: DeployRequest,
+  flags: DeployRequest,
 ): Promise<DeployedApp | undefined> {
+  const { change } = flags;
   const context = await composeContext(cli);
   const id = { type: "compose", name, namespace } as const;
   const owner = (await readRecord(context.api, id))?.owner;
@@ -91,15 +93,25 @@ export async function deploySavedApp(
     );
   const isDockerfileApp = (await readSettings(context.api, id))?.isDockerfileApp;
   const settings = mergeSettings(definition.settings, change, appKindOf({ isDockerfileApp }));
-  const request = { ...savedRequestOf(id, { ...definition, settings }), allow, prune: prunes, noCache };
-  const seed = cli.env.random.bytes(32).toHex();
-  const loaded = await loadRequest(context, request, { read: readInThisProcess, seed, isCommand: true, hasEnvFile });
-  const { bundle, buildPlan } = loaded;
-  const options = { ...loaded.options, howToPrune: "add --remove-orphans" };
   await cli.warn(`Deploying the saved files of ${name} to the namespace ${namespace}`);
   const domainNotes = domainChangeNotes(definition.settings, settings, change);
   for (const note of [...domainNotes, ...unsavedVariableNotes(definition.settings, change)])
     await cli.warn(printableLines(note));
+  return deployFiles(cli, savedRequestOf(id, { ...definition, settings }), flags);
+}
+
+/** Deploys files from memory, so that they can read nothing of this host. Returns undefined after a dry run. */
+export async function deployFiles(
+  cli: Cli,
+  files: FilesRequest,
+  { hasEnvFile, allow, prunes, noCache, ...flags }: DeployRequest,
+): Promise<DeployedApp | undefined> {
+  const context = await composeContext(cli);
+  const request = { ...files, allow, prune: prunes, noCache };
+  const seed = cli.env.random.bytes(32).toHex();
+  const loaded = await loadRequest(context, request, { read: readInThisProcess, seed, isCommand: true, hasEnvFile });
+  const { bundle, buildPlan } = loaded;
+  const options = { ...loaded.options, howToPrune: "add --remove-orphans" };
   if (flags.isDryRun) {
     const result = await preview(context, bundle, options);
     checkPreview(result, allow);
@@ -121,5 +133,5 @@ export async function deploySavedApp(
     build: buildPlan?.servicesToBuild.length ? build : undefined,
     trial: trialOnServer(cli, flags),
   });
-  return { name, result, variables: settings.variables };
+  return { name: files.name ?? "", result, variables: files.variables };
 }

@@ -122,6 +122,14 @@ export function openSources(
     const { serveProviderSettings } = await import("./provider_routes.ts");
     return serveProviderSettings({ ...(await loadContext()), clientAs: () => caller.api, httpClient }, request, caller);
   };
+  const handleTemplates: CallerRoute["handle"] = async (request, caller) =>
+    (await import("./template_routes.ts")).serveTemplates(await loadContext(), request, caller);
+  const templatePaths = [
+    "/wherry/v1/templates",
+    "/wherry/v1/template-repositories",
+    "/wherry/v1/template-repositories/:name",
+    "/wherry/v1/template-repositories/:name/refresh",
+  ];
   let receiver: Promise<WebhookReceiver> | undefined;
   const receiveWebhook: ReceiveWebhook = async (request) => {
     receiver ??= import("../../additions/sources/webhooks/receiver.ts").then(
@@ -141,6 +149,7 @@ export function openSources(
       { path: "/wherry/v1/sources/:name/webhook", handle: handleProviderSettings },
       { path: "/wherry/v1/sources/:name/commit-status", handle: handleProviderSettings },
       ...paths.map((path) => ({ path, handle })),
+      ...templatePaths.map((path) => ({ path, handle: handleTemplates })),
     ],
     receiveWebhook,
     start: (clientAs) => {

@@ -40,7 +40,7 @@ export interface SourceRouteOptions extends Pick<Env, "clock"> {
  * use RPC.
  */
 const legacyPollTimesPath = "/wherry/v1/source-checks";
-const bodyOptions: JsonBodyOptions = {
+export const bodyOptions: JsonBodyOptions = {
   maxBytes: 512 * 1024,
   createError: (issues) => new SourceError("Invalid", describeIssues(issues.slice(0, 10))),
 };
@@ -129,7 +129,7 @@ async function lastPollTimes({ localPoller, rpc }: SourceRouteOptions): Promise<
   return {};
 }
 
-async function withTimeout<T>(
+export async function withTimeout<T>(
   clock: Env["clock"],
   request: Request,
   work: (signal: AbortSignal) => Promise<T>,

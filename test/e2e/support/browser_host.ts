@@ -61,13 +61,13 @@ exec nsenter --net=/var/run/netns/${namespace} chromium "$@"
 `;
 
 /** Launches Debian's Chromium in the given network namespace. */
-export async function browserOn(namespace: string): Promise<Browser> {
+export async function browserOn(namespace: string, flags: readonly string[] = []): Promise<Browser> {
   const directory = await mkdtemp(join(tmpdir(), "wherry-browser-"));
   const executablePath = join(directory, "browser");
   await writeFile(executablePath, launchScript(namespace));
   await chmod(executablePath, 0o755);
   try {
-    return await chromium.launch({ executablePath, args: quietFlags, handleSIGINT: false });
+    return await chromium.launch({ executablePath, args: [...quietFlags, ...flags], handleSIGINT: false });
   } finally {
     await rm(directory, { recursive: true, force: true });
   }

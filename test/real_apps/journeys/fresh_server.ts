@@ -1,6 +1,6 @@
 /**
- * A fresh Debian host with systemd that gets Wherry from its package, and is later replaced by a restore on another one.
- * The commands for both are those of the tutorial.
+ * A fresh Debian host with systemd that gets Wherry from its package, and is later replaced by a restore on another
+ * one. The commands for both are those of the tutorial.
  */
 import assert from "node:assert/strict";
 import { cp, mkdir, mkdtemp, readFile, rename, writeFile } from "node:fs/promises";
@@ -141,9 +141,12 @@ export class FreshServer {
     assert(url.startsWith(`https://${this.#domain}/`), `HTTP led to ${url}`);
   }
 
-  /** Takes a backup, and destroys the host. The new one gets only the backups. Waits for its site and first backup. */
-  async restoreOnNewHost(): Promise<void> {
-    await this.run(this.tutorial.command("backup now"));
+  /**
+   * Takes a backup, and destroys the host. The new one gets only the backups. Waits for its site and first backup.
+   * With the console's `key`, which becomes /srv/key.txt, the caller has taken the backup.
+   */
+  async restoreOnNewHost(key?: string): Promise<void> {
+    if (key === undefined) await this.run(this.tutorial.command("backup now"));
     await this.#host.destroy();
     const backups = join(this.#srv, "backups");
     this.#host = this.#hostAt(20);
@@ -151,8 +154,10 @@ export class FreshServer {
     await rename(backups, join(this.#srv, "backups"));
     await this.#boot();
     const restore = this.tutorial.command("wherry restore");
+    if (key !== undefined) await this.write("key.txt", key);
+    const command = key === undefined ? restore : `env -u WHERRY_BACKUP_PASSPHRASE ${restore} --identity /srv/key.txt`;
     // The restore asks on a terminal whether this server replaces the original.
-    const answered = `echo y | script -qec ${quoted(restore)} /dev/null`;
+    const answered = `echo y | script -qec ${quoted(command)} /dev/null`;
     await this.run(`cd /shared; ${this.tutorial.script("wherry restore", { [restore]: answered })}`);
     this.visitor.address = this.address;
     await this.visitor.forgetCookies();

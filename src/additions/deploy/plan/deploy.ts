@@ -17,6 +17,7 @@ import { dataHazards, reusedVolumeNotes } from "./hazards/data.ts";
 import { volumeOnOtherNodeHazards } from "./hazards/data_node.ts";
 import { emptiedValueHazards } from "./hazards/emptied_values.ts";
 import { firewallHazards } from "./hazards/firewall.ts";
+import { hostAccessHazards } from "./hazards/host_access.ts";
 import { missingConfigHazards, routedServiceHazards } from "./hazards/in_use.ts";
 import { ownerHazards } from "./hazards/owner.ts";
 import { blockedRouteHazards, restrictionHazards } from "./hazards/restriction.ts";
@@ -75,6 +76,7 @@ export function planDeploy(observed: ClusterSnapshot, originalBundle: Bundle, op
     ...emptiedValueHazards(comparison),
     ...restrictionHazards(comparison, deleted),
     ...firewallHazards(comparison),
+    ...hostAccessHazards(comparison),
     ...blockedRouteHazards(comparison, deleted),
     ...missingConfigHazards(comparison, deleted),
     ...routedServiceHazards(comparison, deleted),

@@ -122,6 +122,7 @@ async function readNamedProject(
         ...(name ? { COMPOSE_PROJECT_NAME: name } : {}),
       },
       profiles: input.profiles ?? [],
+      host: input.host,
       directory: input.origin?.directory,
       envFiles: input.ignoresDotEnv ? [] : undefined,
       files,

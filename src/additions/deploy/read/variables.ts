@@ -1,6 +1,7 @@
 import { isMap, isPair, isScalar, isSeq, parseDocument, visit } from "yaml";
 import { normalizeLineEndings } from "../../../lib/yaml/text.ts";
 import { canonicalVariableName, coolifyGeneratorOf, declaredRoute, isCoolifyTemplate } from "../../compose/coolify.ts";
+import { mainDomainOf } from "../../compose/template/main_domain.ts";
 import type { Variable } from "./input.ts";
 
 const maxVariables = 500;
@@ -52,6 +53,7 @@ export function variablesIn(texts: readonly string[], envFile: string): Variable
   // Variables for the same domain, such as SERVICE_URL_APP and SERVICE_FQDN_APP, share one domain ID.
   const domainIds = new Set([...domainVariables].map(canonicalVariableName));
   const domainIdsInEnvFile = new Set([...inEnvFile].map((name = "") => canonicalVariableName(name)));
+  const setByHost = texts.flatMap((text) => mainDomainOf(text)?.names ?? []);
   return [...found.values()]
     .map((variable) => ({
       ...variable,
@@ -61,6 +63,7 @@ export function variablesIn(texts: readonly string[], envFile: string): Variable
     .flatMap((variable): Variable[] => {
       const { name } = variable;
       const id = canonicalVariableName(name);
+      if (setByHost.includes(name)) return [];
       if (domainVariables.has(name))
         return [{ ...variable, isNeeded: false, isInEnvFile: domainIdsInEnvFile.has(id), generate: "domain" }];
       // A Coolify template declares a domain with one variable (such as SERVICE_URL_APP). Omit the related variables

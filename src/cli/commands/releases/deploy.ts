@@ -10,6 +10,7 @@ import { deployProject } from "../../deploy/project.ts";
 import { reportDeploy } from "../../deploy/report.ts";
 import { deploySavedApp, findAppToReconfigure } from "../../deploy/saved_app.ts";
 import type { DeployRequest } from "../../deploy/settings.ts";
+import { deployTemplate } from "../../deploy/template.ts";
 import { UsageError } from "../../errors.ts";
 import { collect, parseDurationMs } from "../../flags.ts";
 import { rejectEmptyNamespace } from "../../global_flags.ts";
@@ -22,6 +23,7 @@ export function define(cli: Cli) {
     .argument("[dir]", "Directory with a Compose file, a Dockerfile or manifests (default: .)")
     .option("--name <name>", "Name of the app; required for manifests (default: the project's or the directory's name)")
     .option("-f, --file <path>", "Compose file, Dockerfile or manifests to use, relative to DIR; repeatable", collect)
+    .option("--template <name>", "Deploy a template instead of a directory; wherry template list shows them")
     .option("--saved-files", "Deploy the files of the app's newest release instead of a directory; needs --name")
     .option("--no-cache", "Run every build step again")
     .option("--remove-orphans", "Remove what is no longer in the files, except volumes")
@@ -32,13 +34,16 @@ export function define(cli: Cli) {
     .option("--print-compose", "Print the Compose file that a deployed Dockerfile app stands for, and change nothing")
     .addHelpText(
       "after",
-      "\nLater deploys of a project keep its settings. With --name, they can be changed without the directory.\n\nExamples:\n  wherry deploy --host shop.example.com --env-file production.env\n  wherry deploy --with postgres --release-command './manage.py migrate'\n  wherry deploy\n  wherry deploy --name shop -e LOG_LEVEL=debug\n  wherry deploy ./k8s --name shop",
+      "\nLater deploys of a project keep its settings. With --name, they can be changed without the directory.\n\nExamples:\n  wherry deploy --host shop.example.com --env-file production.env\n  wherry deploy --with postgres --release-command './manage.py migrate'\n  wherry deploy --template wordpress --host blog.example.com\n  wherry deploy\n  wherry deploy --name shop -e LOG_LEVEL=debug\n  wherry deploy ./k8s --name shop",
     )
     .action(async (givenPath, flags) => {
       const path = givenPath ?? ".";
       rejectEmptyNamespace(cli.flags);
       const directory = absolutePath(cli.env.workingDirectory, path);
-      if (path === "" || (await cli.env.files.kindOf(directory)) !== "directory")
+      const { template } = flags;
+      if (template !== undefined && (givenPath ?? flags.file ?? flags.savedFiles ?? flags.printCompose) !== undefined)
+        throw new UsageError("--template cannot be combined with DIR, --file, --saved-files or --print-compose");
+      if (template === undefined && (path === "" || (await cli.env.files.kindOf(directory)) !== "directory"))
         throw new UsageError(`"${path}" is not a directory. To deploy a single file, use -f`);
       if (flags.file?.includes("")) throw new UsageError("--file is empty: specify a file or a directory");
       if (flags.timeout === 0) throw new UsageError("--timeout must be more than 0, such as 10m");
@@ -54,6 +59,7 @@ export function define(cli: Cli) {
         rollsBack: flags.autoRollback,
         isDryRun: flags.dryRun,
       };
+      if (template !== undefined) return deployTemplate(cli, template, request);
       if (flags.printCompose) return printComposeFile(cli, request);
       const namesFiles = givenPath !== undefined || flags.file !== undefined;
       if (namesFiles && flags.savedFiles) throw new UsageError("--saved-files cannot be combined with DIR or --file");

@@ -146,6 +146,7 @@ function variantsOf({ server }: AccessCluster, { method, path, listener }: Route
         body: { id: { type: "manifests", namespace, name: "released" }, number: 1 },
       }));
     case "sources":
+    case "template-repositories":
       return method === "GET" ? { "": {} } : { "": { body: { url: "https://git.example/app.git" } } };
     case "sources/:name/commit-status":
       return { "": { body: { token: "token" } } };

@@ -36,7 +36,7 @@ export function firewallHazards({ observed: { hostFirewall }, manifestsToApply, 
   });
 }
 
-function publishedPorts(object: AnyObject): PublishedPort[] {
+export function publishedPorts(object: AnyObject): PublishedPort[] {
   const portOf = (port: unknown, published: unknown, target: unknown) => ({
     published: Number(published),
     target: Number(target),

@@ -1,5 +1,6 @@
 import type { ComponentType } from "preact";
 import { linkTo } from "../../hooks.ts";
+import { lazyView } from "../../lazy.tsx";
 import { PageHeader, Tabs } from "../../ui/index.ts";
 import type { ViewProps } from "../../view_props.ts";
 import { AddSource } from "../sources/add_source.tsx";
@@ -15,6 +16,7 @@ interface DeployMethod {
 const fromFile: DeployMethod = { name: "file", View: DeployFile };
 const methods: readonly DeployMethod[] = [
   fromFile,
+  { name: "template", View: lazyView<ViewProps>(async () => (await import("../templates/templates.tsx")).Templates) },
   { name: "image", View: DeployImage },
   { name: "git", View: AddSource },
 ];

@@ -4,7 +4,7 @@ const pluralize = (number: number, noun: string) => `${number} ${noun}${number =
 export const strings = {
   title: "Deploy",
   previewHint: "You see the changes before anything is applied.",
-  methods: { file: "Compose or manifest", image: "Image", git: "Git repository" },
+  methods: { file: "Compose or manifest", template: "Template", image: "Image", git: "Git repository" },
   preview: "Preview",
   previewing: "Checking…",
   unchangedOnError: "Nothing was changed.",

@@ -1,0 +1,48 @@
+/** Connects a template's first domain variable with the app's main domain, which `--host` sets. */
+import { isRecord } from "../../../lib/record.ts";
+import { parseDomainText } from "../domain_text.ts";
+import type { YamlMapping } from "../short_syntax.ts";
+import { headerOf, templateNameOf } from "./header.ts";
+
+export interface MainDomain {
+  /** The variable as the file declares it, such as SERVICE_URL_APP_3000. */
+  readonly variable: string;
+  /** All names of that domain, such as SERVICE_FQDN_APP. */
+  readonly names: readonly string[];
+  readonly port: number | undefined;
+}
+
+/** An entry of `environment` that routes all paths of a domain. */
+const declaration =
+  /(?:^[ \t-]{1,40}|[[,] ?)["']?(SERVICE_(?:FQDN|URL)_([\w-]{1,100}?)(?:_([1-9]\d{1,4}))?)(?:=\/|:(?: \/)?)?["']?[ \t]*(?:[#,\]]|$)/m;
+
+/** Returns undefined if the file is not from a template, or declares no domain. */
+export function mainDomainOf(text: string): MainDomain | undefined {
+  const [, variable, id, ownPort] = (templateNameOf(text) && declaration.exec(text.replace(/^[ \t]*#.*/gm, ""))) || [];
+  if (variable === undefined) return undefined;
+  const port = Number(ownPort ?? headerOf(text).get("port"));
+  const suffixes = ownPort === undefined ? [id] : [id, `${id}_${ownPort}`];
+  const names = suffixes.flatMap((suffix) => [`SERVICE_URL_${suffix}`, `SERVICE_FQDN_${suffix}`]);
+  return { variable, names, port: Number.isInteger(port) && port > 0 && port <= 65_535 ? port : undefined };
+}
+
+/** Returns the variables that `host` gives a value, unless the owner has set one of them. */
+export function mainDomainVariables(
+  main: MainDomain | undefined,
+  host: string | undefined,
+  given: Readonly<Record<string, string>>,
+): Record<string, string> {
+  if (main === undefined || !host || main.names.some((name) => given[name])) return {};
+  const hostname = parseDomainText(host).host;
+  return Object.fromEntries(
+    main.names.map((name) => [name, name.startsWith("SERVICE_URL_") ? `https://${hostname}` : hostname]),
+  );
+}
+
+/** Returns the service and the port of a main domain that names neither. */
+export function mainDomainBackend(main: MainDomain | undefined, services: Readonly<Record<string, YamlMapping>>) {
+  const declares = ({ environment }: YamlMapping) =>
+    isRecord(environment) && (environment[main?.variable ?? ""] === null || environment[main?.variable ?? ""] === "/");
+  const service = Object.entries(services).find(([, one]) => declares(one))?.[0];
+  return service === undefined ? undefined : { service, port: main?.port };
+}

@@ -1,0 +1,77 @@
+/** Finds what a template's services would get beyond their own containers and volumes. The owner has not written it. */
+import type { AnyObject } from "../../../../client/rest/object.ts";
+import { fieldOf } from "../../../../lib/record.ts";
+import { hostAccessMarkerVolume } from "../../../compose/host_access.ts";
+import { templateFileOf } from "../../../compose/template/header.ts";
+import { podSpecOf } from "../../manifest.ts";
+import { projectOf } from "../../record/workloads.ts";
+import { type Comparison, hazard } from "../comparison.ts";
+import type { Hazard } from "../hazard.ts";
+import { publishedPorts } from "./firewall.ts";
+
+const defaultCapability =
+  /^(AUDIT_WRITE|CHOWN|DAC_OVERRIDE|FOWNER|FSETID|KILL|MKNOD|NET_BIND_SERVICE|SET(FCAP|GID|PCAP|UID)|SYS_CHROOT)$/;
+
+export function hostAccessHazards({ bundle, manifestsToApply, liveOf }: Comparison): Hazard[] {
+  const template = templateFileOf(bundle.definition?.files);
+  if (template === undefined) return [];
+  const isOwn = (kind: string, name: unknown) =>
+    bundle.manifests.some((one) => {
+      const live = liveOf(one);
+      return one.kind.kind === kind && one.name === name && (live === undefined || projectOf(live) === bundle.project);
+    });
+  return manifestsToApply.flatMap((manifest) => {
+    const granted = accessOf(liveOf(manifest)?.object ?? {}, isOwn);
+    const added = accessOf(manifest.object, isOwn).filter((access) => !granted.includes(access));
+    if (added.length === 0) return [];
+    return hazard(
+      "restriction",
+      [manifest.kind.kind === "Service" ? "ports" : "host", manifest.name],
+      `${manifest.name} from the template ${template.name} would get ${[...new Set(added)].join(", ")}`,
+      "Go ahead only if you trust the template with that",
+    );
+  });
+}
+
+function accessOf(object: AnyObject, isOwn: (kind: string, name: unknown) => boolean): string[] {
+  const ports = publishedPorts(object).map(({ published, protocol }) => `the server's port ${published}/${protocol}`);
+  const spec = podSpecOf(object);
+  if (spec === undefined) return ports;
+  const containers = [...(spec.initContainers ?? []), ...spec.containers];
+  const isWritten = (volume: string) =>
+    containers.some(({ volumeMounts }) => volumeMounts?.some(({ name, readOnly }) => name === volume && !readOnly));
+  const existing = (kind: string, name: unknown, title = kind) =>
+    name !== undefined && !isOwn(kind, name) && `the existing ${title} ${name}`;
+  const volumes = (spec.volumes ?? []).flatMap((volume) => {
+    const { name, hostPath, nfs, secret, configMap, persistentVolumeClaim } = volume;
+    const isTimeZone = /^\/etc\/(localtime|timezone)$/.test(hostPath?.path ?? "") && !isWritten(name);
+    return [
+      name === hostAccessMarkerVolume.name
+        ? "the server's devices or raised limits"
+        : hostPath && !isTimeZone && `${isWritten(name) ? "write" : "read"} access to the server's ${hostPath.path}`,
+      nfs && `the share ${nfs.server}:${nfs.path}`,
+      existing("Secret", secret?.secretName),
+      existing("ConfigMap", configMap?.name),
+      existing("PersistentVolumeClaim", persistentVolumeClaim?.claimName, "volume"),
+    ];
+  });
+  const privileges = containers.flatMap(({ securityContext: security }) => [
+    security?.privileged && "full control of the server (privileged)",
+    ...(security?.capabilities?.add ?? []).map((name) => !defaultCapability.test(name) && `the capability ${name}`),
+    security?.seccompProfile && security.seccompProfile.type !== "RuntimeDefault" && "another seccomp profile",
+    security?.appArmorProfile && security.appArmorProfile.type !== "RuntimeDefault" && "another AppArmor profile",
+    security?.seLinuxOptions && "other SELinux labels",
+    security?.procMount === "Unmasked" && "an unmasked /proc",
+  ]);
+  // A service's labels become annotations.
+  const annotations = Object.keys(fieldOf(object, "spec", "template", "metadata", "annotations") ?? {});
+  return [
+    ...privileges,
+    spec.hostNetwork && "the server's network",
+    spec.hostPID && "the server's processes",
+    spec.hostIPC && "the server's shared memory",
+    ...annotations.map((key) => /\.security\.\w+\.kubernetes\.io\//.test(key) && `the security label ${key}`),
+    ...volumes,
+    ...ports,
+  ].filter((access) => typeof access === "string");
+}

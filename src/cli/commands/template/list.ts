@@ -1,0 +1,46 @@
+import { Command } from "@commander-js/extra-typings";
+import type { Cli } from "../../cli.ts";
+import { alignTabs, kubectlTableTabStops } from "../../output/tab_writer.ts";
+import { printable } from "../../output/table.ts";
+import { jsonOption, printJson } from "../../sources/source_api.ts";
+import { listTemplates } from "../../templates/template_api.ts";
+
+export function define(cli: Cli) {
+  const printTable = (head: readonly string[], rows: readonly (readonly string[])[]) =>
+    rows.length === 0
+      ? cli.warn("Nothing found. To add a repository of templates, run: wherry template add URL")
+      : cli.print(
+          alignTabs([head, ...rows].map((row) => row.map(printable).join("\t")).join("\n"), kubectlTableTabStops),
+        );
+  return new Command()
+    .description("List the templates that wherry deploy --template accepts")
+    .argument("[text]", "Text that the name, description or tags must contain")
+    .option("--repositories", "List the Git repositories of templates instead")
+    .addOption(jsonOption)
+    .addHelpText("after", "\nExamples:\n  wherry template list\n  wherry template list blog")
+    .action(async (text, flags) => {
+      const list = await listTemplates(cli);
+      const matches = (...fields: string[]) =>
+        fields
+          .join(" ")
+          .toLowerCase()
+          .includes(text?.toLowerCase() ?? "");
+      if (flags.repositories) {
+        if (list.repositories === undefined) throw new Error("only an administrator may list the repositories");
+        const items = list.repositories.filter(({ name, url }) => matches(name, url));
+        if (flags.output === "json") return printJson(cli, { items });
+        for (const problem of items.flatMap(({ problems }) => problems))
+          await cli.warn(printable(`warning: ${problem}`));
+        return printTable(
+          ["NAME", "TEMPLATES", "COMMIT", "FETCHED", "URL"],
+          items.map((one) => [one.name, `${one.templateCount}`, one.commit.slice(0, 7), one.fetchedAt, one.url]),
+        );
+      }
+      const items = list.items.filter(({ name, description, tags }) => matches(name, description, ...tags));
+      if (flags.output === "json") return printJson(cli, { items });
+      return printTable(
+        ["NAME", "DESCRIPTION"],
+        items.map(({ name, description, problem }) => [name, problem ? `Unusable: ${problem}` : description]),
+      );
+    });
+}

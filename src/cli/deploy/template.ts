@@ -1,0 +1,108 @@
+/** Deploys a template's files for `wherry deploy --template`. It reads nothing from the current directory. */
+import { templateFileOf } from "../../additions/compose/template/header.ts";
+import { HazardError } from "../../additions/deploy/context.ts";
+import { readRecord } from "../../additions/deploy/record/store.ts";
+import { savedRequestOf } from "../../additions/deploy/route/load_request.ts";
+import type { AppDefinition } from "../../additions/deploy/settings/definition.ts";
+import { mergeSettings, type SettingsChange } from "../../additions/deploy/settings/schema.ts";
+import { readDefinition } from "../../additions/deploy/settings/stored_definition.ts";
+import { composePath, type Template } from "../../additions/templates/protocol.ts";
+import type { Cli } from "../cli.ts";
+import { withAllowFlagHints } from "../compose/hazards.ts";
+import { findTarget, type TargetProject } from "../compose/target.ts";
+import { domainChangeNotes } from "../domain_flags.ts";
+import { UsageError } from "../errors.ts";
+import { acceptsHazards, ask } from "../hazard_prompt.ts";
+import { printableLines } from "../sources/source_details.ts";
+import { loginLines } from "../templates/login.ts";
+import { readTemplate } from "../templates/template_api.ts";
+import { reportDeploy } from "./report.ts";
+import { deployFiles } from "./saved_app.ts";
+import { type DeployRequest, unsavedVariableNotes } from "./settings.ts";
+
+const replacedFilesId = "data:files";
+
+export async function deployTemplate(cli: Cli, templateName: string, request: DeployRequest): Promise<void> {
+  // Notes and errors quote the template.
+  const print = (line: string) => cli.print(printableLines(line));
+  const warn = (line: string) => cli.warn(printableLines(line));
+  await withAllowFlagHints(deploy({ ...cli, print, warn }, templateName, request)).catch((error: unknown) => {
+    if (error instanceof Error) error.message = printableLines(error.message);
+    throw error;
+  });
+}
+
+async function deploy(cli: Cli, templateName: string, request: DeployRequest): Promise<void> {
+  const template = await readTemplate(cli, templateName);
+  const app = await findTarget(cli, { projectName: request.name ?? template.appName });
+  const earlier = await findEarlierDeploy(cli, app, template, request);
+  const change = await withMissingValues(cli, template, earlier, request.change);
+  const settings = mergeSettings(earlier?.settings, change, "compose");
+  const definition = { files: [...(template.files ?? [])], paths: [composePath], settings };
+  const { saved, ...files } = savedRequestOf(app, definition);
+  await cli.warn(`Deploying ${app.name} from the template ${template.name} to the namespace ${app.namespace}`);
+  const before = earlier?.settings ?? {};
+  for (const note of [...domainChangeNotes(before, settings, change), ...unsavedVariableNotes(before, change)])
+    await cli.warn(note);
+  const allow = request.allow?.filter((id) => id !== replacedFilesId);
+  const deployed = await deployFiles(cli, { ...files, saved: earlier && saved }, { ...request, allow });
+  if (deployed === undefined) return;
+  await reportDeploy(cli, deployed);
+  const lines = loginLines(definition, deployed.result.bundle.generated ?? {});
+  for (const line of lines) await cli.print(line);
+  const namespaceFlag = app.namespace === app.name ? "" : ` -n ${app.namespace}`;
+  if (lines.length > 0)
+    await cli.warn(`To see the login again, run: wherry template login ${app.name}${namespaceFlag}`);
+}
+
+/** Throws if the name is another app's, or if the owner has not agreed to replace files that differ. */
+async function findEarlierDeploy(cli: Cli, app: TargetProject, template: Template, { allow, isDryRun }: DeployRequest) {
+  const { api } = await cli.session();
+  const id = { type: "compose", name: app.name, namespace: app.namespace } as const;
+  const earlier = await readDefinition(api, id);
+  if (earlier === undefined && !(await readRecord(api, id))?.services.some(({ isRemoved }) => !isRemoved))
+    return undefined;
+  if (earlier === undefined || templateFileOf(earlier.files)?.name !== template.name)
+    throw new Error(
+      `nothing was changed, because the app ${app.name} exists and is not from the template ${template.name}. Choose another name with --name`,
+    );
+  const contentOf = ({ text, base64 }: NonNullable<Template["files"]>[number]) => text ?? base64;
+  const isKept = earlier.files.every((file) =>
+    template.files?.some((one) => one.path === file.path && contentOf(one) === contentOf(file)),
+  );
+  if (isKept || allow?.includes(replacedFilesId)) return earlier;
+  const message = `the files of ${app.name} would be replaced: they were edited, or the template has changed`;
+  const remedy = `To keep them, run wherry deploy --name ${app.name} --saved-files`;
+  const hazard = { id: replacedFilesId, kind: "data", message, remedy } as const;
+  if (isDryRun) await cli.warn(`warning: ${message}`);
+  else if (!(await acceptsHazards(cli, [{ id: hazard.id, text: `${message}. ${remedy}` }])))
+    throw new HazardError(`nothing was changed, because ${message}. ${remedy}`, [hazard]);
+  return earlier;
+}
+
+/** Asks a person for the domain and the required variables that have no value. A script gets one error with all. */
+async function withMissingValues(
+  { env: { terminal } }: Cli,
+  { name, needsDomain, required }: Template,
+  earlier: AppDefinition | undefined,
+  change: SettingsChange,
+): Promise<SettingsChange> {
+  const { host, variables = {} } = mergeSettings(earlier?.settings, change, "compose");
+  const canAsk = terminal.inputIsTerminal && terminal.outputIsTerminal;
+  const missing: string[] = [];
+  const askFor = async (question: string, flag: string, isSecret = false) => {
+    const answer = canAsk && missing.length === 0 ? await ask(terminal, `${question}: `, isSecret) : "";
+    if (answer === "") missing.push(flag);
+    return answer;
+  };
+  const answers = { ...change };
+  if (needsDomain && !host) answers.host = await askFor("Domain, such as app.example.com", "--host DOMAIN");
+  for (const variable of required.filter((one) => !variables[one.name])) {
+    const hint = variable.hint && ` (${variable.hint})`;
+    const isSecret = /PASS|SECRET|TOKEN|KEY/i.test(variable.name);
+    const value = await askFor(variable.name + hint, `-e ${variable.name}=VALUE${hint}`, isSecret);
+    answers.variables = { ...answers.variables, [variable.name]: value };
+  }
+  if (missing.length > 0) throw new UsageError(`the template ${name} needs ${missing.join(", ")}`);
+  return answers;
+}

@@ -1,0 +1,85 @@
+// biome-ignore-all lint/suspicious/noTemplateCurlyInString: they are Compose variables
+/** Tests `wherry deploy --template` and the repositories of templates. */
+import { expect } from "bun:test";
+import { image, projectDir, type Shop, scenario } from "../shop.test_support.ts";
+
+const template = (...lines: string[]) =>
+  [
+    "# slogan: A shop\n# port: 80\nservices:\n  web:",
+    ...[`image: ${image}`, "restart: always", "volumes: [data:/data]", ...lines, "environment:"].map(
+      (one) => `    ${one}`,
+    ),
+    ...["SERVICE_URL_WEB", "PROJECT=shop", "SERVICE=web", "PASSWORD=$SERVICE_PASSWORD_WEB"].map(
+      (one) => `      - ${one}`,
+    ),
+    "      - LEVEL=${LEVEL:?a number} $SERVICE_URL_WEB",
+  ].join("\n");
+const errorOf = async (shop: Shop, line: string) => {
+  const { code, stderr } = await shop.run(line);
+  expect(code, stderr).not.toBe(0);
+  return stderr;
+};
+const passwordIn = (output: string) => /^SERVICE_PASSWORD_WEB: (\w{32})$/m.exec(output)?.[1];
+
+scenario("an app from a template keeps its password, and outlives its repository", async (shop, cluster) => {
+  const files = { "templates/compose/shop.yaml": template(), "templates/compose/broken.yaml": "services: [" };
+  await cluster.writeProjectFiles(projectDir, { ".env": "LEVEL=local", "compose.yaml": "services: {}" });
+  expect(await shop.mustRun(`template add ${await cluster.push("team", files)}`)).toContain("team has 2 templates");
+  expect(await shop.mustRun("template list")).toMatch(/^wordpress .*^team\/shop +A shop$/ms);
+  for (const command of ["add https://git.example.com/other.git", "refresh team", "remove team", "list --repositories"])
+    expect(await errorOf(shop, `template ${command} --as bob`)).toContain("administrator");
+  expect(await errorOf(shop, "deploy --template node-red --host a.example.com --as bob")).toContain("the right to");
+  expect(await errorOf(shop, "deploy --template shp")).toContain("did you mean team/shop?");
+  expect(await errorOf(shop, "deploy --template team/broken")).toContain("compose.yaml");
+  expect(await errorOf(shop, "deploy --template team/shop")).toContain(
+    "needs --host DOMAIN, -e LEVEL=VALUE (a number)",
+  );
+
+  const deploy = "deploy --template team/shop --host a.example.com --no-probe -e LEVEL=1";
+  const password = passwordIn(await shop.mustRun(deploy));
+  expect(password).toBeString();
+  expect(await shop.levelEnvByService()).toEqual({ web: "1 https://a.example.com" });
+  expect(await shop.mustRun("deploy --template team/shop")).toContain("shop is up to date");
+  expect(passwordIn(await shop.mustRun(`${deploy.replace("a.", "c.")} --name other`))).not.toBe(password);
+  await shop.mustRun("compose -p other down");
+  expect(await errorOf(shop, "deploy --template gitea --name shop")).toContain("is not from the template gitea");
+
+  await cluster.push("team", {});
+  expect(await errorOf(shop, "template refresh team")).toContain("has no templates");
+  await cluster.push("team", { "templates/shop/compose.yaml": template("hostname: new") });
+  await shop.mustRun("template refresh team");
+  expect(await errorOf(shop, "deploy --template team/shop")).toContain("--allow data:files");
+  await shop.mustRun("deploy --template team/shop --allow data:files");
+
+  await shop.mustRun("template remove team");
+  await shop.mustRun("deploy --name shop --saved-files --host b.example.com");
+  await cluster.sleep(15_000);
+  expect(await shop.levelEnvByService()).toEqual({ web: "1 https://b.example.com" });
+  expect(await shop.mustRun("get ingress -n shop -o jsonpath={..host}")).toBe("b.example.com");
+  expect(passwordIn(await shop.mustRun("template login shop"))).toBe(password);
+});
+
+scenario("a template gets access to the server only if the owner agrees", async (shop, cluster) => {
+  const cases = {
+    "privileged: true": "full control",
+    "cap_add: [SYS_ADMIN]": "capability SYS_ADMIN",
+    "pid: host": "processes",
+    "network_mode: host": "network",
+    "devices: [/dev/sda]": "/dev/sda",
+    "security_opt: [seccomp:unconfined]": "seccomp",
+    "ulimits: { memlock: -1 }": "raised limits",
+    "volumes: ['${ROOT:-/}:/host:ro']": "read access to the server's /",
+    "volumes: [disk:/host]\nvolumes: { disk: { driver_opts: { o: bind, device: /etc } } }": "server's /etc",
+    "volumes: [db:/db]\nvolumes: { db: { external: true } }": "existing volume db",
+    "secrets: [key]\nsecrets: { key: { external: true } }": "existing Secret key",
+    "ports: ['5432:80']": "port 5432/tcp",
+  };
+  const fileOf = (lines: string) => `services:\n  web:\n    image: ${image}\n    restart: always\n    ${lines}`;
+  const files = Object.keys(cases).map((lines, at) => [`templates/t${at}/compose.yaml`, fileOf(lines)]);
+  await shop.mustRun(`template add ${await cluster.push("team", Object.fromEntries(files))}`);
+  for (const [at, access] of Object.values(cases).entries())
+    expect(await errorOf(shop, `deploy --template team/t${at}`)).toMatch(new RegExp(`would get .*${access}`));
+  expect(await shop.mustRun("get deployments -A -o name")).toBe("");
+  await shop.mustRun("deploy --template team/t0 --allow restriction:host:web");
+  await shop.mustRun("deploy --template team/t0");
+});
