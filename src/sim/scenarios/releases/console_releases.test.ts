@@ -81,7 +81,7 @@ scenario("a preview says what happens to each service, and a dry run says the sa
   const moved = { "compose.yaml": second["compose.yaml"].replace("./db:", "./other:") };
   expect((await outcomesOf(moved)).db).toBe("restarts; may not keep its data");
   await cluster.writeProjectFiles(projectDir, second);
-  const output = await shop.mustRun("deploy --dry-run");
+  const output = await shop.mustRun("deploy --name shop --dry-run");
   for (const line of [["compose.yaml", "changed"], ...Object.entries(expected)])
     expect(output).toContain(`${line.join(": ")}\n`);
   await shop.mustRun("compose -p shop stop cache");
