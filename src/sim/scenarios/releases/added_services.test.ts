@@ -79,7 +79,8 @@ scenario("the printed Compose file restarts nothing", async (shop, cluster) => {
   await prepare(cluster);
   expect(await failureOf(shop, "deploy --print-compose")).toContain("Deploy it first");
   await shop.mustRun(`deploy --host shop.example.com --with postgres:15 -e A=1 -v media:/media -v ./data:/data`);
-  await shop.mustRun(`deploy --with postgres --release-command ${exitsWith(0)}`);
+  const variables = "-e EMPTY= -e WORD=a$b -e SERVICE_URL_PAY=http://pay -e SERVICE_PASSWORD_X=given";
+  await shop.mustRun(`deploy --with postgres --release-command ${exitsWith(0)} ${variables}`);
   await schedule(shop, "tidy=@daily tidy");
   const state = () => field(shop, "deployments,cronjobs,pvc,ingress", ".items[*].spec");
   const before = await state();
