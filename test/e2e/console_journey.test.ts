@@ -82,32 +82,22 @@ test("a pasted Compose file is deployed, and gets a domain with TLS", async () =
   await follow("Deploy");
   await page.getByLabel("Compose file or manifest").fill(compose);
   await page.getByLabel("DB_PASSWORD").fill("s3cret-word");
+  await page.getByLabel("Domain", { exact: true }).fill(`web=${domain}`);
+  await page.getByLabel("Port").fill("8080");
+  await page.getByLabel("Certificate").selectOption("internal");
+  await button("More domains, redirects and access").click();
+  await page.getByLabel("Other domains").fill("admin.example.com");
+  await page.getByLabel("Redirects").fill(`www.example.com=${domain}`);
+  await button("Add a password").click();
+  await page.getByLabel("User name").fill("ada");
+  await page.getByLabel("Password", { exact: true }).fill("open-sesame");
+  await page.getByLabel("Protects").fill("admin.example.com");
   await button("Preview").click();
   await shows(card("Changes to shop").locator(".services li"), /^db\s*new$/);
   await picture("2 preview");
   await button("Deploy").click();
   await shows(page.getByRole("status"), "Deployed.");
 
-  await openTab("web", "Domains");
-  await follow("Add a domain");
-  await page.getByLabel("Domain", { exact: true }).fill(`web=${domain}`);
-  await page.getByLabel("Port").fill("8080");
-  await page.getByLabel("Certificate").selectOption("internal");
-  await page.getByLabel("Other domains").fill("admin.example.com");
-  await page.getByLabel("Redirects").fill("www.example.com=other.example.com");
-  await button("Add a password").click();
-  await page.getByLabel("User name").fill("ada");
-  await page.getByLabel("Password", { exact: true }).fill("open-sesame");
-  await page.getByLabel("Protects").fill("admin.example.com");
-  await button("Preview").click();
-  await shows(page.getByRole("alert"), "other.example.com, which is not a domain of the app");
-  await ui.checkLayout("3 domain form");
-  await page.getByLabel("Redirects").fill(`www.example.com=${domain}`);
-  await button("Preview").click();
-  await shows(card("Changed lines"), "+ Password: admin.example.com=ada:***");
-  await ui.checkLayout("3 domain preview");
-  await button("Deploy").click();
-  await shows(page.getByRole("status"), "Deployed.");
   await follow("Open the project");
   await shows(page.locator(".domains tr"), /^shop\.example\.com.*Ready/);
   await shows(page.locator(".domains tr"), /^admin\.example\.com.*Needs a password/);
@@ -115,6 +105,18 @@ test("a pasted Compose file is deployed, and gets a domain with TLS", async () =
   await shows(page.getByRole("status"), "shop is running.");
   await shows(card("Logs").getByRole("log"), "ready to accept connections");
   await ui.checkLayout("3 project");
+
+  // This is only previewed, because the trial of a second release would undo the next test's wrong variable.
+  await openTab("web", "Domains");
+  await follow("Edit domains");
+  await page.getByLabel("Redirects").fill("www.example.com=other.example.com");
+  await button("Preview").click();
+  await shows(page.getByRole("alert"), "other.example.com, which is not a domain of the app");
+  await ui.checkLayout("3 domain form");
+  await page.getByLabel("Redirects").fill(`old.example.com=${domain}`);
+  await button("Preview").click();
+  await shows(card("Changed lines"), `+ Redirect: old.example.com=${domain}`);
+  await ui.checkLayout("3 domain preview");
   const path = "/api/v1/namespaces/kube-public/configmaps/wherry-internal-authority";
   const ca = await page.evaluate(
     async (from) =>
@@ -144,7 +146,7 @@ test("a variable is changed, and a wrong one is explained and rolled back", asyn
   await ui.checkLayout("5 why");
 
   await openTab("web", "History");
-  await button("Roll back to revision 3").click();
+  await button("Roll back to revision 2").click();
   await confirm("Roll back");
   await serves("welcome: anchor");
   await picture("6 history");
