@@ -88,10 +88,6 @@ test("a pasted Compose file is deployed, and gets a domain with TLS", async () =
   await button("More domains, redirects and access").click();
   await page.getByLabel("Other domains").fill("admin.example.com");
   await page.getByLabel("Redirects").fill(`www.example.com=${domain}`);
-  await button("Add a password").click();
-  await page.getByLabel("User name").fill("ada");
-  await page.getByLabel("Password", { exact: true }).fill("open-sesame");
-  await page.getByLabel("Protects").fill("admin.example.com");
   await button("Preview").click();
   await shows(card("Changes to shop").locator(".services li"), /^db\s*new$/);
   await picture("2 preview");
@@ -100,7 +96,7 @@ test("a pasted Compose file is deployed, and gets a domain with TLS", async () =
 
   await follow("Open the project");
   await shows(page.locator(".domains tr"), /^shop\.example\.com.*Ready/);
-  await shows(page.locator(".domains tr"), /^admin\.example\.com.*Needs a password/);
+  await shows(page.locator(".domains tr"), /^admin\.example\.com.*Ready/);
   await shows(page.locator(".domains tr"), /^www\.example\.com.*Redirects to shop\.example\.com/);
   await shows(page.getByRole("status"), "shop is running.");
   await shows(card("Logs").getByRole("log"), "ready to accept connections");
@@ -110,12 +106,17 @@ test("a pasted Compose file is deployed, and gets a domain with TLS", async () =
   await openTab("web", "Domains");
   await follow("Edit domains");
   await page.getByLabel("Redirects").fill("www.example.com=other.example.com");
+  await button("Add a password").click();
+  await page.getByLabel("User name").fill("ada");
+  await page.getByLabel("Password", { exact: true }).fill("open-sesame");
+  await page.getByLabel("Protects").fill("admin.example.com");
   await button("Preview").click();
   await shows(page.getByRole("alert"), "other.example.com, which is not a domain of the app");
   await ui.checkLayout("3 domain form");
   await page.getByLabel("Redirects").fill(`old.example.com=${domain}`);
   await button("Preview").click();
   await shows(card("Changed lines"), `+ Redirect: old.example.com=${domain}`);
+  await shows(card("Changed lines"), "+ Password: admin.example.com=ada:***");
   await ui.checkLayout("3 domain preview");
   const path = "/api/v1/namespaces/kube-public/configmaps/wherry-internal-authority";
   const ca = await page.evaluate(
