@@ -1,5 +1,6 @@
 /** Fixtures for tests that do real I/O: real and fast clocks, free ports, and certificates. */
-import { createServer } from "node:net";
+import { randomInt } from "node:crypto";
+import { createServer, type ListenOptions, type Server } from "node:net";
 import type { Clock } from "../clock.ts";
 import { realClock } from "./clock.ts";
 import { realPki } from "./pki/pki.ts";
@@ -25,16 +26,32 @@ export function fastClock(factor: number): Clock {
   };
 }
 
-/** Returns an unused TCP port on 127.0.0.1. */
-export function freePort(): Promise<number> {
+/** Resolves to undefined if the address is in use. */
+function tryListen(address: ListenOptions): Promise<Server | undefined> {
   return new Promise((resolve, reject) => {
     const server = createServer();
-    server.on("error", reject);
-    server.listen(0, "127.0.0.1", () => {
-      const address = server.address();
-      server.close(() =>
-        address && typeof address === "object" ? resolve(address.port) : reject(new Error("no port")),
-      );
-    });
+    server.on("error", (error: NodeJS.ErrnoException) =>
+      error.code === "EADDRINUSE" ? resolve(undefined) : reject(error),
+    );
+    server.listen(address, () => resolve(server));
   });
+}
+
+/** Below the node ports, and below the range from which the kernel picks ports for connections and for port 0. */
+const testPorts = { first: 24_000, count: 4000 };
+
+/**
+ * Returns an unused TCP port on 127.0.0.1. It stays free until the caller listens on it: an abstract socket reserves
+ * the number among all test processes, until this one exits.
+ */
+export async function freePort(): Promise<number> {
+  const start = randomInt(testPorts.count);
+  for (let tried = 0; tried < testPorts.count; tried++) {
+    const port = testPorts.first + ((start + tried) % testPorts.count);
+    const reservation = await tryListen({ path: `\0wherry-test-port-${port}` });
+    reservation?.unref();
+    const server = reservation && (await tryListen({ port, host: "127.0.0.1" }));
+    if (server) return new Promise((resolve) => server.close(() => resolve(port)));
+  }
+  throw new Error(`No free port among the ${testPorts.count} ports from ${testPorts.first}`);
 }

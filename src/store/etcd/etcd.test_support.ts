@@ -144,10 +144,10 @@ export class EtcdPool {
   async take(): Promise<RealEtcd> {
     const starting = this.#next ?? this.#start();
     this.#next = this.#start();
-    const etcd = await starting;
-    // Check that this etcd is still running, because the test runner kills all child processes when a test times out.
-    if (etcd.isRunning) return etcd;
-    await etcd.dispose();
+    // This etcd may have been killed, even while it started: the test runner kills child processes when a test times out.
+    const etcd = await starting.catch(() => undefined);
+    if (etcd?.isRunning) return etcd;
+    await etcd?.dispose();
     return this.#start();
   }
 
