@@ -56,7 +56,13 @@ test.each([
   ['ct state invalid drop\n\t\tlog prefix "would drop "', false],
   ["reject with icmpx admin-prohibited", true],
   ['counter packets 0 bytes 0 log prefix "x" drop', true],
-  ["jump zones", true],
+  ["jump closed", true],
+  ["counter packets 0 bytes 0 goto zones", true],
+  ["jump zones\n\t\ttcp dport 80 drop", true],
+  ["jump blocklist", false],
+  ["goto blocklist", false],
+  ["jump lists", false],
+  ['iifname "uplink0" jump closed', false],
   ['oifname "docker0" ct state established,related accept\n\t\ttcp dport 80 drop', false],
   ['oifname "docker0" tcp dport 443 accept\n\t\ttcp dport 80 drop', false],
   ['jump blocklist\n\t\tiifname "uplink0" tcp dport 7001 drop', false],
@@ -64,7 +70,10 @@ test.each([
   ['oifname { "br-*", "docker0" } counter packets 0 bytes 0 accept\n\t\tiifname "uplink0" drop', true],
 ])("a forward chain that accepts by default, with the rule %j, is opened for published ports: %p", (rule, isOpened) => {
   const listing = `\t\ttype filter hook forward priority -10; policy accept;\n\t\t${rule} # handle 2\n`;
-  const matches = missingAcceptRules(forwardChain, listing).map((one) => one.replace(/ accept .*/, ""));
+  const chains = { blocklist: "tcp dport 7001 drop", closed: "drop", zones: "jump closed", lists: "jump blocklist" };
+  const table = Object.entries(chains).map(([name, body]) => `\tchain ${name} {\n\t\t${body}\n\t}\n`);
+  const { missing } = planChainChange(forwardChain, listing, config, `table inet t {\n${table.join("\n")}}\n`);
+  const matches = missing.map((one) => one.replace(/ accept .*/, ""));
   expect(matches).toEqual(
     isOpened
       ? ['iifname "wherry0"', 'oifname "wherry0" ct mark & 0x1000 == 0x0', "ct mark & 0x9000 == 0x8000"]

@@ -63,22 +63,32 @@ const proxiedMatch = `ct mark & ${proxiedMask} == ${forwardedMark}`;
 const notExternalMatch = `ct mark & ${externalConnectionMark} == 0x0`;
 
 /**
- * Whether the chain may drop whatever it does not list: by its policy, by a verdict without a match, or by a final
- * jump. A chain that accepts all traffic to Docker's bridges counts too, because an open one need not.
+ * Whether the chain may drop whatever it does not list: by its policy, or by a verdict without a match, also in a chain
+ * that it always jumps to. A chain that accepts all traffic to Docker's bridges counts too, because an open one need
+ * not. `table` is the output of `nft list table`. nft refuses jumps that form a loop.
  */
-function isClosedByDefault(hostRules: string): boolean {
+function isClosedByDefault(hostRules: string, table: string): boolean {
   const rules = hostRules.replace(/"[^"]*"/g, '""');
+  const bodyOf = (name: string | undefined) =>
+    [...table.matchAll(/^\tchain (\S+) \{.*?^\t\}/gms)].find((chain) => chain[1] === name)?.[0] ?? "";
   return (
-    /policy drop|^\s*((counter|log)\b.* )?(drop|reject|goto|queue)\b/m.test(rules) ||
-    /\n\s*((counter|log)\b.* )?jump\b.*[\s}]*$/.test(rules) ||
-    /^(?!.*\b(ct|dport|[sd]addr)\b).*oifname [^!\n]*"(docker|br-).* accept\b/m.test(hostRules)
+    /policy drop|^\s*((counter|log)\b.* )?(drop|reject|queue)\b/m.test(rules) ||
+    /^(?!.*\b(ct|dport|[sd]addr)\b).*oifname [^!\n]*"(docker|br-).* accept\b/m.test(hostRules) ||
+    [...rules.matchAll(/^\s*(?:(?:counter|log)\b.* )?(?:jump|goto) (\S+)/gm)].some(([, target]) =>
+      isClosedByDefault(bodyOf(target), table),
+    )
   );
 }
 
-function wantedMatches({ family, hook }: FirewallChain, hostRules: string, config: FirewallConfig): string[] {
+function wantedMatches(
+  { family, hook }: FirewallChain,
+  hostRules: string,
+  config: FirewallConfig,
+  table: string,
+): string[] {
   if (!/policy drop|\b(drop|reject|jump|goto|queue)\b/.test(hostRules)) return [];
   // A chain that drops only what it names keeps its verdict on published ports, as it does on Docker's.
-  if (hook === "forward" && !isClosedByDefault(hostRules))
+  if (hook === "forward" && !isClosedByDefault(hostRules, table))
     return [
       `iifname "${config.bridge}"`,
       `oifname "${config.bridge}" ct direction reply`,
@@ -102,11 +112,19 @@ export interface ChainChange {
   readonly outdatedHandles: readonly string[];
 }
 
-/** Computes the changes for a chain. `listing` is the output of `nft -a list chain`. */
-export function planChainChange(chain: FirewallChain, listing: string, config: FirewallConfig): ChainChange {
+/**
+ * Computes the changes for a chain. `listing` is the output of `nft -a list chain`. `table` is that of `nft list table`,
+ * and is needed only for a forward chain with jumps.
+ */
+export function planChainChange(
+  chain: FirewallChain,
+  listing: string,
+  config: FirewallConfig,
+  table = "",
+): ChainChange {
   const isWherryRule = (line: string) => line.includes(`"${firewallComment}"`);
   const lines = listing.split("\n");
-  const matches = wantedMatches(chain, lines.filter((line) => !isWherryRule(line)).join("\n"), config);
+  const matches = wantedMatches(chain, lines.filter((line) => !isWherryRule(line)).join("\n"), config, table);
   const missing = new Set(matches.map((match) => `${match} accept comment "${firewallComment}"`));
   const outdatedHandles: string[] = [];
   for (const line of lines.filter(isWherryRule)) {

@@ -58,7 +58,10 @@ export async function openFirewallsForPods(network: Omit<FirewallConfig, "ipv6Po
     const { family, table, name } = chain;
     const { stdout: listing } = await run("nft", ["-a", "list", "chain", family, table, name]);
     if (family !== "ip6" && acceptsAllDnat(listing)) result.acceptsAllDnat = true;
-    const change = planChainChange(chain, listing, config);
+    // --terse leaves out the elements of sets, of which a blocklist can have thousands.
+    const hasJumps = chain.hook === "forward" && /\b(jump|goto)\b/.test(listing);
+    const tableListing = hasJumps ? (await run("nft", ["--terse", "list", "table", family, table])).stdout : "";
+    const change = planChainChange(chain, listing, config, tableListing);
     if (change.missing.length + change.outdatedHandles.length === 0) continue;
     const { code } = await run("nft", ["-f", "-"], scriptForChange(chain, change));
     if (change.missing.length === 0) continue;
