@@ -35,6 +35,8 @@ scenario("a copy gets no port or domain until it is deployed, and keeps its mark
       expect(stderr).toContain(`${address}, which belongs to the original`);
     expect(await shop.mustRun("get ingresses,services -n copy")).not.toMatch(/p8080|LoadBalancer/);
   }
+  await shop.mustRun("compose -n copy run -d web");
+  expect(await shop.mustRun("get ingresses,services -n copy")).not.toMatch(/p8080|LoadBalancer/);
   await cluster.writeProjectFiles(projectDir, files(8081));
   await shop.mustRun("compose -n copy up -d");
   await cluster.sleep(10_000);
