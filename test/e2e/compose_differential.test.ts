@@ -142,9 +142,10 @@ const tools: readonly Tool[] = [
 async function run(tool: Tool, name: string): Promise<Record<string, string>> {
   const { services = [], checks = [], change, checksAfter = [] } = stacks[name] ?? {};
   const options = { cwd: join(testHost.directory, tool.name, name), env: { PORTS: tool.ports } };
+  const listContainers = (service: string) =>
+    ["docker ps --quiet", ...tool.labels(name, service)].join(" --filter label=");
   const runIn = async (where: string, input: string) => {
-    const filters = tool.labels(name, where).map((label) => `--filter label=${label}`);
-    const inContainer = `docker exec -i "$(docker ps --quiet ${filters.join(" ")})" sh`;
+    const inContainer = `docker exec -i "$(${listContainers(where)})" sh`;
     const line = { host: "sh", client: `nsenter --net=/var/run/netns/${network.name} sh` }[where] ?? inContainer;
     const { stdout, stderr } = await shell.try(line, { ...options, input });
     return `${stdout}${stderr}`.trim();
@@ -166,7 +167,12 @@ async function run(tool: Tool, name: string): Promise<Record<string, string>> {
   await runChecks(checksAfter);
   const script = await readFile(join(fixtures, "observe.sh"), "utf8");
   const observed: Record<string, string> = {};
-  for (const service of services) observed[service] = await runIn(service, script);
+  for (const service of services) {
+    // A service that is updated without failed requests has two containers until the old one has stopped.
+    const hasOneContainer = async () => /^\w+$/.test((await shell.try(listContainers(service), options)).stdout.trim());
+    await eventually(`one container of ${service} under ${tool.name}`, hasOneContainer, 120_000);
+    observed[service] = await runIn(service, script);
+  }
   return observed;
 }
 
