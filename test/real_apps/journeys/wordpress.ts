@@ -88,7 +88,7 @@ export const wordpressJourney: Journey = {
         await checkLayout(page, "template-settings");
         await click(page, "button", "Preview");
         await click(page, "button", "Deploy");
-        await page.getByText("Deployed.").waitFor();
+        await page.getByText("Deployed.", { exact: true }).waitFor();
         notes.user = await page.getByLabel("User", { exact: true }).inputValue();
         notes.password = await page.getByLabel("Password", { exact: true }).inputValue();
         await checkLayout(page, "template-login");
