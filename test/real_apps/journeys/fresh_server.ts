@@ -37,9 +37,17 @@ export class FreshServer {
     this.#domain = domain;
     this.network = network;
     this.#host = this.#hostAt(10);
-    const enter = `--net=/var/run/netns/${network.name}`;
-    this.visitor = new Visitor(
-      { directory, client: (path, args, options) => capture("nsenter", [enter, path, ...args], options) },
+    this.visitor = this.visitorOf(domain);
+  }
+
+  /** A visitor of the first host. */
+  visitorOf(domain: string): Visitor {
+    const enter = `--net=/var/run/netns/${this.network.name}`;
+    return new Visitor(
+      {
+        directory: this.#directory,
+        client: (path, args, options) => capture("nsenter", [enter, path, ...args], options),
+      },
       domain,
     );
   }
