@@ -7,7 +7,7 @@ import type { Namespace } from "../../kinds/core/namespace.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import {
   type HostRole,
-  hostReleaseDelayMinutes,
+  hostReleaseNotice,
   recordedHostRoles,
   shareHostsAnnotation,
 } from "../../wherry_api/networking/host_record.ts";
@@ -184,8 +184,7 @@ export class HostOwners {
         ? ""
         : `, which has ${reservingClaim === defaultBackendPseudoHost ? "the default backend" : describe(reservingClaim)}`;
     const ownershipText = `${describe(host)} belongs to namespace "${this.ownerOf(host)}"${reasonClause}`;
-    if (this.#unusedHosts.has(reservingClaim))
-      return `${ownershipText}. That namespace has stopped using it, so it is released within ${hostReleaseDelayMinutes} minutes`;
+    if (this.#unusedHosts.has(reservingClaim)) return `${ownershipText}. ${hostReleaseNotice}`;
     return (
       `${ownershipText}. Use ${isPathClaim(host) ? "a" : "another"} host, or ask that namespace to ` +
       `add "${namespace}" to the annotation ${shareHostsAnnotation} of its Ingress, Gateway or route`

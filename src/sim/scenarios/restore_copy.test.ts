@@ -50,8 +50,6 @@ scenario("a rollback in a copy does not publish the original's port", async (sho
   await deployAndBackUp(shop, cluster);
   await shop.mustRun(copyTo("copy"));
   await shop.mustRun("compose down");
-  // The original's namespace keeps its domain for two minutes.
-  await cluster.sleep(130_000);
   await shop.mustRun("compose -n copy up -d --allow owner:original:8080/TCP --allow owner:original:p8080.test");
   await cluster.writeProjectFiles(projectDir, files(8081));
   await shop.mustRun("compose -n copy up -d");

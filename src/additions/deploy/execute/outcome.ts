@@ -7,6 +7,7 @@ import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { isForbidden } from "../../../kinds/meta/status_error.ts";
 import { isRecord } from "../../../lib/record.ts";
+import { hostReleaseDelayMinutes, isAboutHostRelease } from "../../../wherry_api/networking/host_record.ts";
 import type { DeployContext } from "../context.ts";
 import { type Manifest, podSpecOf, refOf } from "../manifest.ts";
 import { readinessOf } from "../readiness/judge.ts";
@@ -81,9 +82,13 @@ export async function awaitOutcome(
 export const isLoadBalancerService = ({ object }: Workload): boolean =>
   isRecord(object.spec) && object.spec.type === "LoadBalancer";
 
+const isBeingReleased = (outcome: Outcome): outcome is Exclude<Outcome, string> =>
+  typeof outcome !== "string" && isAboutHostRelease(outcome.problem);
+
 /**
  * Reports an error for each Ingress host or Service port that is already in use elsewhere. If `isChanged` returns true
- * for an object, the object is polled until its result is known. Other objects are checked only once.
+ * for an object, the object is polled until its result is known. Other objects are checked only once. It waits for a
+ * host that a removed app has left behind.
  */
 export async function reportHostAndPortConflicts<T extends Workload>(
   context: DeployContext,
@@ -91,9 +96,13 @@ export async function reportHostAndPortConflicts<T extends Workload>(
   isChanged: (manifest: T) => boolean,
 ): Promise<void> {
   const deadlineMs = context.clock.monotonicMs() + ingressOrServiceTimeoutMs;
+  const releaseDeadlineMs = deadlineMs + (hostReleaseDelayMinutes + 0.5) * 60_000;
   for (const manifest of manifests) {
     const check = () => ingressOrServiceOutcome(context.api, refOf(manifest));
-    const outcome = isChanged(manifest) ? await awaitOutcome(context, check, deadlineMs) : await check();
+    let outcome = isChanged(manifest) ? await awaitOutcome(context, check, deadlineMs) : await check();
+    if (isBeingReleased(outcome)) await context.report({ type: "note", text: `waiting, because ${outcome.problem}` });
+    while (isBeingReleased(outcome) && context.clock.monotonicMs() < releaseDeadlineMs)
+      outcome = await awaitOutcome(context, check, releaseDeadlineMs);
     if (typeof outcome !== "string")
       await context.report({ type: "error", text: `${manifest.kind.kind} ${manifest.name}: ${outcome.problem}` });
   }

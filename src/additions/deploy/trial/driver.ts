@@ -3,6 +3,7 @@
  * so the deploy route, a Git source and the leader can each take a step at any time.
  */
 
+import { isAboutHostRelease } from "../../../wherry_api/networking/host_record.ts";
 import type { DeployContext } from "../context.ts";
 import { ingressOrServiceOutcome } from "../execute/ingress_service_outcome.ts";
 import { transientProblemGraceMs } from "../execute/outcome.ts";
@@ -53,7 +54,7 @@ export async function advanceTrial(
   const isFailing = clock.now() >= step.appliedAtMs + transientProblemGraceMs;
   for (const object of objects) {
     const outcome = await ingressOrServiceOutcome(api, object);
-    if (typeof outcome !== "string")
+    if (typeof outcome !== "string" && !isAboutHostRelease(outcome.problem))
       issues.push({ object: pickObjectRefFields(object), isFailing, message: outcome.problem });
   }
   // A route can outlive its app's removal, and that is no failure.

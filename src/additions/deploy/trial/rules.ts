@@ -1,6 +1,7 @@
 /** How a trial opens, and how it is decided. See DESIGN.md. */
 
 import { humanDuration } from "../../../lib/duration.ts";
+import { isAboutHostRelease } from "../../../wherry_api/networking/host_record.ts";
 import { hasProblem } from "../../diagnosis/diagnosis.ts";
 import { isStopped } from "../execute/stopped.ts";
 import { keyOf, type ObjectRef } from "../manifest.ts";
@@ -183,7 +184,7 @@ const worstFirst = (issues: readonly RolloutIssue[]) =>
 const domainIssue = ({ workload, route, check }: AppDomain, isFailing: boolean): RolloutIssue => ({
   object: check.result === "notServed" ? route : (workload ?? route),
   message: check.reason,
-  isFailing,
+  isFailing: isFailing && !isAboutHostRelease(check.reason),
 });
 
 /** Whether waiting cannot help. Apps that start slowly refuse connections, or respond with 502, 503 or 504. */
