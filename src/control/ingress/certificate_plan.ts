@@ -16,7 +16,7 @@ export interface CertificateSpec {
   readonly mode: TlsMode;
   /** The hosts of all Ingresses that name the Secret, sorted. */
   readonly hosts: readonly string[];
-  /** The wildcards among `hosts` that cover a host of another namespace. */
+  /** The wildcards among `hosts` that cover a host of another namespace, unless this namespace has shared it. */
   readonly overlappingWildcards: readonly string[];
   readonly ingresses: readonly Observed<Ingress>[];
 }
@@ -55,7 +55,7 @@ export function certificateSpecs(
         secretName,
         mode: existingSpec?.mode ?? mode,
         hosts: [...allHosts].sort(),
-        overlappingWildcards: [...allHosts].filter((host) => owners.findOtherNamespaceHostUnder(namespace, host)),
+        overlappingWildcards: [...allHosts].filter((host) => owners.coversUnsharedHost(namespace, host)),
         ingresses: [...new Set([...(existingSpec?.ingresses ?? []), ingress])],
       });
     }

@@ -495,3 +495,18 @@ describe("path ownership for HTTPRoutes without hostnames", () => {
       .expectResponses(expectedResponses);
   });
 });
+
+test("a wildcard's certificate may cover a host that it has shared, but not one that was there first", () => {
+  const cluster = new Cluster();
+  const putWildcard = (namespace: string, wildcard: string) =>
+    cluster.putIngress(namespace, [`${wildcard}/`], { annotations: shareWith("*") }).recordOwners();
+  putWildcard("shop", "*.shop.test");
+  cluster.putIngress("blog", ["a.shop.test/", "a.blog.test/"]).recordOwners();
+  putWildcard("thief", "*.blog.test");
+  cluster.recordOwners();
+  const claims = ingressClaims({ ingresses: [...cluster.ingresses.values()], classes: [] });
+  const owners = new HostOwners(claims, cluster.namespaces);
+  expect(owners.hosts().sort()).toEqual(["*.blog.test", "*.shop.test", "a.blog.test", "a.shop.test"]);
+  expect(owners.coversUnsharedHost("shop", "*.shop.test")).toBe(false);
+  expect(owners.coversUnsharedHost("thief", "*.blog.test")).toBe(true);
+});

@@ -52,6 +52,12 @@ export const defaultBackendPseudoHost = "(default backend)";
  */
 export const markerNamespace = "kube-system";
 
+/**
+ * A pseudo-hostname in the record of a host's owner. It says that the host was taken under a wildcard of `sharer`, with
+ * its permission. The sharing annotation cannot prove that, because a later wildcard can have one too.
+ */
+const sharedHostEntry = (host: string, sharer: string) => `${host} (shared by ${sharer})`;
+
 interface Ownership {
   readonly owner: string;
   readonly isMultiLabel: boolean;
@@ -82,6 +88,8 @@ const noRoles: RecordedRoles = new Map();
 export class HostOwners {
   readonly #byHost = new Map<string, Ownership>();
   readonly #unusedHosts = new Set<string>();
+  /** For each host with a `sharedHostEntry`, the namespace that shared it. */
+  readonly #sharers = new Map<string, string>();
   readonly #claims: ReadonlyMap<string, readonly HostClaim[]>;
 
   /** Computes ownership from the claims and the namespaces' records. The order of the input does not matter. */
@@ -96,9 +104,17 @@ export class HostOwners {
     );
     for (const host of new Set([...this.#claims.keys(), ...byHost.keys()]))
       this.#applyRecords(host, byHost.get(host) ?? noRoles, terminatingNamespaces);
-    for (const { namespace, host, listener } of owningClaims)
-      if (!this.#byHost.has(host) && (!hasMarker || this.allows(namespace, host, listener)))
-        this.#setOwner(host, namespace);
+    for (const host of this.#byHost.keys()) {
+      const sharer = this.#wildcardOwner(host);
+      if (sharer !== undefined && byHost.has(sharedHostEntry(host, sharer))) this.#sharers.set(host, sharer);
+    }
+    for (const { namespace, host, listener } of owningClaims) {
+      if (this.#byHost.has(host) || (hasMarker && !this.allows(namespace, host, listener))) continue;
+      const sharer = this.#wildcardOwner(host);
+      if (sharer !== undefined && sharer !== namespace && this.isSharedWith(namespace, host))
+        this.#sharers.set(host, sharer);
+      this.#setOwner(host, namespace);
+    }
     if (!hasMarker) this.#preserveLegacySharing(sortedClaims);
   }
 
@@ -116,6 +132,13 @@ export class HostOwners {
   findOtherNamespaceHostUnder(namespace: string, wildcard: string): string | undefined {
     if (!wildcard.startsWith("*.")) return undefined;
     return this.hostsUnder(wildcard).find((host) => !this.allowsFallbackRoutes(namespace, host));
+  }
+
+  /** Like `findOtherNamespaceHostUnder`, but a host that `namespace` has shared from its wildcard does not count. */
+  coversUnsharedHost(namespace: string, wildcard: string): boolean {
+    return this.hostsUnder(wildcard).some(
+      (host) => !this.allowsFallbackRoutes(namespace, host) && this.#sharers.get(host) !== namespace,
+    );
   }
 
   hostsUnder(wildcard: string): string[] {
@@ -196,13 +219,15 @@ export class HostOwners {
     const records = new Map<string, Map<string, HostRole>>();
     for (const [host, { owner, absentOwner, inheritedRoles }] of this.#byHost) {
       if (releasedHosts.has(host)) continue;
-      const setRole = (namespace: string, role: HostRole) =>
-        records.set(namespace, (records.get(namespace) ?? new Map<string, HostRole>()).set(host, role));
+      const setRole = (namespace: string, role: HostRole, name = host) =>
+        records.set(namespace, (records.get(namespace) ?? new Map<string, HostRole>()).set(name, role));
       for (const [namespace, role] of inheritedRoles) setRole(namespace, role);
       for (const { namespace, listener } of this.#claims.get(host) ?? [])
         if (inheritedRoles.get(namespace) !== "kept" && this.allows(namespace, host, listener))
           setRole(namespace, "guest");
       setRole(absentOwner ?? owner, "owner");
+      const sharer = this.#sharers.get(host);
+      if (sharer !== undefined) setRole(absentOwner ?? owner, "guest", sharedHostEntry(host, sharer));
     }
     return records;
   }
@@ -267,6 +292,11 @@ export class HostOwners {
             .includes(pattern)
         )
           grant(host, namespace, "fallback");
+  }
+
+  #wildcardOwner(host: string): string | undefined {
+    const wildcard = this.#owningWildcard(host);
+    return wildcard && this.#byHost.get(wildcard)?.owner;
   }
 
   #ownership(host: string): Ownership | undefined {
