@@ -1,7 +1,11 @@
 /** Tells the owner what the certificates of an app's domains wait for. */
 import { X509Certificate } from "node:crypto";
 import { ignoreForbiddenOrNotFound } from "../../additions/deploy/record/store.ts";
-import { certificateStatus, tlsSecretName } from "../../additions/diagnosis/app_settings/certificate_status.ts";
+import {
+  certificateStatus,
+  tlsSecretName,
+  waitsForDnsRecord,
+} from "../../additions/diagnosis/app_settings/certificate_status.ts";
 import { tlsSecretSelector } from "../../additions/diagnosis/causes/ingress_causes.ts";
 import type { RestClient } from "../../client/rest/api_connection.ts";
 import { readList } from "../../client/rest/object.ts";
@@ -38,10 +42,13 @@ export async function reportPendingCertificates(cli: Cli, namespace: string, url
     pending = await read();
   }
   for (const { host, reason, addresses, ingress } of pending) {
-    const lines = [
-      `note: the certificate of ${host} is pending: ${reason ?? "it is being ordered"}`,
+    const record = [
       ...addresses.map((address) => `  DNS record: ${host} ${address.includes(":") ? "AAAA" : "A"} ${address}`),
       "  Behind NAT, a CDN or a floating address, the record needs that public address instead.",
+    ];
+    const lines = [
+      `note: the certificate of ${host} is pending: ${reason ?? "it is being ordered"}`,
+      ...(waitsForDnsRecord(reason) ? record : []),
       `  Wherry keeps trying. To follow it, run: wherry describe ingress ${ingress} -n ${namespace}`,
     ];
     await cli.warn(printableLines(lines.join("\n")));

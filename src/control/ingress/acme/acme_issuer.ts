@@ -329,7 +329,8 @@ export class AcmeIssuer {
   }
 
   #reportBackoff(spec: CertificateSpec, { kind, message, notBeforeMs }: Backoff): void {
-    const retry = `Next attempt at ${rfc3339(notBeforeMs)}; to retry now, set the annotation ${tlsRetryAnnotation} to a new value`;
+    const command = `wherry annotate ingress ${spec.ingresses[0]?.metadata.name} -n ${spec.namespace} ${tlsRetryAnnotation}=${Math.round(notBeforeMs)} --overwrite`;
+    const retry = `Next attempt at ${rfc3339(notBeforeMs)}; to retry now, use the console, or run: ${command}`;
     this.#events.reportState(
       spec,
       "Warning",
