@@ -83,22 +83,29 @@ function parseAllowFrom(text: string): Entry {
   return removalIn(text) ?? [host, list.join()];
 }
 
+/** Returns the main domain if the change puts another in its place, without keeping it or removing it by name. */
+export function replacedDomain(before: ConversionSettings, after: ConversionSettings, change: SettingsChange) {
+  const [main] = hostsOf(before);
+  const kept = [...hostsOf(after), ...Object.keys(after.redirects ?? {})];
+  return change.host && main !== undefined && !kept.includes(main) && change.domains?.[main] !== null
+    ? main
+    : undefined;
+}
+
 /** Tells the user about a domain that the change replaces, and about a removal that matches nothing. */
 export function domainChangeNotes(
   before: ConversionSettings,
   after: ConversionSettings,
   change: SettingsChange,
 ): string[] {
-  const [main] = hostsOf(before);
-  const kept = [...hostsOf(after), ...Object.keys(after.redirects ?? {})];
-  const isReplaced = change.host && main !== undefined && !kept.includes(main) && change.domains?.[main] !== null;
+  const main = replacedDomain(before, after, change);
   const unmatched = (["domains", "redirects", "passwords", "allowFrom"] as const).flatMap((name) => {
     const known = name === "domains" ? hostsOf(before) : Object.keys(before[name] ?? {});
     return Object.entries(change[name] ?? {}).flatMap(([host, value]) =>
       value === null && !known.includes(host) ? `note: ${host}- removes nothing, because no such setting is saved` : [],
     );
   });
-  if (!isReplaced) return unmatched;
+  if (main === undefined) return unmatched;
   return [
     `warning: ${hostsOf(after)[0]} replaces the domain ${main}. To serve both, add --host +${domainTexts(before)[0]}`,
     ...unmatched,

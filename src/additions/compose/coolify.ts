@@ -68,6 +68,9 @@ export function declaredRoute(service: string, variable: string, value: string |
   return declaresRoute ? { port: port === undefined ? undefined : Number(port), path: value ?? "" } : undefined;
 }
 
+/** The value of a domain variable that gives its service no domain. */
+export const noDomain = "none";
+
 export interface Domain {
   readonly hosts: readonly string[];
   /** The URL path, without a trailing slash. May be empty. */

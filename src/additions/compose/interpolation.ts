@@ -23,6 +23,10 @@ export class VariableResolutions extends Map<string, Resolution> {
 
 export interface InterpolationContext {
   readonly values: Readonly<Record<string, string | undefined>>;
+  /** What a reference without a default of its own gives, if its variable has no value. Only templates have these. */
+  readonly sharedDefaults?: ReadonlyMap<string, string> | undefined;
+  /** Called for each default that is used. */
+  readonly onDefault?: (name: string, value: string) => void;
   /** Called for each variable that is not set and has no default. Its value is then the empty string. */
   readonly onUnset: (name: string) => void;
   /** Called for each reference that is evaluated. */
@@ -88,9 +92,11 @@ function closingBraceIndex(text: string, from: number): number {
   return last < from ? -1 : last;
 }
 
-function variableValue(variable: string, { values, onUnset, onReference }: InterpolationContext): string {
-  const value = lookUp(values, variable);
-  onReference?.(variable, value ? "value" : "blank");
+function variableValue(variable: string, context: InterpolationContext): string {
+  const { values, sharedDefaults, onUnset, onReference } = context;
+  const own = lookUp(values, variable);
+  const value = own || (sharedDefaults?.get(variable) ?? own);
+  onReference?.(variable, own ? "value" : value ? "default" : "blank");
   if (value === undefined) onUnset(variable);
   return value ?? "";
 }
@@ -110,6 +116,7 @@ function expandBraced(expression: string, context: InterpolationContext, where: 
       if (isSet) return variableValue(variable, context);
       const fallback = interpolate(operand, context, where);
       context.onReference?.(variable, fallback === "" ? "blank" : "default");
+      context.onDefault?.(variable, fallback);
       return fallback;
     }
     case "+":

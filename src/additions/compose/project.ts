@@ -6,7 +6,9 @@ import { type InterpolationContext, interpolate, interpolateAll, VariableResolut
 import { type Directive, mergeMappings } from "./merge.ts";
 import { describePasteMistake } from "./paste_mistakes.ts";
 import { toLongSyntax, withDefaultContexts, type YamlMapping } from "./short_syntax.ts";
+import { templateNameOf } from "./template/header.ts";
 import { type MainDomain, mainDomainOf, mainDomainVariables } from "./template/main_domain.ts";
+import { sharedDefaultsOf } from "./template/shared_defaults.ts";
 import { parseYamlNumber, type YamlNumber } from "./yaml_scalars.ts";
 
 /** The interface for reading the files that a Compose file refers to. */
@@ -127,9 +129,12 @@ export async function readProject(sources: readonly Source[], options: ProjectOp
   const references: References = { variableUses: new Map(), relativePaths: new Set() };
   const referencedVariables = new Set<string>();
   const onReference = (variable: string) => void referencedVariables.add(variable);
+  const sharedDefaults = templateNameOf(first.text)
+    ? sharedDefaultsOf((await parse(first.path, first.text)).value, environment)
+    : undefined;
   const reader = new Reader(
     options.files,
-    { values: environment, onUnset, onNumberRewritten, onSubstituted, onReference },
+    { values: environment, sharedDefaults, onUnset, onNumberRewritten, onSubstituted, onReference },
     references,
   );
   let combined: YamlMapping = {};

@@ -4,7 +4,7 @@ import { httpsRedirectAnnotation, httpsRedirectValue } from "../../wherry_api/ne
 import { type TlsMode, tlsAnnotation } from "../../wherry_api/networking/tls_annotation.ts";
 import { ComposeError } from "./compose_error.ts";
 import type { ComposedObject, ConversionContext } from "./context.ts";
-import { declaredRoute, domainOf } from "./coolify.ts";
+import { declaredRoute, domainOf, noDomain } from "./coolify.ts";
 import { objectName } from "./names.ts";
 import { mainServiceOf } from "./pod_groups.ts";
 import { chooseRoutePort } from "./route_port.ts";
@@ -155,6 +155,7 @@ function coolifyRoutes(
       return [];
     }
     const { hosts, isPlainHttp } = domain;
+    if (hosts.join() === noDomain) return [];
     const path = `${domain.path}${declared.path}`.replace(/\/+$/, "") || "/";
     // In a template, the app's own domain has the route for all paths, and decides on the certificate.
     const own = project.mainDomain && domains.find(({ host }) => hosts.join() === host);

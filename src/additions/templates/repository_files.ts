@@ -51,13 +51,13 @@ function filesByTemplate(entries: FetchedCommit["entries"]): Map<string, Entries
     const name = directory === "compose" ? /^([^/]+)\.ya?ml$/.exec(path)?.[1] : undefined;
     return name === undefined ? [] : { name, path: composePath, entry };
   });
-  const groups = [...Map.groupBy(files, ({ name }) => name)];
+  const groups = [...Map.groupBy(files, ({ name }) => name.toLowerCase())];
   return new Map(groups.map(([name, group]) => [name, group.map(({ path, entry }) => [path, entry] as const)]));
 }
 
 function problemOf(name: string, files: Entries): string | undefined {
   if (!/^[a-z0-9]([a-z0-9._-]{0,48}[a-z0-9])?$/.test(name))
-    return "its name is not at most 50 lower-case letters, digits and inner hyphens";
+    return "its name is not at most 50 letters, digits and inner hyphens";
   if (files.length > limits.files || sizeOf(files) > limits.templateBytes)
     return `it has more than ${limits.files} files or ${limits.templateBytes / 1000} kB`;
   if (files.filter(([path]) => path === composePath).length > 1) return "two templates have this name";

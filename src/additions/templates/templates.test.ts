@@ -111,3 +111,22 @@ test.each([
   ]);
   expect(JSON.stringify(templates)).not.toContain("\\u001b");
 });
+
+test.each([
+  [{}, "${DB-ghost}", "<ghost>"],
+  [{}, "${DB:-${OTHER:-ghost}}", "<ghost>"],
+  [{ DB: "" }, "${DB:-ghost}", "<ghost>"],
+  [{ DB: "own" }, "${DB:-ghost}", "<own>"],
+])("a template's default applies to a bare reference: %j %s", async (variables, reference, expected) => {
+  const text = web(`command: ['<$DB>', '${reference}']`);
+  const result = await convert(stored(text), { variables });
+  expect(JSON.stringify([result.objects, result.values])).toContain(expected);
+  expect(result.notes.join()).not.toContain("the variable");
+  expect(result.variables.filter(({ isNeeded }) => isNeeded)).toEqual([]);
+  const plain = await readInput({ files: toFileTree([{ path: "compose.yaml", text }]), project: "app" });
+  expect(JSON.stringify(plain.objects)).toContain("<>");
+});
+
+test("a template's name is in lower case", async () => {
+  expect(await inCommit({ "templates/compose/denoKV.yaml": web() })).toMatchObject([{ name: "denokv", files: [{}] }]);
+});

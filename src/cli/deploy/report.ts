@@ -50,7 +50,7 @@ export async function reportDeploy(cli: Cli, { name, result, variables }: Deploy
   const masker = SecretMasker.forLogs(Object.values({ ...bundle.generated, ...variables }));
   const logLines = conclusion.logLines.map((line) => masker.mask(line));
   const lines = [`${releaseLabel} has failed: ${conclusion.message}`, ...failureDetails({ ...conclusion, logLines })];
-  if (conclusion.rolledBackTo === undefined)
+  if (conclusion.rolledBackTo === undefined && release !== 1)
     lines.push(`To see the releases that you can roll back to, run: wherry releases ${name} -n ${bundle.namespace}`);
   throw new Error(printableLines(lines.join("\n")));
 }

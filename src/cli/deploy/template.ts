@@ -10,7 +10,7 @@ import { composePath, type Template } from "../../additions/templates/protocol.t
 import type { Cli } from "../cli.ts";
 import { withAllowFlagHints } from "../compose/hazards.ts";
 import { findTarget, type TargetProject } from "../compose/target.ts";
-import { domainChangeNotes } from "../domain_flags.ts";
+import { domainChangeNotes, replacedDomain } from "../domain_flags.ts";
 import { UsageError } from "../errors.ts";
 import { acceptsHazards, ask } from "../hazard_prompt.ts";
 import { printableLines } from "../sources/source_details.ts";
@@ -21,6 +21,7 @@ import { deployFiles } from "./saved_app.ts";
 import { type DeployRequest, unsavedVariableNotes } from "./settings.ts";
 
 const replacedFilesId = "data:files";
+const namespaceFlagOf = ({ name, namespace }: TargetProject) => (namespace === name ? "" : ` -n ${namespace}`);
 
 export async function deployTemplate(cli: Cli, templateName: string, request: DeployRequest): Promise<void> {
   // Notes and errors quote the template.
@@ -50,13 +51,13 @@ async function deploy(cli: Cli, templateName: string, request: DeployRequest): P
   await reportDeploy(cli, deployed);
   const lines = loginLines(definition, deployed.result.bundle.generated ?? {});
   for (const line of lines) await cli.print(line);
-  const namespaceFlag = app.namespace === app.name ? "" : ` -n ${app.namespace}`;
   if (lines.length > 0)
-    await cli.warn(`To see the login again, run: wherry template login ${app.name}${namespaceFlag}`);
+    await cli.warn(`To see the login again, run: wherry template login ${app.name}${namespaceFlagOf(app)}`);
 }
 
-/** Throws if the name is another app's, or if the owner has not agreed to replace files that differ. */
-async function findEarlierDeploy(cli: Cli, app: TargetProject, template: Template, { allow, isDryRun }: DeployRequest) {
+/** Throws if the name is another app's or site's, or if the owner has not agreed to replace files that differ. */
+async function findEarlierDeploy(cli: Cli, app: TargetProject, template: Template, request: DeployRequest) {
+  const { allow, isDryRun, change } = request;
   const { api } = await cli.session();
   const id = { type: "compose", name: app.name, namespace: app.namespace } as const;
   const earlier = await readDefinition(api, id);
@@ -65,6 +66,11 @@ async function findEarlierDeploy(cli: Cli, app: TargetProject, template: Templat
   if (earlier === undefined || templateFileOf(earlier.files)?.name !== template.name)
     throw new Error(
       `nothing was changed, because the app ${app.name} exists and is not from the template ${template.name}. Choose another name with --name`,
+    );
+  const domain = replacedDomain(earlier.settings, mergeSettings(earlier.settings, change, "compose"), change);
+  if (domain !== undefined && request.name === undefined)
+    throw new Error(
+      `nothing was changed, because the app ${app.name} exists and has the domain ${domain}. For a second site, add --name with a new name. To move ${app.name} instead, run: wherry deploy --name ${app.name}${namespaceFlagOf(app)} --saved-files --host ${change.host}`,
     );
   const contentOf = ({ text, base64 }: NonNullable<Template["files"]>[number]) => text ?? base64;
   const isKept = earlier.files.every((file) =>

@@ -21,6 +21,7 @@ import { hostAccessHazards } from "./hazards/host_access.ts";
 import { missingConfigHazards, routedServiceHazards } from "./hazards/in_use.ts";
 import { ownerHazards } from "./hazards/owner.ts";
 import { blockedRouteHazards, restrictionHazards } from "./hazards/restriction.ts";
+import { templateDomainHazards } from "./hazards/template_domains.ts";
 import { planDataHandover } from "./hazards/writer.ts";
 import { oneOffHazardsForDeploy } from "./hazards/writer_one_off.ts";
 import { planPortHandover } from "./hazards/writer_ports.ts";
@@ -77,6 +78,7 @@ export function planDeploy(observed: ClusterSnapshot, originalBundle: Bundle, op
     ...restrictionHazards(comparison, deleted),
     ...firewallHazards(comparison),
     ...hostAccessHazards(comparison),
+    ...templateDomainHazards(comparison),
     ...blockedRouteHazards(comparison, deleted),
     ...missingConfigHazards(comparison, deleted),
     ...routedServiceHazards(comparison, deleted),
@@ -154,11 +156,7 @@ function compare(
 
 function takenRouteProblems({ observed, manifestsToApply }: Comparison): string[] {
   const routes = manifestsToApply.flatMap(({ object }) => routesOf(object));
-  return [...(observed.takenRoutes ?? [])].flatMap(([route, owner]) =>
-    routes.includes(route)
-      ? `the domain ${route.replace(/\/$/, "")} belongs to namespace "${owner}". Use another domain, or remove it there first`
-      : [],
-  );
+  return [...(observed.takenRoutes ?? [])].flatMap(([route, problem]) => (routes.includes(route) ? problem : []));
 }
 
 /** Warns about DNS names that also resolve to another project's Service in the same namespace. */

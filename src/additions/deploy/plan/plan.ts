@@ -44,7 +44,7 @@ export interface ClusterSnapshot {
    * named volume, because another namespace may already use the same data.
    */
   readonly objectsInOtherNamespaces?: readonly LiveObject[] | undefined;
-  /** The namespace that has each new route that the project cannot get. */
+  /** For each new route that the project cannot get, the message that says why. */
   readonly takenRoutes?: ReadonlyMap<string, string> | undefined;
   /** Set if the namespace is a copy. Read only for a new writable host path, port or domain. */
   readonly original?: Original | undefined;

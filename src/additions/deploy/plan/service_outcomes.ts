@@ -1,10 +1,11 @@
 /** Says what a checked plan does to each service, in the words of an app's owner. This module does no I/O. */
 import type { AnyObject } from "../../../client/rest/object.ts";
-import { fieldOf } from "../../../lib/record.ts";
+import { fieldOf, listAt } from "../../../lib/record.ts";
 import type { Bundle } from "../bundle.ts";
 import { isStopped } from "../execute/stopped.ts";
 import { keyOf } from "../manifest.ts";
 import type { Change, ServiceOutcome } from "../preview_types.ts";
+import { domainsOf } from "../record/exposure.ts";
 import { imageVolumeClaims, mountsOfWorkload } from "../record/services.ts";
 import { containersOf, isActive, isKind, isTopLevelWorkload, targetKey } from "../record/workloads.ts";
 import type { ClusterSnapshot, LiveObject, Plan } from "./plan.ts";
@@ -71,6 +72,18 @@ export function serviceOutcomes(
     return ["change", `${isProbed ? "updates without downtime" : "starts its new version, then stops the old"}${data}`];
   };
 
+  const written = steps.flatMap(({ target, change }) => (change.action === "delete" ? [] : target));
+  const describeWithDomains = (step: CheckedStep): [Change["action"], string] => {
+    const [action, text] = describe(step);
+    const served = domainsRoutedTo(step.target, objects, objects);
+    const added = domainsRoutedTo(step.target, written, [...written, ...objects]).filter(
+      (one) => !served.includes(one),
+    );
+    if (added.length === 0) return [action, text];
+    const clause = `gets the domain${added.length > 1 ? "s" : ""} ${added.join(", ")}`;
+    return action === "unchanged" ? ["change", clause] : [action, `${text}; ${clause}`];
+  };
+
   const outcome = (one: LiveObject, action: Change["action"], text: string): ServiceOutcome => ({
     name: namesOf(one).join(", ") || one.name,
     action,
@@ -81,10 +94,20 @@ export function serviceOutcomes(
     (one) => isTopLevelWorkload(one) && kept.some(({ object }) => keyOf(object) === targetKey(one)),
   );
   return [
-    ...applied.map((step) => outcome(step.target, ...describe(step))),
+    ...applied.map((step) => outcome(step.target, ...describeWithDomains(step))),
     ...removed.map(({ target }) => outcome(target, "delete", hasData(target) ? "removed; its data stays" : "removed")),
     ...orphans.map((one) => outcome(one, "orphan", `not in the files; ${isActive(one) ? "keeps running" : "is kept"}`)),
   ];
+}
+
+/** Returns the hostnames that the Ingresses among `routes` send to the workload, through the Services among `all`. */
+function domainsRoutedTo(workload: LiveObject, routes: readonly LiveObject[], all: readonly LiveObject[]): string[] {
+  const backends = all.filter((one) => isKind(one, "Service") && selects(one.object, workload.object));
+  const hosts = routes
+    .filter((one) => isKind(one, "Ingress") && one.namespace === workload.namespace)
+    .flatMap(({ object }) => listAt(object, "spec", "rules").map((rule) => ({ ...object, spec: { rules: [rule] } })))
+    .flatMap((one) => (backends.some(({ name }) => backendNames(one).includes(name)) ? domainsOf(one) : []));
+  return [...new Set(hosts)];
 }
 
 /** Whether a changed template replaces the pods that run now. */

@@ -1,6 +1,7 @@
 import { isMap, isPair, isScalar, isSeq, parseDocument, visit } from "yaml";
 import { normalizeLineEndings } from "../../../lib/yaml/text.ts";
 import { canonicalVariableName, coolifyGeneratorOf, declaredRoute, isCoolifyTemplate } from "../../compose/coolify.ts";
+import { templateNameOf } from "../../compose/template/header.ts";
 import { mainDomainOf } from "../../compose/template/main_domain.ts";
 import type { Variable } from "./input.ts";
 
@@ -22,6 +23,7 @@ export function variablesIn(texts: readonly string[], envFile: string): Variable
   /** The names that are used somewhere without a default. */
   const withoutDefault = new Set<string>();
   const domainVariables = new Set<string>();
+  const [withDefault, demanded] = [new Map<string, string>(), new Set<string>()];
   const [outsideBuilds, selectingFiles] = [new Set<string>(), new Set<string>()];
   const addVariable = (name: string, keys: readonly string[], isNeeded: boolean, fallback?: string) => {
     if (!(keys[0] === "services" && keys[2] === "build")) outsideBuilds.add(name);
@@ -46,10 +48,18 @@ export function variablesIn(texts: readonly string[], envFile: string): Variable
         if (position === "key" || typeof value !== "string") return;
         const keys = ancestors.filter(isPair).map(({ key }) => String(key));
         for (const [, braced, operator, operand, name = braced] of value.matchAll(variableReferencePattern))
-          if (name !== undefined)
+          if (name !== undefined) {
+            if (operator === "?") demanded.add(name);
+            if (operator === "-" && !withDefault.get(name)) withDefault.set(name, operand ?? "");
             addVariable(name, keys, operator !== "-" && operator !== "+", operator === "-" ? operand : undefined);
+          }
       },
     });
+  // A template's default also applies to the bare references.
+  for (const [name, fallback] of templateNameOf(texts[0] ?? "") ? withDefault : []) {
+    const variable = found.get(name);
+    if (variable?.isNeeded && !demanded.has(name)) found.set(name, { ...variable, isNeeded: false, fallback });
+  }
   // Variables for the same domain, such as SERVICE_URL_APP and SERVICE_FQDN_APP, share one domain ID.
   const domainIds = new Set([...domainVariables].map(canonicalVariableName));
   const domainIdsInEnvFile = new Set([...inEnvFile].map((name = "") => canonicalVariableName(name)));

@@ -39,6 +39,10 @@ export function routesOf(object: AnyObject): string[] {
   return fieldOf(object, "spec", "defaultBackend") ? [...routes, "*/"] : routes;
 }
 
+/** Returns the hostnames of an Ingress, each once. */
+export const domainsOf = (object: AnyObject): string[] =>
+  [...new Set(routesOf(object).map((route) => route.replace(/\/.*/, "")))].filter((host) => host !== "*");
+
 /** Whether an allow-list admits every address. */
 export const allowsAllAddresses = (ranges: string): boolean => /(^|[\s,])0\.0\.0\.0\/0/.test(ranges);
 

@@ -1,4 +1,4 @@
-/** Finds out before a deploy that a new domain is taken, so that the app does not lose the domain that it replaces. */
+/** Finds out before a deploy that a new domain is taken, so that the deploy changes nothing. */
 import type { RestClient } from "../../../client/rest/api_connection.ts";
 import { type AnyObject, readList } from "../../../client/rest/object.ts";
 import { namespaceKind } from "../../../kinds/core/namespace.ts";
@@ -14,7 +14,7 @@ const hostOf = (route: string) => route.replace(/\/.*/, "");
 const routesIn = (all: readonly { readonly object: AnyObject }[]) => all.flatMap(({ object }) => routesOf(object));
 
 /**
- * Returns the new routes of a project with domains that another namespace has, each with that namespace. The ingress
+ * Returns the new routes of a project with domains that another namespace has, each with its message. The ingress
  * controller has the last word: it also refuses what the caller cannot see here, and the deploy then fails.
  */
 export async function readTakenRoutes(
@@ -26,22 +26,36 @@ export async function readTakenRoutes(
   const ingresses = objects.filter((one) => isKind(one, "Ingress") && one.namespace === namespace);
   const served = routesIn(ingresses.filter((one) => projectOf(one) === project));
   const added = routesIn(manifests).filter((route) => !served.includes(route));
-  if (project === undefined || served.length === 0 || added.length === 0) return taken;
+  if (project === undefined || added.length === 0) return taken;
   const [everyIngress = [], namespaces = []] = await Promise.all([
     readList(api, ingressKind, undefined).catch(ignoreForbiddenOrNotFound),
     readList(api, namespaceKind, undefined).catch(ignoreForbiddenOrNotFound),
   ]);
+  const ownerOf = (host: string) => namespaces.find((one) => recordedHostRoles(one)?.get(host) === "owner")?.metadata;
+  const own = namespaces.find(({ metadata }) => metadata.name === namespace);
   for (const route of added) {
     const host = hostOf(route);
-    const owner = namespaces.find((one) => recordedHostRoles(one)?.get(host) === "owner")?.metadata.name;
-    if (owner === undefined || owner === namespace || routesIn(ingresses).map(hostOf).includes(host)) continue;
+    // A wildcard reserves the hosts under it that have no owner, unless it is for a top-level domain.
+    const claimed = ownerOf(host) ? host : host.replace(/^[^.]+(?=\..+\.)/, "*");
+    const { name: owner, deletionTimestamp } = ownerOf(claimed) ?? {};
+    if (owner === undefined || owner === namespace || deletionTimestamp) continue;
+    if (routesIn(ingresses).map(hostOf).includes(host) || (own && recordedHostRoles(own)?.get(claimed) === "kept"))
+      continue;
     const claims = everyIngress.filter(
-      ({ metadata, spec }) => metadata.namespace === owner && spec.rules?.some((rule) => rule.host === host),
+      ({ metadata, spec }) => metadata.namespace === owner && spec.rules?.some((rule) => rule.host === claimed),
     );
-    const isShared = claims.some(({ metadata }) =>
-      metadata.annotations?.[shareHostsAnnotation]?.split(/[\s,]+/).some((name) => name === "*" || name === namespace),
+    const guests = claims.flatMap(
+      ({ metadata }) => metadata.annotations?.[shareHostsAnnotation]?.match(/[^\s,]+/g) ?? [],
     );
-    if (claims.length > 0 && !isShared) taken.set(route, owner);
+    if (claims[0] === undefined || guests.includes("*") || guests.includes(namespace)) continue;
+    const problem = `the domain ${host} belongs to namespace "${owner}"`;
+    const share = `wherry annotate ingress ${claims[0].metadata.name} -n ${owner} ${shareHostsAnnotation}=${[...guests, namespace].join()} --overwrite`;
+    taken.set(
+      route,
+      claimed === host
+        ? `${problem}. Use another domain, or remove it there first`
+        : `${problem}, which has ${claimed}. Use another domain, or have its owner share the wildcard: ${share}`,
+    );
   }
   return taken;
 }

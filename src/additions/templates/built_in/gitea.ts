@@ -17,6 +17,7 @@ services:
       SERVICE_URL_GITEA_3000:
       GITEA__server__ROOT_URL: \${SERVICE_URL_GITEA:?the app needs a domain}/
       GITEA__server__DOMAIN: $SERVICE_FQDN_GITEA
+      GITEA__server__SSH_DOMAIN: $SERVICE_FQDN_GITEA
       GITEA__server__DISABLE_SSH: "true"
       GITEA__database__DB_TYPE: postgres
       GITEA__database__HOST: db:5432

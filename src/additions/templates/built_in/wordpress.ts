@@ -56,7 +56,8 @@ services:
     volumes:
       - files:/var/www/html
     healthcheck:
-      test: [CMD, curl, -fsS, -o, /dev/null, "http://127.0.0.1/wp-login.php"]
+      # Any status below 500 passes, because plugins hide or protect the login page.
+      test: [CMD-SHELL, "curl -sS -o /dev/null -w '%{http_code}' http://127.0.0.1/wp-login.php | grep -q '^[1-4]'"]
       interval: 1m
       start_period: 5m
       start_interval: 2s

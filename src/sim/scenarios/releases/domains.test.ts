@@ -83,6 +83,13 @@ scenario("a taken domain changes nothing, and no domain gets past a password unn
   };
   await cluster.writeProjectFiles(projectDir, files);
   await shop.mustRun("create ingress bank -n default --rule=bank.test/*=bank:80");
+  await shop.mustRun("create ingress wild -n default --rule=*.wild.test/*=bank:80");
+  await cluster.sleep(5000);
+  await expectRefusal("deploy --host web=bank.test", 'bank.test belongs to namespace "default"');
+  await expectRefusal("deploy --host web=a.wild.test", "which has *.wild.test");
+  expect(await shop.mustRun("get namespaces -o name")).not.toContain("shop");
+  await shop.mustRun("annotate ingress wild -n default wherry.io/share-hosts-with=shop --overwrite");
+  await shop.mustRun("deploy --host web=a.wild.test --tls internal");
   await shop.mustRun("deploy --host web=a.test --tls internal");
   await expectRefusal("deploy --host web=bank.test", 'bank.test belongs to namespace "default"');
   await expectRefusal("deploy --redirect bank.test=a.test", 'bank.test belongs to namespace "default"');

@@ -40,6 +40,7 @@ scenario("an app from a template keeps its password, and outlives its repository
   expect(password).toBeString();
   expect(await shop.levelEnvByService()).toEqual({ web: "1 https://a.example.com" });
   expect(await shop.mustRun("deploy --template team/shop")).toContain("shop is up to date");
+  expect(await errorOf(shop, deploy.replace("a.", "c."))).toMatch(/add --name.*--saved-files --host c.example.com/);
   expect(passwordIn(await shop.mustRun(`${deploy.replace("a.", "c.")} --name other`))).not.toBe(password);
   await shop.mustRun("compose -p other down");
   expect(await errorOf(shop, "deploy --template gitea --name shop")).toContain("is not from the template gitea");
@@ -82,4 +83,28 @@ scenario("a template gets access to the server only if the owner agrees", async 
   expect(await shop.mustRun("get deployments -A -o name")).toBe("");
   await shop.mustRun("deploy --template team/t0 --allow restriction:host:web");
   await shop.mustRun("deploy --template team/t0");
+});
+
+scenario("a template gets a domain of its own only if the owner agrees", async (shop, cluster) => {
+  const mail = `  mail: { image: "${image}", restart: always, environment: [SERVICE_URL_MAIL_8025] }`;
+  const files = {
+    "templates/compose/shop.yaml": `${template()}\n${mail}`,
+    "templates/compose/lab.yaml": template("labels: ['traefik.http.routers.a.rule=Host(`other.test`)']"),
+  };
+  await shop.mustRun(`template add ${await cluster.push("team", files)}`);
+  const flags = "--host a.example.com --no-probe -e LEVEL=1";
+  expect(await errorOf(shop, `deploy --template team/lab ${flags}`)).toContain("would be public at other.test,");
+  expect(await shop.mustRun(`deploy --template team/lab ${flags} --dry-run --allow restriction:domain:web`)).toContain(
+    "web: new; gets the domains other.test, a.example.com\n",
+  );
+  const deploy = `deploy --template team/shop ${flags}`;
+  expect(await errorOf(shop, deploy)).toMatch(/public at mail-.*SERVICE_URL_MAIL_8025=none.*restriction:domain:mail/s);
+  await shop.mustRun(`${deploy} -e SERVICE_URL_MAIL_8025=none`);
+  expect(await shop.mustRun("get ingress -n shop -o jsonpath={..host}")).toBe("a.example.com");
+  expect(await shop.mustRun(`${deploy} -e SERVICE_URL_MAIL_8025=m.test --dry-run`)).toMatch(
+    /^mail: .*gets the domain m.test\n/m,
+  );
+  const second = `${deploy.replace("a.", "b.")} --name second`;
+  await shop.mustRun(`${second} --allow restriction:domain:mail`);
+  await shop.mustRun(second);
 });

@@ -1,0 +1,42 @@
+/** Finds the domains that a template would publish although the owner has not given them. */
+import { domainOf, noDomain } from "../../../compose/coolify.ts";
+import { templateFileOf } from "../../../compose/template/header.ts";
+import { domainsOf } from "../../record/exposure.ts";
+import { projectOf } from "../../record/workloads.ts";
+import { hostsOf } from "../../settings/domains.ts";
+import { type Comparison, hazard } from "../comparison.ts";
+import type { Hazard } from "../hazard.ts";
+
+export function templateDomainHazards({ bundle, observed, manifestsToApply }: Comparison): Hazard[] {
+  const { definition, generated = {}, fileNotes, project } = bundle;
+  const template = templateFileOf(definition?.files);
+  // A rollback has no notes. Its domains were accepted with its release.
+  if (definition === undefined || template === undefined || fileNotes === undefined) return [];
+  const { settings } = definition;
+  const accepted = [
+    ...hostsOf(settings),
+    ...Object.keys(settings.redirects ?? {}),
+    ...Object.values(settings.variables ?? {}).flatMap((value) => value.toLowerCase().split(/[^a-z0-9.*-]+/)),
+    ...observed.objects.flatMap((one) => (projectOf(one) === project ? domainsOf(one.object) : [])),
+  ];
+  // The ID names the service, because a generated domain differs in each attempt.
+  const added = manifestsToApply.flatMap(({ name, object }) =>
+    domainsOf(object).flatMap((host) =>
+      accepted.includes(host) ? [] : { service: name.replace(/-routes(-[a-z]+)?$/, ""), host },
+    ),
+  );
+  return [...Map.groupBy(added, ({ service }) => service)].map(([service, entries]) => {
+    const hosts = entries.map(({ host }) => host);
+    const variables = Object.keys(generated).filter((name) =>
+      hosts.includes(domainOf(name, generated)?.hosts[0] ?? ""),
+    );
+    return hazard(
+      "restriction",
+      ["domain", service],
+      `${service} from the template ${template.name} would be public at ${hosts.join(", ")}, which you have not asked for`,
+      variables.length === 0
+        ? "Go ahead only if you trust the template with that"
+        : `To keep it private, set the variable ${variables.map((name) => `${name}=${noDomain}`).join(" and ")}. For a domain of your own, set it to that domain`,
+    );
+  });
+}
