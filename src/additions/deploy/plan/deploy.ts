@@ -155,7 +155,9 @@ function compare(
 }
 
 function takenRouteProblems({ observed, manifestsToApply }: Comparison): string[] {
-  const routes = manifestsToApply.flatMap(({ object }) => routesOf(object));
+  // A copy gets a hazard for a domain of its original instead, with advice that fits a copy.
+  const isOfOriginal = (route: string) => observed.original?.addresses.includes(route.replace(/\/.*/, ""));
+  const routes = manifestsToApply.flatMap(({ object }) => routesOf(object)).filter((route) => !isOfOriginal(route));
   return [...(observed.takenRoutes ?? [])].flatMap(([route, problem]) => (routes.includes(route) ? problem : []));
 }
 
