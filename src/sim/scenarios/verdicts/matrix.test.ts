@@ -79,7 +79,11 @@ const obstacles: Readonly<Record<string, Obstacle>> = {
   },
   "a route that is refused, because another namespace has the domain": {
     cause: /shop\.example\.com.*namespace|namespace.*shop\.example\.com/,
-    add: (shop) => shop.mustRun(`create ingress older -n default --rule=${host}/*=older:80`),
+    // The domain is taken as an alias, which only the ingress controller knows. A rule would stop the deploy earlier.
+    add: (shop) =>
+      shop.mustRun(
+        `create ingress older -n default --rule=www.${host}/*=older:80 --annotation nginx.ingress.kubernetes.io/from-to-www-redirect=true`,
+      ),
     remove: (shop) => shop.mustRun("delete ingress older -n default"),
   },
 };
