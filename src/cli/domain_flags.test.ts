@@ -1,6 +1,12 @@
 import { expect, test } from "bun:test";
 import { compareSync } from "bcryptjs";
-import { checkSettings, mergeSettings, type Settings } from "../additions/deploy/settings/schema.ts";
+import {
+  checkSettings,
+  mergeSettings,
+  type Settings,
+  type SettingsChange,
+} from "../additions/deploy/settings/schema.ts";
+import { unsavedSettingNotes } from "./deploy/settings.ts";
 import { type DomainFlags, domainChangeNotes, domainChangeOf } from "./domain_flags.ts";
 
 const hash = `$2b$10$${"a".repeat(53)}`;
@@ -79,6 +85,25 @@ test.each<[DomainFlags, RegExp]>([
   [{ host: ["c.test"] }, /c.test replaces the domain a.test.*--host \+web=a.test/],
   [{ host: ["c.test"], redirect: ["a.test=c.test"] }, /^$/],
   [{ host: ["typo.test-"] }, /removes nothing/],
+  [{ host: ["https://c.test"] }, /^$/],
 ])("%j is explained", (flags, note) => {
   expect(domainChangeNotes(two, merge(two, flags), domainChangeOf(flags)).join()).toMatch(note);
+});
+
+test.each([
+  [["bob"], /replaces the login of ann\./],
+  [["bob", "ann"], /^$/],
+])("the users %j in place of ann are explained", (users, note) => {
+  const before = { ...two, passwords: { "*": `ann:${hash}` } };
+  const flags = { password: users.map((user) => `${user}:${hash}`) };
+  expect(domainChangeNotes(before, merge(before, flags), domainChangeOf(flags)).join()).toMatch(note);
+});
+
+test.each<[SettingsChange, RegExp]>([
+  [{ schedules: { tick: null } }, /--schedule tick has no saved value.*x-wherry-schedules/],
+  [{ databases: { postgres: null } }, /--with postgres has no saved value.*Compose file/],
+  [{ releaseCommand: null }, /--release-command has no saved value.*one-shot service/],
+  [{ schedules: { "web/tidy": null } }, /^$/],
+])("the removal %j gets a note if nothing is saved", (change, note) => {
+  expect(unsavedSettingNotes({ schedules: { "web/tidy": "@daily x" } }, change).join()).toMatch(note);
 });

@@ -1,8 +1,9 @@
 /** Reads the flags for an app's domains, and describes what they change. */
 import { backendText, domainTexts, everyDomain, parseDomainText } from "../additions/compose/domain_text.ts";
 import { hostsOf } from "../additions/deploy/settings/domains.ts";
-import { passwordHash, passwordProblem } from "../additions/deploy/settings/password_hash.ts";
+import { passwordHash, passwordProblem, usersOf } from "../additions/deploy/settings/password_hash.ts";
 import type { ConversionSettings, SettingsChange } from "../additions/deploy/settings/schema.ts";
+import { hostnameProblem } from "../wherry_api/networking/host_ingress.ts";
 import { UsageError } from "./errors.ts";
 
 /** False stands for the flag's --no- form. */
@@ -92,7 +93,7 @@ export function replacedDomain(before: ConversionSettings, after: ConversionSett
     : undefined;
 }
 
-/** Tells the user about a domain that the change replaces, and about a removal that matches nothing. */
+/** Tells the user about a domain or a user that the change replaces, and about a removal that matches nothing. */
 export function domainChangeNotes(
   before: ConversionSettings,
   after: ConversionSettings,
@@ -105,9 +106,20 @@ export function domainChangeNotes(
       value === null && !known.includes(host) ? `note: ${host}- removes nothing, because no such setting is saved` : [],
     );
   });
-  if (main === undefined) return unmatched;
+  const replacedUsers = Object.entries(change.passwords ?? {}).flatMap(([host, lines]) => {
+    const earlier = before.passwords?.[host];
+    if (!lines || !earlier) return [];
+    const lost = usersOf(earlier).filter((user) => !usersOf(lines).includes(user));
+    if (lost.length === 0) return [];
+    const where = host === everyDomain ? "" : ` for ${host}`;
+    return `warning: --password${where} replaces the login of ${lost.join(", ")}. To keep several users, repeat --password for each in one command`;
+  });
+  // A malformed domain replaces nothing, because the conversion rejects it.
+  const isValid = hostnameProblem(hostsOf(after)[0]?.replace(/^\*\./, "") ?? "") === undefined;
+  if (main === undefined || !isValid) return [...replacedUsers, ...unmatched];
   return [
     `warning: ${hostsOf(after)[0]} replaces the domain ${main}. To serve both, add --host +${domainTexts(before)[0]}`,
+    ...replacedUsers,
     ...unmatched,
   ];
 }

@@ -32,7 +32,14 @@ export function parseScheduledCommand(name: string, line: string): ScheduledComm
   if (times === undefined) return `has fewer than five fields. ${advice}`;
   const schedule = times.replaceAll(/\s+/g, " ");
   const parsed = parseSchedule(`TZ=${timeZone} ${schedule}`);
-  if (typeof parsed === "string") return `has an invalid schedule: ${parsed}. ${advice}`;
+  if (typeof parsed === "string") {
+    // A missing field makes the command's first word the weekday, and the parser's error for that is Go's.
+    const cause = parsed.replace(
+      /^failed to parse int from (\S*): .*/,
+      'a schedule has five fields, and "$1" is not valid in one',
+    );
+    return `has an invalid schedule: ${cause}. ${advice}`;
+  }
   if (/^[*?]\S*(\s|$)|^[\d,/-]+\s/.test(commandText)) return `has more than five fields. ${advice}`;
   if ("days" in parsed.times && !hasDate(parsed.times)) return `would never run, because "${schedule}" matches no date`;
   const command = parseCommand(commandText);

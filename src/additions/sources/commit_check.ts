@@ -9,8 +9,16 @@ import { deploymentIdOf } from "../deploy/plan/comparison.ts";
 import { type Hazard, hazardText } from "../deploy/plan/hazard.ts";
 import type { Preview } from "../deploy/preview.ts";
 import type { DeploymentId } from "../deploy/record/record.ts";
+import { hostsOf } from "../deploy/settings/domains.ts";
 import type { SavedSettings } from "../deploy/settings/schema.ts";
-import { appKindOf, isSet, mergeSettings, settingNames, settingRules } from "../deploy/settings/schema.ts";
+import {
+  appKindOf,
+  isSet,
+  mergeSettings,
+  type SettingName,
+  settingNames,
+  settingRules,
+} from "../deploy/settings/schema.ts";
 import { appliedObjects } from "./inventory.ts";
 import { SourceError } from "./source_error.ts";
 import { objectText } from "./source_text.ts";
@@ -104,10 +112,14 @@ export function droppedSettingsHazards(
   if (saved === undefined) return [];
   // Earlier versions kept the TLS mode and the port of a removed domain. The merge drops them.
   const effective = mergeSettings(saved, {}, appKindOf(saved));
+  const flagsOf = (name: SettingName) =>
+    name === "domains"
+      ? hostsOf(effective).flatMap((host) => (hostsOf(spec).includes(host) ? [] : `--host +${host}`))
+      : settingRules[name].flag;
   const flags = [
     ...settingNames.flatMap((name) =>
       name !== "variables" && isSet(effective[name]) && effective[name] !== "auto" && !isSet(spec[name])
-        ? settingRules[name].flag
+        ? flagsOf(name)
         : [],
     ),
     ...Object.keys(saved.variables).flatMap((name) => (Object.hasOwn(variables, name) ? [] : `-e ${name}`)),

@@ -213,6 +213,7 @@ export interface DeployOptions
       | "unchangedDependencies"
       | "prunes"
       | "refreshesServices"
+      | "settingsChange"
       | "mustRecreate"
       | "onPreviewed"
       | "readyTimeoutMs"

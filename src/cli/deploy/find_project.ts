@@ -39,7 +39,7 @@ import {
   type DeployRequest,
   describeReusedSettings,
   filesToDeploy,
-  unsavedVariableNotes,
+  unsavedSettingNotes,
   withFlags,
 } from "./settings.ts";
 
@@ -76,7 +76,7 @@ export async function findProject(
       printableLines(`Kept from the last deploy${pending ? ", whose build failed" : ""}: ${reused.join(", ")}`),
     );
   const domainNotes = domainChangeNotes(saved ?? {}, settings, request.change);
-  for (const note of [...domainNotes, ...unsavedVariableNotes(saved, request.change)])
+  for (const note of [...domainNotes, ...unsavedSettingNotes(saved, request.change)])
     await cli.warn(printableLines(note));
   for (const note of detected.notes) await cli.warn(`note: ${note}. To deploy other files, name them with -f`);
   if (projectSources !== undefined) await warnAboutOverriddenVariables(cli, projectSources, settings);

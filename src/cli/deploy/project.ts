@@ -34,7 +34,12 @@ export async function deployProject(
   target: TargetWithFiles,
   request: DeployRequest,
 ): Promise<DeployedApp | undefined> {
-  const options = { allow: request.allow, prunes: request.prunes, refreshesServices: true };
+  const options = {
+    allow: request.allow,
+    prunes: request.prunes,
+    refreshesServices: true,
+    settingsChange: request.change,
+  };
   // Plan once before building. The last argument gives the images of the services that must be built. A dry run passes
   // `undefined`, which means "use the images that are deployed now". A real deploy passes `{}` (no images), because the
   // new builds may expose different ports than the deployed images.

@@ -21,7 +21,7 @@ import { acceptsHazards, canAskAboutHazards } from "../hazard_prompt.ts";
 import { baseName } from "../path.ts";
 import { printableLines } from "../sources/source_details.ts";
 import { type DeployedApp, printChanges } from "./report.ts";
-import { type DeployRequest, unsavedVariableNotes } from "./settings.ts";
+import { type DeployRequest, unsavedSettingNotes } from "./settings.ts";
 import { trialOnServer } from "./trial.ts";
 
 /**
@@ -95,7 +95,7 @@ export async function deploySavedApp(
   const settings = mergeSettings(definition.settings, change, appKindOf({ isDockerfileApp }));
   await cli.warn(`Deploying the saved files of ${name} to the namespace ${namespace}`);
   const domainNotes = domainChangeNotes(definition.settings, settings, change);
-  for (const note of [...domainNotes, ...unsavedVariableNotes(definition.settings, change)])
+  for (const note of [...domainNotes, ...unsavedSettingNotes(definition.settings, change)])
     await cli.warn(printableLines(note));
   return deployFiles(cli, savedRequestOf(id, { ...definition, settings }), flags);
 }
@@ -111,7 +111,7 @@ export async function deployFiles(
   const seed = cli.env.random.bytes(32).toHex();
   const loaded = await loadRequest(context, request, { read: readInThisProcess, seed, isCommand: true, hasEnvFile });
   const { bundle, buildPlan } = loaded;
-  const options = { ...loaded.options, howToPrune: "add --remove-orphans" };
+  const options = { ...loaded.options, howToPrune: "add --remove-orphans", settingsChange: flags.change };
   if (flags.isDryRun) {
     const result = await preview(context, bundle, options);
     checkPreview(result, allow);

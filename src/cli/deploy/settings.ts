@@ -3,7 +3,7 @@
 import { entryText, perDomainText } from "../../additions/compose/domain_text.ts";
 import { databaseText } from "../../additions/deploy/settings/added_service_text.ts";
 import { usersOf } from "../../additions/deploy/settings/password_hash.ts";
-import type { SavedSettings, Settings } from "../../additions/deploy/settings/schema.ts";
+import type { ConversionSettings, SavedSettings } from "../../additions/deploy/settings/schema.ts";
 import {
   appKindOf,
   mergeSettings,
@@ -13,6 +13,7 @@ import {
   settingRules,
 } from "../../additions/deploy/settings/schema.ts";
 import { volumeText } from "../../additions/deploy/settings/volume_text.ts";
+import { isRecord } from "../../lib/record.ts";
 
 export interface DeployRequest {
   /** An absolute path. */
@@ -100,11 +101,35 @@ export function describeReusedSettings(settings: SavedSettings, { change, files 
   return names.length === 0 ? flags : [...flags, `the variable${names.length === 1 ? "" : "s"} ${names.join(", ")}`];
 }
 
-/** `-e NAME-` removes only a saved value, so it does nothing to a variable that the app's files set. */
-export function unsavedVariableNotes(saved: Pick<Settings, "variables"> | undefined, change: SettingsChange): string[] {
-  return Object.entries(change.variables ?? {})
-    .filter(([name, value]) => value === null && !Object.hasOwn(saved?.variables ?? {}, name))
-    .map(
-      ([name]) => `note: ${name} has no saved value to remove. If .env or the Compose file sets it, remove it there`,
+/** Where a Compose file has the settings that only a Dockerfile app saves, and the scheduled commands. */
+const composeKeys: Partial<Record<SettingName, string>> = {
+  buildArgs: "build.args",
+  buildContext: "build.context",
+  target: "build.target",
+  volumes: "volumes",
+  databases: "a service",
+  releaseCommand: "a one-shot service",
+  schedules: "x-wherry-schedules",
+};
+
+/** A removal affects only the saved settings, so it does nothing to what the app's files set. */
+export function unsavedSettingNotes(saved: ConversionSettings | undefined, change: SettingsChange): string[] {
+  const unsavedKeys = (name: SettingName) => {
+    const [entries, savedEntries] = [change[name], saved?.[name]];
+    return Object.entries(isRecord(entries) ? entries : {}).flatMap(([key, value]) =>
+      value === null && !(isRecord(savedEntries) && Object.hasOwn(savedEntries, key)) ? key : [],
     );
+  };
+  return settingNames.flatMap((name) => {
+    if (name === "variables")
+      return unsavedKeys(name).map(
+        (key) => `note: ${key} has no saved value to remove. If .env or the Compose file sets it, remove it there`,
+      );
+    const [{ flag }, composeKey] = [settingRules[name], composeKeys[name]];
+    if (composeKey === undefined) return [];
+    const subjects =
+      change[name] === null && !saved?.[name] ? [flag] : unsavedKeys(name).map((key) => `${flag} ${key}`);
+    const hint = saved?.isDockerfileApp ? "" : `. If the Compose file has it, as ${composeKey}, remove it there`;
+    return subjects.map((subject) => `note: ${subject} has no saved value to remove${hint}`);
+  });
 }

@@ -18,7 +18,7 @@ import { loginLines } from "../templates/login.ts";
 import { readTemplate } from "../templates/template_api.ts";
 import { reportDeploy } from "./report.ts";
 import { deployFiles } from "./saved_app.ts";
-import { type DeployRequest, unsavedVariableNotes } from "./settings.ts";
+import { type DeployRequest, unsavedSettingNotes } from "./settings.ts";
 
 const replacedFilesId = "data:files";
 const namespaceFlagOf = ({ name, namespace }: TargetProject) => (namespace === name ? "" : ` -n ${namespace}`);
@@ -43,7 +43,7 @@ async function deploy(cli: Cli, templateName: string, request: DeployRequest): P
   const { saved, ...files } = savedRequestOf(app, definition);
   await cli.warn(`Deploying ${app.name} from the template ${template.name} to the namespace ${app.namespace}`);
   const before = earlier?.settings ?? {};
-  for (const note of [...domainChangeNotes(before, settings, change), ...unsavedVariableNotes(before, change)])
+  for (const note of [...domainChangeNotes(before, settings, change), ...unsavedSettingNotes(before, change)])
     await cli.warn(note);
   const allow = request.allow?.filter((id) => id !== replacedFilesId);
   const deployed = await deployFiles(cli, { ...files, saved: earlier && saved }, { ...request, allow });

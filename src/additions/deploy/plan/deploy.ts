@@ -20,7 +20,7 @@ import { firewallHazards } from "./hazards/firewall.ts";
 import { hostAccessHazards } from "./hazards/host_access.ts";
 import { missingConfigHazards, routedServiceHazards } from "./hazards/in_use.ts";
 import { ownerHazards } from "./hazards/owner.ts";
-import { blockedRouteHazards, restrictionHazards } from "./hazards/restriction.ts";
+import { blockedRouteHazards, removedRestrictionNotes, restrictionHazards } from "./hazards/restriction.ts";
 import { templateDomainHazards } from "./hazards/template_domains.ts";
 import { planDataHandover } from "./hazards/writer.ts";
 import { oneOffHazardsForDeploy } from "./hazards/writer_one_off.ts";
@@ -104,6 +104,7 @@ export function planDeploy(observed: ClusterSnapshot, originalBundle: Bundle, op
       ...bindMountNotes(comparison),
       ...hiddenCodeNotes(comparison),
       ...reusedVolumeNotes(comparison),
+      ...removedRestrictionNotes(comparison),
     ],
     kept,
     record: record && { ...record, notes: lasting.digests },

@@ -107,8 +107,11 @@ export interface Plan {
   readonly record: DeploymentRecord | undefined;
 }
 
+/** Null removes the setting, or its entry for one domain. */
+type EntryEdits = Readonly<Record<string, string | null>> | null | undefined;
+
 export interface PlanOptions {
-  /** True in an automatic rollback. A variable that only the failed release has set is then no loss. */
+  /** True in a rollback of a failed release. A variable that only the failed release has set is then no loss. */
   readonly undoesFailedRelease?: boolean | undefined;
   /**
    * Whether to treat unchanged Compose services as `docker compose up` does: those that have exited run again, and
@@ -133,6 +136,8 @@ export interface PlanOptions {
    * or the Git source's `prune` setting.
    */
   readonly howToPrune?: string | undefined;
+  /** The flags of `wherry deploy`. A password or an allow-list that they remove by name is no hazard. */
+  readonly settingsChange?: { readonly passwords?: EntryEdits; readonly allowFrom?: EntryEdits } | undefined;
   /** The IDs of the hazards that the user has confirmed. */
   readonly allow?: readonly string[] | undefined;
   /**

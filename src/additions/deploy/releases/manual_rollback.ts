@@ -55,7 +55,8 @@ export async function planManualRollback(
   const source = await findSource(context.api, record);
   if (id.type === "compose") await throwIfImportInProgress(context.api, id);
   const rollback = await prepareRollback(context, { id, owner, number, runsJobs, usesTags, directories });
-  return { rollback, source, options: { ...choices, previous: source?.objects } };
+  const { undoesFailedRelease } = rollback;
+  return { rollback, source, options: { ...choices, undoesFailedRelease, previous: source?.objects } };
 }
 
 export async function previewManualRollback(

@@ -22,7 +22,7 @@ import { withReleaseImages } from "./images.ts";
 import { readReleases } from "./ledger.ts";
 import { isOneShotWorkload, listWorkloads } from "./pods.ts";
 import { currentUser, type ReleaseOrigin } from "./recorder.ts";
-import { defaultRollbackTarget, neededImages, type Release } from "./release.ts";
+import { appliedReleases, defaultRollbackTarget, neededImages, type Release } from "./release.ts";
 import { isAllowedInRelease, kindAndName } from "./scope.ts";
 import { changedServerFileNotes } from "./server_files.ts";
 import { deleteStuckPods } from "./stuck_pods.ts";
@@ -54,6 +54,8 @@ export interface Rollback {
   readonly release: Release;
   readonly content: ReleaseContent;
   readonly bundle: Bundle;
+  /** True if the current release has failed, and this one is the last that worked. */
+  readonly undoesFailedRelease: boolean;
   /** Must be passed to the planner together with `bundle`. */
   readonly options: {
     readonly only: (manifest: Manifest) => boolean;
@@ -134,6 +136,8 @@ export async function prepareRollback(
     release,
     content,
     bundle,
+    undoesFailedRelease:
+      appliedReleases(releases)[0]?.failure !== undefined && release === defaultRollbackTarget(releases),
     options: { only: shouldRestore, mustRecreate, scope: (target) => isAllowedInRelease(namespace, refOf(target)) },
   };
 }

@@ -92,6 +92,9 @@ export function domainSettingsProblem(settings: DomainFields): string | undefine
   const { redirects = {}, passwords = {}, allowFrom = {} } = settings;
   if (hostsOf(settings).length + Object.keys(redirects).length > maxDomains)
     return `an app can have at most ${maxDomains} domains, because a certificate holds no more. Use a wildcard domain`;
+  const [circular] = Object.entries(redirects).find(([from, to]) => from === to) ?? [];
+  if (circular !== undefined)
+    return `--redirect ${circular}=${circular} could loop, because it redirects a domain to itself. Write FROM=TO, as in www.example.com=example.com`;
   for (const [from, to] of Object.entries(redirects)) {
     const invalid = [from, to].find(hostnameProblem);
     if (invalid !== undefined) return `--redirect ${JSON.stringify(invalid)} ${hostnameProblem(invalid)}`;

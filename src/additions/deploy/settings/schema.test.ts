@@ -67,6 +67,8 @@ test.each<[SettingsChange, AppKind, string]>([
   [{ schedules: { "web/a": "@daily x" } }, "dockerfile", "needs a name"],
   [{ schedules: { "web/a": "61 3 * * * x" } }, "compose", "above maximum (59)"],
   [{ schedules: { a: "0 3 * * ./manage.py clear" } }, "dockerfile", "has an invalid schedule"],
+  [{ schedules: { a: "0 3 * * ls" } }, "dockerfile", 'a schedule has five fields, and "ls" is not valid in one. '],
+  [{ host: "a.test", redirects: { "www.test": "a.test", "a.test": "a.test" } }, "compose", "a domain to itself"],
   [{ schedules: { a: "daily x" } }, "dockerfile", "fewer than five fields"],
   [{ schedules: { a: "0 0 3 * * * x" } }, "dockerfile", "more than five fields"],
   [{ schedules: { a: "0 3 * * *" } }, "dockerfile", "has no command"],

@@ -2,19 +2,20 @@
 
 import { isForbidden } from "../../../kinds/meta/status_error.ts";
 import type { ApplyResult } from "../apply.ts";
-import { type DeployContext, DeployError } from "../context.ts";
+import { type DeployContext, DeployError, HazardError } from "../context.ts";
 import { LockLostError } from "../execute/lock.ts";
 import { describeRbacDenial } from "../failure_text.ts";
 import { keyOf, type Manifest, refOf } from "../manifest.ts";
-import type { PreviewOptions } from "../preview.ts";
+import { type PreviewOptions, preview } from "../preview.ts";
 import type { DeploymentId, Owner } from "../record/record.ts";
 import { ignoreForbiddenOrNotFound } from "../record/store.ts";
 import { readReleases } from "../releases/ledger.ts";
 import { listWorkloads } from "../releases/pods.ts";
 import type { ReleaseOrigin } from "../releases/recorder.ts";
 import { appliedReleases, type Release } from "../releases/release.ts";
-import { applyRollback, prepareRollback } from "../releases/rollback.ts";
+import { applyRollback, prepareRollback, type Rollback } from "../releases/rollback.ts";
 import { listStopIds } from "../releases/stops.ts";
+import { readDefinition } from "../settings/stored_definition.ts";
 import { describePossibleMigration } from "./evidence.ts";
 import { findPendingOneShotStep } from "./migration.ts";
 import type { Trial } from "./rules.ts";
@@ -79,11 +80,34 @@ export async function rollBackTrial(
     };
     const automatic = { ...origin, isAutomatic: true, resumes: fallback.trial };
     const applyOptions = { ...options, onChecked, undoesFailedRelease: true };
-    return { result: await applyRollback(context, rollback, automatic, applyOptions), release: number };
+    try {
+      return { result: await applyRollback(context, rollback, automatic, applyOptions), release: number };
+    } catch (error) {
+      const lost = error instanceof HazardError ? error.hazards.filter(({ kind }) => kind === "restriction") : [];
+      if (lost.length === 0) throw error;
+      const advice = await howToUndo(context, rollback, options);
+      return { obstacle: `in release ${number}, ${lost.map(({ message }) => message).join(", and ")}. ${advice}` };
+    }
   } catch (error) {
     if (error instanceof LockLostError) return { obstacle: "another command has interrupted the rollback" };
     if (isForbidden(error)) return { obstacle: describeRbacDenial(error) ?? "the deploying user lacks a right" };
     if (!(error instanceof DeployError)) throw error;
     return { obstacle: error.message.replace(/^nothing was changed, because:?\s*/, "") };
   }
+}
+
+/** Tells the owner how to recover without a rollback, which would remove a protection. */
+async function howToUndo(context: DeployContext, rollback: Rollback, options: PreviewOptions): Promise<string> {
+  const { id, bundle } = rollback;
+  const advice = "To keep the protection, undo the change that failed and deploy again";
+  const current = (await readDefinition(context.api, id))?.settings.variables ?? {};
+  const added = Object.keys(current).filter(
+    (name) => !Object.hasOwn(bundle.definition?.settings.variables ?? {}, name),
+  );
+  if (added.length === 0 || bundle.owner?.type === "source") return advice;
+  // Removing a variable that the files use needs the same confirmation as this rollback would.
+  const { hazards } = await preview(context, bundle, { ...options, ...rollback.options });
+  const allow = hazards.flatMap((one) => (one.kind === "blank" ? `--allow ${one.id}` : []));
+  const flags = [...added.map((name) => `-e ${name}-`), ...allow].join(" ");
+  return `${advice}. To remove the new variables, run "wherry deploy --name ${id.name} -n ${id.namespace} ${flags}"`;
 }

@@ -8,11 +8,13 @@ import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume
 import { networksAnnotation } from "../../../kinds/core/service/annotations.ts";
 import { serviceKind } from "../../../kinds/core/service.ts";
 import { fieldOf } from "../../../lib/record.ts";
+import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import { isMarkedAsCopy } from "../../../wherry_api/storage/namespace_copy.ts";
 import type { Backup } from "../../backup/archive.ts";
 import { BackupError } from "../../backup/backup_error.ts";
 import { type BackedUpObject, objectNamesInBackup, readNamespaceFromBackup } from "../../backup/objects.ts";
 import { mayHoldGeneratedData, type RestorableObject, restorableObjects } from "../../backup/restored_objects.ts";
+import { releaseLabel } from "../../deploy/releases/content.ts";
 import { isSameWriter, secondWriterProblem, writersIn } from "../groups/second_writers.ts";
 import { createIfMissing, kindOf } from "../trash/create_objects.ts";
 import { keyOf, metadataOf } from "../trash/undeleted_objects.ts";
@@ -298,11 +300,22 @@ async function restoreImages(
   return isComplete;
 }
 
+/** An app's Secrets are changed by deploying it, not by hand. Those of its releases are only history. */
+export function changedSecretText(secret: RestorableObject): string | undefined {
+  const labelOf = (name: string) => fieldOf(secret.object, "metadata", "labels", name);
+  if (labelOf(releaseLabel) !== undefined) return undefined;
+  const [app, { namespace }] = [labelOf(composeProjectLabel), metadataOf(secret.object)];
+  return app === undefined
+    ? `WARNING: ${objectDisplayName(secret)} has changed since the backup. If the restored data needs its old values, delete it and restore again`
+    : `note: ${app} keeps its current settings, which differ from the backup's. If the restored data needs the earlier ones, go back with: wherry rollback ${app} -n ${namespace}`;
+}
+
 class ObjectCreator {
   isComplete = true;
   readonly #context: RestoreContext;
   readonly #hasRestoredData: boolean;
   readonly #created: RestorableObject[] = [];
+  readonly #warnings = new Set<string>();
 
   constructor(context: RestoreContext, hasRestoredData: boolean) {
     this.#context = context;
@@ -319,10 +332,9 @@ class ObjectCreator {
       if (isCreated) this.#created.push(each);
       else if (each.plural === "secrets" && each.object.data !== undefined && this.#hasRestoredData) {
         const existing: RestorableObject["object"] = { ...(await client.get(kindOf(each), metadataOf(each.object))) };
-        if (!isDeepStrictEqual(existing.data, each.object.data))
-          await warn(
-            `WARNING: ${label} has changed since the backup. If the restored data needs its old values, delete it and restore again`,
-          );
+        const text = isDeepStrictEqual(existing.data, each.object.data) ? undefined : changedSecretText(each);
+        if (text !== undefined && !this.#warnings.has(text)) await warn(text);
+        if (text !== undefined) this.#warnings.add(text);
       }
       return true;
     } catch (error) {

@@ -1,4 +1,7 @@
 import { expect, test } from "bun:test";
+import { releaseLabel } from "../../../additions/deploy/releases/content.ts";
+import { changedSecretText } from "../../../additions/volumes/restore/restore_namespace.ts";
+import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import { parsePointInTime } from "../../backup/restore_source.ts";
 import { wherry } from "../../cluster.test_support.ts";
 
@@ -27,4 +30,13 @@ test("--at accepts a time, a date or an age, and defaults to UTC", () => {
     "2026-11-23T10:30:00.000Z",
     "2026-11-21T12:00:00.000Z",
   ]);
+});
+
+test.each([
+  [{}, /^WARNING: secrets.a has changed.*delete it/],
+  [{ [composeProjectLabel]: "shop" }, /^note: shop keeps its current settings.*wherry rollback shop -n shop$/],
+  [{ [releaseLabel]: "shop" }, /^$/],
+])("a changed Secret with the labels %j gets advice that fits", (labels, text) => {
+  const object = { apiVersion: "v1", kind: "Secret", metadata: { name: "a", namespace: "shop", labels } };
+  expect(changedSecretText({ plural: "secrets", object }) ?? "").toMatch(text);
 });

@@ -1,4 +1,6 @@
+import { settingNames } from "../../../additions/deploy/settings/schema.ts";
 import type { Cli } from "../../cli.ts";
+import { unsavedSettingNotes } from "../../deploy/settings.ts";
 import { domainChangeNotes } from "../../domain_flags.ts";
 import { UsageError } from "../../errors.ts";
 import { callSourceApi, callSourceApiAndConfirm, waitAndReportSync } from "../../sources/source_api.ts";
@@ -34,10 +36,15 @@ export function define(cli: Cli) {
       const change = { ...(await settingsFromFlags(cli, flags)), url, keepCredentials, takeOver };
       if (Object.values(change).every((value) => value === undefined))
         throw new UsageError("nothing to change: give at least one setting, such as --ref");
-      const before = (change.host ?? change.domains) && (await callSourceApi(cli, "GET", [name]));
+      // A source does not show its variables with its other settings.
+      const visibleChange = { ...change, variables: undefined };
+      const before =
+        settingNames.some((one) => visibleChange[one] !== undefined) && (await callSourceApi(cli, "GET", [name]));
       const source = await callSourceApiAndConfirm(cli, "PATCH", [name], change);
-      for (const note of before ? domainChangeNotes(before.spec, source.spec, change) : [])
-        await cli.warn(printableLines(note));
+      const notes = before
+        ? [...domainChangeNotes(before.spec, source.spec, change), ...unsavedSettingNotes(before.spec, visibleChange)]
+        : [];
+      for (const note of notes) await cli.warn(printableLines(note));
       if (flags.output === undefined) await cli.print(`source/${name} configured`);
       // A commit that is waiting for approval normally makes this command fail. Tolerate it if the changed settings do
       // not affect what is deployed.

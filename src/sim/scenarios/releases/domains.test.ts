@@ -28,9 +28,9 @@ scenario(
     const readable = "get configmap,ingress,deployment,service,event -n shop -o yaml";
     expect(await shop.mustRun(readable)).not.toContain(login.slice(-53));
 
-    const refusal = await shop.run("deploy --no-password");
-    expect(refusal).toMatchObject({ code: 1, stderr: expect.stringContaining("restriction:ingress:api-routes") });
-    await shop.mustRun("deploy --no-password --allow restriction:ingress:api-routes --redirect www.test-");
+    expect(await shop.mustRun("deploy --no-password --redirect www.test-")).toContain(
+      "b.test will be reachable without the password",
+    );
     expect(await cluster.respondingService({ host: "b.test" })).toBe("shop/api");
     expect(await shop.mustRun("get ingress,secret -n shop")).not.toMatch(/www.test|-users/);
     await shop.mustRun("rollback shop");
@@ -43,6 +43,36 @@ scenario(
     expect(await cluster.respondingService({ host: "c.test" })).toBe("shop/web");
   },
 );
+
+scenario(
+  "one confirmation names every lost protection, unless a flag has asked for the loss",
+  async (shop, cluster) => {
+    await cluster.writeProjectFiles(projectDir, files);
+    await shop.mustRun("deploy --host web=a.test --host web=c.test --host api=b.test --redirect www.test=a.test");
+    await shop.mustRun(`deploy --password ${login} --allow-from c.test=203.0.113.0/24`);
+    const { stderr } = await shop.run("rollback shop");
+    expect(stderr).toMatch(/[ab].test, [ab].test would stay reachable without the password/);
+    expect(stderr).toContain("c.test would stay reachable without the password and allow-list");
+    expect(stderr).not.toContain("www.test");
+    expect(stderr.match(/--allow \S+/g)).toEqual(["--allow restriction:ingress:api-routes+web-routes"]);
+    await shop.mustRun("rollback shop --allow restriction:ingress:api-routes+web-routes");
+    await shop.mustRun("rollback shop 2");
+    await shop.mustRun("rollback shop 1 --allow restriction:ingress:api-routes --allow restriction:ingress:web-routes");
+    await shop.mustRun("rollback shop 2");
+    expect(await shop.mustRun("deploy --name shop --saved-files --no-password")).toContain("without the password");
+    expect(await shop.mustRun("get ingress -n shop -o yaml")).toContain("203.0.113.0/24");
+  },
+);
+
+scenario("a failed release keeps its new password, and the advised command repairs it", async (shop, cluster) => {
+  await cluster.writeProjectFiles(projectDir, composeFile(service("web", { expose: [80], command: "sim $BAD $CODE" })));
+  await shop.mustRun("deploy --host a.test --tls internal");
+  const { stderr } = await shop.run(`deploy -e BAD=exit -e CODE=1 --password ${login}`);
+  expect(stderr).toContain("a.test would stay reachable without the password");
+  expect((await shop.run("rollback shop")).stderr).not.toContain("Set BAD again");
+  await shop.mustRun(/run "wherry (deploy .*)"/.exec(stderr)?.[1] ?? "");
+  expect(await shop.mustRun("get ingress -n shop -o yaml")).toMatch(/auth-secret/);
+});
 
 scenario("a source has the same settings, and does not show a hash", async (shop, cluster) => {
   await shop.mustRun(`source add ${await cluster.push("app", files)} ${flags}`);

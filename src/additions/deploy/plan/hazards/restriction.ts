@@ -5,6 +5,7 @@
 import type { AnyObject } from "../../../../client/rest/object.ts";
 import { fieldOf, listAt } from "../../../../lib/record.ts";
 import { composeProjectLabel } from "../../../../wherry_api/deploy/compose_label.ts";
+import { everyDomain } from "../../../compose/domain_text.ts";
 import { wherryCommand } from "../../../diagnosis/command_text.ts";
 import { keyOf, type Manifest } from "../../manifest.ts";
 import { lastApplied } from "../../patch/last_applied.ts";
@@ -30,13 +31,18 @@ import { podTemplateOf, selects } from "../usage.ts";
  * objects that the deploy deletes.
  */
 export function restrictionHazards(comparison: Comparison, deleted: readonly LiveObject[]): Hazard[] {
-  return [
+  const all = [
     ...ingressHazards(comparison),
     ...returningRouteHazards(comparison),
     ...bypassHazards(comparison),
     ...serviceHazards(comparison),
     ...networkPolicyHazards(comparison, deleted),
   ];
+  // An ID confirms every hazard that has it, so its message must name them all.
+  return all.map((one) => {
+    const messages = all.filter(({ id }) => id === one.id).map(({ message }) => message);
+    return { ...one, message: unique(messages).join(", and ") };
+  });
 }
 
 /** Returns the live objects of the given kind that are in the new files or were part of the previous deploy. */
@@ -54,30 +60,87 @@ function annotationsAfter(manifest: Manifest, live: LiveObject | undefined): Rec
   };
 }
 
-function ingressHazards(comparison: Comparison): Hazard[] {
-  const ingresses = comparison.manifestsToApply.filter((one) => isKind(one, "Ingress"));
+/** A route that stays reachable, and loses one type of restriction. */
+interface Loss {
+  readonly route: string;
+  readonly type: string;
+  /** The Ingress that serves the route afterwards. */
+  readonly ingress: string;
+  readonly isFromSettings: boolean;
+  /** True if the command names this restriction for removal. */
+  readonly isRequested: boolean;
+}
+
+const settingsByType: Readonly<Record<string, "passwords" | "allowFrom">> = {
+  login: "passwords",
+  "allow-list": "allowFrom",
+};
+
+function lostRestrictions(comparison: Comparison): Loss[] {
+  const isProject = comparison.bundle.project !== undefined;
+  const isRemovedByFlag = (type: string, route: string) => {
+    const setting = settingsByType[type];
+    const entries = setting && comparison.options.settingsChange?.[setting];
+    return entries === null || [everyDomain, route.replace(/\/.*/, "")].some((host) => entries?.[host] === null);
+  };
+  // A domain that only redirects serves nothing that a restriction would protect.
+  const onlyRedirects = ({ object }: Manifest) =>
+    isProject && object.metadata?.annotations?.["nginx.ingress.kubernetes.io/permanent-redirect"] !== undefined;
+  const ingresses = comparison.manifestsToApply.filter((one) => isKind(one, "Ingress") && !onlyRedirects(one));
   return objectsOfThisDeploy(comparison, "Ingress").flatMap((old) =>
     ingresses.flatMap((manifest) => {
       const live = comparison.liveOf(manifest);
-      const restrictionsAfter = accessRestrictionTypes(annotationsAfter(manifest, live));
-      const removedRestrictions = accessRestrictionTypes(old.object.metadata?.annotations).filter(
-        (rule) => !restrictionsAfter.includes(rule),
-      );
-      // Find a route that would lose the restrictions. If the manifest updates the old Ingress, any of its routes
-      // counts. Otherwise, only a route that the manifest takes over from the old Ingress counts.
-      const route = routesOf(manifest.object).find(
+      const typesAfter = accessRestrictionTypes(annotationsAfter(manifest, live));
+      const types = accessRestrictionTypes(old.object.metadata?.annotations).filter((one) => !typesAfter.includes(one));
+      const manualTypes = accessRestrictionTypes(manualAnnotationsOf(old.object));
+      // If the manifest updates the old Ingress, all its routes count. Otherwise, only those that it takes over do.
+      const routes = routesOf(manifest.object).filter(
         (one) => live === old || (routesOf(old.object).includes(one) && !routesOf(live?.object ?? {}).includes(one)),
       );
-      if (removedRestrictions.length === 0 || route === undefined) return [];
-      const message = `${route} would stay reachable without the restriction of the Ingress ${old.name} (${removedRestrictions.join(", ")})`;
-      const isFromSettings =
-        comparison.bundle.project !== undefined && accessRestrictionTypes(manualAnnotationsOf(old.object)).length === 0;
-      const remedy = isFromSettings
-        ? "To stay protected, keep the domain's password and allow-list"
-        : `Add those annotations to the Ingress ${manifest.name}`;
-      return [hazard("restriction", ["ingress", manifest.name], message, remedy)];
+      return routes.flatMap((route) =>
+        types.map((type): Loss => {
+          const isFromSettings = isProject && !manualTypes.includes(type);
+          const isRequested = isFromSettings && isRemovedByFlag(type, route);
+          return { route, type, ingress: manifest.name, isFromSettings, isRequested };
+        }),
+      );
     }),
   );
+}
+
+const unique = (texts: readonly string[]) => [...new Set(texts)];
+
+function describeLosses(losses: readonly Loss[], verb: string): string {
+  const routesAndTypes = [...Map.groupBy(losses, ({ route }) => route.replace(/\/$/, ""))].map(([route, own]) => {
+    const types = own.map(({ type, isFromSettings }) => (isFromSettings && type === "login" ? "password" : type));
+    return { route, types: unique(types).join(" and ") };
+  });
+  return [...Map.groupBy(routesAndTypes, ({ types }) => types)]
+    .map(([types, same]) => `${same.map(({ route }) => route).join(", ")} ${verb} without the ${types}`)
+    .join(", and ");
+}
+
+/** Says what is open after a removal that the command has asked for. Such a removal needs no confirmation. */
+export function removedRestrictionNotes(comparison: Comparison): string[] {
+  const requested = lostRestrictions(comparison).filter(({ isRequested }) => isRequested);
+  return requested.length === 0 ? [] : [describeLosses(requested, "will be reachable")];
+}
+
+/** One answer covers all routes. Those of one Ingress can also be confirmed by its own ID. */
+function ingressHazards(comparison: Comparison): Hazard[] {
+  const lost = lostRestrictions(comparison).filter(({ isRequested }) => !isRequested);
+  const groups = Map.groupBy(lost, (one) =>
+    comparison.options.allow?.includes(lossHazard([one]).id) ? one.ingress : undefined,
+  );
+  return [...groups.values()].map(lossHazard);
+}
+
+function lossHazard(losses: readonly Loss[]): Hazard {
+  const names = unique(losses.map(({ ingress }) => ingress)).sort();
+  const remedy = losses.every(({ isFromSettings }) => isFromSettings)
+    ? "To stay protected, keep each domain's password and allow-list"
+    : `Add those annotations to the Ingress ${names.join(", ")}`;
+  return hazard("restriction", ["ingress", names.join("+")], describeLosses(losses, "would stay reachable"), remedy);
 }
 
 /** Reports an Ingress from `expose` or the console that leads to a project past its new password or allow-list. */
@@ -119,15 +182,16 @@ function returningRouteHazards({ observed, bundle, manifestsToApply, liveOf }: C
       const live = liveOf(manifest);
       const added = routesIn(manifest.object).filter((route) => !routesIn(live?.object).includes(route));
       const typesAfter = isIngress ? accessRestrictionTypes(annotationsAfter(manifest, live)) : [];
-      const lost = (isIngress ? closedRoutes(observed) : restrictedRoutesToKeep(observed, bundle)).find(
+      const lost = (isIngress ? closedRoutes(observed) : restrictedRoutesToKeep(observed, bundle)).filter(
         ({ route, types }) =>
           added.some((one) => containsRoute(route, one) || containsRoute(one, route)) &&
           types.some((type) => !typesAfter.includes(type)),
       );
-      if (lost === undefined) return [];
-      const message = `${lost.route} would be reachable without the restriction that it had in the Ingress ${lost.ingress} (${lost.types.join(", ")})`;
-      const remedy = `To keep the restriction, serve that route as before, from the Ingress ${lost.ingress}`;
-      return [hazard("restriction", [manifest.kind.kind.toLowerCase(), manifest.name], message, remedy)];
+      return lost.map(({ route, ingress, types }) => {
+        const message = `${route} would be reachable without the restriction that it had in the Ingress ${ingress} (${types.join(", ")})`;
+        const remedy = `To keep the restriction, serve that route as before, from the Ingress ${ingress}`;
+        return hazard("restriction", [manifest.kind.kind.toLowerCase(), manifest.name], message, remedy);
+      });
     });
 }
 
