@@ -113,8 +113,8 @@ export interface ChainChange {
 }
 
 /**
- * Computes the changes for a chain. `listing` is the output of `nft -a list chain`. `table` is that of `nft list table`,
- * and is needed only for a forward chain with jumps.
+ * Computes the changes for a chain. `listing` is the output of `nft -a list chain`. `table` is that of
+ * `nft list table`, and is needed only for a forward chain with jumps.
  */
 export function planChainChange(
   chain: FirewallChain,

@@ -144,7 +144,7 @@ export class EtcdPool {
   async take(): Promise<RealEtcd> {
     const starting = this.#next ?? this.#start();
     this.#next = this.#start();
-    // This etcd may have been killed, even while it started: the test runner kills child processes when a test times out.
+    // The test runner kills all child processes when a test times out, also an etcd that is still starting.
     const etcd = await starting.catch(() => undefined);
     if (etcd?.isRunning) return etcd;
     await etcd?.dispose();

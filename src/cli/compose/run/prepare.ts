@@ -95,7 +95,7 @@ async function planRun(cli: Cli, fullDeployment: ComposeDeployment, request: Run
   const plannedManifests = plan.steps.flatMap((step) => (step.type === "apply" ? [step.manifest] : []));
   const serviceWorkload = fullDeployment.workloads.find((item) => item.name === name);
   const plannedWorkload = plannedManifests.find((item) => item.name === name && item.kind === serviceWorkload?.kind);
-  // The service's own ports and domains are not published. Those of its dependencies are checked when they are deployed.
+  // The service's own ports and domains are not published. Its dependencies are checked when they are deployed.
   const isAboutAddresses = ({ kind, id }: Hazard) => kind === "restriction" || id.startsWith("owner:original:");
   const hazards = plan.hazards.filter(
     (one) => !isAboutAddresses(one) && (request.runsDefaultCommand || one.id !== `writer:${name}:run`),
