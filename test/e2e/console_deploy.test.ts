@@ -200,3 +200,57 @@ ui.test(
     expect(await ui.field("configmap/example", ".data.key")).toBe("value");
   },
 );
+
+const fromTemplate = `# wherry-template: node-red
+# user: admin
+# password: $SERVICE_PASSWORD_ADMIN
+name: node-red
+services:
+  web:
+    image: busybox:1.36
+    command: [sh, -c, "echo ok >/tmp/index.html; exec httpd -f -h /tmp"]
+    environment: {PASSWORD: $SERVICE_PASSWORD_ADMIN, OPTIONAL: $OPTIONAL}
+    stop_grace_period: 1s
+`;
+
+ui.test("a template's app shows its login, keeps its name, and opens for a user of its namespace", async () => {
+  const { page, button, card } = ui;
+  await ui.open("deploy/file");
+  await page.getByLabel("Compose file or manifest").fill(fromTemplate);
+  await page.getByLabel("OPTIONAL").waitFor();
+  await page.getByLabel("Domain", { exact: true }).fill("web:80=red.example.test");
+  await page.getByLabel("Certificate").selectOption("internal");
+  await button("Preview").click();
+  await button("Deploy").click();
+  await shows(page.getByRole("status"), "Deployed.");
+
+  await ui.open("deploy/template/node-red");
+  const name = page.getByLabel("Name", { exact: true });
+  await until("a free name", async () => (await name.inputValue()) === "node-red-2");
+  await name.fill("node-red");
+  await page.getByLabel("Domain").fill("second.example.test");
+  await button("Preview").click();
+  await shows(page.getByRole("alert"), "The app node-red exists");
+  await page.getByRole("link", { name: "Open node-red" }).click();
+  await button("Show the login").click();
+  expect(await card("Login").getByLabel("Password").inputValue()).toMatch(/^\w{16,}$/);
+  await ui.checkLayout("login");
+
+  await page.getByRole("link", { name: "Edit domains" }).click();
+  await page.getByLabel("Other domains").fill("other.example.test");
+  await button("Preview").click();
+  await shows(card("Changed lines"), "other.example.test");
+  await ui.open("app/node-red/deployment/web/domains");
+  await page.getByText("Add a domain with your own certificate").click();
+  await page.getByLabel("Certificate chain").waitFor();
+  await ui.checkLayout("own certificate");
+
+  await ui.kubectl(["create", "serviceaccount", "guest"]);
+  const binding = ["rolebinding", "guest", "--clusterrole=view", "--serviceaccount=default:guest"];
+  await ui.kubectl(["create", "-n", "node-red", ...binding]);
+  const guest = await ui.signedIn(await ui.kubectl(["create", "token", "guest"]));
+  await ui.open("project/node-red/node-red", guest);
+  await shows(guest.locator(".domains tr"), "red.example.test");
+  await shows(card("Source", guest), "you may not read them");
+  expect(await guest.getByRole("button", { name: /^Remove|Show the login/ }).count()).toBe(0);
+});

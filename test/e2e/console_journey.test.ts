@@ -181,9 +181,17 @@ test("the project is backed up, deleted and restored with its rows and domain (n
   await button("Restore shop").waitFor();
   await ui.checkLayout("7 restore");
   await button("Restore shop").click();
-  await page.getByLabel("In place").check();
   await button("Preview").click();
   await shows(main(), "The data in volume orders is replaced");
+  await button("Restore now").waitFor();
+  const jargon = card("Restore shop").getByText(/\b(namespace|pods|existing objects|this cluster)\b/i);
+  expect(await jargon.filter({ visible: true }).count()).toBe(0);
+  await ui.checkLayout("7 restore preview");
+  await page.getByText("Other ways to restore").click();
+  await page.getByLabel("Existing objects and volumes are not changed").check();
+  await button("Preview").click();
+  await shows(page.getByRole("status"), "The volume orders keeps its current data");
+  expect(await button("Restore now").count()).toBe(0);
 
   await openTab("web", "Settings");
   await page.getByRole("link", { name: "Open the project" }).click();

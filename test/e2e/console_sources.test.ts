@@ -80,6 +80,10 @@ ui.test("a repository is added in the form, a push deploys, and drift and errors
   await page.getByRole("link", { name: "Project shop" }).click();
   await shows(card("Source"), "Lose a volume");
   await ui.checkLayout("source project");
+  await page.getByRole("link", { name: "Edit variables" }).click();
+  await shows(page.getByRole("heading"), "Variables of shop");
+  await page.getByLabel("Variables").waitFor();
+  await page.goBack();
   await page.getByRole("link", { name: "Edit", exact: true }).click();
   await page.getByLabel("Repository URL").waitFor();
   await ui.checkLayout("source edit");

@@ -157,6 +157,7 @@ export interface FileListing {
 export interface RestorePreview {
   /** A sentence that identifies the backup's cluster and time. */
   readonly origin: string;
+  readonly isOfThisCluster?: boolean | undefined;
   readonly warnings: readonly string[];
   /** The objects that the restore would create, as "PLURAL/NAME". */
   readonly created: readonly string[];

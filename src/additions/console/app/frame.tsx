@@ -1,5 +1,5 @@
 /** The console's layout: the navigation, the namespace filter and cluster-wide notices around the current page. */
-import { useEffect, useState } from "preact/hooks";
+import { useEffect, useLayoutEffect, useState } from "preact/hooks";
 import { fetchApi } from "./api.ts";
 import { useCluster } from "./cluster.ts";
 import { Failure } from "./components.tsx";
@@ -25,6 +25,11 @@ export function Frame({ user }: { readonly user: string }) {
   // Status 0 means that the request got no response.
   const isUnreachable = members.failure?.status === 0 || cluster.failure?.status === 0;
   const needsNamespace = cluster.failure?.status === 403 && namespace === undefined;
+  // A link to an app names its namespace, so the filter must not hide the app.
+  const linkedNamespace = route.nav === "apps" ? routeParams[0] : undefined;
+  useLayoutEffect(() => {
+    if (linkedNamespace && (needsNamespace || namespace)) setNamespace(linkedNamespace);
+  }, [linkedNamespace, needsNamespace]);
   const signOut = () =>
     fetchApi("/console/session", { method: "DELETE" }).then(() => {
       localStorage.removeItem(sessionKeyStorageName);
@@ -106,6 +111,7 @@ function NamespaceFilter({ namespace, setNamespace }: NamespaceFilterProps) {
     <label class="namespace">
       <span>{strings.namespace}</span>
       <input
+        key={namespace}
         list="namespaces"
         placeholder={strings.everyNamespace}
         defaultValue={namespace ?? ""}

@@ -22,6 +22,11 @@ import type { JobWork } from "./jobs.ts";
 import type { RestoreRequest } from "./requests.ts";
 import { createRestoreContext, openBackup, openVolumeData } from "./saved_backups.ts";
 
+const originFieldsOf = ({ text, otherClusterUid }: Awaited<ReturnType<typeof readBackupOrigin>>) => ({
+  origin: text,
+  isOfThisCluster: otherClusterUid === undefined,
+});
+
 export async function previewRestore(context: BackupContext, request: RestoreRequest): Promise<RestorePreview> {
   const { client } = context;
   const source = await openBackup(context, request);
@@ -30,7 +35,7 @@ export async function previewRestore(context: BackupContext, request: RestoreReq
     Promise.all(shownMembers(plan).map((each) => describeMember(client, each)));
   if (request.claim !== undefined) {
     const { plan, origin } = await planClaimRestore(createRestoreContext(context), source, dataReader, request);
-    return { origin: origin.text, warnings: [], created: [], unchanged: [], claims: await describeMembers(plan) };
+    return { ...originFieldsOf(origin), warnings: [], created: [], unchanged: [], claims: await describeMembers(plan) };
   }
   const options = { ...request, data: dataReader };
   const plan = await planNamespaceRestore(
@@ -46,7 +51,7 @@ export async function previewRestore(context: BackupContext, request: RestoreReq
     .filter(({ metadata }) => !members.some(({ name }) => name === metadata.name))
     .map(({ metadata: { name } }) => ({ name, action: "none", pods: [], warnings: [] }) as const);
   const claims = [...members, ...claimsWithoutData];
-  return { origin: origin.text, warnings, ...(await previewObjects(client, plan)), claims };
+  return { ...originFieldsOf(origin), warnings, ...(await previewObjects(client, plan)), claims };
 }
 
 /**

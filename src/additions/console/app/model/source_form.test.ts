@@ -30,7 +30,7 @@ test("an update request contains only the fields that were edited", () => {
 
 test("a domain can be pasted as a URL, and an empty field removes the domain", () => {
   const withDomain = { ...emptyForm, host: " https://shop.example.com/", port: "8080" };
-  expect(changedFieldsOf(withDomain, emptyForm)).toEqual({ host: "shop.example.com", port: 8080, tls: "auto" });
+  expect(changedFieldsOf(withDomain, emptyForm)).toEqual({ host: "shop.example.com", port: 8080 });
   expect(changedFieldsOf(emptyForm, withDomain)).toEqual({ host: null, port: null });
 });
 

@@ -24,7 +24,8 @@ export interface PasswordRow {
 export interface DomainForm {
   readonly host: string;
   readonly port: string;
-  readonly tls: TlsMode;
+  /** Empty until it is set, so that an unedited form yields the settings that it was made from. */
+  readonly tls: TlsMode | "";
   /** Lines as `--host`, `--redirect` and `--allow-from` take them. */
   readonly domains: string;
   readonly redirects: string;
@@ -51,7 +52,7 @@ export function domainFormOf(settings: FormSettings): DomainForm {
   const {
     host = "",
     port,
-    tls = "auto",
+    tls = "",
     probe = "",
     buildContext = "",
     target = "",
@@ -167,7 +168,8 @@ export function domainOf(form: DomainForm): FormSettings {
     .map(parseVolumeText)
     .flatMap(([path, source]) => (source === null ? [] : [[path, source]]));
   return {
-    ...(host ? { host, tls: form.tls } : {}),
+    ...(host ? { host } : {}),
+    ...(host && form.tls ? { tls: form.tls } : {}),
     ...Object.fromEntries(maps.filter(([, map]) => Object.keys(map).length > 0)),
     ...(form.httpsRedirect ? { httpsRedirect: form.httpsRedirect } : {}),
     ...(form.port ? { port: Number(form.port) } : {}),

@@ -1,6 +1,16 @@
 import { expect, test } from "bun:test";
-import type { AppSettings } from "../../../../deploy/settings/schema.ts";
-import { emptyFileForm, formOf, positionOf, rebaseForm, requestOf, toRequestFile, withFiles } from "./file_form.ts";
+import type { Preview } from "../../../../deploy/preview.ts";
+import { AppSettings } from "../../../../deploy/settings/schema.ts";
+import {
+  emptyFileForm,
+  formOf,
+  positionOf,
+  rebaseForm,
+  requestOf,
+  revertsChanges,
+  toRequestFile,
+  withFiles,
+} from "./file_form.ts";
 
 test("an uploaded file keeps its exact bytes, and replaces an existing file with the same name", () => {
   const script = toRequestFile("a.sh", Buffer.from("#!/bin/sh\r\n"));
@@ -69,4 +79,24 @@ test("editing an app keeps its databases and commands", () => {
     schedules: { tidy: "TZ=Europe/Berlin 0 3 * * * A=b ./tidy -" },
   };
   expect(requestOf(formOf({ files: [{ path: "Dockerfile", text: "FROM a" }], ...settings }))).toMatchObject(settings);
+});
+
+test.each<AppSettings>([
+  {},
+  { host: "a.test" },
+  { host: "a.test", tls: "auto" },
+  { host: "web:80=a.test", tls: "internal", domains: { "b.test": "api:81" } },
+  { host: "a.test", redirects: { "www.a.test": "a.test" }, httpsRedirect: "off", probe: "/up", port: 80 },
+])("an unedited form yields the saved settings %j", (settings) => {
+  const request = requestOf(formOf({ files: [{ path: "compose.yaml", text: "services:" }], ...settings }));
+  expect(AppSettings.parse(request)).toEqual({ variables: {}, profiles: [], ...settings });
+});
+
+test.each([
+  ["wherry-settings-shop", false],
+  ["shop-env", true],
+])("a change to the Secret %s reverts what runs: %p", (name, reverts) => {
+  const change = { action: "change", object: { kind: "Secret", name }, fields: [{}] };
+  // Safe cast: only these fields are read.
+  expect(revertsChanges({ changes: [change] } as unknown as Preview)).toBe(reverts);
 });

@@ -4,7 +4,12 @@
  */
 
 import type { Preview } from "../../../../deploy/preview.ts";
-import type { DeployRequest, Inspection, RequestFile } from "../../../../deploy/route/protocol.ts";
+import {
+  type DeployRequest,
+  type Inspection,
+  type RequestFile,
+  savedSettingsSecretName,
+} from "../../../../deploy/route/protocol.ts";
 import { withEdits } from "../edited_fields.ts";
 import { type DomainForm, domainFormOf, domainOf } from "./domain_form.ts";
 
@@ -119,10 +124,14 @@ export function requestOf(
 
 /**
  * Whether a redeploy would revert edits that were made directly in the cluster. Pass a preview of the previous deploy's
- * unmodified files. If that preview changes an existing object, the object must have been edited since.
+ * unmodified files. If that preview changes an existing object, the object must have been edited since. The
+ * saved settings do not count, because nothing runs from them.
  */
 export const revertsChanges = (preview: Pick<Preview, "changes"> | undefined): boolean =>
-  preview?.changes.some(({ action, fields }) => action !== "create" && fields.length > 0) === true;
+  preview?.changes.some(
+    ({ action, fields, object }) =>
+      action !== "create" && fields.length > 0 && !object.name.startsWith(savedSettingsSecretName("")),
+  ) === true;
 
 export function formOf(request: DeployRequest): FileForm {
   const { files, variables = {}, name = "", namespace = "", profiles = [], buildsNamedImages = false } = request;

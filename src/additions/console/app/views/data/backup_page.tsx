@@ -59,7 +59,7 @@ export function BackupPage({ backup, app }: BackupPageProps) {
         </Field>
       )}
       {value?.namespaces.includes(namespace) && (
-        <NamespaceContents key={namespace} access={access} namespace={namespace} isApp={app?.name === namespace} />
+        <NamespaceContents key={namespace} access={access} namespace={namespace} appName={app?.name} />
       )}
     </>
   );
@@ -70,21 +70,30 @@ type SavedClaim = BackupContentsSummary["claims"][number];
 interface NamespaceContentsProps {
   readonly access: BackupAccess;
   readonly namespace: string;
-  /** True if the namespace is that of one app, and has its name. */
-  readonly isApp: boolean;
+  /** The app from whose page the user came. */
+  readonly appName: string | undefined;
 }
 
-function NamespaceContents({ access, namespace, isApp }: NamespaceContentsProps) {
+function NamespaceContents({ access, namespace, appName }: NamespaceContentsProps) {
+  const isApp = appName === namespace;
   const { value, failure } = usePostQuery<BackupContentsSummary>("backups/contents", { ...access, namespace });
   const [browsedClaim, setBrowsedClaim] = useState<SavedClaim>();
   const [restoreScope, setRestoreScope] = useState<RestoreScope>();
   if (value === undefined)
     return failure === undefined ? <p class="loading">{strings.loading}</p> : <Failure failure={failure} />;
   if (restoreScope !== undefined)
-    return <RestoreForm access={access} scope={restoreScope} cancel={() => setRestoreScope(undefined)} />;
+    return (
+      <RestoreForm
+        access={access}
+        scope={restoreScope}
+        isForApp={isApp || (appName !== undefined && restoreScope.claim !== undefined)}
+        cancel={() => setRestoreScope(undefined)}
+      />
+    );
   const { claims, objects, dataProblem } = value;
   return (
     <>
+      {appName !== undefined && !isApp && <Notice tone="info">{text.sharedNamespace(appName, namespace)}</Notice>}
       <div class="bar">
         <button type="button" class="primary" onClick={() => setRestoreScope({ namespace })}>
           {isApp ? text.restoreItem(namespace) : text.restoreNamespace}

@@ -3,6 +3,7 @@ import type { RestorePreview } from "../../../../../wherry_api/storage/data_api.
 import { Card, Failure } from "../../components.tsx";
 import { linkTo } from "../../hooks.ts";
 import { confirmAction, Field, Notice, useAction } from "../../ui/index.ts";
+import { localTime } from "./backups.tsx";
 import { Choice } from "./choice.tsx";
 import { type BackupAccess, sendDataRequest } from "./requests.ts";
 import { strings } from "./strings.ts";
@@ -18,6 +19,8 @@ export interface RestoreScope {
 interface RestoreFormProps {
   readonly access: BackupAccess;
   readonly scope: RestoreScope;
+  /** True if the user came from an app's page, and the scope is that app or one of the volumes. */
+  readonly isForApp: boolean;
   readonly cancel: () => void;
 }
 
@@ -42,21 +45,32 @@ function describeClaimRestore(preview: ClaimPreview, path: string | undefined): 
   const notes = warnings.map((warning) => `Warning: ${warning}.`);
   return [
     actionText,
-    ...(time === undefined ? [] : [text.dataTime(time)]),
-    ...(pods.length > 0 ? [text.podsToRestart(pods)] : []),
+    ...(time === undefined ? [] : [text.dataTime(localTime(time))]),
+    ...(pods.length > 0 ? [text.servicesRestart] : []),
     ...notes,
   ].join(" ");
 }
 
-export function RestoreForm({ access, scope, cancel }: RestoreFormProps) {
+const changesNothing = ({ created, claims }: RestorePreview) =>
+  created.length === 0 && claims.every(({ action }) => action === "keep" || action === "none");
+
+/** The warnings, and the backup's origin if that is not this cluster. */
+const warningsOf = ({ origin, isOfThisCluster, warnings }: RestorePreview) =>
+  isOfThisCluster ? warnings : [origin, ...warnings];
+
+export function RestoreForm({ access, scope, isForApp, cancel }: RestoreFormProps) {
   const { namespace, claim, path } = scope;
   // The restore modes: "missing" restores only what no longer exists, "inPlace" replaces the current data, and "beside"
   // restores a copy under a new name.
   const modes =
     claim === undefined
-      ? { missing: text.onlyMissing, inPlace: text.namespaceInPlace, beside: text.asNewNamespace }
+      ? {
+          missing: text.onlyMissing,
+          inPlace: isForApp ? text.appInPlace : text.namespaceInPlace,
+          beside: isForApp ? text.asNewApp : text.asNewNamespace,
+        }
       : { beside: text.asNewVolume, inPlace: text.inPlace };
-  const [mode, setMode] = useState(claim === undefined ? "missing" : "beside");
+  const [mode, setMode] = useState(isForApp ? "inPlace" : claim === undefined ? "missing" : "beside");
   const [newName, setNewName] = useState(`${claim ?? namespace}-restored`);
   const [lastPreview, setLastPreview] = useState<RestorePreview & { readonly settingsKey: string }>();
   const [overrides, setOverrides] = useState({
@@ -76,17 +90,20 @@ export function RestoreForm({ access, scope, cancel }: RestoreFormProps) {
   const settingsKey = `${mode} ${newName} ${Object.values(overrides)}`;
   // A preview is valid only for the settings that it was computed with.
   const preview = lastPreview?.settingsKey === settingsKey ? lastPreview : undefined;
-  const subject = [path, claim && `volume ${claim}`].filter(Boolean).join(" in ") || `namespace ${namespace}`;
+  const subject =
+    [path, claim && `volume ${claim}`].filter(Boolean).join(" in ") ||
+    (isForApp ? namespace : `namespace ${namespace}`);
   const showPreview = (event: SubmitEvent) => {
     event.preventDefault();
     void run(async () =>
       setLastPreview({ ...(await sendDataRequest<RestorePreview>("POST", "backups/preview", request)), settingsKey }),
     );
   };
-  const restore = async ({ origin, warnings, created, claims }: RestorePreview) => {
+  const restore = async (confirmed: RestorePreview) => {
+    const { created, claims } = confirmed;
     const replacesData = claims.some(({ action }) => action === "replace");
     const lines = [
-      ...[origin, ...warnings].map((line) => `${line}.`),
+      ...warningsOf(confirmed).map((line) => `${line}.`),
       ...(created.length > 0 ? [`${text.createdCount(created.length)}.`] : []),
       ...claims.map((each) => describeClaimRestore(each, path)),
     ];
@@ -100,15 +117,27 @@ export function RestoreForm({ access, scope, cancel }: RestoreFormProps) {
     if (isConfirmed && (await run(() => sendDataRequest("POST", "backups/restore", request))))
       location.hash = linkTo("data", "backups");
   };
+  const choices = (isShown: (name: string) => boolean) =>
+    Object.entries(modes).map(
+      ([name, label]) =>
+        isShown(name) && (
+          <Choice key={name} group="mode" checked={mode === name} onChange={() => setMode(name)}>
+            {label}
+          </Choice>
+        ),
+    );
+  const canRestore = preview !== undefined && !changesNothing(preview);
   return (
     <Card title={text.title(subject)}>
       <form onSubmit={showPreview}>
         <fieldset class="choices" aria-label={text.modeLabel}>
-          {Object.entries(modes).map(([name, label]) => (
-            <Choice key={name} group="mode" checked={mode === name} onChange={() => setMode(name)}>
-              {label}
-            </Choice>
-          ))}
+          {choices((name) => !isForApp || name === "inPlace")}
+          {isForApp && (
+            <details>
+              <summary>{text.otherModes}</summary>
+              {choices((name) => name !== "inPlace")}
+            </details>
+          )}
         </fieldset>
         {mode === "beside" && (
           <Field label={text.newName}>
@@ -128,14 +157,14 @@ export function RestoreForm({ access, scope, cancel }: RestoreFormProps) {
               </Choice>
             ),
         )}
-        {preview !== undefined && <Preview preview={preview} path={path} />}
+        {preview !== undefined && <Preview preview={preview} path={path} isInPlace={request.inPlace} />}
         <div class="buttons">
-          {preview !== undefined && (
+          {canRestore && (
             <button type="button" class="primary" disabled={isBusy} onClick={() => restore(preview)}>
               {text.restoreNow}
             </button>
           )}
-          <button type="submit" class={preview === undefined ? "primary" : undefined} disabled={isBusy}>
+          <button type="submit" class={canRestore ? undefined : "primary"} disabled={isBusy}>
             {text.preview}
           </button>
           <button type="button" onClick={cancel}>
@@ -148,38 +177,51 @@ export function RestoreForm({ access, scope, cancel }: RestoreFormProps) {
   );
 }
 
-function Preview({ preview, path }: { readonly preview: RestorePreview; readonly path: string | undefined }) {
-  const { origin, warnings, created, unchanged, claims } = preview;
-  const isEmpty = created.length === 0 && claims.every(({ action }) => action === "keep" || action === "none");
+interface PreviewProps {
+  readonly preview: RestorePreview;
+  readonly path: string | undefined;
+  readonly isInPlace: boolean;
+}
+
+function Preview({ preview, path, isInPlace }: PreviewProps) {
+  const { origin, created, unchanged, claims } = preview;
+  const pods = [...new Set(claims.flatMap((claim) => claim.pods))];
   const isRisky = ({ action, warnings }: ClaimPreview) =>
     action === "replace" || action === "none" || warnings.length > 0;
-  const lists = [
-    [text.createdCount(created.length), created],
-    [text.unchangedCount(unchanged.length), unchanged],
-  ] as const;
   return (
     <div class="restore-preview">
-      <p>{origin}.</p>
-      {warnings.map((warning) => (
+      {warningsOf(preview).map((warning) => (
         <Notice key={warning} tone="warning">
           {warning}.
         </Notice>
       ))}
-      {isEmpty && <Notice tone="info">{text.noChanges}</Notice>}
+      {changesNothing(preview) && (
+        <Notice tone="info">
+          {text.noChanges} {!isInPlace && claims.some(({ action }) => action === "keep") && text.chooseInPlace}
+        </Notice>
+      )}
       {claims.map((claim) => (
         <Notice key={claim.name} tone={isRisky(claim) ? "warning" : "info"}>
           {describeClaimRestore(claim, path)}
         </Notice>
       ))}
-      {lists.map(
-        ([title, names]) =>
-          names.length > 0 && (
-            <details key={title} open={names === created}>
-              <summary>{title}</summary>
-              <div class="lines mono">{names.join("\n")}</div>
-            </details>
-          ),
+      {created.length > 0 && (
+        <details open>
+          <summary>{text.createdCount(created.length)}</summary>
+          <div class="lines mono">{created.join("\n")}</div>
+        </details>
       )}
+      <details>
+        <summary>{text.details}</summary>
+        <p>{origin}.</p>
+        {pods.length > 0 && <p>{text.podsToRestart(pods)}</p>}
+        {unchanged.length > 0 && (
+          <>
+            <p>{text.unchangedCount(unchanged.length)}:</p>
+            <div class="lines mono">{unchanged.join("\n")}</div>
+          </>
+        )}
+      </details>
     </div>
   );
 }

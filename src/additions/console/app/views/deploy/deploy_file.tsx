@@ -15,6 +15,7 @@ import {
 } from "../../model/deploy/file_form.ts";
 import { parseRecord } from "../../model/origins.ts";
 import { useRecordConfigMaps } from "../../origins.ts";
+import { strings as sharedStrings } from "../../strings.ts";
 import { Field, Icon, Notice, useAction } from "../../ui/index.ts";
 import type { ViewProps } from "../../view_props.ts";
 import { inspectFiles, previewFiles, readSavedRequest } from "./deploy_api.ts";
@@ -27,6 +28,7 @@ import { lacksValue, Variables } from "./variables.tsx";
 
 const { file: texts } = strings;
 const typingPauseMs = 600;
+const Loading = () => <p class="loading">{sharedStrings.loading}</p>;
 
 /**
  * The page that deploys a Compose file or manifests. It has these URLs:
@@ -51,7 +53,7 @@ export function DeployFile({ routeParams: [, savedNamespace = "", savedName, ste
         namespaceFilter={namespace}
       />
     );
-  if (saved === undefined) return <Failure failure={failure} />;
+  if (saved === undefined) return failure ? <Failure failure={failure} /> : <Loading />;
   return <FileFormView initial={saved} readSaved={readSaved} step={step} nowMs={nowMs} />;
 }
 
@@ -68,7 +70,7 @@ interface FileFormProps {
 function FileFormView({ initial, readSaved, step, nowMs, namespaceFilter }: FileFormProps) {
   const [form, setForm] = useState(initial);
   const [selectedIndex, setSelectedIndex] = useState(0);
-  const [inspection, setInspection] = useInspection(form);
+  const [inspection, setInspection, wasInspected] = useInspection(form);
   const [problems, setProblems] = useState<readonly string[]>([]);
   const [hasNewVariables, setHasNewVariables] = useState(false);
   const [plan, setPlan] = useState<Plan>();
@@ -92,9 +94,11 @@ function FileFormView({ initial, readSaved, step, nowMs, namespaceFilter }: File
       const { preview, problem = "", variables, servicesToBuild } = response;
       const usedVariables = response.isDockerfileApp || response.readsDotEnv ? undefined : variables;
       const wasShown = (name: string) => inspection?.variables.some((one) => one.name === name);
-      const foundNewVariables = variables.some(
-        (one) => lacksValue(one) && !wasShown(one.name) && !request.variables?.[one.name],
-      );
+      // The saved files have been deployed without the variables that they lack.
+      const hasNewFiles = readSaved === undefined || JSON.stringify(merged.files) !== JSON.stringify(latest.files);
+      const foundNewVariables =
+        hasNewFiles &&
+        variables.some((one) => lacksValue(one) && !wasShown(one.name) && !request.variables?.[one.name]);
       setInspection(response);
       setHasNewVariables(foundNewVariables);
       if (preview === undefined || preview.problems.length > 0) setProblems(preview?.problems ?? [problem]);
@@ -177,7 +181,7 @@ function FileFormView({ initial, readSaved, step, nowMs, namespaceFilter }: File
         {driftNotice}
         {step === "domains" && domainsCard}
         {step === "variables" && <p class="quiet">{texts.variablesInFiles}</p>}
-        {(step === "variables" || hasNewVariables) && variablesCard}
+        {step === "variables" && (wasInspected ? variablesCard : <Loading />)}
         {footer}
       </form>
     );
@@ -261,6 +265,7 @@ function useHasClusterDrifted(readSaved: (() => Promise<FileForm>) | undefined):
  */
 function useInspection(form: FileForm) {
   const [inspection, setInspection] = useState<Inspection>();
+  const [wasInspected, setInspected] = useState(false);
   const queue = useRef<Promise<unknown>>(Promise.resolve());
   useEffect(() => {
     const request = requestOf({ ...form, ...domainFormOf({}) });
@@ -270,6 +275,7 @@ function useInspection(form: FileForm) {
       // Ignore failures here, because the user's own preview reports them.
       const result = isCurrent && (await inspectFiles(request).catch(() => undefined));
       if (result && isCurrent) setInspection(result);
+      setInspected(true);
     };
     const timer = setTimeout(() => {
       queue.current = queue.current.then(inspect);
@@ -279,7 +285,7 @@ function useInspection(form: FileForm) {
       clearTimeout(timer);
     };
   }, [form.files, form.profiles, form.buildsNamedImages]);
-  return [inspection, setInspection] as const;
+  return [inspection, setInspection, wasInspected] as const;
 }
 
 /** Links to the saved files of the apps that are not from Git. */

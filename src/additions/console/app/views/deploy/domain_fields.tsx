@@ -59,7 +59,7 @@ export function AddressFields({ values, onChange, isExpanded = false }: DomainFi
         </Field>
         <Field label={strings.image.tls}>
           <select
-            value={values.tls}
+            value={values.tls || "auto"}
             onChange={({ currentTarget }) =>
               onChange({ tls: currentTarget.value === "internal" ? "internal" : "auto" })
             }

@@ -6,7 +6,9 @@ import { linkTo } from "../../hooks.ts";
 import type { App } from "../../model/apps.ts";
 import { linkToProject } from "../../model/projects.ts";
 import { Icon, Notice } from "../../ui/index.ts";
+import { reasonOf } from "../apps.tsx";
 import { LogText } from "../releases/log_text.tsx";
+import { CertificateNotices, type DomainStatus, useDomainStatuses } from "../settings/certificates.tsx";
 import { errorsOf, hasRunSucceeded } from "./run_stream.ts";
 import { strings } from "./strings.ts";
 
@@ -52,6 +54,8 @@ export function Progress({
       (one) => one.kind.toLowerCase() === app.typeName && one.name === app.name && one.namespace === app.namespace,
     ),
   );
+  const ownApps = apps.filter(({ namespace }) => namespace === preview.namespace);
+  const domains = useDomainStatuses(preview.namespace, ownApps, nowMs);
   const steps = events.flatMap((event) => {
     if (event.type === "object") {
       // The release's log lists a Compose project's other objects.
@@ -82,7 +86,7 @@ export function Progress({
           ))}
         </Notice>
       )}
-      <DeployedApps apps={apps} />
+      <DeployedApps apps={apps} domains={domains} />
       {buildLog !== "" && (
         <Card title={texts.buildLog}>
           <LogText label={texts.buildLog} text={buildLog} />
@@ -107,7 +111,7 @@ export function Progress({
   );
 }
 
-function DeployedApps({ apps }: { readonly apps: readonly App[] }) {
+function DeployedApps({ apps, domains }: { readonly apps: readonly App[]; readonly domains: readonly DomainStatus[] }) {
   const [first] = apps;
   if (first === undefined) return null;
   return (
@@ -125,9 +129,11 @@ function DeployedApps({ apps }: { readonly apps: readonly App[] }) {
                   </a>
                 ),
             )}
+            {app.health === "bad" && <small>{reasonOf(app)}</small>}
           </li>
         ))}
       </ul>
+      <CertificateNotices domains={domains} />
     </Card>
   );
 }

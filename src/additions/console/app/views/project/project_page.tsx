@@ -27,6 +27,7 @@ import { useReleases } from "../releases/use_releases.ts";
 import { useConfigObjects } from "../settings/config_objects.ts";
 import { DomainsCard } from "../settings/domains_tab.tsx";
 import { Commits, SourceLine, StateNotice } from "../sources/source_parts.tsx";
+import { LoginOnRequest } from "../templates/login.tsx";
 import { BackupsCard, NoBackupNotice } from "./backups.tsx";
 import { ProjectHeader } from "./project_header.tsx";
 import { settingsLinkOf, useLegacyFilesId, useSavedFiles } from "./saved_files.tsx";
@@ -111,7 +112,13 @@ function ProjectView({ project, cluster, nowMs }: ProjectProps & Pick<ViewProps,
           nameTitle={strings.volumeColumns.service}
         />
       </section>
-      <DomainsCard namespace={namespace} apps={apps} editLink={settingsLink("domains")} nowMs={nowMs}>
+      <DomainsCard
+        namespace={namespace}
+        apps={apps}
+        editLink={settingsLink("domains")}
+        isLoaded={isLoaded}
+        nowMs={nowMs}
+      >
         {isLoaded && settingsLink("domains") === undefined && (
           <TabLinks
             title={strings.addDomain}
@@ -120,6 +127,7 @@ function ProjectView({ project, cluster, nowMs }: ProjectProps & Pick<ViewProps,
           />
         )}
       </DomainsCard>
+      {savedFiles.files && <LoginOnRequest request={savedFiles.files.request} namespace={namespace} />}
       <Variables apps={apps} namespace={namespace} projectVariables={variables} editLink={settingsLink("variables")} />
       <ProjectLogs apps={apps} />
       {records.map(({ id: { type, name } }) => (

@@ -1,6 +1,11 @@
 /** Finds the files and variables that a project's newest release has saved. */
 import { useEffect, useState } from "preact/hooks";
-import { type SavedApp, savedFilesLabel, savedObjectsKey } from "../../../../deploy/route/protocol.ts";
+import {
+  type DeployRequest,
+  type SavedApp,
+  savedFilesLabel,
+  savedObjectsKey,
+} from "../../../../deploy/route/protocol.ts";
 import { linkTo, usePolled } from "../../hooks.ts";
 import { manifestSetNameOf } from "../../model/origins.ts";
 import { pathOf } from "../../model/paths.ts";
@@ -11,6 +16,7 @@ import { findSavedApp, parseSavedJson } from "../deploy/deploy_api.ts";
 export interface SavedFiles {
   readonly editLink: string;
   readonly variables: readonly string[];
+  readonly request: DeployRequest;
 }
 
 /** Returns the form for one part of a Compose project's settings, or undefined if the user can reach none. */
@@ -20,7 +26,7 @@ export function settingsLinkOf(
   source: string | undefined,
   files: SavedFiles | undefined,
 ): string | undefined {
-  if (source !== undefined) return linkTo("sources", source, "edit");
+  if (source !== undefined) return linkTo("sources", source, part);
   return files && linkTo("project", namespace, name, part);
 }
 
@@ -65,6 +71,7 @@ export function useSavedFiles(
     saved?.request && {
       editLink: linkTo("deploy", "file", app.namespace, app.name),
       variables: Object.keys(saved.request.variables ?? {}),
+      request: saved.request,
     };
   return { files, loaded: app === undefined || saved !== undefined };
 }

@@ -1,4 +1,6 @@
 import { useId, useState } from "preact/hooks";
+import { composeProjectLabel } from "../../../../../wherry_api/deploy/compose_label.ts";
+import { isProtectedProject } from "../../../../../wherry_api/networking/host_ingress.ts";
 import type { Cluster } from "../../cluster.ts";
 import { Card, Failure } from "../../components.tsx";
 import type { App } from "../../model/apps.ts";
@@ -17,6 +19,7 @@ interface AddDomainProps {
   readonly cluster: Cluster;
   /** The TLS Secrets of the app's namespace. */
   readonly secretNames: readonly string[];
+  readonly isOnlyForOwnCertificate: boolean;
 }
 
 interface Draft {
@@ -33,8 +36,9 @@ interface Draft {
 
 const emptyDraft: Draft = { host: "", issuer: "auto", secretName: "", chain: "", key: "" };
 
-export function AddDomain({ app, cluster, secretNames }: AddDomainProps) {
-  const [draft, setDraft] = useState(emptyDraft);
+export function AddDomain({ app, cluster, secretNames, isOnlyForOwnCertificate }: AddDomainProps) {
+  const initial: Draft = isOnlyForOwnCertificate ? { ...emptyDraft, issuer: "own" } : emptyDraft;
+  const [draft, setDraft] = useState(initial);
   const [errors, setErrors] = useState<Partial<Record<keyof Draft, string | undefined>>>({});
   const { run, isBusy, failure } = useAction();
   const portsId = useId();
@@ -80,68 +84,70 @@ export function AddDomain({ app, cluster, secretNames }: AddDomainProps) {
       if (servicePatch)
         await mergePatch(pathOf("v1", "services", app.namespace, servicePatch.name), servicePatch.patch);
     });
-    setDraft(emptyDraft);
+    setDraft(initial);
   };
   const submit = (event: SubmitEvent) => {
     event.preventDefault();
     void run(addDomain);
   };
-  return (
-    <Card title={texts.addTitle}>
-      <form onSubmit={submit}>
+  const form = (
+    <form onSubmit={submit}>
+      <div class="fields">
+        <Field label={texts.columns.host} error={errors.host}>
+          <input {...noTextAssistance} {...inputProps("host")} required inputMode="url" placeholder="app.example.com" />
+        </Field>
+        <Field label={texts.port} hint={texts.portHint}>
+          <input {...inputProps("port")} type="number" required min={1} max={65535} list={portsId} />
+        </Field>
+        <Field label={texts.tls} hint={texts.issuerHints[issuer]}>
+          <select {...inputProps("issuer")} disabled={isOnlyForOwnCertificate}>
+            {Object.entries(texts.issuers).map(([value, title]) => (
+              <option key={value} value={value}>
+                {title}
+              </option>
+            ))}
+          </select>
+        </Field>
+      </div>
+      <datalist id={portsId}>
+        {ports.map((one) => (
+          <option key={one} value={one} />
+        ))}
+      </datalist>
+      {issuer === "own" && secretNames.length > 0 && (
+        <Field label={texts.secret}>
+          <select {...inputProps("secretName")}>
+            <option value="">{texts.pasteCertificate}</option>
+            {secretNames.map((name) => (
+              <option key={name}>{name}</option>
+            ))}
+          </select>
+        </Field>
+      )}
+      {usesPastedCertificate && (
         <div class="fields">
-          <Field label={texts.columns.host} error={errors.host}>
-            <input
-              {...noTextAssistance}
-              {...inputProps("host")}
-              required
-              inputMode="url"
-              placeholder="app.example.com"
-            />
+          <Field label={texts.chain} error={errors.chain}>
+            <textarea {...noTextAssistance} {...inputProps("chain")} rows={5} />
           </Field>
-          <Field label={texts.port} hint={texts.portHint}>
-            <input {...inputProps("port")} type="number" required min={1} max={65535} list={portsId} />
-          </Field>
-          <Field label={texts.tls} hint={texts.issuerHints[issuer]}>
-            <select {...inputProps("issuer")}>
-              {Object.entries(texts.issuers).map(([value, title]) => (
-                <option key={value} value={value}>
-                  {title}
-                </option>
-              ))}
-            </select>
+          <Field label={texts.key} error={errors.key}>
+            <textarea {...noTextAssistance} {...inputProps("key")} rows={5} />
           </Field>
         </div>
-        <datalist id={portsId}>
-          {ports.map((one) => (
-            <option key={one} value={one} />
-          ))}
-        </datalist>
-        {issuer === "own" && secretNames.length > 0 && (
-          <Field label={texts.secret}>
-            <select {...inputProps("secretName")}>
-              <option value="">{texts.pasteCertificate}</option>
-              {secretNames.map((name) => (
-                <option key={name}>{name}</option>
-              ))}
-            </select>
-          </Field>
-        )}
-        {usesPastedCertificate && (
-          <div class="fields">
-            <Field label={texts.chain} error={errors.chain}>
-              <textarea {...noTextAssistance} {...inputProps("chain")} rows={5} />
-            </Field>
-            <Field label={texts.key} error={errors.key}>
-              <textarea {...noTextAssistance} {...inputProps("key")} rows={5} />
-            </Field>
-          </div>
-        )}
-        <button type="submit" class="primary" disabled={isBusy}>
-          {texts.submit}
-        </button>
-        <Failure failure={failure} />
-      </form>
-    </Card>
+      )}
+      <button type="submit" class="primary" disabled={isBusy}>
+        {texts.submit}
+      </button>
+      <Failure failure={failure} />
+    </form>
+  );
+  if (!isOnlyForOwnCertificate) return <Card title={texts.addTitle}>{form}</Card>;
+  const nearby = cluster.objects.ingresses.filter(({ metadata }) => metadata.namespace === app.namespace);
+  const isProtected = isProtectedProject(app.metadata.labels?.[composeProjectLabel], nearby);
+  return (
+    <details class="card">
+      <summary>{texts.addOwnTitle}</summary>
+      <p class="quiet">{isProtected ? texts.addOwnProtected : texts.addOwnHint}</p>
+      {!isProtected && form}
+    </details>
   );
 }

@@ -1,54 +1,49 @@
 import type { ComponentChildren } from "preact";
 import { retryOnConflict } from "../../../../../client/retry_on_conflict.ts";
-import type { Event } from "../../../../../kinds/core/event_versions.ts";
 import type { Observed } from "../../../../../kinds/kind.ts";
 import type { Ingress } from "../../../../../kinds/networking/ingress.ts";
 import { composeProjectLabel } from "../../../../../wherry_api/deploy/compose_label.ts";
-import {
-  internalCaConfigMap,
-  tlsAnnotation,
-  tlsModes,
-  tlsRetryAnnotation,
-} from "../../../../../wherry_api/networking/tls_annotation.ts";
-import {
-  type CertificateStatus,
-  certificateStatus,
-  tlsSecretName,
-} from "../../../../diagnosis/app_settings/certificate_status.ts";
-import { tlsSecretSelector } from "../../../../diagnosis/causes/ingress_causes.ts";
+import { internalCaConfigMap } from "../../../../../wherry_api/networking/tls_annotation.ts";
 import { wherryCommand } from "../../../../diagnosis/command_text.ts";
 import { applyChange, fetchJson } from "../../api.ts";
 import { Card, Command, Failure, TableHead } from "../../components.tsx";
-import { useLiveObjects } from "../../hooks.ts";
 import type { App } from "../../model/apps.ts";
-import { pathOf } from "../../model/paths.ts";
-import { type Domain, domainsOf, withoutDomain } from "../../model/settings/domains.ts";
-import { Badge, confirmAction, Notice, useAction } from "../../ui/index.ts";
+import { type Domain, withoutDomain } from "../../model/settings/domains.ts";
+import { Badge, confirmAction, useAction } from "../../ui/index.ts";
 import type { AppTabProps } from "../app/tab_props.ts";
 import { settingsLinkOf, useSavedFiles } from "../project/saved_files.tsx";
 import { AddDomain } from "./add_domain.tsx";
+import {
+  CertificateNotices,
+  type DomainStatus,
+  ingressPath,
+  routesOf,
+  tlsModeOf,
+  useDomainStatuses,
+  useTlsSecrets,
+} from "./certificates.tsx";
 import { ManagedNotice, useManagers } from "./managed.tsx";
 import { mergePatch } from "./requests.ts";
 import { strings } from "./strings.ts";
 
 const { domains: texts } = strings;
-const tones = { none: "neutral", pending: "warning", ready: "good", failing: "bad" } as const;
-const tlsModeOf = ({ metadata }: Observed<Ingress>) =>
-  tlsModes.find((mode) => mode === metadata.annotations?.[tlsAnnotation]);
-const ingressPath = ({ metadata }: Observed<Ingress>) =>
-  pathOf("networking.k8s.io/v1", "ingresses", metadata.namespace, metadata.name);
+const tones = {
+  none: "neutral",
+  checking: "neutral",
+  unknown: "neutral",
+  pending: "warning",
+  ready: "good",
+  failing: "bad",
+} as const;
 const printCaCommand = wherryCommand(
   ["get", "configmap", internalCaConfigMap.name, "-o", "jsonpath={.data.ca\\.crt}"],
   internalCaConfigMap.namespace,
 );
 
-const useTlsSecrets = (namespace: string) =>
-  useLiveObjects<Pick<App, "metadata">>(
-    `${pathOf("v1", "secrets", namespace)}?fieldSelector=${encodeURIComponent(tlsSecretSelector)}`,
-    "metadata",
-  );
-
-/** A project with settings gets its domains only from those, so that its password and allow-list cover them all. */
+/**
+ * A project with settings gets its domains from those, so that its password and allow-list cover them all. They cannot
+ * hold a certificate, so a domain with the user's own is added here, unless the project has such a protection.
+ */
 export function DomainsTab({ app, cluster, nowMs }: AppTabProps) {
   const secrets = useTlsSecrets(app.namespace);
   const managers = useManagers(app);
@@ -60,10 +55,11 @@ export function DomainsTab({ app, cluster, nowMs }: AppTabProps) {
   return (
     <>
       {hasOwnForm && <ManagedNotice {...managers} project={undefined} />}
-      <DomainsCard namespace={app.namespace} apps={[app]} editLink={editLink} nowMs={nowMs} />
-      {hasOwnForm && (
+      <DomainsCard namespace={app.namespace} apps={[app]} editLink={editLink} isLoaded={saved.loaded} nowMs={nowMs} />
+      {saved.loaded && (
         <AddDomain
-          key={app.uid}
+          key={`${app.uid} ${hasOwnForm}`}
+          isOnlyForOwnCertificate={!hasOwnForm}
           app={app}
           cluster={cluster}
           secretNames={secrets.items.map(({ metadata }) => metadata.name ?? "")}
@@ -78,35 +74,20 @@ interface DomainsCardProps {
   readonly apps: readonly App[];
   /** The form for the app's settings, if it has any. */
   readonly editLink: string | undefined;
+  /** False until `editLink` is known. */
+  readonly isLoaded: boolean;
   readonly nowMs: number;
   readonly children?: ComponentChildren;
 }
 
-export function DomainsCard({ namespace, apps, editLink, nowMs, children }: DomainsCardProps) {
-  const events = useLiveObjects<Observed<Event>>(pathOf("v1", "events", namespace));
-  const secrets = useTlsSecrets(namespace);
+export function DomainsCard({ namespace, apps, editLink, isLoaded, nowMs, children }: DomainsCardProps) {
+  const domains = useDomainStatuses(namespace, apps, nowMs);
   const { run, failure } = useAction();
-  const routed = {
-    services: apps.flatMap(({ services }) => services),
-    ingresses: [...new Set(apps.flatMap(({ ingresses }) => ingresses))],
-  };
-  const siblingHosts = domainsOf(routed).map(({ host }) => host);
-  const domains = domainsOf(routed).map((domain) => {
-    const name = tlsSecretName(domain.ingress, domain.host);
-    // `secret` is null if the Secret does not exist, and undefined if the Secrets have not been loaded.
-    const secret = secrets.loaded
-      ? (secrets.items.find(({ metadata }) => metadata.name === name)?.metadata ?? null)
-      : undefined;
-    const status = certificateStatus({ ...domain, siblingHosts, events: events.items, secret, nowMs });
-    const reason = status.state === "failing" ? status.reason : undefined;
-    const waits = events.items.some((event) => event.reason === "CertificateWaits" && event.message === reason);
-    const key = `${domain.ingress.metadata.uid} ${domain.host}`;
-    return { ...domain, key, reason, state: waits ? ("pending" as const) : status.state };
-  });
-  const retryIssuance = ({ ingress }: Domain) =>
-    mergePatch(ingressPath(ingress), { metadata: { annotations: { [tlsRetryAnnotation]: `${Date.now()}` } } });
+  // The saved files are in a Secret, so a user who may not read Secrets gets no `editLink` even if they exist.
+  const mayReadSecrets = useTlsSecrets(namespace).loaded;
+  const mayHaveSettings = editLink !== undefined || !isLoaded || !mayReadSecrets;
   const isSetting = ({ ingress }: Domain) =>
-    editLink !== undefined && ingress.metadata.labels?.[composeProjectLabel] !== undefined;
+    mayHaveSettings && ingress.metadata.labels?.[composeProjectLabel] !== undefined;
   const editButton = editLink && (
     <a class="button" href={editLink}>
       {domains.length === 0 ? texts.addTitle : texts.edit}
@@ -126,34 +107,13 @@ export function DomainsCard({ namespace, apps, editLink, nowMs, children }: Doma
                 domain={domain}
                 state={domain.state}
                 isSeparate={editLink !== undefined && !isSetting(domain)}
-                remove={isSetting(domain) ? undefined : () => run(() => removeDomain(routed, domain))}
+                remove={isSetting(domain) ? undefined : () => run(() => removeDomain(routesOf(apps), domain))}
               />
             ))}
           </tbody>
         </table>
       )}
-      {domains.map(({ key, state, reason, ...domain }) => {
-        const isAutomatic = tlsModeOf(domain.ingress) === "auto";
-        if (reason === undefined && !(state === "pending" && isAutomatic)) return null;
-        const records = addressesOf(domain.ingress).map((address) => `${domain.host} ${texts.dnsRecord(address)}`);
-        return (
-          <Notice key={key} tone={state === "failing" ? "bad" : "warning"}>
-            <p>
-              <b>{(state === "failing" ? texts.failing : texts.pending)(domain.host)}</b> {reason ?? texts.waitsForDns}
-            </p>
-            {isAutomatic && state === "pending" && records.length > 0 && (
-              <p>
-                {texts.createRecord} <code>{records.join(", ")}</code>
-              </p>
-            )}
-            {isAutomatic && reason !== undefined && (
-              <button type="button" onClick={() => run(() => retryIssuance(domain))}>
-                {texts.retry}
-              </button>
-            )}
-          </Notice>
-        );
-      })}
+      <CertificateNotices domains={domains} />
       <Failure failure={failure} />
       {domains.length > 0 && <p class="quiet footnote">{texts.dnsHint}</p>}
       {domains.some(({ ingress }) => tlsModeOf(ingress) === "internal") && (
@@ -177,7 +137,7 @@ const addressesOf = ({ status }: Observed<Ingress>) =>
 
 interface DomainRowProps {
   readonly domain: Domain;
-  readonly state: CertificateStatus["state"];
+  readonly state: DomainStatus["state"];
   /** True if the app has settings, and the domain is not among them. */
   readonly isSeparate: boolean;
   readonly remove: (() => void) | undefined;

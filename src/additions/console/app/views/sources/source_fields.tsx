@@ -39,10 +39,20 @@ interface SourceFieldsProps {
   readonly children?: ComponentChildren;
 }
 
-export function SourceFields({ form: { values, set, inputProps }, source, children }: SourceFieldsProps) {
+export function VariablesField({ form, source }: Required<Omit<SourceFieldsProps, "children">>) {
+  const text = strings.form;
+  const stored = source.variables.join(", ");
+  return (
+    <Field label={text.variables} hint={stored ? text.storedVariables(stored) : text.variablesHint}>
+      <textarea {...form.inputProps("variables")} rows={3} />
+    </Field>
+  );
+}
+
+export function SourceFields({ form, source, children }: SourceFieldsProps) {
+  const { values, set, inputProps } = form;
   const text = strings.form;
   const credentialFields = credentialFieldsFor(values.url);
-  const storedVariables = source?.variables.join(", ");
   return (
     <>
       <div class="fields">
@@ -56,14 +66,7 @@ export function SourceFields({ form: { values, set, inputProps }, source, childr
       {source && source.type !== "manifests" && (
         <DomainFields values={values} onChange={set} isDockerfileApp={source.isDockerfileApp} />
       )}
-      {source && (
-        <Field
-          label={text.variables}
-          hint={storedVariables ? text.storedVariables(storedVariables) : text.variablesHint}
-        >
-          <textarea {...inputProps("variables")} rows={3} />
-        </Field>
-      )}
+      {source && <VariablesField form={form} source={source} />}
       {credentialFields.length > 0 && (
         <details open={credentialFields.includes("sshKey") || undefined}>
           <summary>{text.privateRepository}</summary>

@@ -6,25 +6,27 @@ import { AppStatus, Card, Command, Failure } from "../../components.tsx";
 import { linkTo, usePolled } from "../../hooks.ts";
 import type { App } from "../../model/apps.ts";
 import { originOf } from "../../model/origins.ts";
-import { projectOf, projectsOf } from "../../model/projects.ts";
+import { linkToProject, projectOf, projectsOf } from "../../model/projects.ts";
 import { changedFieldsOf, sourceFormValuesOf } from "../../model/source_form.ts";
 import { confirmAction, Field, Icon, PageHeader, useAction } from "../../ui/index.ts";
 import type { ViewProps } from "../../view_props.ts";
 import { AddressLink, linkToApp } from "../apps.tsx";
 import { Choice } from "../data/choice.tsx";
+import { AddressFields } from "../deploy/domain_fields.tsx";
 import { confirmHazards } from "../deploy/hazards.tsx";
+import { strings as projectStrings } from "../project/strings.ts";
 import { Releases, ReleaseTitle } from "../releases/releases.tsx";
 import { useReleases } from "../releases/use_releases.ts";
 import { BuildCard } from "./build_log.tsx";
 import { saveSource, sendSourceRequest, sourcePath } from "./source_api.ts";
-import { SourceFields, useSourceForm } from "./source_fields.tsx";
+import { SourceFields, useSourceForm, VariablesField } from "./source_fields.tsx";
 import { ago, CommitLine, Commits, StateBadge, StateNotice, useCurrentRollback } from "./source_parts.tsx";
 import { strings } from "./strings.ts";
 import { CommitStatusCard, WebhookCard } from "./webhook.tsx";
 
 /**
  * The page of one Git source (a repository that the cluster deploys from), at #/sources/NAME. The suffix /edit opens
- * its settings.
+ * its settings, and /domains and /variables show only those.
  */
 export function SourcePage({ routeParams: [name = "", subpage], cluster, nowMs }: ViewProps) {
   const { value: source, failure, refresh } = usePolled<Source>(sourcePath(name), 1500);
@@ -37,6 +39,22 @@ export function SourcePage({ routeParams: [name = "", subpage], cluster, nowMs }
         {failure === undefined ? <p class="loading">{strings.loading}</p> : <Failure failure={failure} />}
       </>
     );
+  if (subpage === "domains" || subpage === "variables") {
+    const [app] = appsOfSource(source, cluster.apps);
+    const parent = app ? { title: projectOf(app).name, href: linkToProject(app) } : back;
+    const showSource = () => {
+      refresh();
+      location.hash = linkTo("sources", name);
+    };
+    return (
+      <>
+        <PageHeader title={projectStrings.partOf[subpage](app ? parent.title : name)} back={parent} />
+        <section class="card">
+          <SettingsForm key={subpage} source={source} part={subpage} onSaved={showSource} />
+        </section>
+      </>
+    );
+  }
   const post = (verb: string) => action.run(() => sendSourceRequest("POST", [name, verb])).then(refresh);
   const sync = async (verb: "sync" | "rebuild") => {
     const question = { title: strings.syncTitle, text: strings.syncText, confirmLabel: strings[verb] };
@@ -104,14 +122,16 @@ export function SourcePage({ routeParams: [name = "", subpage], cluster, nowMs }
   );
 }
 
-/** The source's apps, each with the state of its rollout and its public addresses. */
-function SourceApps({ source, cluster }: { readonly source: Source } & Pick<ViewProps, "cluster">) {
+function appsOfSource(source: Source, apps: readonly App[]): App[] {
   // Also match apps by project, because the source's status does not list its objects until the first apply ends.
   const isInProject = (app: App) =>
     app.namespace === source.namespace && projectOf(app).origin === "compose" && projectOf(app).name === source.project;
-  const apps = cluster.apps.filter(
-    (app) => isInProject(app) || originOf({ sources: [source], records: [] }, app).source,
-  );
+  return apps.filter((app) => isInProject(app) || originOf({ sources: [source], records: [] }, app).source);
+}
+
+/** The source's apps, each with the state of its rollout and its public addresses. */
+function SourceApps({ source, cluster }: { readonly source: Source } & Pick<ViewProps, "cluster">) {
+  const apps = appsOfSource(source, cluster.apps);
   if (apps.length === 0) return null;
   const projectLinks = projectsOf(apps).map(({ key, namespace, name }) => (
     <a key={key} href={linkTo("project", namespace, name)}>
@@ -246,35 +266,47 @@ async function confirmTakeOver({ user }: Source): Promise<{ readonly takeOver: b
 
 interface SettingsProps {
   readonly source: Source;
-  readonly isOpen: boolean;
   readonly onSaved: () => void;
 }
 
-function Settings({ source, isOpen, onSaved }: SettingsProps) {
-  const savedValues = sourceFormValuesOf(source);
-  const form = useSourceForm(savedValues);
-  const { values } = form;
-  const { run, isBusy, failure } = useAction();
+function Settings({ isOpen, ...props }: SettingsProps & { readonly isOpen: boolean }) {
   const details = useRef<HTMLDetailsElement>(null);
   useEffect(() => {
     if (!isOpen) return;
     details.current?.setAttribute("open", "");
     details.current?.scrollIntoView();
   }, [isOpen]);
+  return (
+    <Card title={strings.settings}>
+      <details ref={details}>
+        <summary>{strings.editSettings}</summary>
+        <SettingsForm {...props} />
+      </details>
+    </Card>
+  );
+}
+
+function SettingsForm({ source, part, onSaved }: SettingsProps & { readonly part?: "domains" | "variables" }) {
+  const savedValues = sourceFormValuesOf(source);
+  const form = useSourceForm(savedValues);
+  const { values } = form;
+  const { run, isBusy, failure } = useAction();
   const submit = (event: SubmitEvent) => {
     event.preventDefault();
     void run(async () => {
       const change = changedFieldsOf(values, savedValues);
       const takeOverFields = await confirmTakeOver(source);
-      if (takeOverFields && (await saveSource("PATCH", [source.name], { ...change, ...takeOverFields }))) form.reset();
+      if (!takeOverFields || !(await saveSource("PATCH", [source.name], { ...change, ...takeOverFields }))) return;
+      form.reset();
       onSaved();
     });
   };
   return (
-    <Card title={strings.settings}>
-      <details ref={details}>
-        <summary>{strings.editSettings}</summary>
-        <form class="source-form" onSubmit={submit}>
+    <form class="source-form" onSubmit={submit}>
+      {part === "domains" && <AddressFields values={values} onChange={form.set} isExpanded />}
+      {part === "variables" && <VariablesField form={form} source={source} />}
+      {part === undefined && (
+        <>
           <Field label={strings.form.url}>
             <input {...form.inputProps("url")} required />
           </Field>
@@ -284,14 +316,14 @@ function Settings({ source, isOpen, onSaved }: SettingsProps) {
             </Choice>
           )}
           <SourceFields form={form} source={source} />
-          <Failure failure={failure} />
-          <div class="buttons">
-            <button type="submit" class="primary" disabled={isBusy}>
-              {isBusy ? strings.form.checking : strings.save}
-            </button>
-          </div>
-        </form>
-      </details>
-    </Card>
+        </>
+      )}
+      <Failure failure={failure} />
+      <div class="buttons">
+        <button type="submit" class="primary" disabled={isBusy}>
+          {isBusy ? strings.form.checking : strings.save}
+        </button>
+      </div>
+    </form>
   );
 }

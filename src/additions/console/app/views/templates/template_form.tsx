@@ -1,10 +1,12 @@
 import { useEffect, useState } from "preact/hooks";
-import { templateFileOf } from "../../../../compose/template/header.ts";
 import type { Variable } from "../../../../deploy/read/input.ts";
 import type { DeployRequest } from "../../../../deploy/route/protocol.ts";
 import { composePath, type Template } from "../../../../templates/protocol.ts";
 import { Card } from "../../components.tsx";
+import { linkTo } from "../../hooks.ts";
+import type { App } from "../../model/apps.ts";
 import { isSensitiveVariableName } from "../../model/deploy/image_form.ts";
+import { projectsOf } from "../../model/projects.ts";
 import { Field, Notice, useAction } from "../../ui/index.ts";
 import { findSavedApp, inspectFiles, previewFiles } from "../deploy/deploy_api.ts";
 import { PreviewButton, plainTextInputProps } from "../deploy/preview_button.tsx";
@@ -14,9 +16,33 @@ import { Variables } from "../deploy/variables.tsx";
 import { Login } from "./login.tsx";
 import { strings } from "./strings.ts";
 
-export function TemplateForm({ template, nowMs }: { readonly template: Template; readonly nowMs: number }) {
+interface TemplateFormProps {
+  readonly template: Template;
+  readonly apps: readonly App[];
+  readonly nowMs: number;
+}
+
+/** Returns the link to the app with this name, or undefined if none is known. */
+async function findAppLink(apps: readonly App[], namespace: string, name: string): Promise<string | undefined> {
+  if (projectsOf(apps).some(({ key }) => key === `${namespace}/${name}`)) return linkTo("project", namespace, name);
+  return (await findSavedApp({ name, namespace })).request && linkTo("deploy", "file", namespace, name);
+}
+
+async function findFreeName(apps: readonly App[], base: string): Promise<string> {
+  for (let number = 1; number < 100; number++) {
+    const name = number === 1 ? base : `${base.slice(0, 60)}-${number}`;
+    if ((await findAppLink(apps, name, name)) === undefined) return name;
+  }
+  return base;
+}
+
+/** Deploys only new apps, because its domain and files would replace those of an existing one. */
+export function TemplateForm({ template, apps, nowMs }: TemplateFormProps) {
   const { files = [], required } = template;
-  const [form, setForm] = useState({ host: "", name: template.appName, namespace: "", tls: "auto" });
+  const [edits, setEdits] = useState<Partial<Record<"host" | "name" | "namespace" | "tls", string>>>({});
+  const [freeName, setFreeName] = useState(template.appName);
+  const form = { host: "", name: freeName, namespace: "", tls: "auto", ...edits };
+  const [taken, setTaken] = useState<{ readonly name: string; readonly link: string }>();
   const [values, setValues] = useState<Readonly<Record<string, string>>>({});
   const [optional, setOptional] = useState<readonly Variable[]>([]);
   const [problems, setProblems] = useState<readonly string[]>([]);
@@ -25,6 +51,7 @@ export function TemplateForm({ template, nowMs }: { readonly template: Template;
   const isRequired = (name: string) => required.some((one) => one.name === name);
   useEffect(() => {
     // The preview reports a failure.
+    findFreeName(apps, template.appName).then(setFreeName, () => undefined);
     inspectFiles({ files, paths: [composePath] }).then(
       ({ variables }) => setOptional(variables.filter(({ name }) => !isRequired(name))),
       () => undefined,
@@ -41,30 +68,30 @@ export function TemplateForm({ template, nowMs }: { readonly template: Template;
   const showPreview = async () => {
     const [name, namespace] = [form.name.trim(), form.namespace.trim()];
     const host = form.host.trim().replace(/^https?:\/\/|\/$/g, "");
-    // An app that is deployed again keeps the settings that this form does not have.
-    const saved = await findSavedApp({ name, namespace: namespace || name });
-    const earlier = templateFileOf(saved.request?.files)?.name === template.name ? saved.request : undefined;
+    const link = await findAppLink(apps, namespace || name, name);
+    if (link !== undefined) return setTaken({ name, link });
     const request: DeployRequest = {
-      ...{ namespace, ...earlier, name, files, paths: [composePath] },
+      ...{ namespace, name, files, paths: [composePath] },
       ...(host && { host, tls: form.tls === "internal" ? "internal" : "auto" }),
-      variables: { ...earlier?.variables, ...Object.fromEntries(Object.entries(values).filter(([, value]) => value)) },
+      variables: Object.fromEntries(Object.entries(values).filter(([, value]) => value)),
     };
     const { preview, problem = "", servicesToBuild } = await previewFiles(request);
-    const exists = preview?.changes.some((one) => one.object.kind === "Deployment" && one.action !== "create");
-    if (earlier === undefined && (saved.request !== undefined || exists)) setProblems([strings.nameTaken(name)]);
+    if (preview?.changes.some((one) => one.object.kind === "Deployment" && one.action !== "create"))
+      setTaken({ name, link: linkTo("project", preview.namespace, name) });
     else if (preview === undefined || preview.problems.length > 0) setProblems(preview?.problems ?? [problem]);
     else setPlan({ request, preview, servicesToBuild });
   };
   const submit = (event: Event) => {
     event.preventDefault();
     setProblems([]);
+    setTaken(undefined);
     void action.run(showPreview);
   };
   const setValue = (name: string, value: string) => setValues((before) => ({ ...before, [name]: value }));
   const inputProps = (key: keyof typeof form) => ({
     value: form[key],
     onInput: ({ currentTarget: { value } }: { readonly currentTarget: { readonly value: string } }) =>
-      setForm((before) => ({ ...before, [key]: value })),
+      setEdits((before) => ({ ...before, [key]: value })),
   });
   const documentationLink = template.documentation && (
     <a href={template.documentation} target="_blank" rel="noreferrer">
@@ -87,7 +114,11 @@ export function TemplateForm({ template, nowMs }: { readonly template: Template;
               placeholder="app.example.com"
             />
           </Field>
-          <Field label={strings.name} hint={strings.nameHint}>
+          <Field
+            label={strings.name}
+            error={taken && strings.nameTaken(taken.name)}
+            hint={taken && <a href={taken.link}>{strings.open(taken.name)}</a>}
+          >
             <input
               {...plainTextInputProps}
               {...inputProps("name")}

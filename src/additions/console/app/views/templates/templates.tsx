@@ -9,7 +9,7 @@ import { strings } from "./strings.ts";
 import { TemplateForm } from "./template_form.tsx";
 
 /** #/deploy/template lists the templates, and #/deploy/template/NAME deploys one. */
-export function Templates({ routeParams: [, name], nowMs }: ViewProps) {
+export function Templates({ routeParams: [, name], cluster, nowMs }: ViewProps) {
   const [list, setList] = useState<TemplateList>();
   const { run, failure } = useAction();
   useEffect(() => {
@@ -21,7 +21,7 @@ export function Templates({ routeParams: [, name], nowMs }: ViewProps) {
   const template = list.items.find((one) => one.name === name);
   if (template === undefined) return <Notice tone="bad">{strings.unknown(name)}</Notice>;
   if (template.problem !== undefined) return <Notice tone="bad">{strings.unusable(template.problem)}</Notice>;
-  return <TemplateForm template={template} nowMs={nowMs} />;
+  return <TemplateForm template={template} apps={cluster.apps} nowMs={nowMs} />;
 }
 
 function Catalog({ items }: TemplateList) {
