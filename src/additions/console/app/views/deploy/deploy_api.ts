@@ -14,7 +14,7 @@ import {
   type RollbackPreview,
   type SavedApp,
 } from "../../../../deploy/route/protocol.ts";
-import { fetchJson } from "../../api.ts";
+import { ApiFailure, fetchJson } from "../../api.ts";
 import { type ConfigObject, decodeValue } from "../../model/settings/entries.ts";
 import { startAndFollowRun } from "./run_stream.ts";
 import { strings } from "./strings.ts";
@@ -27,8 +27,19 @@ function bodyOf(request: object): string {
   return body;
 }
 
-const queryDeployApi = async <T>(action: string, request: object) =>
-  fetchJson<T>(`${deployPath}/${action}`, { method: "POST", body: bodyOf(request), isRead: true });
+const [maxBusyRetries, busyRetryDelayMs] = [60, 500];
+
+/** Retries while the server is busy, because a form's checks in the background can use up the user's request slots. */
+async function queryDeployApi<T>(action: string, request: object): Promise<T> {
+  for (let retries = 0; ; retries++) {
+    try {
+      return await fetchJson<T>(`${deployPath}/${action}`, { method: "POST", body: bodyOf(request), isRead: true });
+    } catch (error) {
+      if (!(error instanceof ApiFailure && error.status === 429) || retries === maxBusyRetries) throw error;
+      await new Promise((resolve) => setTimeout(resolve, busyRetryDelayMs));
+    }
+  }
+}
 
 export const inspectFiles = (request: DeployRequest) => queryDeployApi<Inspection>("inspect", request);
 

@@ -13,6 +13,7 @@ import { linesOf } from "../../live_objects.ts";
 const silenceTimeoutMs = 40_000;
 const retryMs = 1000;
 const maxRetries = 300;
+const maxBusyRetries = 30;
 
 /**
  * Starts the run, and returns all of its events. After each new event, calls `onEvents` with the events so far. The
@@ -51,7 +52,8 @@ export async function startAndFollowRun(
     } catch (error) {
       const status = error instanceof ApiFailure ? error.status : 0;
       if (hasStarted && (status === 401 || status === 404)) break;
-      if (!hasStarted && status > 0 && status < 502) throw error;
+      const waitsForSlot = status === 429 && retries < maxBusyRetries;
+      if (!hasStarted && status > 0 && status < 502 && !waitsForSlot) throw error;
     } finally {
       clearTimeout(timer);
     }
