@@ -170,6 +170,17 @@ async function runCli(): Promise<number> {
         for (const signal of signals) process.off(signal, callback);
       };
     },
+    onInterrupt: (notes) => {
+      const exit = () => {
+        // A command that handles Ctrl-C itself decides what happens next.
+        if (process.listenerCount("SIGINT") > 1) return;
+        for (const note of notes()) process.stderr.write(`\nnote: ${note}\n`);
+        // End by the signal, so that a calling script stops too.
+        process.off("SIGINT", exit).kill(process.pid, "SIGINT");
+      };
+      process.prependListener("SIGINT", exit);
+      return () => void process.off("SIGINT", exit);
+    },
     restoreFiles: {
       list: async (path) => (await import("./additions/volumes/restore/real/files.ts")).realRestoreFiles.list(path),
       kindOf: async (path) => (await import("./additions/volumes/restore/real/files.ts")).realRestoreFiles.kindOf(path),

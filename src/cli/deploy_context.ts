@@ -18,6 +18,7 @@ export async function deployContext(cli: Cli): Promise<DeployContext> {
     clock: cli.env.clock,
     report: (event) => printEvent(cli, event),
     confirm: (hazards) => acceptsHazards(cli, hazards.map(questionOf)),
+    onInterrupt: cli.env.onInterrupt,
     hostFirewall: () => readHostFirewall(cli),
     hasFiles: async (node, path) => ((await localNodeName(cli)) === node ? hasFiles(cli, path) : undefined),
   };

@@ -92,6 +92,7 @@ export const registeredKeys: readonly Key[] = [
     ["compose.wherry.io/depends-on", "namespace", "Lists the services that start first", '{"{name}":"service_healthy"}'],
     ["compose.wherry.io/stopped", "object", "Holds the replicas of a stopped workload", "1"],
     ["compose.wherry.io/last-images", "object", "Holds the images that a stopped workload ran", "{}"],
+    ["compose.wherry.io/stopped-for", "object", "Names the one-shot services that a deploy has stopped the workload for", "Job/migrate"],
   ]),
   ...group("annotation", `${workloads}, Service, Ingress, ConfigMap, Secret, PersistentVolumeClaim`, "editor", [
     ["wherry.io/applied-by", "object", "Lists the sets of manifests that applied the object, whatever its kind", "{name}", "{namespace}/{name}"],

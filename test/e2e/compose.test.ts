@@ -108,7 +108,7 @@ test("a failed migration is reported immediately, and leaves the shop unchanged"
   const { code, stdout, stderr } = await operator.try(`MIGRATION=nonsense ${applyCommands.shop}`, inProject("shop"));
   expect([code, stderr]).toEqual([
     1,
-    expect.stringContaining("migrate failed. For details, run: wherry why migrate -n shop"),
+    expect.stringMatching(/migrate failed.*\. For details, run: wherry why migrate -n shop/),
   ]);
   expect(stdout).not.toContain("deployment.apps/web");
   expect(await operator.run("wherry why migrate -n shop || true")).toContain('syntax error at or near "nonsense"');

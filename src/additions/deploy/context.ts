@@ -21,12 +21,19 @@ export interface DeployContext {
   readonly hostFirewall?: (() => Promise<HostFirewall | undefined>) | undefined;
   /** Asks the user about hazards that nothing has confirmed, if they are the only obstacle. */
   readonly confirm?: ((hazards: readonly Hazard[]) => Promise<boolean>) | undefined;
+  /** Shows `notes` if Ctrl-C ends the process, until the returned function is called. */
+  readonly onInterrupt?: ((notes: () => readonly string[]) => () => void) | undefined;
   /** Aborts the deploy. Objects that were already applied are not rolled back. */
   readonly signal?: AbortSignal | undefined;
 }
 
 export type DeployEvent =
-  | { readonly type: "note" | "progress" | "error"; readonly text: string }
+  | {
+      readonly type: "note" | "progress" | "error";
+      readonly text: string;
+      /** True for an error that follows from a failed Job, which a trial reports too. */
+      readonly isFailedJob?: true;
+    }
   | {
       readonly type: "object";
       readonly object: ObjectRef;

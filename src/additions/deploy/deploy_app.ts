@@ -2,10 +2,12 @@
 import { type ApplyBundleOptions, type ApplyResult, applyBundle, requireApproved } from "./apply.ts";
 import { ServiceBuildFailed } from "./builds/build_services.ts";
 import type { Bundle } from "./bundle.ts";
-import type { DeployContext } from "./context.ts";
-import { refOf } from "./manifest.ts";
+import type { DeployContext, DeployEvent } from "./context.ts";
+import { isStopped } from "./execute/stopped.ts";
+import { keyOf, type ObjectRef, refOf } from "./manifest.ts";
 import { deploymentIdOf } from "./plan/comparison.ts";
 import { checkBundle, type Preview, preview } from "./preview.ts";
+import { readWorkloads } from "./readiness/workloads.ts";
 import { type ReleaseOrigin, recordFailedBuild } from "./releases/recorder.ts";
 import type { Conclusion, TrialRequest } from "./trial/conclusion.ts";
 
@@ -44,14 +46,51 @@ export async function deployApp(context: DeployContext, app: App): Promise<Deplo
   if (app.review !== undefined || app.build !== undefined) await plan(context, app);
   const { bundle, options } = await build(context, app);
   const trial = prepareTrial(app, bundle);
+  const applied: ObjectEvent[] = [];
+  const report: DeployContext["report"] = (event) => {
+    if (event.type === "object") applied.push(event);
+    // The trial's conclusion is the error then, and has the Job's last output too.
+    const isRepeated = event.type === "error" && event.isFailedJob && app.trial !== undefined;
+    return context.report(isRepeated ? { type: "progress", text: event.text } : event);
+  };
   try {
     const apply = (signal = context.signal) =>
-      applyBundle({ ...context, signal }, bundle, { ...options, onRelease: trial.start });
+      applyBundle({ ...context, report, signal }, bundle, { ...options, onRelease: trial.start });
     const result = await (app.attach?.(apply) ?? apply());
-    return { ...result, bundle, conclusion: await trial.conclude(result) };
+    return {
+      ...result,
+      bundle,
+      conclusion: await withUnreplaced(context, await trial.conclude(result), result, applied),
+    };
   } finally {
     trial.detach();
   }
+}
+
+type ObjectEvent = Extract<DeployEvent, { readonly type: "object" }>;
+
+/** Says what runs after an incomplete apply that was not rolled back. */
+async function withUnreplaced(
+  { api, clock }: DeployContext,
+  conclusion: Conclusion | undefined,
+  { isComplete, preview }: ApplyResult,
+  applied: readonly ObjectEvent[],
+): Promise<Conclusion | undefined> {
+  if (isComplete || conclusion?.outcome !== "failed" || conclusion.rolledBackTo !== undefined) return conclusion;
+  const isService = ({ apiVersion }: ObjectRef) => apiVersion === "apps/v1";
+  const skipped = preview.changes.flatMap(({ object, action }) =>
+    isService(object) &&
+    /^(change|unchanged)$/.test(action) &&
+    !applied.some((one) => keyOf(one.object) === keyOf(object))
+      ? object
+      : [],
+  );
+  const live = await readWorkloads(api, skipped, clock.now()).catch(() => []);
+  const unreplaced = live.flatMap(({ ref, object }) => (isStopped(object) ? [] : ref.name));
+  // If no service has the new version, the reason against a rollback would suggest that one does.
+  const isOnlyPrevious =
+    unreplaced.length > 0 && applied.every(({ object, action }) => !isService(object) || action === "unchanged");
+  return { ...conclusion, unreplaced, ...(isOnlyPrevious && { noRollbackReason: undefined }) };
 }
 
 async function plan(context: DeployContext, { bundle, options, review }: App): Promise<void> {

@@ -79,7 +79,10 @@ export function sourceDetails(source: Source, nowMs: number): string {
   const driftLines = status.drift.flatMap(({ object, isMissing, fields, override }) =>
     override ? [] : `${objectText(object, namespace)}: ${isMissing ? "missing" : fields.join(", ")}`,
   );
-  const revertHint = driftLines.length === 0 ? [] : [`To revert it, run: wherry source sync ${name}`];
+  const remedy = applied?.error
+    ? "The commit was not applied completely. Fix its error first"
+    : `To revert it, run: wherry source sync ${name}`;
+  const revertHint = driftLines.length === 0 ? [] : [remedy];
   const history = (status.history ?? []).map(
     ({ commit, at, isOk }) =>
       `${shortCommit(commit)} ${commit.subject} (${isOk ? "applied" : "failed"} ${ago(at, nowMs)})`,

@@ -5,7 +5,7 @@ import { dependenciesOf } from "../plan/usage.ts";
 import { readinessOf } from "../readiness/judge.ts";
 import { isComposeWorkloadKind } from "../record/workloads.ts";
 import { waitForObject } from "../wait.ts";
-import { awaitOutcome, type Workload, workloadOutcome } from "./outcome.ts";
+import { awaitOutcome, judgeWorkload, type Workload, workloadOutcome } from "./outcome.ts";
 
 export interface UnmetDependency {
   /** The name of the service that failed. */
@@ -15,6 +15,7 @@ export interface UnmetDependency {
    * (default: "failed").
    */
   readonly problem?: string;
+  readonly isFailedJob?: true;
 }
 
 /**
@@ -100,5 +101,8 @@ async function waitForCondition(
     },
   );
   if (!isSettled) return timeoutResult(needsCompletion ? "complete" : "healthy");
-  return isFailed ? { failedService: name } : "met";
+  if (!isFailed) return "met";
+  const exitCode = (await judgeWorkload(context, dependency))?.failure?.exitCode;
+  if (exitCode === undefined || dependency.kind.kind !== "Job") return { failedService: name };
+  return { failedService: name, problem: `failed with exit code ${exitCode}`, isFailedJob: true };
 }

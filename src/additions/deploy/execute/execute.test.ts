@@ -310,10 +310,7 @@ test("a one-shot service runs after the old writer has stopped, which comes back
     expect(await deployAndListStarts(version("three", "1"))).toEqual([false, "migrate", "two"]);
     // The migration succeeds, but the new version cannot follow it.
     const depends_on = { ...dependsOnMigration.depends_on, broken: { condition: "service_completed_successfully" } };
-    expect(await deployAndListStarts(version("four", "0", { depends_on }))).toEqual([false, "migrate"]);
-    expect(cluster.events).toContain(
-      "db stays stopped, because migrate has run on its data. To start it, deploy again",
-    );
+    expect(await deployAndListStarts(version("four", "0", { depends_on }))).toEqual([false, "migrate", "two"]);
     expect(await deployAndListStarts(version("four", "0"))).toEqual([true, "migrate", "four"]);
     expect(cluster.maxConcurrentWriters()).toBe(1);
   });

@@ -64,6 +64,15 @@ export function execute(
   return new Execution(context, checked, options).run();
 }
 
+class DependencyError extends Error {
+  readonly unmet: UnmetDependency;
+
+  constructor(unmet: UnmetDependency) {
+    super(`${unmet.failedService} has failed`);
+    this.unmet = unmet;
+  }
+}
+
 class Execution {
   readonly #context: DeployContext;
   readonly #checkedPlan: CheckedPlan;
@@ -78,6 +87,7 @@ class Execution {
   readonly #failedManifests: Manifest[] = [];
   /** The services that have failed or were not applied, each with the cause. */
   readonly #failedServices = new Map<string, UnmetDependency>();
+  readonly #reportedCauses = new Set<string>();
   /**
    * The first object that could not be deleted. Once this is set, no new pods are created, because the leftover object
    * might write to their volumes or bypass their access restrictions.
@@ -95,7 +105,12 @@ class Execution {
     this.#oldWriters = new OldWriters(context, checked, (one) => this.#appliedUids.has(keyOf(refOf(one))));
   }
 
-  async run(): Promise<DeploymentRecord | undefined> {
+  run(): Promise<DeploymentRecord | undefined> {
+    const stopListening = this.#context.onInterrupt?.(() => this.#oldWriters.interruptionNotes());
+    return this.#runPlan().finally(stopListening);
+  }
+
+  async #runPlan(): Promise<DeploymentRecord | undefined> {
     const { plan, observed, isNoOp } = this.#checkedPlan;
     const pulls = plan.steps.filter((step) => step.type === "pull");
     const credentialSteps = plan.steps.filter((step) => step.type === "apply" && isNeededToPull(step.manifest, pulls));
@@ -150,6 +165,10 @@ class Execution {
       const { name, object } = targetOf(step);
       if (podTemplateOf(object) !== undefined && !this.#failedServices.has(name))
         this.#failedServices.set(name, { failedService: name });
+      if (error instanceof DependencyError) {
+        await this.#reportUnmet(targetOf(step), error);
+        return false;
+      }
       for (const text of failureTexts(targetOf(step), error)) {
         const message =
           step.type === "pull" ? `${text.replace(/\.\s*$/, "")}. The running version was left alone` : text;
@@ -157,6 +176,17 @@ class Execution {
       }
       return false;
     }
+  }
+
+  /** Reports one error for each cause. A scheduled command follows its service, so it needs no line of its own. */
+  async #reportUnmet({ kind, name, namespace }: Target, { unmet }: DependencyError): Promise<void> {
+    const { failedService, problem = "failed", isFailedJob } = unmet;
+    const text = `${name} was not applied because ${failedService} ${problem}`;
+    if (!this.#reportedCauses.has(failedService)) {
+      this.#reportedCauses.add(failedService);
+      const hint = `For details, run: wherry why ${failedService} -n ${namespace}`;
+      await this.#context.report({ type: "error", text: `${text}. ${hint}`, ...(isFailedJob && { isFailedJob }) });
+    } else if (kind.kind !== "CronJob") await this.#context.report({ type: "progress", text });
   }
 
   async #havePrerequisitesSucceeded({ after = [] }: StepOf<"delete">): Promise<boolean> {
@@ -262,7 +292,7 @@ class Execution {
   }
 
   async #awaitDependencies(manifest: Manifest): Promise<void> {
-    const { name, namespace } = manifest;
+    const { name } = manifest;
     const dependencyResult = await waitForDependencies(
       this.#context,
       manifest,
@@ -273,9 +303,7 @@ class Execution {
     if (dependencyResult === "met") return;
     // Mark the dependency as failed too, so that its other dependents do not wait for it again.
     for (const service of [name, dependencyResult.failedService]) this.#failedServices.set(service, dependencyResult);
-    throw new Error(
-      `${name} was not applied because ${dependencyResult.failedService} ${dependencyResult.problem ?? "failed"}. For details, run: wherry why ${dependencyResult.failedService} -n ${namespace}`,
-    );
+    throw new DependencyError(dependencyResult);
   }
 
   /**

@@ -2,9 +2,12 @@
  * Keeps a one-shot service, such as a migration, away from the old version of the services that write to its volumes.
  * Docker Compose stops every changed service before it starts any. Here only these writers stop early.
  */
-import { resourcePath } from "../../../client/rest/api_connection.ts";
-import { findObject } from "../../../client/rest/object.ts";
-import { lastImagesAnnotation, stoppedByDeploy } from "../../../wherry_api/deploy/compose_label.ts";
+import { describeError } from "../../../env/log.ts";
+import {
+  lastImagesAnnotation,
+  stoppedByDeploy,
+  stoppedForAnnotation,
+} from "../../../wherry_api/deploy/compose_label.ts";
 import type { DeployContext } from "../context.ts";
 import { type CheckedPlan, type Decision, liveObject } from "../dry_run.ts";
 import type { Manifest } from "../manifest.ts";
@@ -13,9 +16,9 @@ import type { LiveObject } from "../plan/plan.ts";
 import { mountsOfWorkload, overlapsData } from "../record/services.ts";
 import { isActive, isKind } from "../record/workloads.ts";
 import { waitForObject } from "../wait.ts";
-import { hasJobFailed } from "../workload_status.ts";
+import { resumeAfterSteps } from "./resume.ts";
 import { patchWorkload } from "./run_steps.ts";
-import { isFinished, startPatch, stopPatch } from "./stopped.ts";
+import { isFinished, stepsThatStopped, stopPatch } from "./stopped.ts";
 import { stopTimeoutMs } from "./writers.ts";
 
 export class OldWriters {
@@ -24,8 +27,8 @@ export class OldWriters {
   readonly #decisions: ReadonlyMap<Manifest, Decision>;
   /** Whether the workload's new version has been applied. */
   readonly #isApplied: (workload: Manifest) => boolean;
-  /** The workloads that were stopped, each with the one-shot services that it was stopped for. */
-  readonly #stopped = new Map<Manifest, Manifest[]>();
+  /** The workloads that were stopped, each with the one-shot services that it was stopped for, as KIND/NAME. */
+  readonly #stopped = new Map<Manifest, readonly string[]>();
 
   constructor(context: DeployContext, checked: CheckedPlan, isApplied: (workload: Manifest) => boolean) {
     this.#context = context;
@@ -45,12 +48,11 @@ export class OldWriters {
     const writers = [...this.#decisions].flatMap(([manifest, { replacesPods }]) => {
       const old = { ...manifest, object: liveObject(observed, manifest) ?? {} };
       const writes = mountsOfWorkload(old).some((one) => one.isWritable && mounts.some((at) => overlapsData(at, one)));
-      return manifest !== workload && replacesPods && writes && isActive(old) ? [{ manifest, old }] : [];
+      const isMeantToRun = isActive(old) || stepsThatStopped(old.object).length > 0;
+      return manifest !== workload && replacesPods && writes && isMeantToRun ? [{ manifest, old }] : [];
     });
-    for (const { manifest, old } of writers.filter((one) => !this.#isApplied(one.manifest))) {
-      if (!this.#stopped.has(manifest)) await this.#stop(old, workload);
-      this.#stopped.set(manifest, [...(this.#stopped.get(manifest) ?? []), workload]);
-    }
+    for (const { manifest, old } of writers.filter((one) => !this.#isApplied(one.manifest)))
+      await this.#stop(manifest, old, workload);
     for (const pod of writers.flatMap(({ old }) => podsOwnedBy(observed, old.object))) {
       const isGone = await waitForObject(
         this.#context,
@@ -65,37 +67,43 @@ export class OldWriters {
     }
   }
 
-  async #stop(old: LiveObject, oneShot: Manifest): Promise<void> {
+  async #stop(writer: Manifest, old: LiveObject, oneShot: Manifest): Promise<void> {
     const text = `stopping ${old.name} before ${oneShot.name} uses its data`;
-    await this.#context.report({ type: "progress", text });
+    if (!this.#stopped.has(writer) && isActive(old)) await this.#context.report({ type: "progress", text });
+    const earlier = this.#stopped.get(writer) ?? stepsThatStopped(old.object);
+    const steps = [...new Set([...earlier, `${oneShot.kind.kind}/${oneShot.name}`])];
     const patch = stopPatch(old.object);
     // Without the images of an earlier `stop`, this does not count as a user's stop (releases/stops.ts).
-    const annotations = { ...patch?.metadata?.annotations, [lastImagesAnnotation]: stoppedByDeploy };
+    const marks = { [lastImagesAnnotation]: stoppedByDeploy, [stoppedForAnnotation]: steps.join() };
+    const annotations = { ...patch?.metadata?.annotations, ...marks };
     await patchWorkload(this.#context, old, { ...patch, metadata: { annotations } });
+    this.#stopped.set(writer, steps);
   }
 
-  /**
-   * Starts the old version of each stopped service whose new version was not applied. It stays stopped if a one-shot
-   * service is still using its data, or has converted the data for the new version.
-   */
+  /** What a user who interrupts the deploy now must know. */
+  interruptionNotes(): string[] {
+    return [...this.#stopped].flatMap(([writer, steps]) => {
+      const names = steps.map((step) => step.replace(/.*\//, "")).join(" and ");
+      return this.#isApplied(writer)
+        ? []
+        : `${writer.name} is stopped while ${names} uses its data. The server starts the previous version of ${writer.name} again when that has ended. To get the new version, deploy again`;
+    });
+  }
+
+  /** Starts the old version of each service that this deploy or an earlier one has stopped, and that is not replaced. */
   async resumeUnreplaced(): Promise<void> {
-    const { api, report } = this.#context;
-    const read = ({ kind, namespace, name }: Manifest) => findObject(api, resourcePath(kind, namespace, name));
-    for (const [writer, oneShots] of this.#stopped) {
-      if (this.#isApplied(writer)) continue;
-      let obstacle: string | undefined;
-      for (const oneShot of oneShots.filter(this.#isApplied)) {
-        const live = (await read(oneShot)) ?? {};
-        if (hasJobFailed(live) || (isFinished(live) && this.#decisions.get(oneShot)?.isRerun)) continue;
-        obstacle = `${oneShot.name} ${isFinished(live) ? "has run on its data" : "may still be using its data"}`;
-      }
-      const stopped = obstacle === undefined ? await read(writer) : undefined;
-      if (stopped !== undefined) await patchWorkload(this.#context, writer, startPatch(stopped));
-      await report(
-        obstacle === undefined
-          ? { type: "progress", text: `starting the previous version of ${writer.name} again` }
-          : { type: "error", text: `${writer.name} stays stopped, because ${obstacle}. To start it, deploy again` },
+    for (const writer of this.#decisions.keys()) {
+      const wasStopped = stepsThatStopped(liveObject(this.#checked.observed, writer) ?? {}).length > 0;
+      if (this.#isApplied(writer) || !(wasStopped || this.#stopped.has(writer))) continue;
+      const text = await resumeAfterSteps(this.#context, writer).then(
+        (step) =>
+          step && `${writer.name} stays stopped until ${step} has ended. Its previous version then starts again`,
+        (error: unknown) => {
+          this.#context.signal?.throwIfAborted();
+          return `${writer.name} has not been started again yet: ${describeError(error)}`;
+        },
       );
+      if (text !== undefined) await this.#context.report({ type: "error", text });
     }
   }
 }

@@ -4,7 +4,12 @@
  */
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { fieldOf } from "../../../lib/record.ts";
-import { stoppedKey } from "../../../wherry_api/deploy/compose_label.ts";
+import {
+  lastImagesAnnotation,
+  stoppedByDeploy,
+  stoppedForAnnotation,
+  stoppedKey,
+} from "../../../wherry_api/deploy/compose_label.ts";
 import type { FieldChange } from "../field_diff.ts";
 import { lastApplied } from "../patch/last_applied.ts";
 import { hasJobFailed, isConditionTrue } from "../workload_status.ts";
@@ -28,11 +33,30 @@ export function isFinished(object: AnyObject): boolean {
   return /^(Succeeded|Failed)$/.test(phase) || isConditionTrue(object, "Complete") || hasJobFailed(object);
 }
 
+/** The one-shot services that a deploy has stopped the workload for. Empty if it runs, or if a user has stopped it. */
+export function stepsThatStopped(workload: AnyObject): string[] {
+  const annotations = workload.metadata?.annotations ?? {};
+  const isByDeploy = isStopped(workload) && annotations[lastImagesAnnotation] === stoppedByDeploy;
+  return (isByDeploy && annotations[stoppedForAnnotation]?.split(",")) || [];
+}
+
+interface StartPatch {
+  readonly metadata?: { readonly annotations: Readonly<Record<string, null>> };
+  readonly spec?: unknown;
+}
+
+/** Makes a patch that starts the workload also remove a deploy's marks, so that a later stop is not taken for its. */
+function withoutDeployMarks(live: AnyObject, patch: StartPatch): StartPatch {
+  if (live.metadata?.annotations?.[stoppedForAnnotation] === undefined) return patch;
+  const marks = { [stoppedForAnnotation]: null, [lastImagesAnnotation]: null };
+  return { ...patch, metadata: { annotations: { ...patch.metadata?.annotations, ...marks } } };
+}
+
 const canSuspend = ({ kind }: AnyObject) => kind === "Job" || kind === "CronJob";
 
 export interface ResumeChange {
   /** A strategic merge patch. */
-  readonly patch: unknown;
+  readonly patch: StartPatch;
   /** The change to show in the deploy preview. */
   readonly field: FieldChange;
 }
@@ -42,6 +66,11 @@ export interface ResumeChange {
  * does not restore the replica count, so use it together with re-applying the manifest.
  */
 export function resumeChangeFor(live: AnyObject): ResumeChange | undefined {
+  const change = undoStop(live);
+  return change && { ...change, patch: withoutDeployMarks(live, change.patch) };
+}
+
+function undoStop(live: AnyObject): ResumeChange | undefined {
   if (canSuspend(live) && fieldThatStopsWorkload(live) === "suspend")
     return { patch: { spec: { suspend: false } }, field: { path: "spec.suspend", before: "true", after: "false" } };
   if (fieldThatStopsWorkload(live) === "nodeSelector")
@@ -79,5 +108,5 @@ export function startPatch(live: AnyObject): unknown {
     live.metadata?.annotations?.[stoppedKey] ?? fieldOf(lastApplied(live), "spec", "replicas") ?? 1,
   );
   if (!isStopped(live) || !(replicas > 0)) return undefined;
-  return { metadata: { annotations: { [stoppedKey]: null } }, spec: { replicas } };
+  return withoutDeployMarks(live, { metadata: { annotations: { [stoppedKey]: null } }, spec: { replicas } });
 }

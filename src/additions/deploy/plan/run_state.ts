@@ -6,7 +6,7 @@
 import { storagePathsOverlap } from "../../../kinds/core/pod/writable_data.ts";
 import { fieldOf, listAt } from "../../../lib/record.ts";
 import { objectName } from "../../compose/names.ts";
-import { isFinished, isStopped, startPatch, stopPatch } from "../execute/stopped.ts";
+import { isFinished, isStopped, startPatch, stepsThatStopped, stopPatch } from "../execute/stopped.ts";
 import { keyOf } from "../manifest.ts";
 import { lastApplied } from "../patch/last_applied.ts";
 import { isActive, isKind, isServiceOf, targetKey } from "../record/workloads.ts";
@@ -86,7 +86,9 @@ export function planRunState(observed: ClusterSnapshot, request: RunRequest): Ru
   // shutting down.
   const mayHaveRunningPods = (one: LiveObject) =>
     stopPatch(one.object) !== undefined || podsOf(one).some((pod) => !isFinished(pod.object));
-  const workloadsToStop = mustStop ? selectedWorkloads.filter(mayHaveRunningPods) : [];
+  // A service that a deploy has stopped would start again by itself.
+  const mayRun = (one: LiveObject) => mayHaveRunningPods(one) || stepsThatStopped(one.object).length > 0;
+  const workloadsToStop = mustStop ? selectedWorkloads.filter(mayRun) : [];
   const workloadsToStart =
     action === "stop" ? [] : selectedWorkloads.filter((one) => canResume(one) || replacesPods(one));
   // Do not wait for a service that the Compose file scales to zero, because it never gets pods.

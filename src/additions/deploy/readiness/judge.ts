@@ -148,7 +148,12 @@ function failureOf(
   nowMs: number,
 ): Failure | undefined {
   if (health?.state === "failed" || hasJobFailed(object))
-    return { type: "final", message: health?.reason ?? "it has failed", atMs: nowMs };
+    return {
+      type: "final",
+      message: health?.reason ?? "it has failed",
+      ...lastFailedRun(object, currentPods),
+      atMs: nowMs,
+    };
   if (ref.kind === "Deployment" && currentPods.some(hasCompleted) && isServer(object)) {
     const message = 'it has a port, but has exited with 0. If it is a one-shot step, set restart: "no"';
     return { type: "exited", exitCode: 0, message, atMs: nowMs };
@@ -163,6 +168,19 @@ function failureOf(
   return health !== undefined && hasProblem(health.state) && (isStuck || lacksPods)
     ? { type: "broken", message: health.reason ?? "", atMs: nowMs }
     : undefined;
+}
+
+/** The status of a Job that has used up its attempts does not say how they ended. */
+function lastFailedRun(job: LiveWorkload["object"], pods: readonly Observed<Pod>[]) {
+  if (!listAt(job, "status", "conditions").some((one) => fieldOf(one, "reason") === "BackoffLimitExceeded")) return {};
+  const exits = pods.flatMap(containerStatusesOf).flatMap((status) => lastTermination(status) ?? []);
+  const last = exits
+    .filter(({ exitCode }) => exitCode)
+    .toSorted((a, b) => (timeMs(b.finishedAt) ?? 0) - (timeMs(a.finishedAt) ?? 0))[0];
+  if (last === undefined) return {};
+  const { exitCode, reason } = last;
+  const cause = reason === "OOMKilled" ? ", because it ran out of memory" : "";
+  return { exitCode, message: `it failed with exit code ${exitCode}${cause}` };
 }
 
 const isServer = (object: LiveWorkload["object"]) =>

@@ -53,3 +53,67 @@ scenario(
     expect(await newStarts()).not.toContain("migrate");
   },
 );
+
+const migrating = (LEVEL: string, step: string) => {
+  const volumes = ["./data:/data"];
+  const depends_on = { migrate: { condition: "service_completed_successfully" } };
+  return composeFile(
+    service("migrate", { volumes, restart: "no", command: `sim ${step}` }),
+    service("web", { volumes, depends_on, environment: { PROJECT: "shop", SERVICE: "web", LEVEL } }),
+  );
+};
+
+async function killDuringMigration(shop: Shop, command: string, exitCode: number) {
+  const { cluster } = shop;
+  await cluster.writeProjectFiles(projectDir, migrating("1", "exit 0"));
+  await shop.mustRun(command);
+  await cluster.writeProjectFiles(projectDir, migrating("2", `sleep 60000 exit ${exitCode}`));
+  await cluster.wherry(projectDir, command.split(" "), 15_000);
+}
+
+for (const command of ["deploy", "compose up -d"])
+  for (const exitCode of [0, 1])
+    scenario(
+      `if ${command} is killed, the stopped service starts after its step has exited with ${exitCode}`,
+      async (shop, cluster) => {
+        await killDuringMigration(shop, command, exitCode);
+        if (exitCode === 1) await cluster.restartServer();
+        await cluster.sleep(30_000);
+        expect(await shop.levelEnvByService()).toEqual({});
+        await cluster.sleep(60_000);
+        expect(await shop.levelEnvByService()).toEqual({ web: "1" });
+        expect(await shop.mustRun("get deployment web -n shop -o yaml")).not.toContain("stopped-for");
+      },
+    );
+
+scenario("a service that its owner stops after a killed deploy stays stopped", async (shop, cluster) => {
+  await killDuringMigration(shop, "deploy", 0);
+  await shop.mustRun("compose stop web");
+  await cluster.sleep(150_000);
+  expect(await shop.levelEnvByService()).toEqual({});
+});
+
+scenario("a deploy whose step fails after a killed deploy prints one error, and what runs", async (shop, cluster) => {
+  await killDuringMigration(shop, "deploy", 0);
+  await cluster.writeProjectFiles(projectDir, migrating("3", "print no-such-table exit 3"));
+  const { stderr } = await shop.run("deploy");
+  expect(stderr.match(/^error: /gm), stderr).toHaveLength(1);
+  expect(stderr).toMatch(
+    /error: .*exit code 3\nLast log lines:\n +no-such-table\nThe previous version of web runs now/,
+  );
+  await cluster.sleep(5000);
+  expect(await shop.levelEnvByService()).toEqual({ web: "1" });
+});
+
+scenario("a source does not suggest a sync against the drift that a failed step has left", async (shop, cluster) => {
+  const version = (level: string, step: string) => ({
+    "compose.yaml": `${migrating(level, step)["compose.yaml"].replaceAll("./data:", "data:")}\nvolumes: {data: {}}`,
+  });
+  await shop.mustRun(`source add ${await cluster.push("shop", version("1", "exit 0"))}`);
+  await cluster.push("shop", version("2", "exit 3"));
+  await shop.run("source sync shop");
+  await cluster.sleep(100_000);
+  const shown = await shop.mustRun("source show shop");
+  expect(shown).toMatch(/exit code 3.*Fix its error first/s);
+  expect(shown).not.toContain("To revert it");
+});

@@ -184,7 +184,7 @@ for (const command of ["deploy", "compose up -d"])
 
 for (const isNewMigration of [false, true])
   scenario(
-    `a deploy that is killed during ${isNewMigration ? "a new migration leaves the app down, not stopped" : "a repeated migration is rolled back"}`,
+    `a deploy that is killed during ${isNewMigration ? "a new migration leaves the app down only until that has ended" : "a repeated migration is rolled back"}`,
     async (shop, cluster) => {
       const write = (LEVEL: string, step: string) => {
         const volumes = ["./data:/data"];
@@ -200,12 +200,11 @@ for (const isNewMigration of [false, true])
       await cluster.sleep(70_000);
       await write("2", isNewMigration ? "two" : "one");
       await cluster.wherry(projectDir, ["deploy"], 20_000);
+      expect((await shop.run("why web -n shop")).stdout).toMatch(/deploy has stopped it.*repeat it/is);
       await cluster.sleep(150_000);
       const { code, stdout } = await shop.run("status");
-      expect([code, await shop.levelEnvByService()], stdout).toEqual(isNewMigration ? [1, {}] : [0, { web: "1" }]);
+      expect([code, await shop.levelEnvByService()], stdout).toEqual([isNewMigration ? 1 : 0, { web: "1" }]);
       expect(stdout).toMatch(/release 2 of shop has failed/);
-      if (isNewMigration)
-        expect((await shop.run("why web -n shop")).stdout).toMatch(/deploy has stopped it.*repeat it/is);
     },
   );
 

@@ -1,0 +1,71 @@
+/** Starts the services that a deploy has stopped for a one-shot step (one_shots.ts), and has not replaced. */
+import { resourcePath } from "../../../client/rest/api_connection.ts";
+import { findObject } from "../../../client/rest/object.ts";
+import { sleep } from "../../../env/clock.ts";
+import { objectName } from "../../compose/names.ts";
+import type { DeployContext } from "../context.ts";
+import type { Target } from "../manifest.ts";
+import type { LiveObject } from "../plan/plan.ts";
+import { readinessOf } from "../readiness/judge.ts";
+import { readWorkloads } from "../readiness/workloads.ts";
+import type { DeploymentId } from "../record/record.ts";
+import { isKind, projectOf } from "../record/workloads.ts";
+import { listWorkloads } from "../releases/pods.ts";
+import { waitUntilUnlocked, withLock } from "./lock.ts";
+import { patchWorkload } from "./run_steps.ts";
+import { startPatch, stepsThatStopped } from "./stopped.ts";
+import { waitForOldVolumeWriters } from "./writers.ts";
+
+const pollMs = 3000;
+
+/** Returns the name of a step that the service was stopped for, and that may still use its data. */
+async function findRunningStep({ api, clock }: DeployContext, { namespace, object }: LiveObject) {
+  const refs = stepsThatStopped(object).map((step) => {
+    const [kind = "", name = ""] = step.split("/");
+    return { apiVersion: kind.endsWith("Job") ? "batch/v1" : "apps/v1", kind, namespace, name };
+  });
+  return (await readWorkloads(api, refs, clock.now())).find((step) => {
+    const { stage, failure } = readinessOf(step, clock.now());
+    return stage !== "completed" && stage !== "idle" && failure?.type !== "final";
+  })?.ref.name;
+}
+
+/**
+ * Starts the service if a deploy has stopped it and its steps have ended. Otherwise returns the step that is still
+ * running, if any. The caller must hold the deploy lock.
+ */
+export async function resumeAfterSteps(context: DeployContext, target: Target): Promise<string | undefined> {
+  const { kind, namespace, name } = target;
+  const found = await findObject(context.api, resourcePath(kind, namespace, name));
+  if (found === undefined || stepsThatStopped(found).length === 0) return undefined;
+  const live = { kind, namespace, name, object: { ...found, kind: kind.kind } };
+  const step = await findRunningStep(context, live);
+  if (step !== undefined) return step;
+  // The pod of a step that was stopped or deleted may still be shutting down.
+  await waitForOldVolumeWriters(context, live, live.object);
+  await patchWorkload(context, live, startPatch(live.object));
+  await context.report({ type: "progress", text: `starting the previous version of ${name} again` });
+  return undefined;
+}
+
+/** Waits for the app's deploy to end or die, and resolves when none of its services is left stopped for a step. */
+export async function resumeAbandoned(context: DeployContext, id: DeploymentId): Promise<void> {
+  await waitUntilUnlocked(context, id);
+  for (; ; await sleep(context.clock, pollMs, context.signal)) {
+    context.signal?.throwIfAborted();
+    const stopped = (await listWorkloads(context.api, id.namespace)).objects.filter(
+      (one) =>
+        // A ReplicaSet has a copy of its Deployment's annotations.
+        !isKind(one, "ReplicaSet") &&
+        stepsThatStopped(one.object).length > 0 &&
+        objectName(projectOf(one) ?? "") === objectName(id.name),
+    );
+    if (stopped.length === 0) return;
+    const steps = await Promise.all(stopped.map((one) => findRunningStep(context, one)));
+    if (!steps.includes(undefined)) continue;
+    const resume = async (locked: DeployContext) => {
+      for (const one of stopped) await resumeAfterSteps(locked, one);
+    };
+    await withLock(context, id, resume, { takesOver: false });
+  }
+}
