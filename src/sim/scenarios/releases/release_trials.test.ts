@@ -203,7 +203,7 @@ for (const isNewMigration of [false, true])
       expect((await shop.run("why web -n shop")).stdout).toMatch(/deploy has stopped it.*repeat it/is);
       await cluster.sleep(150_000);
       const { code, stdout } = await shop.run("status");
-      expect([code, await shop.levelEnvByService()], stdout).toEqual([isNewMigration ? 1 : 0, { web: "1" }]);
+      expect([code, await shop.levelEnvByService()], stdout).toEqual([0, { web: "1" }]);
       expect(stdout).toMatch(/release 2 of shop has failed/);
     },
   );
