@@ -26,7 +26,7 @@ export const stoppedKey = "compose.wherry.io/stopped";
 export const lastImagesAnnotation = "compose.wherry.io/last-images";
 /** Marks a service that a deploy has stopped only until it has been replaced. */
 export const stoppedByDeploy = "deploy";
-/** The annotation on such a service that lists the one-shot services that it was stopped for, as KIND/NAME,KIND/NAME. */
+/** The annotation on such a service that lists the one-shot services that it was stopped for, as KIND/NAME. */
 export const stoppedForAnnotation = "compose.wherry.io/stopped-for";
 
 /** Whether a deploy has stopped the service and not replaced it. It is then down, not stopped on purpose. */

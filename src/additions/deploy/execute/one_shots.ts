@@ -90,7 +90,7 @@ export class OldWriters {
     });
   }
 
-  /** Starts the old version of each service that this deploy or an earlier one has stopped, and that is not replaced. */
+  /** Starts the old version of each unreplaced service that this deploy or an earlier one has stopped. */
   async resumeUnreplaced(): Promise<void> {
     for (const writer of this.#decisions.keys()) {
       const wasStopped = stepsThatStopped(liveObject(this.#checked.observed, writer) ?? {}).length > 0;
