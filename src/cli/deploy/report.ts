@@ -15,22 +15,25 @@ export interface DeployedApp {
   readonly variables?: Readonly<Record<string, string>> | undefined;
 }
 
-/** Prints what the console's preview shows: the changed lines, each service's outcome, and then the objects. */
+/**
+ * Prints what the console's preview shows. Standard output gets only the objects, because scripts read it. Changed
+ * lines appear only on a terminal, because they can hold secrets that must stay out of a CI log.
+ */
 export async function printChanges(cli: Cli, preview: Preview, { showsFields = false } = {}): Promise<void> {
   const { notes, edits = [], services = [], changes } = preview;
   for (const note of notes) await cli.warn(printableLines(`note: ${note}`));
   const sections = [
-    ...edits.map(({ path = "Settings", action, lines }) => [
+    ...(cli.terminal.outputIsTerminal ? edits : []).map(({ path = "Settings", action, lines }) => [
       `${path}: ${action}`,
       ...lines.map(({ sign, text }) => `${sign} ${text}`),
     ]),
     services.map(({ name, text }) => `${name}: ${text}`),
-    changes.map(({ object, action, fields }) => {
-      const paths = showsFields && action === "change" ? fields.map(({ path }) => `\n  ${path}`) : [];
-      return `${object.kind} ${object.name}: ${action}${paths.join("")}`;
-    }),
   ];
-  await cli.print(printableLines(sections.flatMap((lines) => lines.join("\n") || []).join("\n\n")));
+  for (const lines of sections) if (lines.length > 0) await cli.warn(printableLines(`${lines.join("\n")}\n`));
+  for (const { object, action, fields } of changes) {
+    const paths = showsFields && action === "change" ? fields.map(({ path }) => `\n  ${path}`) : [];
+    await cli.print(printableLines(`${object.kind} ${object.name}: ${action}${paths.join("")}`));
+  }
 }
 
 /** Throws if the release has failed, whether or not it was rolled back. */

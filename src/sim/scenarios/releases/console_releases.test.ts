@@ -81,9 +81,11 @@ scenario("a preview says what happens to each service, and a dry run says the sa
   const moved = { "compose.yaml": second["compose.yaml"].replace("./db:", "./other:") };
   expect((await outcomesOf(moved)).db).toBe("restarts; may not keep its data");
   await cluster.writeProjectFiles(projectDir, second);
-  const output = await shop.mustRun("deploy --name shop --dry-run");
-  for (const line of [["compose.yaml", "changed"], ...Object.entries(expected)])
-    expect(output).toContain(`${line.join(": ")}\n`);
+  const { stdout, stderr } = await shop.run("deploy --name shop --dry-run");
+  for (const line of Object.entries(expected)) expect(stderr).toContain(`${line.join(": ")}\n`);
+  // A script gets only the objects, and no content of a file.
+  expect(stdout).toMatch(/^([A-Z]\w+ \S+: \w+\n)+$/);
+  expect(stderr).not.toContain("compose.yaml: changed");
   await shop.mustRun("compose -p shop stop cache");
   expect((await outcomesOf(first)).cache).toBe("starts");
 });
