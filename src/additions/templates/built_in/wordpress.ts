@@ -22,6 +22,8 @@ services:
       WORDPRESS_CONFIG_EXTRA: |
         define('WP_HOME', '\${SERVICE_URL_WORDPRESS:?the app needs a domain}');
         define('WP_SITEURL', WP_HOME);
+        // Behind a CDN that speaks HTTP to the server, WordPress would redirect to HTTPS forever.
+        if (strpos(WP_HOME, 'https:') === 0) $$_SERVER['HTTPS'] = 'on';
       # These apply only to the first start. Change them in WordPress afterwards.
       SITE_TITLE: \${SITE_TITLE:-My site}
       ADMIN_EMAIL: \${ADMIN_EMAIL:-}
