@@ -23,7 +23,7 @@ export async function printChanges(cli: Cli, preview: Preview, { showsFields = f
   const { notes, edits = [], services = [], changes } = preview;
   for (const note of notes) await cli.warn(printableLines(`note: ${note}`));
   const sections = [
-    ...(cli.terminal.outputIsTerminal ? edits : []).map(({ path = "Settings", action, lines }) => [
+    ...(cli.env.terminal.outputIsTerminal ? edits : []).map(({ path = "Settings", action, lines }) => [
       `${path}: ${action}`,
       ...lines.map(({ sign, text }) => `${sign} ${text}`),
     ]),
