@@ -20,6 +20,8 @@ export interface Route {
   readonly tls: TlsMode | undefined;
   /** What the labels say about HTTP requests, if anything. */
   readonly http?: "serve" | "redirect" | undefined;
+  /** How `tls` differs from what the labels ask for, and what to do. It follows the hostname in a note. */
+  readonly tlsNote?: string | undefined;
   /** Why the route cannot become an Ingress. */
   readonly unsupportedReason: string | undefined;
   /** True if the route is unsupported only because of middlewares that are known not to restrict access. */
@@ -93,14 +95,18 @@ function traefikRoutes(labels: Labels, labelsOfAllServices: readonly Labels[]): 
           each.get(`traefik.http.middlewares.${name.replace(/@docker$/, "")}.redirectscheme.scheme`) === "https",
       ),
     );
-    const tls = option("tls.certresolver") ? "auto" : isSecure || redirects ? "internal" : undefined;
+    const tls = option("tls.certresolver") ? "auto" : isSecure ? "internal" : undefined;
     const isTlsOnly = option("tls") === "true" || tls === "auto";
     const getsHttp = !isTlsOnly && (entryPoints.length === 0 || entryPoints.some((name) => /^(web|http)$/.test(name)));
     const http = redirects ? "redirect" : getsHttp ? "serve" : undefined;
+    const tlsNote =
+      redirects && tls === undefined
+        ? "is not redirected to HTTPS, because no router of the service enables TLS for it. Add a router with tls.certresolver"
+        : undefined;
     const port = Number(backendOption("server.port")) || undefined;
     const unsupportedReason = unsupportedReasons.find((text) => text !== false);
     if (unsupportedReason !== undefined || otherMiddleware === undefined)
-      return { hosts, path, port, tls, http, unsupportedReason };
+      return { hosts, path, port, tls, http, tlsNote, unsupportedReason };
     const harmlessReason = `the middleware ${otherMiddleware} is not supported`;
     return { hosts, path, port, tls, unsupportedReason: harmlessReason, isHarmless: true };
   });
@@ -128,14 +134,21 @@ function caddyRoutes(labels: Labels): Route[] {
       (hosts.length === 0 || !hosts.every(isHostname)) && `the address of ${site} is not a hostname`,
       upstream === null && `${site}.reverse_proxy is not {{upstreams PORT}}`,
     ];
-    const tls = issuer === "internal" ? "internal" : "auto";
+    // The first address decides for the whole site. Another rule would change the certificates of deployed hosts.
+    const tls = addresses.startsWith("http://") ? undefined : issuer === "internal" ? "internal" : "auto";
     const unsupportedReason = unsupportedReasons.find((text) => text !== false);
     const route: Route = { hosts, path: "/", port: Number(upstream?.[1] ?? 80), tls, unsupportedReason };
     const isPlain = (at: number) => /^http:\/\//i.test(listOf(addresses)[at] ?? "");
-    if (unsupportedReason) return [{ ...route, tls: isPlain(0) ? undefined : tls }];
-    const plain: Route = { ...route, hosts: hosts.filter((_, at) => isPlain(at)), tls: undefined, http: "serve" };
-    const secure = { ...route, hosts: hosts.filter((_, at) => !isPlain(at)) };
-    return (isPlain(0) ? [plain, secure] : [secure, plain]).filter((one) => one.hosts.length > 0);
+    const secureHosts = hosts.filter((_, at) => !isPlain(at));
+    if (unsupportedReason || secureHosts.length === hosts.length) return [route];
+    if (secureHosts.length === 0) return [{ ...route, http: "serve" }];
+    const tlsNote = `gets ${tls ? "a" : "no"} certificate, because the first address of ${site} decides for all of them. Put the http:// addresses in a site of their own (caddy_0, caddy_1)`;
+    return hosts.map((host, at) => ({
+      ...route,
+      hosts: [host],
+      http: isPlain(at) ? "serve" : undefined,
+      tlsNote: secureHosts.includes(host) === (tls === undefined) ? tlsNote : undefined,
+    }));
   });
 }
 
@@ -265,7 +278,7 @@ export const namedPortServiceName = (backend: string) => `${backend.slice(0, 52)
 
 /** Builds one Ingress for each TLS mode. If any route of a host uses TLS, all routes of that host do. */
 export function ingressesOf(
-  { labels, domains }: ConversionContext,
+  { labels, domains, note }: ConversionContext,
   service: string,
   backend: string,
   routes: readonly Route[],
@@ -273,6 +286,10 @@ export function ingressesOf(
   const entries = routes.flatMap(({ hosts, ...route }) => hosts.map((host) => ({ ...route, host })));
   const modeOf = (host: string) =>
     (["auto", "internal"] as const).find((tls) => entries.some((one) => one.host === host && one.tls === tls));
+  const tlsNotes = entries.flatMap(({ host, tls, tlsNote }) =>
+    tlsNote !== undefined && modeOf(host) === tls ? `services.${service}.labels: ${host} ${tlsNote}` : [],
+  );
+  for (const text of new Set(tlsNotes)) note(text);
   const redirectOf = (host: string) => {
     const own = entries.filter((one) => one.host === host);
     if (own.some(({ http }) => http === "redirect")) return true;

@@ -2,6 +2,7 @@
 
 import { checkAnnotation } from "../../../kinds/networking/check_annotation.ts";
 import { fieldOf, listAt } from "../../../lib/record.ts";
+import { httpsRedirectOf, undecidedHttpsHosts } from "../../../wherry_api/networking/https_redirect.ts";
 import type { ComposedObject } from "../../compose/context.ts";
 import type { DomainOptions } from "../../compose/domain.ts";
 import { entryText, parseDomainText, withService } from "../../compose/domain_text.ts";
@@ -47,7 +48,11 @@ export async function convertApp(
   return {
     ...converted,
     objects: objects.map((object) => (probe && isIngress(object) ? withProbe(object, probe) : object)),
-    notes: [...converted.notes, ...domainNotes(settings, converted, idleHosts)],
+    notes: [
+      ...converted.notes,
+      ...domainNotes(settings, converted, idleHosts),
+      ...keptHttpNotes(converted.objects, objects),
+    ],
     readsDotEnv: dotEnvReaders.length > 0,
     unusedVariables: Object.keys(variables).filter(
       (name) => variables[name] && !isInDotEnv(name) && !isUsed(project, converted, name),
@@ -86,6 +91,20 @@ function domainNotes(
   return ports.length > 0 && (isSet(settings.passwords) || isSet(settings.allowFrom))
     ? [...notes, `a password or an allow-list protects only domains, not the published ports ${ports.join(", ")}`]
     : notes;
+}
+
+/** Names the existing domains that keep serving HTTP although their labels ask for the redirect. */
+function keptHttpNotes(converted: readonly ComposedObject[], applied: readonly ComposedObject[]): string[] {
+  const keptHosts = new Set(applied.flatMap(undecidedHttpsHosts));
+  return converted.flatMap((object) =>
+    listAt(object, "spec", "rules")
+      .map((rule) => String(fieldOf(rule, "host")))
+      .filter((host) => keptHosts.has(host) && httpsRedirectOf(object.metadata.annotations, host))
+      .map(
+        (host) =>
+          `${host} keeps serving HTTP despite its redirectscheme label, because it was deployed without a redirect. To redirect it, deploy with --https-redirect, or run the command that wherry doctor shows`,
+      ),
+  );
 }
 
 const isIngress = ({ kind }: ComposedObject) => kind === "Ingress";

@@ -20,6 +20,7 @@ async function convert(settings: Partial<DeployInput>, labels: object = {}) {
       const route = {
         backend: `${fieldOf(backend, "name")}:${fieldOf(backend, "port", "number")}`,
         https: httpsRedirectOf(annotations, host),
+        tls: annotations["wherry.io/tls"],
         to: option("permanent-redirect"),
         allowed: option("allowlist-source-range"),
         certificate: fieldOf(listAt(object, "spec", "tls")[0], "secretName") ?? `${object.metadata?.name}-tls`,
@@ -76,14 +77,15 @@ const redirecting = {
   ...router("plain", { entrypoints: "web", middlewares: "up@docker" }),
 };
 const caddy = { caddy: "a.test", "caddy.reverse_proxy": "{{upstreams 80}}" };
+const earlier = { routes: [], dataSources: [], copiedMounts: [], plainHttpHosts: ["a.test"] };
 
 test.each<[string, Partial<DeployInput>, object, boolean | undefined, boolean | undefined]>([
   ["--host", { host }, {}, true, undefined],
   ["--https-redirect", { host, httpsRedirect: "on" }, {}, true, true],
-  ["--no-https-redirect", { httpsRedirect: "off" }, redirecting, false, false],
+  ["--no-https-redirect", { httpsRedirect: "off" }, { ...secure, ...redirecting }, false, false],
   ["a protected domain", { host, allowFrom: { "*": "::1" } }, {}, true, true],
-  ["Traefik's redirect", {}, { ...secure, ...redirecting }, true, true],
-  ["Traefik's redirect alone", {}, redirecting, true, true],
+  ["Traefik's redirect", {}, { ...secure, ...redirecting }, true, undefined],
+  ["Traefik's redirect alone", {}, redirecting, undefined, undefined],
   ["a Traefik router for HTTPS only", {}, secure, true, undefined],
   ["Traefik routers for both schemes", {}, { ...secure, ...router("plain", { entrypoints: "web" }) }, false, false],
   [
@@ -94,16 +96,41 @@ test.each<[string, Partial<DeployInput>, object, boolean | undefined, boolean | 
     undefined,
   ],
   ["--host for a Traefik router without TLS", { host }, router("plain", {}), true, undefined],
-  ["a Caddy site for both schemes", {}, { ...caddy, caddy: "http://a.test, https://a.test" }, false, false],
-  ["a Caddy site after one on HTTP", {}, { ...caddy, caddy: "http://b.test a.test" }, true, undefined],
-  ["a Caddy site before one on HTTPS", {}, { ...caddy, caddy: "b.test http://a.test" }, undefined, undefined],
+  ["a Caddy site for both schemes", {}, { ...caddy, caddy: "https://a.test, http://a.test" }, false, false],
+  ["a Caddy site after one on HTTP", {}, { ...caddy, caddy: "http://b.test a.test" }, undefined, undefined],
+  ["a Caddy site before one on HTTPS", {}, { ...caddy, caddy: "b.test http://a.test" }, false, false],
   ["a Caddy site", {}, caddy, true, undefined],
   ["a Caddy site on HTTP", {}, { ...caddy, caddy: "http://a.test" }, undefined, undefined],
 ])(
   "the redirect to HTTPS of %s, on a new and on an existing domain",
   async (_, settings, labels, ofNew, ofExisting) => {
-    const earlier = { routes: [], dataSources: [], copiedMounts: [], plainHttpHosts: ["a.test"] };
     const results = [await convert(settings, labels), await convert({ ...settings, earlier }, labels)];
     expect(results.map(({ routes, problem }) => problem ?? routes["a.test"]?.https)).toEqual([ofNew, ofExisting]);
+  },
+);
+
+test.each<[object, string | undefined, string, string | undefined]>([
+  [{ ...secure, ...redirecting }, "internal", "web-routes", "keeps serving HTTP"],
+  [redirecting, undefined, "web-routes", "is not redirected"],
+  [{ ...redirecting, ...router("other", { rule: "Host(`b.test`)" }) }, undefined, "web-routes", "is not redirected"],
+  [
+    { ...redirecting, ...router("plain", { rule: "Host(`b.test`)", middlewares: "up" }), ...secure },
+    "internal",
+    "web-routes-internal",
+    undefined,
+  ],
+  [{ ...caddy, caddy: "http://b.test, a.test" }, undefined, "web-routes", "gets no certificate"],
+  [{ ...caddy, caddy: "http://a.test, https://a.test" }, undefined, "web-routes", "gets no certificate"],
+  [{ ...caddy, caddy: "b.test, http://a.test" }, "auto", "web-routes", "gets a certificate"],
+  [{ ...caddy, caddy: "a.test, http://a.test" }, "auto", "web-routes", undefined],
+  [secure, "internal", "web-routes", undefined],
+])(
+  "an existing domain keeps its TLS mode and its Ingress, and a note names an unmet label: %#",
+  async (labels, tls, ingress, note) => {
+    const { routes, notes } = await convert({ earlier }, labels);
+    expect(routes["a.test"]).toMatchObject({ tls, certificate: `${ingress}-tls` });
+    expect(notes.filter((text) => text.includes("a.test"))).toEqual(
+      note ? [expect.stringContaining(`a.test ${note}`)] : [],
+    );
   },
 );

@@ -103,9 +103,8 @@ function objectsOf(
   const redirectsToHttps = (host: string) => {
     if (settings.httpsRedirect !== undefined) return settings.httpsRedirect === "on";
     // If left undecided, an Ingress with ingress-nginx's annotations would get its redirect, which loops behind a CDN.
-    return (
-      httpsRedirectOf(converted, host) ?? (plainHttpHosts.includes(host) && options.length === 0 ? undefined : true)
-    );
+    const redirects = httpsRedirectOf(converted, host) ?? true;
+    return redirects && plainHttpHosts.includes(host) && options.length === 0 ? undefined : redirects;
   };
   const httpsRedirect =
     hasTls &&
