@@ -16,7 +16,7 @@ const projectNetworkPrefix = "network.compose.wherry.io/";
 /**
  * The label prefix for a network that is external or has an explicit name, and is therefore shared by all namespaces.
  */
-const sharedNetworkPrefix = "shared-network.compose.wherry.io/";
+export const sharedNetworkPrefix = "shared-network.compose.wherry.io/";
 
 interface Network {
   /** Docker's name for the network, converted to a valid label name. */

@@ -57,15 +57,18 @@ export function withDomainSettings(
     const path = { ...listAt(target.fields, "http", "paths").find(isRecord), path: "/" };
     return [{ host: from, ingress: target.ingress, fields: { host: from, http: { paths: [path] } } }];
   });
-  for (const [flag, map] of [
-    ["--password", passwords],
-    ["--allow-from", allowFrom],
-  ] as const)
+  for (const [flag, map, value] of [
+    ["--password", passwords, "USER:PASSWORD"],
+    ["--allow-from", allowFrom, "ADDRESS"],
+  ] as const) {
+    const advice =
+      hosts.length === 0 ? choices : `To move it, add ${hosts.map((one) => `${flag} ${one}=${value}`).join(" or ")}`;
     for (const host of Object.keys(map ?? {}).filter((one) => one !== everyDomain && !hosts.includes(one)))
       if (!isInactive(host))
         throw new ComposeError(
-          `${flag} is set for ${host}, at which the app is not served. ${choices}, and remove this one with ${flag} ${host}-`,
+          `${flag} is set for ${host}, at which the app is not served. ${advice}, and remove this one with ${flag} ${host}-`,
         );
+  }
   const hasOwnSettings = (host: string) => [redirects, passwords, allowFrom].some((map) => entryOf(map, host));
   return objects.flatMap((object) => {
     if (object.kind !== "Ingress") return object;

@@ -39,6 +39,17 @@ export function routesOf(object: AnyObject): string[] {
   return fieldOf(object, "spec", "defaultBackend") ? [...routes, "*/"] : routes;
 }
 
+/** Returns the routes of an Ingress's rules, each with its backend as "SERVICE:PORT". */
+export const backendRoutesOf = (object: AnyObject): { route: string; backend: string }[] =>
+  listAt(object, "spec", "rules").flatMap((rule) =>
+    listAt(rule, "http", "paths").map((path) => {
+      const service = fieldOf(path, "backend", "service");
+      const port = fieldOf(service, "port", "number") ?? fieldOf(service, "port", "name");
+      const route = `${fieldOf(rule, "host") ?? "*"}${fieldOf(path, "path") ?? "/"}`;
+      return { route, backend: `${fieldOf(service, "name")}:${port}` };
+    }),
+  );
+
 /** Returns the hostnames of an Ingress, each once. */
 export const domainsOf = (object: AnyObject): string[] =>
   [...new Set(routesOf(object).map((route) => route.replace(/\/.*/, "")))].filter((host) => host !== "*");

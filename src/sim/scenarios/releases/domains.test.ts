@@ -64,6 +64,24 @@ scenario(
   },
 );
 
+scenario("a protected service gets no open domain unnoticed", async (shop, cluster) => {
+  await cluster.writeProjectFiles(projectDir, files);
+  await shop.mustRun(`deploy --host web=a.test --tls internal --password a.test=${login}`);
+  for (const hosts of ["web=b.test", "+b.test", "a.test- --host web=b.test"])
+    expect(await shop.run(`deploy --host ${hosts}`)).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining("--password b.test=USER:PASSWORD"),
+    });
+  expect(await shop.mustRun("deploy --host web=b.test --password a.test-")).toContain(
+    "b.test will be reachable without the password",
+  );
+  await shop.mustRun("deploy --allow-from b.test=203.0.113.0/24");
+  await shop.mustRun("deploy --host +api=api.test --redirect www.test=b.test");
+  expect((await shop.run("deploy --host +c.test")).stderr).toContain("--allow-from c.test=ADDRESS");
+  await shop.mustRun("deploy --host +c.test --allow restriction:ingress:web-routes");
+  await shop.mustRun("deploy --host +d.test");
+});
+
 scenario("a failed release keeps its new password, and the advised command repairs it", async (shop, cluster) => {
   await cluster.writeProjectFiles(projectDir, composeFile(service("web", { expose: [80], command: "sim $BAD $CODE" })));
   await shop.mustRun("deploy --host a.test --tls internal");

@@ -73,6 +73,8 @@ scenario("a template gets access to the server only if the owner agrees", async 
     "volumes: [disk:/host]\nvolumes: { disk: { driver_opts: { o: bind, device: /etc } } }": "server's /etc",
     "volumes: [db:/db]\nvolumes: { db: { external: true } }": "existing volume db",
     "secrets: [key]\nsecrets: { key: { external: true } }": "existing Secret key",
+    "networks: [o]\nnetworks: { o: { external: true, name: dbb_default } }": "network dbb_default",
+    "init: false\nnetworks: { default: { name: dbb_default } }": "network dbb_default",
     "ports: ['5432:80']": "port 5432/tcp",
   };
   const fileOf = (lines: string) => `services:\n  web:\n    image: ${image}\n    restart: always\n    ${lines}`;

@@ -37,13 +37,20 @@ export function addedDatabaseHazards(comparison: Comparison): Hazard[] {
         `To keep it, deploy with --with ${name}`,
       ),
     );
-  const upgrades = (comparison.bundle.isDockerfileApp ? comparison.changes : []).flatMap(({ before, next }) =>
+  const { bundle, options, changes } = comparison;
+  // Only a rollback has no notes on its files. If it undoes a failed release, it must not wait for an answer.
+  const restored =
+    bundle.fileNotes === undefined && !options.undoesFailedRelease && bundle.definition?.settings.databases;
+  const databases = changes.filter(({ next }) => bundle.isDockerfileApp || Object.hasOwn(restored || {}, next.name));
+  const upgrades = databases.flatMap(({ before, next }) =>
     before?.name === next.name && hasData(before) && before.image !== next.image
       ? hazard(
           "data",
           [next.name, "version"],
           `the data of ${next.name} was written by ${before.image}, and ${next.image} may refuse it or convert it permanently`,
-          `To keep the version, deploy with --with ${next.name}. Otherwise take a backup first`,
+          restored
+            ? "Take a backup first"
+            : `To keep the version, deploy with --with ${next.name}. Otherwise take a backup first`,
         )
       : [],
   );

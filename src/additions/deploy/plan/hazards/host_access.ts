@@ -2,11 +2,13 @@
 import type { AnyObject } from "../../../../client/rest/object.ts";
 import { fieldOf } from "../../../../lib/record.ts";
 import { hostAccessMarkerVolume } from "../../../compose/host_access.ts";
+import { sharedNetworkPrefix } from "../../../compose/networks.ts";
 import { templateFileOf } from "../../../compose/template/header.ts";
 import { podSpecOf } from "../../manifest.ts";
 import { projectOf } from "../../record/workloads.ts";
 import { type Comparison, hazard } from "../comparison.ts";
 import type { Hazard } from "../hazard.ts";
+import { podTemplateOf } from "../usage.ts";
 import { publishedPorts } from "./firewall.ts";
 
 const defaultCapability =
@@ -20,9 +22,11 @@ export function hostAccessHazards({ bundle, manifestsToApply, liveOf }: Comparis
       const live = liveOf(one);
       return one.kind.kind === kind && one.name === name && (live === undefined || projectOf(live) === bundle.project);
     });
+  const ownNetwork = `${bundle.projectName ?? bundle.project}_default`;
+  const allAccessOf = (object: AnyObject) => [...accessOf(object, isOwn), ...sharedNetworksOf(object, ownNetwork)];
   return manifestsToApply.flatMap((manifest) => {
-    const granted = accessOf(liveOf(manifest)?.object ?? {}, isOwn);
-    const added = accessOf(manifest.object, isOwn).filter((access) => !granted.includes(access));
+    const granted = allAccessOf(liveOf(manifest)?.object ?? {});
+    const added = allAccessOf(manifest.object).filter((access) => !granted.includes(access));
     if (added.length === 0) return [];
     return hazard(
       "restriction",
@@ -32,6 +36,12 @@ export function hostAccessHazards({ bundle, manifestsToApply, liveOf }: Comparis
     );
   });
 }
+
+/** A network that is external or has a name admits its members to every app that uses that name. */
+const sharedNetworksOf = (object: AnyObject, ownNetwork: string): string[] =>
+  Object.keys(podTemplateOf(object)?.labels ?? {})
+    .filter((key) => key.startsWith(sharedNetworkPrefix) && key !== sharedNetworkPrefix + ownNetwork)
+    .map((key) => `access to other apps on the network ${key.slice(sharedNetworkPrefix.length)}`);
 
 function accessOf(object: AnyObject, isOwn: (kind: string, name: unknown) => boolean): string[] {
   const ports = publishedPorts(object).map(({ published, protocol }) => `the server's port ${published}/${protocol}`);

@@ -13,6 +13,7 @@ import {
   accessRestrictionTypes,
   allowsAllAddresses,
   allowsAllTraffic,
+  backendRoutesOf,
   type Direction,
   externalPortsOf,
   isolatesDirection,
@@ -69,6 +70,8 @@ interface Loss {
   readonly isFromSettings: boolean;
   /** True if the command names this restriction for removal. */
   readonly isRequested: boolean;
+  /** True if the route is new, and it is its backend that loses the restriction. */
+  readonly isNew?: boolean;
 }
 
 const settingsByType: Readonly<Record<string, "passwords" | "allowFrom">> = {
@@ -84,10 +87,11 @@ function lostRestrictions(comparison: Comparison): Loss[] {
     return entries === null || [everyDomain, route.replace(/\/.*/, "")].some((host) => entries?.[host] === null);
   };
   // A domain that only redirects serves nothing that a restriction would protect.
-  const onlyRedirects = ({ object }: Manifest) =>
+  const onlyRedirects = ({ object }: LiveObject) =>
     isProject && object.metadata?.annotations?.["nginx.ingress.kubernetes.io/permanent-redirect"] !== undefined;
   const ingresses = comparison.manifestsToApply.filter((one) => isKind(one, "Ingress") && !onlyRedirects(one));
-  return objectsOfThisDeploy(comparison, "Ingress").flatMap((old) =>
+  const oldIngresses = objectsOfThisDeploy(comparison, "Ingress");
+  const onOldRoutes = oldIngresses.flatMap((old) =>
     ingresses.flatMap((manifest) => {
       const live = comparison.liveOf(manifest);
       const typesAfter = accessRestrictionTypes(annotationsAfter(manifest, live));
@@ -106,6 +110,40 @@ function lostRestrictions(comparison: Comparison): Loss[] {
       );
     }),
   );
+  if (!isProject) return onOldRoutes;
+  const served = oldIngresses.filter((one) => !onlyRedirects(one));
+  return [...onOldRoutes, ...ingresses.flatMap((one) => openedBackends(comparison, one, served, isRemovedByFlag))];
+}
+
+/** Matches the Ingress of a domain that has settings of its own (see read/domain_ingresses.ts). */
+const ownIngressName = /-[0-9a-f]{8}$/;
+
+/** Finds the new, open routes to a service's port that had only protected ones, if the app's settings protected it. */
+function openedBackends(
+  { liveOf }: Comparison,
+  manifest: Manifest,
+  served: readonly LiveObject[],
+  isRemovedByFlag: (type: string, route: string) => boolean,
+): Loss[] {
+  if (accessRestrictionTypes(annotationsAfter(manifest, liveOf(manifest))).length > 0) return [];
+  const oldRoutes = served.flatMap(({ name, object }) =>
+    backendRoutesOf(object).map((one) => ({
+      ...one,
+      name,
+      types: accessRestrictionTypes(object.metadata?.annotations),
+    })),
+  );
+  return backendRoutesOf(manifest.object).flatMap(({ route, backend }) => {
+    const before = oldRoutes.filter((old) => old.backend === backend);
+    if (before.some((old) => old.route === route || old.types.length === 0)) return [];
+    return before.flatMap((old) =>
+      old.types.flatMap((type): Loss[] => {
+        const isRequested = isRemovedByFlag(type, old.route);
+        if (!isRequested && !(settingsByType[type] && ownIngressName.test(old.name))) return [];
+        return [{ route, type, ingress: manifest.name, isFromSettings: true, isRequested, isNew: true }];
+      }),
+    );
+  });
 }
 
 const unique = (texts: readonly string[]) => [...new Set(texts)];
@@ -137,10 +175,19 @@ function ingressHazards(comparison: Comparison): Hazard[] {
 
 function lossHazard(losses: readonly Loss[]): Hazard {
   const names = unique(losses.map(({ ingress }) => ingress)).sort();
+  const id = ["ingress", names.join("+")];
+  if (losses.every(({ isNew }) => isNew)) {
+    const flags = losses.map(({ route, type }) => {
+      const host = route.replace(/\/.*/, "");
+      return type === "login" ? `--password ${host}=USER:PASSWORD` : `--allow-from ${host}=ADDRESS`;
+    });
+    const message = `${describeLosses(losses, "would be reachable")} that the same service has now`;
+    return hazard("restriction", id, message, `To stay protected, add ${unique(flags).join(" ")}`);
+  }
   const remedy = losses.every(({ isFromSettings }) => isFromSettings)
     ? "To stay protected, keep each domain's password and allow-list"
     : `Add those annotations to the Ingress ${names.join(", ")}`;
-  return hazard("restriction", ["ingress", names.join("+")], describeLosses(losses, "would stay reachable"), remedy);
+  return hazard("restriction", id, describeLosses(losses, "would stay reachable"), remedy);
 }
 
 /** Reports an Ingress from `expose` or the console that leads to a project past its new password or allow-list. */
