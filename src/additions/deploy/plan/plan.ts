@@ -113,6 +113,8 @@ type EntryEdits = Readonly<Record<string, string | null>> | null | undefined;
 export interface PlanOptions {
   /** True in a rollback of a failed release. A variable that only the failed release has set is then no loss. */
   readonly undoesFailedRelease?: boolean | undefined;
+  /** True for an automatic rollback, which has already ruled out that the failed release migrated data. */
+  readonly isAutomaticRollback?: boolean | undefined;
   /**
    * Whether to treat unchanged Compose services as `docker compose up` does: those that have exited run again, and
    * `pull_policy: always` pulls. It is off for a rollback and for a drift check.

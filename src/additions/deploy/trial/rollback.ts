@@ -79,7 +79,7 @@ export async function rollBackTrial(
       await context.report({ type: "progress", text: `rolling back to release ${number}` });
     };
     const automatic = { ...origin, isAutomatic: true, resumes: fallback.trial };
-    const applyOptions = { ...options, onChecked, undoesFailedRelease: true };
+    const applyOptions = { ...options, onChecked, undoesFailedRelease: true, isAutomaticRollback: true };
     try {
       return { result: await applyRollback(context, rollback, automatic, applyOptions), release: number };
     } catch (error) {

@@ -51,23 +51,19 @@ scenario("a database keeps its version and password for as long as its data exis
   expect(await failureOf(shop, "deploy")).toContain("SERVICE_PASSWORD_POSTGRES has no value");
 });
 
-scenario(
-  "a rollback asks before it changes a database's version, unless that version failed",
-  async (shop, cluster) => {
-    await prepare(cluster);
-    await shop.mustRun("deploy --with postgres:15");
-    const upgrade = "deploy --with postgres:17 --allow data:postgres:version";
-    await failureOf(shop, `${upgrade} --release-command ${exitsWith(1)}`);
-    if ((await databaseImage(shop)) !== "postgres:15") await shop.mustRun("rollback shop");
-    expect(await databaseImage(shop)).toBe("postgres:15");
-    await shop.mustRun(`${upgrade} --release-command=`);
-    await shop.mustRun("deploy -e A=1");
-    await shop.mustRun("rollback shop");
-    expect(await failureOf(shop, "rollback shop 1")).toContain("--allow data:postgres:version");
-    await shop.mustRun("rollback shop 1 --allow data:postgres:version");
-    expect(await databaseImage(shop)).toBe("postgres:15");
-  },
-);
+scenario("a rollback asks before it changes a database's version, unless it is automatic", async (shop, cluster) => {
+  await prepare(cluster);
+  await shop.mustRun("deploy --with postgres:15");
+  const upgrade = (version: number) =>
+    failureOf(shop, `deploy --with postgres:${version} --allow data:postgres:version`);
+  expect(await upgrade(99)).toMatch(/(?<!not )rolled back/i);
+  expect(await databaseImage(shop)).toBe("postgres:15");
+  await cluster.writeProjectFiles(projectDir, { Dockerfile: `${dockerfile().Dockerfile}\nCMD ${exitsWith(1)}` });
+  expect(await upgrade(17)).toContain("not rolled back");
+  expect(await failureOf(shop, "rollback shop")).toContain("--allow data:postgres:version");
+  await shop.mustRun("rollback shop --allow data:postgres:version");
+  expect(await databaseImage(shop)).toBe("postgres:15");
+});
 
 scenario(
   "the console and a Git source deploy the same database, and must confirm its removal",

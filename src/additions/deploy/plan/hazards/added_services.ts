@@ -38,9 +38,9 @@ export function addedDatabaseHazards(comparison: Comparison): Hazard[] {
       ),
     );
   const { bundle, options, changes } = comparison;
-  // Only a rollback has no notes on its files. If it undoes a failed release, it must not wait for an answer.
+  // Only a rollback has no notes on its files.
   const restored =
-    bundle.fileNotes === undefined && !options.undoesFailedRelease && bundle.definition?.settings.databases;
+    bundle.fileNotes === undefined && !options.isAutomaticRollback && bundle.definition?.settings.databases;
   const databases = changes.filter(({ next }) => bundle.isDockerfileApp || Object.hasOwn(restored || {}, next.name));
   const upgrades = databases.flatMap(({ before, next }) =>
     before?.name === next.name && hasData(before) && before.image !== next.image
