@@ -7,6 +7,7 @@ import { isStopped } from "./execute/stopped.ts";
 import { keyOf, type ObjectRef, refOf } from "./manifest.ts";
 import { deploymentIdOf } from "./plan/comparison.ts";
 import { checkBundle, type Preview, preview } from "./preview.ts";
+import { readinessOf } from "./readiness/judge.ts";
 import { readWorkloads } from "./readiness/workloads.ts";
 import { type ReleaseOrigin, recordFailedBuild } from "./releases/recorder.ts";
 import type { Conclusion, TrialRequest } from "./trial/conclusion.ts";
@@ -87,10 +88,13 @@ async function withUnreplaced(
   );
   const live = await readWorkloads(api, skipped, clock.now()).catch(() => []);
   const unreplaced = live.flatMap(({ ref, object }) => (isStopped(object) ? [] : ref.name));
+  const starting = live.flatMap((one) =>
+    readinessOf(one, clock.now()).hasReadyPod || isStopped(one.object) ? [] : one.ref.name,
+  );
   // If no service has the new version, the reason against a rollback would suggest that one does.
   const isOnlyPrevious =
     unreplaced.length > 0 && applied.every(({ object, action }) => !isService(object) || action === "unchanged");
-  return { ...conclusion, unreplaced, ...(isOnlyPrevious && { noRollbackReason: undefined }) };
+  return { ...conclusion, unreplaced, starting, ...(isOnlyPrevious && { noRollbackReason: undefined }) };
 }
 
 async function plan(context: DeployContext, { bundle, options, review }: App): Promise<void> {

@@ -314,8 +314,8 @@ class DryRun {
     if (resumeChange !== undefined) fields = [...fields, resumeChange.field];
     const mustRestart = flags.mustRestart && manifest.kind.kind !== "Job";
     if (mustRestart || resumeChange !== undefined) this.#requirePermission("patch", manifest);
-    const replacesPods =
-      mustRestart || !equalJson(fieldOf(before, "spec", "template"), fieldOf(after, "spec", "template"));
+    const template = manifest.kind.kind === "CronJob" ? ["spec", "jobTemplate"] : ["spec", "template"];
+    const replacesPods = mustRestart || !equalJson(fieldOf(before, ...template), fieldOf(after, ...template));
     const needsAppliedByAnnotation = appliedByAnnotationToAdd(plan.record?.id, manifest, before) !== undefined;
     const mustWrite =
       flags.mustWrite ||

@@ -6,7 +6,7 @@ import { reportOutcomes } from "./execute/outcome.ts";
 import { inspectThroughApi, pinnedImages } from "./execute/pinned_images.ts";
 import { runStopsThenStarts } from "./execute/run_groups.ts";
 import { patchWorkload, startWorkload, stopWorkload } from "./execute/run_steps.ts";
-import { startPatch, stopPatch } from "./execute/stopped.ts";
+import { startPatch, stepsThatStopped, stopPatch, withoutDeployMarks } from "./execute/stopped.ts";
 import { refOf } from "./manifest.ts";
 import { hazardText } from "./plan/hazard.ts";
 import type { LiveObject } from "./plan/plan.ts";
@@ -70,7 +70,11 @@ export function changeRunState(
       await wrapStep(step, perform, context.signal);
       await context.report({ type: "object", object: refOf(step.target), action: "configured" });
     };
-    for (const one of isStop ? schedules : []) await patchWorkload(context, one, stopPatch(one.object));
+    for (const one of isStop ? schedules : []) {
+      // A schedule that a deploy has suspended would resume by itself.
+      const isTemporary = stepsThatStopped(one.object).length > 0;
+      await patchWorkload(context, one, isTemporary ? withoutDeployMarks(one.object, {}) : stopPatch(one.object));
+    }
     await runStopsThenStarts(context, groups, run);
     for (const one of isStop ? [] : schedules) await patchWorkload(context, one, startPatch(one.object));
     return workloadsToStart;

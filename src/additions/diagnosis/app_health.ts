@@ -46,7 +46,8 @@ export interface HealthInput extends ReachabilityInput {
   readonly isStoppedByDeploy?: boolean | undefined;
 }
 
-export const stoppedByDeployReason = "a deploy has stopped it for a one-shot step, and has not started it again";
+export const stoppedByDeployReason =
+  "a deploy has stopped it for a one-shot step. It starts again when the step has ended";
 
 export interface Health {
   readonly state: HealthState;

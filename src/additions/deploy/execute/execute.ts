@@ -15,6 +15,7 @@ import { failureTexts } from "../failure_text.ts";
 import { keyOf, type Manifest, refOf, type Target } from "../manifest.ts";
 import { type ApplyObjectResult, applyObject, createObject } from "../objects.ts";
 import { exitedPodsOf } from "../plan/exited.ts";
+import { isStepRunning } from "../plan/hazards/writer_step.ts";
 import type { Step } from "../plan/plan.ts";
 import { podTemplateOf, referencesObject, selects } from "../plan/usage.ts";
 import type { PreviewOptions } from "../preview_types.ts";
@@ -232,8 +233,12 @@ class Execution {
       await waitForRollout(context, workload, this.#options.readyTimeoutMs);
     }
     if (hasPods && action !== "unchanged") await this.#oldWriters.stopFor(manifest);
-    if (action === "replace" && live !== undefined && !this.#deletedKeys.has(keyOfStep(step)))
-      await deleteAndWait(context, { ...manifest, object: live }, this.#options.graceSeconds);
+    if (action === "replace" && live !== undefined && !this.#deletedKeys.has(keyOfStep(step))) {
+      const old = { ...manifest, object: live };
+      if (this.#checkedPlan.isComposeProject && manifest.kind.kind === "Job" && isStepRunning(observed, old))
+        await context.report({ type: "progress", text: `stopping the unfinished run of ${old.name} to replace it` });
+      await deleteAndWait(context, old, this.#options.graceSeconds);
+    }
     if (hasPods && action !== "unchanged") await waitForOldVolumeWriters(context, manifest, live);
     const applied =
       action === "unchanged" && live !== undefined && this.#options.write === undefined

@@ -2,7 +2,10 @@
  * Keeps a one-shot service, such as a migration, away from the old version of the services that write to its volumes.
  * Docker Compose stops every changed service before it starts any. Here only these writers stop early.
  */
+import { readAnyList } from "../../../client/rest/object.ts";
 import { describeError } from "../../../env/log.ts";
+import { jobKind } from "../../../kinds/batch/job.ts";
+import { fieldOf, listAt } from "../../../lib/record.ts";
 import {
   lastImagesAnnotation,
   stoppedByDeploy,
@@ -20,6 +23,8 @@ import { resumeAfterSteps } from "./resume.ts";
 import { patchWorkload } from "./run_steps.ts";
 import { isFinished, stepsThatStopped, stopPatch } from "./stopped.ts";
 import { stopTimeoutMs } from "./writers.ts";
+
+const scheduledRunMinutes = 5;
 
 export class OldWriters {
   readonly #context: DeployContext;
@@ -51,9 +56,15 @@ export class OldWriters {
       const isMeantToRun = isActive(old) || stepsThatStopped(old.object).length > 0;
       return manifest !== workload && replacesPods && writes && isMeantToRun ? [{ manifest, old }] : [];
     });
-    for (const { manifest, old } of writers.filter((one) => !this.#isApplied(one.manifest)))
+    const schedules = writers.filter(({ old }) => isKind(old, "CronJob"));
+    const services = writers.filter((one) => !schedules.includes(one));
+    // The schedules come first, so that the services keep serving while a run ends.
+    const oldSchedules = schedules.filter((one) => !this.#isApplied(one.manifest));
+    for (const { manifest, old } of oldSchedules) await this.#stop(manifest, old, workload);
+    for (const { old } of oldSchedules) await this.#waitForRuns(old);
+    for (const { manifest, old } of services.filter((one) => !this.#isApplied(one.manifest)))
       await this.#stop(manifest, old, workload);
-    for (const pod of writers.flatMap(({ old }) => podsOwnedBy(observed, old.object))) {
+    for (const pod of services.flatMap(({ old }) => podsOwnedBy(observed, old.object))) {
       const isGone = await waitForObject(
         this.#context,
         pod,
@@ -63,6 +74,24 @@ export class OldWriters {
       if (!isGone)
         throw new Error(
           `it was not applied, because the pod ${pod.name} has not stopped and still uses its data. Its node may be down. For details, run: wherry get pods -o wide -n ${pod.namespace}`,
+        );
+    }
+  }
+
+  async #waitForRuns({ namespace, name, object }: LiveObject): Promise<void> {
+    const context = this.#context;
+    const runs = (await readAnyList(context.api, jobKind, namespace, {})).items.filter(
+      (job) =>
+        !isFinished(job) &&
+        listAt(job, "metadata", "ownerReferences").some((owner) => fieldOf(owner, "uid") === object.metadata?.uid),
+    );
+    for (const { metadata } of runs) {
+      const run = { kind: jobKind, namespace, name: metadata?.name ?? "" };
+      const text = `waiting for the scheduled command ${name} to end, for up to ${scheduledRunMinutes} minutes`;
+      await context.report({ type: "progress", text });
+      if (!(await waitForObject(context, run, scheduledRunMinutes * 60_000, (now) => !now || isFinished(now))))
+        throw new Error(
+          `it was not applied, because the scheduled command ${name} still uses its data. Deploy again when that has ended, or end it with: wherry delete job/${run.name} -n ${namespace} --cascade=foreground`,
         );
     }
   }

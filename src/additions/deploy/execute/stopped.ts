@@ -45,8 +45,8 @@ interface StartPatch {
   readonly spec?: unknown;
 }
 
-/** Makes a patch that starts the workload also remove a deploy's marks, so that a later stop is not taken for its. */
-function withoutDeployMarks(live: AnyObject, patch: StartPatch): StartPatch {
+/** Makes a patch also remove a deploy's marks, so that a later stop is not taken for its. */
+export function withoutDeployMarks(live: AnyObject, patch: StartPatch): StartPatch {
   if (live.metadata?.annotations?.[stoppedForAnnotation] === undefined) return patch;
   const marks = { [stoppedForAnnotation]: null, [lastImagesAnnotation]: null };
   return { ...patch, metadata: { annotations: { ...patch.metadata?.annotations, ...marks } } };

@@ -25,6 +25,7 @@ import { templateDomainHazards } from "./hazards/template_domains.ts";
 import { planDataHandover } from "./hazards/writer.ts";
 import { oneOffHazardsForDeploy } from "./hazards/writer_one_off.ts";
 import { planPortHandover } from "./hazards/writer_ports.ts";
+import { runningStepHazards } from "./hazards/writer_step.ts";
 import { leftoversOf, whyNotPruned } from "./leftovers.ts";
 import { newNotes } from "./new_notes.ts";
 import { nextRecord } from "./next_record.ts";
@@ -73,6 +74,7 @@ export function planDeploy(observed: ClusterSnapshot, originalBundle: Bundle, op
     ...addedDatabaseHazards(comparison),
     ...volumeOnOtherNodeHazards(comparison),
     ...oneOffHazardsForDeploy(comparison),
+    ...runningStepHazards(comparison),
     ...handovers.flatMap((one) => one.hazards),
     ...emptiedValueHazards(comparison),
     ...restrictionHazards(comparison, deleted),

@@ -13,6 +13,7 @@ import { isActive, isKind, isServiceOf, targetKey } from "../record/workloads.ts
 import { withCopyHazards } from "./hazards/writer_copy.ts";
 import { oneOffHazards } from "./hazards/writer_one_off.ts";
 import { hazardsOfStarting } from "./hazards/writer_start.ts";
+import { runningStepHazard, runningStepsOf } from "./hazards/writer_step.ts";
 import type { ClusterSnapshot, LiveObject, Plan } from "./plan.ts";
 import { dependenciesOf, isOwnedBy, podTemplateOf, scheduledFor, writableVolumeKeys } from "./usage.ts";
 
@@ -96,6 +97,8 @@ export function planRunState(observed: ClusterSnapshot, request: RunRequest): Ru
   const newlyStartedWorkloads = workloadsToStart.filter((one) => awaitableWorkloads.includes(one) && !isActive(one));
   const stop = (target: LiveObject): RunStep => ({ type: "stop", target, images: podsOf(target).flatMap(imagesOf) });
   const start = (target: LiveObject): RunStep => ({ type: "start", target, replacesPods: replacesPods(target) });
+  const waitsFor = ({ object }: LiveObject, step: LiveObject) =>
+    awaitableWorkloads.includes(step) && dependenciesOf(object)[step.name] === "service_completed_successfully";
   return {
     groups: [
       ...inStartOrder(workloadsToStop)
@@ -110,6 +113,9 @@ export function planRunState(observed: ClusterSnapshot, request: RunRequest): Ru
     hazards: [
       ...withCopyHazards(observed, newlyStartedWorkloads, hazardsOfStarting(observed, newlyStartedWorkloads)),
       ...oneOffHazards(observed.objects, newlyStartedWorkloads),
+      ...newlyStartedWorkloads.flatMap((one) =>
+        runningStepsOf(observed, one).flatMap((step) => (waitsFor(one, step) ? [] : runningStepHazard(one, step))),
+      ),
     ],
     problems: [
       ...(projectWorkloads.length > 0 || request.workloads

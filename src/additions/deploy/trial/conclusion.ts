@@ -40,17 +40,20 @@ export type Conclusion =
       readonly noRollbackReason?: string | undefined;
       /** The running services that the deploy did not get to. */
       readonly unreplaced?: readonly string[] | undefined;
+      /** Those of them that are not ready yet, as after a stop for a one-shot step. */
+      readonly starting?: readonly string[] | undefined;
     };
 
 /** The lines that explain a failed deploy, after its message. */
 export function failureDetails(failure: Extract<Conclusion, { outcome: "failed" }>): string[] {
-  const { logLines, rolledBackTo, noRollbackReason, unreplaced = [] } = failure;
+  const { logLines, rolledBackTo, noRollbackReason, unreplaced = [], starting = [] } = failure;
+  const state = starting.length > 0 ? "is starting again" : "runs now";
   return [
     ...(logLines.length > 0 ? ["Last log lines:", ...logLines.map((line) => `  ${line}`)] : []),
     ...(noRollbackReason === undefined ? [] : [`It was not rolled back, because ${noRollbackReason}.`]),
     ...(unreplaced.length === 0
       ? []
-      : [`The previous version of ${unreplaced.join(", ")} runs now. Data was left as it is.`]),
+      : [`The previous version of ${unreplaced.join(", ")} ${state}. Data was left as it is.`]),
     ...(rolledBackTo === undefined
       ? []
       : [`Rolled back to the images and settings of release ${rolledBackTo}. Data in volumes was left as it is.`]),

@@ -167,7 +167,7 @@ function fallbackCause(
     return {
       id: "RolloutStalled",
       summary: stoppedByDeployReason,
-      remedy: { text: "If that deploy was interrupted, repeat it", command: "wherry deploy" },
+      remedy: { text: "Wait. If that deploy was interrupted, repeat it for the new version", command: "wherry deploy" },
     };
   const name = worstPod?.metadata.name;
   const state = health?.state === "starting" ? "is still starting" : "is not ready; cause unknown";

@@ -54,12 +54,12 @@ scenario(
   },
 );
 
-const migrating = (LEVEL: string, step: string) => {
+const migrating = (LEVEL: string, step: string, web: object = {}) => {
   const volumes = ["./data:/data"];
   const depends_on = { migrate: { condition: "service_completed_successfully" } };
   return composeFile(
     service("migrate", { volumes, restart: "no", command: `sim ${step}` }),
-    service("web", { volumes, depends_on, environment: { PROJECT: "shop", SERVICE: "web", LEVEL } }),
+    service("web", { volumes, depends_on, environment: { PROJECT: "shop", SERVICE: "web", LEVEL }, ...web }),
   );
 };
 
@@ -97,13 +97,52 @@ scenario("a deploy whose step fails after a killed deploy prints one error, and 
   await killDuringMigration(shop, "deploy", 0);
   await cluster.writeProjectFiles(projectDir, migrating("3", "print no-such-table exit 3"));
   const { stderr } = await shop.run("deploy");
+  expect(stderr).toContain("stopping the unfinished run of migrate");
   expect(stderr.match(/^error: /gm), stderr).toHaveLength(1);
   expect(stderr).toMatch(
-    /error: .*exit code 3\nLast log lines:\n +no-such-table\nThe previous version of web runs now/,
+    /error: .*exit code 3\nLast log lines:\n +no-such-table\nThe previous version of web is starting again/,
   );
   await cluster.sleep(5000);
   expect(await shop.levelEnvByService()).toEqual({ web: "1" });
 });
+
+scenario("nothing starts a service beside its running step, until the owner ends the step", async (shop, cluster) => {
+  await killDuringMigration(shop, "deploy", 0);
+  for (const command of ["rollback shop -n shop", "compose restart web"]) {
+    const { code, stderr } = await shop.run(command);
+    expect(stderr, command).toContain("web would start before migrate has ended");
+    expect(code).toBe(1);
+  }
+  expect(await shop.levelEnvByService()).toEqual({});
+  await shop.mustRun("delete job/migrate -n shop --cascade=foreground");
+  await shop.mustRun("rollback shop -n shop");
+  await cluster.sleep(5000);
+  expect(await shop.levelEnvByService()).toEqual({ web: "1" });
+});
+
+for (const ending of ["succeeds", "is killed", "is killed and stopped"])
+  scenario(`a scheduled command pauses during the step of a deploy that ${ending}`, async (shop, cluster) => {
+    const web = { "x-wherry-schedules": { tick: "* * * * * ./tick" } };
+    const isSuspended = async () =>
+      (await shop.mustRun("get cronjob web-tick -n shop -o yaml")).includes("suspend: true");
+    await cluster.writeProjectFiles(projectDir, migrating("1", "exit 0", web));
+    await shop.mustRun("deploy");
+    const runs = () => shop.mustRun("get pods -n shop");
+    while (!/web-tick.*Running/.test(await runs())) await cluster.sleep(5000);
+    await cluster.writeProjectFiles(projectDir, migrating("2", "sleep 30000 exit 0", web));
+    const deploy = cluster.wherry(projectDir, ["deploy"], ending.includes("killed") ? 30_000 : 600_000);
+    await cluster.sleep(10_000);
+    expect(await runs()).not.toMatch(/migrate.*Running/);
+    const [run] = /web-tick-\d+/.exec(await runs()) ?? [];
+    await shop.mustRun(`delete job/${run} -n shop --cascade=foreground`);
+    await cluster.sleep(10_000);
+    expect(await runs()).toMatch(/migrate.*Running/);
+    expect(await isSuspended()).toBe(true);
+    await deploy;
+    if (ending.includes("stopped")) await shop.mustRun("compose stop web");
+    await cluster.sleep(45_000);
+    expect(await isSuspended()).toBe(ending.includes("stopped"));
+  });
 
 scenario("a source does not suggest a sync against the drift that a failed step has left", async (shop, cluster) => {
   const version = (level: string, step: string) => ({

@@ -10,6 +10,7 @@ import { hazard } from "../comparison.ts";
 import type { Hazard } from "../hazard.ts";
 import type { ClusterSnapshot, LiveObject } from "../plan.ts";
 import { describeBacking } from "../reuse_volumes.ts";
+import { runningStepsOf } from "./writer_step.ts";
 
 const repositoryOf = ({ image }: RecordedService) => image.replace(/(:[^/]*)?(@.*)?$/, "");
 
@@ -25,7 +26,8 @@ function writableMountsOf(workload: LiveObject) {
  * Returns a hazard (a risky change that the user must confirm) for each conflict. `starting` lists the project's
  * stopped or finished services that are about to start. Unrelated apps that share data are not reported.
  */
-export function hazardsOfStarting({ record, objects }: ClusterSnapshot, starting: readonly LiveObject[]): Hazard[] {
+export function hazardsOfStarting(observed: ClusterSnapshot, starting: readonly LiveObject[]): Hazard[] {
+  const { record, objects } = observed;
   const startingKeys = starting.map(targetKey);
   const runningOrStarting = objects.filter(
     (one) =>
@@ -37,6 +39,8 @@ export function hazardsOfStarting({ record, objects }: ClusterSnapshot, starting
     record?.services.some(({ workload, isRemoved }) => workload === name && isRemoved) === true;
   return starting.flatMap((workload) =>
     runningOrStarting.flatMap((other) => {
+      // A running step has a hazard of its own, whose advice is to wait.
+      if (runningStepsOf(observed, workload).includes(other)) return [];
       const isSameProject = other.namespace === workload.namespace && projectOf(other) === projectOf(workload);
       // Services of one project may share data on purpose, so they normally do not conflict. The exception is a
       // possible rename: one service was removed from the Compose files, and the other is still in them.
