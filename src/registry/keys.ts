@@ -92,6 +92,8 @@ export const registeredKeys: readonly Key[] = [
     ["compose.wherry.io/depends-on", "namespace", "Lists the services that start first", '{"{name}":"service_healthy"}'],
     ["compose.wherry.io/stopped", "object", "Holds the replicas of a stopped workload", "1"],
     ["compose.wherry.io/last-images", "object", "Holds the images that a stopped workload ran", "{}"],
+  ]),
+  ...group("annotation", `${workloads}, CronJob`, "editor", [
     ["compose.wherry.io/stopped-for", "object", "Names the one-shot services that a deploy has stopped the workload for", "Job/migrate"],
   ]),
   ...group("annotation", `${workloads}, Service, Ingress, ConfigMap, Secret, PersistentVolumeClaim`, "editor", [
