@@ -1,5 +1,6 @@
 /** Writes the Compose file that a Dockerfile and its settings stand for, and reads it as any other. */
 import { posix } from "node:path";
+import { releaseCommandAnnotation } from "../../wherry_api/deploy/compose_label.ts";
 import { parseCommand } from "./command_line.ts";
 import { ComposeError } from "./compose_error.ts";
 import type { BuiltImages, EarlierChoices } from "./context.ts";
@@ -86,6 +87,7 @@ export function dockerfileComposeFile(app: DockerfileApp) {
     image: `${name}-web`,
     entrypoint: escaped(parseCommand(releaseCommand)),
     restart: "no",
+    labels: { [releaseCommandAnnotation]: "true" },
     ...{ environment, ...afterDatabases },
     // Only `volumes_from` can share a volume without a name.
     ...(mounts.every(({ source }) => source) ? volumes : { volumes_from: ["web"] }),

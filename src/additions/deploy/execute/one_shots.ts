@@ -50,18 +50,22 @@ export class OldWriters {
     const live = liveObject(observed, workload);
     if (!isComposeProject || !(isKind(workload, "Job") || (live && hasExited(observed, live)))) return;
     const mounts = mountsOfWorkload(workload);
+    const sharesData = (other: LiveObject) =>
+      mountsOfWorkload(other).some((one) => one.isWritable && mounts.some((at) => overlapsData(at, one)));
     const writers = [...this.#decisions].flatMap(([manifest, { replacesPods }]) => {
       const old = { ...manifest, object: liveObject(observed, manifest) ?? {} };
-      const writes = mountsOfWorkload(old).some((one) => one.isWritable && mounts.some((at) => overlapsData(at, one)));
       const isMeantToRun = isActive(old) || stepsThatStopped(old.object).length > 0;
-      return manifest !== workload && replacesPods && writes && isMeantToRun ? [{ manifest, old }] : [];
+      return manifest !== workload && replacesPods && sharesData(old) && isMeantToRun ? [{ manifest, old }] : [];
     });
     const schedules = writers.filter(({ old }) => isKind(old, "CronJob"));
     const services = writers.filter((one) => !schedules.includes(one));
     // The schedules come first, so that the services keep serving while a run ends.
     const oldSchedules = schedules.filter((one) => !this.#isApplied(one.manifest));
     for (const { manifest, old } of oldSchedules) await this.#stop(manifest, old, workload);
-    for (const { old } of oldSchedules) await this.#waitForRuns(old);
+    const removedSchedules = this.#checked.plan.steps.flatMap((step) =>
+      step.type === "delete" && isKind(step.target, "CronJob") && sharesData(step.target) ? [step.target] : [],
+    );
+    for (const old of [...oldSchedules.map((one) => one.old), ...removedSchedules]) await this.#waitForRuns(old);
     for (const { manifest, old } of services.filter((one) => !this.#isApplied(one.manifest)))
       await this.#stop(manifest, old, workload);
     for (const pod of services.flatMap(({ old }) => podsOwnedBy(observed, old.object))) {
@@ -87,11 +91,12 @@ export class OldWriters {
     );
     for (const { metadata } of runs) {
       const run = { kind: jobKind, namespace, name: metadata?.name ?? "" };
-      const text = `waiting for the scheduled command ${name} to end, for up to ${scheduledRunMinutes} minutes`;
+      const end = `wherry delete job/${run.name} -n ${namespace} --cascade=foreground`;
+      const text = `waiting for the scheduled command ${name} to end, for up to ${scheduledRunMinutes} minutes. To end it now, run: ${end}`;
       await context.report({ type: "progress", text });
       if (!(await waitForObject(context, run, scheduledRunMinutes * 60_000, (now) => !now || isFinished(now))))
         throw new Error(
-          `it was not applied, because the scheduled command ${name} still uses its data. Deploy again when that has ended, or end it with: wherry delete job/${run.name} -n ${namespace} --cascade=foreground`,
+          `it was not applied, because the scheduled command ${name} still uses its data. Deploy again when that has ended, or end it with: ${end}`,
         );
     }
   }

@@ -5,6 +5,7 @@
 
 import { storagePathsOverlap } from "../../../kinds/core/pod/writable_data.ts";
 import { fieldOf, listAt } from "../../../lib/record.ts";
+import { releaseCommandAnnotation } from "../../../wherry_api/deploy/compose_label.ts";
 import { objectName } from "../../compose/names.ts";
 import { isFinished, isStopped, startPatch, stepsThatStopped, stopPatch } from "../execute/stopped.ts";
 import { keyOf } from "../manifest.ts";
@@ -66,12 +67,19 @@ export interface RunPlan extends Pick<Plan, "hazards" | "problems" | "notes"> {
   readonly schedules: readonly LiveObject[];
 }
 
+/** It may belong to a release that has failed or was rolled back, so only a deploy runs it again. */
+const isPastReleaseCommand = ({ object }: LiveObject) =>
+  isFinished(object) &&
+  fieldOf(object, "spec", "template", "metadata", "annotations", releaseCommandAnnotation) === "true";
+
 export function planRunState(observed: ClusterSnapshot, request: RunRequest): RunPlan {
   const { namespace, project, action, graceSeconds } = request;
   const projectWorkloads = observed.objects.filter(
     (one) => one.namespace === namespace && isServiceOf(objectName(project), one),
   );
-  const requestedWorkloads = projectWorkloads.filter(({ name }) => request.workloads?.includes(name) ?? true);
+  const requestedWorkloads = projectWorkloads.filter(
+    (one) => (request.workloads?.includes(one.name) ?? true) && !isPastReleaseCommand(one),
+  );
   const skippedOrphans = action === "stop" || request.workloads ? [] : replacedOrphans(observed, requestedWorkloads);
   const selectedWorkloads = requestedWorkloads.filter((one) => !skippedOrphans.some(({ orphan }) => orphan === one));
   const podsOf = ({ object }: LiveObject) =>

@@ -124,6 +124,24 @@ scenario(
   },
 );
 
+for (const code of [0, 1])
+  scenario(
+    `start and restart do not run a withdrawn release command that exited with ${code}`,
+    async (shop, cluster) => {
+      await prepare(cluster);
+      await shop.mustRun(`deploy -v data:/data --release-command ${exitsWith(0)}`);
+      await cluster.writeProjectFiles(projectDir, dockerfile(2));
+      expect((await shop.run(`deploy --release-command ${exitsWith(code)}`)).code).toBe(code);
+      if (code === 0) await shop.mustRun("rollback shop");
+      const run = await field(shop, "job/release", ".metadata.uid");
+      for (const command of ["stop", "start", "restart", "stop web", "start web"])
+        await shop.mustRun(`compose -p shop ${command}`);
+      await cluster.sleep(10_000);
+      expect(await shop.levelEnvByService()).toEqual({ web: "1" });
+      expect(await field(shop, "job/release", ".metadata.uid")).toBe(run);
+    },
+  );
+
 scenario("a scheduled command follows its Compose service, and its failure is reported", async (shop, cluster) => {
   const files = (volume: string) => {
     const text = composeFile(service("web", { volumes: [`${volume}:/data`] }))["compose.yaml"];

@@ -144,6 +144,20 @@ for (const ending of ["succeeds", "is killed", "is killed and stopped"])
     expect(await isSuspended()).toBe(ending.includes("stopped"));
   });
 
+scenario("a step waits for the run of a schedule that the deploy removes", async (shop, cluster) => {
+  const web = { "x-wherry-schedules": { tick: "* * * * * ./tick" } };
+  await cluster.writeProjectFiles(projectDir, migrating("1", "exit 0", web));
+  await shop.mustRun("deploy");
+  const runs = () => shop.mustRun("get pods -n shop");
+  while (!/web-tick.*Running/.test(await runs())) await cluster.sleep(5000);
+  await cluster.writeProjectFiles(projectDir, migrating("2", "sleep 30000 exit 0"));
+  const deploy = shop.mustRun("deploy");
+  await cluster.sleep(10_000);
+  expect(await runs()).not.toMatch(/migrate.*Running/);
+  await shop.mustRun(`delete job/${/web-tick-\d+/.exec(await runs())?.[0]} -n shop --cascade=foreground`);
+  expect(await deploy).toContain("To end it now, run: wherry delete job/web-tick");
+});
+
 scenario("a source does not suggest a sync against the drift that a failed step has left", async (shop, cluster) => {
   const version = (level: string, step: string) => ({
     "compose.yaml": `${migrating(level, step)["compose.yaml"].replaceAll("./data:", "data:")}\nvolumes: {data: {}}`,
