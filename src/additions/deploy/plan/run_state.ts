@@ -107,6 +107,13 @@ export function planRunState(observed: ClusterSnapshot, request: RunRequest): Ru
   const start = (target: LiveObject): RunStep => ({ type: "start", target, replacesPods: replacesPods(target) });
   const waitsFor = ({ object }: LiveObject, step: LiveObject) =>
     awaitableWorkloads.includes(step) && dependenciesOf(object)[step.name] === "service_completed_successfully";
+  const schedules = observed.objects.filter(
+    (one) => isKind(one, "CronJob") && selectedWorkloads.some(({ name }) => name === scheduledFor(one.object)),
+  );
+  const unfinishedRuns = observed.objects.filter(
+    (one) =>
+      isKind(one, "Job") && !isFinished(one.object) && schedules.some(({ object }) => isOwnedBy(one.object, object)),
+  );
   return {
     groups: [
       ...inStartOrder(workloadsToStop)
@@ -115,9 +122,7 @@ export function planRunState(observed: ClusterSnapshot, request: RunRequest): Ru
       ...inStartOrder(workloadsToStart).map((group) => group.map(start)),
     ],
     awaitableWorkloads,
-    schedules: observed.objects.filter(
-      (one) => isKind(one, "CronJob") && selectedWorkloads.some(({ name }) => name === scheduledFor(one.object)),
-    ),
+    schedules,
     hazards: [
       ...withCopyHazards(observed, newlyStartedWorkloads, hazardsOfStarting(observed, newlyStartedWorkloads)),
       ...oneOffHazards(observed.objects, newlyStartedWorkloads),
@@ -134,10 +139,16 @@ export function planRunState(observed: ClusterSnapshot, request: RunRequest): Ru
         .filter((one) => isKind(one, "Job") && replacesPods(one) && lastApplied(one.object) === undefined)
         .map(({ name }) => `${name} cannot run again without its file. Use: wherry compose up`),
     ],
-    notes: skippedOrphans.map(
-      ({ orphan, successor }) =>
-        `${orphan.name} is not started, because it is no longer in the files, and ${successor.name} has its data`,
-    ),
+    notes: [
+      ...skippedOrphans.map(
+        ({ orphan, successor }) =>
+          `${orphan.name} is not started, because it is no longer in the files, and ${successor.name} has its data`,
+      ),
+      ...(action === "stop" ? unfinishedRuns : []).map(
+        ({ name }) =>
+          `a scheduled command is still running, and can write to the app's data. To end it, run: wherry delete job/${name} -n ${namespace} --cascade=foreground`,
+      ),
+    ],
   };
 }
 

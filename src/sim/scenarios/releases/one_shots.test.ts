@@ -158,6 +158,18 @@ scenario("a step waits for the run of a schedule that the deploy removes", async
   expect(await deploy).toContain("To end it now, run: wherry delete job/web-tick");
 });
 
+scenario("a stop names the scheduled command that is still running", async (shop, cluster) => {
+  await cluster.writeProjectFiles(
+    projectDir,
+    migrating("1", "exit 0", { "x-wherry-schedules": { tick: "* * * * * ./tick" } }),
+  );
+  await shop.mustRun("deploy");
+  while (!/web-tick.*Running/.test(await shop.mustRun("get pods -n shop"))) await cluster.sleep(5000);
+  const [, command = ""] = /To end it, run: wherry (.*)/.exec(await shop.mustRun("compose stop")) ?? [];
+  await shop.mustRun(command);
+  expect(await shop.mustRun("get pods -n shop")).not.toContain("Running");
+});
+
 scenario("a source does not suggest a sync against the drift that a failed step has left", async (shop, cluster) => {
   const version = (level: string, step: string) => ({
     "compose.yaml": `${migrating(level, step)["compose.yaml"].replaceAll("./data:", "data:")}\nvolumes: {data: {}}`,
