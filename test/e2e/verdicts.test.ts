@@ -217,7 +217,14 @@ test.concurrent("a route for the domain of another app is refused, and is report
   const { code, stderr } = await deploy("refused", serve(201), { domain: "shadowed" });
   expect([code, await curl("shadowed")], stderr).toEqual([1, 200]);
   expect(stderr).toContain("shadowed.home.arpa");
+  expect(await statusOf("refused")).toBeUndefined();
+  // Only a deploy is refused in advance.
+  await mustDeploy("refused", serve(201));
+  const patch = JSON.stringify([{ op: "replace", path: "/spec/rules/0/host", value: "shadowed.home.arpa" }]);
+  await wherry(`patch ingress web-routes -n refused --type json -p ${patch}`);
+  await eventually("status to follow", async () => (await statusOf("refused"))?.health !== "healthy", 120_000);
   await expectReported("refused", /shadowed\.home\.arpa/);
+  expect(await curl("shadowed")).toBe(200);
 });
 
 test.concurrent("a domain whose service no longer exists is reported", async () => {
