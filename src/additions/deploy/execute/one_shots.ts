@@ -5,7 +5,6 @@
 import { readAnyList } from "../../../client/rest/object.ts";
 import { describeError } from "../../../env/log.ts";
 import { jobKind } from "../../../kinds/batch/job.ts";
-import { fieldOf, listAt } from "../../../lib/record.ts";
 import {
   lastImagesAnnotation,
   stoppedByDeploy,
@@ -16,6 +15,7 @@ import { type CheckedPlan, type Decision, liveObject } from "../dry_run.ts";
 import type { Manifest } from "../manifest.ts";
 import { hasExited, podsOwnedBy } from "../plan/exited.ts";
 import type { LiveObject } from "../plan/plan.ts";
+import { isOwnedBy } from "../plan/usage.ts";
 import { mountsOfWorkload, overlapsData } from "../record/services.ts";
 import { isActive, isKind } from "../record/workloads.ts";
 import { waitForObject } from "../wait.ts";
@@ -85,9 +85,7 @@ export class OldWriters {
   async #waitForRuns({ namespace, name, object }: LiveObject): Promise<void> {
     const context = this.#context;
     const runs = (await readAnyList(context.api, jobKind, namespace, {})).items.filter(
-      (job) =>
-        !isFinished(job) &&
-        listAt(job, "metadata", "ownerReferences").some((owner) => fieldOf(owner, "uid") === object.metadata?.uid),
+      (job) => !isFinished(job) && isOwnedBy(job, object),
     );
     for (const { metadata } of runs) {
       const run = { kind: jobKind, namespace, name: metadata?.name ?? "" };

@@ -53,7 +53,7 @@ export function failureDetails(failure: Extract<Conclusion, { outcome: "failed" 
     ...(noRollbackReason === undefined ? [] : [`It was not rolled back, because ${noRollbackReason}.`]),
     ...(unreplaced.length === 0
       ? []
-      : [`The previous version of ${unreplaced.join(", ")} ${state}. Data was left as it is.`]),
+      : [`The previous version of ${unreplaced.join(", ")} ${state}. Changes to its data were not undone.`]),
     ...(rolledBackTo === undefined
       ? []
       : [`Rolled back to the images and settings of release ${rolledBackTo}. Data in volumes was left as it is.`]),
