@@ -162,8 +162,12 @@ export const registeredKeys: readonly Key[] = [
     ["wherry.io/hosts", "shared", "Records the hosts that the namespace owns or shares, with its UID"],
     ["compose.wherry.io/project-name", "namespace", "Holds the exact name of the project that the namespace was created for"],
     ["wherry.io/copy-of", "shared", "Names the namespace that a restore copied, and keeps the copy off the Compose networks of other namespaces"],
+    ["wherry.io/fork", "shared", "Records a fork's purpose, backup, expiry, domains and allowed destinations"],
     ["wherry.io/original-addresses", "shared", "Lists the ports, domains and scheduled commands that a copy leaves to its original"],
     ["wherry.io/original-paths", "shared", "Lists the host paths of a copy's original, which the copy's services must not write to"],
+  ]),
+  ...group("label", "Namespace", "admin", [
+    ["wherry.io/fork-of", "shared", "Marks a fork, which is isolated from everything else, and names its original"],
   ]),
   ...group("annotation", "Namespace kube-system", "admin", [
     ["wherry.io/ingress-class", "cluster", "Records that the IngressClass was created, so that it is not re-created"],
