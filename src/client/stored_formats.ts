@@ -30,6 +30,8 @@ export const storedFormats = {
   "role-bound-tokens": "0.2.0",
   /** Agents are nodes that run no API server. An older server rejects them, and an older leader cannot reach them. */
   agents: "0.2.0",
+  /** An older node would run a fork without isolating it, and an older server would admit anything into it. */
+  forks: "0.3.0",
 } as const;
 
 export const formatsConfigMap = { namespace: "kube-system", name: "wherry-stored-formats" } as const;
