@@ -178,14 +178,16 @@ export class KubeletRequestHandler {
     const { podIP } = podObject.status;
     if (!podIP) throw badRequest(`pod "${pod.name}" has no IP address yet: its phase is ${podObject.status.phase}`);
     const { clock, dialer, runtimeCache } = this.#options;
-    const timeout = abortAfter(clock, dialTimeoutMs);
+    const dial = (connect: (signal: AbortSignal) => Promise<Connection>) => {
+      const timeout = abortAfter(clock, dialTimeoutMs);
+      return connect(timeout.signal).finally(() => timeout.cancel());
+    };
+    const dialPodIp = () => dial((signal) => dialer.connect(podIP, port, signal));
+    const pid = runningSandbox(runtimeCache.forPod(pod.uid))?.pid;
     try {
-      return await dialer.connect(podIP, port, timeout.signal).catch((error: unknown) => {
-        // Try the pod's loopback address next, because databases and admin pages often listen only there.
-        const sandbox = runningSandbox(runtimeCache.forPod(pod.uid));
-        if (!sandbox?.pid || timeout.signal.aborted) throw error;
-        return dialer.connectInNetns(sandbox.pid, port, timeout.signal);
-      });
+      // Loopback comes first, as in Kubernetes, because many servers trust only localhost. The pod's IP reaches a
+      // server that listens only there, or that runs in gVisor.
+      return await (pid ? dial((signal) => dialer.connectInNetns(pid, port, signal)).catch(dialPodIp) : dialPodIp());
     } catch (error) {
       throw new StatusError(
         500,
@@ -194,8 +196,6 @@ export class KubeletRequestHandler {
         undefined,
         error,
       );
-    } finally {
-      timeout.cancel();
     }
   }
 }

@@ -71,6 +71,20 @@ test("a pod has ::1, and port-forward reaches a server that listens only on its 
   }
 });
 
+test("port-forward arrives from localhost, and still reaches a server that listens only on the pod's IP", async () => {
+  const page = 'mkdir /tmp/w; echo ahoy >/tmp/w/index.html; printf "A:127.0.0.1\\nD:*\\n" >/tmp/c';
+  const serve = "httpd -p $(hostname -i):8081 -h /tmp/w; exec httpd -f -c /tmp/c -p 0.0.0.0:8080 -h /tmp/w";
+  await start("trusting", { command: ["sh", "-c", `${page}; ${serve}`] });
+  // Until a server listens on loopback, a connection is refused, and kubectl may then exit.
+  await operator.until("kubectl exec trusting -- wget -qO- http://127.0.0.1:8080/", "ahoy");
+  const forwarding = host.startKubectl("port-forward", "pod/trusting", "18081:8080", "18082:8081");
+  try {
+    for (const port of [18081, 18082]) await operator.until(`curl -sS http://127.0.0.1:${port}/`, "ahoy");
+  } finally {
+    forwarding.kill();
+  }
+});
+
 test("a sidecar that is not ready keeps its pod from being ready", async () => {
   const readinessProbe = { exec: { command: ["test", "-e", "/tmp/ready"] }, periodSeconds: 1 };
   await create(

@@ -126,7 +126,7 @@ function upgradePortForward(
     return switchToSpdy(request, [portStreamProtocol], ({ input: messages, write: send, end: close }) =>
       serveSpdyPortForward({ messages, send, close }, dial),
     );
-  const channelProtocols = withBase64Variants([portChannelProtocol, halfClosingPortProtocol]);
+  const channelProtocols = withBase64Variants([portChannelProtocol, halfClosingPortProtocol, ""]);
   const protocol = negotiateProtocol(request, [tunnelProtocol, ...channelProtocols]);
   if (protocol === tunnelProtocol) return { protocol, serve: (connection) => serveSpdyPortForward(connection, dial) };
   const ports = url.searchParams.getAll("ports").flatMap((text) => text.split(",").map(Number));
