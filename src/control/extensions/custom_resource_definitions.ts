@@ -1,5 +1,6 @@
 import { type ControllerOptions, runController } from "../../client/controller.ts";
 import { WorkQueue } from "../../client/workqueue.ts";
+import { builtInGatewayClass } from "../../ingress/gateway/gateway_objects.ts";
 import {
   cleanupFinalizer,
   customResourceDefinitionKind,
@@ -8,6 +9,7 @@ import {
 } from "../../kinds/apiextensions/custom_resource_definition.ts";
 import type { CustomResourceDefinition } from "../../kinds/apiextensions/definition_messages.ts";
 import { customKinds } from "../../kinds/custom/custom_kind.ts";
+import { gatewayClassKind } from "../../kinds/gateway/gateway_class.ts";
 import { isPrimaryVersion, mutableCopy, type Observed } from "../../kinds/kind.ts";
 import type { KindRegistry } from "../../kinds/registry.ts";
 import type { ControlContext } from "../context.ts";
@@ -64,8 +66,11 @@ export function runCustomResourceDefinitions(
     const { group, names } = definition.spec;
     const overlapsBuiltIn = builtInKinds.some((each) => each.group === group && each.plural === names.plural);
     if (kind !== undefined && !overlapsBuiltIn) {
-      await client.deleteCollection(kind, {});
-      const { items } = await client.listAll(kind);
+      // The GatewayClass kind is served without its CRD too, and nothing would create Wherry's own class again.
+      const isGatewayClass = group === gatewayClassKind.group && names.plural === gatewayClassKind.plural;
+      const select = isGatewayClass ? { fieldSelector: `metadata.name!=${builtInGatewayClass.metadata?.name}` } : {};
+      await client.deleteCollection(kind, select);
+      const { items } = await client.listAll(kind, select);
       if (items.length > 0) {
         await setTerminating(definition, {
           status: "True",

@@ -143,7 +143,11 @@ function whyWithoutParent(report: RouteReport, domain: Domain, input: GatewayChe
     if (className === undefined)
       return notServed(domain, "incomplete", `its route names the Gateway ${ref.name}, which does not exist`);
     if (input.gatewayClasses.some(({ metadata }) => metadata.name === className)) return undefined;
-    const why = `there is no GatewayClass "${className}", which its Gateway ${ref.name} names. Use the class "wherry"`;
+    const advice =
+      className === "wherry"
+        ? "Create it with the controllerName wherry.io/gateway-controller"
+        : 'Use the class "wherry"';
+    const why = `there is no GatewayClass "${className}", which its Gateway ${ref.name} names. ${advice}`;
     return notServed(domain, "unknownClass", why);
   });
   return (

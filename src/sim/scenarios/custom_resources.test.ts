@@ -4,8 +4,11 @@ import type { CustomResourceDefinition } from "../../kinds/apiextensions/definit
 import { leaseKind } from "../../kinds/coordination/lease.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
+import { loadGatewayDefinitions } from "../../kinds/gateway/definitions.ts";
+import { gatewayClassKind } from "../../kinds/gateway/gateway_class.ts";
 import type { AnyKind } from "../../kinds/kind.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
+import { SimulatedNode } from "../node.ts";
 import { type Simulation, simulate } from "../simulation.ts";
 import { startControlPlane } from "./control_plane.test_support.ts";
 
@@ -134,3 +137,26 @@ test("custom resources are deleted with their owner and with their namespace", (
     expect(await waitUntilGone(namespaceKind, "bay")).toBe(true);
     expect((await complete(client.list(boats))).items).toEqual([]);
   }));
+
+test("deleting the Gateway API's definitions keeps Wherry's GatewayClass, and no other", async () => {
+  const builtIn = (await loadGatewayDefinitions()).find(({ spec }) => spec.names.kind === "GatewayClass");
+  if (builtIn === undefined) throw new Error("no definitions");
+  const annotations = { "api-approved.kubernetes.io": "https://example.com/approved" };
+  const metadata = { name: "gatewayclasses.gateway.networking.k8s.io", annotations };
+  await simulate(1, async (sim) => {
+    const node = new SimulatedNode(sim);
+    const complete = <T>(work: Promise<T>) => sim.clock.complete(work, 60_000, "a response");
+    await complete(node.start());
+    await complete(
+      node.client.create(customResourceDefinitionKind, { metadata, spec: JSON.parse(JSON.stringify(builtIn.spec)) }),
+    );
+    await sim.clock.advance(5000);
+    const other = { metadata: { name: "other" }, spec: { controllerName: "example.com/other" } };
+    await complete(node.client.create(gatewayClassKind, other));
+    await complete(node.client.delete(customResourceDefinitionKind, metadata));
+    await sim.clock.advance(10_000);
+    expect((await complete(node.client.list(customResourceDefinitionKind))).items).toEqual([]);
+    const { items } = await complete(node.client.list(gatewayClassKind));
+    expect(items.map((one) => one.metadata.name)).toEqual(["wherry"]);
+  });
+});
