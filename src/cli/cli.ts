@@ -94,6 +94,8 @@ export interface GlobalFlags {
   readonly hasEmptyNamespace?: boolean | undefined;
   /** True if the command takes --allow and is not a dry run. */
   readonly asksAboutHazards?: boolean | undefined;
+  /** True for -k. The command then gets the kustomization's directory as its only -f. */
+  readonly isKustomization?: boolean | undefined;
   readonly kubeconfig?: string | undefined;
   readonly context?: string | undefined;
   readonly cluster?: string | undefined;

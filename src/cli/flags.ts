@@ -109,15 +109,21 @@ export const validateOption = new Option(
     return chosen;
   });
 
-/**
- * The -k flag. Unlike kubectl, Wherry does not include Kustomize, so this flag always fails and suggests an
- * alternative.
- */
-export const kustomizeOption = new Option("-k, --kustomize <dir>").hideHelp().argParser((directory: string): string => {
-  throw new UsageError(
-    `wherry does not include Kustomize. Build ${directory} with kustomize or kubectl and pipe the result: kustomize build ${directory} | wherry apply -f -`,
-  );
-});
+export const kustomizeOption = new Option(
+  "-k, --kustomize <dir>",
+  "Read the objects of this kustomization; needs kustomize or kubectl on the PATH",
+);
+
+/** Passes the value of -k to the command as its -f, which `readManifests` then builds. Returns whether -k was given. */
+export function kustomizationAsFilename(command: CommandUnknownOpts): boolean {
+  const { kustomize, filename, recursive } = command.opts();
+  if (kustomize === undefined) return false;
+  if (kustomize === "") throw new UsageError("-k requires a directory. For the working directory, use -k .");
+  if (filename !== undefined) throw new UsageError("only one of -f or -k can be specified");
+  if (recursive !== undefined) throw new UsageError("the -k flag can't be used with -f or -R");
+  command.setOptionValue("filename", [kustomize]);
+  return true;
+}
 
 export const outputOption = new Option(
   "-o, --output <format>",

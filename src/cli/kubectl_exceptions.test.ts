@@ -19,10 +19,7 @@ test("suggests kubectl for every unsupported kubectl command", async () => {
 test("suggests kubectl for every unsupported kubectl flag", async () => {
   for (const [command, flags] of Object.entries(unsupportedKubectlFlags))
     for (const flag of flags.split(/[ ,]/).filter(Boolean))
-      await expectRejection(
-        [...command.split(" "), flag, "x"],
-        /has no -\S+ flag; use kubectl|does not include Kustomize/,
-      );
+      await expectRejection([...command.split(" "), flag, "x"], /has no -\S+ flag; use kubectl/);
 });
 
 test("suggests kubectl for an unsupported global flag, before or after the command", async () => {

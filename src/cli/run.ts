@@ -7,7 +7,7 @@ import type { Cli, CliEnv, GlobalFlags, Session } from "./cli.ts";
 import type { CommandEntry } from "./command_table/entry.ts";
 import { commandTable } from "./command_table.ts";
 import { ExitError, formatError, UsageError } from "./errors.ts";
-import { normaliseFlags } from "./flags.ts";
+import { kustomizationAsFilename, normaliseFlags } from "./flags.ts";
 import { globalOptions, globalValueFlags, readGlobalFlags } from "./global_flags.ts";
 import { commandPage, commandsOutsideTable, parentCommandPage, rootPage } from "./help/pages.ts";
 import { renderHelp } from "./help/render.ts";
@@ -105,7 +105,11 @@ async function execute(
   command.configureOutput({ writeOut: () => undefined, writeErr: () => undefined });
   command.hook("preAction", (current) => {
     const isDryRun = ![undefined, false, "none"].some((value) => value === current.getOptionValue("dryRun"));
-    flags = { ...readGlobalFlags(current.opts()), asksAboutHazards: commandFlags.has("--allow") && !isDryRun };
+    flags = {
+      ...readGlobalFlags(current.opts()),
+      asksAboutHazards: commandFlags.has("--allow") && !isDryRun,
+      isKustomization: kustomizationAsFilename(current),
+    };
   });
   try {
     // Commander's own error gives only the number of excess arguments, so report their values instead.

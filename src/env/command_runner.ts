@@ -1,7 +1,15 @@
-/** Runs external commands, such as docker or ssh, for the CLI. */
+/** Runs external commands, such as docker, ssh or kustomize. */
 export interface CommandRunner {
-  /** Starts the command. If it prompts for a password, it reads the password directly from the terminal. */
-  start(program: string, args: readonly string[], input?: AsyncIterable<Uint8Array>): RunningCommand;
+  /**
+   * Starts the command, and kills it after `timeoutMs`. If it prompts for a password, it reads the password directly
+   * from the terminal.
+   */
+  start(
+    program: string,
+    args: readonly string[],
+    input?: AsyncIterable<Uint8Array>,
+    timeoutMs?: number,
+  ): RunningCommand;
 }
 
 export interface RunningCommand {

@@ -28,6 +28,8 @@ export interface NodeSettings {
   /** `reserved`, split into `--system-reserved` and `--kube-reserved`. Reported by `/configz`. */
   readonly reservedBreakdown?: { readonly system: ReservedResources; readonly kube: ReservedResources };
   readonly maxPods: number;
+  /** From `--node-external-ip`: at most one address of each family, with IPv4 first. */
+  readonly externalIps?: readonly string[];
   /** From `--node-label`. */
   readonly labels: Readonly<Record<string, string>>;
   /** From `--node-taint`. */

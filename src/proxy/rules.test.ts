@@ -543,6 +543,22 @@ describe("a LoadBalancer Service that is exposed on all of the node's addresses"
     expect(listenersOf("192.0.2.1", ["a"], { loadBalancerSourceRanges: ["192.0.2.0/24"] })).toEqual([]);
   });
 
+  test("behind NAT, answers at the node's IP with the same source ranges", () => {
+    const frontendsOf = (externalIps: string[], spec: object = {}) => {
+      const options = { nodeName: "a", nodeIp: "192.0.2.1", externalIps };
+      const loadBalancer = {
+        ...service("web", { type: "LoadBalancer", ...spec }),
+        status: { loadBalancer: { ingress: [{ ip: "203.0.113.7" }] } },
+      };
+      const listeners = proxyListeners([loadBalancer], [slice("web", [endpoint("10.42.0.5")])], options);
+      return listeners.filter(({ key }) => key.endsWith("/at/192.0.2.1"));
+    };
+    expect(frontendsOf(["203.0.113.8"])).toEqual([]);
+    expect(frontendsOf(["203.0.113.7"], { loadBalancerSourceRanges: ["198.51.100.0/24"] })).toMatchObject([
+      { frontend: { address: "192.0.2.1", port: 80 }, sources: ["198.51.100.0/24"] },
+    ]);
+  });
+
   test("does not intercept the addresses of host processes", () => {
     const withHostProcessAt = (address: string) =>
       computeHostPorts([], {

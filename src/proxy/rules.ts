@@ -34,6 +34,8 @@ export interface RuleOptions extends NodeTopology {
    */
   readonly dnsAddress?: string | undefined;
   readonly nodeIp?: string | undefined;
+  /** The public addresses that NAT translates to `nodeIp`. */
+  readonly externalIps?: readonly string[] | undefined;
   /** Whether NetworkPolicies restrict ingress to the pod at `address`. */
   readonly isRestricted?: ((address: string) => boolean) | undefined;
   /**
@@ -78,9 +80,14 @@ export function serviceListeners(
 export function wildcardListenersOf(
   service: Observed<Service>,
   regularListeners: readonly Listener[],
-  { nodeIp }: RuleOptions,
+  options: RuleOptions,
 ): Listener[] {
-  if (!usesAllNodeAddresses(service) || nodeIp === undefined || !loadBalancerAddresses(service).includes(nodeIp))
+  const { nodeIp } = options;
+  if (
+    !usesAllNodeAddresses(service) ||
+    nodeIp === undefined ||
+    !loadBalancerAddresses(service, options).includes(nodeIp)
+  )
     return [];
   return regularListeners
     .filter(({ key, sources, endpoints }) => key.endsWith(`/at/${nodeIp}`) && !sources && endpoints.length > 0)
@@ -198,7 +205,7 @@ function portListeners(
       frontend: { type: "nodePort", port: port.nodePort },
       ...externalTraffic,
     });
-  const loadBalancerIps = loadBalancerAddresses(service);
+  const loadBalancerIps = loadBalancerAddresses(service, options);
   for (const address of new Set([...(spec.externalIPs ?? []).filter(isIpv4), ...loadBalancerIps])) {
     if (!isPortGranted(address, port)) continue;
     const { loadBalancerSourceRanges = [] } = spec;
@@ -232,7 +239,7 @@ type PortGrantCheck = (address: string, port: DeepReadonly<ServicePort>) => bool
 function portGrantChecker(service: Observed<Service>, options: RuleOptions): PortGrantCheck {
   const { apiServer, reservedPorts } = options;
   const grantedPorts = heldPortsOf(service);
-  const loadBalancerIps = loadBalancerAddresses(service);
+  const loadBalancerIps = loadBalancerAddresses(service, options);
   return (address, port) => {
     const [portText, isLoadBalancerIp] = [formatPort(port), loadBalancerIps.includes(address)];
     if (isServerPort(portText, options) && (!isLoadBalancerIp || address === apiServer?.address)) return false;
@@ -266,10 +273,13 @@ const keyOf = ({ metadata }: Observed<Service>) => `${metadata.namespace ?? "def
  * Returns the load balancer IPs that nodes forward themselves. IPs with ipMode Proxy are excluded, because such a load
  * balancer connects to the node ports, and in-cluster traffic must also pass through it.
  */
-function loadBalancerAddresses({ spec, status }: Observed<Service>): string[] {
+function loadBalancerAddresses({ spec, status }: Observed<Service>, { nodeIp, externalIps }: RuleOptions): string[] {
   if (spec.type !== "LoadBalancer") return [];
   const { ingress = [] } = status?.loadBalancer ?? {};
-  return ingress.flatMap(({ ip = "", ipMode }) => (isIpv4(ip) && ipMode !== "Proxy" ? [ip] : []));
+  const addresses = ingress.flatMap(({ ip = "", ipMode }) => (isIpv4(ip) && ipMode !== "Proxy" ? [ip] : []));
+  // Behind NAT, the status lists this node's external IP, but visitors' packets arrive at its node IP.
+  const isBehindNat = nodeIp !== undefined && isIpv4(nodeIp) && addresses.some((ip) => externalIps?.includes(ip));
+  return isBehindNat ? [...addresses, nodeIp] : addresses;
 }
 
 const isIpv4 = (address: string) => /^\d+\.\d+\.\d+\.\d+$/.test(address);

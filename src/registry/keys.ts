@@ -178,6 +178,7 @@ export const registeredKeys: readonly Key[] = [
   ...group("annotation", "ConfigMap in kube-system", "admin", [
     ["wherry.io/upgrade-oldest-version", "cluster", "Blocks newer stored formats during an upgrade"],
   ]),
+  ...group("label", "ConfigMap in kube-system", "admin", [["wherry.io/manifests-report", "cluster", "Marks a server's report on its manifests directory"]]),
   ...group("annotation", "Lease in kube-system", "admin", [
     ["wherry.io/standby", "cluster", "Names the node that takes over a load balancer IP"],
   ]),

@@ -32,6 +32,7 @@ import {
 } from "./leader_tasks.ts";
 import { runWhileLeader } from "./leadership.ts";
 import type { Lifecycle } from "./lifecycle.ts";
+import { startManifests } from "./manifests/start_manifests.ts";
 import { serverAccess } from "./node/server_access.ts";
 import { serveImages } from "./node/server_images.ts";
 import { type RunningNode, startNode } from "./node/start_node.ts";
@@ -152,6 +153,7 @@ async function startComponents(config: Config, env: ServerEnv, lifecycle: Lifecy
   startControlLoops(api, requestFilters, datastore, agents, controllerMetrics, config, env, lifecycle);
   startReleaseTasks(api, datastore, clientAs, rpc.nodeRpc, env, lifecycle);
   gitSources.start(clientAs);
+  startManifests(api, clientAs, config, env, lifecycle, backupsUnblocked);
   if (!config.disable.includes("controllers"))
     startReplicaController(api, datastore, rpc.nodeRpc, config, env, lifecycle);
 

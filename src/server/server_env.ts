@@ -8,6 +8,7 @@ import type { DirectoryCopier } from "../additions/volumes/move/directory_copier
 import type { Pool } from "../additions/volumes/pool/pool.ts";
 import type { RestoreFiles } from "../additions/volumes/restore/files.ts";
 import type { Lego } from "../control/ingress/acme/dns_challenges.ts";
+import type { CommandRunner } from "../env/command_runner.ts";
 import type { WebSocketClient } from "../env/http.ts";
 import type { ContainerRuntime } from "../node/container/runtime.ts";
 import type { PluginSockets } from "../node/csi/plugin_sockets.ts";
@@ -37,6 +38,8 @@ export interface ServerEnv extends ApiAddressEnv, ApiPortEnv, EmbeddedDatastoreE
   readonly restic?: Restic;
   /** Runs lego for DNS challenges. */
   readonly lego?: Lego;
+  /** Runs Kustomize for the manifests directory. If absent, that directory is not applied. */
+  readonly commandRunner?: CommandRunner;
   /** Loads the code that runs git. */
   readonly loadGit?: () => Promise<Git>;
   /** Loads the code that runs image builds. */

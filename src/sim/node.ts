@@ -10,6 +10,7 @@ import { Client } from "../client/client.ts";
 import { httpTransport } from "../client/http_transport.ts";
 import type { Transport } from "../client/transport.ts";
 import { sleep } from "../env/clock.ts";
+import type { CommandRunner } from "../env/command_runner.ts";
 import type { Disk } from "../env/disk.ts";
 import type { HostRoute } from "../env/host_inspector.ts";
 import type { HttpClient, HttpRelay, RawConnection, RelayedRequest, RelayedResponse } from "../env/http.ts";
@@ -113,6 +114,8 @@ export class SimulatedNode {
   dockerVolumes: DockerVolumes | undefined;
   /** The Git server. A test that needs Git sources sets this before `start`. */
   git: Git | undefined;
+  /** Runs Kustomize. A test that needs the manifests directory sets this before `start`. */
+  commandRunner: CommandRunner | undefined;
   /** Simulates the internet: it handles the node's HTTP requests to hosts outside the cluster. */
   internet: HttpClient | undefined;
   /** The console's files. A test that needs the console sets this before `start`. */
@@ -283,6 +286,7 @@ export class SimulatedNode {
         ...(dockerVolumes === undefined ? {} : { dockerVolumes: () => lifetime.bind(dockerVolumes) }),
         ...(git === undefined ? {} : { loadGit: async () => lifetime.bind(git) }),
         ...(consoleApp === undefined ? {} : { consoleApp: async () => consoleApp }),
+        ...(this.commandRunner === undefined ? {} : { commandRunner: this.commandRunner }),
         ...(installation === undefined ? {} : { installation }),
         loadBuilderHost: async () => this.#openBuilderHost(lifetime),
         podNetwork: lifetime.bind(this.podNetwork),

@@ -5,7 +5,6 @@ import { idleCli } from "../../scripts/reference_docs.ts";
 import { stockTool } from "../../scripts/stock_kubectl.ts";
 import type { CommandEntry } from "../../src/cli/command_table/entry.ts";
 import { commandTable } from "../../src/cli/command_table.ts";
-import { kustomizeOption } from "../../src/cli/flags.ts";
 import { globalOptions } from "../../src/cli/global_flags.ts";
 import {
   unsupportedKubectlCommands,
@@ -24,11 +23,9 @@ function entryAt(path: string): Omit<CommandEntry, "group"> | undefined {
 
 /** The flags that `options` lack under their long or their short name, in the format of the exception lists. */
 function lacking(flags: KubectlCommand["flags"], options: readonly Pick<Option, "long" | "short">[]): string[] {
-  // This option only prints an error.
-  const working = options.filter((option) => option !== kustomizeOption);
   return [...flags]
     .filter(
-      ([long, short]) => !working.some((one) => one.long === long && (short === undefined || one.short === short)),
+      ([long, short]) => !options.some((one) => one.long === long && (short === undefined || one.short === short)),
     )
     .map(([long, short]) => (short === undefined ? long : `${short},${long}`))
     .sort();

@@ -14,6 +14,7 @@ import type { ConvertedProject } from "../compose/objects.ts";
 import { findProjectNamespace } from "./compose/project_namespace.ts";
 import { DeployError } from "./context.ts";
 import { apiGroupsDefinedBy } from "./definitions.ts";
+import { k3sKindAdvice } from "./k3s_kinds.ts";
 import { locationOf } from "./location.ts";
 import { keyOf, type Manifest, refOf } from "./manifest.ts";
 import type { ParsedObject, Reader, ReadResult } from "./read/input.ts";
@@ -191,7 +192,7 @@ function resolveManifest(kinds: KindRegistry, parsed: ParsedObject, defaultNames
     const similarKind = kinds.byName(kindName);
     const hint =
       similarKind === undefined
-        ? "Check the spelling, or install its CustomResourceDefinition"
+        ? (k3sKindAdvice(apiVersion) ?? "Check the spelling, or install its CustomResourceDefinition")
         : `Use apiVersion: ${similarKind.apiVersion} and kind: ${similarKind.kind}`;
     throw new DeployError(
       `${locationOf(parsed, "kind")}: the cluster has no kind ${kindName} in ${apiVersion}. ${hint}`,

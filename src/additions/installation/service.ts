@@ -129,6 +129,7 @@ export const repeatableSettings: ReadonlySet<string> = new Set([
   "disable",
   "dns-forward",
   "tls-san",
+  "node-external-ip",
   "node-label",
   "node-taint",
   "restore-map-node",
@@ -144,7 +145,9 @@ function settingsInArguments(args: readonly string[]): Settings {
     if (name === undefined) continue;
     const next = args[index + 1];
     const value = inline ?? (next === undefined || next.startsWith("--") ? "true" : next);
-    settings[name] = repeatableSettings.has(name) && name in settings ? `${settings[name]},${value}` : value;
+    // The values of k3s's --kubelet-arg and --kube-apiserver-arg can contain commas.
+    const separator = repeatableSettings.has(name) ? "," : /^kube.*-arg$/.test(name) ? "\n" : undefined;
+    settings[name] = separator !== undefined && name in settings ? settings[name] + separator + value : value;
   }
   return settings;
 }

@@ -10,7 +10,7 @@ import {
 import type { Observed } from "../../kinds/kind.ts";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
-import { collect, outputOption } from "../flags.ts";
+import { collect, kustomizeOption, outputOption } from "../flags.ts";
 import { selectObjects } from "../objects/selection.ts";
 import { printChange } from "../output/formats.ts";
 
@@ -29,6 +29,7 @@ export function csrApprovalCommand(cli: Cli, verb: "approve" | "deny") {
     )
     .argument("[name...]", 'Names of the requests, as listed by "wherry get csr"')
     .option("-f, --filename <file>", "File that names the requests", collect)
+    .addOption(kustomizeOption)
     .option("-R, --recursive", "Read the directories given with -f recursively")
     .option("--force", `Update a request even if it is already ${pastTenseVerb}`)
     .addOption(outputOption)

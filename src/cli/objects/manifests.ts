@@ -1,3 +1,4 @@
+import { k3sKindAdvice } from "../../additions/deploy/k3s_kinds.ts";
 import type { Manifest } from "../../additions/deploy/manifest.ts";
 import { looksLikeComposeFile } from "../../additions/deploy/read/text.ts";
 import { type AnyObject, anyObject } from "../../client/rest/object.ts";
@@ -42,7 +43,7 @@ export async function readManifests(
     hasErrors = true;
     onError(error);
   };
-  for (const source of await splitSources(cli, sources))
+  for (const source of cli.flags.isKustomization ? sources : await splitSources(cli, sources))
     for await (const [path, text] of readSource(cli, source, recursive))
       try {
         // Accept a Compose file only if it was named explicitly, because a directory of manifests may contain an
@@ -190,6 +191,16 @@ async function splitSources({ env }: Cli, sources: readonly string[]): Promise<s
 const isUrl = (source: string) => /^https?:\/\//.test(source);
 
 async function* readSource(cli: Cli, source: string, recursive: boolean): AsyncGenerator<[string, string]> {
+  if (cli.flags.isKustomization) {
+    const { buildKustomization } = await import("../../additions/deploy/read/kustomize.ts");
+    // Kustomize also accepts a Git repository, in several notations.
+    const isRemote = /^([\w+]+:\/\/|[\w.-]+@[\w.-]+:|github\.com\/)/.test(source);
+    const target = isRemote && !source.startsWith("-") ? source : absolutePath(cli.env.workingDirectory, source);
+    const { yaml, warnings } = await buildKustomization(cli.env.commandRunner, target);
+    if (warnings !== "") await cli.warn(warnings);
+    yield [source, decodeUtf8(source, yaml)];
+    return;
+  }
   if (source === "-") {
     const chunks: Uint8Array[] = [];
     for await (const chunk of cli.env.terminal.input()) chunks.push(chunk);
@@ -272,9 +283,10 @@ function toManifest(cli: Cli, source: string, object: AnyObject, namespace: stri
   if (typeof kindName !== "string" || kindName === "") throw new Error(`error validating "${source}": kind not set`);
   const kind = cli.kinds.byKind(apiVersion, kindName);
   const name = metadata?.name ?? "";
+  const advice = k3sKindAdvice(apiVersion);
   if (kind === undefined)
     throw new Error(
-      `resource mapping not found for name: "${name}" namespace: "${metadata?.namespace ?? ""}" from "${source}": no matches for kind "${kindName}" in version "${apiVersion}"`,
+      `resource mapping not found for name: "${name}" namespace: "${metadata?.namespace ?? ""}" from "${source}": no matches for kind "${kindName}" in version "${apiVersion}"${advice === undefined ? "" : `. ${advice}`}`,
     );
   if (name === "" && !metadata?.generateName)
     throw badRequest(`error when reading "${source}": resource name may not be empty`);

@@ -75,7 +75,7 @@ export function takenIngressPorts(
         (one) =>
           one.spec.nodeName === node.metadata.name &&
           !isPodTerminal(one) &&
-          hasPublicHostPort(one, port, address) &&
+          hasPublicHostPort(one, port, node) &&
           !isReservedForHttp(reservedPorts, name, one.metadata.namespace),
       );
       const message =
@@ -89,11 +89,13 @@ export function takenIngressPorts(
   });
 }
 
-const hasPublicHostPort = ({ spec }: ObservedPod, port: number, address: string) =>
+const hasPublicHostPort = ({ spec }: ObservedPod, port: number, { status }: Observed<Node>) =>
   !spec.hostNetwork &&
   spec.containers.some(({ ports = [] }) =>
     ports.some(
       ({ hostPort, protocol = "TCP", hostIP = "" }) =>
-        hostPort === port && protocol === "TCP" && ["", "0.0.0.0", address].includes(hostIP),
+        hostPort === port &&
+        protocol === "TCP" &&
+        (["", "0.0.0.0"].includes(hostIP) || status.addresses?.some(({ address }) => address === hostIP)),
     ),
   );

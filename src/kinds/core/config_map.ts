@@ -35,6 +35,12 @@ export const configMapKind = defineKind<typeof ConfigMap>({
     },
     ageColumn,
   ],
+  warnings: ({ metadata }) =>
+    metadata?.namespace === "kube-system" && metadata.name === "local-path-config"
+      ? [
+          "Wherry does not read local-path-config. To choose the directory of volumes, use --default-local-storage-path, or a StorageClass with the parameter nodePath",
+        ]
+      : [],
   validate(configMap, { old }) {
     const { data = {}, binaryData = {} } = configMap;
     return [

@@ -25,7 +25,7 @@ export interface NodeStatusInput {
   readonly problems: readonly string[];
   /** Network problems that do not make the node NotReady. */
   readonly networkProblems: readonly string[];
-  readonly settings: CapacitySettings;
+  readonly settings: CapacitySettings & Pick<NodeSettings, "externalIps">;
   /** The node's current pressure conditions. */
   readonly pressures: readonly PressureCondition[];
   readonly devices?: DeviceCounts | undefined;
@@ -170,6 +170,7 @@ export function nodeStatus(input: NodeStatusInput, old: DeepReadonly<NodeStatus>
     conditions: [...kubeletConditions, ...[...unreplacedOldConditions.values()].map((other) => ({ ...other }))],
     addresses: [
       { type: "InternalIP", address: input.nodeIp },
+      ...(input.settings.externalIps ?? []).map((address) => ({ type: "ExternalIP", address })),
       { type: "Hostname", address: input.nodeName },
     ],
     daemonEndpoints: { kubeletEndpoint: { Port: input.kubeletPort } },

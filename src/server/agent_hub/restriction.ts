@@ -186,7 +186,7 @@ export class AgentRestriction implements AdmissionPlugin {
     for (const nodeAddress of added) {
       const problem = addressProblem(nodeAddress, addressesInUse);
       if (problem !== undefined)
-        return `cannot use the address ${nodeAddress.address}, because ${problem}: check --node-ip`;
+        return `cannot use the address ${nodeAddress.address}, because ${problem}: check ${nodeAddress.type === "ExternalIP" ? "--node-external-ip" : "--node-ip"}`;
     }
     return undefined;
   }

@@ -17,6 +17,7 @@ import {
   mountFailureSelector,
 } from "../../additions/diagnosis/findings/cluster_findings.ts";
 import { diskFindings } from "../../additions/diagnosis/findings/host_findings.ts";
+import { manifestFindings } from "../../additions/diagnosis/findings/manifest_findings.ts";
 import { sourceFindings } from "../../additions/diagnosis/findings/source_findings.ts";
 import type { NodeRpcClient } from "../../additions/rpc/operation.ts";
 import { readBackupObjects } from "../../additions/volumes/backup/read_protection.ts";
@@ -38,6 +39,11 @@ import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_cl
 import { podKind } from "../../kinds/core/pod.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
+import {
+  manifestsReportLabel,
+  manifestsReportNamespace,
+  manifestsReportsIn,
+} from "../../wherry_api/cluster/manifests_report.ts";
 import type { KubeletLookup } from "../../wherry_api/node/kubelet_request_handler.ts";
 import { collectAppFindings } from "./app_findings.ts";
 
@@ -108,9 +114,16 @@ export async function collectAlertFindings(sources: FindingSources): Promise<Fin
     ...clusterFindings(snapshot).filter(({ id }) => id !== "PodFails" && id !== "PodsFail"),
     ...appFindings,
     ...disks.flat(),
+    ...(await manifestsDirectoryFindings(client, snapshot)),
     ...(await gitSourceFindings(client)),
     ...(await releaseFindings(client, clock.now())),
   ];
+}
+
+async function manifestsDirectoryFindings(client: Client, { servers }: ClusterSnapshot): Promise<Finding[]> {
+  const select = { namespace: manifestsReportNamespace, labelSelector: manifestsReportLabel };
+  const reports = manifestsReportsIn((await client.list(configMapKind, select)).items, servers?.members);
+  return manifestFindings(reports).filter(({ id }) => id === "ManifestFails");
 }
 
 async function gitSourceFindings(client: Client): Promise<Finding[]> {

@@ -10,9 +10,6 @@ import type { UpgradeService } from "../../additions/upgrade/status.ts";
 import {
   type CredentialOptions,
   certificateCheckIntervalMs,
-  type KubeconfigOptions,
-  kubeconfigMatches,
-  kubeconfigYaml,
   loadServerCertificate,
   type ServerNames,
 } from "../../api/credentials.ts";
@@ -23,7 +20,6 @@ import type { ImageService } from "../../api/image_service.ts";
 import { createCachingJsonSerializer } from "../../api/registry/storage/json_serializer.ts";
 import type { ControllerMetrics } from "../../client/controller_meters.ts";
 import { sleep } from "../../env/clock.ts";
-import type { Disk } from "../../env/disk.ts";
 import type { Env } from "../../env/env.ts";
 import type { HttpListener } from "../../env/http.ts";
 import { describeError } from "../../env/log.ts";
@@ -48,6 +44,7 @@ import { type CallerRoute, type CallerRoutesEnv, createCallerRoutes, withCallerC
 import { collectClusterTraffic } from "./cluster_traffic.ts";
 import { healthChecks } from "./health_checks.ts";
 import { type IdentityClientFactory, identityClient } from "./identity_client.ts";
+import { writeKubeconfig } from "./kubeconfig_file.ts";
 import type { RequestFilters } from "./request_filters.ts";
 
 export interface ApiPortEnv extends CallerRoutesEnv {
@@ -198,26 +195,13 @@ export async function serveApi(
   const localAddress = config.bindAddress === "0.0.0.0" ? "127.0.0.1" : config.bindAddress;
   const server = `https://${localAddress}:${listener.port}`;
   const kubeconfigOptions = { server, caPem: ca.certificatePem, token: api.adminToken };
-  await writeKubeconfig(disk, config.writeKubeconfig, kubeconfigOptions);
+  await writeKubeconfig(env, config, kubeconfigOptions);
   return { port: listener.port, clientAs };
 }
 
 /** Returns the first usable address of a CIDR, such as "10.43.0.1" for "10.43.0.0/16". */
 function firstAddress(cidr: string): string {
   return formatIpv4(ipv4ToNumber(cidr.split("/")[0] ?? "") + 1);
-}
-
-/**
- * Writes the kubeconfig, unless the existing file already matches `kubeconfigOptions`. Rewriting the file would discard
- * the user's edits, and could fail if the disk is full.
- */
-async function writeKubeconfig(disk: Disk, path: string, kubeconfigOptions: KubeconfigOptions): Promise<void> {
-  if (
-    (await disk.exists(path)) &&
-    kubeconfigMatches(new TextDecoder().decode(await disk.readFile(path)), kubeconfigOptions)
-  )
-    return;
-  await disk.writeFileAtomic(path, new TextEncoder().encode(kubeconfigYaml(kubeconfigOptions)), { mode: 0o600 });
 }
 
 interface CertificateOptions {
@@ -239,6 +223,7 @@ export async function loadCertificate(
     clusterDomain: config.clusterDomain,
     extraNames: [
       ...tlsSans,
+      ...(config.node.externalIps ?? []),
       ...(apiAddress === undefined ? [] : [apiAddress]),
       ...(await readAddedSans(disk, config.dataDir)),
     ],

@@ -22,7 +22,14 @@ const serverOnlyGroupTitles = [
   "Node failure",
   "Audit log",
 ];
-const serverOnlySettings = ["write-kubeconfig", "recover", "load-balancer-pool", "history-maxage", "history-maxsize"];
+const serverOnlySettings = [
+  "write-kubeconfig",
+  "write-kubeconfig-mode",
+  "recover",
+  "load-balancer-pool",
+  "history-maxage",
+  "history-maxsize",
+];
 const clusterWideSettings = [
   "cluster-cidr",
   "service-cidr",

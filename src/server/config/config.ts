@@ -42,6 +42,7 @@ export interface Config extends AddressSettings, NetworkSettings {
   readonly dockerHost: string | undefined;
   /** The path to which the admin kubeconfig is written. */
   readonly writeKubeconfig: string;
+  readonly writeKubeconfigMode?: number | undefined;
   /**
    * True for an agent (worker node). An agent gets its cluster CIDR, Service CIDR and DNS settings from the servers
    * instead of from this configuration.

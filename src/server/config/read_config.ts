@@ -7,6 +7,7 @@ import { addressFlagSchemas, addressSettingsOf } from "./address_flags.ts";
 import { agentFlagSchema, checkAgentSettings } from "./agent_flags.ts";
 import { buildFlagShapes, buildSettingsOf } from "./build_flags.ts";
 import { type Config, componentNames, type DatastoreConfig } from "./config.ts";
+import { checkExternalIps, externalIpSchema } from "./external_ip_flag.ts";
 import { networkFlagSchemas, networkSettingsOf } from "./network_flags.ts";
 import { nodeFlagShapes, nodeSettingsOf } from "./node_flags.ts";
 import { isValidEndpointAddress } from "./reachable_address.ts";
@@ -29,7 +30,10 @@ import { upgradeFlagShapes } from "./upgrade_flags.ts";
 
 const endpoint = z
   .string()
-  .regex(/^https?:\/\/(\[[0-9a-fA-F:.]+\]|[^/:@[\]]+):\d{1,5}\/?$/, "must be URLs such as https://192.0.2.7:2379")
+  .regex(
+    /^https?:\/\/(\[[0-9a-fA-F:.]+\]|[^/:@[\]]+):\d{1,5}\/?$/,
+    "must be URLs such as https://192.0.2.7:2379, of an etcd; SQL databases are not supported",
+  )
   .transform((url) => url.replace(/\/$/, ""));
 
 const wholeSecondsError = "must be a whole number of seconds from 0 to 999999999, such as 30";
@@ -50,6 +54,7 @@ const Settings = z.strictObject({
   "node-name": dnsNameSchema.optional(),
   "https-listen-port": port.default(6443),
   "node-ip": ipv4.optional(),
+  "node-external-ip": externalIpSchema,
   "docker-host": z
     .string()
     .regex(/^(unix:\/\/\/|tcp:\/\/|http:\/\/)/, "must start with unix:///, tcp:// or http://")
@@ -57,6 +62,11 @@ const Settings = z.strictObject({
   ...networkFlagSchemas,
   ...addressFlagSchemas,
   "write-kubeconfig": absolutePathSchema.optional(),
+  "write-kubeconfig-mode": z.coerce
+    .string()
+    .regex(/^0?[46][046][046]$/, "must be a mode such as 644 or 600")
+    .transform((text) => Number.parseInt(text, 8))
+    .optional(),
   "kubelet-port": port.default(10250),
   "etcd-port": port.optional(),
   "datastore-endpoint": stringList.pipe(z.array(endpoint).min(1, "must name at least one URL")).optional(),
@@ -200,7 +210,9 @@ export function readConfig(sources: ConfigSources): Config {
   const oidc = oidcOf(values, sourceOf);
   const oidcClientSecret = oidcClientSecretOf(values, sources.environment, sourceOf);
   const acme = acmeSettingsOf(values, sourceOf);
-  const node = nodeSettingsOf(values);
+  const externalIps = values["node-external-ip"];
+  checkExternalIps(externalIps, networks, sourceOf("node-external-ip"));
+  const node = { ...nodeSettingsOf(values), ...(externalIps.length > 0 && { externalIps }) };
   // Look up the address last, so that invalid settings are reported without waiting for the network.
   const nodeIp = nodeIpFlag ?? sources.hostAddress();
   if (nodeIp === undefined) throw new NoAddressYet();
@@ -216,6 +228,7 @@ export function readConfig(sources: ConfigSources): Config {
     ...networks,
     ...addresses,
     writeKubeconfig: values["write-kubeconfig"] ?? `${values["data-dir"]}/kubeconfig.yaml`,
+    writeKubeconfigMode: values["write-kubeconfig-mode"],
     agent: values.agent,
     server: values.server,
     peerPort: values["peer-port"],

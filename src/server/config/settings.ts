@@ -39,6 +39,14 @@ export interface ServerCommand {
   readonly groups: readonly { readonly title: string; readonly settings: readonly Setting[] }[];
   readonly notes: readonly string[];
   readonly example: string;
+  /** Another program's flags, by name. They are read from flags and from the file. */
+  readonly aliases?: ReadonlyMap<string, Alias>;
+}
+
+export interface Alias {
+  readonly isBoolean?: true;
+  /** Returns the settings that the value stands for, or the rest of an error message that starts with the flag. */
+  translate(value: string): Settings | string;
 }
 
 export const settingsOf = ({ groups }: ServerCommand): Setting[] => groups.flatMap(({ settings }) => settings);
@@ -142,6 +150,32 @@ function unknownSettingError(command: ServerCommand, settingName: string, displa
   );
 }
 
+/**
+ * Adds a setting to `values`, or the settings that it is an alias of. Returns a problem if it cannot. Repeatable
+ * settings accumulate. For any other setting, the last value wins.
+ */
+function addSetting(
+  command: ServerCommand,
+  values: Record<string, unknown>,
+  name: string,
+  value: unknown,
+): string | undefined {
+  const add = (key: string, added: unknown) => {
+    values[key] = repeatableSettings.has(key) && key in values ? `${settingText(values[key])},${added}` : added;
+  };
+  const alias = command.aliases?.get(name);
+  if (alias === undefined) return void add(name, value);
+  for (const text of (Array.isArray(value) ? value.join("\n") : String(value)).split("\n")) {
+    const translated = alias.translate(text);
+    if (typeof translated === "string") return translated;
+    for (const entry of Object.entries(translated)) add(...entry);
+  }
+  return undefined;
+}
+
+const isKnown = (command: ServerCommand, name: string) =>
+  command.aliases?.has(name) === true || settingsOf(command).some((setting) => setting.name === name);
+
 function fromFlags(command: ServerCommand, argv: readonly string[]): Record<string, unknown> {
   const values: Record<string, unknown> = {};
   for (let index = 0; index < argv.length; index++) {
@@ -153,12 +187,12 @@ function fromFlags(command: ServerCommand, argv: readonly string[]): Record<stri
       );
     const name = match[1] ?? "";
     const setting = settingsOf(command).find((candidate) => candidate.name === name);
-    if (setting === undefined) throw unknownSettingError(command, name, `--${name}`);
-    const value = match[2] ?? (setting.value === "" ? "true" : argv[++index]);
+    if (!isKnown(command, name)) throw unknownSettingError(command, name, `--${name}`);
+    const isBoolean = setting?.value === "" || command.aliases?.get(name)?.isBoolean;
+    const value = match[2] ?? (isBoolean ? "true" : argv[++index]);
     if (value === undefined) throw new ConfigError(`--${name} needs a value; see wherry ${command.name} --help`);
-    // Repeatable flags accumulate. For any other flag, the last value wins.
-    values[name] =
-      repeatableSettings.has(name) && typeof values[name] === "string" ? `${values[name]},${value}` : value;
+    const problem = addSetting(command, values, name, value);
+    if (problem !== undefined) throw new ConfigError(`--${name} ${problem}`);
   }
   return values;
 }
@@ -167,7 +201,7 @@ function fromEnvironment(command: ServerCommand, environment: SettingSources["en
   const values: Record<string, unknown> = {};
   for (const { name } of settingsOf(command)) {
     const value = environment[environmentVariableOf(name)];
-    if (value !== undefined && value !== "") values[name] = value;
+    if (value !== undefined && value !== "") addSetting(command, values, name, value);
   }
   return values;
 }
@@ -183,10 +217,13 @@ function fromFile(command: ServerCommand, path: string, readYaml: SettingSources
   if (content === null || content === undefined) return {};
   const record = z.record(z.string(), z.unknown()).safeParse(content);
   if (!record.success) throw new ConfigError(`the configuration file ${path} must be a YAML mapping of keys to values`);
-  for (const name of Object.keys(record.data))
-    if (!settingsOf(command).some((setting) => setting.name === name))
-      throw unknownSettingError(command, name, `"${name}" in ${path}`);
-  return record.data;
+  const values: Record<string, unknown> = {};
+  for (const [name, value] of Object.entries(record.data)) {
+    if (!isKnown(command, name)) throw unknownSettingError(command, name, `"${name}" in ${path}`);
+    const problem = addSetting(command, values, name, value);
+    if (problem !== undefined) throw new ConfigError(`"${name}" in ${path} ${problem}`);
+  }
+  return values;
 }
 
 /**
@@ -218,11 +255,9 @@ export function readSettings<T>(
 ): { readonly values: T; readonly givenNames: readonly string[]; readonly sourceOf: (name: string) => string } {
   const flags = fromFlags(command, sources.argv);
   const variables = fromEnvironment(command, sources.environment);
-  const inherited = Object.fromEntries(
-    Object.entries(sources.inherited?.values ?? {}).filter(([name]) =>
-      settingsOf(command).some((candidate) => candidate.name === name),
-    ),
-  );
+  const inherited: Record<string, unknown> = {};
+  for (const [name, value] of Object.entries(sources.inherited?.values ?? {}))
+    if (isKnown(command, name)) addSetting(command, inherited, name, value);
   const ownConfigPath = flags.config ?? variables.config;
   const path = ownConfigPath ?? inherited.config;
   const file = typeof path === "string" ? fromFile(command, path, sources.readYaml) : {};

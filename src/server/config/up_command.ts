@@ -9,7 +9,9 @@ import { addressFlags } from "./address_flags.ts";
 import { agentSetting } from "./agent_flags.ts";
 import { buildFlags } from "./build_flags.ts";
 import { evictionFlags } from "./eviction_flags.ts";
+import { externalIpSetting } from "./external_ip_flag.ts";
 import { ingressFlags } from "./ingress_flags.ts";
+import { k3sAliases } from "./k3s_flags.ts";
 import { labelFlags } from "./label_flags.ts";
 import { networkFlags } from "./network_flags.ts";
 import { nodeFlags } from "./node_flags.ts";
@@ -27,7 +29,12 @@ export const upCommand: ServerCommand = {
       title: "Node",
       settings: [
         configSetting,
-        { name: "data-dir", value: "DIR", help: "Directory for all of the node's state", default: "/var/lib/wherry" },
+        {
+          name: "data-dir",
+          value: "DIR",
+          help: "Directory for all of the node's state; a server applies the manifests in DIR/server/manifests",
+          default: "/var/lib/wherry",
+        },
         {
           name: "node-name",
           value: "NAME",
@@ -40,6 +47,7 @@ export const upCommand: ServerCommand = {
           help: "IP address of this node",
           defaultDescription: "the address of the default route's interface",
         },
+        externalIpSetting,
         ...labelFlags,
         {
           name: "docker-host",
@@ -72,8 +80,14 @@ export const upCommand: ServerCommand = {
         {
           name: "write-kubeconfig",
           value: "FILE",
-          help: "Path of the admin kubeconfig, which is written with mode 0600",
+          help: "Path of the admin kubeconfig",
           default: "DATA-DIR/kubeconfig.yaml",
+        },
+        {
+          name: "write-kubeconfig-mode",
+          value: "MODE",
+          help: "Mode of the admin kubeconfig, such as 644; anyone who can read it has root access to the nodes",
+          defaultDescription: "600",
         },
       ],
     },
@@ -259,7 +273,9 @@ export const upCommand: ServerCommand = {
       ],
     },
   ],
+  aliases: k3sAliases,
   notes: [
+    "The common flags of k3s, such as --cluster-init, --disable traefik and --kubelet-arg, are accepted too. The migration guide lists them.",
     "Exit codes: 0 after SIGTERM or SIGINT; 2 if restarting with the same settings cannot help (invalid flags, or a node that was removed from its cluster); 1 for any other failure.",
   ],
   example: "wherry up --data-dir /srv/wherry --node-name server1",

@@ -58,6 +58,7 @@ export function startProxy(
       nodePortRange: config.nodePortRange,
       nodeName: config.nodeName,
       nodeIp: config.nodeIp,
+      externalIps: config.node.externalIps,
       apiServer: localServer && { address: config.nodeIp, port: localServer.apiPort },
       serverPorts: localServer?.ports ?? [],
       listeningPorts: env.listeningPorts,

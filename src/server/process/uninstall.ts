@@ -45,6 +45,7 @@ import { removePolicies } from "../../policy/real/kernel_policies.ts";
 import { stopProxy } from "../../proxy/dataplane/control/spawn.ts";
 import { defaultPrivateAddress } from "../../proxy/dataplane/nftables/host_network.ts";
 import { agentStateFile } from "../../wherry_api/cluster/agent_state.ts";
+import { manifestsDirectoryOf } from "../../wherry_api/cluster/manifests_report.ts";
 import { offlineCacheDirectory } from "../agent/agent_files.ts";
 import { clusterUidPath } from "../datastore/cluster_uid.ts";
 import { lockDataDirectory, runningNodeDataDir } from "./host.ts";
@@ -148,6 +149,8 @@ export async function removeNode(
       await print(
         `Deleted volumes were kept in ${trash}, and do not expire until a node runs on this host again. Delete that directory to free the space.`,
       );
+  // The owner's manifests are kept.
+  for (const path of [manifestsDirectoryOf(dataDir), join(dataDir, "server")]) await rmdir(path).catch(() => undefined);
   const storage = join(dataDir, "storage");
   const storageEntryCount = existsSync(storage) ? readdirSync(storage).length : undefined;
   if (storageEntryCount === 0) await removeEmptyDirectory(storage);

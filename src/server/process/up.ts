@@ -29,6 +29,7 @@ import { realDisk } from "../../env/real/fs/disk.ts";
 import { realDiskStats } from "../../env/real/fs/disk_stats.ts";
 import { realPodFiles } from "../../env/real/fs/pod_files.ts";
 import { realVolumeDirectories } from "../../env/real/fs/volume_directories.ts";
+import { realCommandRunner } from "../../env/real/host/command_runner.ts";
 import { readHostInfo } from "../../env/real/host/host_info.ts";
 import { releaseMemoryWhenIdle } from "../../env/real/host/idle_memory.ts";
 import { readHostRoutes, realHostInspector } from "../../env/real/host/inspector.ts";
@@ -276,6 +277,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
         return dockerBuilderHost({ dockerHost, dataDir: config.dataDir, clock: env.clock });
       },
       collectTransferGarbage: transferGarbageCollector(),
+      commandRunner: realCommandRunner,
       restoreFiles: realRestoreFiles,
       readDeployInput: isolatedReader({ ...selfCommand("read-deploy-input"), clock: env.clock }),
       addressManager,

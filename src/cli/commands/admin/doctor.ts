@@ -10,6 +10,7 @@ import {
 import { dockerHeapFindings } from "../../../additions/diagnosis/findings/docker_heap.ts";
 import { isPodFinding } from "../../../additions/diagnosis/findings/health_findings.ts";
 import { hostFindings } from "../../../additions/diagnosis/findings/host_findings.ts";
+import { manifestFindings } from "../../../additions/diagnosis/findings/manifest_findings.ts";
 import { plainHttpFindings } from "../../../additions/diagnosis/findings/plain_http_findings.ts";
 import { firewallFindings, preflightFindings, rangeFindings } from "../../../additions/diagnosis/findings/preflight.ts";
 import { sourceFindings } from "../../../additions/diagnosis/findings/source_findings.ts";
@@ -32,6 +33,7 @@ import { absolutePath } from "../../path.ts";
 import { listSourcesOrEmpty } from "../../sources/source_api.ts";
 import { inspectAgentIfNoKubeconfig } from "../../status/agents.ts";
 import { readApps, readDiskFindings } from "../../status/apps.ts";
+import { readManifestsReports } from "../../status/manifests.ts";
 
 export function define(cli: Cli) {
   return new Command()
@@ -68,6 +70,9 @@ export function define(cli: Cli) {
         ? await Promise.all([readApps(cli, { ...clusterOrError, closedRoutes }), readDiskFindings(cli)])
         : [undefined, []];
       const sources = canListObjects ? await listSourcesOrEmpty(cli) : [];
+      const manifestsReports = canListObjects
+        ? await readManifestsReports((await cli.session()).api, clusterOrError.servers?.members)
+        : [];
       const appsReport = appsResult instanceof StatusError ? undefined : appsResult;
       const podsToCheck = appsReport?.apps.flatMap(({ status }) => status.failingPods);
       const snapshotOrError = typeof clusterOrError === "string" ? clusterOrError : { ...clusterOrError, podsToCheck };
@@ -83,6 +88,7 @@ export function define(cli: Cli) {
         ...diskFindings.filter(({ id }) => id === "DiskFills" || hostInfo === undefined),
         ...closedRouteFindings(closedRoutes),
         ...plainHttpFindings(appsReport?.ingresses ?? []),
+        ...manifestFindings(manifestsReports),
         ...buildxFindings(hostInfo?.hasBuildx),
         ...sourceFindings(sources, agent === undefined ? hostInfo?.hasGit : undefined),
       ]);

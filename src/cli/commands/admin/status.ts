@@ -2,6 +2,7 @@ import { Command, Option } from "@commander-js/extra-typings";
 import { backupProblem } from "../../../additions/backup/backup_problem.ts";
 import { recordLabel } from "../../../additions/deploy/record/keys.ts";
 import { rollbackFindings } from "../../../additions/deploy/trial/findings.ts";
+import { manifestFindings } from "../../../additions/diagnosis/findings/manifest_findings.ts";
 import { sourceFindings } from "../../../additions/diagnosis/findings/source_findings.ts";
 import { readBackupObjects } from "../../../additions/volumes/backup/read_protection.ts";
 import { readList } from "../../../client/rest/object.ts";
@@ -29,6 +30,7 @@ import { agentsText, inspectAgentIfNoKubeconfig, localAgentLines, readAgents } f
 import { alertsLine } from "../../status/alerts.ts";
 import { appToJson, findingLines, formatAppCounts, readApps, readDiskFindings } from "../../status/apps.ts";
 import { cloneReports } from "../../status/clones.ts";
+import { manifestCounts, readManifestsReports } from "../../status/manifests.ts";
 import { faultToleranceText, fullDisksText, readMembers, unreachableMembersText } from "../../status/members.ts";
 import { backupNoteLines, otherDataLines, otherDataReport } from "../../status/other_data.ts";
 import { readOwnApps } from "../../status/own_apps.ts";
@@ -48,7 +50,7 @@ function statusCommand(cli: Cli, checkOptions: { readonly isFresh: boolean }) {
     .addOption(new Option("-o, --output <format>", "Output format").choices(["json"]).conflicts("watch"))
     .addHelpText(
       "after",
-      "\nThe Cluster line shows how many more server failures the cluster tolerates. Writes require a quorum: a majority of the voting members (servers and witnesses).\n\nExits with 1 if the API, a member, a node, the backups, a volume or the alert configuration has a problem, if an app is down, or if a disk is about to be full. Warnings do not affect the exit code, and neither do apps that are starting, completed or scaled to zero.\n\nExamples:\n  wherry status\n  wherry status --watch",
+      "\nThe Cluster line shows how many more server failures the cluster tolerates. Writes require a quorum: a majority of the voting members (servers and witnesses).\n\nExits with 1 if the API, a member, a node, the backups, a volume, a file in the manifests directory or the alert configuration has a problem, if an app is down, or if a disk is about to be full. Warnings do not affect the exit code, and neither do apps that are starting, completed or scaled to zero.\n\nExamples:\n  wherry status\n  wherry status --watch",
     )
     .action(async ({ watch, output }) => {
       if (watch === true) {
@@ -235,6 +237,13 @@ function statusCommand(cli: Cli, checkOptions: { readonly isFresh: boolean }) {
         const findings = sourceFindings(sources);
         lines.push(`Git sources:\t${sourceCounts(sources)}`, ...findingLines(findings));
         report.sourceProblems = findings;
+      }
+      const manifestsReports = await readManifestsReports(api, membership?.members);
+      if (manifestsReports.length > 0) {
+        const findings = manifestFindings(manifestsReports);
+        lines.push(`Manifests:\t${manifestsReports.map(manifestCounts).join("; ")}`, ...findingLines(findings));
+        report.manifestProblems = findings;
+        isClusterHealthy = isClusterHealthy && !findings.some(({ severity }) => severity === "high");
       }
       lines.push(...findingLines(diskFindings));
       report.diskProblems = diskFindings;

@@ -5,6 +5,7 @@ import {
   collect,
   dryRunOption,
   fieldSelectorOption,
+  kustomizeOption,
   outputOption,
   selectorOption,
 } from "../../flags.ts";
@@ -17,6 +18,7 @@ export function define(cli: Cli) {
     .argument("<word...>", "TYPE NAME... or TYPE/NAME..., then KEY=VALUE or KEY-")
     .option("--overwrite", "Overwrite existing values")
     .option("-f, --filename <file>", "Select the objects listed in this file", collect)
+    .addOption(kustomizeOption)
     .option("-R, --recursive", "Read the directories given with -f recursively")
     .option("--all", "Select all objects of this type in the namespace")
     .addOption(allNamespacesOption)

@@ -4,7 +4,7 @@ import { isNotFound } from "../../../kinds/meta/status_error.ts";
 import type { Cli } from "../../cli.ts";
 import { describerOf } from "../../describe/describer.ts";
 import { ExitError, formatError } from "../../errors.ts";
-import { allNamespacesOption, collect, selectorOption } from "../../flags.ts";
+import { allNamespacesOption, collect, kustomizeOption, selectorOption } from "../../flags.ts";
 import { parseTargets } from "../../objects/resource_args.ts";
 import { type SelectedObject, selectObjects } from "../../objects/selection.ts";
 import { alignTabs, kubectlDescribeTabStops } from "../../output/tab_writer.ts";
@@ -14,6 +14,7 @@ export function define(cli: Cli) {
     .description("Show the details and events of an object, or of all objects of a type")
     .argument("[target...]", "TYPE [NAME...] or TYPE/NAME...")
     .option("-f, --filename <file>", "Select the objects listed in this file", collect)
+    .addOption(kustomizeOption)
     .option("-R, --recursive", "Read the directories given with -f recursively")
     .addOption(allNamespacesOption)
     .addOption(selectorOption)

@@ -9,7 +9,7 @@ import { parseYamlDocuments } from "../../../lib/yaml/documents.ts";
 import { goYaml } from "../../../lib/yaml/go_yaml.ts";
 import type { Cli } from "../../cli.ts";
 import { ExitError } from "../../errors.ts";
-import { collect, validateOption } from "../../flags.ts";
+import { collect, kustomizeOption, validateOption } from "../../flags.ts";
 import { type SelectedObject, selectObjects } from "../../objects/selection.ts";
 import { printChange } from "../../output/formats.ts";
 
@@ -24,6 +24,7 @@ export function define(cli: Cli) {
     .description("Edit objects in KUBE_EDITOR, EDITOR or vi, in that order of preference")
     .argument("[target...]", "TYPE NAME... or TYPE/NAME...")
     .option("-f, --filename <file>", "Select the objects listed in this file", collect)
+    .addOption(kustomizeOption)
     .option("-R, --recursive", "Read the directories given with -f recursively")
     .option("--subresource <name>", "Edit this subresource: status or scale")
     .addOption(

@@ -14,6 +14,7 @@ import {
   allNamespacesOption,
   collect,
   fieldSelectorOption,
+  kustomizeOption,
   outputOption,
   parseInteger,
   selectorOption,
@@ -62,6 +63,7 @@ export function define(cli: Cli) {
       "Select the objects listed in a file, directory or URL, or - for standard input",
       collect,
     )
+    .addOption(kustomizeOption)
     .option("-R, --recursive", "Read the directories given with -f recursively")
     .option("-w, --watch", "Keep watching for changes after listing")
     .option("--watch-only", "Watch for changes without listing first")

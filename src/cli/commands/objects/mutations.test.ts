@@ -342,7 +342,7 @@ describe("apply", () => {
     expect(created).toMatchObject({ code: 1, out: "configmap/settings created\nconfigmap/more created\n" });
   });
 
-  test("--validate sets fieldValidation, and -k is rejected with a hint to use kustomize build", async () => {
+  test("--validate sets fieldValidation", async () => {
     const apply = (...flags: string[]) =>
       wherry(["apply", "-f", "-", ...flags], { respond: postOnly, input: manifest("one") });
     for (const [flag, expected] of [
@@ -352,9 +352,34 @@ describe("apply", () => {
     ] as const)
       expect((await apply(flag)).requests.at(-1)?.path).toContain(`fieldValidation=${expected}`);
     expect((await apply("--validate=perhaps")).code).toBe(2);
-    const kustomize = await wherry(["apply", "-k", "overlay"]);
-    expect(kustomize.code).toBe(2);
-    expect(kustomize.err).toContain("kustomize build overlay | wherry apply -f -");
+  });
+
+  test("-k builds with kustomize, or else with kubectl, and changes nothing if the build fails", async () => {
+    const run = async (args: string, installed: readonly string[], exitCode = 0) => {
+      const calls: string[] = [];
+      const start = (program: string, programArgs: readonly string[]) => {
+        if (installed.includes(program)) calls.push([program, ...programArgs].join(" "));
+        const output = (async function* () {
+          yield Buffer.from(manifest("one"));
+        })();
+        const exit = { code: exitCode, stderr: exitCode === 0 ? "" : "Error: no such base" };
+        return {
+          output,
+          exited: installed.includes(program) ? Promise.resolve(exit) : Promise.reject(new Error("ENOENT")),
+        };
+      };
+      return { ...(await wherry(args.split(" "), { respond: postOnly, commandRunner: { start } })), calls };
+    };
+    const created = { code: 0, out: expect.stringContaining("/settings created") };
+    const both = ["kustomize", "kubectl"];
+    expect(await run("apply -k /a,b", both)).toMatchObject({ ...created, calls: ["kustomize build /a,b"] });
+    expect(await run("create -k /o", ["kubectl"])).toMatchObject({ ...created, calls: ["kubectl kustomize /o"] });
+    for (const [result, message] of [
+      [await run("apply -k /o", []), "needs kustomize or kubectl"],
+      [await run("delete -k /o", both, 1), "kustomize build failed: no such base"],
+      [await run("get -k /o -f a.yaml", both), "only one of -f or -k"],
+    ] as const)
+      expect(result).toMatchObject({ code: 2, err: expect.stringContaining(message), requests: [] });
   });
 
   test("rejects -n if the manifest has a different namespace", async () => {

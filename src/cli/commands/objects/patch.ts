@@ -3,7 +3,7 @@ import { sameValue } from "../../../kinds/machinery/equality.ts";
 import { parseYamlDocuments } from "../../../lib/yaml/documents.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
-import { collect, dryRunOption, outputOption } from "../../flags.ts";
+import { collect, dryRunOption, kustomizeOption, outputOption } from "../../flags.ts";
 import { readManifests } from "../../objects/manifests.ts";
 import { patchEach } from "../../objects/patch_each.ts";
 import { printChange } from "../../output/formats.ts";
@@ -30,6 +30,7 @@ export function define(cli: Cli) {
     .option("--subresource <name>", "Patch this subresource: status or scale")
     .option("--local", "Patch the objects from -f locally and print the result, without contacting the server")
     .option("-f, --filename <file>", "Select the objects listed in this file", collect)
+    .addOption(kustomizeOption)
     .option("-R, --recursive", "Read the directories given with -f recursively")
     .addOption(
       new Option("--field-manager <name>", "Field manager that owns the changed fields").default("kubectl-patch"),

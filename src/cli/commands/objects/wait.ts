@@ -9,6 +9,7 @@ import {
   allNamespacesOption,
   collect,
   fieldSelectorOption,
+  kustomizeOption,
   outputOption,
   parseDurationMs,
   selectorOption,
@@ -34,6 +35,7 @@ export function define(cli: Cli) {
         .default(30_000, "30s"),
     )
     .option("-f, --filename <file>", "Select the objects listed in this file", collect)
+    .addOption(kustomizeOption)
     .option("-R, --recursive", "Read the directories given with -f recursively")
     .option("--all", "Select all objects of this type in the namespace")
     .addOption(allNamespacesOption)

@@ -2,7 +2,7 @@ import { Command } from "@commander-js/extra-typings";
 import { deploymentKind } from "../../../kinds/apps/deployment.ts";
 import { qualifiedResource } from "../../../kinds/meta/status_error.ts";
 import type { Cli } from "../../cli.ts";
-import { collect, dryRunOption, outputOption, selectorOption } from "../../flags.ts";
+import { collect, dryRunOption, kustomizeOption, outputOption, selectorOption } from "../../flags.ts";
 import { patchEach } from "../../objects/patch_each.ts";
 
 export function define(cli: Cli) {
@@ -10,6 +10,7 @@ export function define(cli: Cli) {
     .description("Pause a rollout. Changes to the pod template take effect when you resume it")
     .argument("[target...]", "deployment NAME... or deployment/NAME...")
     .option("-f, --filename <file>", "Select the Deployments listed in this file", collect)
+    .addOption(kustomizeOption)
     .option("-R, --recursive", "Read the directories given with -f recursively")
     .addOption(selectorOption)
     .addOption(outputOption)

@@ -2,7 +2,7 @@ import { Command } from "@commander-js/extra-typings";
 import { rfc3339 } from "../../../env/clock.ts";
 import { qualifiedResource } from "../../../kinds/meta/status_error.ts";
 import type { Cli } from "../../cli.ts";
-import { collect, dryRunOption, outputOption, selectorOption } from "../../flags.ts";
+import { collect, dryRunOption, kustomizeOption, outputOption, selectorOption } from "../../flags.ts";
 import { patchEach } from "../../objects/patch_each.ts";
 
 /** The kinds whose controllers replace pods when the pod template changes. */
@@ -13,6 +13,7 @@ export function define(cli: Cli) {
     .description("Restart a Deployment, DaemonSet or StatefulSet by replacing all of its pods")
     .argument("[target...]", "TYPE NAME... or TYPE/NAME...")
     .option("-f, --filename <file>", "Select the objects listed in this file", collect)
+    .addOption(kustomizeOption)
     .option("-R, --recursive", "Read the directories given with -f recursively")
     .addOption(selectorOption)
     .addOption(outputOption)

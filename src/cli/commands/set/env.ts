@@ -6,7 +6,7 @@ import type { DeepReadonly } from "../../../kinds/schema.ts";
 import { isRecord } from "../../../lib/record.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
-import { collect, dryRunOption, outputOption, selectorOption } from "../../flags.ts";
+import { collect, dryRunOption, kustomizeOption, outputOption, selectorOption } from "../../flags.ts";
 import { containersPatch, selectContainers } from "../../objects/container_patch.ts";
 import { UnresolvedVariableError, VariableResolver } from "../../objects/env_resolver.ts";
 import { patchEach, splitChanges } from "../../objects/patch_each.ts";
@@ -26,6 +26,7 @@ export function define(cli: Cli) {
     .option("--resolve", "With --list, show the values of references to ConfigMaps, Secrets and fields")
     .option("-c, --containers <names>", 'Containers to change; "*" is a wildcard', "*")
     .option("-f, --filename <file>", "Select the objects listed in this file", collect)
+    .addOption(kustomizeOption)
     .option("-R, --recursive", "Read the directories given with -f recursively")
     .option("--all", "Select all objects of this type in the namespace")
     .addOption(new Option("--overwrite").hideHelp())

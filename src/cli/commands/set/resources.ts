@@ -2,7 +2,7 @@ import { Command } from "@commander-js/extra-typings";
 import { tryParseQuantity } from "../../../kinds/machinery/quantity.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
-import { collect, dryRunOption, outputOption, selectorOption } from "../../flags.ts";
+import { collect, dryRunOption, kustomizeOption, outputOption, selectorOption } from "../../flags.ts";
 import { containersPatch, selectContainers } from "../../objects/container_patch.ts";
 import { patchEach } from "../../objects/patch_each.ts";
 
@@ -14,6 +14,7 @@ export function define(cli: Cli) {
     .option("--requests <amounts>", "Resource requests, in the same format as --limits")
     .option("-c, --containers <names>", 'Containers to change; "*" is a wildcard', "*")
     .option("-f, --filename <file>", "Select the objects listed in this file", collect)
+    .addOption(kustomizeOption)
     .option("-R, --recursive", "Read the directories given with -f recursively")
     .option("--all", "Select all objects of this type in the namespace")
     .addOption(selectorOption)

@@ -1,7 +1,7 @@
 import { Command } from "@commander-js/extra-typings";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
-import { collect, dryRunOption, outputOption } from "../../flags.ts";
+import { collect, dryRunOption, kustomizeOption, outputOption } from "../../flags.ts";
 import { editablePodSpec, podSpecPatch } from "../../objects/container_patch.ts";
 import { patchEach } from "../../objects/patch_each.ts";
 
@@ -10,6 +10,7 @@ export function define(cli: Cli) {
     .description("Set the ServiceAccount that a workload's pods run as")
     .argument("[word...]", "TYPE NAME or TYPE/NAME..., then the ServiceAccount")
     .option("-f, --filename <file>", "Select the objects listed in this file", collect)
+    .addOption(kustomizeOption)
     .option("-R, --recursive", "Read the directories given with -f recursively")
     .option("--all", "Select all objects of this type in the namespace")
     .addOption(outputOption)

@@ -3,7 +3,7 @@ import { sameValue } from "../../../kinds/machinery/equality.ts";
 import { subjectsFromFlags } from "../../auth/rbac_flags.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
-import { collect, dryRunOption, outputOption, selectorOption } from "../../flags.ts";
+import { collect, dryRunOption, kustomizeOption, outputOption, selectorOption } from "../../flags.ts";
 import { patchEach } from "../../objects/patch_each.ts";
 
 export function define(cli: Cli) {
@@ -14,6 +14,7 @@ export function define(cli: Cli) {
     .option("--group <name>", "Group to bind; may be repeated", collect)
     .option("--serviceaccount <namespace:name>", "ServiceAccount to bind; may be repeated", collect)
     .option("-f, --filename <file>", "Select the objects listed in this file", collect)
+    .addOption(kustomizeOption)
     .option("-R, --recursive", "Read the directories given with -f recursively")
     .option("--all", "Select all objects of this type in the namespace")
     .addOption(selectorOption)

@@ -4,7 +4,7 @@ import { horizontalPodAutoscalerKind } from "../../../kinds/autoscaling/horizont
 import { tryParseQuantity } from "../../../kinds/machinery/quantity.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
-import { collect, dryRunOption, outputOption, parseInteger, saveConfigOption } from "../../flags.ts";
+import { collect, dryRunOption, kustomizeOption, outputOption, parseInteger, saveConfigOption } from "../../flags.ts";
 import { createObject } from "../../objects/create.ts";
 import { selectObjects } from "../../objects/selection.ts";
 
@@ -22,6 +22,7 @@ export function define(cli: Cli) {
     )
     .option("--name <name>", "Name of the autoscaler (default: the workload's name)")
     .option("-f, --filename <file>", "Select the objects listed in this file", collect)
+    .addOption(kustomizeOption)
     .option("-R, --recursive", "Read the directories given with -f recursively")
     .addOption(outputOption)
     .addOption(saveConfigOption)

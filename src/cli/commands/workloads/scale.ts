@@ -6,7 +6,7 @@ import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume
 import { composeProjectLabel, imageVolumeKey } from "../../../wherry_api/deploy/compose_label.ts";
 import type { Cli } from "../../cli.ts";
 import { ExitError, formatError, UsageError } from "../../errors.ts";
-import { collect, dryRunOption, outputOption, parseInteger, selectorOption } from "../../flags.ts";
+import { collect, dryRunOption, kustomizeOption, outputOption, parseInteger, selectorOption } from "../../flags.ts";
 import { selectObjects } from "../../objects/selection.ts";
 import { printChange } from "../../output/formats.ts";
 
@@ -17,6 +17,7 @@ export function define(cli: Cli) {
     .requiredOption("--replicas <number>", "Number of pods", parseInteger)
     .option("--current-replicas <number>", "Scale only if the current number of replicas is this value", parseInteger)
     .option("-f, --filename <file>", "Select the objects listed in this file", collect)
+    .addOption(kustomizeOption)
     .option("-R, --recursive", "Read the directories given with -f recursively")
     .option("--all", "Select all objects of this type in the namespace")
     .addOption(selectorOption)

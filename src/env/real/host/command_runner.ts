@@ -9,8 +9,16 @@ const failingOutput = (exited: Promise<unknown>): AsyncIterable<Uint8Array> => (
 });
 
 export const realCommandRunner: CommandRunner = {
-  start(program, args, input) {
+  start(program, args, input, timeoutMs) {
     const child = spawn(program, args, { stdio: [input === undefined ? "ignore" : "pipe", "pipe", "pipe"] });
+    // Closing the pipes ends the wait even if the command's own children still hold them.
+    const stop = () => {
+      child.kill("SIGKILL");
+      child.stdout?.destroy();
+      child.stderr?.destroy();
+    };
+    const timer = timeoutMs === undefined ? undefined : setTimeout(stop, timeoutMs).unref();
+    child.on("close", () => clearTimeout(timer));
     let stderrTail = "";
     child.stderr?.on("data", (chunk: Buffer) => {
       stderrTail = (stderrTail + chunk.toString()).slice(-10_000);
