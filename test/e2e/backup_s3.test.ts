@@ -6,6 +6,7 @@ import { backupOwnerOf } from "../../src/additions/backup/names.ts";
 import { prune } from "../../src/additions/backup/prune.ts";
 import { type S3Access, s3Destination } from "../../src/additions/backup/s3.ts";
 import { listBackups, saveBackup } from "../../src/additions/backup/save.ts";
+import { quickKeyPrefix } from "../../src/additions/volumes/backup/real/quick_key.ts";
 import { realRestic } from "../../src/additions/volumes/backup/real/restic.ts";
 import { repositoryLocation } from "../../src/additions/volumes/backup/repository.ts";
 import { realHttpClient } from "../../src/env/real/http/client.ts";
@@ -25,10 +26,13 @@ const resticProgram = process.env.WHERRY_TEST_RESTIC ?? "restic";
 
 /** restic must find the bucket with the archives' settings, and store its repository under the same prefix. */
 async function checkResticIn(to: string, s3: S3Access): Promise<void> {
-  const access = { to, s3, password: "the password" };
+  const access = { to, s3, password: "5a".repeat(32) };
   const repository = realRestic({ executable: resticProgram }).open(access, new AbortController().signal);
   await expect(repository.unlock()).rejects.toMatchObject({ code: "NoRepository" });
   await repository.init();
+  await repository.addQuickKey?.();
+  const keys = await s3Destination(realHttpClient, `${repositoryLocation(access)}/keys`, s3).list();
+  expect(keys.filter(({ name }) => name.startsWith(quickKeyPrefix))).toHaveLength(1);
   await repository.backUpDirectory(join(import.meta.dir, "support"), { tags: [] });
   const [snapshot] = await repository.snapshots();
   const content = snapshot && Buffer.concat(await Array.fromAsync(repository.dump(snapshot, "command.ts")));

@@ -236,7 +236,10 @@ export class GroupBackup {
       );
     }
     const withoutPoolSnapshot = this.#members.filter((member) => member.snapshottableVolume === undefined);
-    await this.#tryEachMember(withoutPoolSnapshot, (member) => this.#livePass(member));
+    await this.#tryEachMember(withoutPoolSnapshot, async (member) => {
+      // The live pass only shortens the frozen pass, which saves every change by itself.
+      if (!(await this.#looksUnchanged(member))) await this.#livePass(member);
+    });
     if (this.#members.length === 0) return;
     // The live pass can take hours, during which the pods may have been replaced.
     const currentPods = (await this.#listContainers()).runningPods.map(parsePodSettings);
@@ -335,12 +338,19 @@ export class GroupBackup {
     });
   }
 
+  async #looksUnchanged({ job, directory }: Member): Promise<boolean> {
+    const { repository, parentSnapshots } = this.#context;
+    const parent = parentSnapshots.get(itemKeyOf(this.#labelOf(job, "frozen")));
+    if (parent === undefined || job.savedBytes === undefined) return false;
+    return (await repository.looksUnchanged?.(directory, { time: parent.time, totalBytes: job.savedBytes })) ?? false;
+  }
+
   async #livePass(member: Member): Promise<void> {
     member.saved = { ...(await this.#runResticPass(member, "inconsistent")), consistency: "inconsistent" };
   }
 
   async #runResticPass(member: Member, consistency: Consistency, signal?: AbortSignal): Promise<BackupSummary> {
-    const { repository, parentSnapshotIds, report, resticSlot } = this.#context;
+    const { repository, parentSnapshots, report, resticSlot } = this.#context;
     const { pool, nodeName: node } = this.#effects;
     const { job, snapshottableVolume, excludes = [] } = member;
     const subject = `${job.title}${consistency === "frozen" ? " (pods frozen)" : ""}`;
@@ -358,7 +368,7 @@ export class GroupBackup {
         },
       );
     await resticSlot.acquire();
-    const parentId = member.saved?.snapshotId ?? parentSnapshotIds.get(itemKeyOf(label));
+    const parentId = member.saved?.snapshotId ?? parentSnapshots.get(itemKeyOf(label))?.id;
     const summary = await backUp(parentId).catch((error: unknown) => {
       // Retry without a parent snapshot if retention has removed the parent since this backup began.
       if (parentId === undefined || !describeError(error).includes(parentId.slice(0, 8))) throw error;

@@ -105,10 +105,10 @@ export class NodeBackup {
   ): Promise<SaveResult> {
     const { backup, repository: repositoryConfig } = request;
     const repository = this.#restic().open(repositoryConfig, signal);
-    const parentSnapshotIds = await this.#resticLock.run(signal, () => this.#findParentSnapshots(repository, request));
+    const parentSnapshots = await this.#resticLock.run(signal, () => this.#findParentSnapshots(repository, request));
     report({ finished: [] });
     const context: NodeBackupContext = {
-      ...{ repository, to: repositoryConfig.to, backup, signal, parentSnapshotIds, report },
+      ...{ repository, to: repositoryConfig.to, backup, signal, parentSnapshots, report },
       ...{ snapshotIdsToForget: [], problems: [], tagsOf: buildTags },
     };
     const results: JobResult[] = [];
@@ -183,16 +183,17 @@ export class NodeBackup {
     if (to.startsWith("/") && !(await disk.exists(`${to}/${backup}`)))
       throw new BackupError(describeUnsharedDirectory(nodeName, to));
     // If listing the snapshots fails because there is no repository, create it. Checking for the repository first would
-    // cost another half a second, because every restic command derives the key again.
+    // cost another restic command.
     const snapshots = await repository.snapshots([formatTag]).catch(async (error: unknown) => {
       if (!(error instanceof ResticError && error.code === "NoRepository")) throw error;
       await repository.init();
       return [];
     });
+    await repository.addQuickKey?.();
     // Prefer the newest consistent snapshot as the parent. An inconsistent snapshot is often temporary, and a
     // concurrent backup may be about to remove it.
     const candidates = parseSnapshotLabels(snapshots).sort((a, b) => Number(isConsistent(a)) - Number(isConsistent(b)));
-    return new Map(candidates.map(({ id, label }) => [itemKeyOf(label), id]));
+    return new Map(candidates.map((snapshot) => [itemKeyOf(snapshot.label), snapshot]));
   }
 
   /**

@@ -4,7 +4,7 @@
  */
 import type { CommandBudget } from "./command_budget.ts";
 import type { TransferReport } from "./operations.ts";
-import type { ResticRepository } from "./restic.ts";
+import type { ResticRepository, Snapshot } from "./restic.ts";
 import type { ResticSlot } from "./restic_queue.ts";
 import type { SnapshotLabel } from "./tags.ts";
 
@@ -15,8 +15,8 @@ export interface NodeBackupContext {
   /** The name of the backup's archive file. */
   readonly backup: string;
   readonly signal: AbortSignal;
-  /** The ID of the restic parent snapshot for each volume, dump or image, keyed by `itemKeyOf` (tags.ts). */
-  readonly parentSnapshotIds: ReadonlyMap<string, string>;
+  /** The restic parent snapshot for each volume, dump or image, keyed by `itemKeyOf` (tags.ts). */
+  readonly parentSnapshots: ReadonlyMap<string, Snapshot>;
   /** The IDs of the snapshots to remove with `restic forget` after the backup has finished. */
   readonly snapshotIdsToForget: string[];
   /** Failures that do not belong to a specific volume, dump or image. */

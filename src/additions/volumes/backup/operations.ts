@@ -46,6 +46,8 @@ const storageFields = {
   mustHaveFiles: z.boolean(),
   /** The mount point that contained the data at its last good backup, if that is known. */
   mountPoint: z.string().optional(),
+  /** The size of the files in its last good backup. */
+  savedBytes: z.number().optional(),
 };
 
 export const VolumeJob = z.object({

@@ -45,6 +45,13 @@ export interface ResticRepository {
 
   /** Creates the repository. Never changes an existing one. */
   init(): Promise<void>;
+  /** Makes later commands start faster, if the repository can be written to. Never throws. */
+  addQuickKey?(): Promise<void>;
+  /**
+   * Whether a backup of the directory can be expected to succeed without reading a file. `parent.totalBytes` is the
+   * size of the files that were saved last. This estimate must not decide whether data is saved. Never throws.
+   */
+  looksUnchanged?(directory: string, parent: { readonly time: string; readonly totalBytes: number }): Promise<boolean>;
   /** Removes the locks of processes that no longer run. */
   unlock(): Promise<void>;
   /** Backs up a directory or a single file. Throws the code "NotFound" if it does not exist. */

@@ -174,9 +174,12 @@ class TestCluster {
     handlers.handle(maintenanceOperation, (request) => node.maintain(request, signal));
   }
 
+  unchangedDirectories: string[] = [];
+
   readonly #repository: ResticRepository = {
     ...{ restore: failIfCalled, ls: failIfCalled, dump: failIfCalled, sizeBytes: failIfCalled, init: failIfCalled },
     unlock: async () => {},
+    looksUnchanged: async (directory) => this.unchangedDirectories.includes(directory),
     prune: async () => void this.steps.push("prune"),
     snapshots: async () => this.snapshots,
     forget: async (ids) => {
@@ -339,6 +342,22 @@ scenario(
     expect(cluster.steps).toEqual(["inconsistent /pool/data", "freeze", "frozen /pool/data", "thaw"]);
   },
 );
+
+scenario("a volume that looks unchanged skips the live pass, but is still read while frozen", async (cluster) => {
+  await cluster.addVolume("data");
+  await cluster.addVolume("logs");
+  await cluster.addPod(["data", "logs"]);
+  cluster.unchangedDirectories = ["/data/data"];
+  await cluster.backUp();
+  expect(cluster.steps.splice(0)).toContain("inconsistent /data/data");
+  await cluster.backUp();
+  expect(cluster.steps.join(", ")).toBe("inconsistent /data/logs, freeze, frozen /data/data, frozen /data/logs, thaw");
+  cluster.onResticPass = async (consistency) => {
+    if (consistency === "frozen") throw new Error("too slow");
+  };
+  await cluster.backUp();
+  expect(cluster.remainingSnapshots().slice(4).sort()).toEqual(["data inconsistent", "logs inconsistent"]);
+});
 
 scenario("thaws the pods at the freeze limit, and does not count that backup as good", async (cluster) => {
   await cluster.addVolume("data");

@@ -20,6 +20,8 @@ export function lazyRestic(options: { readonly cacheDirectory?: string } = {}): 
         },
         sizeBytes: async (...args) => (await open()).sizeBytes(...args),
         init: async () => (await open()).init(),
+        addQuickKey: async () => (await open()).addQuickKey?.(),
+        looksUnchanged: async (...args) => (await (await open()).looksUnchanged?.(...args)) ?? false,
         unlock: async () => (await open()).unlock(),
         backUpDirectory: async (...args) => (await open()).backUpDirectory(...args),
         backUpStream: async (...args) => (await open()).backUpStream(...args),

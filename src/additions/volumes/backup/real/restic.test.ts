@@ -18,6 +18,7 @@ import {
 import { tmpdir } from "node:os";
 import { repositoryLocation } from "../repository.ts";
 import type { Snapshot } from "../restic.ts";
+import { quickKeyPrefix } from "./quick_key.ts";
 import { realRestic } from "./restic.ts";
 
 const resticBinary = process.env.WHERRY_TEST_RESTIC ?? "restic";
@@ -34,7 +35,7 @@ describe.skipIf(Bun.which(resticBinary) === null)("a repository (needs restic)",
   let destination = "";
   let volume = "";
   let snapshot: Snapshot;
-  const password = "the password";
+  const password = randomBytes(32).toString("hex");
   const openRepository = (changes = {}) => restic.open({ to: destination, password, ...changes }, signal);
 
   beforeAll(async () => {
@@ -47,6 +48,7 @@ describe.skipIf(Bun.which(resticBinary) === null)("a repository (needs restic)",
     await symlink("/etc", `${volume}/link`);
     await chmod(volume, 0o750);
     await openRepository().init();
+    await openRepository().addQuickKey?.();
     await openRepository().backUpDirectory(volume, { tags: ["kind=volume"], excludes: ["cache"] });
     [snapshot] = (await openRepository().snapshots(["kind=volume"])) as [Snapshot];
   }, 60_000);
@@ -58,6 +60,35 @@ describe.skipIf(Bun.which(resticBinary) === null)("a repository (needs restic)",
     expect((await stat(root)).mode & 0o777).toBe(0o750);
     expect((await readdir(root)).sort()).toEqual(["a*", "ab", "link"]);
     expect(await readdir(`${root}/ab`)).toEqual(["file"]);
+  }, 60_000);
+
+  test("restic opens the repository with the quick key, which is added once, and not for a chosen password", async () => {
+    const location = repositoryLocation({ to: destination, password });
+    await openRepository().addQuickKey?.();
+    const env = { RESTIC_REPOSITORY: location, RESTIC_PASSWORD: password, RESTIC_KEY_HINT: quickKeyPrefix };
+    const listing = Bun.spawn([Bun.which(resticBinary) ?? "", "--no-cache", "key", "list", "--json"], { env });
+    const keys: { current: boolean; userName: string }[] = await new Response(listing.stdout).json();
+    // restic's own key has the prefix in one of 65,536 repositories, and then stays the only one.
+    if (keys.length > 1) expect(keys.filter(({ current }) => current)).toMatchObject([{ userName: "wherry" }]);
+    expect((await readdir(`${location}/keys`)).filter((name) => name.startsWith(quickKeyPrefix))).toHaveLength(1);
+    const chosen = { to: destination, password: "a chosen password" };
+    await openRepository(chosen).init();
+    await openRepository(chosen).addQuickKey?.();
+    expect(await readdir(`${repositoryLocation(chosen)}/keys`)).toHaveLength(1);
+  }, 60_000);
+
+  test("a directory looks unchanged only if nothing is newer or larger than its parent, and backups work", async () => {
+    const repository = openRepository();
+    const { totalBytes } = await repository.backUpDirectory(volume, { tags: [] });
+    const [earlier, later] = [-3_600_000, 3_600_000].map((ms) => new Date(Date.now() + ms).toISOString());
+    const looksUnchanged = (time = "", bytes = totalBytes, directory = volume) =>
+      repository.looksUnchanged?.(directory, { time, totalBytes: bytes });
+    expect(await looksUnchanged(later)).toBe(true);
+    expect(await looksUnchanged(earlier)).toBe(false);
+    expect(await looksUnchanged(later, totalBytes - 1)).toBe(false);
+    expect(await looksUnchanged(later, totalBytes, `${volume}/absent`)).toBe(false);
+    await errorCodeOf(repository.backUpDirectory(volume, { tags: [], signal: AbortSignal.abort() }));
+    expect(await looksUnchanged(later)).toBe(false);
   }, 60_000);
 
   test("restores a single path without expanding wildcards, and fails if the path does not exist", async () => {

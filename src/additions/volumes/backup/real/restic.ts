@@ -5,7 +5,10 @@ import { basename, dirname } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 import { z } from "zod";
-import { repositoryLocation } from "../repository.ts";
+import { realDisk } from "../../../../env/real/fs/disk.ts";
+import { realHttpClient } from "../../../../env/real/http/client.ts";
+import { destinationAt } from "../../../backup/schedule.ts";
+import { repositoryLocation, writeSmallFile } from "../repository.ts";
 import {
   type BackupOptions,
   type BackupSummary,
@@ -18,6 +21,7 @@ import {
   type SnapshotEntry,
 } from "../restic.ts";
 import { errorLines } from "../restic_errors.ts";
+import { isGeneratedPassword, quickKeyFile, quickKeyPrefix } from "./quick_key.ts";
 import { type ResticCommand, runRestic } from "./restic_process.ts";
 import {
   chooseStreamedFiles,
@@ -60,6 +64,7 @@ const Snapshots = z
     z.object({ id: z.string(), time: z.string(), paths: z.array(z.string()), tags: z.array(z.string()).nullish() }),
   )
   .nullable();
+const MasterKey = z.strictObject({ mac: z.strictObject({ k: z.base64(), r: z.base64() }), encrypt: z.base64() });
 const Entry = z.object({ path: z.string(), type: z.string(), size: z.number().default(0) });
 const StatusMessage = z.object({
   message_type: z.literal("status"),
@@ -77,6 +82,8 @@ const SummaryMessage = z.object({
 
 const maxLockAttempts = 12;
 const lockRetryMs = 5000;
+/** The time limit of the steps that only make a backup faster. */
+const optionalStepMs = 20_000;
 
 /** Escapes a path so that it is matched literally in a restic pattern. */
 const escapePattern = (path: string) => path.replace(/[\\*?[\]]/g, "\\$&");
@@ -128,7 +135,7 @@ class RealResticRepository implements ResticRepository {
   readonly #sparseInfoCache = new Map<string, SparseFileInfo>();
   readonly #context: RepositoryContext;
   #version: Promise<string> | undefined;
-  /** True once a backup has succeeded, which shows that there is no stale lock. */
+  /** True if the latest backup has succeeded, which shows that the destination works and has no stale lock. */
   #hasBackedUp = false;
 
   constructor(context: RepositoryContext) {
@@ -209,6 +216,36 @@ class RealResticRepository implements ResticRepository {
     return this.#run(["init"]);
   }
 
+  async addQuickKey(): Promise<void> {
+    const { repository } = this.#context;
+    if (!isGeneratedPassword(repository.password)) return;
+    const signal = AbortSignal.any([this.#context.signal, AbortSignal.timeout(optionalStepMs)]);
+    // restic collapses repeated slashes in a bucket's prefix.
+    const location = `${repositoryLocation(repository)}/keys`.replace(/(?<!^s3:)\/{2,}/g, "/");
+    try {
+      const keys = destinationAt(location, repository.s3, { disk: realDisk, httpClient: realHttpClient }, signal);
+      if ((await keys.list()).some(({ name }) => name.startsWith(quickKeyPrefix))) return;
+      const output = await Array.fromAsync(this.#streamOutput(["cat", "--no-lock", "masterkey"], { signal }));
+      // A key file that restic can decrypt but not parse would make every command fail.
+      const masterKey = MasterKey.parse(JSON.parse(Buffer.concat(output).toString()));
+      const { name, content } = quickKeyFile(repository.password, Buffer.from(JSON.stringify(masterKey)));
+      await writeSmallFile(keys, name, content);
+    } catch {
+      // restic's own key still opens the repository, and the backup reports any problem with the destination.
+    }
+  }
+
+  async looksUnchanged(directory: string, parent: { readonly time: string; readonly totalBytes: number }) {
+    if (!this.#hasBackedUp) return false;
+    // Renaming an entry changes its ctime too. The sizes reveal old files that the parent has excluded.
+    const changed = ["-newerct", `@${Math.floor(Date.parse(parent.time) / 1000)}`, "-printf", "changed\\n", "-quit"];
+    const args = ["-H", directory, ...changed, "-o", "-type", "f", "-printf", "%s\\n"];
+    const signal = AbortSignal.any([this.#context.signal, AbortSignal.timeout(optionalStepMs)]);
+    const found = await promisify(execFile)("find", args, { signal }).catch(() => undefined);
+    if (found === undefined || found.stdout.includes("changed")) return false;
+    return found.stdout.split("\n").reduce((sum, size) => sum + Number(size), 0) <= parent.totalBytes;
+  }
+
   unlock(): Promise<void> {
     return this.#run(["unlock"]);
   }
@@ -279,7 +316,10 @@ class RealResticRepository implements ResticRepository {
         reportProgress(message, onProgress);
         summary = SummaryMessage.safeParse(message).data ?? summary;
       },
-    );
+    ).catch((error: unknown) => {
+      this.#hasBackedUp = false;
+      throw error;
+    });
     if (summary === undefined) throw new ResticError("Failed", "restic backup did not report a snapshot");
     this.#hasBackedUp = true;
     const { snapshot_id: snapshotId, total_bytes_processed: totalBytes, data_added: addedBytes } = summary;

@@ -8,6 +8,7 @@ import { bucketUrl } from "../../../backup/s3_client.ts";
 import { defaultMemoryLimitBytes, type Repository, repositoryLocation } from "../repository.ts";
 import { ResticError } from "../restic.ts";
 import { parseResticError } from "../restic_errors.ts";
+import { quickKeyPrefix } from "./quick_key.ts";
 
 export interface ResticCommand {
   readonly executable: string;
@@ -77,6 +78,7 @@ class ResticProcess {
       ...Object.fromEntries(Object.entries(process.env).filter(([name]) => inheritedVariables.test(name))),
       ...backend.variables,
       RESTIC_PASSWORD: repository.password,
+      RESTIC_KEY_HINT: quickKeyPrefix,
       RESTIC_PROGRESS_FPS: "1",
       GOMEMLIMIT: String(Math.floor(limitBytes * 0.7)),
     };
