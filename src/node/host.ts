@@ -59,6 +59,8 @@ export interface PodFiles {
   bindMount(source: string, target: string, options: readonly string[]): Promise<void>;
   /** Whether `path` itself is a mount point. */
   isMounted(path: string): Promise<boolean>;
+  /** Identifies the file system that contains `path`, and those that are mounted below it. `path` need not exist. */
+  fileSystemsOf(path: string): Promise<{ readonly containing: string; readonly below: readonly string[] }>;
   /**
    * Recursively makes `group` the owning group, with read-write access. New files inherit the group. If
    * `onRootMismatch` is true and `path` itself already has the right group and mode, the recursion is skipped, because

@@ -63,6 +63,8 @@ describe.skipIf(newer === undefined)("shared shims (needs Debian 13's Docker)", 
     await host.importImage("busybox:1.36");
     await host.startNode();
     await create(names);
+    await create(["local"], { volumes: [{ name: "v", hostPath: { path: join(host.directory, "bin") } }] });
+    // Docker has mounted other file systems below this directory.
     await create(["stateful"], { volumes: [{ name: "v", hostPath: { path: host.directory } }] });
   }, timeoutMs);
 
@@ -70,8 +72,10 @@ describe.skipIf(newer === undefined)("shared shims (needs Debian 13's Docker)", 
     await host?.destroy(() => containerd?.stop());
   }, timeoutMs);
 
-  test("pods share shims that are outside their cgroups, and a pod with storage has a dedicated one", async () => {
-    const all = await running([...names, "stateful"]);
+  test("pods share shims that are outside their cgroups, unless their storage can hang", async () => {
+    const all = await running([...names, "local", "stateful"]);
+    const sharing = ["-f", "label=io.wherry.shared-shim", "--format", '{{.Label "io.kubernetes.pod.name"}}'];
+    expect(new Set((await docker("ps", ...sharing)).trim().split("\n"))).toEqual(new Set([...names, "local"]));
     const shims = names.map((name) => all[name]?.shim);
     expect(shims).not.toContain(all.stateful?.shim);
     const shared = shims.find((shim, index) => shims.indexOf(shim) < index);

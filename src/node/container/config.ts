@@ -80,7 +80,6 @@ export function sandboxConfig(
       (spec.securityContext?.sysctls ?? []).map(({ name, value }) => [dottedSysctl(name), value]),
     ),
     ...podLimits(spec),
-    ...(spec.volumes?.some(isPersistentStorage) ? { hasStorage: true } : {}),
     labels: {},
   };
 }
@@ -277,8 +276,4 @@ function enforceRunAsNonRoot(pod: Observed<Pod>, container: AnyContainer, imageU
       `container has runAsNonRoot and its user ID ${userName} is above ${maxUserId} ${messageSuffix}`,
     );
   return { runAsUser: Number(userName) };
-}
-
-function isPersistentStorage(volume: NonNullable<Observed<Pod>["spec"]["volumes"]>[number]): boolean {
-  return Boolean(volume.persistentVolumeClaim ?? volume.ephemeral ?? volume.csi ?? volume.nfs ?? volume.hostPath);
 }

@@ -142,11 +142,8 @@ export interface ImageAccounts {
 }
 
 export interface SandboxConfig {
-  /**
-   * True if the pod mounts persistent storage. Such a pod does not share its containerd shim with other pods, because
-   * its mounts can hang and a backup may pause its containers.
-   */
-  readonly hasStorage?: boolean;
+  /** True if the pod's mounts can hang by themselves. Such a pod does not share its containerd shim with other pods. */
+  readonly mayHang?: boolean;
   readonly pod: { readonly namespace: string; readonly name: string; readonly uid: string };
   readonly attempt: number;
   readonly hostname: string;

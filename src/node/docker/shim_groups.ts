@@ -24,11 +24,11 @@ function hashOf(text: string): number {
  *
  * A shim holds a lock while it creates a container, so one stuck pod would block all pods that share the shim. Two
  * kinds of pods can get stuck, and so get a dedicated shim:
- * - A pod with storage, because a mount can hang.
+ * - A pod with storage on a file system that other pods do not depend on, because its mount can hang.
  * - A pod with pod-level `limits`, because it has its own cgroup, which can be frozen.
  */
-export function sharedShimOf({ pod, hasStorage, limits }: Pick<SandboxConfig, "pod" | "hasStorage" | "limits">) {
-  return hasStorage || limits !== undefined ? undefined : `shared${hashOf(pod.uid) % sharedShimCount}`;
+export function sharedShimOf({ pod, mayHang, limits }: Pick<SandboxConfig, "pod" | "mayHang" | "limits">) {
+  return mayHang || limits !== undefined ? undefined : `shared${hashOf(pod.uid) % sharedShimCount}`;
 }
 
 /**

@@ -4,8 +4,11 @@ import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { sandboxConfig } from "../container/config.ts";
 import { ConfigError } from "../container/environment.ts";
+import { hasStorageThatMayHang } from "../volumes/hanging_storage.ts";
 import { addressState, handlerLabel, runtimeHandlerOf } from "./runtime_class.ts";
 import type { PodContext } from "./worker_context.ts";
+
+const storageCheckMs = 2000;
 
 export interface CreatedSandbox {
   readonly id: string;
@@ -35,13 +38,22 @@ export class PodSandboxes {
       const podIp = address?.split("/")[0] ?? nodeIp;
       const config = sandboxConfig(pod, attempt, address, context.dns.clusterDomain);
       const labels = { ...config.labels, ...(await this.#handlerLabel(pod)) };
-      const id = await this.#podContext.runInStartQueue(() => runtime.createPodSandbox({ ...config, labels }));
+      const mayHang = await this.#mayHang(pod);
+      const id = await this.#podContext.runInStartQueue(() => runtime.createPodSandbox({ ...config, labels, mayHang }));
       return { id, podIp, ready: this.#startAndAttach(id, address) };
     } catch (error) {
       ipAllocator.free(identity.uid);
       this.#reportFailure(error);
       throw error;
     }
+  }
+
+  /** The check itself waits for the API and for the storage, so a slow answer counts as yes. */
+  async #mayHang(pod: Observed<Pod>): Promise<boolean> {
+    const { context } = this.#podContext;
+    const slow = Promise.withResolvers<boolean>();
+    const timer = context.clock.schedule(storageCheckMs, () => slow.resolve(true));
+    return Promise.race([hasStorageThatMayHang(context, pod), slow.promise]).finally(() => timer.cancel());
   }
 
   /**

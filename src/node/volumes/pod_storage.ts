@@ -160,7 +160,7 @@ function throwIfOnHold({ name, persistent }: Pick<VolumeRequest, "name" | "persi
 /**
  * Returns the name of the volume's claim, if it has one. The claim of a generic ephemeral volume is named POD-VOLUME.
  */
-function claimNameOf(
+export function claimNameOf(
   { name, persistentVolumeClaim, ephemeral }: DeepReadonly<Volume>,
   podName: string,
 ): string | undefined {

@@ -113,6 +113,11 @@ export class SimPodFiles implements PodFiles {
     await this.makeDirectory(target, mode);
   }
 
+  /** The simulated runtime has no shims, which are all that this decides. */
+  async fileSystemsOf(): Promise<never> {
+    throw new Error("file systems are not simulated");
+  }
+
   async isMounted(path: string): Promise<boolean> {
     return this.mounts.has(path);
   }

@@ -119,6 +119,19 @@ async function hasPropagation(rawPath: string, pattern: RegExp): Promise<boolean
   return hasTag;
 }
 
+/** The device numbers of the file system that contains the path, and of those that are mounted below it. */
+export async function fileSystemsOf(rawPath: string): Promise<{ containing: string; below: string[] }> {
+  const withSlash = (directory: string) => directory.replace(/\/?$/, "/");
+  const path = withSlash(await canonicalPath(rawPath));
+  const lines = (await readFile("/proc/self/mountinfo", "utf8")).trimEnd().split("\n");
+  const mounts = lines
+    .map((line) => line.split(" "))
+    .map(([, , device = "", , point = ""]) => ({ device, point: withSlash(unescapePath(point)) }));
+  const above = mounts.filter(({ point }) => path.startsWith(point)).sort((a, b) => a.point.length - b.point.length);
+  const below = mounts.filter(({ point }) => point !== path && point.startsWith(path));
+  return { containing: above.at(-1)?.device ?? "", below: below.map(({ device }) => device) };
+}
+
 /** Runs a command without a shell. If the command fails, throws an error that includes its standard error. */
 export function runCommand(program: string, args: readonly string[]): Promise<void> {
   return new Promise((resolve, reject) => {

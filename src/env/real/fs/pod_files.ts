@@ -19,7 +19,15 @@ import { dirname, join } from "node:path";
 import { type DirectoryFile, writeDirectory } from "./atomic_directory.ts";
 import { applyFsGroup } from "./group_ownership.ts";
 import { removeUnlessMounted } from "./mount_safe_remove.ts";
-import { isMountPoint, isSharedMount, isSharedOrSlaveMount, mount, mountsBelow, unmountAll } from "./mounts.ts";
+import {
+  fileSystemsOf,
+  isMountPoint,
+  isSharedMount,
+  isSharedOrSlaveMount,
+  mount,
+  mountsBelow,
+  unmountAll,
+} from "./mounts.ts";
 import { openBeneath } from "./open_beneath.ts";
 import { resolvePath } from "./resolve_path.ts";
 
@@ -228,6 +236,8 @@ export const realPodFiles = {
   },
 
   isMounted: isMountPoint,
+
+  fileSystemsOf: async (path: string) => fileSystemsOf(await resolvePath(path)),
 
   applyFsGroup,
 
