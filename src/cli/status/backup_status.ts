@@ -17,6 +17,23 @@ export function backupStatus(row: Pick<ItemProtection, "backup" | "lastGoodMs">,
   return { result, lastGood: formatTime(lastGoodMs), ageSeconds: Math.max(0, Math.round((nowMs - lastGoodMs) / 1000)) };
 }
 
+/** Counts the items by backup status, such as "48 backed up (the oldest 3h ago), 2 excluded from backups". */
+export function backupSummary(backups: readonly BackupStatus[]): string {
+  const isBackedUp = ({ result, ageSeconds }: BackupStatus) =>
+    (result === "good" || result === "none") && ageSeconds !== undefined;
+  const ages = backups.filter(isBackedUp).map(({ ageSeconds = 0 }) => ageSeconds);
+  const others = Map.groupBy(
+    backups.filter((backup) => !isBackedUp(backup)),
+    backupText,
+  );
+  return [
+    ...(ages.length === 0
+      ? []
+      : [`${ages.length} backed up (the oldest ${humanDuration(Math.max(...ages) * 1000)} ago)`]),
+    ...[...others].map(([text, { length }]) => `${length} ${text}`),
+  ].join(", ");
+}
+
 export function backupText({ result, ageSeconds }: BackupStatus): string {
   if (result === "excluded") return "excluded from backups";
   if (result === "unsupported") return "not backed up (not a local volume)";

@@ -10,7 +10,7 @@ import {
 import { listItemProtections, type ProtectionInput } from "../../additions/diagnosis/storage/volume_protection.ts";
 import type { Item } from "../../additions/inventory/item.ts";
 import { printable } from "../output/table.ts";
-import { type BackupStatus, backupStatus, backupText } from "./backup_status.ts";
+import { type BackupStatus, backupStatus, backupSummary, backupText } from "./backup_status.ts";
 
 /** The report, as printed by `-o json`. */
 export interface OtherDataReport {
@@ -36,7 +36,8 @@ export function otherDataReport(input: ProtectionInput & { readonly nowMs: numbe
 
 /**
  * Formats the "Other data" lines. Images with a good backup are omitted, and so are host paths that are not selected
- * for backup, because there can be many of both. A separate note gives the number of omitted host paths.
+ * for backup, because there can be many of both. A separate note gives the number of omitted host paths. Other items
+ * with a good backup share one line.
  */
 export function otherDataLines({ otherData }: OtherDataReport): string[] {
   const shown = otherData.filter(({ kind, backup: { result } }) =>
@@ -44,12 +45,15 @@ export function otherDataLines({ otherData }: OtherDataReport): string[] {
       ? result !== "good"
       : kind !== "host-path" || (result !== "not-requested" && result !== "excluded"),
   );
-  return shown.map(({ kind, title, node, backup }, index) => {
+  const good = shown.filter(({ backup }) => backup.result === "good");
+  const listed = good.length > 1 ? shown.filter((item) => !good.includes(item)) : shown;
+  const lines = listed.map(({ kind, title, node, backup }) => {
     const cannotBeBackedUp = backup.result === "unsupported" && (kind === "bind-mount" || kind === "host-path");
     const text = cannotBeBackedUp ? "cannot be backed up" : backupText(backup);
-    const line = `${title}: ${node === undefined ? "" : `on ${node}, `}${text}`;
-    return `${index === 0 ? "Other data:" : ""}\t${printable(line)}`;
+    return `${title}: ${node === undefined ? "" : `on ${node}, `}${text}`;
   });
+  if (good.length > 1) lines.unshift(backupSummary(good.map(({ backup }) => backup)));
+  return lines.map((line, index) => `${index === 0 ? "Other data:" : ""}\t${printable(line)}`);
 }
 
 /** Formats the notes about data that is not backed up. */

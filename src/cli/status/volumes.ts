@@ -1,6 +1,6 @@
 /**
- * Formats the "Volumes" section of `wherry status`. For each volume, it shows the age of the last successful backup.
- * For a replicated volume, it also shows the age of the copy on the standby node.
+ * Formats the "Volumes" section of `wherry status`. Healthy volumes share one line. Each other volume gets a line with
+ * the age of its last successful backup, and of its copy on the standby node.
  */
 
 import type { Finding } from "../../additions/diagnosis/finding.ts";
@@ -15,7 +15,7 @@ import { shownReplicaState } from "../../wherry_api/storage/data_api.ts";
 import type { Cli } from "../cli.ts";
 import { printable } from "../output/table.ts";
 import { connectVolumeCluster } from "../volumes/volume_cluster.ts";
-import { type BackupStatus, backupStatus, backupText } from "./backup_status.ts";
+import { type BackupStatus, backupStatus, backupSummary, backupText } from "./backup_status.ts";
 
 /** A volume's status, as printed by `-o json`. Fields that do not apply or are unknown are omitted. */
 export interface VolumeStatus {
@@ -84,18 +84,21 @@ function volumeStatus(row: VolumeProtection, copyAgeMs: number | undefined, nowM
 }
 
 /**
- * Returns the section's lines in this order: one line per volume, `nonVolumeDataLines` (for data such as bind mounts),
- * and the problems.
+ * Returns the section's lines in this order: the volumes, `nonVolumeDataLines` (for data such as bind mounts), and the
+ * problems.
  */
 export function volumeLines(
   { volumes, volumeProblems }: VolumesReport,
   nonVolumeDataLines: readonly string[] = [],
 ): string[] {
-  const width = Math.max(0, ...volumes.map(({ namespace, claim }) => `${namespace}/${claim}`.length));
-  const rows = volumes.map(({ namespace, claim, node, backup, replication }) => {
+  const healthy = volumes.filter(isHealthy);
+  const listed = healthy.length > 1 ? volumes.filter((volume) => !isHealthy(volume)) : volumes;
+  const width = Math.max(0, ...listed.map(({ namespace, claim }) => `${namespace}/${claim}`.length));
+  const rows = listed.map(({ namespace, claim, node, backup, replication }) => {
     const parts = [...(node ? [`on ${node}`] : []), backupText(backup), ...replicationText(replication)];
     return `${`${namespace}/${claim}`.padEnd(width)}  ${parts.join(", ")}`;
   });
+  if (healthy.length > 1) rows.unshift(summaryOf(healthy));
   return [
     ...rows.map((row, index) => `${index === 0 ? "Volumes:" : ""}\t${printable(row)}`),
     ...nonVolumeDataLines,
@@ -104,6 +107,22 @@ export function volumeLines(
       `\t  ${printable(command)}`,
     ]),
   ];
+}
+
+function isHealthy({ backup, replication }: VolumeStatus): boolean {
+  if (backup.result === "failed" || backup.result === "inconsistent" || backup.result === "overdue") return false;
+  if (replication === undefined) return true;
+  const { state, standbyObstacle, failoverArmed, copyAgeSeconds } = replication;
+  return (
+    state === "Protected" && standbyObstacle === undefined && failoverArmed !== false && copyAgeSeconds !== undefined
+  );
+}
+
+function summaryOf(healthy: readonly VolumeStatus[]): string {
+  const copyAges = healthy.flatMap(({ replication }) => replication?.copyAgeSeconds ?? []);
+  const oldestCopy = humanDuration(Math.max(0, ...copyAges) * 1000);
+  const copies = copyAges.length === 0 ? "" : `; ${copyAges.length} replicated (the oldest copy ${oldestCopy} old)`;
+  return `${backupSummary(healthy.map(({ backup }) => backup))}${copies}. List them with "wherry volume list -A"`;
 }
 
 function replicationText(replication: VolumeStatus["replication"]): string[] {

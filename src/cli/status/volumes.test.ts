@@ -1,0 +1,46 @@
+import { expect, test } from "bun:test";
+import type { BackupStatus } from "./backup_status.ts";
+import { otherDataLines } from "./other_data.ts";
+import { type VolumeStatus, volumeLines } from "./volumes.ts";
+
+const good = (ageSeconds: number): BackupStatus => ({ result: "good", ageSeconds });
+const volume = (claim: string, backup: BackupStatus, replication?: VolumeStatus["replication"]): VolumeStatus => ({
+  ...{ namespace: "shop", claim, volume: claim },
+  ...{ backup, replication },
+});
+const copy = { state: "Protected", standby: "n2", copyAgeSeconds: 4 } as const;
+const healthy = [
+  volume("a", good(60)),
+  volume("b", good(4 * 3600), copy),
+  volume("c", { result: "none" }),
+  volume("d", { result: "excluded" }),
+];
+const linesOf = (volumes: VolumeStatus[]) => volumeLines({ volumes, volumeProblems: [] });
+
+test("healthy volumes share one line", () => {
+  expect(linesOf(healthy)).toEqual([
+    'Volumes:\t2 backed up (the oldest 4h ago), 1 never backed up, 1 excluded from backups; 1 replicated (the oldest copy 4s old). List them with "wherry volume list -A"',
+  ]);
+});
+
+test.each([
+  ["FAILED", volume("x", { result: "failed" })],
+  ["OVERDUE", volume("x", { result: "overdue", ageSeconds: 9 })],
+  ["INCONSISTENT", volume("x", { result: "inconsistent" })],
+  ["DataOnly", volume("x", good(1), { ...copy, standbyObstacle: "no image" })],
+  ["NOT armed", volume("x", good(1), { ...copy, failoverArmed: false })],
+  ["no copy", volume("x", good(1), { ...copy, copyAgeSeconds: undefined })],
+])("a volume that is %s keeps its own line", (text, unhealthy) => {
+  expect(linesOf([...healthy, unhealthy]).slice(1)).toEqual([expect.stringMatching(new RegExp(`^\tshop/x .*${text}`))]);
+});
+
+test("other data with a good backup shares one line", () => {
+  const otherData = [good(5), good(9), { result: "failed" } as const].map((backup, index) => ({
+    ...{ id: `${index}`, kind: "bind-mount" as const, title: `/srv/${index}` },
+    backup,
+  }));
+  expect(otherDataLines({ otherData, backupNotes: [] })).toEqual([
+    "Other data:\t2 backed up (the oldest 9s ago)",
+    "\t/srv/2: backup FAILED (last good: never)",
+  ]);
+});
