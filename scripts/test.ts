@@ -7,6 +7,7 @@ import { ensureGo } from "./kubernetes_api/go.ts";
 import { affectedTests } from "./test_runner/affected.ts";
 import { changedSince, repositoryAt } from "./test_runner/git_changes.ts";
 import { type Result, run, runTasks } from "./test_runner/processes.ts";
+import { isQuick } from "./test_runner/quick_files.ts";
 import { counts, type Outcome, stepOutcome, suiteOutcome, summary, total } from "./test_runner/tally.ts";
 import { findTestFiles, type TestFile, type TestKind, unprivilegedTests } from "./test_runner/test_files.ts";
 
@@ -17,7 +18,7 @@ packages if they are missing.
 
 Parts:
   changed   Run check, and the unit tests that need neither root nor Docker and that your changes can affect
-  quick     Run check, the unit and simulator tests that need neither root nor Docker, with few seeds
+  quick     Run check, and the short unit and simulator tests that need neither root nor Docker
   check     Check types, formatting, lint and import rules
   unit      Run the unit and contract tests, including those that need root or Docker
   sim       Run the simulator tests, fleet seeds 1 to 10 and volume sequences 1 to 35
@@ -121,8 +122,7 @@ async function runFiles(batch: readonly TestFile[], options: RunOptions = {}): P
 }
 
 /** The batches do not depend on timing, so a file always follows the same files in its process. */
-function batchTasks(kind: TestKind, size: number, options: RunOptions = {}) {
-  const all = filesOf(kind);
+function batchTasks(kind: TestKind, size: number, options: RunOptions = {}, all = filesOf(kind)) {
   return Array.from({ length: Math.ceil(all.length / size) }, (_, index) => async () => {
     outcomes.push(await runFiles(all.slice(index * size, (index + 1) * size), options));
   });
@@ -161,14 +161,12 @@ async function changed(): Promise<void> {
 }
 
 async function quick(): Promise<void> {
-  log("quick run: leaves out the end-to-end tests, and tests that need root or Docker");
+  log("quick run: leaves out the end-to-end tests, long simulations, and tests that need root or Docker");
   const tasks = [
     ...checkTasks,
-    ...batchTasks("sim", 6, { quick: true }),
-    ...batchTasks("unit", filesPerBatch, { quick: true }),
-    fleetTask("light", "1..2"),
-    sequencesTask("volume", "1..4"),
-    sequencesTask("deploy", "1..2"),
+    fleetTask("light", "1..1"),
+    ...batchTasks("sim", 10, { quick: true }, filesOf("sim").filter(isQuick)),
+    ...batchTasks("unit", filesPerBatch, { quick: true }, filesOf("unit").filter(isQuick)),
   ];
   // One process more than cores, because many unit tests wait for sockets and timers.
   await Promise.all([runTasks(tasks, isSerial ? 1 : cores + 1), soak()]);

@@ -1,9 +1,10 @@
 import { afterAll, expect, test } from "bun:test";
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { readConfigureGlobal } from "fast-check";
 import { run } from "./processes.ts";
+import { isQuick, longUnitTests, quickSimulations } from "./quick_files.ts";
 import { suiteOutcome, summary } from "./tally.ts";
 import { classify, findTestFiles, unprivilegedTests } from "./test_files.ts";
 
@@ -43,6 +44,12 @@ test("a quick run leaves out the tests that need root or Docker, and their hooks
   });`;
   const source = `${needs("root and nft")} ${needs("Docker")} test("z (needs etcd)", () => {});`;
   expect(await outcomeOf(source, "-t", unprivilegedTests)).toEqual({ passed: 1, failed: [], skipped: [] });
+});
+
+test("the quick run's lists name files that exist, and a new file is in it unless it is a simulation", () => {
+  const listed = [...quickSimulations, ...longUnitTests];
+  expect(listed.filter((path) => !existsSync(join(import.meta.dirname, "../..", path)))).toEqual([]);
+  expect(["src/a.test.ts", "src/sim/a.test.ts"].map((path) => isQuick(classify(path, "")))).toEqual([true, false]);
 });
 
 test("test files are found in any directory except generated ones", () => {
