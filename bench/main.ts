@@ -3,6 +3,7 @@ import { spawnSync } from "node:child_process";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { benchIdle, benchStart } from "./node.ts";
+import { benchApps } from "./whole_node/apps.ts";
 import { benchChurn } from "./whole_node/churn.ts";
 import { benchWholeNode } from "./whole_node/main.ts";
 import { benchPodStarts } from "./whole_node/starts.ts";
@@ -21,19 +22,20 @@ const scripts: Readonly<Record<string, string>> = {
   volumes: join(import.meta.dirname, "volumes", "main.ts"),
   deploy: join(import.meta.dirname, "deploy", "main.ts"),
 };
-const known = ["start", "idle", "pods", "churn", ...Object.keys(scripts)];
+const known = ["start", "idle", "apps", "pods", "churn", ...Object.keys(scripts)];
 const usage = `Usage: bun run bench [NAME...] [OPTIONS]
 
 NAME is ${known.join(", ")} or watch (default: all except watch).
 
 Options:
   --runs N        Runs of start and failover (default: 20); rounds of pods (3) and churn (10)
-  --minutes M     Duration of idle (default: 30, or 3 with --against); rest after churn (10)
+  --minutes M     Duration of idle (default: 30, or 3 with --against); rest after apps (3) and churn (10)
+  --apps N        Apps in apps, each with two services, a domain and a volume (default: 50)
   --pods N        Running pods in idle (default: 10, or 100 with --against), or pods started at once in pods
                   (default: 20)
-  --against NAME  Compare with other software, if the benchmark supports it. With "kubernetes", idle and pods run
-                  whole nodes; they download Kubernetes with micromamba, and Docker 26 if yours is below 24
-  --installed-docker  With pods, churn or "--against kubernetes", use the installed Docker whatever its version
+  --against NAME  Compare with other software, if the benchmark supports it. With "kubernetes", idle, apps and pods
+                  run whole nodes; they download Kubernetes with micromamba, and Docker 26 if yours is below 24
+  --installed-docker  With apps, pods, churn or "--against kubernetes", use the installed Docker whatever its version
   --json          Print JSON
 
 The store, api, scale, volumes and deploy benchmarks have other options: see "bun run bench NAME --help".`;
@@ -58,6 +60,7 @@ function parse() {
     options: {
       runs: { type: "string" },
       minutes: { type: "string" },
+      apps: { type: "string" },
       pods: { type: "string" },
       against: { type: "string" },
       "installed-docker": { type: "boolean", default: false },
@@ -78,12 +81,13 @@ if (values.help) {
   process.exit(0);
 }
 const { against, json } = values;
-const numberOf = (name: "runs" | "minutes" | "pods"): number => {
+const numberOf = (name: "runs" | "minutes" | "apps" | "pods"): number => {
   const value = Number(values[name]);
   return value > 0 ? value : usageError(`--${name} "${values[name]}" must be a number above 0`);
 };
 const runs = values.runs === undefined ? undefined : numberOf("runs");
 const minutes = values.minutes === undefined ? undefined : numberOf("minutes");
+const apps = values.apps === undefined ? undefined : numberOf("apps");
 const pods = values.pods === undefined ? undefined : numberOf("pods");
 for (const name of names) if (!known.includes(name)) usageError(`unknown benchmark "${name}"`);
 
@@ -97,6 +101,14 @@ for (const name of names.length > 0 ? names : known) {
       json,
     });
   else if (name === "idle") await benchIdle(minutes ?? 30, pods ?? 10, json);
+  else if (name === "apps")
+    await benchApps({
+      apps: apps ?? 50,
+      minutes: minutes ?? 3,
+      withKubernetes: against === "kubernetes",
+      installedDocker: values["installed-docker"],
+      json,
+    });
   else if (name === "pods")
     await benchPodStarts({
       pods: pods ?? 20,

@@ -4,7 +4,7 @@ import { eventually } from "../../test/e2e/support/command.ts";
 import type { DockerInNamespace } from "../../test/e2e/support/docker_in_namespace.ts";
 import { anonymousSize, type Measurement, print, proportionalSetSize } from "../stats.ts";
 import { image, withBothNodes } from "./nodes.ts";
-import { processesIn, roles } from "./processes.ts";
+import { processesIn, roles, sandboxesOf } from "./processes.ts";
 
 export interface WholeNodeOptions {
   readonly pods: number;
@@ -15,15 +15,15 @@ export interface WholeNodeOptions {
   readonly json: boolean;
 }
 
-function measure(title: string, host: DockerInNamespace): { total: number; rows: Measurement[] } {
-  const all = processesIn(host);
+export function measureMemory(title: string, host: DockerInNamespace): { total: number; rows: Measurement[] } {
+  const all = [...processesIn(host), ...sandboxesOf(host).map((pid) => ({ pid, role: "sandboxes" }))];
   const row = (name: string, some: typeof all) => {
     const megabytes = (of: (pid: number) => number) => some.reduce((sum, { pid }) => sum + of(pid), 0) / 1e6;
     const against = `${megabytes(anonymousSize).toFixed(0)} anonymous`;
     return { name: `${name} (${some.length})`, value: megabytes(proportionalSetSize), unit: "MB", against };
   };
   const total = row(`${title}: whole node`, all);
-  const parts = roles.map((role) =>
+  const parts = [...roles, "sandboxes"].map((role) =>
     row(
       `  ${role}`,
       all.filter((one) => one.role === role),
@@ -47,8 +47,8 @@ export async function benchWholeNode({ pods, minutes, installedDocker, json }: W
     await runPods(ours.host, pods);
     await runPods(theirs.host, pods);
     await delay(minutes * 60_000);
-    const own = measure(ours.title, ours.host);
-    const other = measure(theirs.title, theirs.host);
+    const own = measureMemory(ours.title, ours.host);
+    const other = measureMemory(theirs.title, theirs.host);
     const ratio = { name: "ratio", value: own.total / other.total, unit: "", against: "aim 0.25" };
     print(`PSS with ${pods} pods after ${minutes} min of rest`, [...own.rows, ...other.rows, ratio], json);
   });

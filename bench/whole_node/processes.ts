@@ -32,6 +32,15 @@ export function processesIn(host: DockerInNamespace): { pid: number; role: Role 
   );
 }
 
+/** The pause process of each pod, which is in the pod's network namespace. */
+export function sandboxesOf(host: DockerInNamespace): number[] {
+  const shims = new Set(processesIn(host).flatMap(({ pid, role }) => (role === "shims" ? [pid] : [])));
+  return eachProcess((pid) => {
+    const parent = /^\d+ \(pause\) \S (\d+)/.exec(readFileSync(`/proc/${pid}/stat`, "utf8"))?.[1];
+    return shims.has(Number(parent)) ? [pid] : [];
+  });
+}
+
 /**
  * The CPU time of each role so far, including exited child processes. A container's process starts as runc, so it is
  * attributed to its shim.

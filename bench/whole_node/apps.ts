@@ -1,0 +1,149 @@
+/**
+ * One server with many small apps, each a web service with a domain and a second service with a volume. Measures the
+ * everyday commands, and then the memory of the whole node, optionally beside Kubernetes with the same workloads.
+ */
+import { mkdirSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { setTimeout as delay } from "node:timers/promises";
+import { eventually } from "../../test/e2e/support/command.ts";
+import type { DockerInNamespace } from "../../test/e2e/support/docker_in_namespace.ts";
+import { executable } from "../../test/e2e/support/node_under_test.ts";
+import { type Measurement, print } from "../stats.ts";
+import { measureMemory } from "./main.ts";
+import { type BenchNode, image, withBothNodes, withWherryNode } from "./nodes.ts";
+import { cpuMsByRole } from "./processes.ts";
+
+export interface AppsOptions {
+  readonly apps: number;
+  /** The idle time between the last backup and the measurement of memory. */
+  readonly minutes: number;
+  readonly withKubernetes: boolean;
+  readonly installedDocker: boolean;
+  readonly json: boolean;
+}
+
+const timeoutMs = 1_800_000;
+const deploysAtOnce = 8;
+const commands = { web: ["httpd", "-f", "-p", "8080"], db: ["sleep", "90000"] };
+const composeFile = JSON.stringify({
+  services: {
+    // biome-ignore lint/suspicious/noTemplateCurlyInString: Compose interpolates it.
+    web: { image, restart: "always", command: commands.web, expose: ["8080"], environment: { WORD: "${WORD:-one}" } },
+    db: { image, restart: "always", init: true, command: commands.db, volumes: ["data:/d"] },
+  },
+  volumes: { data: {} },
+});
+
+async function wherry(host: DockerInNamespace, app: string, ...args: string[]): Promise<void> {
+  const options = { cwd: join(host.directory, app), env: { WHERRY_BACKUP_PASSPHRASE: "many apps" }, timeoutMs };
+  const { code, stdout, stderr } = await host.client(executable, args, options);
+  // `doctor` exits with 1 if it has a finding, as it may on any host.
+  if (code !== 0 && args[0] !== "doctor") throw new Error(`wherry ${args.join(" ")} failed: ${stdout}${stderr}`);
+}
+
+async function deployOnWherry(host: DockerInNamespace, names: readonly string[]): Promise<void> {
+  const queue = [...names];
+  const deployAll = async () => {
+    for (let app = queue.shift(); app !== undefined; app = queue.shift()) {
+      mkdirSync(join(host.directory, app));
+      writeFileSync(join(host.directory, app, "compose.yaml"), composeFile);
+      await wherry(host, app, "deploy", "--host", `web=${app}.home.arpa`, "--tls", "internal");
+    }
+  };
+  await Promise.all(Array.from({ length: deploysAtOnce }, deployAll));
+}
+
+/** This Kubernetes has no provisioner and no ingress controller, so the volume is made here and the Ingress is idle. */
+function kubernetesObjects(namespace: string, path: string): object[] {
+  const object = (apiVersion: string, kind: string, name: string, spec: object) => ({
+    ...{ apiVersion, kind, spec },
+    metadata: { name, namespace },
+  });
+  const deployment = (name: keyof typeof commands, container: object, pod: object) =>
+    object("apps/v1", "Deployment", name, {
+      selector: { matchLabels: { name } },
+      template: {
+        metadata: { labels: { name } },
+        spec: { containers: [{ name, image, command: commands[name], ...container }], ...pod },
+      },
+    });
+  const [accessModes, size] = [["ReadWriteOnce"], { storage: "1Gi" }];
+  const backend = { service: { name: "web", port: { number: 8080 } } };
+  const rule = { host: `${namespace}.home.arpa`, http: { paths: [{ path: "/", pathType: "Prefix", backend }] } };
+  const volumes = [{ name: "data", persistentVolumeClaim: { claimName: "data" } }];
+  return [
+    { apiVersion: "v1", kind: "Namespace", metadata: { name: namespace } },
+    object("v1", "PersistentVolume", namespace, { accessModes, capacity: size, hostPath: { path } }),
+    object("v1", "PersistentVolumeClaim", "data", {
+      accessModes,
+      volumeName: namespace,
+      resources: { requests: size },
+    }),
+    deployment("web", {}, {}),
+    deployment("db", { volumeMounts: [{ name: "data", mountPath: "/d" }] }, { volumes }),
+    object("v1", "Service", "web", { selector: { name: "web" }, ports: [{ port: 8080 }] }),
+    object("networking.k8s.io/v1", "Ingress", "web", { rules: [rule] }),
+  ];
+}
+
+async function deployOnKubernetes(host: DockerInNamespace, names: readonly string[]): Promise<void> {
+  const items = names.flatMap((name) => kubernetesObjects(name, join(host.directory, name)));
+  const input = JSON.stringify({ apiVersion: "v1", kind: "List", items });
+  const { code, stderr } = await host.kubectl(["create", "--validate=false", "-f", "-"], input);
+  if (code !== 0) throw new Error(`Cannot create the apps on ${host.name}: ${stderr}`);
+  const areReady = async () => {
+    const { stdout } = await host.kubectl(["get", "deployments", "-A", "--no-headers"]);
+    return stdout.match(/ 1\/1 /g)?.length === 2 * names.length;
+  };
+  await eventually(`the apps on ${host.name}`, areReady, timeoutMs);
+}
+
+async function timeCommands(host: DockerInNamespace): Promise<Measurement[]> {
+  const backups = join(host.directory, "backups");
+  mkdirSync(backups);
+  const backup = ["backup", "now", "--to", backups, "--volumes"];
+  const rows: Measurement[] = [];
+  for (const [name, args] of Object.entries({
+    status: ["status"],
+    doctor: ["doctor"],
+    "unchanged deploy": ["deploy"],
+    "changed deploy": ["deploy", "-e", "WORD=two"],
+    "first backup": backup,
+    "unchanged backup": backup,
+  })) {
+    const fromMs = performance.now();
+    await wherry(host, "app1", ...args);
+    rows.push({ name, value: (performance.now() - fromMs) / 1000, unit: "s" });
+  }
+  return rows;
+}
+
+/** Rests, and returns each node's CPU use during the last third of that time. */
+async function rest(nodes: readonly BenchNode[], restMs: number): Promise<Measurement[]> {
+  const cpuMs = ({ host }: BenchNode) => [...cpuMsByRole(host).values()].reduce((sum, ms) => sum + ms, 0);
+  await delay((restMs * 2) / 3);
+  const before = nodes.map(cpuMs);
+  await delay(restMs / 3);
+  return nodes.map((node, index) => ({
+    name: `${node.title}: CPU at rest`,
+    value: ((cpuMs(node) - (before[index] ?? 0)) / (restMs / 3)) * 100,
+    unit: "% of a core",
+  }));
+}
+
+export async function benchApps({ apps, minutes, withKubernetes, installedDocker, json }: AppsOptions): Promise<void> {
+  const names = Array.from({ length: apps }, (_, index) => `app${index + 1}`);
+  const run = async (ours: BenchNode, theirs?: BenchNode) => {
+    await deployOnWherry(ours.host, names);
+    print(`Commands with ${apps} apps`, await timeCommands(ours.host), json);
+    if (theirs !== undefined) await deployOnKubernetes(theirs.host, names);
+    const nodes = theirs === undefined ? [ours] : [ours, theirs];
+    const cpu = await rest(nodes, minutes * 60_000);
+    const [own, other] = nodes.map(({ title, host }) => measureMemory(title, host));
+    const ratio =
+      own && other ? [{ name: "ratio", value: own.total / other.total, unit: "", against: "aim 0.33" }] : [];
+    const rows = [...(own?.rows ?? []), ...(other?.rows ?? []), ...ratio, ...cpu];
+    print(`PSS with ${apps} apps after ${minutes} min of rest`, rows, json);
+  };
+  await (withKubernetes ? withBothNodes : withWherryNode)(installedDocker, run);
+}
