@@ -23,6 +23,8 @@ export const operations: readonly NodeOperation[] = [
     "backup-forget": "Deletes snapshots from the repository",
     "backup-maintenance": "Prunes and checks the repository",
     "backup-names": "Lists the archives that the repository's snapshots belong to",
+    "restore-fork-space": "Removes the stages of interrupted forks, and reports the free space",
+    "restore-stage-copy": "Copies a host path beside a fork's new volume",
     "restore-stage": "Writes a saved volume beside its target",
     "restore-dump": "Returns a saved dump",
     health: "Reports the state of the node's storage",

@@ -20,6 +20,7 @@ import { saveClusterUid } from "./datastore/cluster_uid.ts";
 import { openEmbeddedDatastore } from "./datastore/embedded_datastore.ts";
 import { serveEtcd } from "./datastore/etcd_port.ts";
 import { openExternalEtcd } from "./datastore/external_etcd.ts";
+import { forkRoute, startForkExpiry } from "./forks/open_forks.ts";
 import { recordAgentCrashLogs } from "./history/agent_crash_logs.ts";
 import { recordCrashLogs } from "./history/crash_logs.ts";
 import { runHistory } from "./history/run_history.ts";
@@ -120,6 +121,7 @@ async function startComponents(config: Config, env: ServerEnv, lifecycle: Lifecy
       routes: [
         ...gitSources.routes,
         ...imageBuildRoutes(api, datastore, rpc, agents, config, env, lifecycle),
+        forkRoute(api, env, lifecycle),
         dataRoute(api, datastore, rpc.nodeRpc, config, env, lifecycle),
       ],
       receiveWebhook: gitSources.receiveWebhook,
@@ -152,6 +154,7 @@ async function startComponents(config: Config, env: ServerEnv, lifecycle: Lifecy
   await api.defaultRolesReady;
   startControlLoops(api, requestFilters, datastore, agents, controllerMetrics, config, env, lifecycle);
   startReleaseTasks(api, datastore, clientAs, rpc.nodeRpc, env, lifecycle);
+  startForkExpiry(api, datastore, rpc.nodeRpc, env, lifecycle);
   gitSources.start(clientAs);
   startManifests(api, clientAs, config, env, lifecycle, backupsUnblocked);
   if (!config.disable.includes("controllers"))

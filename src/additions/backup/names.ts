@@ -17,9 +17,17 @@ export interface BackupName {
   readonly created: string;
   /** Absent for manual backups, and for scheduled backups that an older release took. */
   readonly owner?: Owner;
+  /** Set if the backup was taken for a fork or a rehearsal. It then has the data of only one app. */
+  readonly fork?: ForkOwner;
 }
 
-const pattern = /^wherry-(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z(?:-([0-9a-f]{8})-([0-9a-f]{8}))?\.tar\.gz\.age$/;
+export interface ForkOwner extends Pick<Owner, "cluster"> {
+  /** The fork's name. */
+  readonly fork: string;
+}
+
+const pattern =
+  /^wherry-(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z(?:-([0-9a-f]{8})-(?:([0-9a-f]{8})|for-([a-z0-9-]+)))?\.tar\.gz\.age$/;
 
 const shortHash = (text: string) => createHash("sha256").update(text).digest("hex").slice(0, 8);
 
@@ -33,18 +41,20 @@ export function backupOwnerOf(clusterUid: string, storeClusterId: string, schedu
 
 /**
  * Returns a backup's file name: "wherry-20261123T120000Z.tar.gz.age", or with an owner,
- * "wherry-20261123T120000Z-CLUSTER-WRITER.tar.gz.age". The names sort by time.
+ * "wherry-20261123T120000Z-CLUSTER-WRITER.tar.gz.age". A fork's has "for-FORK" as its WRITER. The names sort by time.
  */
-export function backupName(nowMs: number, owner?: Owner): string {
+export function backupName(nowMs: number, owner?: Owner | ForkOwner): string {
   const time = new Date(nowMs).toISOString().replace(/[-:]|\.\d+/g, "");
-  return `wherry-${time}${owner === undefined ? "" : `-${owner.cluster}-${owner.writer}`}.tar.gz.age`;
+  const writer = owner && ("fork" in owner ? `for-${owner.fork}` : owner.writer);
+  return `wherry-${time}${owner === undefined ? "" : `-${owner.cluster}-${writer}`}.tar.gz.age`;
 }
 
 /** Returns undefined if `name` is not the name of a backup. */
 export function parseBackupName(name: string): BackupName | undefined {
-  const [, year, month, day, hour, minute, second, cluster, writer] = pattern.exec(name) ?? [];
+  const [, year, month, day, hour, minute, second, cluster, writer, fork] = pattern.exec(name) ?? [];
   if (year === undefined) return undefined;
   const created = `${year}-${month}-${day}T${hour}:${minute}:${second}Z`;
+  if (cluster !== undefined && fork !== undefined) return { created, fork: { cluster, fork } };
   return cluster === undefined || writer === undefined ? { created } : { created, owner: { cluster, writer } };
 }
 

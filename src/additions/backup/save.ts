@@ -3,7 +3,7 @@ import { createHash } from "node:crypto";
 import { BackupError } from "./backup_error.ts";
 import type { Destination, StoredFile } from "./destination.ts";
 import { type Encryption, encryptBackup } from "./encryption.ts";
-import { backupName, type Owner, parseBackupName } from "./names.ts";
+import { backupName, type ForkOwner, type Owner, parseBackupName } from "./names.ts";
 
 export interface StoredBackup extends StoredFile {
   /** When the backup was taken, in RFC 3339 format. */
@@ -26,7 +26,7 @@ export interface SaveOptions {
   readonly destination: Destination;
   readonly nowMs: number;
   /** The cluster and schedule to record in the file name. Absent for a manual backup. */
-  readonly owner?: Owner;
+  readonly owner?: Owner | ForkOwner;
   /** Called after each chunk, to yield to other work. If it throws, the backup is abandoned. */
   readonly yieldToOthers?: () => Promise<void>;
 }

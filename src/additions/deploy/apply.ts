@@ -14,6 +14,7 @@ import { withLock } from "./execute/lock.ts";
 import { isLoadBalancerService, reportHostAndPortConflicts, reportOutcomes } from "./execute/outcome.ts";
 import { waitForOldPodsToStop } from "./execute/rollout.ts";
 import { reportStandbyObstacles } from "./execute/standby_notes.ts";
+import { fitToFork } from "./fork/fit_bundle.ts";
 import { storeValues } from "./generated_values.ts";
 import { keyOf, type Manifest, refOf } from "./manifest.ts";
 import { createObject, deleteObject } from "./objects.ts";
@@ -70,9 +71,10 @@ export interface ApplyResult {
  */
 export async function applyBundle(
   context: DeployContext,
-  bundle: Bundle,
+  given: Bundle,
   options: ApplyBundleOptions = {},
 ): Promise<ApplyResult> {
+  const bundle = await fitToFork(context.api, given);
   if (options.release === undefined) return checkAndExecute(context, bundle, options, undefined);
   const recorder = new ReleaseRecorder(context, bundle, options.release, options.only);
   const report: DeployContext["report"] = (event) => {

@@ -4,6 +4,7 @@ import { ServiceBuildFailed } from "./builds/build_services.ts";
 import type { Bundle } from "./bundle.ts";
 import type { DeployContext, DeployEvent } from "./context.ts";
 import { isStopped } from "./execute/stopped.ts";
+import { fitToFork } from "./fork/fit_bundle.ts";
 import { keyOf, type ObjectRef, refOf } from "./manifest.ts";
 import { deploymentIdOf } from "./plan/comparison.ts";
 import { checkBundle, type Preview, preview } from "./preview.ts";
@@ -45,7 +46,8 @@ export interface DeployResult extends ApplyResult {
 /** Throws, and changes no workload, if the plan is rejected or a build fails. */
 export async function deployApp(context: DeployContext, app: App): Promise<DeployResult> {
   if (app.review !== undefined || app.build !== undefined) await plan(context, app);
-  const { bundle, options } = await build(context, app);
+  const { bundle: built, options } = await build(context, app);
+  const bundle = await fitToFork(context.api, built);
   const trial = prepareTrial(app, bundle);
   const applied: ObjectEvent[] = [];
   const report: DeployContext["report"] = (event) => {

@@ -6,6 +6,7 @@ import type { RestClient } from "../../client/rest/api_connection.ts";
 import type { Bundle } from "./bundle.ts";
 import type { DeployContext } from "./context.ts";
 import { type CheckedPlan, checkPlan } from "./dry_run.ts";
+import { fitToFork } from "./fork/fit_bundle.ts";
 import { deploymentIdOf } from "./plan/comparison.ts";
 import { planDeploy } from "./plan/deploy.ts";
 import type { ClusterSnapshot } from "./plan/plan.ts";
@@ -33,9 +34,10 @@ export async function withEdits(api: RestClient, bundle: Bundle, result: Preview
 
 export async function checkBundle(
   context: DeployContext,
-  bundle: Bundle,
+  given: Bundle,
   options: PreviewOptions,
 ): Promise<CheckedPlan> {
+  const bundle = await fitToFork(context.api, given);
   const inCluster = await observe(context.api, bundle, options);
   const observed = {
     ...inCluster,

@@ -66,6 +66,16 @@ export const volumesCommands: readonly CommandEntry[] = [
     ],
   },
   {
+    name: "fork",
+    group: "nodes",
+    summary: "Copy an app with its data into an isolated namespace",
+    load: () => import("../commands/fork/create.ts"),
+    subcommands: [
+      { name: "list", aliases: ["ls"], summary: "List the forks", load: () => import("../commands/fork/list.ts") },
+      { name: "delete", summary: "Permanently delete a fork", load: () => import("../commands/fork/delete.ts") },
+    ],
+  },
+  {
     name: "undelete",
     group: "nodes",
     summary: "Bring back a deleted namespace or claim with its data",

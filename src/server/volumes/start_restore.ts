@@ -47,19 +47,20 @@ export function registerRestoreHandlers(context: VolumeContext, trash: Trash): v
     if (containers?.some(({ state }) => state === "running" || state === "paused")) return true;
     return isLocalVolumeInUse(env.podFiles, new KubeletRoot(config.dataDir).podsDir, volume);
   };
+  const protectedDirectories = async () => [
+    dataDir,
+    localStoragePath,
+    (await runtime.version()).dataDir ?? "/var/lib/docker",
+  ];
   serveRestore(handlers, {
     ...{ restic, files, clock, random, pool, trash, runtime, docker, isInUse },
-    ...{ nodeName, log },
+    ...{ nodeName, log, protectedDirectories },
     baseDirectory: localStoragePath,
     directories: env.storageDirectories,
   });
   serveHostPathRestore(handlers, {
     ...{ nodeName, restic, files, clock, random, trash, log },
-    protectedDirectories: async () => [
-      dataDir,
-      localStoragePath,
-      (await runtime.version()).dataDir ?? "/var/lib/docker",
-    ],
+    protectedDirectories,
     findPodsUsingPath: (path) => findPathUse({ nodeName, client, runtime, files }, path),
     // A hold keeps pods from using a path while its data is being restored.
     isHeld: async (path) => (await readPathHolds(client, nodeName)).some((hold) => hold.path === path),

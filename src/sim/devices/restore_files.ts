@@ -82,6 +82,10 @@ export class SimRestoreFiles implements RestoreFiles {
     return this.linkTree(from, to);
   }
 
+  copyTree(from: string, to: string): Promise<void> {
+    return this.linkTree(from, to);
+  }
+
   /** Waits for some virtual time, so that a fault can occur between two steps of a restore. */
   async sync(): Promise<void> {
     await sleep(this.#clock, 20);

@@ -1,10 +1,29 @@
 /** The mark that makes a namespace a fork (`additions/forks/DESIGN.md`). */
 import * as z from "zod/mini";
+import type { Namespace } from "../../kinds/core/namespace.ts";
+import { tlsModes } from "../networking/tls_annotation.ts";
+import { copyOfAnnotation } from "./namespace_copy.ts";
 
 /** Names the namespace that was forked. Everything that isolates a fork depends on this label alone. */
 export const forkOfLabel = "wherry.io/fork-of";
 /** A `ForkRecord` as JSON. */
 export const forkAnnotation = "wherry.io/fork";
+
+/** A host path of the original, and where the fork has its copy. */
+const ForkMount = z.object({
+  path: z.string(),
+  /** The Compose project, and the source of its bind mount, such as "./pgdata". */
+  project: z.optional(z.string()),
+  source: z.optional(z.string()),
+  claim: z.string(),
+  size: z.string(),
+  subPath: z.string(),
+  /** Whether any service can write to it. */
+  isWritable: z.boolean(),
+  /** The digest of configuration files when the original was last deployed. */
+  digest: z.optional(z.string()),
+});
+export type ForkMount = z.infer<typeof ForkMount>;
 
 export const forkRecordSchema = z.object({
   purpose: z.enum(["fork", "drill", "rehearsal", "preview"]),
@@ -20,12 +39,30 @@ export const forkRecordSchema = z.object({
   allowEgress: z.optional(z.array(z.string())),
   /** The only domains that the fork may serve. */
   hosts: z.optional(z.array(z.string())),
+  /** The fork's hostname for each domain of the original that it serves. */
+  domains: z.optional(z.record(z.string(), z.string())),
+  /** The CA for its domains (default: the original's). */
+  tls: z.optional(z.enum(tlsModes)),
+  mounts: z.optional(z.array(ForkMount)),
   /** Whether its domains are served without a password. */
   isPublic: z.optional(z.boolean()),
   /** The Git source and the branch of a preview. */
   preview: z.optional(z.object({ source: z.string(), branch: z.string() })),
 });
 export type ForkRecord = z.infer<typeof forkRecordSchema>;
+
+/** Returns the marked Namespace. It has the Pod Security labels among `originalLabels`, so it admits no more. */
+export function forkNamespace(
+  name: string,
+  origin: string,
+  record: ForkRecord,
+  originalLabels: Readonly<Record<string, string>> = {},
+): Namespace {
+  const kept = Object.entries(originalLabels).filter(([key]) => key.startsWith("pod-security.kubernetes.io/"));
+  const labels = { ...Object.fromEntries(kept), [forkOfLabel]: origin };
+  const annotations = { [forkAnnotation]: JSON.stringify(record), [copyOfAnnotation]: origin };
+  return { apiVersion: "v1", kind: "Namespace", metadata: { name, labels, annotations } };
+}
 
 type Entries = Readonly<Record<string, unknown>> | null | undefined;
 type Marked = { readonly metadata?: { readonly labels?: Entries; readonly annotations?: Entries } | undefined };

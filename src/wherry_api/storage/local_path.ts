@@ -9,8 +9,10 @@ import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
 /** The provisioner name. It matches k3s, so that StorageClasses written for k3s work unchanged. */
 export const localPathProvisioner = "rancher.io/local-path";
 
+export const localPathClassName = "local-path";
+
 export const localPathClass: StorageClass = {
-  metadata: { name: "local-path", annotations: { "storageclass.kubernetes.io/is-default-class": "true" } },
+  metadata: { name: localPathClassName, annotations: { "storageclass.kubernetes.io/is-default-class": "true" } },
   provisioner: localPathProvisioner,
   reclaimPolicy: "Delete",
   volumeBindingMode: "WaitForFirstConsumer",

@@ -16,6 +16,7 @@ import { readInventoryInput } from "../groups/read_inventory.ts";
 import { listSnapshots } from "../restore/operations.ts";
 import { descriptionFromLabel } from "./backup_contents.ts";
 import { hasRepository } from "./destination_history.ts";
+import { isExpiredForkBackup, removeExpiredForkBackups } from "./fork_backups.ts";
 import { clearLastGoodBackups } from "./last_good.ts";
 import { type DataManifest, readManifest } from "./manifest.ts";
 import { maintenanceOperation, preflightOperation } from "./operations.ts";
@@ -114,11 +115,15 @@ export async function maintainDestination(
     );
     unadoptedCount = pruned.unadoptedCount;
     if (pruned.problem !== undefined) problems.push(pruned.problem);
+    const forkRule = { cluster: retention.owner.cluster, nowMs: cluster.clock.now(), needed: [] };
+    await removeExpiredForkBackups(cachedDestination, forkRule).catch(recordProblem);
     const remainingFiles = new Set((await destination.list()).map(({ name }) => name));
     // If the listing lacks the archive that was just written, the listing is unreliable, so expire nothing.
     if (remainingFiles.has(retention.latestBackup)) {
       await clearLastGoodBackups(cluster.client, target.to, (backup) => !remainingFiles.has(backup));
-      const isExpired = (backup: string) => !remainingFiles.has(backup) && isManagedBySchedule(backup, retention);
+      const isExpired = (backup: string) =>
+        !remainingFiles.has(backup) &&
+        (isManagedBySchedule(backup, retention) || isExpiredForkBackup(backup, forkRule));
       // `restic prune` is expensive because it rewrites data, so it normally runs once a day, after the integrity
       // check. If integrity checks are off, it runs whenever a snapshot is removed.
       const pruneMode = shouldCheck ? "always" : previousCheck === undefined ? "if-changed" : "never";
@@ -126,7 +131,10 @@ export async function maintainDestination(
       const withEphemeralItems = [...contents.manifests].flatMap(([name, { items }]) =>
         contents.files.includes(name) && isExpired(name) && items.some(({ isEphemeral }) => isEphemeral) ? name : [],
       );
-      const released = [...(retention.schedule.released ?? []), ...withEphemeralItems];
+      const ofForks = parseSnapshotLabels(intactRepository?.snapshots ?? [])
+        .map(({ label }) => label.backup)
+        .filter((backup) => isExpiredForkBackup(backup, forkRule));
+      const released = [...(retention.schedule.released ?? []), ...withEphemeralItems, ...new Set(ofForks)];
       if (intactRepository !== undefined)
         kept.push(
           ...(await forgetExpiredSnapshots(cluster, intactRepository, { isExpired, released, pruneMode }, signal)),

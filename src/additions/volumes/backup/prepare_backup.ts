@@ -31,6 +31,8 @@ export interface VolumeBackupOptions extends PreflightOptions {
   readonly encryption: Encryption;
   readonly settings: BackupSettings;
   readonly onProgress?: (progress: BackupProgress) => void;
+  /** For a fork: the IDs of the only items to save. Such a backup is not recorded as any item's last one. */
+  readonly only?: ReadonlySet<string> | undefined;
 }
 
 export interface PreparedBackup {
@@ -54,7 +56,7 @@ const newCopyMs = 7 * 86_400_000;
  * repository's password.
  */
 export async function prepareVolumeBackup(options: VolumeBackupOptions): Promise<PreparedBackup> {
-  const { client, random, destination, settings } = options;
+  const { client, random, destination, settings, only } = options;
   const inventoryInput = await readInventoryInput(client);
   const statuses = await readItemStatuses(client);
   const itemsToSave = (items: readonly Item[]) =>
@@ -62,11 +64,12 @@ export async function prepareVolumeBackup(options: VolumeBackupOptions): Promise
   // These ConfigMaps hold the release history of each application that Wherry has deployed. The images of those
   // releases are saved too, so that an application can still be rolled back after a restore.
   const deploymentRecords = await client.listAll(configMapKind, { labelSelector: recordLabel });
-  const images = [
-    ...new Set([...imagesInUse(inventoryInput), ...deploymentRecords.items.flatMap(builtImagesOfReleases)]),
-  ];
-  const nodes = await checkNodes(options, itemsToSave(takeInventory(inventoryInput)), images);
-  const items = takeInventory({ ...inventoryInput, localImages: localImagesOf(nodes, images, statuses) });
+  const images = only
+    ? []
+    : [...new Set([...imagesInUse(inventoryInput), ...deploymentRecords.items.flatMap(builtImagesOfReleases)])];
+  const itemsOf = (input: InventoryInput) => takeInventory(input).filter(({ id }) => only?.has(id) ?? true);
+  const nodes = await checkNodes(options, itemsToSave(itemsOf(inventoryInput)), images);
+  const items = itemsOf({ ...inventoryInput, localImages: localImagesOf(nodes, images, statuses) });
   const nodeProblems = new Map(nodes.flatMap(({ name, nodeProblem }) => (nodeProblem ? [[name, nodeProblem]] : [])));
   const canSaveAnyItem = itemsToSave(items).some(({ node = "" }) => !nodeProblems.has(node));
   const password = canSaveAnyItem ? await ensurePassword(client, random) : await findPassword(client);
@@ -91,10 +94,10 @@ export async function prepareVolumeBackup(options: VolumeBackupOptions): Promise
       .filter(({ metadata }) => options.clock.now() - Date.parse(metadata.creationTimestamp) < newCopyMs)
       .map(({ metadata }) => metadata.name),
     deletedItemIds: Object.keys(statuses).filter(
-      (id) => !currentItemIds.has(id) && (areAllImagesKnown || !id.startsWith("image/")),
+      (id) => !only && !currentItemIds.has(id) && (areAllImagesKnown || !id.startsWith("image/")),
     ),
     problems: [
-      ...new Set(workloadsOf(inventoryInput).flatMap(mountAnnotationProblems)),
+      ...new Set(workloadsOf(only ? {} : inventoryInput).flatMap(mountAnnotationProblems)),
       ...perImageProblems.flatMap(({ name, image, problem, isInvalidName }) =>
         isInvalidName ? [] : [`image ${image} on node ${name}: NOT SAVED: ${problem}`],
       ),

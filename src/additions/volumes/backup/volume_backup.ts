@@ -69,6 +69,7 @@ interface Options extends VolumeCluster {
   readonly settings: BackupSettings;
   readonly signal: AbortSignal;
   readonly onProgress?: (progress: BackupProgress) => void;
+  readonly only?: ReadonlySet<string> | undefined;
 }
 
 export class VolumeBackup {
@@ -242,11 +243,11 @@ export class VolumeBackup {
 
   /** Records and reports the final results of a group. Never throws. */
   async #finishGroup(reported: readonly ItemOutcome[]): Promise<void> {
-    const { client, signal, onProgress } = this.#options;
+    const { client, signal, onProgress, only } = this.#options;
     if (signal.aborted) return;
     const members = propagateGroupFailure(await this.#reclassifyDeleted(reported).catch(() => reported));
     this.#outcomes.push(...members);
-    await recordOutcomes(client, members, this.#attempt).catch(this.#errorHandlerFor("record the results"));
+    if (!only) await recordOutcomes(client, members, this.#attempt).catch(this.#errorHandlerFor("record the results"));
     for (const finished of members) onProgress?.({ finished });
   }
 

@@ -46,7 +46,8 @@ export async function chooseBackup(query: BackupQuery, reader: ArchiveReader): P
     .reverse()
     .flatMap((name) => {
       const parsed = parseBackupName(name);
-      return parsed === undefined ? [] : [{ name, ...parsed }];
+      // A backup for a fork has the data of only one app.
+      return parsed === undefined || parsed.fork !== undefined ? [] : [{ name, ...parsed }];
     });
   if (backups.length === 0) throw new BackupError(`there are no backups in ${source}`);
   const isEarlyEnough = ({ created }: BackupName) => atMs === undefined || Date.parse(created) <= atMs;

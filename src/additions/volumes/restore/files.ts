@@ -37,6 +37,8 @@ export interface RestoreFiles {
   linkTree(from: string, to: string): Promise<void>;
   /** Like `linkTree`, but falls back to reflinks or copies, for example across project quotas or btrfs subvolumes. */
   linkOrCopyTree(from: string, to: string): Promise<void>;
+  /** Copies a file or a directory tree with its owners and modes, without entering other file systems. */
+  copyTree(from: string, to: string): Promise<void>;
   /** Writes everything on the file system of `path` to disk. */
   sync(path: string): Promise<void>;
   /** Returns the free space on the file system that contains `path`, or its nearest existing parent. */

@@ -10,6 +10,7 @@ import type { Random } from "../../../env/random.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { formatBytes } from "../../../lib/byte_size.ts";
 import type { StorageDirectories } from "../../../node/local_path/storage_directories.ts";
+import { isSystemPath, isWithin } from "../../../wherry_api/storage/host_paths.ts";
 import type { OperationContext } from "../../rpc/operation.ts";
 import type { Restic, ResticRepository } from "../backup/restic.ts";
 import { parentOf } from "../paths.ts";
@@ -17,7 +18,15 @@ import { type Pool, snapshotPrefixes } from "../pool/pool.ts";
 import type { Trash } from "../trash/trash.ts";
 import type { RestoreFiles } from "./files.ts";
 import { keepExcluded, planKeepingExcludedFiles } from "./keep_excluded.ts";
-import type { CommitRequest, CommitResult, RestoreProgress, StageRequest, Target } from "./operations.ts";
+import {
+  type CommitRequest,
+  type CommitResult,
+  type CopyRequest,
+  forkVolumePrefix,
+  type RestoreProgress,
+  type StageRequest,
+  type Target,
+} from "./operations.ts";
 import { longestExistingPrefix, replacePath } from "./replace_path.ts";
 import { checkFreeSpace, withProgress } from "./staging.ts";
 
@@ -28,6 +37,8 @@ export interface NodeRestoreOptions {
   readonly directories: Pick<StorageDirectories, "setQuota">;
   readonly trash: Pick<Trash, "put" | "markRestored">;
   readonly pool: Pool;
+  /** Wherry's and Docker's own directories, which are never copied into a volume. */
+  readonly protectedDirectories?: () => Promise<readonly string[]>;
   readonly isInUse: (target: Target) => Promise<boolean>;
   readonly clock: Clock;
   readonly random: Random;
@@ -50,7 +61,11 @@ interface Stage {
   readonly root: string;
   /** The patterns of the files that backups exclude. The commit carries these files over from the live volume. */
   readonly excludes: readonly string[];
+  readonly stagedAtMs: number;
 }
+
+/** A fork commits a stage at once, so an older one has lost its coordinator. */
+const abandonedAfterMs = 30_000;
 
 const restoreError = (message: string) => new StatusError(409, "RestoreFailed", message);
 
@@ -81,8 +96,8 @@ export class NodeRestore {
   }
 
   stage(request: StageRequest, context: OperationContext<RestoreProgress>) {
-    const { restic, files, directories, random } = this.#options;
-    const { snapshot, path, excludes = [] } = request;
+    const { restic, files, directories, random, clock } = this.#options;
+    const { snapshot, path, entry, excludes = [] } = request;
     return this.#exclusively(request.target.volume, async () => {
       const target = await this.#resolve(request.target);
       const repository = restic.open(request.repository, context.signal);
@@ -94,7 +109,8 @@ export class NodeRestore {
         // Restore into a subdirectory with a random name. For a replicated volume, the commit moves the restored files
         // up into `directory`, where a fixed name could collide with one of them.
         const output = `${directory}/${id}`;
-        const root = `${output}/${snapshot.root}`;
+        const restored = `${output}/${snapshot.root}`;
+        const root = entry === undefined ? restored : output;
         await files.makeDirectory(root);
         // Set the quota before restoring, because a project quota counts only the files that are created after it is
         // set.
@@ -103,6 +119,7 @@ export class NodeRestore {
         await withProgress(this.#options, directory, bytes, context, (onProgress) =>
           repository.restore(snapshot, output, { path, onProgress: ({ doneBytes }) => onProgress(doneBytes) }),
         );
+        if (entry !== undefined && entry !== snapshot.root) await files.rename(restored, `${root}/${entry}`);
         if ((await files.kindOf(root)) !== "directory")
           throw restoreError(`snapshot ${snapshot.id} is not a directory`);
         if (path !== undefined && (await longestExistingPrefix(files, root, path)) !== path)
@@ -117,13 +134,51 @@ export class NodeRestore {
             path,
           });
         await files.sync(directory);
-        this.#stages.set(target.volume, { id, target, directory, root, excludes });
+        this.#stages.set(target.volume, { id, target, directory, root, excludes, stagedAtMs: clock.monotonicMs() });
         return { stageId: id, bytes, keepsExcluded: true };
       } catch (error) {
         await this.#tryRemoveStage(target);
         throw error;
       }
     });
+  }
+
+  stageCopy({ target: requested, path, entry }: CopyRequest) {
+    const { files, random, clock, protectedDirectories } = this.#options;
+    return this.#exclusively(requested.volume, async () => {
+      const [target, source] = [await this.#resolve(requested), await files.resolve(path)];
+      const protectedPaths = await Promise.all(
+        ((await protectedDirectories?.()) ?? []).map((each) => files.resolve(each)),
+      );
+      if (isSystemPath(source) || protectedPaths.some((each) => isWithin(source, each) || isWithin(each, source)))
+        throw restoreError(
+          `${source} overlaps the files of the system, Wherry or Docker. Leave the mount out with the label wherry.io/backup-skip-mounts`,
+        );
+      try {
+        const [directory, id] = [await this.#createStage(target, 0), Buffer.from(random.bytes(8)).toString("hex")];
+        const root = `${directory}/${id}`;
+        await files.makeDirectory(root);
+        await files.copyTree(source, `${root}/${entry}`);
+        await files.sync(directory);
+        this.#stages.set(target.volume, { id, target, directory, root, excludes: [], stagedAtMs: clock.monotonicMs() });
+        return { stageId: id, bytes: 0 };
+      } catch (error) {
+        await this.#tryRemoveStage(target);
+        throw error;
+      }
+    });
+  }
+
+  async removeAbandonedForkStages(baseDirectory: string): Promise<void> {
+    const { files, clock } = this.#options;
+    for (const name of await files.list(baseDirectory)) {
+      const volume = name.slice(".restore-".length);
+      const ageMs = clock.monotonicMs() - (this.#stages.get(volume)?.stagedAtMs ?? -Infinity);
+      if (!name.startsWith(`.restore-${forkVolumePrefix}`) || this.#busyVolumes.has(volume) || ageMs < abandonedAfterMs)
+        continue;
+      this.#stages.delete(volume);
+      await files.remove(`${baseDirectory}/${name}`);
+    }
   }
 
   commit(request: CommitRequest): Promise<CommitResult> {

@@ -114,6 +114,8 @@ export const findServiceDirectories = operation(
   z.array(z.string()),
 );
 
+const EntryName = z.string().regex(/^[a-z]+$/);
+
 const StageRequest = z.object({
   repository: Repository,
   snapshot: Snapshot,
@@ -124,6 +126,8 @@ const StageRequest = z.object({
    * them.
    */
   excludes: z.array(z.string()).readonly().optional(),
+  /** Restores the snapshot, which may be a single file, as this entry of the volume instead of as its root. */
+  entry: EntryName.optional(),
 });
 export type StageRequest = z.infer<typeof StageRequest>;
 
@@ -141,6 +145,18 @@ export const stageData: Operation<StageRequest, z.infer<typeof StageResult>, Res
   result: StageResult,
   progress: RestoreProgress,
 };
+
+const CopyRequest = z.object({ target: Target, path: z.string().startsWith("/"), entry: EntryName });
+export type CopyRequest = z.infer<typeof CopyRequest>;
+
+/** Stages a new volume whose only entry is a copy of a path on the node. */
+export const stageCopy = operation("restore-stage-copy", CopyRequest, StageResult);
+
+/** Begins the name of a volume that is restored for a fork. Nobody repeats such a restore. */
+export const forkVolumePrefix = "fork-";
+
+/** Removes the stages that interrupted forks have left, and returns the free space for `local-path` volumes. */
+export const prepareForFork = operation("restore-fork-space", z.object({}), z.object({ freeBytes: z.number() }));
 
 const CommitRequest = z.object({
   target: Target,

@@ -17,6 +17,8 @@ import {
   listSnapshots,
   loadImage,
   maxListedFiles,
+  prepareForFork,
+  stageCopy,
   stageData,
 } from "./operations.ts";
 
@@ -60,6 +62,11 @@ export function serveRestore(handlers: OperationHandlers, options: ServeRestoreO
     return found;
   });
   handlers.handle(stageData, (request, context) => nodeRestore.stage(request, context));
+  handlers.handle(stageCopy, (request) => nodeRestore.stageCopy(request));
+  handlers.handle(prepareForFork, async () => {
+    await nodeRestore.removeAbandonedForkStages(baseDirectory);
+    return { freeBytes: await files.freeBytes(baseDirectory) };
+  });
   // A commit moves the staged data into place. The commit continues even if the client disconnects, because stopping
   // halfway would leave the volume unusable, and finishing takes little time.
   handlers.handle(commitData, (request) => nodeRestore.commit(request));

@@ -68,18 +68,8 @@ export async function readSource(options: SourceOptions): Promise<RestoreSource>
   if (keyFilePassword === undefined && !hasData && !(await destination.contains(`${repositoryName(password)}/config`)))
     return { path, backup, repository: undefined };
 
-  const names = new Set(files.map((file) => file.name));
-  const earlierBackups = [...names].filter(
-    (each) => each < name && parseBackupName(each) !== undefined && names.has(manifestFileName(each)),
-  );
-  const manifests = new Map<string, DataManifest | BackupError>(dataManifest && [[name, dataManifest]]);
-  for (let at = 0; at < earlierBackups.length; at += parallelReads)
-    await Promise.all(
-      earlierBackups.slice(at, at + parallelReads).map(async (each) => {
-        const found = await tryReadManifest(destination, each, password);
-        if (found !== undefined) manifests.set(each, found);
-      }),
-    );
+  const manifests = await readEarlierManifests(destination, name, password);
+  if (dataManifest !== undefined) manifests.set(name, dataManifest);
   return {
     path,
     backup,
@@ -88,6 +78,24 @@ export async function readSource(options: SourceOptions): Promise<RestoreSource>
     lacksKeyFile,
     usesPasswordFromArchive: recoverKey,
   };
+}
+
+export async function readEarlierManifests(source: Destination, name: string, password: string) {
+  const files = await source.list();
+  const destination = { ...source, list: async () => files };
+  const names = new Set(files.map((file) => file.name));
+  const earlierBackups = [...names].filter(
+    (each) => each < name && parseBackupName(each) !== undefined && names.has(manifestFileName(each)),
+  );
+  const manifests = new Map<string, DataManifest | BackupError>();
+  for (let at = 0; at < earlierBackups.length; at += parallelReads)
+    await Promise.all(
+      earlierBackups.slice(at, at + parallelReads).map(async (each) => {
+        const found = await tryReadManifest(destination, each, password);
+        if (found !== undefined) manifests.set(each, found);
+      }),
+    );
+  return manifests;
 }
 
 /**

@@ -5,6 +5,7 @@ import { hasSpecificHostIp } from "../../../additions/compose/ports.ts";
 import type { Project } from "../../../additions/compose/project.ts";
 import { withDependencies } from "../../../additions/compose/selection.ts";
 import type { PortSpec, VolumeSpec } from "../../../additions/compose/service_spec.ts";
+import { fitToFork } from "../../../additions/deploy/fork/fit_bundle.ts";
 import type { Manifest } from "../../../additions/deploy/manifest.ts";
 import { planDeploy } from "../../../additions/deploy/plan/deploy.ts";
 import { type Hazard, hazardText } from "../../../additions/deploy/plan/hazard.ts";
@@ -90,8 +91,9 @@ async function planRun(cli: Cli, fullDeployment: ComposeDeployment, request: Run
   // Plan the deployment as `up` would, to find the PVCs that hold the service's data.
   const options = { only: manifestFilter(fullDeployment), prunes: request.prunes, allow };
   const { api } = await cli.session();
-  const observed = await observe(api, fullDeployment.bundle, options);
-  const plan = planDeploy(observed, fullDeployment.bundle, options);
+  const bundle = await fitToFork(api, fullDeployment.bundle);
+  const observed = await observe(api, bundle, options);
+  const plan = planDeploy(observed, bundle, options);
   const plannedManifests = plan.steps.flatMap((step) => (step.type === "apply" ? [step.manifest] : []));
   const serviceWorkload = fullDeployment.workloads.find((item) => item.name === name);
   const plannedWorkload = plannedManifests.find((item) => item.name === name && item.kind === serviceWorkload?.kind);

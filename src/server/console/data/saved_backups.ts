@@ -36,6 +36,9 @@ import type { BackupReference } from "./requests.ts";
 const readTimeoutMs = 50_000;
 const silentOutput: JobOutput = { print: async () => {}, warn: async () => {}, showProgress: () => {} };
 
+/** The archive's key derivation is too slow for a server. */
+export class SlowKeyError extends BackupError {}
+
 /** Creates the 422 error that makes the console prompt for the decryption key. */
 const keyRequiredError = (message: string) => new StatusError(422, "Invalid", message);
 
@@ -76,7 +79,7 @@ async function checkWorkFactor(destination: Destination, name: string): Promise<
     if (header.length >= 200) break;
   }
   if (Number(/^-> scrypt \S+ (\d+)$/m.exec(header)?.[1] ?? 0) > lowScryptWorkFactor)
-    throw new BackupError(
+    throw new SlowKeyError(
       `${name} was encrypted with a passphrase by "wherry backup now", and decrypting it would stall the server. Use a terminal: wherry restore ${destination.name}/${name} --namespace NAME`,
     );
 }

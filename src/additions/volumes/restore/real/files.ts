@@ -105,6 +105,8 @@ export const realRestoreFiles: RestoreFiles = {
     }
   },
 
+  copyTree: (from, to) =>
+    runCommand("cp", ["--archive", "--one-file-system", "--reflink=auto", "--no-target-directory", "--", from, to]),
   sync: (path) => runCommand("sync", ["--file-system", "--", path]),
   freeBytes: (path) => realVolumeDirectories.freeBytes(path),
 };

@@ -1,0 +1,53 @@
+/** Applies the fork's rewrite to a deploy. */
+import { type RestClient, resourcePath } from "../../../client/rest/api_connection.ts";
+import { findObject } from "../../../client/rest/object.ts";
+import { namespaceKind } from "../../../kinds/core/namespace.ts";
+import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
+import { secretKind } from "../../../kinds/core/secret.ts";
+import { type ForkRecord, forkOf } from "../../../wherry_api/storage/fork.ts";
+import type { Bundle } from "../bundle.ts";
+import { DeployError } from "../context.ts";
+import type { Manifest } from "../manifest.ts";
+import { referencesObject } from "../plan/usage.ts";
+import { ignoreForbiddenOrNotFound } from "../record/store.ts";
+import { isKind, targetKey } from "../record/workloads.ts";
+import { rewriteForFork } from "./rewrite.ts";
+
+/** Returns the bundle itself unless its namespace is a fork. Admission stops a caller who may not read the mark. */
+export async function fitToFork(api: RestClient, bundle: Bundle): Promise<Bundle> {
+  const path = resourcePath(namespaceKind, undefined, bundle.namespace);
+  const fork = forkOf(await findObject(api, path).catch(ignoreForbiddenOrNotFound));
+  if (fork === undefined) return bundle;
+  if (!fork.isComplete)
+    throw new DeployError(`nothing was changed, because the fork ${bundle.namespace} is still being created`);
+  return bundleInFork(bundle, fork);
+}
+
+export function bundleInFork(bundle: Bundle, fork: ForkRecord): Bundle {
+  const { namespace, services, definition, fileNotes } = bundle;
+  const input = { namespace, fork, services, hostFiles: definition?.origin?.mounts };
+  const results = bundle.manifests.map((manifest) => ({ manifest, ...rewriteForFork(manifest.object, input) }));
+  const rewritten = results.flatMap(({ manifest, object, added }): Manifest[] => [
+    ...added.map((one) => ({
+      ...{ source: manifest.source, namespace, name: one.metadata?.name ?? "", object: one, originalObject: one },
+      kind: one.kind === "Secret" ? secretKind : persistentVolumeClaimKind,
+    })),
+    ...(object === undefined ? [] : [{ ...manifest, object }]),
+  ]);
+  const isUsedBy = (manifests: readonly Manifest[], claim: Manifest) =>
+    manifests.some(({ object }) => referencesObject(object, claim.object));
+  const isReplacedClaim = (one: Manifest) =>
+    isKind(one, "PersistentVolumeClaim") && isUsedBy(bundle.manifests, one) && !isUsedBy(rewritten, one);
+  const keys = rewritten.map(targetKey);
+  const replaced = new Map(results.flatMap((result) => [...result.replaced]));
+  const notes = [...new Set(results.flatMap((result) => result.notes))];
+  return {
+    ...bundle,
+    manifests: rewritten.filter((one, at) => keys.indexOf(targetKey(one)) === at && !isReplacedClaim(one)),
+    services: services.map((service) => ({
+      ...service,
+      mounts: service.mounts.flatMap((mount) => (replaced.has(mount) ? (replaced.get(mount) ?? []) : mount)),
+    })),
+    ...(fileNotes === undefined ? { notes: [...bundle.notes, ...notes] } : { fileNotes: [...fileNotes, ...notes] }),
+  };
+}

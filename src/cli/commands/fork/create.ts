@@ -1,0 +1,155 @@
+import { Command, InvalidArgumentError, Option } from "@commander-js/extra-typings";
+import { deleteFork, ForkFailed, requestFork } from "../../../additions/deploy/fork/client.ts";
+import { readinessOf } from "../../../additions/deploy/readiness/judge.ts";
+import { readWorkloads } from "../../../additions/deploy/readiness/workloads.ts";
+import { findOriginal } from "../../../additions/forks/original.ts";
+import { readAnyList } from "../../../client/rest/object.ts";
+import { rfc3339, sleep } from "../../../env/clock.ts";
+import { daemonSetKind } from "../../../kinds/apps/daemon_set.ts";
+import { deploymentKind } from "../../../kinds/apps/deployment.ts";
+import { statefulSetKind } from "../../../kinds/apps/stateful_set.ts";
+import { tlsModes } from "../../../wherry_api/networking/tls_annotation.ts";
+import { type CreatedFork, type ForkEvent, type ForkRequest, forkUser } from "../../../wherry_api/storage/fork_api.ts";
+import { parsePointInTime } from "../../backup/restore_source.ts";
+import type { Cli } from "../../cli.ts";
+import { ExitError, UsageError } from "../../errors.ts";
+import { collect, commaSeparated, parseDurationMs } from "../../flags.ts";
+import { rejectEmptyNamespace } from "../../global_flags.ts";
+import { printable } from "../../output/table.ts";
+
+/** How often to print a progress line if the output is not a terminal. */
+const lineIntervalMs = 10_000;
+
+function parseTtlMs(text: string): number {
+  const ttlMs = /^\d+d$/.test(text) ? Number.parseInt(text, 10) * 86_400_000 : parseDurationMs(text);
+  if (ttlMs < 1000 || ttlMs > 3650 * 86_400_000) throw new InvalidArgumentError("It must be between 1s and 3650d.");
+  return Math.round(ttlMs);
+}
+
+export function define(cli: Cli) {
+  return new Command()
+    .description(
+      "Back up an app or a namespace, and restore it as an isolated copy. The copy cannot reach other apps, the servers or the internet",
+    )
+    .argument(
+      "<app>",
+      "App or namespace to copy. Write namespace/NAME for a whole namespace that is named after its app",
+    )
+    .argument("<new>", "Name of the fork, which is a new namespace")
+    .option(
+      "--at <time>",
+      "Use the last backup up to this time, date or age, such as 2026-11-23T12:00:00Z or 2d (default: take a backup)",
+      (text) => parsePointInTime(text, cli.env.clock.now()),
+    )
+    .option("--no-data", "Start with empty volumes. This needs no backup destination")
+    .option(
+      "--host <hostname>",
+      "Serve the fork at HOSTNAME or SERVICE:PORT=HOSTNAME, with TLS and a generated password. Can be repeated",
+      collect,
+    )
+    .option("--public", "Serve --host without a password")
+    .addOption(
+      new Option("--tls <mode>", "Choose the CA for --host (default: the original's, or auto)").choices(tlsModes),
+    )
+    .option(
+      "--allow-egress <destination>",
+      "Let the fork reach this address, CIDR or hostname, with an optional :PORT. Can be repeated",
+      commaSeparated,
+    )
+    .option("--ttl <duration>", "Delete the fork after this time, such as 12h or 7d (default: never)", parseTtlMs)
+    .option("--ignore-memory", "Fork even if the nodes seem to have too little free memory")
+    .option(
+      "--timeout <duration>",
+      "Wait this long for the fork's services to start; 0 does not wait (default: 2m)",
+      parseDurationMs,
+    )
+    .addHelpText(
+      "after",
+      "\nExamples:\n  wherry fork shop shop-test --host test.example.com --ttl 2d\n  wherry fork shop last-week --at 7d\n  wherry deploy -n shop-test",
+    )
+    .action(async (app, name, flags) => {
+      const { at, data, host: hosts, tls, allowEgress, ttl: ttlMs, timeout = 120_000 } = flags;
+      if (at !== undefined && !data)
+        throw new UsageError("--at chooses a backup, so it cannot be combined with --no-data");
+      if (hosts === undefined && (flags.public || tls))
+        throw new UsageError(`${flags.public ? "--public" : "--tls"} applies only to a domain: add one with --host`);
+      rejectEmptyNamespace(cli.flags);
+      const fork = await create(cli, {
+        ...(await findOriginal((await cli.session()).api, app, cli.flags.namespace)),
+        ...{
+          name,
+          purpose: "fork",
+          hosts,
+          tls,
+          allowEgress,
+          ttlMs,
+          isPublic: flags.public,
+          ignoresMemory: flags.ignoreMemory,
+        },
+        data: at === undefined ? (data ? "new-backup" : "none") : { at: rfc3339(at) },
+      });
+      for (const warning of fork.warnings) await cli.warn(`note: ${printable(warning)}`);
+      await cli.print(`Forked ${app} as ${name}. To work in it, add -n ${name} to a command`);
+      for (const url of fork.urls) await cli.print(url);
+      if (fork.password !== undefined) await cli.print(`User: ${forkUser}\nPassword: ${fork.password}`);
+      if (timeout > 0) await waitUntilStarted(cli, name, timeout);
+    });
+}
+
+async function create(cli: Cli, request: ForkRequest): Promise<CreatedFork> {
+  const { api } = await cli.session();
+  const { terminal, clock } = cli.env;
+  const interrupted = new AbortController();
+  let uid: string | undefined;
+  let lastPrintedMs = clock.monotonicMs();
+  const clearLine = terminal.outputIsTerminal ? "\r\u001b[K" : "";
+  const show = async (event: ForkEvent) => {
+    if (event.type === "started") uid = event.uid;
+    if (event.type === "line") await cli.warn(clearLine + printable(event.text));
+    if (event.type !== "progress") return;
+    if (terminal.outputIsTerminal) return terminal.writeError(clearLine + printable(event.text));
+    if (clock.monotonicMs() - lastPrintedMs < lineIntervalMs) return;
+    lastPrintedMs = clock.monotonicMs();
+    await cli.warn(printable(event.text));
+  };
+  const stopHandling = cli.env.onSignal?.(["SIGINT", "SIGTERM", "SIGHUP"], () => interrupted.abort());
+  try {
+    return await requestFork(api, request, show, interrupted.signal).finally(() => {
+      stopHandling?.();
+      return clearLine && terminal.writeError(clearLine);
+    });
+  } catch (error) {
+    if (error instanceof ForkFailed) throw error;
+    // The server does the same when it notices, but the name is to be free when this command ends.
+    const deleted = uid === undefined ? Promise.resolve() : deleteFork({ api, clock }, request.name, uid);
+    const isGone = await deleted.then(
+      () => true,
+      () => false,
+    );
+    if (!interrupted.signal.aborted) throw error;
+    await cli.warn(
+      `Interrupted. The unfinished fork ${isGone ? "was" : "is being"} deleted, and the original is unchanged.`,
+    );
+    throw new ExitError(130);
+  }
+}
+
+/** A fork that does not start is still a success, because it can be inspected and deployed to. */
+async function waitUntilStarted(cli: Cli, namespace: string, timeoutMs: number): Promise<void> {
+  const { api } = await cli.session();
+  const { clock } = cli.env;
+  const refs = [];
+  for (const each of [deploymentKind, statefulSetKind, daemonSetKind])
+    for (const { metadata } of (await readAnyList(api, each, namespace, {})).items)
+      refs.push({ apiVersion: each.apiVersion, kind: each.kind, namespace, name: metadata?.name ?? "" });
+  for (const endMs = clock.monotonicMs() + timeoutMs; ; await sleep(clock, 500)) {
+    const waiting = (await readWorkloads(api, refs, clock.now()))
+      .filter((workload) => /^(pending|started)$/.test(readinessOf(workload, clock.now()).stage))
+      .map(({ ref }) => ref.name);
+    if (waiting.length === 0) return;
+    if (clock.monotonicMs() < endMs) continue;
+    return cli.warn(
+      `warning: not ready in the fork: ${waiting.join(", ")}. A service that needs the outside world needs --allow-egress. To see why: wherry why -n ${namespace}`,
+    );
+  }
+}

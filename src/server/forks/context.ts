@@ -1,0 +1,31 @@
+/** Gives `additions/forks` what only a server has: the backup destination, and the schedule's key. */
+import { backupApiPath } from "../../additions/backup/archive.ts";
+import type { ForkContext } from "../../additions/forks/context.ts";
+import { volumeClusterFromApi } from "../../additions/volumes/cluster.ts";
+import type { RestClient } from "../../client/rest/api_connection.ts";
+import type { Env } from "../../env/env.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
+import { Destinations } from "../console/data/destinations.ts";
+import { openBackup, SlowKeyError } from "../console/data/saved_backups.ts";
+
+export function forkContext(
+  api: RestClient,
+  env: Pick<Env, "clock" | "random" | "disk" | "httpClient">,
+  signal: AbortSignal,
+  destinations = new Destinations(env),
+): ForkContext {
+  const { clock, random, disk } = env;
+  const cluster = { ...volumeClusterFromApi(api, clock), random };
+  const createArchive = (hasVolumeData: boolean) =>
+    api.stream({ method: "GET", path: backupApiPath(hasVolumeData), accept: "*/*" }, signal);
+  const backups = { ...cluster, disk, destinations, createArchive, stopSignal: signal };
+  return {
+    ...{ ...cluster, api, signal, createArchive },
+    withDestination: (schedule, work, timeoutMs) => destinations.runWithTimeout(schedule, work, timeoutMs),
+    openArchive: (backup) =>
+      openBackup({ ...backups, withDecryptionLock: (work) => work() }, { backup }).catch((error: unknown) => {
+        if (error instanceof SlowKeyError || (error instanceof StatusError && error.code === 422)) return undefined;
+        throw error;
+      }),
+  };
+}

@@ -1,0 +1,85 @@
+/** Serves the route that creates a fork, with the caller's rights. */
+import { z } from "zod";
+import { NoRoomForFork } from "../../additions/forks/context.ts";
+import { createFork, removeFork } from "../../additions/forks/create.ts";
+import { keepForkAlive, leaseMs } from "../../additions/forks/lease.ts";
+import type { Authorizer } from "../../api/authorization.ts";
+import { readJson } from "../../api/http/wherry/json_body.ts";
+import { sleep } from "../../env/clock.ts";
+import type { Env } from "../../env/env.ts";
+import { describeError } from "../../env/log.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
+import { childAbortController } from "../../lib/abort.ts";
+import { type ForkEvent, ForkRequest } from "../../wherry_api/storage/fork_api.ts";
+import type { Caller, CallerRoute } from "../api/caller_routes.ts";
+import { Destinations } from "../console/data/destinations.ts";
+import { forkContext } from "./context.ts";
+
+/** An empty line keeps proxies from closing a silent stream, and reveals a client that has gone. */
+const keepAliveMs = 5000;
+
+export function forkService(env: Env, authorizer: Authorizer, stopSignal: AbortSignal): CallerRoute["handle"] {
+  const destinations = new Destinations(env);
+
+  async function run(
+    { api, identity }: Caller,
+    request: ForkRequest,
+    send: (event: ForkEvent) => void,
+    signal: AbortSignal,
+  ) {
+    const context = forkContext(api, env, signal, destinations);
+    const { name, namespace, purpose } = request;
+    const isHeldByClient = purpose === "rehearsal";
+    let uid: string | undefined;
+    try {
+      const fork = await createFork(context, isHeldByClient ? { ...request, ttlMs: leaseMs } : request, (event) => {
+        if (event.type === "started") uid = event.uid;
+        send(event);
+      });
+      env.log.info("created a fork", { area: "forks", name, origin: namespace, purpose, user: identity.name });
+      send({ type: "created", fork });
+    } catch (error) {
+      const outcome = uid === undefined ? "" : ". The unfinished fork was deleted, and the original is unchanged";
+      // A server that stops cannot delete the fork, and its client says what happens then.
+      if (!signal.aborted)
+        send({ type: "error", text: describeError(error) + outcome, isNoRoom: error instanceof NoRoomForFork });
+      return;
+    }
+    if (!isHeldByClient) return;
+    await keepForkAlive(context, { name, uid }, signal).catch(() => undefined);
+    await removeFork(context, { name, uid });
+  }
+
+  return async (request, caller) => {
+    const { identity } = caller;
+    if (!authorizer.decide({ identity, verb: "create", group: "wherry", resource: "backups" }).allowed)
+      throw new StatusError(
+        403,
+        "Forbidden",
+        `only cluster administrators can fork, because a fork has the original's data and Secrets, and "${identity.name}" may not create backups.wherry`,
+      );
+    if (request.method !== "POST") throw new StatusError(405, "MethodNotAllowed", "use POST to create a fork");
+    const body = await readJson(request, z.unknown().pipe(ForkRequest));
+    const ended = childAbortController(stopSignal);
+    request.signal.addEventListener("abort", () => ended.abort());
+    let isCancelled = false;
+    const stream = new ReadableStream<Uint8Array>({
+      start(controller) {
+        const write = (line: string) => isCancelled || controller.enqueue(new TextEncoder().encode(`${line}\n`));
+        void (async () => {
+          for (; !ended.signal.aborted; await sleep(env.clock, keepAliveMs, ended.signal)) write("");
+        })();
+        void run(caller, body, (event) => write(JSON.stringify(event)), ended.signal).finally(() => {
+          ended.abort();
+          if (!isCancelled) controller.close();
+          isCancelled = true;
+        });
+      },
+      cancel() {
+        isCancelled = true;
+        ended.abort();
+      },
+    });
+    return new Response(stream, { headers: { "content-type": "application/x-ndjson", "cache-control": "no-store" } });
+  };
+}
