@@ -114,6 +114,8 @@ export const routes: readonly Route[] = [
     ["DELETE /wherry/v1/sources/:name/webhook", "users", changeSource, "Disables a source's webhook"],
     ["PUT /wherry/v1/sources/:name/commit-status", "users", changeSource, "Stores a token, with which the servers send commit statuses to a Git provider"],
     ["DELETE /wherry/v1/sources/:name/commit-status", "users", changeSource, "Deletes that token"],
+    ["PATCH /wherry/v1/sources/:name/previews", "users", `${changeSource}, and every other right`, "Turns on or changes the previews of a source's branches"],
+    ["DELETE /wherry/v1/sources/:name/previews", "users", changeSource, "Turns previews off, and deletes them"],
     ["POST /wherry/v1/webhooks/:name/:key", "anyone", "The key in the URL, and the webhook's signature or secret", "Makes a source poll its repository now"],
     ["POST /wherry/v1/source-inspection", "admins", "`create` on `sources.wherry`", "Reports what a repository would deploy, and stores nothing"],
     ["GET /wherry/v1/source-checks", "servers", "`list` on `sources.wherry`", "Returns the times of the leader's last polls"],

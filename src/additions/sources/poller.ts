@@ -7,9 +7,10 @@ import { childAbortController } from "../../lib/abort.ts";
 import { equalJson } from "../../lib/json/fields.ts";
 import { type LogPosition, logPage } from "./builds/build_log.ts";
 import type { SourceContext } from "./context.ts";
+import { PreviewKeeper } from "./previews/keeper.ts";
 import type { BuildLogPage } from "./source.ts";
 import { SourceSync } from "./source_sync.ts";
-import { parseStoredSource, type StoredSource } from "./stored_source.ts";
+import { isPreview, parseStoredSource, type StoredSource } from "./stored_source.ts";
 import type { SyncContext } from "./sync/sync_state.ts";
 
 interface Loop {
@@ -29,6 +30,7 @@ export class Poller {
   readonly #signal: AbortSignal;
   /** The running loops, keyed by the UID of the source's Secret. */
   readonly #loops = new Map<string, Loop>();
+  #previews: PreviewKeeper | undefined;
 
   constructor(context: SourceContext, signal: AbortSignal) {
     this.#signal = signal;
@@ -43,6 +45,9 @@ export class Poller {
   /** Starts, restarts and stops loops to match the stored sources. */
   update(secrets: readonly Observed<Secret>[]): void {
     const sources = secrets.flatMap((secret) => parseStoredSource(secret) ?? []);
+    if (sources.some((source) => source.previews !== undefined || isPreview(source)))
+      this.#previews ??= new PreviewKeeper(this.#context, this.#signal);
+    this.#previews?.update(sources);
     for (const [uid, loop] of this.#loops) {
       if (sources.some((source) => source.uid === uid)) continue;
       loop.stop.abort();
@@ -80,6 +85,7 @@ export class Poller {
 
   /** Resolves after the signal is aborted and every loop has stopped. */
   async stopped(): Promise<void> {
+    await this.#previews?.stopped;
     await Promise.all(
       [...this.#loops.values()].map(({ stopped, sync }) =>
         stopped.then(() => sync.cancelBuild("the leader has changed")),

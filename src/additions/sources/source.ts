@@ -7,6 +7,7 @@ import { z } from "zod";
 import { StoredTrial } from "../deploy/releases/release.ts";
 import { Settings, settingsChangeShape } from "../deploy/settings/schema.ts";
 import { CommitStatusSummary } from "./commit_status/commit_status.ts";
+import { PreviewSummary } from "./previews/previews.ts";
 import { failureReasons } from "./source_error.ts";
 import { WebhookSummary } from "./webhooks/webhook.ts";
 
@@ -310,6 +311,8 @@ export const Source = z.object({
   webhook: WebhookSummary.optional(),
   /** Set if commit statuses are reported. */
   commitStatus: CommitStatusSummary.optional(),
+  /** Set if branches get previews. */
+  previews: PreviewSummary.optional(),
 });
 export type Source = z.infer<typeof Source>;
 

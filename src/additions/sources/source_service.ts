@@ -7,9 +7,11 @@
  */
 
 import { nameSuffix } from "../../env/random.ts";
+import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { isAlreadyExists, isNotFound, StatusError } from "../../kinds/meta/status_error.ts";
 import { equalJson } from "../../lib/json/fields.ts";
+import { isFork } from "../../wherry_api/storage/fork.ts";
 import { withService } from "../compose/domain_text.ts";
 import { isAddedDatabaseHazard } from "../deploy/plan/hazards/added_services.ts";
 import { preview } from "../deploy/preview.ts";
@@ -44,6 +46,7 @@ import { impersonationFlag, requireBuildPermission, requireSignature, resolveUse
 import {
   type Definition,
   encodeValue,
+  isPreview,
   listStoredSources,
   parseStoredSource,
   type StoredSource,
@@ -57,6 +60,11 @@ const maxSources = 200;
 
 const conflict = (message: string) => new StatusError(409, "Conflict", message, {});
 const invalid = (message: string) => new SourceError("Invalid", message);
+
+const previewError = (name: string, parent: string) =>
+  conflict(
+    `${name} is a preview of the source ${parent}, and has its settings. To delete it, run: wherry fork delete ${name}`,
+  );
 
 interface DraftValidationRequest {
   readonly name: string;
@@ -81,7 +89,7 @@ export class SourceService {
 
   async list(): Promise<StoredSource[]> {
     const all = await listStoredSources(this.#context.client);
-    return all.filter(({ definition }) => this.#isAllowed("list", definition.namespace));
+    return all.filter((source) => !isPreview(source) && this.#isAllowed("list", source.definition.namespace));
   }
 
   async get(name: string, verb = "get"): Promise<StoredSource> {
@@ -93,6 +101,8 @@ export class SourceService {
     if (!source || ![verb, "get"].some((each) => this.#isAllowed(each, source.definition.namespace, name)))
       throw new StatusError(404, "NotFound", `there is no source "${name}" that you may see. Run: wherry source list`);
     this.#authorize(verb, source.definition.namespace, name);
+    const parent = source.definition.previewOf?.source;
+    if (parent !== undefined && (verb === "update" || verb === "delete")) throw previewError(name, parent);
     return source;
   }
 
@@ -204,6 +214,13 @@ export class SourceService {
     return source;
   }
 
+  /** Previews create namespaces and take domains, so they need an administrator. The source keeps its user. */
+  async getForPreviews(name: string): Promise<StoredSource> {
+    const source = await this.getForUpdate(name);
+    if (!this.#isAdmin()) throw new SourceError("Forbidden", "only a cluster administrator may set up previews");
+    return source;
+  }
+
   /** Returns the caller as the source's new user. Throws if the caller may not take the source over. */
   async #userAfterUpdate({ name, definition: before }: StoredSource, takeOver: boolean | undefined): Promise<User> {
     const user = await resolveUserIdentity(this.#context, this.#caller);
@@ -240,7 +257,8 @@ export class SourceService {
   }
 
   pause(name: string): Promise<StoredSource> {
-    return this.#modify(name, "patch", ({ revision, pausedBy, definition: { user } }) => {
+    return this.#modify(name, "patch", ({ revision, pausedBy, definition: { user, previewOf } }) => {
+      if (previewOf !== undefined) throw previewError(name, previewOf.source);
       // The user named in `pausedBy` may resume the source. So if the source is already paused, only its user or an
       // administrator may overwrite that name. Otherwise, a caller could gain the right to resume by pausing again.
       const mayOverwritePausedBy = this.#isAdmin() || this.#caller.name === user.name;
@@ -305,6 +323,9 @@ export class SourceService {
       const { bundle, commit } = loaded;
       const { namespace, project } = bundle;
       this.#authorize("create", namespace);
+      const { items } = await this.#context.client.list(namespaceKind, { fieldSelector: `metadata.name=${namespace}` });
+      if (items.some(isFork))
+        throw invalid(`the namespace ${namespace} is a fork, which has no sources. To deploy branches, use --previews`);
       if (loaded.hasUnbuiltImages) requireBuildPermission(this.#context, draft.user, namespace);
       const others = (await listStoredSources(this.#context.client)).filter((other) => other.name !== name);
       const duplicateSource = others.find(

@@ -10,6 +10,7 @@ import { type Secret, secretKind } from "../../kinds/core/secret.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { StoredBuilds } from "./builds/stored_builds.ts";
 import { commitStatusSummary, StatusReports, StatusTarget } from "./commit_status/commit_status.ts";
+import { PreviewSettings, PreviewState, previewSummary } from "./previews/previews.ts";
 import { Credentials, type Source, SourceSpec, type SourceState, SourceStatus, SourceType } from "./source.ts";
 import { sourceOfSecret, sourceSecretListOptions, sourceSecretType } from "./source_secrets.ts";
 import { StoredWebhook } from "./webhooks/webhook.ts";
@@ -31,6 +32,8 @@ const Definition = z.object({
    * `revision` token (see `SyncControl`) changes.
    */
   approval: z.object({ commit: z.string(), revision: z.string(), hazards: z.array(z.string()) }).optional(),
+  /** Set if the leader has derived this source from another, for a preview. */
+  previewOf: z.object({ source: z.string() }).optional(),
 });
 /** The settings that determine what is applied, and with which user's permissions. */
 export type Definition = z.infer<typeof Definition>;
@@ -51,6 +54,8 @@ export interface StoredSource extends SyncControl {
   readonly webhook?: StoredWebhook | undefined;
   readonly statusTarget?: StatusTarget | undefined;
   readonly statusReports?: StatusReports | undefined;
+  readonly previews?: PreviewSettings | undefined;
+  readonly previewState?: PreviewState | undefined;
   /** A random ID that `sync --rebuild` replaces. Every service is then built once without the cache. */
   readonly rebuildId: string;
   readBuilds(): StoredBuilds;
@@ -70,7 +75,16 @@ const signatureOf = (key: Uint8Array, name: string, definition: string) =>
   createHmac("sha256", key).update(`${name}\n${definition}`).digest();
 
 export const encodeValue = (
-  value: Definition | SyncControl | SourceStatus | StoredBuilds | StoredWebhook | StatusTarget | StatusReports,
+  value:
+    | Definition
+    | SyncControl
+    | SourceStatus
+    | StoredBuilds
+    | StoredWebhook
+    | StatusTarget
+    | StatusReports
+    | PreviewSettings
+    | PreviewState,
 ): string => Buffer.from(JSON.stringify(value)).toString("base64");
 
 function decodeValue<T>(schema: z.ZodType<T>, text = ""): T | undefined {
@@ -102,6 +116,8 @@ export function parseStoredSource({ metadata, type, data = {} }: Observed<Secret
     webhook: decodeValue(StoredWebhook, data.webhook),
     statusTarget: decodeValue(StatusTarget, data.statusTarget),
     statusReports: decodeValue(StatusReports, data.statusReports),
+    previews: decodeValue(PreviewSettings, data.previews),
+    previewState: decodeValue(PreviewState, data.previewState),
     rebuildId: data.rebuild ?? "",
     readBuilds: () => decodeValue(StoredBuilds, data.builds) ?? { images: [] },
     hasValidSignature(key) {
@@ -119,6 +135,8 @@ export async function listStoredSources(client: Client): Promise<StoredSource[]>
     (secret) => parseStoredSource(secret) ?? [],
   );
 }
+
+export const isPreview = ({ definition }: StoredSource): boolean => definition.previewOf !== undefined;
 
 export function sourceTypeOf({ definition, status }: Pick<StoredSource, "definition" | "status">): SourceType {
   return definition.type ?? status.deployment?.type ?? (definition.project === undefined ? "manifests" : "compose");
@@ -157,6 +175,7 @@ export function toApiSource(stored: StoredSource, checkedAt?: string): Source {
     status,
     webhook: stored.webhook && { lastDelivery: stored.webhook.lastDelivery },
     commitStatus: stored.statusTarget && commitStatusSummary(stored.statusTarget, stored.statusReports),
+    previews: stored.previews && previewSummary(stored.previews, stored.previewState),
   };
 }
 

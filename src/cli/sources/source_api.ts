@@ -4,6 +4,7 @@
  */
 import { Option } from "@commander-js/extra-typings";
 import { hostsOf } from "../../additions/deploy/settings/domains.ts";
+import type { PreviewChange } from "../../additions/sources/previews/previews.ts";
 import { Source, SourceList, sourcesPath } from "../../additions/sources/source.ts";
 import { shortCommit } from "../../additions/sources/source_text.ts";
 import { sleep } from "../../env/clock.ts";
@@ -15,6 +16,7 @@ import { ExitError } from "../errors.ts";
 import { parseDurationMs } from "../flags.ts";
 import { acceptsHazards } from "../hazard_prompt.ts";
 import { BuildLogReader, mayBeCausedByFailover } from "./build_log_reader.ts";
+import { previewLines } from "./preview_flags.ts";
 import { formatRemovedObjects, overrideLines, printableLines, rolloutLines } from "./source_details.ts";
 
 export const jsonOption = new Option("-o, --output <format>", "Output format").choices(["json"] as const);
@@ -62,6 +64,30 @@ export function callSourceApiAndConfirm(
 }
 
 export const printJson = (cli: Cli, value: unknown) => cli.print(JSON.stringify(value, undefined, 2));
+
+/** Changes a source's previews, or turns them off if `change` is null. Waits until the leader has read the branches. */
+export async function setPreviews(
+  cli: Cli,
+  name: string,
+  change: PreviewChange | null,
+  { timeout, output }: SyncOptions,
+): Promise<Source> {
+  const { clock } = cli.env;
+  let source = await callSourceApi(cli, change ? "PATCH" : "DELETE", [name, "previews"], change ?? undefined);
+  for (const deadlineMs = clock.monotonicMs() + timeout; timeout > 0 && source.previews?.isCurrent === false; ) {
+    if (clock.monotonicMs() > deadlineMs)
+      throw new Error(`timed out, but the settings are saved. To check them, run: wherry source show ${name}`);
+    await sleep(clock, 250);
+    source = await callSourceApi(cli, "GET", [name]);
+  }
+  const { previews } = source;
+  if (previews?.isCurrent && previews.error)
+    throw new Error(printableLines(`the settings are saved, but ${previews.error}`));
+  if (output !== undefined) return source;
+  await cli.print(`source/${name} previews ${previews ? "configured" : "turned off"}`);
+  if (previews?.isCurrent) await cli.print(printableLines(previewLines(previews).join("\n")));
+  return source;
+}
 
 interface SyncOptions {
   readonly timeout: number;

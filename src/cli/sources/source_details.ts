@@ -14,6 +14,7 @@ import { formatGoDuration } from "../../kinds/meta/timestamp.ts";
 import { ageOf } from "../../lib/duration.ts";
 import { alignTabs, kubectlDescribeTabStops, kubectlTableTabStops } from "../output/tab_writer.ts";
 import { printable } from "../output/table.ts";
+import { previewLines } from "./preview_flags.ts";
 
 /** Removes control characters from each line, because text from a repository is untrusted. */
 export const printableLines = (text: string): string => text.split("\n").map(printable).join("\n");
@@ -68,6 +69,18 @@ function gitProviderRows(
     ["Commit status", commitStatus && `${commitStatus.context} at ${commitStatus.apiUrl}`],
     ["Last report", report && `${shortCommit({ id: report.commit })} ${report.state} (${ago(report.at, nowMs)})`],
     ["Report error", commitStatus?.error],
+  ];
+}
+
+function previewRows({ previews }: Source): [title: string, text: string | undefined][] {
+  if (previews === undefined) return [];
+  const { branches, domain, limit, ttlMs, variables, allowEgress, error } = previews;
+  const rule = `${branches.join(", ")} at *.${domain}; at most ${limit}, for ${formatGoDuration(ttlMs)} after a push`;
+  return [
+    ["Previews", [rule, ...previewLines(previews)].join("\n")],
+    ["Preview variables", variables.join(", ")],
+    ["Preview egress", allowEgress.join(", ")],
+    ["Preview error", error],
   ];
 }
 
@@ -167,6 +180,7 @@ export function sourceDetails(source: Source, nowMs: number): string {
     ["Prune", String(spec.prune)],
     ["Auto rollback", String(spec.autoRollback === true)],
     ...gitProviderRows(source, nowMs),
+    ...previewRows(source),
     ["Last check", ago(source.checkedAt, nowMs)],
     ["Commit", commitText(applied?.commit) ?? "<none>"],
     ["Applied", applied && ago(applied.at, nowMs)],

@@ -127,8 +127,14 @@ async function manifestsDirectoryFindings(client: Client, { servers }: ClusterSn
 }
 
 async function gitSourceFindings(client: Client): Promise<Finding[]> {
-  const { listStoredSources, toApiSource: publicSource } = await import("../../additions/sources/stored_source.ts");
-  return sourceFindings((await listStoredSources(client)).map((source) => publicSource(source)));
+  const {
+    isPreview,
+    listStoredSources,
+    toApiSource: publicSource,
+  } = await import("../../additions/sources/stored_source.ts");
+  return sourceFindings(
+    (await listStoredSources(client)).flatMap((source) => (isPreview(source) ? [] : publicSource(source))),
+  );
 }
 
 async function releaseFindings(client: Client, nowMs: number): Promise<Finding[]> {

@@ -148,6 +148,7 @@ export function openSources(
     routes: [
       { path: "/wherry/v1/sources/:name/webhook", handle: handleProviderSettings },
       { path: "/wherry/v1/sources/:name/commit-status", handle: handleProviderSettings },
+      { path: "/wherry/v1/sources/:name/previews", handle: handleProviderSettings },
       ...paths.map((path) => ({ path, handle })),
       ...templatePaths.map((path) => ({ path, handle: handleTemplates })),
     ],

@@ -1,10 +1,12 @@
 /**
- * The HTTP routes that configure a Git source's webhook and commit statuses. A Git source is a repository that Wherry
+ * The HTTP routes that configure a Git source's webhook, commit statuses and previews. A Git source is a repository that Wherry
  * deploys from, and its provider is the hosting service, such as GitHub.
  */
 import { CommitStatusRequest } from "../../additions/sources/commit_status/commit_status.ts";
 import { disableCommitStatus, enableCommitStatus } from "../../additions/sources/commit_status/status_settings.ts";
 import type { SourceContext } from "../../additions/sources/context.ts";
+import { changePreviews } from "../../additions/sources/previews/preview_settings.ts";
+import { PreviewChange } from "../../additions/sources/previews/previews.ts";
 import { SourceError } from "../../additions/sources/source_error.ts";
 import { SourceService } from "../../additions/sources/source_service.ts";
 import { type StoredSource, toApiSource } from "../../additions/sources/stored_source.ts";
@@ -41,6 +43,12 @@ export async function serveProviderSettings(
       }
       case "DELETE commit-status":
         return sourceResponse(await disableCommitStatus(context, loadSource));
+      case "PATCH previews": {
+        const change = await readJson(request, PreviewChange);
+        return sourceResponse(await changePreviews(context, () => service.getForPreviews(name), change));
+      }
+      case "DELETE previews":
+        return sourceResponse(await changePreviews(context, loadSource, null));
       default:
         throw methodNotAllowed();
     }

@@ -10,6 +10,7 @@ import { NeedsApproval } from "../../additions/sources/commit_check.ts";
 import type { SourceContext } from "../../additions/sources/context.ts";
 import { withHistory } from "../../additions/sources/history.ts";
 import type { Poller } from "../../additions/sources/poller.ts";
+import { withPreviewStates } from "../../additions/sources/previews/preview_settings.ts";
 import { Approval, NewSource, SourceChange, sourceInspectionPath } from "../../additions/sources/source.ts";
 import { SourceError } from "../../additions/sources/source_error.ts";
 import { SourceService } from "../../additions/sources/source_service.ts";
@@ -77,10 +78,8 @@ export async function serveSources(options: SourceRouteOptions, request: Request
     }
     const source = await handleSourceRequest(options, service, request, name, action);
     const pollTimes = request.method === "GET" ? await lastPollTimes(options) : {};
-    return jsonResponse(
-      name === "" ? 201 : 200,
-      toApiSource(await withHistory(options.context, source), pollTimes[source.uid]),
-    );
+    const shown = toApiSource(await withHistory(options.context, source), pollTimes[source.uid]);
+    return jsonResponse(name === "" ? 201 : 200, await withPreviewStates(options.context, shown));
   } catch (error) {
     if (!(error instanceof SourceError)) throw error;
     // A hazard is a risky change that a user must approve before it is deployed.

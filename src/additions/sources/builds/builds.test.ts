@@ -60,6 +60,7 @@ test("a build releases its Git fetch slot, so that it does not block other fetch
   const ref = { name: "HEAD", commitId: "" };
   const git = withGitConcurrencyLimit({
     resolve: async () => ref,
+    branches: async () => [],
     fetch: (_, __, ___, use) => use(commitInMemory(commit, {})),
   });
   const allStarted = Promise.withResolvers<void>();

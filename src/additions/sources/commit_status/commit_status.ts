@@ -41,6 +41,8 @@ export const StatusTarget = z.object({
   context: z.string(),
   token: z.string(),
   ca: z.string().optional(),
+  /** The address of a preview, which the provider shows as a link. */
+  link: z.string().optional(),
 });
 export type StatusTarget = z.infer<typeof StatusTarget>;
 

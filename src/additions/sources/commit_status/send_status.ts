@@ -41,14 +41,14 @@ export async function sendStatus(
   { commit, state, description, pipelineId, ref }: CommitStatus & { readonly ref: string },
   signal: AbortSignal,
 ): Promise<number | undefined> {
-  const { provider, apiUrl, repository, token, context, ca } = target;
+  const { provider, apiUrl, repository, token, context, ca, link } = target;
   const project = provider === "gitlab" ? `projects/${encodeURIComponent(repository)}` : `repos/${repository}`;
   const selector = provider === "gitlab" ? pipelineSelector(pipelineId, ref) : {};
   const response = await http
     .fetch(`${apiUrl}/${project}/statuses/${encodeURIComponent(commit)}`, {
       method: "POST",
       headers: { authorization: `Bearer ${token}`, "content-type": "application/json", accept: "application/json" },
-      body: JSON.stringify({ state: stateNames[provider][state], context, description, ...selector }),
+      body: JSON.stringify({ state: stateNames[provider][state], context, description, target_url: link, ...selector }),
       ...(ca === undefined ? {} : { tls: { caPem: ca } }),
       isExternal: true,
       isForbiddenAddress,

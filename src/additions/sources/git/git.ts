@@ -30,6 +30,13 @@ export interface RemoteRef {
   readonly commitId: string;
 }
 
+export interface RemoteBranch {
+  /** Without "refs/heads/". */
+  readonly name: string;
+  readonly commitId: string;
+  readonly isDefault: boolean;
+}
+
 export interface TreeEntry {
   readonly type: "file" | "symlink" | "submodule";
   readonly id: string;
@@ -57,6 +64,8 @@ export interface FetchedCommit {
 export interface Git {
   /** Looks up a branch or tag. Without `ref`, it looks up the default branch. */
   resolve(remote: Remote, ref: string | undefined, signal: AbortSignal): Promise<RemoteRef>;
+  /** Lists the repository's own branches. The refs of pull requests are not among them. */
+  branches(remote: Remote, signal: AbortSignal): Promise<RemoteBranch[]>;
   /** Fetches the newest commit of a ref, and deletes the download after `use` has finished. */
   fetch<T>(
     remote: Remote,

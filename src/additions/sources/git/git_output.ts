@@ -1,6 +1,6 @@
 /** Parses what git prints. A remote server controls much of it, so all of it is untrusted. */
 import { SourceError } from "../source_error.ts";
-import type { Commit, RemoteRef, TreeEntry } from "./git.ts";
+import type { Commit, RemoteBranch, RemoteRef, TreeEntry } from "./git.ts";
 import type { RepositoryUrl } from "./repository_url.ts";
 
 /** The patterns to pass to `git ls-remote`. A branch takes precedence over a tag of the same name. */
@@ -21,6 +21,14 @@ export function parseRemoteRef(output: string, ref: string | undefined): RemoteR
     ref === undefined
       ? "the repository has no default branch. Push a commit, or name a branch"
       : `the repository has no branch or tag "${ref}". Push it, or choose another one`,
+  );
+}
+
+/** Parses `git ls-remote --symref`. Its patterns match the end of a name, so other refs can be among the lines. */
+export function parseBranches(output: string): RemoteBranch[] {
+  const defaultName = /^ref: refs\/heads\/(\S+)\tHEAD$/m.exec(output)?.[1];
+  return [...output.matchAll(/^([0-9a-f]{40}|[0-9a-f]{64})\trefs\/heads\/(\S+)$/gm)].map(
+    ([, commitId = "", name = ""]) => ({ name, commitId, isDefault: name === defaultName }),
   );
 }
 

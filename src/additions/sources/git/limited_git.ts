@@ -5,6 +5,7 @@ export function withGitConcurrencyLimit(git: Git): Git {
   const [withLookupSlot, withFetchSlot] = [semaphore(8), semaphore(2)];
   return {
     resolve: (...args) => withLookupSlot(() => git.resolve(...args)),
+    branches: (...args) => withLookupSlot(() => git.branches(...args)),
     fetch: (remote, ref, signal, use) =>
       withFetchSlot((releaseSlot) => git.fetch(remote, ref, signal, (fetched) => use({ ...fetched, releaseSlot }))),
   };

@@ -72,7 +72,14 @@ export async function applyCommit(
   const { name, definition, revision } = source;
   const { commit, bundle } = loaded;
   const { applied: previousApply, objects, deployment } = state.status;
-  const allow = approvedHazardIds(state, source, commit);
+  // A preview has nothing to lose, and nobody to approve its commits.
+  const allow =
+    definition.previewOf === undefined
+      ? approvedHazardIds(state, source, commit)
+      : [
+          ...projectSwitchHazards(deployment, bundle),
+          ...(await preview(attempt, bundle, state.previewOptions(source))).hazards,
+        ].map(({ id }) => id);
   const options = { ...state.previewOptions(source), allow, refreshesServices: true };
   const { unfinished } = state.status;
   const isRetry = unfinished?.commitId === commit.id && unfinished.revision === revision;

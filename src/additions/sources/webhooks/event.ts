@@ -1,6 +1,7 @@
 /** Reads a webhook's headers and payload, and decides whether the source should poll its repository. Does no I/O. */
 import { z } from "zod";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
+import { matchesBranch } from "../previews/previews.ts";
 import type { Provider } from "./webhook.ts";
 
 export interface WebhookEvent {
@@ -55,11 +56,18 @@ function parsePush(body: string, isForm: boolean): z.infer<typeof Push> | undefi
  * or tag, or "" for the default branch. A push with a missing or unrecognized payload always triggers a poll, because
  * it may affect that branch.
  */
-export function reasonToIgnore(event: WebhookEvent, body: string | undefined, sourceRef: string): string | undefined {
+export function reasonToIgnore(
+  event: WebhookEvent,
+  body: string | undefined,
+  sourceRef: string,
+  previewBranches: readonly string[] = [],
+): string | undefined {
   if (event.type === "ping") return "ping received; the webhook works";
   if (event.type === "other") return "ignored, because the event is not a push";
   const push = body === undefined ? undefined : parsePush(body, event.isForm);
   if (push === undefined) return undefined;
+  const [, branch] = /^refs\/heads\/(.+)/.exec(push.ref) ?? [];
+  if (branch !== undefined && matchesBranch(previewBranches, branch)) return undefined;
   if (/^0+$/.test(push.after)) return "ignored, because the push deletes a branch or tag";
   const ref = sourceRef === "" || sourceRef === "HEAD" ? (push.project ?? push.repository)?.default_branch : sourceRef;
   if (!ref || [ref, `refs/heads/${ref}`, `refs/tags/${ref}`].includes(push.ref)) return undefined;

@@ -84,7 +84,7 @@ export class WebhookReceiver {
     const fingerprint = verifier.finish();
     if (cachedWebhook === undefined || fingerprint === undefined) return unauthorized();
     if (cachedWebhook.fingerprints.includes(fingerprint)) return duplicateResponse();
-    const ignoreReason = reasonToIgnore(event, body, cachedWebhook.ref);
+    const ignoreReason = reasonToIgnore(event, body, cachedWebhook.ref, cachedWebhook.previewBranches);
     const queue = this.#queueOf(name);
     if (ignoreReason !== undefined && !queue.ignoredEventLimiter.take()) return respond(200, ignoreReason);
     if (ignoreReason === undefined && !queue.pushLimiter.take())
@@ -103,7 +103,13 @@ export class WebhookReceiver {
     const selection = { namespace, fieldSelector: `metadata.name=${name}`, resourceVersion: "0" };
     const [secret] = (await this.#context.client.list(secretKind, selection)).items;
     const source = secret && parseStoredSource(secret);
-    return source?.webhook && { ...source.webhook, ref: source.definition.spec.ref };
+    return (
+      source?.webhook && {
+        ...source.webhook,
+        ref: source.definition.spec.ref,
+        previewBranches: source.previews?.branches,
+      }
+    );
   }
 
   async #store(name: string, secret: string, delivery: AuthenticDelivery): Promise<Response> {

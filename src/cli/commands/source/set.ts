@@ -3,7 +3,14 @@ import type { Cli } from "../../cli.ts";
 import { unsavedSettingNotes } from "../../deploy/settings.ts";
 import { domainChangeNotes } from "../../domain_flags.ts";
 import { UsageError } from "../../errors.ts";
-import { callSourceApi, callSourceApiAndConfirm, waitAndReportSync } from "../../sources/source_api.ts";
+import { previewChangeOf, withPreviewFlags } from "../../sources/preview_flags.ts";
+import {
+  callSourceApi,
+  callSourceApiAndConfirm,
+  printJson,
+  setPreviews,
+  waitAndReportSync,
+} from "../../sources/source_api.ts";
 import { printableLines } from "../../sources/source_details.ts";
 import { commandWithSettingFlags, settingsFromFlags } from "../../sources/source_flags.ts";
 
@@ -20,7 +27,7 @@ const nonDeploymentSettings: readonly string[] = [
 ];
 
 export function define(cli: Cli) {
-  return commandWithSettingFlags()
+  return withPreviewFlags(commandWithSettingFlags())
     .description("Change a source's URL, settings, variables or credentials, and apply it again")
     .argument("<name>", "Name of the source")
     .option("--url <url>", "New clone URL of the repository")
@@ -29,13 +36,18 @@ export function define(cli: Cli) {
     .option("--take-over", "Change another user's source, which then runs with your rights")
     .addHelpText(
       "after",
-      "\nSettings that you do not give are kept.\n\nExamples:\n  wherry source set shop --ref v2.1\n  wherry source set shop -e LOG_LEVEL=debug\n  wherry source set shop --token-file new-token\n  wherry source set shop --url https://git.example.com/team/store.git",
+      "\nSettings that you do not give are kept.\n\nExamples:\n  wherry source set shop --ref v2.1\n  wherry source set shop -e LOG_LEVEL=debug\n  wherry source set shop --token-file new-token\n  wherry source set shop --url https://git.example.com/team/store.git\n  wherry source set shop --previews 'feature/*' --preview-domain preview.example.com",
     )
     .action(async (name, flags) => {
       const { url, keepCredentials, takeOver } = flags;
       const change = { ...(await settingsFromFlags(cli, flags)), url, keepCredentials, takeOver };
-      if (Object.values(change).every((value) => value === undefined))
-        throw new UsageError("nothing to change: give at least one setting, such as --ref");
+      const previews = await previewChangeOf(cli, flags);
+      if (Object.values(change).every((value) => value === undefined)) {
+        if (previews === undefined) throw new UsageError("nothing to change: give at least one setting, such as --ref");
+        const source = await setPreviews(cli, name, previews, flags);
+        if (flags.output === "json") await printJson(cli, source);
+        return;
+      }
       // A source does not show its variables with its other settings.
       const visibleChange = { ...change, variables: undefined };
       const before =
@@ -46,6 +58,7 @@ export function define(cli: Cli) {
         : [];
       for (const note of notes) await cli.warn(printableLines(note));
       if (flags.output === undefined) await cli.print(`source/${name} configured`);
+      if (previews !== undefined) await setPreviews(cli, name, previews, flags);
       // A commit that is waiting for approval normally makes this command fail. Tolerate it if the changed settings do
       // not affect what is deployed.
       const allowsPendingApproval = Object.entries(change).every(

@@ -97,6 +97,15 @@ describe.skipIf(Bun.which("git") === null)("with an HTTPS server (needs git)", (
     await rm(directory, { recursive: true, force: true });
   });
 
+  test("the branches are listed without the refs of pull requests", async () => {
+    for (const ref of ["refs/heads/feature/a", "refs/pull/1/head", "refs/pull/2/refs/heads/feature/b"])
+      await runLocalGit("update-ref", ref, "main~1");
+    expect(await git.branches(remote(".git"), signal)).toEqual([
+      { name: "feature/a", commitId: await runLocalGit("rev-parse", "main~1"), isDefault: false },
+      { name: "main", commitId: await runLocalGit("rev-parse", "main"), isDefault: true },
+    ]);
+  });
+
   test("a tag is fetched with a token and a private CA", async () => {
     expect((await git.resolve(remote(".git"), undefined, signal)).commitId).toBe(
       await runLocalGit("rev-parse", "main"),

@@ -13,6 +13,7 @@ import {
   gitFailure,
   maxDownloadBytes,
   parseBlobs,
+  parseBranches,
   parseCommit,
   parseRemoteRef,
   parseTree,
@@ -48,6 +49,11 @@ export function hostGit(options: HostGitOptions): Git {
     resolve: (remote, ref, signal) =>
       withSandbox(remote, options, options.timeoutMs ?? resolveTimeoutMs, signal, async ({ git, url }) =>
         parseRemoteRef(String(await git(["ls-remote", "--", url, ...refPatterns(ref)])), ref),
+      ),
+
+    branches: (remote, signal) =>
+      withSandbox(remote, options, options.timeoutMs ?? resolveTimeoutMs, signal, async ({ git, url }) =>
+        parseBranches(String(await git(["ls-remote", "--symref", "--", url, "HEAD", "refs/heads/*"]))),
       ),
 
     fetch: (remote, ref, signal, use) =>

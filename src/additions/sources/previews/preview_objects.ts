@@ -1,0 +1,87 @@
+/** What a preview consists of: a fork, the rights in it, and a source that deploys into it. Pure. */
+import { rfc3339 } from "../../../env/clock.ts";
+import type { Role } from "../../../kinds/rbac/role.ts";
+import type { RoleBinding } from "../../../kinds/rbac/role_binding.ts";
+import type { ForkRecord } from "../../../wherry_api/storage/fork.ts";
+import { backendText, entryText, everyDomain, parseDomainText } from "../../compose/domain_text.ts";
+import type { StatusTarget } from "../commit_status/commit_status.ts";
+import type { Definition, StoredSource } from "../stored_source.ts";
+import { refOfBranch } from "./preview_plan.ts";
+import { type PreviewBranch, type PreviewSettings, previewHost } from "./previews.ts";
+
+export interface Preview extends PreviewBranch {
+  readonly parent: Pick<StoredSource, "name" | "definition" | "statusTarget">;
+  readonly settings: PreviewSettings;
+}
+
+/** No credential authenticates as this user, and it has rights only in its fork. */
+const userOf = (name: string) => `system:wherry:preview:${name}`;
+
+export const forkRecordOf = ({ parent, settings, name, branch, pushedAtMs }: Preview): ForkRecord => ({
+  purpose: "preview",
+  app: parent.definition.project,
+  isComplete: true,
+  expiresAt: rfc3339(pushedAtMs + settings.ttlMs),
+  allowEgress: settings.allowEgress,
+  hosts: [previewHost(settings, name)],
+  // The password is a setting of the deployed app.
+  isPublic: true,
+  preview: { source: parent.name, branch },
+});
+
+export function rightsOf({ name: namespace }: Preview): { role: Role; bindings: RoleBinding[] } {
+  const apiGroup = "rbac.authorization.k8s.io";
+  const binding = (kind: string, name: string): RoleBinding => ({
+    metadata: { namespace, name: `wherry-preview-${kind.toLowerCase()}` },
+    roleRef: { apiGroup, kind, name },
+    subjects: [{ apiGroup, kind: "User", name: userOf(namespace) }],
+  });
+  const rules = [{ apiGroups: ["wherry"], resources: ["sources", "builds"], verbs: ["create"] }];
+  return {
+    role: { metadata: { namespace, name: "wherry-preview" }, rules },
+    bindings: [binding("Role", "wherry-preview"), binding("ClusterRole", "edit")],
+  };
+}
+
+/** Lists the inherited settings by name, so that a setting that is added later cannot leak from production. */
+export function definitionOf({ parent, settings, name, branch }: Preview): Definition {
+  const { spec, credentials, isDockerfileApp } = parent.definition;
+  const { url, path, profiles, intervalSeconds, buildsNamedImages, port, tls, probe, httpsRedirect } = spec;
+  const { buildContext, target, databases, releaseCommand, setsPortVariable } = spec;
+  const main = parseDomainText(spec.host ?? "");
+  const onEveryDomain = (value: string | undefined) => (value === undefined ? undefined : { [everyDomain]: value });
+  const ofMainDomain = (values: Readonly<Record<string, string>> = {}) => values[main.host] ?? values[everyDomain];
+  const { variables } = settings;
+  const buildArgs = Object.entries(variables).filter(([variable]) => Object.hasOwn(spec.buildArgs ?? {}, variable));
+  return {
+    version: 1,
+    namespace: name,
+    type: "compose",
+    isDockerfileApp,
+    user: { name: userOf(name), groups: ["system:authenticated"] },
+    spec: {
+      ...{ url, path, profiles, intervalSeconds, buildsNamedImages, port, tls, probe, httpsRedirect },
+      ...{ buildContext, target, databases, releaseCommand, setsPortVariable },
+      ref: refOfBranch(branch),
+      prune: true,
+      autoRollback: false,
+      extendsDotEnv: true,
+      host: entryText([previewHost(settings, name), backendText(main)]),
+      passwords: onEveryDomain(settings.password ?? ofMainDomain(spec.passwords)),
+      allowFrom: onEveryDomain(ofMainDomain(spec.allowFrom)),
+      volumes: spec.volumes,
+      buildArgs: buildArgs.length === 0 ? undefined : Object.fromEntries(buildArgs),
+    },
+    credentials,
+    variables,
+    previewOf: { source: parent.name },
+  };
+}
+
+/** A preview has a status of its own, because a merged commit is later deployed to production too. */
+export function statusTargetOf({ parent: { statusTarget }, settings, name }: Preview): StatusTarget | undefined {
+  if (statusTarget === undefined) return undefined;
+  const host = previewHost(settings, name);
+  const context = `${statusTarget.context}/preview`;
+  return { ...statusTarget, id: `${statusTarget.id}/${host}`, context, link: `https://${host}` };
+}
