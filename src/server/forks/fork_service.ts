@@ -39,7 +39,7 @@ export function forkService(env: Env, authorizer: Authorizer, stopSignal: AbortS
       env.log.info("created a fork", { area: "forks", name, origin: namespace, purpose, user: identity.name });
       send({ type: "created", fork });
     } catch (error) {
-      const outcome = uid === undefined ? "" : ". The unfinished fork was deleted, and the original is unchanged";
+      const outcome = uid === undefined ? "" : ". The unfinished fork is deleted, and the original is unchanged";
       // A server that stops cannot delete the fork, and its client says what happens then.
       if (!signal.aborted)
         send({ type: "error", text: describeError(error) + outcome, isNoRoom: error instanceof NoRoomForFork });

@@ -188,9 +188,11 @@ function replacementOf(
   const key =
     source ?? path ?? JSON.stringify([kind, fieldOf(shared, "server"), fieldOf(shared, "path") ?? volume.name]);
   const name = claimNameFor(input.project, key);
-  notes.push(
-    `the fork has a volume of its own, which starts empty, in place of ${source ?? path ?? `the ${kind} volume at ${mounts[0]?.mountPath}`}`,
-  );
+  // The planner has its own note for a new bind mount.
+  if (source === undefined)
+    notes.push(
+      `the fork has a volume of its own, which starts empty, in place of ${path ?? `the ${kind} volume at ${mounts[0]?.mountPath}`}`,
+    );
   for (const mount of described) replaced.set(mount, { ...mount, backing: { type: "claim", name }, digest: undefined });
   return useClaim(name, defaultClaimSize);
 }
