@@ -35,8 +35,9 @@ async function canonicalPath(path: string): Promise<string> {
 /** Mount points at `path` and below, the most recent first. */
 export async function mountsBelow(path: string): Promise<string[]> {
   const top = await canonicalPath(path);
-  return (await mountPoints())
-    .map((mountPoint) => mountPoint.path)
+  // Each volume is checked every minute, and a full node has hundreds of mounts, so only their paths are parsed.
+  const paths = (await readFile("/proc/self/mounts", "utf8")).matchAll(/[^ \n]* ([^ ]+) [^\n]*\n/g);
+  return Array.from(paths, ([, path = ""]) => (path.includes("\\") ? unescapePath(path) : path))
     .filter((mountPoint) => mountPoint === top || mountPoint.startsWith(`${top}/`))
     .reverse();
 }

@@ -54,6 +54,17 @@ test("memory is released again only after substantial work followed by a long id
   expect(state.shrinkCount).toBe(2);
 });
 
+test("periodic housekeeping neither prevents a release nor causes one", async () => {
+  const { state, run } = startProcess();
+  await run(0, 10);
+  await run(0.2, 5);
+  for (let minute = 0; minute < 10; minute++) {
+    await run(0.02, 25);
+    await run(0.08, 5);
+  }
+  expect(state.shrinkCount).toBe(2);
+});
+
 test("a large heap is not shrunk, because the pause would be too long", async () => {
   const { state, run } = startProcess();
   state.heapBytes = 500 * megabyte;

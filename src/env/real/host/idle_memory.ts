@@ -12,10 +12,12 @@ export interface ProcessMemory {
 
 const checkEveryMs = 5000;
 /**
- * The process counts as idle if it uses at most this much CPU time between two checks. For comparison, an idle node
- * uses about 20 ms in that interval, or 130 ms on an overloaded host.
+ * The process counts as idle if it uses at most this much CPU time between two checks, on average. For comparison, an
+ * idle node uses about 20 ms in that interval, or 130 ms with 50 apps.
  */
 const idleCpuMs = 250;
+/** The most that one interval may use after quieter ones. With 50 apps, the work of every minute takes 400 ms. */
+const idleBurstCpuMs = 750;
 /**
  * The number of consecutive idle checks before the first shrink. The number is low because startup code rarely runs
  * again, so its compiled form can be discarded early.
@@ -60,12 +62,15 @@ export function releaseMemoryWhenIdle(clock: Clock, memory = processMemory): voi
   let requiredIdleChecks = idleChecksAfterStart;
   let idleChecks = 0;
   let extraShrinksLeft = 0;
+  let allowanceMs = 0;
   let previousCpuMs = memory.cpuMs();
   const check = () => {
     const cpuMs = memory.cpuMs();
     const usedCpuMs = cpuMs - previousCpuMs;
     previousCpuMs = cpuMs;
-    if (usedCpuMs > idleCpuMs) {
+    allowanceMs = Math.min(idleBurstCpuMs, allowanceMs + idleCpuMs) - usedCpuMs;
+    if (allowanceMs < 0) {
+      allowanceMs = 0;
       workedMs += usedCpuMs;
       idleChecks = 0;
     } else if (
