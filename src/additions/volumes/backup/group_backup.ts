@@ -394,10 +394,11 @@ export class GroupBackup {
 
   /** Lists the containers of the pods that use the group's volumes and paths. */
   async #listContainers() {
-    const all = (await this.#effects.runtime.list()).containers;
     const pods = this.#effects
       .pods()
       .filter((pod) => this.#group.members.some((job) => canWriteToJobStorage(pod, job)));
+    // Listing all of a full node's containers would take longer than restic takes for a small volume.
+    const all = (await this.#effects.runtime.list(pods.map(({ metadata }) => metadata.uid))).containers;
     const containers = all.filter(({ pod }) => pods.some(({ metadata }) => metadata.uid === pod.uid));
     const running = containers.filter(({ state }) => state === "running");
     return {
