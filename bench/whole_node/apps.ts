@@ -134,9 +134,9 @@ async function rest(nodes: readonly BenchNode[], restMs: number): Promise<Measur
 export async function benchApps({ apps, minutes, withKubernetes, installedDocker, json }: AppsOptions): Promise<void> {
   const names = Array.from({ length: apps }, (_, index) => `app${index + 1}`);
   const run = async (ours: BenchNode, theirs?: BenchNode) => {
+    if (theirs !== undefined) await deployOnKubernetes(theirs.host, names);
     await deployOnWherry(ours.host, names);
     print(`Commands with ${apps} apps`, await timeCommands(ours.host), json);
-    if (theirs !== undefined) await deployOnKubernetes(theirs.host, names);
     const nodes = theirs === undefined ? [ours] : [ours, theirs];
     const cpu = await rest(nodes, minutes * 60_000);
     const [own, other] = nodes.map(({ title, host }) => measureMemory(title, host));
