@@ -20,24 +20,27 @@ import { wordpressJourney } from "./journeys/wordpress.ts";
 import { loadImages } from "./load_images.ts";
 import { Owner } from "./owner.ts";
 import type { RealApp } from "./real_app.ts";
+import { rehearsalSteps } from "./rehearsals.ts";
 import { type Journey, steps } from "./steps.ts";
 import { Visitor } from "./visitor.ts";
 
 const apps = [wordpress, gitea, nodeRed, wagtail];
 const journeys = [wagtailJourney, wordpressJourney, templatesJourney];
-const all = [...apps, ...journeys];
+/** An app with steps of its own. */
+const rehearsals = { name: "rehearsals", app: wagtail, appSteps: rehearsalSteps };
+const all = [...apps, rehearsals, ...journeys];
 
 function exitWithUsage(problem: string): never {
   console.error(`${problem}\nUsage: bun run real-apps [${all.map(({ name }) => name).join("|")}]...`);
   process.exit(2);
 }
 
-async function runSteps(host: DockerInNamespace, app: RealApp): Promise<boolean> {
+async function runSteps(host: DockerInNamespace, app: RealApp, appSteps: typeof steps): Promise<boolean> {
   const domain = `${app.name}.home.arpa`;
   const owner = new Owner(host, app.name);
   const journey: Journey = { app, domain, owner, visitor: new Visitor(host, domain), content: new Map() };
   await mkdir(owner.backups);
-  for (const [title, step] of Object.entries(steps)) {
+  for (const [title, step] of Object.entries(appSteps)) {
     const startMs = performance.now();
     try {
       await step(journey);
@@ -54,7 +57,7 @@ async function runSteps(host: DockerInNamespace, app: RealApp): Promise<boolean>
   return true;
 }
 
-async function check(app: RealApp): Promise<boolean> {
+async function check(app: RealApp, appSteps = steps): Promise<boolean> {
   const host = await DockerInNamespace.create(`real-apps-${process.pid}`);
   const interrupt = () => void host.destroy().finally(() => process.exit(130));
   process.once("SIGINT", interrupt);
@@ -62,7 +65,7 @@ async function check(app: RealApp): Promise<boolean> {
     await host.startDocker();
     await loadImages(host, app.images);
     await host.startNode({ program: ["env", `PATH=${pathForBuilds()}`, executable] });
-    return await runSteps(host, app);
+    return await runSteps(host, app, appSteps);
   } finally {
     await host.destroy();
     process.off("SIGINT", interrupt);
@@ -74,4 +77,5 @@ const chosen = process.argv
   .map((name) => all.find((one) => one.name === name) ?? exitWithUsage(`Unknown application "${name}"`));
 if (!existsSync(executable)) exitWithUsage(`Cannot find ${executable}: run ./scripts/build.sh first`);
 for (const one of chosen.length > 0 ? chosen : all)
-  if (!(await ("steps" in one ? runJourney(one) : check(one)))) process.exitCode = 1;
+  if (!(await ("steps" in one ? runJourney(one) : "app" in one ? check(one.app, one.appSteps) : check(one))))
+    process.exitCode = 1;

@@ -10,6 +10,9 @@ import { deploymentIdOf } from "./plan/comparison.ts";
 import { checkBundle, type Preview, preview } from "./preview.ts";
 import { readinessOf } from "./readiness/judge.ts";
 import { readWorkloads } from "./readiness/workloads.ts";
+import { requireNoDataRollback } from "./record/marks.ts";
+import { RehearsalError, rehearse } from "./rehearsal/rehearse.ts";
+import { type RehearsalSetting, resolveRehearsal } from "./rehearsal/setting.ts";
 import { type ReleaseOrigin, recordFailedBuild } from "./releases/recorder.ts";
 import type { Conclusion, TrialRequest } from "./trial/conclusion.ts";
 
@@ -28,6 +31,8 @@ export interface App {
   readonly review?: ((plan: Preview) => Promise<void>) | undefined;
   /** Pulls and builds the images. Undefined if there is nothing to do. */
   readonly build?: (() => Promise<BuiltBundle>) | undefined;
+  /** Turns rehearsals on or off, for this deploy and later ones (default: the saved setting). */
+  readonly rehearses?: boolean | undefined;
   /** Runs the apply, for a command that follows the logs meanwhile. */
   readonly attach?: ((apply: (signal?: AbortSignal) => Promise<ApplyResult>) => Promise<ApplyResult>) | undefined;
   /** Undefined if the caller does not wait. The leader, or the Git source, then follows the trial. */
@@ -43,10 +48,20 @@ export interface DeployResult extends ApplyResult {
   readonly conclusion: Conclusion | undefined;
 }
 
-/** Throws, and changes no workload, if the plan is rejected or a build fails. */
+/** Throws, and changes no workload, if the plan is rejected, or a build or a rehearsal fails. */
 export async function deployApp(context: DeployContext, app: App): Promise<DeployResult> {
+  const id = deploymentIdOf(app.bundle);
+  const rehearsal = await resolveRehearsal(context.api, app.bundle, app.rehearses);
+  if (id !== undefined) await requireNoDataRollback(context, id, app.options.allow);
   if (app.review !== undefined || app.build !== undefined) await plan(context, app);
-  const { bundle: built, options } = await build(context, app);
+  const { bundle: built, options } = await build(context, app)
+    .then((ready) => rehearseIfOn(context, ready, rehearsal))
+    .catch(async (error: unknown) => {
+      // The owner fixes the app and deploys again, perhaps without the flag.
+      const isAppsFault = error instanceof ServiceBuildFailed || (error instanceof RehearsalError && error.hasRun);
+      if (rehearsal.isOn && isAppsFault) await rehearsal.save();
+      throw error;
+    });
   const bundle = await fitToFork(context.api, built);
   const trial = prepareTrial(app, bundle);
   const applied: ObjectEvent[] = [];
@@ -60,6 +75,7 @@ export async function deployApp(context: DeployContext, app: App): Promise<Deplo
     const apply = (signal = context.signal) =>
       applyBundle({ ...context, report, signal }, bundle, { ...options, onRelease: trial.start });
     const result = await (app.attach?.(apply) ?? apply());
+    await rehearsal.save();
     return {
       ...result,
       bundle,
@@ -122,6 +138,20 @@ async function build(
   const { digest } = await preview(context, built.bundle, options);
   requireApproved(await checkBundle(context, bundle, options), options.digest);
   return { bundle: built.bundle, options: { ...options, release, digest } };
+}
+
+async function rehearseIfOn(
+  context: DeployContext,
+  { bundle, options }: Pick<App, "bundle" | "options">,
+  { isOn, notes }: RehearsalSetting,
+): Promise<Pick<App, "bundle" | "options">> {
+  const id = deploymentIdOf(bundle);
+  if (!isOn || id === undefined) return { bundle: { ...bundle, notes: [...bundle.notes, ...notes] }, options };
+  const rehearsed = await rehearse(context, id, bundle, options);
+  if (rehearsed === undefined) return { bundle, options };
+  const { backup, backupOf, requireCurrent } = rehearsed;
+  const onChecked = (checked: Preview) => requireCurrent().then(() => options.onChecked?.(checked));
+  return { bundle, options: { ...options, onChecked, release: { ...options.release, backup, backupOf } } };
 }
 
 /** The trial starts before the release's first change, so that it is decided even if the caller is gone by then. */

@@ -11,6 +11,7 @@ import { refOf } from "./manifest.ts";
 import { hazardText } from "./plan/hazard.ts";
 import type { LiveObject } from "./plan/plan.ts";
 import { planRunState, type RunPlan, type RunRequest, type RunStep } from "./plan/run_state.ts";
+import { requireNoDataRollback } from "./record/marks.ts";
 import { observeRunState } from "./record/observe.ts";
 import { recordPodStates } from "./releases/recorder.ts";
 import type { ProjectRequest, StartRequest } from "./route/protocol.ts";
@@ -57,6 +58,7 @@ export function changeRunState(
   const { namespace, project: name, graceSeconds } = request;
   const isStop = request.action === "stop";
   const work = async (context: DeployContext) => {
+    if (!isStop) await requireNoDataRollback(context, { type: "compose", name, namespace }, request.allow);
     const { groups, awaitableWorkloads, schedules, notes } = await planRunStateOrThrow(context, request);
     for (const text of notes) await context.report({ type: "note", text });
     if (isStop) await recordPodStates(context, { type: "compose", name, namespace });

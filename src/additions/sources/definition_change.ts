@@ -18,7 +18,7 @@ export function withChange(before: DraftDefinition, change: SourceChange): Draft
   const { spec } = before;
   const { url = spec.url, ref = spec.ref, path = spec.path, prune = spec.prune } = change;
   const { intervalSeconds = spec.intervalSeconds, autoRollback = spec.autoRollback } = change;
-  const { buildsNamedImages = spec.buildsNamedImages } = change;
+  const { buildsNamedImages = spec.buildsNamedImages, rehearse = spec.rehearse } = change;
   // A Compose file replaces the settings that only a Dockerfile app has.
   const kind = before.isDockerfileApp && path !== spec.path && /\.ya?ml$/.test(path) ? "compose" : appKindOf(before);
   const settings = mergeSettings({ ...spec, variables: before.variables }, change, kind);
@@ -31,6 +31,7 @@ export function withChange(before: DraftDefinition, change: SourceChange): Draft
   const optionalSettings = {
     ...(autoRollback === undefined ? {} : { autoRollback }),
     ...(buildsNamedImages === undefined ? {} : { buildsNamedImages }),
+    ...(rehearse === undefined ? {} : { rehearse }),
     ...otherSettings,
   };
   const credentials = { ...keptCredentials(before, url, change), ...change.credentials };
@@ -77,7 +78,7 @@ export function checkCredentials(url: string, { username, token, ca, sshKey, kno
   if (username !== undefined && token === undefined) throw invalid("a user name requires a token");
 }
 
-const ignoredSettings = { intervalSeconds: 0, autoRollback: false };
+const ignoredSettings = { intervalSeconds: 0, autoRollback: false, rehearse: false };
 
 /**
  * Whether both definitions would deploy the same objects from a given commit. The poll interval, automatic rollback

@@ -45,6 +45,8 @@ const settings = {
   prune: z.boolean(),
   /** Whether a failed commit is rolled back. Sources from older Wherry versions lack this field, which means false. */
   autoRollback: z.boolean().optional(),
+  /** Whether commits are rehearsed. If absent, the app keeps the setting that it has. */
+  rehearse: z.boolean().optional(),
   /**
    * Whether to build a Compose service that has both `image` and `build`, instead of pulling its `image`. Sources from
    * older Wherry versions lack this field, which means false.

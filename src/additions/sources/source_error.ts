@@ -16,6 +16,8 @@ export const failureReasons = [
   "RolledBack",
   /** An image of the commit could not be built. Nothing was changed. */
   "BuildFailed",
+  /** The commit failed on a copy of the app, or no copy could be made. Nothing was changed. */
+  "RehearsalFailed",
 ] as const;
 
 export type FailureReason = (typeof failureReasons)[number];

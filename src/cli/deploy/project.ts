@@ -7,6 +7,7 @@ import type { BuiltServices } from "../../additions/deploy/builds/build_services
 import { type Preview, withEdits } from "../../additions/deploy/preview.ts";
 import { unusedVariablesNotes } from "../../additions/deploy/read/convert.ts";
 import { readRecord } from "../../additions/deploy/record/store.ts";
+import { resolveRehearsal } from "../../additions/deploy/rehearsal/setting.ts";
 import type { Cli } from "../cli.ts";
 import { buildInCluster } from "../compose/builds/cluster.ts";
 import { recordBuilds } from "../compose/builds/history.ts";
@@ -63,7 +64,8 @@ export async function deployProject(
         ? { ...one, text: `${one.text}, unless the build changes its image` }
         : one,
     );
-    await printChanges(cli, { ...preview, services, notes: [...preview.notes, ...buildNotes] });
+    const { notes } = await resolveRehearsal(api, preBuildPlan.bundle, request.rehearses);
+    await printChanges(cli, { ...preview, services, notes: [...preview.notes, ...buildNotes, ...notes] });
     return undefined;
   }
   let images: BuiltServices["images"] = {};
@@ -78,6 +80,7 @@ export async function deployProject(
   };
   const result = await deployServices(cli, preBuildPlan, {
     ...{ ...options, review, build, trial: trialOnServer(cli, request), readyTimeoutMs: request.timeoutMs },
+    rehearses: request.rehearses,
     onPreviewed: () => recordBuilds(api, target, builds, images),
     mustRecreate: ({ name }) => outdatedWorkloads.includes(name),
   });

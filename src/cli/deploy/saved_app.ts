@@ -31,13 +31,14 @@ import { trialOnServer } from "./trial.ts";
  */
 export async function findAppToReconfigure(
   cli: Cli,
-  { name, directory, change }: DeployRequest,
+  { name, directory, change, rehearses }: DeployRequest,
   isForced: boolean,
 ): Promise<TargetProject | undefined> {
   if (isForced && name === undefined) throw new UsageError("--saved-files needs the app's name: add --name APP");
   if (
     !isForced &&
-    (name !== normalisedProjectName(name ?? "") || Object.values(change).every((one) => one === undefined))
+    (name !== normalisedProjectName(name ?? "") ||
+      [...Object.values(change), rehearses].every((one) => one === undefined))
   )
     return undefined;
   const { api } = await cli.session();
@@ -131,6 +132,7 @@ export async function deployFiles(
     bundle,
     options: { ...options, onChecked, readyTimeoutMs: flags.timeoutMs, release: { via: "cli" } },
     build: buildPlan?.servicesToBuild.length ? build : undefined,
+    rehearses: flags.rehearses,
     trial: trialOnServer(cli, flags),
   });
   return { name: files.name ?? "", result, variables: files.variables };

@@ -31,6 +31,8 @@ export interface DeployRequest {
   readonly prunes?: boolean | undefined;
   readonly timeoutMs?: number | undefined;
   readonly rollsBack?: boolean | undefined;
+  /** Undefined if neither --rehearse nor --no-rehearse is given. */
+  readonly rehearses?: boolean | undefined;
   readonly isDryRun?: boolean | undefined;
 }
 

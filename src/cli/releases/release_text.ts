@@ -51,6 +51,7 @@ export function releaseDetails(release: Release, log: string, buildLog: string):
     ["User", [release.user]],
     ["Via", [release.source === undefined ? release.via : `the Git source ${release.source}`]],
     ["Restores", release.restores === undefined ? [] : [`release ${release.restores}`]],
+    ["Backup", release.backup === undefined ? [] : [release.backup]],
     ["Commit", commit === undefined ? [] : [`${shortCommit(commit)} ${commit.subject} (${commit.author})`]],
     ["Images", images.map(({ container, image, id }) => `${container}: ${image}${id ? ` (${id})` : ""}`)],
     [

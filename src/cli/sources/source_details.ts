@@ -166,6 +166,7 @@ export function sourceDetails(source: Source, nowMs: number): string {
         .map(databaseText)
         .join(", "),
     ],
+    ["Rehearse", spec.rehearse ? "yes" : undefined],
     ["Release command", spec.releaseCommand],
     [
       "Schedules",

@@ -23,7 +23,9 @@ export function commandWithSettingFlags() {
     .option("--prune", "Delete objects that the source created when they are removed from Git, except volumes")
     .option("--no-prune", "Keep objects that are removed from Git (the default)")
     .option("--auto-rollback", "Roll back a commit whose pods fail (the default for a new source)")
-    .option("--no-auto-rollback", "Leave a commit whose pods fail in place");
+    .option("--no-auto-rollback", "Leave a commit whose pods fail in place")
+    .option("--rehearse", "Try each commit on a copy of the app's data first; for administrators")
+    .option("--no-rehearse", "Stop rehearsing commits");
   return withCredentialFlags(command)
     .option("--allow <hazard>", "Confirm a hazard of the newest commit by its ID; can be repeated", collect)
     .addOption(timeoutOption)
@@ -49,6 +51,7 @@ export async function settingsFromFlags(cli: Cli, flags: SettingFlags): Promise<
     buildsNamedImages: flags.build,
     prune: flags.prune,
     autoRollback: flags.autoRollback,
+    rehearse: flags.rehearse,
     allow: flags.allow,
     credentials: unlessEmpty(credentials),
   };

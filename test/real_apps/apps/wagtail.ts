@@ -3,7 +3,7 @@ import type { Visitor } from "../visitor.ts";
 
 export const [username, password] = ["ada", "made-for-the-test"];
 
-const migration = (previous: string, operation: string) => `from django.db import migrations, models
+export const migration = (previous: string, operation: string) => `from django.db import migrations, models
 
 class Migration(migrations.Migration):
     dependencies = [("news", "${previous}")]

@@ -52,6 +52,7 @@ export function withoutDeployMarks(live: AnyObject, patch: StartPatch): StartPat
   return { ...patch, metadata: { annotations: { ...patch.metadata?.annotations, ...marks } } };
 }
 
+const hasReplicas = ({ kind }: AnyObject) => kind === "Deployment" || kind === "StatefulSet" || kind === "ReplicaSet";
 const canSuspend = ({ kind }: AnyObject) => kind === "Job" || kind === "CronJob";
 
 export interface ResumeChange {
@@ -89,7 +90,7 @@ function undoStop(live: AnyObject): ResumeChange | undefined {
 /** Returns the patch that stops the workload, or undefined if it is already stopped or is a finished Job. */
 export function stopPatch(live: AnyObject): AnyObject | undefined {
   if (isStopped(live) || isFinished(live)) return undefined;
-  if (live.kind === "Deployment") {
+  if (hasReplicas(live)) {
     const annotations = { [stoppedKey]: String(fieldOf(live, "spec", "replicas")) };
     return { metadata: { annotations }, spec: { replicas: 0 } };
   }
@@ -103,7 +104,7 @@ export function stopPatch(live: AnyObject): AnyObject | undefined {
  * `resumeChangeFor`, it also restores the replica count, so no manifest needs to be applied.
  */
 export function startPatch(live: AnyObject): unknown {
-  if (live.kind !== "Deployment") return resumeChangeFor(live)?.patch;
+  if (!hasReplicas(live)) return resumeChangeFor(live)?.patch;
   const replicas = Number(
     live.metadata?.annotations?.[stoppedKey] ?? fieldOf(lastApplied(live), "spec", "replicas") ?? 1,
   );

@@ -40,11 +40,15 @@ export interface Site {
 
 export const noSite: Site = { domains: [], closedPorts: [] };
 
-/** Checks the routes among `objects`, any other route that leads to one of `workloads`, and the workloads' ports. */
+/**
+ * Checks the routes among `objects`, any other route that leads to one of `workloads`, and the workloads' ports. The
+ * Services named in `alsoPublished` count as published.
+ */
 export async function readSite(
   api: RestClient,
   objects: readonly ObjectRef[],
   workloads: readonly LiveWorkload[],
+  alsoPublished: readonly string[] = [],
 ): Promise<Site> {
   const sites: Site[] = [];
   const routes = objects.filter(({ kind }) => /^(Ingress|[A-Z]+Route)$/.test(kind));
@@ -57,9 +61,13 @@ export async function readSite(
       readList(api, serviceKind, namespace).catch(ignoreForbiddenOrNotFound),
     ]);
     const local = workloads.filter(({ ref }) => ref.namespace === namespace);
+    const published = (services ?? []).filter(
+      ({ metadata, spec }) =>
+        spec.type !== "ClusterIP" || Boolean(spec.externalIPs?.length) || alsoPublished.includes(metadata.name),
+    );
     sites.push({
       domains: checks.flatMap((check) => domainOfApp(check, objects, local, services ?? []) ?? []),
-      closedPorts: local.flatMap((workload) => closedPortOf(workload, ports, services ?? []) ?? []),
+      closedPorts: local.flatMap((workload) => closedPortOf(workload, ports, published) ?? []),
       listening: local.flatMap(({ ref, currentPods = [] }) =>
         ports.some(({ pod, result }) => result === "open" && currentPods.some(({ metadata }) => metadata.name === pod))
           ? ref
@@ -101,10 +109,10 @@ function domainOfApp(
 function closedPortOf(
   { ref, currentPods = [] }: LiveWorkload,
   ports: readonly PortCheck[],
-  services: readonly Observed<Service>[],
+  publishedServices: readonly Observed<Service>[],
 ): ClosedPort | undefined {
   for (const pod of currentPods) {
-    const expected = isReady(pod) ? publishedPorts(pod, services) : probedPorts(pod);
+    const expected = isReady(pod) ? publishedPorts(pod, publishedServices) : probedPorts(pod);
     const checks = ports.filter((one) => one.pod === pod.metadata.name && expected.includes(one.port));
     const worst = checks.find(({ result }) => result === "loopback") ?? checks[0];
     const message = checks.some(({ result }) => result === "open") ? undefined : worst && portProblemText(worst, "it");
@@ -118,9 +126,8 @@ const portNumber = (pod: Observed<Pod>, port: string | number | undefined) =>
   typeof port === "string" ? containerPortsOf(pod).find(({ name }) => name === port)?.containerPort : port;
 
 function publishedPorts(pod: Observed<Pod>, services: readonly Observed<Service>[]): unknown[] {
-  const isPublished = ({ spec }: Observed<Service>) => spec.type !== "ClusterIP" || Boolean(spec.externalIPs?.length);
   const targets = services
-    .filter((service) => isPublished(service) && serviceSelects(service, pod.metadata.labels))
+    .filter((service) => serviceSelects(service, pod.metadata.labels))
     .flatMap(({ spec }) => spec.ports ?? [])
     .flatMap(({ port, targetPort = port, protocol }) => (protocol === "TCP" ? portNumber(pod, targetPort) : []));
   const hostPorts = containerPortsOf(pod).filter(

@@ -6,6 +6,7 @@ import { throwIfImportInProgress } from "../compose/import_record.ts";
 import type { DeployContext } from "../context.ts";
 import { refOf } from "../manifest.ts";
 import { type Preview, type PreviewOptions, preview, withEdits } from "../preview.ts";
+import { requireNoDataRollback } from "../record/marks.ts";
 import type { DeploymentRecord, RecordedObject } from "../record/record.ts";
 import { defaultTrialTimeoutMs, runTrial } from "../trial/run.ts";
 import type { ReleaseOrigin } from "./recorder.ts";
@@ -44,6 +45,8 @@ export interface RunOptions {
   readonly timeoutMs?: number | undefined;
   /** Called after the checks have passed and the source is paused, before anything is applied. */
   readonly onPreviewed?: ((preview: Preview) => Promise<void>) | undefined;
+  /** Set by a rollback with data. Called once the release is applied completely. */
+  readonly finishDataRollback?: (() => Promise<void>) | undefined;
 }
 
 /** Plans the rollback without changing anything. Throws DeployError if the release cannot be restored. */
@@ -74,8 +77,9 @@ export async function previewManualRollback(
 export async function runManualRollback(
   context: DeployContext,
   { rollback, source, options }: ManualRollback,
-  { origin, timeoutMs = defaultTrialTimeoutMs, onPreviewed }: RunOptions,
+  { origin, timeoutMs = defaultTrialTimeoutMs, onPreviewed, finishDataRollback }: RunOptions,
 ): Promise<ApplyResult> {
+  if (finishDataRollback === undefined) await requireNoDataRollback(context, rollback.id, options.allow);
   const result = await applyRollback(context, rollback, origin, {
     ...options,
     onPreviewed: async (checkedPreview) => {
@@ -83,6 +87,7 @@ export async function runManualRollback(
       await onPreviewed?.(checkedPreview);
     },
   });
+  if (result.isComplete) await finishDataRollback?.();
   await reportOrphans(context, result.preview);
   if (!result.isOk || timeoutMs === 0) return result;
   const { id, bundle } = rollback;
@@ -95,7 +100,7 @@ export async function runManualRollback(
   return result;
 }
 
-async function pauseSource({ report }: DeployContext, source: OwningSource): Promise<void> {
+export async function pauseSource({ report }: DeployContext, source: OwningSource): Promise<void> {
   await source.pause();
   await report({
     type: "note",

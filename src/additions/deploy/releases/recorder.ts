@@ -35,7 +35,8 @@ import { findOutOfScope, kindAndName } from "./scope.ts";
 import { changeSummary, type Snapshot, snapshotOf } from "./snapshot.ts";
 
 /** Describes where a deploy comes from. */
-export interface ReleaseOrigin extends Pick<Release, "source" | "commit" | "restores" | "isAutomatic"> {
+export interface ReleaseOrigin
+  extends Pick<Release, "source" | "commit" | "restores" | "isAutomatic" | "backup" | "backupOf"> {
   readonly via: "cli" | "console" | "git";
   /** The user who deploys (default: the user of the context's client). */
   readonly user?: string | undefined;
@@ -228,11 +229,11 @@ export class ReleaseRecorder {
 const nextNumber = ([newest]: readonly Release[]) => (newest?.number ?? 0) + 1;
 
 async function originFields({ api, clock }: DeployContext, origin: ReleaseOrigin) {
-  const { user, via, source, restores, isAutomatic, commit } = origin;
+  const { user, via, source, restores, isAutomatic, commit, backup, backupOf } = origin;
   return {
     at: rfc3339(clock.now()),
     user: (user ?? (await currentUser(api))).slice(0, 300),
-    ...{ via, source, restores, isAutomatic },
+    ...{ via, source, restores, isAutomatic, backup, backupOf },
     commit: commit && { id: commit.id, subject: commit.subject.slice(0, 300), author: commit.author.slice(0, 300) },
   };
 }

@@ -61,6 +61,10 @@ export const Release = z.object({
   restores: z.optional(z.int()),
   /** True for a rollback that a failed trial has started. */
   isAutomatic: z.optional(z.boolean()),
+  /** The backup that this release was rehearsed on. Retention keeps it while the release is listed. */
+  backup: z.optional(boundedString(200)),
+  /** The release that ran when `backup` was taken. */
+  backupOf: z.optional(z.int()),
   outcome: z.enum(["unfinished", "deployed", "failed"]),
   /** True if an image build failed. Nothing was applied in that case. */
   isFailedBuild: z.optional(z.boolean()),

@@ -62,6 +62,8 @@ export interface DeployRequest extends AppSettings {
   readonly saved?: AppRequest | undefined;
   /** Runs every build step again. */
   readonly noCache?: boolean | undefined;
+  /** Turns rehearsals on or off (default: as the app has them). */
+  readonly rehearse?: boolean | undefined;
   /** The IDs of the confirmed hazards. This and the following fields are not saved. */
   readonly allow?: readonly string[] | undefined;
   /** The digest of the preview that the user saw. */

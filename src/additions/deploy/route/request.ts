@@ -40,6 +40,7 @@ const Request = z.strictObject({
     .optional(),
   saved: App.optional(),
   noCache: z.boolean().optional(),
+  rehearse: z.boolean().optional(),
   allow: ConfirmedHazardIds,
   // The digest of the preview that the user saw.
   digest: ShortString.optional(),

@@ -14,7 +14,9 @@ import { describeRbacDenial } from "../failure_text.ts";
 import { readWithPlaceholders } from "../generated_values.ts";
 import { type Preview, preview, withEdits } from "../preview.ts";
 import type { Reader, ReadResult } from "../read/input.ts";
+import { readMarks } from "../record/marks.ts";
 import { readRecord, recordPath } from "../record/store.ts";
+import { resolveRehearsal } from "../rehearsal/setting.ts";
 import { readBuildLog, readDeployLog } from "../releases/content.ts";
 import {
   type FindOwningSource,
@@ -105,7 +107,9 @@ export class DeployService {
 
   async saved({ api }: Caller, app: AppRequest): Promise<SavedApp> {
     const { id, definition, isFromGit } = await findSavedApp(api, app);
-    return { request: definition && !isFromGit ? savedRequestOf(id, definition) : undefined };
+    if (definition === undefined || isFromGit) return {};
+    const { rehearses } = await readMarks(api, id);
+    return { request: { ...savedRequestOf(id, definition), ...(rehearses && { rehearse: true }) } };
   }
 
   preview(caller: Caller, request: DeployRequest): Promise<PreviewResponse> {
@@ -120,7 +124,9 @@ export class DeployService {
           inspection = inspectionOf(read);
         };
         const { bundle, options, buildPlan } = await this.#load(context, request, { seed, onRead });
-        const result = await withEdits(context.api, bundle, await preview(context, bundle, options));
+        const { notes } = await resolveRehearsal(context.api, bundle, request.rehearse);
+        const planned = await preview(context, { ...bundle, notes: [...bundle.notes, ...notes] }, options);
+        const result = await withEdits(context.api, bundle, planned);
         const hasGenerated = Object.keys(bundle.generated ?? {}).length > 0;
         return {
           ...inspection,
@@ -143,7 +149,7 @@ export class DeployService {
       const variables = { ...loaded.bundle.generated, ...request.variables };
       const follow: FollowTrial = (trial) =>
         this.#trials.start({ api: caller.api, report: send }, trial, { via: "console", user, variables });
-      const isOk = await applyRequest(context, { ...loaded, user, digest, send, follow });
+      const isOk = await applyRequest(context, { ...loaded, user, digest, send, follow, rehearses: request.rehearse });
       const fields = {
         area: "deploy",
         user,

@@ -14,7 +14,7 @@ import { decodedDataOf } from "../record/variables.ts";
 import { findByKindAndName } from "../record/workloads.ts";
 import { containerStatuses, currentPodsOf, listWorkloads } from "../releases/pods.ts";
 
-const [maxLines, maxLineLength, timeoutMs] = [10, 300, 5000];
+const [maxLineLength, timeoutMs] = [300, 5000];
 
 /**
  * Returns the last log lines of the workload's least healthy container, with Secret values and `variables` masked.
@@ -24,6 +24,7 @@ export async function lastLogLines(
   context: DeployContext,
   { kind, namespace = "", name }: ObjectRef,
   variables: Readonly<Record<string, string>>,
+  maxLines = 10,
 ) {
   const { api, clock } = context;
   const timeout = abortAfter(clock, timeoutMs);

@@ -19,6 +19,7 @@ const superseded: StatusFields = { state: "superseded", description: "Superseded
 
 const failureTexts: Readonly<Record<string, string>> = {
   BuildFailed: "The build failed",
+  RehearsalFailed: "The rehearsal failed, so the commit was not applied",
   Invalid: "The commit's files were rejected",
   Degraded: "The commit was applied, but it does not run",
   RolledBack: "The commit did not run, and was rolled back",

@@ -9,6 +9,7 @@ import { deploymentIdOf } from "../../deploy/plan/comparison.ts";
 import { type Preview, preview } from "../../deploy/preview.ts";
 import { writeRecordFromBundle } from "../../deploy/record/adopt.ts";
 import { readRecord } from "../../deploy/record/store.ts";
+import { RehearsalError } from "../../deploy/rehearsal/rehearse.ts";
 import { listStopIds, requireNoNewStop, StoppedError } from "../../deploy/releases/stops.ts";
 import { urlsOf } from "../../deploy/urls.ts";
 import { logPage } from "../builds/build_log.ts";
@@ -107,9 +108,18 @@ export async function applyCommit(
     followsUnrecordedDeploy: previousApply !== undefined && !previousApply.hasRelease,
   };
   // The images were built in the background, and the polls follow the trial, so that both survive a leader change.
-  const app = { bundle, options: { ...options, onChecked, release } };
+  const app = { bundle, rehearses: definition.spec.rehearse, options: { ...options, onChecked, release } };
   const result = await deployApp({ ...attempt, holder }, app).catch((cause) => {
     if (cause instanceof HazardError) requireConfirmed(cause.hazards, [], nextStep);
+    if (cause instanceof RehearsalError) {
+      // Otherwise every poll would take a backup.
+      const error = new SourceError(
+        "RehearsalFailed",
+        `${withoutMiddle(cause.message)}\nTo try again, run: wherry source sync ${name}`,
+      );
+      state.newestCommit = { revision, loaded: { commit, error } };
+      throw error;
+    }
     // A DeployError here means that the apply created the namespace, and admission then rejected the objects in it.
     // Each retry would create and delete that namespace again, so cache the commit as invalid.
     if (cause instanceof DeployError && createsNamespace(previewResult))
@@ -181,6 +191,10 @@ function buildLogForRelease({ status: { build }, builds }: SyncState, commit: Co
   const isNew = build?.commit.id === commit.id && build.state === "succeeded" && builds.releasedBuild !== build.id;
   return isNew ? logPage(builds.log).text : undefined;
 }
+
+/** A status has room for 4000 characters, and a log ends with its cause. */
+const withoutMiddle = (text: string) =>
+  text.length > 3800 ? `${text.slice(0, 600)}\n...\n${text.slice(-3000)}` : text;
 
 const createsNamespace = ({ changes }: Preview) =>
   changes.some(({ object, action }) => object.kind === "Namespace" && action === "create");

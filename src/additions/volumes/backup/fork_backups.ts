@@ -1,6 +1,10 @@
 /** Deletes the backups that were taken for forks and rehearsals. The retention policy does not count them. */
+import type { Client } from "../../../client/client.ts";
+import { configMapKind } from "../../../kinds/core/config_map.ts";
 import type { Destination } from "../../backup/destination.ts";
 import { archiveOfCompanionFile, parseBackupName } from "../../backup/names.ts";
+import { recordLabel, releasesKey } from "../../deploy/record/keys.ts";
+import { parseReleases } from "../../deploy/releases/release.ts";
 
 /** Longer than any fork takes to restore. */
 const keepMs = 24 * 3_600_000;
@@ -11,6 +15,12 @@ export interface ForkBackupRule {
   readonly nowMs: number;
   /** The backups that are still needed. */
   readonly needed: readonly string[];
+}
+
+/** Lists the backups that `wherry rollback --with-data` may need. */
+export async function backupsOfReleases(client: Client): Promise<string[]> {
+  const { items } = await client.listAll(configMapKind, { labelSelector: recordLabel });
+  return items.flatMap(({ data }) => parseReleases(data?.[releasesKey]).flatMap(({ backup }) => backup ?? []));
 }
 
 export function isExpiredForkBackup(backup: string, { cluster, nowMs, needed }: ForkBackupRule): boolean {

@@ -16,7 +16,7 @@ import { readInventoryInput } from "../groups/read_inventory.ts";
 import { listSnapshots } from "../restore/operations.ts";
 import { descriptionFromLabel } from "./backup_contents.ts";
 import { hasRepository } from "./destination_history.ts";
-import { isExpiredForkBackup, removeExpiredForkBackups } from "./fork_backups.ts";
+import { backupsOfReleases, isExpiredForkBackup, removeExpiredForkBackups } from "./fork_backups.ts";
 import { clearLastGoodBackups } from "./last_good.ts";
 import { type DataManifest, readManifest } from "./manifest.ts";
 import { maintenanceOperation, preflightOperation } from "./operations.ts";
@@ -115,7 +115,8 @@ export async function maintainDestination(
     );
     unadoptedCount = pruned.unadoptedCount;
     if (pruned.problem !== undefined) problems.push(pruned.problem);
-    const forkRule = { cluster: retention.owner.cluster, nowMs: cluster.clock.now(), needed: [] };
+    const needed = await backupsOfReleases(cluster.client);
+    const forkRule = { cluster: retention.owner.cluster, nowMs: cluster.clock.now(), needed };
     await removeExpiredForkBackups(cachedDestination, forkRule).catch(recordProblem);
     const remainingFiles = new Set((await destination.list()).map(({ name }) => name));
     // If the listing lacks the archive that was just written, the listing is unreliable, so expire nothing.

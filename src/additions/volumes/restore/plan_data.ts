@@ -89,6 +89,8 @@ export interface DataPlan {
   readonly namespace: string;
   readonly groups: readonly (readonly PreparedMember[])[];
   readonly nodeChooser: NodeChooser;
+  /** The command that finishes an interrupted restore (default: a `wherry restore`). */
+  readonly finishCommand?: string;
 }
 
 /** The names of the backup's PVCs, classified by what a namespace restore can do with them. */

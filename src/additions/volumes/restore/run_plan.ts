@@ -167,7 +167,7 @@ async function prepareRun(
   group: readonly PreparedMember[],
 ) {
   const writes = group.flatMap((member) => (member.write === undefined ? [] : [{ ...member, ...member.write }]));
-  const finishCommand = finishCommandFor(backupReader, plan, writes);
+  const finishCommand = plan.finishCommand ?? finishCommandFor(backupReader, plan, writes);
   const runId = (await interruptedRunId(context, group)) ?? newRunId(context);
   const staged: StagedMember[] = [];
   const stages = writes.map((member, index) => async () => {
@@ -195,7 +195,12 @@ const haveOverlappingPaths = (first: GroupRun, second: GroupRun) =>
  * stops the restore before any data changes. As an exception, a group whose paths overlap an earlier group's is staged
  * just before its own commit.
  */
-export async function runPlan(context: RestoreContext, backupReader: BackupDataReader, plan: DataPlan): Promise<void> {
+export async function runPlan(
+  context: RestoreContext,
+  backupReader: BackupDataReader,
+  plan: DataPlan,
+  beforeCommit?: () => Promise<void>,
+): Promise<void> {
   const runs: GroupRun[] = [];
   for (const group of plan.groups.filter((members) => members.some(({ write }) => write !== undefined)))
     runs.push(await prepareRun(context, backupReader, plan, group));
@@ -204,6 +209,7 @@ export async function runPlan(context: RestoreContext, backupReader: BackupDataR
     for (const [index, run] of runs.entries())
       if (!runs.slice(0, index).some((earlier) => haveOverlappingPaths(earlier, run)))
         for (const stage of run.stages) await stage();
+    await beforeCommit?.();
     for (const { group, writes, finishCommand, stages, labels } of runs) {
       // The callback runs only if the group fails partway through its commit.
       const restored = await restoreGroup(stages, () => {

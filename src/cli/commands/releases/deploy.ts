@@ -28,13 +28,15 @@ export function define(cli: Cli) {
     .option("--no-cache", "Run every build step again")
     .option("--remove-orphans", "Remove what is no longer in the files, except volumes")
     .addOption(allowOption)
+    .option("--rehearse", "Try this and later deploys on a copy of the app's data first; for administrators")
+    .option("--no-rehearse", "Stop rehearsing the app's deploys")
     .option("--no-auto-rollback", "Leave a release that fails in place")
     .option("--timeout <duration>", "How long the app may take to serve (default: 5m)", parseDurationMs)
     .option("--dry-run", "Print what would change, and build and change nothing")
     .option("--print-compose", "Print the Compose file that a deployed Dockerfile app stands for, and change nothing")
     .addHelpText(
       "after",
-      "\nLater deploys of a project keep its settings. With --name, they can be changed without the directory.\n\nExamples:\n  wherry deploy --host shop.example.com --env-file production.env\n  wherry deploy --with postgres --release-command './manage.py migrate'\n  wherry deploy --template wordpress --host blog.example.com\n  wherry deploy\n  wherry deploy --name shop -e LOG_LEVEL=debug\n  wherry deploy ./k8s --name shop",
+      "\nLater deploys of a project keep its settings. With --name, they can be changed without the directory.\n\nExamples:\n  wherry deploy --host shop.example.com --env-file production.env\n  wherry deploy --with postgres --release-command './manage.py migrate'\n  wherry deploy --template wordpress --host blog.example.com\n  wherry deploy\n  wherry deploy --rehearse\n  wherry deploy --name shop -e LOG_LEVEL=debug\n  wherry deploy ./k8s --name shop",
     )
     .action(async (givenPath, flags) => {
       const path = givenPath ?? ".";
@@ -57,6 +59,7 @@ export function define(cli: Cli) {
         prunes: flags.removeOrphans,
         timeoutMs: flags.timeout,
         rollsBack: flags.autoRollback,
+        rehearses: flags.rehearse,
         isDryRun: flags.dryRun,
       };
       if (template !== undefined) return deployTemplate(cli, template, request);

@@ -18,13 +18,15 @@ import { parseDurationMs } from "../../flags.ts";
 import { rejectEmptyNamespace } from "../../global_flags.ts";
 import { appArgumentHelp, findApp } from "../../releases/find_app.ts";
 import { parseReleaseNumber } from "../../releases/release_number.ts";
+import { planRollbackWithData } from "../../releases/with_data.ts";
 import { printableLines } from "../../sources/source_details.ts";
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Restore the images, variables and files of an earlier release. Data in volumes is left as it is")
+    .description("Restore the images, variables and files of an earlier release. Data is left as it is by default")
     .argument("<app>", appArgumentHelp)
     .argument("[number]", "Release to restore (default: the previous one that worked)", parseReleaseNumber)
+    .option("--with-data", "Also restore the data, from the backup of a rehearsed deploy; newer data goes to the trash")
     .option("--remove-orphans", "Remove the services that the release does not have, but not their volumes")
     .option("--run-jobs", "Also restore the release's Jobs, such as a migration, which runs them if they differ")
     .option("--by-tag", "Use the images that the tags name now, instead of those that the release ran")
@@ -33,7 +35,7 @@ export function define(cli: Cli) {
     .option("--timeout <duration>", "How long to wait for the pods; 0 does not wait (default: 5m)", parseDurationMs)
     .addHelpText(
       "after",
-      "\nIf a Git source deploys the app, the source is paused until you resume it.\n\nExamples:\n  wherry rollback shop\n  wherry rollback shop 12 --dry-run",
+      "\nIf a Git source deploys the app, the source is paused until you resume it.\n\nExamples:\n  wherry rollback shop\n  wherry rollback shop --with-data\n  wherry rollback shop 12 --dry-run",
     )
     .action(async (app, number, flags) => {
       rejectEmptyNamespace(cli.flags);
@@ -49,9 +51,11 @@ export function define(cli: Cli) {
         prunes: flags.removeOrphans,
         howToPrune: "add --remove-orphans",
       };
-      const plan = await withAllowFlagHints(planManualRollback(context, request));
+      const withData = flags.withData && (await withAllowFlagHints(planRollbackWithData(cli, context, request)));
+      const plan = withData?.plan ?? (await withAllowFlagHints(planManualRollback(context, request)));
       const { rollback } = plan;
       if (flags.dryRun) {
+        if (withData) await cli.warn(withData.losses);
         const check = async () => {
           const result = await previewManualRollback(context, plan);
           checkPreview(result, flags.allow);
@@ -63,13 +67,16 @@ export function define(cli: Cli) {
         await reportAllowedHazards(cli, result, flags.allow);
         await releasePortReservations(cli, rollback.bundle.manifests.filter(rollback.options.only));
       };
-      const result = await withAllowFlagHints(
-        runManualRollback(context, plan, { origin: { via: "cli" }, timeoutMs: flags.timeout, onPreviewed }),
-      );
+      const options = { origin: { via: "cli" }, timeoutMs: flags.timeout, onPreviewed } as const;
+      const result = await withAllowFlagHints(withData?.run(options) ?? runManualRollback(context, plan, options));
       if (!result.isOk) throw new ExitError(1);
       const newReleaseSuffix = result.release === undefined ? "" : `, as release ${result.release}`;
       await cli.print(`${app} was rolled back to release ${rollback.release.number}${newReleaseSuffix}`);
-      await cli.print("Data in volumes and databases was left as it is.");
+      await cli.print(
+        withData
+          ? `Its data is that of ${printableLines(withData.plan.backup)}.`
+          : "Data in volumes and databases was left as it is.",
+      );
     });
 }
 

@@ -21,6 +21,7 @@ import { commandWithSettingFlags, settingsFromFlags } from "../../sources/source
 const nonDeploymentSettings: readonly string[] = [
   "intervalSeconds",
   "autoRollback",
+  "rehearse",
   "credentials",
   "keepCredentials",
   "takeOver",

@@ -23,6 +23,7 @@ export const emptyForm = {
   ...domainFormOf({}),
   prune: false,
   autoRollback: true,
+  rehearse: false,
   // Whether to also build the Compose services that have both `image` and `build`.
   buildsNamedImages: true,
   keepCredentials: false,
@@ -38,6 +39,7 @@ export function sourceFormValuesOf({ spec }: Source): SourceForm {
     path,
     prune,
     autoRollback,
+    rehearse: spec.rehearse === true,
     buildsNamedImages,
     ...domainFormOf(spec),
     interval: `${spec.intervalSeconds}`,
@@ -82,6 +84,7 @@ function settingsOf(form: SourceForm) {
     intervalSeconds: Number(form.interval),
     prune: form.prune,
     autoRollback: form.autoRollback,
+    rehearse: form.rehearse,
     buildsNamedImages: form.buildsNamedImages,
     ...domainOf(form),
     profiles: form.profiles.split(/[\s,]+/).filter((profile) => profile !== ""),
@@ -151,5 +154,6 @@ export function newSourceOf(
     ...settings.variables,
     ...Object.fromEntries(Object.entries(enteredValues).filter(([, text]) => text)),
   };
-  return { ...settings, variables, name, namespace, defaultNamespace };
+  // An app that the source takes over keeps its rehearsals.
+  return { ...settings, rehearse: form.rehearse || undefined, variables, name, namespace, defaultNamespace };
 }

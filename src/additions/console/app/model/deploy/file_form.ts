@@ -30,6 +30,8 @@ export interface FileForm extends DomainForm {
   readonly prune: boolean;
   /** Whether to run every build step again. It is not saved either. */
   readonly noCache: boolean;
+  /** Undefined keeps the setting that the app has. */
+  readonly rehearse?: boolean | undefined;
   /** Set if the form edits an app's saved files. */
   readonly saved?: DeployRequest["saved"];
   /** The saved files that are deployed, if the others are only mounted or included. */
@@ -118,6 +120,7 @@ export function requestOf(
     namespace: form.namespace.trim(),
     ...domainOf(form),
     ...(form.buildsNamedImages ? { buildsNamedImages: true } : {}),
+    ...(form.rehearse === undefined ? {} : { rehearse: form.rehearse }),
     ...(form.prune ? { prune: true } : {}),
   };
 }
@@ -136,7 +139,8 @@ export const revertsChanges = (preview: Pick<Preview, "changes"> | undefined): b
 export function formOf(request: DeployRequest): FileForm {
   const { files, variables = {}, name = "", namespace = "", profiles = [], buildsNamedImages = false } = request;
   const settings = { name, namespace, profiles: profiles.join(", "), buildsNamedImages, ...domainFormOf(request) };
-  return { files, variables, ...settings, saved: request.saved, paths: request.paths, prune: false, noCache: false };
+  const { saved, paths, rehearse } = request;
+  return { files, variables, ...settings, saved, paths, rehearse, prune: false, noCache: false };
 }
 
 /**

@@ -216,6 +216,14 @@ function FileFormView({ initial, readSaved, step, nowMs, namespaceFilter }: File
           </Field>
         </div>
         <ServiceFields values={form} onChange={update} isDockerfileApp={inspection?.isDockerfileApp} />
+        <label class="choice">
+          <input
+            type="checkbox"
+            checked={form.rehearse === true}
+            onChange={() => update({ rehearse: !form.rehearse })}
+          />
+          {texts.rehearse}
+        </label>
         {(inspection?.isDockerfileApp || form.files.some(({ text = "" }) => /\bbuild"?:/.test(text))) && (
           <label class="choice">
             <input type="checkbox" checked={form.noCache} onChange={() => update({ noCache: !form.noCache })} />

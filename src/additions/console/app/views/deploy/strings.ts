@@ -104,6 +104,7 @@ export const strings = {
     variablesInFiles: "To change a value that is written in a file, choose Edit on the app's page.",
     newVariable: "New variable",
     addVariable: "Add variable",
+    rehearse: "Rehearse: try each update on a copy of the data first. Only administrators can.",
     noCache: "Build without the cache",
     buildsNamedImages: "Also build the services that have both image and build.",
     showPasswords: "Show passwords",

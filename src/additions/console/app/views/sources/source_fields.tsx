@@ -9,7 +9,7 @@ import { Choice } from "../data/choice.tsx";
 import { DomainFields } from "../deploy/domain_fields.tsx";
 import { strings } from "./strings.ts";
 
-const checkboxKeys = ["prune", "autoRollback", "buildsNamedImages"] as const;
+const checkboxKeys = ["prune", "autoRollback", "rehearse", "buildsNamedImages"] as const;
 
 type TextKey = Exclude<keyof SourceForm, (typeof checkboxKeys)[number] | "keepCredentials" | "passwords">;
 

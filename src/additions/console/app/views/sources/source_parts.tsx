@@ -27,6 +27,7 @@ const failureTitles = new Map([
   ["Degraded", strings.degraded],
   ["RolledBack", strings.rolledBack],
   ["BuildFailed", strings.buildFailed],
+  ["RehearsalFailed", strings.rehearsalFailed],
 ]);
 
 export function StateBadge({ source }: { readonly source: Parameters<typeof stateText>[0] }) {

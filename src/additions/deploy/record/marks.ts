@@ -1,0 +1,56 @@
+/** What is stored beside an app's record, because neither a deploy nor a rollback may replace it. */
+import * as z from "zod/mini";
+import type { RestClient } from "../../../client/rest/api_connection.ts";
+import { findObject } from "../../../client/rest/object.ts";
+import { fieldOf } from "../../../lib/record.ts";
+import { type DeployContext, HazardError } from "../context.ts";
+import { hazardText } from "../plan/hazard.ts";
+import type { DeploymentId } from "./record.ts";
+import { ignoreForbiddenOrNotFound, recordPath } from "./store.ts";
+
+const marksKey = "marks.json";
+
+const Marks = z.object({
+  /** Whether every deploy of the app is rehearsed. */
+  rehearses: z.optional(z.boolean()),
+  /** Set from the moment when a rollback with data stops the app, until the earlier release is applied. */
+  dataRollback: z.optional(z.object({ release: z.int(), hasData: z.boolean() })),
+});
+export type Marks = z.infer<typeof Marks>;
+
+/** A copy of the namespace has no marks, because they name the original. */
+export async function readMarks(api: RestClient, id: DeploymentId): Promise<Marks> {
+  const record = await findObject(api, recordPath(id)).catch(ignoreForbiddenOrNotFound);
+  try {
+    const stored: unknown = JSON.parse(String(fieldOf(record, "data", marksKey)));
+    return fieldOf(stored, "namespace") === id.namespace ? Marks.parse(stored) : {};
+  } catch {
+    return {};
+  }
+}
+
+/** Throws if the app has no record. */
+export async function updateMarks(api: RestClient, id: DeploymentId, change: Marks): Promise<void> {
+  const text = JSON.stringify({ ...(await readMarks(api, id)), ...change, namespace: id.namespace });
+  const body = { data: { [marksKey]: text } };
+  await api.json({ method: "PATCH", path: recordPath(id), contentType: "application/merge-patch+json", body });
+}
+
+/** Nothing may start an app whose code and data can be of different releases, unless the caller gives the rollback up. */
+export async function requireNoDataRollback(
+  { api, confirm }: Pick<DeployContext, "api" | "confirm">,
+  id: DeploymentId,
+  allow: readonly string[] = [],
+): Promise<void> {
+  const { dataRollback } = await readMarks(api, id);
+  if (dataRollback === undefined) return;
+  const hazard = {
+    id: "data:unfinished-rollback",
+    kind: "data",
+    message: `a rollback of ${id.name} with its data has not finished, so its code and its data may not match`,
+    remedy: `To finish it, run: wherry rollback ${id.name} ${dataRollback.release} --with-data -n ${id.namespace}`,
+  } as const;
+  if (!allow.includes(hazard.id) && !(await confirm?.([hazard])))
+    throw new HazardError(`nothing was changed, because ${hazardText(hazard)}`, [hazard]);
+  await updateMarks(api, id, { dataRollback: undefined });
+}

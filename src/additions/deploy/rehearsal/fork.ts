@@ -1,0 +1,75 @@
+/** Has a server create a rehearsal's fork. The server deletes it when the connection ends, also after Ctrl-C. */
+import { resourcePath } from "../../../client/rest/api_connection.ts";
+import { findObject } from "../../../client/rest/object.ts";
+import { retryOnConflict } from "../../../client/retry_on_conflict.ts";
+import { describeError } from "../../../env/log.ts";
+import { namespaceKind } from "../../../kinds/core/namespace.ts";
+import { childAbortController } from "../../../lib/abort.ts";
+import { forkAnnotation, forkOf } from "../../../wherry_api/storage/fork.ts";
+import type { ForkEvent } from "../../../wherry_api/storage/fork_api.ts";
+import { objectName } from "../../compose/names.ts";
+import type { DeployContext } from "../context.ts";
+import { deleteFork, requestFork } from "../fork/client.ts";
+import type { DeploymentId } from "../record/record.ts";
+
+export const forkNameFor = ({ name }: DeploymentId, nowMs: number): string =>
+  `${objectName(name).slice(0, 30)}-rehearsal-${(Math.floor(nowMs) % 36 ** 5).toString(36)}`;
+
+export interface RehearsalFork {
+  readonly id: DeploymentId;
+  readonly name: string;
+  readonly isStateful: boolean;
+  /** The domains that the rehearsal will route itself. */
+  readonly hosts: readonly string[];
+}
+
+const progressIntervalMs = 10_000;
+/** The flags of `wherry fork` do not exist here. */
+const forkAdvice = /, or fork with --no-data|\. To fork the newest existing backup instead, add --at 0s/;
+
+/** `work` gets the backup that the fork was made from. */
+export async function withFork<T>(
+  context: DeployContext,
+  { id, name, isStateful, hosts }: RehearsalFork,
+  work: (backup: string | undefined) => Promise<T>,
+): Promise<T> {
+  const { api, clock, signal = new AbortController().signal } = context;
+  const connection = childAbortController(signal);
+  const say = (text: string) => context.report({ type: "progress", text });
+  let uid: string | undefined;
+  let shownAtMs = clock.monotonicMs();
+  const onEvent = async (event: ForkEvent) => {
+    if (event.type === "started") uid = event.uid;
+    const isDue = event.type === "progress" && clock.monotonicMs() - shownAtMs >= progressIntervalMs;
+    if (event.type !== "line" && !isDue) return;
+    shownAtMs = clock.monotonicMs();
+    await say(event.text);
+  };
+  const data = isStateful ? "new-backup" : "none";
+  const request = { namespace: id.namespace, app: id.name, name, purpose: "rehearsal", data } as const;
+  const stopListening = context.onInterrupt?.(() => [`${id.name} was not changed, and the server deletes the copy`]);
+  try {
+    const { backup, warnings } = await requestFork(api, request, onEvent, connection.signal).catch((cause: unknown) => {
+      throw new Error(describeError(cause).replace(forkAdvice, ""), { cause });
+    });
+    // The other warnings are about what every fork lacks.
+    for (const text of warnings) if (/is empty in the fork|INCONSISTENT/.test(text)) await say(`warning: ${text}`);
+    if (hosts.length > 0) await allowHosts(context, name, hosts);
+    return await work(backup);
+  } finally {
+    connection.abort();
+    // Waiting gives production the copy's memory back.
+    if (uid !== undefined && !signal.aborted) await deleteFork(context, name, uid).catch(() => undefined);
+    stopListening?.();
+  }
+}
+
+function allowHosts({ api }: DeployContext, name: string, hosts: readonly string[]): Promise<unknown> {
+  const path = resourcePath(namespaceKind, undefined, name);
+  return retryOnConflict(async () => {
+    const namespace = await findObject(api, path);
+    const annotations = { [forkAnnotation]: JSON.stringify({ ...forkOf(namespace), origin: undefined, hosts }) };
+    const body = { metadata: { resourceVersion: namespace?.metadata?.resourceVersion, annotations } };
+    return api.json({ method: "PATCH", path, contentType: "application/merge-patch+json", body });
+  });
+}

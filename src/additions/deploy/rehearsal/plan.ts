@@ -1,0 +1,97 @@
+/** What a rehearsal deploys into its fork, and what keeps it from running. This module does no I/O. */
+import type { AnyObject } from "../../../client/rest/object.ts";
+import { checkAnnotation } from "../../../kinds/networking/check_annotation.ts";
+import { fieldOf, isRecord, listAt } from "../../../lib/record.ts";
+import { tlsAnnotation } from "../../../wherry_api/networking/tls_annotation.ts";
+import { isSystemPath, type Mount } from "../../compose/mounts.ts";
+import type { Bundle } from "../bundle.ts";
+import type { ClusterSnapshot } from "../plan/plan.ts";
+import { backendNames } from "../plan/usage.ts";
+import { isKind, isTopLevelWorkload, projectOf, targetKey } from "../record/workloads.ts";
+
+export const writablePathsOf = (mounts: readonly Pick<Mount, "isWritable" | "backing">[]): string[] =>
+  mounts
+    .flatMap(({ isWritable, backing }) => (isWritable && backing.type === "hostPath" ? backing.path : []))
+    .filter((path) => !isSystemPath(path) && !path.endsWith(".sock"));
+
+/** Another project's claims do not count. Those of a StatefulSet or of an image's VOLUME are in no mount. */
+export function hasData({ record, objects }: ClusterSnapshot, { project }: Bundle): boolean {
+  const mounts = record?.services.flatMap((service) => service.mounts) ?? [];
+  return (
+    writablePathsOf(mounts).length > 0 ||
+    mounts.some(({ backing }) => backing.type === "claim") ||
+    objects.some((one) => isKind(one, "PersistentVolumeClaim") && (projectOf(one) ?? project) === project)
+  );
+}
+
+/** Returns why a fork would say nothing about production, as a clause that follows "because". */
+export function whyNotRehearsable({ record, objects }: ClusterSnapshot, bundle: Bundle): string | undefined {
+  const outside = bundle.manifests.find((one) => isTopLevelWorkload(one) && one.namespace !== bundle.namespace);
+  if (outside !== undefined)
+    return `${outside.kind.kind} ${outside.name} is outside the namespace ${bundle.namespace}, and a fork has only one`;
+  const mounted = bundle.services.flatMap(({ mounts }) => writablePathsOf(mounts));
+  const pathsOf = (isDeployed: boolean) =>
+    (record?.services ?? [])
+      .filter(({ workload }) => objects.some((one) => isTopLevelWorkload(one) && one.name === workload) === isDeployed)
+      .flatMap(({ mounts }) => writablePathsOf(mounts));
+  const unsaved = pathsOf(false).find((path) => mounted.includes(path) && !pathsOf(true).includes(path));
+  return unsaved && `its services are removed, so a backup would lack ${unsaved}. Deploy the previous version first`;
+}
+
+/** Leaves out whatever is outside the app's namespace, because applying it would change production. */
+export function bundleForFork(bundle: Bundle, namespace: string): Bundle {
+  const manifests = bundle.manifests
+    .filter((one) => one.namespace === bundle.namespace)
+    .map((one) => ({ ...one, namespace, object: { ...one.object, metadata: { ...one.object.metadata, namespace } } }));
+  return { ...bundle, namespace, manifests, owner: undefined, notes: [], fileNotes: undefined };
+}
+
+const nginx = "nginx.ingress.kubernetes.io";
+/** The annotations that shape a check's request. */
+const keptAnnotations = [
+  checkAnnotation,
+  ...["backend-protocol", "use-regex", "rewrite-target", "upstream-vhost"].map((name) => `${nginx}/${name}`),
+];
+
+export interface StandIn {
+  readonly host: string;
+  /** The domain in production. */
+  readonly domain: string;
+  readonly ingress: AnyObject;
+}
+
+/**
+ * Returns an Ingress for each domain that the app will have, so that the fork's are checked as production's are. The
+ * app gets the real name as its Host header, and no visitor is admitted.
+ */
+export function standInsFor({ record, objects }: ClusterSnapshot, bundle: Bundle, fork: string): StandIn[] {
+  const services = bundle.manifests.flatMap((one) => (isKind(one, "Service") ? one.name : []));
+  const replaced = bundle.manifests.map(targetKey);
+  const addedByHand = objects.filter(
+    (one) =>
+      !replaced.includes(targetKey(one)) &&
+      !record?.objects.some(({ kind, name }) => kind === "Ingress" && name === one.name),
+  );
+  const rules = [...bundle.manifests, ...addedByHand]
+    .filter((one) => isKind(one, "Ingress") && one.namespace === bundle.namespace)
+    .filter(({ object }) => backendNames(object).every((name) => services.includes(name)))
+    .filter(({ object }) => object.metadata?.annotations?.[`${nginx}/permanent-redirect`] === undefined)
+    .flatMap(({ object }) =>
+      listAt(object, "spec", "rules").flatMap((rule) => (isRecord(rule) ? { object, rule } : [])),
+    );
+  return rules.map(({ object, rule }, index) => {
+    const [name, given] = [`wherry-rehearsal-${index}`, object.metadata?.annotations ?? {}];
+    const host = `${index}.${fork}.invalid`;
+    const domain = String(rule.host ?? host).replace("*", "www");
+    const hasTls = given[tlsAnnotation] !== undefined || fieldOf(object, "spec", "tls") !== undefined;
+    const annotations = {
+      [`${nginx}/upstream-vhost`]: domain,
+      ...Object.fromEntries(Object.entries(given).filter(([key]) => keptAnnotations.includes(key))),
+      [`${nginx}/allowlist-source-range`]: "0.0.0.0/32",
+      ...(hasTls && { [tlsAnnotation]: "internal" }),
+    };
+    const spec = { rules: [{ ...rule, host }] };
+    const metadata = { name, namespace: fork, annotations };
+    return { host, domain, ingress: { apiVersion: "networking.k8s.io/v1", kind: "Ingress", metadata, spec } };
+  });
+}

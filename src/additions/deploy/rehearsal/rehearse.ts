@@ -1,0 +1,183 @@
+/** Tries a deploy on a fork of the app. See DESIGN.md. */
+import { resourcePath } from "../../../client/rest/api_connection.ts";
+import { describeError } from "../../../env/log.ts";
+import { ingressKind } from "../../../kinds/networking/ingress.ts";
+import { equalJson } from "../../../lib/json/fields.ts";
+import { fieldOf } from "../../../lib/record.ts";
+import { type ApplyBundleOptions, applyBundle, requireApproved } from "../apply.ts";
+import type { Bundle } from "../bundle.ts";
+import { type DeployContext, DeployError } from "../context.ts";
+import type { CheckedPlan } from "../dry_run.ts";
+import { withImageFacts } from "../execute/image_facts.ts";
+import { type Manifest, type ObjectRef, refOf } from "../manifest.ts";
+import { checkBundle } from "../preview.ts";
+import type { DeploymentId } from "../record/record.ts";
+import { isTopLevelWorkload } from "../record/workloads.ts";
+import { type ReleaseContent, readContent } from "../releases/content.ts";
+import type { Release } from "../releases/release.ts";
+import { kindAndName } from "../releases/scope.ts";
+import { snapshotOf } from "../releases/snapshot.ts";
+import { settingsLabel } from "../settings/saved.ts";
+import { failureDetails } from "../trial/conclusion.ts";
+import { lastLogLines } from "../trial/last_log_lines.ts";
+import { readAppliedReleases } from "../trial/rollback.ts";
+import { failureText, watchedObjects } from "../trial/rules.ts";
+import { defaultTrialTimeoutMs } from "../trial/run.ts";
+import { forkNameFor, withFork } from "./fork.ts";
+import { judgeFork } from "./judge.ts";
+import { bundleForFork, hasData, type StandIn, standInsFor, whyNotRehearsable } from "./plan.ts";
+
+/** The new version has failed in the fork, or no fork could be made. Production is unchanged. */
+export class RehearsalError extends Error {
+  override readonly name = "RehearsalError";
+  readonly hasRun: boolean;
+
+  constructor(message: string, hasRun: boolean) {
+    super(message);
+    this.hasRun = hasRun;
+  }
+}
+
+export interface Rehearsed extends Pick<Release, "backup" | "backupOf"> {
+  /** Throws if another deploy has replaced the version on which this one was tried. */
+  requireCurrent(): Promise<void>;
+}
+
+interface Subject {
+  readonly id: DeploymentId;
+  readonly bundle: Bundle;
+  readonly options: ApplyBundleOptions;
+  readonly checked: CheckedPlan;
+}
+
+/** Returns undefined if there is nothing to rehearse. Throws RehearsalError unless the new version serves. */
+export async function rehearse(
+  context: DeployContext,
+  id: DeploymentId,
+  bundle: Bundle,
+  options: ApplyBundleOptions,
+): Promise<Rehearsed | undefined> {
+  const checked = requireApproved(await checkBundle(context, bundle, options), options.digest);
+  const { observed } = checked;
+  const say = (text: string) => context.report({ type: "progress", text });
+  const isStateful = hasData(observed, bundle);
+  const isDeployed = observed.objects.some(
+    (one) => isTopLevelWorkload(one) && observed.record?.services.some(({ workload }) => workload === one.name),
+  );
+  if (observed.record === undefined || !(isDeployed || (isStateful && observed.record.services.length > 0)))
+    return void (await say(`${id.name} is new, so there is nothing to rehearse on. Its next deploy is rehearsed`));
+  const [current] = await readAppliedReleases(context, id);
+  const subject = { id, bundle, options, checked };
+  if (await isSameVersion(context, subject, current)) return undefined;
+  const backup = await tryOnFork(context, subject, isStateful).catch((error: unknown) => {
+    context.signal?.throwIfAborted();
+    if (error instanceof RehearsalError) throw error;
+    const text = `nothing was changed, because ${id.name} cannot be rehearsed: ${describeError(error)}`;
+    throw new RehearsalError(`${text}\nTo deploy without a rehearsal, use --no-rehearse`, false);
+  });
+  await say(`The rehearsal has passed. Deploying ${id.name}`);
+  return {
+    ...(backup !== undefined && { backup, backupOf: current?.number }),
+    async requireCurrent() {
+      if ((await readAppliedReleases(context, id))[0]?.number !== current?.number)
+        throw new DeployError(`nothing was changed, because ${id.name} was deployed during the rehearsal. Try again`);
+    },
+  };
+}
+
+/** Whether the deploy at most starts the current release again, as after `compose stop` or `compose down`. */
+async function isSameVersion(context: DeployContext, subject: Subject, current: Release | undefined): Promise<boolean> {
+  const { id, bundle, options, checked } = subject;
+  if (checked.preview.changes.some(({ rerun }) => rerun === "hostFiles")) return false;
+  const comparable = ({ objects }: ReleaseContent): unknown =>
+    JSON.parse(JSON.stringify(objects.filter((one) => !fieldOf(one, "metadata", "labels", settingsLabel))));
+  if (!checked.changesNothing) {
+    const stored = current?.outcome === "deployed" && (await readContent(context.api, id, current.number));
+    const next = snapshotOf(bundle, checked.observed, options.only).content;
+    if (!stored || !equalJson(comparable(stored), comparable(next))) return false;
+  }
+  // A tag may have moved.
+  const { mustRecreate } = await withImageFacts(context, checked, options);
+  for (const one of bundle.manifests.filter(isTopLevelWorkload))
+    if (options.only?.(one) !== false && (await mustRecreate?.(one))) return false;
+  return true;
+}
+
+/** Returns the backup that the fork was made from. */
+async function tryOnFork(context: DeployContext, subject: Subject, isStateful: boolean): Promise<string | undefined> {
+  const { id, bundle, checked } = subject;
+  const obstacle = whyNotRehearsable(checked.observed, bundle);
+  if (obstacle !== undefined) throw new Error(obstacle);
+  const name = forkNameFor(id, context.clock.now());
+  const standIns = standInsFor(checked.observed, bundle, name);
+  const withDomains = (text: string) => standIns.reduce((all, { host, domain }) => all.replaceAll(host, domain), text);
+  const forkContext: DeployContext = {
+    ...{ api: context.api, clock: context.clock, signal: context.signal, onInterrupt: context.onInterrupt },
+    ...(context.manager !== undefined && { manager: context.manager }),
+    report: (event) =>
+      event.type === "progress" ? context.report({ ...event, text: `  ${withDomains(event.text)}` }) : undefined,
+  };
+  await context.report({ type: "progress", text: `Rehearsing on a copy of ${id.name}, in the fork ${name}` });
+  const request = { id, name, isStateful, hosts: standIns.map(({ host }) => host) };
+  return withFork(forkContext, request, async (backup) => {
+    const failure = await deployAndJudge(forkContext, subject, name, standIns);
+    if (failure === undefined) return backup;
+    const lines = [
+      `the rehearsal of ${id.name} has failed: ${withDomains(failure.message)}`,
+      ...failureDetails({ outcome: "failed", ...failure }),
+      `Production was not changed. The copy could reach nothing outside itself; if ${id.name} needs that to start, use --no-rehearse`,
+    ];
+    throw new RehearsalError(lines.join("\n"), true);
+  });
+}
+
+/** Returns the failure, if there is one. */
+async function deployAndJudge(context: DeployContext, subject: Subject, fork: string, standIns: readonly StandIn[]) {
+  const { options, checked } = subject;
+  const { changes, hazards } = checked.preview;
+  const bundle = bundleForFork(subject.bundle, fork);
+  const inFork = (ref: ObjectRef): ObjectRef => ({ ...ref, namespace: fork });
+  const skipped = subject.bundle.manifests.filter((one) => options.only?.(one) === false).map(refOf);
+  const only = (one: Manifest) => !skipped.map(kindAndName).includes(kindAndName(refOf(one)));
+  // Production's hazards are confirmed. A further one for data would mean that the fork runs on other data.
+  const confirm: DeployContext["confirm"] = async (open) =>
+    open.every(({ id, kind }) => kind !== "data" && !id.startsWith("owner:original:"));
+  const { prunes, refreshesServices, readyTimeoutMs: timeoutMs = defaultTrialTimeoutMs } = options;
+  await context.report({ type: "progress", text: "deploying the new version into the copy" });
+  const { errors, isComplete, preview } = await applyBundle({ ...context, confirm, onInterrupt: undefined }, bundle, {
+    ...{ only, prunes, refreshesServices, readyTimeoutMs: timeoutMs },
+    allow: hazards.map(({ id }) => id),
+  });
+  for (const { ingress } of isComplete ? standIns : [])
+    await context.api.json({ method: "POST", path: resourcePath(ingressKind, fork), body: ingress });
+  const applied = preview.changes.flatMap(({ object, action }) => (/^(orphan|delete)$/.test(action) ? [] : object));
+  const routes = standIns.map(({ ingress }) =>
+    refOf({ kind: ingressKind, namespace: fork, name: ingress.metadata?.name ?? "" }),
+  );
+  const restarted = [...checked.decisions].flatMap(([step, { mustRestart }]) =>
+    step.type === "apply" && mustRestart ? refOf(step.manifest) : [],
+  );
+  const changed = watchedObjects(restarted, changes).map(inFork);
+  const { own, others } = await judgeFork(context, {
+    objects: [...applied, ...routes],
+    // If only a tag or a ConfigMap has changed, any service may be affected.
+    changed: changed.length > 0 ? changed : applied,
+    published: bundle.manifests.flatMap(({ name, object }) =>
+      /^(LoadBalancer|NodePort)$/.test(String(fieldOf(object, "spec", "type"))) ? name : [],
+    ),
+    timeoutMs: isComplete ? timeoutMs : 0,
+  });
+  const issues = [...own, ...(isComplete ? [] : others)];
+  const issue = issues.find(({ isFinal }) => isFinal) ?? issues[0];
+  if (isComplete && issue === undefined) {
+    for (const other of others) await context.report({ type: "progress", text: `not judged: ${failureText(other)}` });
+    return undefined;
+  }
+  const variables = { ...bundle.generated, ...bundle.definition?.settings.variables };
+  // The hint would name the fork, which is about to be deleted.
+  const applyError = errors[0]?.replace(/\. For details, run: .*/, "");
+  return {
+    message: issue && (isComplete || issue.isFinal) ? failureText(issue) : (applyError ?? "it was not applied"),
+    logLines: issue ? await lastLogLines(context, issue.object, variables, 40) : [],
+  };
+}

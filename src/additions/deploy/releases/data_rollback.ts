@@ -1,0 +1,137 @@
+/** `wherry rollback --with-data`. See "Rolling back with data" in DESIGN.md. */
+import { resourcePath } from "../../../client/rest/api_connection.ts";
+import { findObject } from "../../../client/rest/object.ts";
+import { listAt } from "../../../lib/record.ts";
+import { type ApplyResult, requireApproved } from "../apply.ts";
+import { type DeployContext, DeployError } from "../context.ts";
+import { deleteAndWait } from "../execute/deletion.ts";
+import { stopHolderIdentity, withLock } from "../execute/lock.ts";
+import { patchWorkload, stopWorkload } from "../execute/run_steps.ts";
+import { isFinished, isStopped, resumeChangeFor, startPatch, stopPatch } from "../execute/stopped.ts";
+import { isOwnedBy, podTemplateOf } from "../plan/usage.ts";
+import { checkBundle } from "../preview.ts";
+import { readMarks, updateMarks } from "../record/marks.ts";
+import { isMemberOf } from "../record/membership.ts";
+import type { DeploymentId } from "../record/record.ts";
+import { isKind } from "../record/workloads.ts";
+import { readReleases } from "./ledger.ts";
+import {
+  type ManualRollback,
+  type ManualRollbackRequest,
+  pauseSource,
+  planManualRollback,
+  type RunOptions,
+  runManualRollback,
+} from "./manual_rollback.ts";
+import { listWorkloads } from "./pods.ts";
+import { recordPodStates } from "./recorder.ts";
+import { appliedReleases, type Release } from "./release.ts";
+
+export interface DataRollback extends ManualRollback {
+  /** It was taken while the release ran. */
+  readonly backup: string;
+  /** True if an interrupted run has restored the data already. */
+  readonly hasData: boolean;
+}
+
+/**
+ * Returns the release to restore, and its backup. By default that undoes the newest deploy, whatever rollbacks have
+ * followed it, so that repeating the command never goes further back.
+ */
+export function chooseDataRollback(releases: readonly Release[], id: DeploymentId, number: number | undefined) {
+  const deploys = appliedReleases(releases).filter(({ restores }) => restores === undefined);
+  const targetOf = ({ backup, backupOf }: Release) => releases.find((one) => backup && one.number === backupOf);
+  const usable = deploys.filter((one) => targetOf(one)?.outcome === "deployed");
+  const undone =
+    number === undefined
+      ? deploys.find((one) => usable.includes(one) || (one.outcome === "deployed" && targetOf(one) === undefined))
+      : deploys.find((one) => targetOf(one)?.number === number);
+  if (undone?.backup !== undefined && targetOf(undone)) return { number: undone.backupOf, backup: undone.backup };
+  const subject = number === undefined ? `the release before the newest deploy of ${id.name}` : `release ${number}`;
+  const hint =
+    usable.length === 0
+      ? "To leave the data as it is, omit --with-data"
+      : `These releases have one: ${usable.map(({ backupOf }) => backupOf).join(", ")}`;
+  throw new DeployError(
+    `nothing was changed, because ${subject} has no backup of its data. Only a rehearsed deploy of an app with data takes one. ${hint}`,
+  );
+}
+
+/** Nothing of the newer release may remain, so its other services are removed and its Jobs replaced. */
+export async function planDataRollback(context: DeployContext, request: ManualRollbackRequest): Promise<DataRollback> {
+  const { id } = request.record;
+  const { dataRollback: unfinished } = await readMarks(context.api, id);
+  const releases = await readReleases(context.api, id);
+  const { number, backup } = chooseDataRollback(releases, id, request.number ?? unfinished?.release);
+  const plan = await planManualRollback(context, { ...request, number, runsJobs: true, prunes: true });
+  return { ...plan, backup, hasData: unfinished?.hasData === true && unfinished.release === number };
+}
+
+/** Puts the data beside the volumes, calls `stopApp`, and then replaces theirs. */
+export type RestoreData = (stopApp: () => Promise<void>) => Promise<void>;
+
+/** `restore` is undefined if the plan `hasData`. */
+export async function runDataRollback(
+  context: DeployContext,
+  plan: DataRollback,
+  restore: RestoreData | undefined,
+  options: RunOptions,
+): Promise<ApplyResult> {
+  const { rollback, source } = plan;
+  const { id, bundle } = rollback;
+  const release = rollback.release.number;
+  requireApproved(await checkBundle(context, bundle, { ...plan.options, ...rollback.options }), undefined);
+  const hint = `${id.name} is stopped until its rollback has finished. To finish it, run: wherry rollback ${id.name} ${release} --with-data -n ${id.namespace}`;
+  let isUnfinished = restore === undefined;
+  const stopListening = context.onInterrupt?.(() => (isUnfinished ? [hint] : []));
+  try {
+    await withLock({ ...context, holder: stopHolderIdentity }, id, async (locked) => {
+      await restore?.(async () => {
+        if (source !== undefined) await pauseSource(locked, source);
+        await updateMarks(locked.api, id, { dataRollback: { release, hasData: false } });
+        isUnfinished = true;
+        await stopApp(locked, id);
+      });
+      await updateMarks(locked.api, id, { dataRollback: { release, hasData: true } });
+    });
+    const finishDataRollback = async () => {
+      await startWorkloads(context, plan);
+      await updateMarks(context.api, id, { dataRollback: undefined });
+      isUnfinished = false;
+    };
+    return await runManualRollback(context, { ...plan, source: undefined }, { ...options, finishDataRollback });
+  } finally {
+    stopListening?.();
+    if (isUnfinished) await context.report({ type: "note", text: hint });
+  }
+}
+
+/** Stops the services without volumes too, because they reach the data through the others. */
+async function stopApp(context: DeployContext, id: DeploymentId): Promise<void> {
+  await context.report({ type: "progress", text: `stopping ${id.name}` });
+  await recordPodStates(context, id);
+  const list = async () => (await listWorkloads(context.api, id.namespace)).objects;
+  const own = (await list()).filter(
+    (one) => isMemberOf(id, one) && listAt(one.object, "metadata", "ownerReferences").length === 0,
+  );
+  const schedules = own.filter((one) => isKind(one, "CronJob"));
+  for (const one of schedules) await patchWorkload(context, one, stopPatch(one.object));
+  const runs = (await list()).filter(
+    (one) => isKind(one, "Job") && schedules.some(({ object }) => isOwnedBy(one.object, object)),
+  );
+  await Promise.all(
+    [...own.filter((one) => !schedules.includes(one)), ...runs].map(async (target) => {
+      if (!isKind(target, "Job", "Pod")) await stopWorkload(context, { type: "stop", target, images: [] }, undefined);
+      else if (!isFinished(target.object)) await deleteAndWait(context, target);
+    }),
+  );
+}
+
+/** An apply resumes only Compose services. */
+async function startWorkloads(context: DeployContext, { rollback }: DataRollback): Promise<void> {
+  for (const one of rollback.bundle.project === undefined ? rollback.bundle.manifests : []) {
+    if (podTemplateOf(one.object) === undefined || isStopped(one.object)) continue;
+    const live = await findObject(context.api, resourcePath(one.kind, one.namespace, one.name));
+    await patchWorkload(context, one, live && (startPatch(live) ?? resumeChangeFor(live)?.patch));
+  }
+}

@@ -1,0 +1,28 @@
+/** Connects `wherry rollback --with-data` to the restore, and to the person who loses writes. */
+import type { DeployContext } from "../../additions/deploy/context.ts";
+import { planDataRollback, runDataRollback } from "../../additions/deploy/releases/data_rollback.ts";
+import type { ManualRollbackRequest, RunOptions } from "../../additions/deploy/releases/manual_rollback.ts";
+import { planReleaseData } from "../../additions/volumes/restore/release_data.ts";
+import { isForbidden } from "../../kinds/meta/status_error.ts";
+import { createRestoreContext } from "../backup/restore_context.ts";
+import type { Cli } from "../cli.ts";
+import { acceptsHazards, canAskAboutHazards } from "../hazard_prompt.ts";
+import { printableLines } from "../sources/source_details.ts";
+
+export async function planRollbackWithData(cli: Cli, context: DeployContext, request: ManualRollbackRequest) {
+  const plan = await planDataRollback(context, request);
+  const data = plan.hasData
+    ? undefined
+    : await planReleaseData(await createRestoreContext(cli), context.api, request.record, plan).catch((error) => {
+        throw isForbidden(error)
+          ? new Error("nothing was changed, because only administrators can restore data")
+          : error;
+      });
+  const losses = printableLines(data?.losses ?? "The data has been restored already, so only the release is applied.");
+  const run = async (options: RunOptions) => {
+    if (data === undefined || !canAskAboutHazards(cli)) await cli.warn(losses);
+    else if (!(await acceptsHazards(cli, [{ id: "with-data", text: losses }]))) throw new Error("nothing was changed");
+    return runDataRollback(context, plan, data?.restore, options);
+  };
+  return { plan, losses, run };
+}
