@@ -51,3 +51,8 @@ test("clients are identified by IPv4 address or IPv6 /64", () => {
     "2001:db8:0:1::/64",
   ]);
 });
+
+test("a pod's IPv6 address counts as its IPv4 address", () => {
+  const matches = ["10.42.0.0/16", "::/0"].map((cidr) => new CidrSet([cidr]).has("fd77:6865:7272::a2a:5"));
+  expect(matches).toEqual([true, false]);
+});

@@ -1,4 +1,5 @@
 import { formatIp, type IpNumber, parseIp } from "../lib/ip.ts";
+import { podIpv6Prefix } from "../lib/node_ipv6.ts";
 
 /** A range of addresses. `value` is its first address. */
 export interface Cidr extends IpNumber {
@@ -24,9 +25,11 @@ export function parseCidr(text: string): Cidr | undefined {
   return { family: ip.family, value, prefixLength };
 }
 
-/** Parses a socket's peer address, which may have a zone ("fe80::1%eth0"). */
+/** Parses a socket's peer address, which may have a zone ("fe80::1%eth0"). A pod counts as its IPv4 address. */
 function parseAddress(address: string): Cidr | undefined {
-  return address.includes("/") ? undefined : parseCidr(address.replace(/%.*$/, ""));
+  const ip = address.includes("/") ? undefined : parseCidr(address.replace(/%.*$/, ""));
+  const isPod = ip?.family === "IPv6" && ip.value >> 32n === podIpv6Prefix;
+  return isPod ? { family: "IPv4", value: ip.value & 0xffffffffn, prefixLength: 32 } : ip;
 }
 
 /**

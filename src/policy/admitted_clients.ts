@@ -14,8 +14,15 @@ import { type PolicyInputs, type PolicyPod, restrictsDirection, rulesOf } from "
 import { mergeRanges, type Range } from "./ranges.ts";
 import { addressBits, ipBlockRanges } from "./rule_text.ts";
 
-/** Returns the IPv4 and IPv6 CIDRs of the clients that may reach a pod's TCP port, or undefined if all clients may. */
-export type AdmittedClientsLookup = (address: string, port: number) => readonly string[] | undefined;
+/**
+ * Returns the IPv4 and IPv6 CIDRs of the clients that may reach a pod's TCP port through the ingress proxy, or
+ * undefined if all clients may. With `relayed`, it returns the IPv6 clients that may reach a published port.
+ */
+export type AdmittedClientsLookup = (
+  address: string,
+  port: number,
+  relayed?: "TCP" | "UDP",
+) => readonly string[] | undefined;
 
 type Peer = DeepReadonly<NetworkPolicyPeer>;
 type Inputs = Pick<PolicyInputs, "policies" | "pods" | "namespaces">;
@@ -23,7 +30,7 @@ type Inputs = Pick<PolicyInputs, "policies" | "pods" | "namespaces">;
 /** Returns a lookup that evaluates the policies on demand, for one pod and port at a time. */
 export function createAdmittedClientsLookup(inputs: Inputs): AdmittedClientsLookup {
   let podsByAddress: ReadonlyMap<string, PolicyPod> | undefined;
-  return (address, port) => {
+  return (address, port, relayed) => {
     podsByAddress ??= new Map(inputs.pods.map((pod) => [pod.address, pod]));
     const pod = podsByAddress.get(address);
     if (pod === undefined) return undefined;
@@ -36,12 +43,12 @@ export function createAdmittedClientsLookup(inputs: Inputs): AdmittedClientsLook
     if (matchingPolicies.length === 0) return undefined;
     const rules = enforcedPolicies(matchingPolicies)
       .flatMap(({ spec }) => rulesOf(spec, "ingress"))
-      .filter(({ ports }) => ports.length === 0 || ports.some((portSpec) => matchesPort(portSpec, pod, port)));
+      .filter(({ ports }) => ports.length === 0 || ports.some((portSpec) => matchesPort(portSpec, pod, port, relayed)));
     const peers = rules.flatMap((rule) => rule.peers);
     // Wherry's proxy takes the place of well-known ingress controllers, such as ingress-nginx. A policy that allows the
     // pods of such a controller therefore allows all clients of the proxy.
     const selectsController = (peer: Peer) => selectedControllers(peer, pod.namespace, inputs.namespaces).length > 0;
-    if (rules.some((rule) => rule.peers.length === 0) || peers.some(selectsController)) return undefined;
+    if (rules.some((rule) => rule.peers.length === 0) || (!relayed && peers.some(selectsController))) return undefined;
     const cidrsFor = (family: IpFamily) =>
       mergeRanges(peers.flatMap((peer) => rangesOf(peer, family, pod.namespace, inputs))).flatMap((range) =>
         rangeToCidrs(range, family),
@@ -50,7 +57,7 @@ export function createAdmittedClientsLookup(inputs: Inputs): AdmittedClientsLook
     // Pods have only IPv4 addresses, so a policy with "0.0.0.0/0" is meant to allow everyone. Allow IPv6 clients too,
     // unless the policies list specific IPv6 CIDRs.
     if (ipv4[0] === "0.0.0.0/0" && (ipv6.length === 0 || ipv6[0] === "::/0")) return undefined;
-    return [...ipv4, ...ipv6];
+    return relayed ? ipv6 : [...ipv4, ...ipv6];
   };
 }
 
@@ -58,11 +65,13 @@ function matchesPort(
   { protocol = "TCP", port, endPort }: DeepReadonly<NetworkPolicyPort>,
   pod: PolicyPod,
   targetPort: number,
+  targetProtocol = "TCP",
 ) {
-  if (protocol !== "TCP") return false;
+  if (protocol !== targetProtocol) return false;
   if (typeof port === "string")
     return pod.ports.some(
-      (portSpec) => portSpec.protocol === "tcp" && portSpec.name === port && portSpec.port === targetPort,
+      (portSpec) =>
+        portSpec.protocol === protocol.toLowerCase() && portSpec.name === port && portSpec.port === targetPort,
     );
   return port === undefined || (port <= targetPort && targetPort <= (endPort ?? port));
 }

@@ -20,6 +20,7 @@ import { heldPortsOf, isKubernetesService } from "../wherry_api/networking/held_
 import type { AppliedRoutes } from "./domain_checker.ts";
 import { portConflictsKey, type RoutedEndpoints, routedEndpoints, withUnavailablePorts } from "./gateway_ports.ts";
 import { computeHostPorts, type HostPorts, hasHostPorts, type RejectedHostPort } from "./host_ports.ts";
+import { type HostIpv6, type Ipv6Plan, ipv6Requests, planIpv6Ports } from "./ipv6_ports.ts";
 import { type DnsOptions, ObservedDns } from "./observed_dns.ts";
 import { ObservedServices, type ServiceProblem, type ServicesView } from "./observed_services.ts";
 import { RestrictedFrontendIndex } from "./restricted_frontends.ts";
@@ -46,6 +47,8 @@ export interface ProxyControllerOptions extends RuleOptions {
   readonly serverPorts?: readonly number[];
   /** Lists the ports on which host processes listen. Pods cannot use these as host ports either. */
   readonly listeningPorts?: () => Promise<readonly HostListeningPort[]>;
+  /** Resolves to undefined if the host has no IPv6. */
+  readonly hostIpv6?: (() => Promise<HostIpv6 | undefined>) | undefined;
   /** Records events for host ports that are not forwarded and for Services that are not fully applied. */
   readonly events?: EventRecorder;
   /** The connection to the proxy process. The controller sends it a "state": the complete desired configuration. */
@@ -145,6 +148,7 @@ class Controller implements ProxyController {
   #appliedExtrasJson = "";
   /** The rejected host ports that have already been reported. */
   #reportedHostPorts: ReadonlySet<string> = new Set();
+  #reportedClosedPorts: ReadonlySet<string> = new Set();
   #reportedProblems: readonly ServiceProblem[] = [];
   #routedEndpoints: RoutedEndpoints = new Map();
   #restrictedAddresses: ReadonlySet<string> = new Set();
@@ -358,7 +362,8 @@ class Controller implements ProxyController {
     const dnsState = this.#dns?.current(services.dnsRecords, this.#ownDnsAddresses());
     const http = routes && withSharedCas(this.#httpState(routes, services.listeners, hostPorts.listeners));
     const otherClusterIps = [...this.#extraClusterIps.values()].sort();
-    const extrasJson = JSON.stringify([hostPorts.listeners, keptPorts, http, otherClusterIps]);
+    const ipv6Ports = await this.#syncIpv6Ports(services.listeners, hostPorts.listeners);
+    const extrasJson = JSON.stringify([hostPorts.listeners, keptPorts, http, otherClusterIps, ipv6Ports]);
     // `ownEndpoints` are the IPs of the endpoints on this node.
     const { listeners, ownEndpoints, healthChecks } = services;
     const appliedServices = this.#appliedServices;
@@ -378,6 +383,7 @@ class Controller implements ProxyController {
         ownEndpoints,
         keptPorts,
         healthChecks,
+        ...(ipv6Ports.length === 0 ? {} : { ipv6Ports }),
         ...(dnsState === undefined ? {} : { names: dnsState }),
         ...(http === undefined ? {} : { http: { ...http, settings: this.#options.httpSettings ?? {} } }),
       };
@@ -452,6 +458,31 @@ class Controller implements ProxyController {
     if (needsListeningPorts && !this.#signal.aborted)
       this.#pollTimer = clock.schedule(listeningPortsPollMs, () => this.#onChange());
     return result;
+  }
+
+  async #syncIpv6Ports(...listenerLists: (readonly Listener[])[]): Promise<Ipv6Plan["ports"]> {
+    const { clock, events, hostIpv6, pods, nodeIp, clusterCidr } = this.#options;
+    if (hostIpv6 === undefined) return [];
+    const requests = ipv6Requests(listenerLists.flat(), {
+      nodeIp,
+      service: (key) => this.#services.byKey(key),
+      pod: (key) => pods?.byKey(key),
+    });
+    if (requests.length === 0) return [];
+    this.#pollTimer?.cancel();
+    if (!this.#signal.aborted) this.#pollTimer = clock.schedule(listeningPortsPollMs, () => this.#onChange());
+    // The ports stay closed if the host cannot be read, which must not hold up the IPv4 rules.
+    const host = await hostIpv6().catch((error: unknown) => {
+      this.#options.log.warn("cannot publish ports over IPv6", { error: describeError(error) });
+      return undefined;
+    });
+    if (host === undefined) return [];
+    const { ports, closed } = planIpv6Ports(requests, host, clusterCidr, this.#admittedClients);
+    const keyOf = ({ owner, message }: Ipv6Plan["closed"][number]) => `${owner.metadata.uid} ${message}`;
+    for (const one of closed)
+      if (!this.#reportedClosedPorts.has(keyOf(one))) events?.report(one.owner, "Normal", "ClosedToIPv6", one.message);
+    this.#reportedClosedPorts = new Set(closed.map(keyOf));
+    return ports;
   }
 
   #reportServiceProblems(problems: readonly ServiceProblem[]): void {

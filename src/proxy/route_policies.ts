@@ -6,8 +6,8 @@
 import type { HttpBackend, HttpFilter, HttpRoute, HttpState } from "../ingress/http_state.ts";
 import type { RestrictedFrontendIndex } from "./restricted_frontends.ts";
 
-/** The IPv4 and IPv6 CIDRs of the clients that may reach a pod's port, or undefined if all may. */
-export type AdmittedClients = (address: string, port: number) => readonly string[] | undefined;
+/** The CIDRs of the clients that may reach a pod's port, or undefined if all may (policy/admitted_clients.ts). */
+export type AdmittedClients = (address: string, port: number, relayed?: "TCP" | "UDP") => readonly string[] | undefined;
 
 export function applyRoutePolicies(
   state: HttpState,

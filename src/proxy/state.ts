@@ -37,10 +37,21 @@ export interface ProxyState {
   readonly keptPorts?: readonly HostListeningPort[];
   /** The node ports at which load balancers check whether this node has endpoints. */
   readonly healthChecks?: readonly HealthCheck[];
+  /** The ports that are published over IPv6. They are not `listeners`, which an earlier release would open for IPv4. */
+  readonly ipv6Ports?: readonly Ipv6Port[];
   /** The records of the cluster DNS server. If absent, the proxy does not serve DNS. */
   readonly names?: ClusterRecords;
   /** The configuration for Ingresses and Gateways. If absent, the proxy serves no HTTP. */
   readonly http?: HttpState;
+}
+
+/** A port on the node's IPv6 addresses, which a relay forwards to pods. */
+export interface Ipv6Port extends Pick<Listener, "protocol" | "endpoints" | "affinitySeconds" | "relay"> {
+  readonly port: number;
+  /** Lists of IPv6 CIDRs. A client must be in every list. */
+  readonly allowLists: readonly (readonly string[])[];
+  /** The addresses on which host processes have this port. */
+  readonly keptAddresses: readonly string[];
 }
 
 /** The health check of a Service with externalTrafficPolicy Local. */

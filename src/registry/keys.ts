@@ -55,6 +55,8 @@ export const registeredKeys: readonly Key[] = [
   ]),
   ...group("annotation", "Service", "editor", [
     ["wherry.io/all-addresses", "shared", "Also serves a load balancer's ports on the node's other addresses, such as localhost", "true"],
+    ["wherry.io/ipv6", "object", "Publishes the ports on the nodes' IPv6 addresses too: `true`, `false` or `always`. Also on a pod with host ports", "true", "false", "always"],
+    ["wherry.io/ipv4-only-ports", "object", "Lists the ports that `wherry.io/ipv6` does not cover", "80/TCP"],
     ["wherry.io/gateway-metadata", "object", "Lists the labels and annotations that a Gateway's Service got from the Gateway", "team"],
     ["wherry.io/all-ports", "object", "Forwards every port of the cluster IP to the pods", "true"],
     ["wherry.io/serve-unready", "object", "Sends traffic to unready pods while none is ready", "true"],
@@ -138,6 +140,7 @@ export const registeredKeys: readonly Key[] = [
     ["wherry.io/node-labels", "node", "Lists the labels that came from `--node-label`"],
     ["wherry.io/node-taints", "node", "Lists the taints that came from `--node-taint`"],
     ["wherry.io/taken-ports", "node", "Lists the host's listening ports, which load balancers avoid"],
+    ["wherry.io/ipv6-addresses", "node", "Lists the host's IPv6 addresses, which builds cannot reach"],
     ["wherry.io/other-addresses", "node", "Lists the host's other IPs, whose used ports `externalIPs` cannot take"],
     ["wherry.io/networks", "node", "Lists the host's networks, on which it can announce load balancer IPs"],
     ["wherry.io/pod-network", "cluster", "Selects how other nodes reach this node's pods"],

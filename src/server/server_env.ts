@@ -20,6 +20,7 @@ import type { DiskStats } from "../node/metrics/disk_stats.ts";
 import type { KernelFiles } from "../node/metrics/kernel_files.ts";
 import type { PodNetwork } from "../node/network/pod_network_link.ts";
 import type { PolicyFirewall } from "../policy/policy_view.ts";
+import type { HostIpv6 } from "../proxy/ipv6_ports.ts";
 import type { HostListeningPort, ProxyLink } from "../proxy/state.ts";
 import type { ReadFlows } from "../proxy/traffic/kernel_flow.ts";
 import type { ApiPortEnv } from "./api/api_port.ts";
@@ -84,6 +85,10 @@ export interface ServerEnv extends ApiAddressEnv, ApiPortEnv, EmbeddedDatastoreE
   readonly localNetworks: () => readonly string[];
   /** The host's IPv4 addresses, sorted. */
   readonly localAddresses?: () => readonly string[];
+  /** The addresses at which other hosts reach this one over IPv6, sorted. */
+  readonly localIpv6Addresses?: () => readonly string[];
+  /** Resolves to undefined if the host has no IPv6. */
+  readonly hostIpv6?: () => Promise<HostIpv6 | undefined>;
   /** Reads the kernel's connection tracking counters. Absent if they are unavailable. */
   readonly readFlows?: ReadFlows;
   /** Finds or starts the proxy process. */

@@ -17,6 +17,7 @@ import { runJourney } from "./journeys/journey.ts";
 import { templatesJourney } from "./journeys/templates.ts";
 import { wagtailJourney } from "./journeys/wagtail.ts";
 import { wordpressJourney } from "./journeys/wordpress.ts";
+import { wordpressIpv6Journey } from "./journeys/wordpress_ipv6.ts";
 import { loadImages } from "./load_images.ts";
 import { Owner } from "./owner.ts";
 import type { RealApp } from "./real_app.ts";
@@ -25,7 +26,7 @@ import { type Journey, steps } from "./steps.ts";
 import { Visitor } from "./visitor.ts";
 
 const apps = [wordpress, gitea, nodeRed, wagtail];
-const journeys = [wagtailJourney, wordpressJourney, templatesJourney];
+const journeys = [wagtailJourney, wordpressJourney, wordpressIpv6Journey, templatesJourney];
 /** An app with steps of its own. */
 const rehearsals = { name: "rehearsals", app: wagtail, appSteps: rehearsalSteps };
 const all = [...apps, rehearsals, ...journeys];

@@ -82,3 +82,13 @@ test.each([
     expect([worker?.object.spec, stopped?.object.spec]).toEqual([{ replicas }, { replicas: 0 }]);
   },
 );
+
+test.each([
+  [undefined, "false"],
+  [{ "wherry.io/ipv6": "true" }, "true"],
+])("a restore opens no port for IPv6 that was closed: %j", (annotations, expected) => {
+  const object = { metadata: { name: "web", annotations }, spec: { type: "NodePort" } };
+  expect(restorableObjects([{ plural: "services", object }])).toMatchObject([
+    { object: { metadata: { annotations: { "wherry.io/ipv6": expected } } } },
+  ]);
+});

@@ -1,5 +1,6 @@
 /** Decides which objects of a backed-up namespace are re-created, in which order and with which fields. Does no I/O. */
 
+import { ipv6Annotation, isPublishedService } from "../../kinds/core/service/annotations.ts";
 import { isRecord } from "../../lib/record.ts";
 import type { BackedUpObject } from "./objects.ts";
 
@@ -135,6 +136,13 @@ function withoutClusterState(plural: string, object: AnyRecord): AnyRecord {
   switch (plural) {
     case "namespaces":
       return { ...without(base, "spec"), metadata: { name, labels, annotations } };
+    case "services":
+      // The API would take it for a new Service, and open its ports for IPv6.
+      if (!isPublishedService(object)) return base;
+      return {
+        ...base,
+        metadata: { ...metadata, annotations: { [ipv6Annotation]: "false", ...asRecord(annotations) } },
+      };
     case "pods":
       return { ...base, spec: without(spec, "nodeName") };
     case "persistentvolumeclaims": {

@@ -411,6 +411,16 @@ test("a port that is listed for several addresses is published once", async () =
   expect(find("Service", "web-published").spec).toMatchObject({ ports: [{ port: 80 }] });
 });
 
+test("a port that is bound to 0.0.0.0 is not published over IPv6, and a service can choose for the others", async () => {
+  const { find } = await convertFile(
+    `services: {web: {image: a, annotations: {wherry.io/ipv6: "true"}, ports: ["0.0.0.0:53:53/udp", "0.0.0.0:80:80", "[::]:80:80", "81:81"]}}`,
+  );
+  expect(find("Service", "web-published").metadata.annotations).toMatchObject({
+    "wherry.io/ipv6": "true",
+    "wherry.io/ipv4-only-ports": "53/UDP",
+  });
+});
+
 test("a health check does not delay traffic, even if it has a long interval or connects to its own service by name", async () => {
   const { container, find } = await convertFile(`
 services:

@@ -8,6 +8,8 @@ export interface Ports {
   readonly loadBalancerPorts: readonly PortSpec[];
   /** The ports that are published as host ports, on the pod's node only. */
   readonly hostPorts: readonly PortSpec[];
+  /** The load balancer's ports that are bound only to 0.0.0.0, such as "80/TCP". */
+  readonly ipv4OnlyPorts: readonly string[];
 }
 
 export const isLoopback = ({ host_ip: ip = "" }: PortSpec) => ip.startsWith("127.");
@@ -16,7 +18,7 @@ export const hasSpecificHostIp = ({ host_ip: ip = "" }: PortSpec) => !["", "0.0.
 export function portsOf(context: ConversionContext, service: string, spec: ServiceSpec): Ports {
   const { ports = [] } = spec;
   const note = (text: string) => context.note(`services.${service}.ports: ${text}`);
-  const noPorts = { loadBalancerPorts: [], hostPorts: [] };
+  const noPorts = { loadBalancerPorts: [], hostPorts: [], ipv4OnlyPorts: [] };
   if (ports.length === 0) return noPorts;
   if (spec.network_mode === "host") {
     note("they are ignored with network_mode: host, as in Docker");
@@ -31,7 +33,8 @@ export function portsOf(context: ConversionContext, service: string, spec: Servi
     const isIpv6 = hasSpecificHostIp(port) && ip.includes(":");
     if (published === undefined || published === 0)
       note(`${target} is reachable only from other services. To publish it on the servers, use "${target}:${target}"`);
-    else if (isIpv6) note(`${published} is not published on ${ip}, because only IPv4 addresses are supported`);
+    else if (isIpv6)
+      note(`${published} is not published on ${ip}, because a port cannot be bound to a single IPv6 address`);
     return Boolean(published) && !isIpv6;
   });
   // A port that is listed for both IPv4 and IPv6 is published once.
@@ -39,5 +42,8 @@ export function portsOf(context: ConversionContext, service: string, spec: Servi
   const uniquePorts = [...new Map(publishable.map((port) => [keyOf(port), port])).values()];
   const hostPorts = uniquePorts.filter((port) => port.mode === "host" || hasSpecificHostIp(port));
   const loadBalancerPorts = uniquePorts.filter((port) => !hostPorts.includes(port));
-  return { loadBalancerPorts, hostPorts };
+  const ipv4OnlyPorts = loadBalancerPorts
+    .filter((port) => publishable.every((other) => keyOf(other) !== keyOf(port) || other.host_ip === "0.0.0.0"))
+    .map(({ published, protocol }) => `${published}/${protocol.toUpperCase()}`);
+  return { loadBalancerPorts, hostPorts, ipv4OnlyPorts };
 }

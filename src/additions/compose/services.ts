@@ -2,6 +2,8 @@ import {
   allAddressesAnnotation,
   allPortsAnnotation,
   dnsAliasesAnnotation,
+  ipv4OnlyPortsAnnotation,
+  ipv6Annotation,
   isDnsAlias,
   networksAnnotation,
   serveUnreadyAnnotation,
@@ -74,14 +76,20 @@ export function networkObjectsOf(
       ...(exposedPorts.length === 0 ? {} : { ports: exposedPorts.map((exposed) => portOf(exposed, exposed.port)) }),
     },
   });
-  const { loadBalancerPorts, hostPorts } = portsOf(context, service, spec);
+  const { loadBalancerPorts, hostPorts, ipv4OnlyPorts } = portsOf(context, service, spec);
+  const ipv6Choice = spec.annotations?.[ipv6Annotation] ?? spec.labels?.[ipv6Annotation];
   const publishedService: ComposedObject = {
     apiVersion: "v1",
     kind: "Service",
     metadata: {
       name: `${name.slice(0, 53)}-published`,
       labels,
-      annotations: { [serveUnreadyAnnotation]: "true", [allAddressesAnnotation]: "true" },
+      annotations: {
+        [serveUnreadyAnnotation]: "true",
+        [allAddressesAnnotation]: "true",
+        ...(ipv6Choice ? { [ipv6Annotation]: ipv6Choice } : {}),
+        ...(ipv4OnlyPorts.length === 0 ? {} : { [ipv4OnlyPortsAnnotation]: ipv4OnlyPorts.join() }),
+      },
     },
     spec: {
       type: "LoadBalancer",

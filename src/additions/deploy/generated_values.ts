@@ -2,12 +2,15 @@
  * Stores the variable values that Wherry generates for a Compose project, such as passwords, in one Secret. The CLI,
  * the web console and Git sync therefore all deploy the same values.
  */
+
 import { type RestClient, resourcePath } from "../../client/rest/api_connection.ts";
 import { type AnyObject, findObject, readList } from "../../client/rest/object.ts";
 import type { Random } from "../../env/random.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { isForbidden, isNotFound } from "../../kinds/meta/status_error.ts";
+import { ipFamily } from "../../lib/ip.ts";
+import { hostLocalNodeIp } from "../../lib/node_ipv6.ts";
 import { isRecord } from "../../lib/record.ts";
 import { objectName } from "../compose/names.ts";
 import { findProjectNamespace } from "./compose/project_namespace.ts";
@@ -88,14 +91,16 @@ export async function loadOrGenerateValues(
   });
 }
 
-/** Returns a node's external IPv4 address, or a private address if no node has an external one. */
+/** Returns a node's external IPv4 address, or a private address if no node has an external one, or else IPv6. */
 async function nodeAddress(api: RestClient): Promise<string | undefined> {
   const nodes = await readList(api, nodeKind, undefined).catch((error: unknown) =>
     isForbidden(error) ? [] : Promise.reject(error),
   );
   const addresses = nodes
     .flatMap(({ status }) => status?.addresses ?? [])
-    .filter((one) => /^[\d.]+$/.test(one.address));
+    .filter(({ address }) => ipFamily(address) !== undefined && address !== hostLocalNodeIp)
+    .sort((a, b) => Number(a.address.includes(":")) - Number(b.address.includes(":")))
+    .filter(({ address }, _, [first]) => ipFamily(address) === ipFamily(first?.address ?? ""));
   return (addresses.find(({ type }) => type === "ExternalIP") ?? addresses[0])?.address;
 }
 

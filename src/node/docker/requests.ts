@@ -47,8 +47,8 @@ export interface HostRestrictions {
 }
 
 /**
- * Sysctls that disable IPv6 except on loopback, where applications may listen on ::1. Pods have only IPv4 addresses,
- * and must not learn a route from a router advertisement. The `default` setting covers the veth that is added later.
+ * Sysctls that disable IPv6 except on loopback, where applications may listen on ::1. The `default` setting covers the
+ * veth that is added later, on which the pod network enables IPv6 only if the pod may use it.
  */
 const ipv6OnLoopbackOnly = { "net.ipv6.conf.default.disable_ipv6": "1", "net.ipv6.conf.lo.disable_ipv6": "0" };
 

@@ -19,6 +19,9 @@ export interface FirewallConfig {
   readonly clusterCidr: string;
   /** The proxy's HTTP ports that are published over IPv6. */
   readonly ipv6Ports: readonly number[];
+  /** Whether the proxy redirects published ports over IPv6. */
+  readonly hasIpv6Redirects?: boolean;
+  readonly podsHaveIpv6?: boolean;
 }
 
 export const firewallComment = "wherry pods";
@@ -46,7 +49,7 @@ export function firewallChains(listing: string): FirewallChain[] {
     const [, hook] = /^\s+type filter hook (input|forward) /.exec(line) ?? [];
     const isIptables = family !== "inet" && iptablesTables.has(table) && /^[A-Z]+$/.test(name);
     const isHostFirewallChain =
-      (family === "inet" || family === "ip" || (family === "ip6" && hook === "input")) &&
+      (family === "inet" || family === "ip" || family === "ip6") &&
       !isIptables &&
       !/^wherry|^firewalld_policy_drop$|^docker-bridges$/.test(table);
     if ((hook === "input" || hook === "forward") && isHostFirewallChain) chains.push({ family, table, name, hook });
@@ -80,13 +83,23 @@ function isClosedByDefault(hostRules: string, table: string): boolean {
   );
 }
 
+const mayDrop = (hostRules: string) => /policy drop|\b(drop|reject|jump|goto|queue)\b/.test(hostRules);
+
+/** Whether a forward chain keeps its verdict on published ports. `listing` is the output of `nft list chain`. */
+export function filtersPublishedPorts(listing: string, table: string): boolean {
+  const hostRules = listing.replace(new RegExp(`.*"${firewallComment}".*`, "g"), "");
+  return mayDrop(hostRules) && !isClosedByDefault(hostRules, table);
+}
+
 function wantedMatches(
   { family, hook }: FirewallChain,
   hostRules: string,
   config: FirewallConfig,
   table: string,
 ): string[] {
-  if (!/policy drop|\b(drop|reject|jump|goto|queue)\b/.test(hostRules)) return [];
+  if (!mayDrop(hostRules)) return [];
+  if (family === "ip6" && hook === "forward")
+    return config.podsHaveIpv6 ? [`iifname "${config.bridge}"`, `oifname "${config.bridge}" ct direction reply`] : [];
   // A chain that drops only what it names keeps its verdict on published ports, as it does on Docker's.
   if (hook === "forward" && !isClosedByDefault(hostRules, table))
     return [
@@ -99,7 +112,7 @@ function wantedMatches(
   // If the chain already accepts DNATed connections, as firewalld's chain does, IPv4 needs no rule. IPv6 still needs a
   // rule, because IPv6 connections to the proxy are marked but not DNATed.
   if (family === "ip6" || /^\s*ct status dnat accept/m.test(hostRules))
-    return family !== "ip" && config.ipv6Ports.length > 0 ? [proxiedMatch] : [];
+    return family !== "ip" && (config.ipv6Ports.length > 0 || config.hasIpv6Redirects) ? [proxiedMatch] : [];
   return [`ip daddr ${config.proxyAddress} ct status dnat ${notExternalMatch}`, proxiedMatch];
 }
 
@@ -171,7 +184,7 @@ export function hasRulesForPods(listing: string, { bridge, proxyAddress, cluster
 /** Instructions for a chain that Wherry cannot change, because another process owns its table. */
 export function manualFixFor(chain: FirewallChain, rules: readonly string[], { clusterCidr }: FirewallConfig): string {
   if (chain.family === "ip6")
-    return `the firewall (nft ip6 ${chain.table} ${chain.name}) may block Ingress over IPv6, and cannot be changed by Wherry. Add to that chain: ${rules.join("; ")}`;
+    return `the firewall (nft ip6 ${chain.table} ${chain.name}) may block ${chain.hook === "input" ? "Ingress" : "pods"} over IPv6, and cannot be changed by Wherry. Add to that chain: ${rules.join("; ")}`;
   const destination = chain.hook === "input" ? "Services and the API" : "other hosts";
   const fix =
     chain.table === "firewalld"

@@ -21,8 +21,9 @@ export interface PodNetwork {
   publicKey(): Promise<string>;
   /**
    * Configures the network namespace of process `pid`: loopback, eth0 with `address`, and a default route. Idempotent.
+   * With `mayUseIpv6`, the pod also reaches IPv6 hosts while no NetworkPolicy restricts its egress.
    */
-  attach(podUid: string, pid: number, address: string): Promise<void>;
+  attach(podUid: string, pid: number, address: string, mayUseIpv6?: boolean): Promise<void>;
   /** Removes the pod's veth pair, if it exists. */
   detach(podUid: string): Promise<void>;
   /**

@@ -2,6 +2,7 @@
 import { describeError } from "../../env/log.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
+import { isFork } from "../../wherry_api/storage/fork.ts";
 import { sandboxConfig } from "../container/config.ts";
 import { ConfigError } from "../container/environment.ts";
 import { hasStorageThatMayHang } from "../volumes/hanging_storage.ts";
@@ -101,8 +102,10 @@ export class PodSandboxes {
       // Do not reattach while a runtime with its own network stack, such as gVisor, holds the pod's IP. Reattaching
       // would replace the veth that the runtime is using.
       const sandbox = this.#podContext.observation().sandboxes.find(({ id }) => id === sandboxId);
+      // Such a runtime would also keep an IPv6 address when a NetworkPolicy takes it away.
+      const mayUseIpv6 = pod !== undefined && !isFork(pod) && !pod.spec.runtimeClassName;
       if ((await addressState(this.#podContext, sandbox)) !== "takenByContainer")
-        await context.podNetwork.attach(identity.uid, pid, address);
+        await context.podNetwork.attach(identity.uid, pid, address, mayUseIpv6);
     }
     this.#attachedId = sandboxId;
   }

@@ -19,6 +19,7 @@ export interface HostReportOptions {
   readonly localNetworks: () => readonly string[];
   /** The host's IPv4 addresses, sorted. */
   readonly localAddresses?: (() => readonly string[]) | undefined;
+  readonly localIpv6Addresses?: (() => readonly string[]) | undefined;
   readonly clock: Clock;
   readonly log: Log;
   readonly nodeName: string;
@@ -79,10 +80,12 @@ export async function runHostReport(options: HostReportOptions, signal: AbortSig
         expiries.set(port, Math.max(expiries.get(port) ?? 0, nowMs + retentionMs));
       for (const [port, untilMs] of expiries) if (nowMs > untilMs) expiries.delete(port);
       const otherAddresses = options.localAddresses?.().filter((address) => address !== nodeIp) ?? [];
+      const ipv6Addresses = options.localIpv6Addresses?.() ?? [];
       const report: HostReport = {
         ports: sortPorts(expiries.keys()),
         networks: localNetworks(),
         ...(otherAddresses.length > 0 && { otherAddresses }),
+        ...(ipv6Addresses.length > 0 && { ipv6Addresses }),
       };
       if (JSON.stringify(report) !== lastReportJson) {
         const body = { metadata: { annotations: hostReportPatch(report) } };

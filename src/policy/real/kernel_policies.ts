@@ -9,6 +9,12 @@ export class KernelPolicies implements PolicyFirewall {
    * may still have unknown rules from a previous run.
    */
   #current: PolicyView | "nothing" | undefined;
+  readonly #restrictIpv6: (addresses: ReadonlySet<string>) => Promise<void>;
+
+  /** Egress rules are enforced only for IPv4, so `restrictIpv6` must take IPv6 from the pods that have any. */
+  constructor(restrictIpv6: (addresses: ReadonlySet<string>) => Promise<void> = async () => {}) {
+    this.#restrictIpv6 = restrictIpv6;
+  }
 
   async apply(view: PolicyView | undefined): Promise<void> {
     const current = this.#current;
@@ -24,6 +30,7 @@ export class KernelPolicies implements PolicyFirewall {
         await runOrThrow("nft", ["-f", "-"], fullTableScript(view));
     }
     this.#current = view ?? "nothing";
+    await this.#restrictIpv6(new Set(view?.sets.get("egress")?.elements.keys()));
   }
 
   /** Re-creates the table if another process has removed it. Returns descriptions of what was restored. */

@@ -2,12 +2,14 @@ import type { Resolver } from "../../dns/resolver.ts";
 import { type Clock, sleep, type Timer } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import type { HttpState } from "../../ingress/http_state.ts";
+import { relayIpv6Address } from "../../lib/node_ipv6.ts";
 import { endpointKey } from "../balancer.ts";
 import type { HttpMetrics } from "../http_metrics.ts";
 import type { Probe, ProbeResult } from "../probe.ts";
 import type { Listener, ProxyState } from "../state.ts";
 import { type DnsServer, startDnsServer } from "./dns/server.ts";
 import { HealthChecks } from "./health_checks.ts";
+import { Ipv6Relays } from "./ipv6_relays.ts";
 import { type Element, elementsOf, httpElements, type Relay, relaysOf } from "./nftables/forwarding.ts";
 import { defaultPrivateAddress, type HostNetwork } from "./nftables/host_network.ts";
 import type { TableSpec } from "./nftables/table.ts";
@@ -127,6 +129,7 @@ export class Dataplane {
   readonly #listeners = new Map<string, LiveListener>();
   /** Sockets that will close shortly, because the kernel or the worker thread now forwards their Service. */
   readonly #closingSockets = new Set<PrivateSocket>();
+  readonly #ipv6Relays: Ipv6Relays;
   #dns: DnsServer | undefined;
   readonly #health: HealthChecks;
   #http: HttpServer | undefined;
@@ -154,6 +157,16 @@ export class Dataplane {
     this.#budget = new SharedBudget(options.maxConnections);
     this.#mainThreadRelays = new LocalTcpRelays(options.tcp, options.clock, this.#budget);
     this.#flowBudget = { limit: options.maxFlows, openFlows: 0 };
+    const { network, udp, clock, log } = options;
+    const bind = { address: relayIpv6Address, port: 0 };
+    this.#ipv6Relays = new Ipv6Relays({
+      prepare: async () => network.prepareIpv6?.(),
+      open: ({ protocol, port }, targets) =>
+        protocol === "TCP"
+          ? this.#mainThreadRelays.open({ ...bind, frontend: { ...bind, port } }, targets)
+          : openUdpRelay({ ...bind, sockets: udp, clock, budget: this.#flowBudget }, targets),
+      log,
+    });
     this.#scheduleRestore();
   }
 
@@ -200,6 +213,7 @@ export class Dataplane {
       this.#closingSockets.clear();
       this.#listeners.clear();
       await Promise.all(sockets.map(({ relay }) => relay.stop()));
+      await this.#ipv6Relays.apply([]);
       this.#dns?.close();
       this.#dns = undefined;
       this.#http?.stop();
@@ -260,6 +274,7 @@ export class Dataplane {
         await runStep(`listener ${key}`, () => this.#openMissingSockets(listener));
     await runStep("DNS", () => this.#serveDns(state));
     await runStep("health checks", () => this.#health.serve(state.healthChecks ?? []));
+    lastPickMs = Math.max(lastPickMs, await this.#ipv6Relays.apply(state.ipv6Ports ?? []));
     // If an endpoint was removed, the kernel keeps forwarding to it until `#programKernel` succeeds.
     this.#isKernelStale ||= removedKernelEndpoint;
     const wasKernelCurrent = !this.#isKernelStale;
@@ -406,6 +421,7 @@ export class Dataplane {
       privateAddress: this.#address,
       elementGroups,
       ipv6Ports,
+      ipv6Redirects: this.#ipv6Relays.redirects,
     };
   }
 

@@ -1,6 +1,7 @@
 /** Sets up the API on top of the store, without HTTP. In-process components call it directly. */
 
 import { restoreIdentity } from "../../api/admission/matching.ts";
+import { serviceIpv6Default } from "../../api/admission/service_ipv6.ts";
 import { signingKeysStorePath } from "../../api/authentication/signing_keys.ts";
 import { type CredentialOptions, loadAdminToken, loadCa } from "../../api/credentials.ts";
 import { ensureDefaultRoles } from "../../api/rbac/ensure_default_roles.ts";
@@ -69,7 +70,7 @@ export interface ApiServer {
 export async function openApiServer(
   { store, servers, cluster }: Datastore,
   config: Config,
-  env: Env,
+  env: Env & { readonly localIpv6Addresses?: () => readonly string[] },
   credentials: CredentialOptions,
   rpc: Rpc,
   agents: Pick<AgentHub, "createNodeAccessControl" | "tunnels">,
@@ -98,7 +99,10 @@ export async function openApiServer(
     tolerationSeconds: config.tolerationSeconds,
     isServerReachable: (nodeName) => agents.tunnels.isConnected(nodeName) ?? servers.isReachable(nodeName),
     createNodeAccessControl: agents.createNodeAccessControl,
-    admission: cluster === undefined ? [rejectBackupSchedules] : [],
+    admission: [
+      serviceIpv6Default(() => !config.disable.includes("proxy") && Boolean(env.localIpv6Addresses?.().length)),
+      ...(cluster === undefined ? [rejectBackupSchedules] : []),
+    ],
     cipher,
     httpClient: env.httpClient,
     kubelets: rpc.kubelets,

@@ -208,6 +208,13 @@ describe("readConfig", () => {
     expect(() => read([], { WHERRY_NODE_IP: address })).toThrow(`WHERRY_NODE_IP ${address}: pods`);
   });
 
+  test("only a server that joins no cluster starts on a host with only IPv6", () => {
+    const host = { hostName: () => "a", hostAddress: () => undefined, ipv6OnlyAddresses: () => ["2001:db8::7"] };
+    const read = (...argv: string[]) => readConfig({ argv, environment: {}, readYaml: () => undefined, ...host });
+    expect(read().nodeIp).toBe("192.0.0.8");
+    expect(() => read("--server", "https://192.0.2.7:6443", "--token", "a".repeat(16))).toThrow(NoAddressYet);
+  });
+
   test("throws NoAddressYet if the settings are valid but the host has no address", () => {
     const sourcesWithoutAddress = {
       environment: {},

@@ -1,6 +1,7 @@
 /** Validates the settings of `wherry up`, and turns them into a Config. */
 
 import { z } from "zod";
+import { hostLocalNodeIp } from "../../lib/node_ipv6.ts";
 import { parseNonNegativeDurationMs } from "../../node/eviction/settings.ts";
 import { acmeFlagShapes, acmeSettingsOf } from "./acme_flags.ts";
 import { addressFlagSchemas, addressSettingsOf } from "./address_flags.ts";
@@ -132,6 +133,8 @@ export interface ConfigSources extends SettingSources {
   readonly hostName: () => string;
   /** Returns undefined if the host has no reachable address yet. */
   readonly hostAddress: () => string | undefined;
+  /** The IPv6 addresses of a host without an IPv4 address. */
+  readonly ipv6OnlyAddresses?: () => readonly string[];
 }
 
 function oidcOf(values: z.infer<typeof Settings>, sourceOf: (name: string) => string): Config["oidc"] {
@@ -214,7 +217,10 @@ export function readConfig(sources: ConfigSources): Config {
   checkExternalIps(externalIps, networks, sourceOf("node-external-ip"));
   const node = { ...nodeSettingsOf(values), ...(externalIps.length > 0 && { externalIps }) };
   // Look up the address last, so that invalid settings are reported without waiting for the network.
-  const nodeIp = nodeIpFlag ?? sources.hostAddress();
+  const ipv4Address = nodeIpFlag ?? sources.hostAddress();
+  // Nodes reach each other over IPv4, so only a single server can do without it.
+  const isAlone = values.server === undefined && !values.agent;
+  const nodeIp = ipv4Address ?? (isAlone && sources.ipv6OnlyAddresses?.().length ? hostLocalNodeIp : undefined);
   if (nodeIp === undefined) throw new NoAddressYet();
   return {
     datastore,

@@ -62,6 +62,7 @@ export function startProxy(
       apiServer: localServer && { address: config.nodeIp, port: localServer.apiPort },
       serverPorts: localServer?.ports ?? [],
       listeningPorts: env.listeningPorts,
+      hostIpv6: env.hostIpv6,
     },
     lifecycle.stopSignal,
   );
@@ -93,6 +94,7 @@ export function announceAddresses(access: NodeAccess, config: Config, env: Serve
     listeningPorts,
     localNetworks,
     localAddresses,
+    localIpv6Addresses: env.localIpv6Addresses,
     clock,
     log,
     nodeName: config.nodeName,

@@ -32,7 +32,7 @@ export function hostAddress(): string | undefined {
     if (destination === "00000000" && address !== undefined) return address;
   }
   return Object.keys(interfaces)
-    .filter((name) => !/^(docker|wherry|veth|br-)|:(lb|api)$/.test(name))
+    .filter((name) => !/^(docker|wherry|veth|br-)|:(lb|api|node)$/.test(name))
     .map(ipv4Of)
     .find((address) => address !== undefined);
 }
@@ -83,6 +83,15 @@ export async function waitForAddressChange(
 }
 
 const addressChangePollMs = 5000;
+
+/** Resolves with the host's IPv4 address once it has one. */
+export async function waitForIpv4(clock: Clock): Promise<string> {
+  for (;;) {
+    await sleepUntilNextTick(clock, addressChangePollMs);
+    const address = hostAddress();
+    if (address !== undefined) return address;
+  }
+}
 
 /** Thrown if another process is using the data directory. The message names that process. */
 export class DataDirectoryInUse extends Error {

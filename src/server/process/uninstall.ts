@@ -32,6 +32,7 @@ import {
   stopAndDisableUnit,
 } from "../../env/real/host/installation.ts";
 import { logindDropInPath, oldLogindDropInPath } from "../../env/real/host/shutdown_inhibitor.ts";
+import { removeHostLocalNodeIp } from "../../env/real/net/ipv6_only_host.ts";
 import { LoadBalancerAddresses } from "../../env/real/net/load_balancer_addresses.ts";
 import { removeBrokenLogLinks } from "../../node/container/log_links.ts";
 import type { ContainerRuntime } from "../../node/container/runtime.ts";
@@ -256,6 +257,7 @@ async function removeNetwork(dataDir: string, log: Log, print: (line: string) =>
   await createPodNetwork(log, defaultPrivateAddress, join(dataDir, "wireguard.key")).tearDownNode();
   await new LoadBalancerAddresses(log).setAddresses([]);
   await removePolicies();
+  await removeHostLocalNodeIp();
   await print("Removed the pod network.");
   for (const path of [logindDropInPath, oldLogindDropInPath]) await rm(path, { force: true });
 }

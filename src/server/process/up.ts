@@ -38,15 +38,19 @@ import { realKernelFiles } from "../../env/real/host/kernel_files.ts";
 import { createShutdownInhibitor } from "../../env/real/host/shutdown_inhibitor.ts";
 import { transferGarbageCollector } from "../../env/real/host/transfer_garbage.ts";
 import { cachedInterfaces } from "../../env/real/net/interfaces.ts";
+import { hostIpv6Addresses } from "../../env/real/net/ipv6_addresses.ts";
+import { addHostLocalNodeIp, ipv6OnlyAddresses } from "../../env/real/net/ipv6_only_host.ts";
 import { readListeningPorts } from "../../env/real/net/listening_ports.ts";
 import { hostAddresses, hostNetworks, LoadBalancerAddresses } from "../../env/real/net/load_balancer_addresses.ts";
 import { NetnsDialer } from "../../env/real/net/netns_dialer.ts";
 import { createPluginSockets } from "../../env/real/net/plugin_sockets.ts";
 import { realDialer } from "../../env/real/net/pod_dialer.ts";
 import { publicAddressesOf } from "../../env/real/net/public_addresses.ts";
+import { hostLocalNodeIp } from "../../lib/node_ipv6.ts";
 import { DockerConnection } from "../../node/docker/real/connection.ts";
 import { createDockerRuntime } from "../../node/docker/real/runtime.ts";
 import { dockerVolumes } from "../../node/image_volumes/docker_volumes.ts";
+import { hostIpv6Reader } from "../../node/network/real/host_ipv6.ts";
 import { createPodNetwork } from "../../node/network/real/pod_network.ts";
 import { KernelPolicies } from "../../policy/real/kernel_policies.ts";
 import { enableFlowAccounting, readKernelFlows } from "../../proxy/dataplane/conntrack/flow_stats.ts";
@@ -72,6 +76,7 @@ import {
   resolvePath,
   waitForAddress,
   waitForAddressChange,
+  waitForIpv4,
 } from "./host.ts";
 import { checkHost, creationRefusal, logFindings, withAgentRanges } from "./host_checks.ts";
 import { recordStart } from "./installation.ts";
@@ -95,6 +100,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
     readYaml: (path: string) => parseYaml(readFileSync(path, "utf8")),
     hostName,
     hostAddress,
+    ipv6OnlyAddresses,
   };
   let config: Config;
   let setup: NodeSetup;
@@ -284,7 +290,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
       openFloatingAddress: async (address) =>
         (await import("../../env/real/net/floating_address.ts")).FloatingAddress.open(address, env.clock, env.log),
       guard,
-      policyFirewall: new KernelPolicies(),
+      policyFirewall: new KernelPolicies((addresses) => podNetwork.restrictIpv6(addresses)),
       shutdownInhibitor: createShutdownInhibitor({ clock: env.clock, log: env.log.with({ area: "power" }) }),
       podFiles: realPodFiles,
       plugins: createPluginSockets(env),
@@ -310,6 +316,8 @@ export async function up(argv: readonly string[], version: string): Promise<numb
       hostRoutes: readHostRoutes,
       localNetworks: hostNetworks,
       localAddresses: hostAddresses,
+      localIpv6Addresses: hostIpv6Addresses,
+      hostIpv6: hostIpv6Reader(env.clock),
       resolveHost: publicAddressesOf,
       lego: async (...run) => (await import("../../control/ingress/acme/real/lego.ts")).realLego(env.pki)(...run),
       openEtcdStore: async (options) => (await import("../../store/etcd/client/store.ts")).openEtcdStore(options),
@@ -332,7 +340,8 @@ export async function up(argv: readonly string[], version: string): Promise<numb
   try {
     // If the node IP changes, restart the server in this process. Pods, rules and proxied connections are unaffected.
     for (let currentConfig = config; ; ) {
-      const starting = start(currentConfig);
+      const isIpv6Only = currentConfig.nodeIp === hostLocalNodeIp;
+      const starting = start(isIpv6Only && touchesNetwork ? await prepareIpv6Only(currentConfig) : currentConfig);
       // If a signal arrives while the start hangs, abandon the start. It needs no cleanup.
       starting.catch(() => undefined);
       const serverOrExitCode = await Promise.race([starting, exit.promise]);
@@ -350,7 +359,9 @@ export async function up(argv: readonly string[], version: string): Promise<numb
       );
       const addressChangeOrExit = config.isNodeIpGiven
         ? exit.promise
-        : waitForAddressChange(currentConfig.nodeIp, env.clock, cachedInterfaces);
+        : isIpv6Only
+          ? waitForIpv4(env.clock)
+          : waitForAddressChange(currentConfig.nodeIp, env.clock, cachedInterfaces);
       const newIpOrExitCode = await Promise.race([exit.promise, addressChangeOrExit]);
       if (typeof newIpOrExitCode === "number") return newIpOrExitCode;
       env.log.warn("the host's IP address has changed; restarting the server with the new address", {
@@ -369,6 +380,13 @@ export async function up(argv: readonly string[], version: string): Promise<numb
     await unlock();
     installation.afterShutdown();
   }
+}
+
+/** Adds the node IP to a host with only IPv6, and makes the IPv6 address the default external IP. */
+async function prepareIpv6Only(config: Config): Promise<Config> {
+  await addHostLocalNodeIp();
+  const { externalIps = hostIpv6Addresses().slice(0, 1) } = config.node;
+  return { ...config, node: { ...config.node, externalIps } };
 }
 
 /** With an external etcd, an empty data directory does not show that the cluster is new. */

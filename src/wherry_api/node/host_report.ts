@@ -16,11 +16,14 @@ export interface HostReport {
    * release.
    */
   readonly otherAddresses?: readonly string[];
+  /** Undefined if the host has no IPv6, or if the node runs an older Wherry release. */
+  readonly ipv6Addresses?: readonly string[];
 }
 
 const portsAnnotation = "wherry.io/taken-ports";
 const networksAnnotation = "wherry.io/networks";
 const addressesAnnotation = "wherry.io/other-addresses";
+const ipv6Annotation = "wherry.io/ipv6-addresses";
 
 const splitList = (text: string) => text.split(",").filter((part) => part !== "");
 
@@ -28,9 +31,15 @@ const splitList = (text: string) => text.split(",").filter((part) => part !== ""
 export function hostReportOf({ metadata: { annotations = {} } }: Observed<Node>): HostReport | undefined {
   const [ports, networks] = [annotations[portsAnnotation], annotations[networksAnnotation]];
   const otherAddresses = splitList(annotations[addressesAnnotation] ?? "");
+  const ipv6Addresses = splitList(annotations[ipv6Annotation] ?? "");
   return ports === undefined || networks === undefined
     ? undefined
-    : { ports: splitList(ports), networks: splitList(networks), ...(otherAddresses.length > 0 && { otherAddresses }) };
+    : {
+        ports: splitList(ports),
+        networks: splitList(networks),
+        ...(otherAddresses.length > 0 && { otherAddresses }),
+        ...(ipv6Addresses.length > 0 && { ipv6Addresses }),
+      };
 }
 
 /** The fixed UDP ports of the tunnels between nodes. */
@@ -43,15 +52,21 @@ export const tunnelPorts = { vxlan: 4789, wireguard: 51_820 } as const;
 export const isTunnelPort = (node: Observed<Node>, port: string): boolean =>
   Object.values(tunnelPorts).some((one) => `${one}/UDP` === port) && hostReportOf(node)?.ports.includes(port) === true;
 
-export function hostReportAnnotations({ ports, networks, otherAddresses = [] }: HostReport): Record<string, string> {
+export function hostReportAnnotations({
+  ports,
+  networks,
+  otherAddresses = [],
+  ipv6Addresses = [],
+}: HostReport): Record<string, string> {
   return {
     [portsAnnotation]: ports.join(),
     [networksAnnotation]: networks.join(),
     ...(otherAddresses.length > 0 && { [addressesAnnotation]: otherAddresses.join() }),
+    ...(ipv6Addresses.length > 0 && { [ipv6Annotation]: ipv6Addresses.join() }),
   };
 }
 
 /** The annotations for a merge patch that replaces an earlier report. */
 export function hostReportPatch(report: HostReport): Record<string, string | null> {
-  return { [addressesAnnotation]: null, ...hostReportAnnotations(report) };
+  return { [addressesAnnotation]: null, [ipv6Annotation]: null, ...hostReportAnnotations(report) };
 }

@@ -17,6 +17,8 @@ import { processesInNamespace, procFile } from "./host_processes.ts";
 const baseRoot = join(cacheDirectory, "systemd-host-3");
 const packages = "apt,systemd,systemd-sysv,dbus,docker.io,iptables,nftables,iproute2,procps,curl,xz-utils";
 const timeoutMs = 300_000;
+/** The default route of a host whose address is IPv6. */
+export const ipv6Router = "2001:db8::1";
 const nspawnFlags = ["--quiet", "--register=no", "--keep-unit", "--capability=all", "--console=pipe"];
 /** Docker needs a writable /proc/sys and /sys, and system calls that the default filter denies. */
 const nspawnEnv = { SYSTEMD_NSPAWN_API_VFS_WRITABLE: "1", SYSTEMD_SECCOMP: "0", SYSTEMD_NSPAWN_USE_CGNS: "1" };
@@ -94,12 +96,13 @@ export class SystemdHost {
     writeFileSync(join(this.#directory, "upper/etc/systemd/system/docker.service.d/cgroups.conf"), dockerDropIn);
     await capture("ip", ["netns", "del", name]);
     await must("ip", ["netns", "add", name]);
+    const [prefix, router] = this.address.includes(":") ? ["64 nodad", ipv6Router] : ["24", "192.0.2.1"];
     const commands = [
       "link set lo up",
       `link add uplink0 type veth peer name ${name} netns ${network.name}`,
-      `address add ${this.address}/24 dev uplink0`,
+      `address add dev uplink0 ${this.address}/${prefix}`,
       "link set uplink0 up",
-      "route add default via 192.0.2.1",
+      `route add default via ${router}`,
     ];
     await must("ip", ["-netns", name, "-batch", "-"], { input: `${commands.join("\n")}\n` });
     await network.inside("ip", "link", "set", name, "master", "wharf0", "up");

@@ -18,6 +18,7 @@ import { buildImages } from "../load_images.ts";
 import type { RealApp } from "../real_app.ts";
 import { Visitor } from "../visitor.ts";
 import { quoted } from "../year/host.ts";
+import { Ipv6Internet } from "./ipv6_internet.ts";
 
 const timeoutMs = 900_000;
 const passphrase = "WHERRY_BACKUP_PASSPHRASE='a passphrase made for the test'";
@@ -30,14 +31,17 @@ export class FreshServer {
   readonly visitor: Visitor;
   readonly #directory: string;
   readonly #domain: string;
+  readonly #internet: Ipv6Internet | undefined;
   #host: SystemdHost;
 
-  private constructor(directory: string, network: TestNetwork, domain: string) {
+  private constructor(directory: string, network: TestNetwork, domain: string, hasOnlyIpv6: boolean) {
     this.#directory = directory;
     this.#domain = domain;
     this.network = network;
+    this.#internet = hasOnlyIpv6 ? new Ipv6Internet(network, directory) : undefined;
     this.#host = this.#hostAt(10);
     this.visitor = this.visitorOf(domain);
+    this.visitor.address = this.urlHost;
   }
 
   /** A visitor of the first host. */
@@ -53,11 +57,11 @@ export class FreshServer {
   }
 
   /** The caller must call `destroy`. */
-  static async create(domain: string): Promise<FreshServer> {
+  static async create(domain: string, hasOnlyIpv6 = false): Promise<FreshServer> {
     installMissing({ restic: "restic", curl: "curl" }, console.log);
     await SystemdHost.prepare();
     const directory = await mkdtemp(join(tmpdir(), "wherry-journey-"));
-    return new FreshServer(directory, await TestNetwork.create(`fresh-lan${process.pid}`), domain);
+    return new FreshServer(directory, await TestNetwork.create(`fresh-lan${process.pid}`), domain, hasOnlyIpv6);
   }
 
   /** The address of the current host. */
@@ -65,8 +69,18 @@ export class FreshServer {
     return this.#host.address;
   }
 
+  get urlHost(): string {
+    return this.#internet ? `[${this.address}]` : this.address;
+  }
+
+  /** Whether a CA stands in for Let's Encrypt, which the host cannot reach. */
+  get hasPublicCa(): boolean {
+    return this.#internet !== undefined;
+  }
+
   #hostAt(number: number): SystemdHost {
-    return new SystemdHost(`f${number}-${process.pid}`, `192.0.2.${number}`, this.#directory, this.#shared);
+    const address = this.#internet ? `2001:db8::${number}` : `192.0.2.${number}`;
+    return new SystemdHost(`f${number}-${process.pid}`, address, this.#directory, this.#shared);
   }
 
   get #shared(): string {
@@ -102,21 +116,25 @@ export class FreshServer {
     await cp(Bun.which("restic") ?? "restic", join(shared, "restic"), { dereference: true });
     writePackages(executable, shared, [], { compress: false });
     const built = buildImages(images);
-    await must("docker", ["save", "-o", join(shared, "images.tar"), ...Object.values(built)], { timeoutMs });
-    await this.network.inside("ip", "address", "add", "192.0.2.1/24", "dev", "wharf0");
+    if (this.#internet) await this.#internet.start(Object.values(built));
+    else {
+      await must("docker", ["save", "-o", join(shared, "images.tar"), ...Object.values(built)], { timeoutMs });
+      await this.network.inside("ip", "address", "add", "192.0.2.1/24", "dev", "wharf0");
+    }
     await this.#boot();
     // On the host's overlay file system, the builder would copy every layer in full.
     await this.run("mkdir data /var/lib/wherry; mount --bind data /var/lib/wherry");
     const tags = Object.entries(built).map(([usualName, image]) => `docker tag ${image} ${usualName}`);
-    await this.run(["docker load -q -i /shared/images.tar", ...tags].join("; "));
+    if (!this.#internet) await this.run(["docker load -q -i /shared/images.tar", ...tags].join("; "));
     await this.run(`cd /shared; ${this.tutorial.script("apt install")}`);
     await eventually("the server", () => this.#host.run("wherry get --raw /readyz"), 120_000);
   }
 
   async #boot(): Promise<void> {
     await this.#host.create(this.network);
+    await this.#internet?.point(this.#domain, this.address);
     // Debian 12's Docker cannot start a builder if this machine lacks any capability.
-    await this.#host.run(`
+    await this.#host.run(`${this.#internet?.hostSetup ?? ""}
       for path in /shared/docker/*; do install $path "$(command -v $(basename $path))"; done
       install /shared/docker-buildx /shared/restic /usr/local/bin
       systemctl restart containerd docker
@@ -142,8 +160,8 @@ export class FreshServer {
   async checkHttps(): Promise<void> {
     const ca = join(this.#directory, "ca.crt");
     const read = "wherry get configmap wherry-internal-authority -n kube-public -o jsonpath='{.data.ca\\.crt}'";
-    await readFile(ca).catch(async () => writeFile(ca, await this.#host.run(read)));
-    const resolve = [80, 443].flatMap((port) => ["--resolve", `${this.#domain}:${port}:${this.address}`]);
+    await readFile(ca).catch(async () => writeFile(ca, await (this.#internet?.rootPem() ?? this.#host.run(read))));
+    const resolve = [80, 443].flatMap((port) => ["--resolve", `${this.#domain}:${port}:${this.urlHost}`]);
     const flags = ["-fsSL", "--noproxy", "*", "--cacert", ca, "-o", "/dev/null", "-w", "%{url_effective}"];
     const url = await this.network.inside("curl", ...flags, ...resolve, `http://${this.#domain}/`);
     assert(url.startsWith(`https://${this.#domain}/`), `HTTP led to ${url}`);
@@ -167,7 +185,7 @@ export class FreshServer {
     // The restore asks on a terminal whether this server replaces the original.
     const answered = `echo y | script -qec ${quoted(command)} /dev/null`;
     await this.run(`cd /shared; ${this.tutorial.script("wherry restore", { [restore]: answered })}`);
-    this.visitor.address = this.address;
+    this.visitor.address = this.urlHost;
     await this.visitor.forgetCookies();
     await eventually("the restored site", () => this.visitor.read("/"), 300_000);
     await this.awaitNightlyBackup();
@@ -181,6 +199,7 @@ export class FreshServer {
 
   async destroy(): Promise<void> {
     await this.#host.destroy();
+    this.#internet?.stop();
     await this.network.destroy();
     await must("rm", ["-rf", this.#directory], { timeoutMs });
   }

@@ -5,13 +5,15 @@ import { FreshServer } from "./fresh_server.ts";
 /** The way from an installed package to a site with backups, and to its restore on a new host. */
 export interface Journey extends Pick<RealApp, "name" | "images"> {
   readonly domain: string;
+  /** If true, the hosts have no IPv4, pull their images, and get their certificate from a CA. */
+  readonly hasOnlyIpv6?: boolean;
   /** They run in order, after the installation. */
   readonly steps: Readonly<Record<string, (server: FreshServer) => Promise<void>>>;
 }
 
 /** Prints each step's result, and resolves to whether all have passed. */
-export async function runJourney({ name, domain, images, steps }: Journey): Promise<boolean> {
-  const server = await FreshServer.create(domain);
+export async function runJourney({ name, domain, images, steps, hasOnlyIpv6 }: Journey): Promise<boolean> {
+  const server = await FreshServer.create(domain, hasOnlyIpv6);
   const interrupt = () => void server.destroy().finally(() => process.exit(130));
   process.once("SIGINT", interrupt);
   try {

@@ -24,7 +24,7 @@ async function checkLayout(page: Page, name: string): Promise<void> {
 }
 
 async function inBrowser(server: FreshServer, work: (page: Page) => Promise<void>): Promise<void> {
-  const browser = await browserOn(server.network.name, [`--host-resolver-rules=MAP ${domain} ${server.address}`]);
+  const browser = await browserOn(server.network.name, [`--host-resolver-rules=MAP ${domain} ${server.urlHost}`]);
   const page = await browser.newPage({ ignoreHTTPSErrors: true });
   page.setDefaultTimeout(300_000);
   try {
@@ -40,7 +40,7 @@ async function inBrowser(server: FreshServer, work: (page: Page) => Promise<void
 const inConsole = (server: FreshServer, work: (page: Page) => Promise<void>) =>
   inBrowser(server, async (page) => {
     const link = new URL(/https:\S+/.exec(await server.run("wherry console"))?.[0] ?? "");
-    link.hostname = server.address;
+    assert.equal(link.hostname, server.urlHost);
     await page.goto(link.href);
     await page.waitForSelector("nav");
     await work(page);
@@ -82,8 +82,7 @@ export const wordpressJourney: Journey = {
         await page.getByLabel("Domain").fill(domain);
         await checkLayout(page, "template-form");
         await page.getByText("More settings").click();
-        // The host cannot reach Let's Encrypt.
-        await page.getByLabel("Certificate").selectOption("internal");
+        if (!server.hasPublicCa) await page.getByLabel("Certificate").selectOption("internal");
         await page.getByLabel("SITE_TITLE").fill("Logbook");
         await checkLayout(page, "template-settings");
         await click(page, "button", "Preview");

@@ -24,7 +24,7 @@ import {
   buildFailedError,
   type ImageQuery,
 } from "../protocol.ts";
-import { deniedAddresses } from "./denied_addresses.ts";
+import { deniedAddresses, deniedIpv6Addresses } from "./denied_addresses.ts";
 import { egressPolicyOf } from "./egress.ts";
 import {
   builtImageOf,
@@ -204,7 +204,14 @@ async function buildOnNode(
     .call(
       node,
       runBuild,
-      { ...job, deniedAddresses: denied, egress, registryLogins, oldestBuildAtMs },
+      {
+        ...job,
+        deniedAddresses: denied,
+        deniedIpv6Addresses: deniedIpv6Addresses(nodes),
+        egress,
+        registryLogins,
+        oldestBuildAtMs,
+      },
       {
         signal,
         onProgress(progress) {

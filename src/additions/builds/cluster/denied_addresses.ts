@@ -3,6 +3,7 @@
 import type { Node } from "../../../kinds/core/node.ts";
 import type { Service } from "../../../kinds/core/service.ts";
 import type { Observed } from "../../../kinds/kind.ts";
+import { ipFamily } from "../../../lib/ip.ts";
 import { parseIpv4 } from "../../../lib/ipv4.ts";
 import { hostReportOf } from "../../../wherry_api/node/host_report.ts";
 
@@ -15,10 +16,7 @@ export interface ClusterAddresses {
   readonly services: readonly Observed<Service>[];
 }
 
-/**
- * Returns the IPv4 addresses and CIDRs to block. IPv6 is omitted, because the build container's firewall rejects all
- * IPv6 traffic.
- */
+/** Returns the IPv4 addresses and CIDRs to block. */
 export function deniedAddresses({ networks, apiAddresses, nodes, services }: ClusterAddresses): string[] {
   const addresses = [
     ...apiAddresses,
@@ -28,4 +26,13 @@ export function deniedAddresses({ networks, apiAddresses, nodes, services }: Clu
     ...services.flatMap(({ status }) => status.loadBalancer?.ingress?.flatMap(({ ip }) => ip ?? []) ?? []),
   ];
   return [...new Set([...networks, ...addresses.filter((address) => parseIpv4(address) !== undefined)])];
+}
+
+export function deniedIpv6Addresses(nodes: ClusterAddresses["nodes"]): string[] {
+  return nodes
+    .flatMap((node) => [
+      ...(node.status.addresses ?? []).map(({ address }) => address),
+      ...(hostReportOf(node)?.ipv6Addresses ?? []),
+    ])
+    .filter((address) => ipFamily(address) === "IPv6");
 }

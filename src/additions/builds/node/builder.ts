@@ -21,6 +21,8 @@ export interface BuilderSettings {
    * too.
    */
   readonly deniedAddresses: readonly string[];
+  /** The IPv6 addresses of the nodes. If undefined, the builder gets no IPv6. */
+  readonly deniedIpv6Addresses?: readonly string[] | undefined;
   readonly egress: EgressPolicy | undefined;
   readonly registryLogins: readonly RegistryLogin[];
 }

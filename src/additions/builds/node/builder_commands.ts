@@ -2,6 +2,7 @@
  * Generates the commands and files that are used inside a builder. A builder is a temporary container that runs one
  * build with its own Docker daemon. This module does no I/O.
  */
+import { buildStepIpv6Cidr, podIpv6Cidr } from "../../../lib/node_ipv6.ts";
 import { tarEnd, tarHeader, tarPadding } from "../../../lib/tar.ts";
 import type { EgressPolicy, RegistryLogin } from "../operations.ts";
 import { type BuildSpec, contextDirectory } from "../protocol.ts";
@@ -31,11 +32,31 @@ const stepNetwork = { cidr: "169.254.200.0/24", gateway: "169.254.200.1/24" };
 
 const unrestricted: EgressPolicy = { rules: ["return"], dnsProtocols: ["tcp", "udp"] };
 
+/** The metadata services of AWS, Google Cloud, Akamai and Scaleway, which are link-local in IPv4. */
+const metadataIpv6Addresses = ["fd00:ec2::254", "fd20:ce::254", "fd00:a9fe:a9fe::1", "fd00:42::42"];
+
+/** The flags that give the steps IPv6. */
+export const daemonIpv6Flags = ["--ipv6", `--fixed-cidr-v6=${buildStepIpv6Cidr}`];
+
 /**
  * The nftables rules of the builder's network namespace. The `output` chain covers the daemon, and the `forward` chain
- * covers the RUN steps. The startup script fills the set `resolvers`.
+ * covers the RUN steps. The startup script fills the set `resolvers`. With `deniedIpv6`, IPv6 may leave through
+ * eth1, the link to the pods' bridge.
  */
-export function firewallRules(deniedAddresses: readonly string[], egress = unrestricted): string {
+export function firewallRules(
+  deniedAddresses: readonly string[],
+  egress = unrestricted,
+  deniedIpv6?: readonly string[],
+): string {
+  const ipv6Rules = deniedIpv6 && [
+    ...["fe80::/10", podIpv6Cidr, ...metadataIpv6Addresses, ...deniedIpv6].map((one) => `ip6 daddr ${one} reject`),
+    'meta nfproto ipv6 oifname "eth1" accept',
+  ];
+  const ipv6Nat = `
+table ip6 builder {
+  chain postrouting { type nat hook postrouting priority 100; ip6 saddr ${buildStepIpv6Cidr} oifname "eth1" masquerade; }
+}`;
+  const acceptNeighbours = deniedIpv6 ? "icmpv6 type { nd-neighbor-solicit, nd-neighbor-advert } accept; " : "";
   const denied = ["169.254.0.0/16", ...deniedAddresses].join(", ");
   const dns = egress.dnsProtocols.map((protocol) => `ip daddr @resolvers ${protocol} dport 53 accept`);
   return `table inet builder {
@@ -45,17 +66,17 @@ export function firewallRules(deniedAddresses: readonly string[], egress = unres
     ct direction reply accept
     ${dns.join("\n    ")}
     ip daddr @denied reject
-    meta nfproto ipv6 reject
+    ${[...(ipv6Rules ?? []), "meta nfproto ipv6 reject"].join("\n    ")}
     ${egress.rules.join("\n    ")}
     reject
   }
-  chain output { type filter hook output priority 0; oifname "lo" accept; jump egress; }
+  chain output { type filter hook output priority 0; oifname "lo" accept; ${acceptNeighbours}jump egress; }
   chain forward { type filter hook forward priority 0; iifname != "docker0" ct direction original drop; jump egress; }
   chain input { type filter hook input priority 0; iifname != "lo" ct state new reject; }
 }
 table ip builder {
   chain postrouting { type nat hook postrouting priority 100; ip saddr ${stepNetwork.cidr} masquerade; }
-}`;
+}${deniedIpv6 ? ipv6Nat : ""}`;
 }
 
 /** The builder's first process. Its first argument is the firewall rules, and the others are flags for dockerd. */

@@ -63,6 +63,7 @@ export async function executeBuild(options: ExecuteOptions, build: BuildHandle):
     cacheDirectory: await caches.open(job.namespaceUid),
     memoryBytes: memory.bytes,
     deniedAddresses: job.deniedAddresses,
+    deniedIpv6Addresses: job.deniedIpv6Addresses,
     egress: job.egress,
     registryLogins,
   });

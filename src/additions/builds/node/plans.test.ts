@@ -70,7 +70,7 @@ test("limits the expansion of a Dockerfile ARG that refers to itself", () => {
   expect(baseImagesToCopy(spec, "shop")).toEqual(["docker.io/library/a:latest"]);
 });
 
-test("the firewall rules always deny link-local addresses and IPv6", () => {
+test("the firewall rules deny link-local addresses, and IPv6 by default", () => {
   expect(firewallRules([])).toContain("elements = { 169.254.0.0/16 }");
   expect(firewallRules([])).toContain("meta nfproto ipv6 reject");
 });

@@ -26,6 +26,7 @@ import { planDataHandover } from "./hazards/writer.ts";
 import { oneOffHazardsForDeploy } from "./hazards/writer_one_off.ts";
 import { planPortHandover } from "./hazards/writer_ports.ts";
 import { runningStepHazards } from "./hazards/writer_step.ts";
+import { withoutIpv6Default } from "./ipv6_default.ts";
 import { leftoversOf, whyNotPruned } from "./leftovers.ts";
 import { newNotes } from "./new_notes.ts";
 import { nextRecord } from "./next_record.ts";
@@ -122,7 +123,7 @@ function fitToCluster(observed: ClusterSnapshot, original: Bundle): { bundle: Bu
   };
   const fitted = withFinalTemplates(withRunningConfigMaps(observed, original, (one) => withFinalTemplates(one).bundle));
   const { bundle, notes } = withKeptRestrictions(observed, withStorageOfServices(fitted.bundle));
-  return { bundle, notes: [...fitted.notes, ...notes] };
+  return { bundle: withoutIpv6Default(observed, bundle), notes: [...fitted.notes, ...notes] };
 }
 
 function compare(

@@ -10,6 +10,7 @@ import { imageVolumeClaims, isSameBacking, serviceKey, withImageVolumes } from "
 import { projectOf, targetKey } from "../record/workloads.ts";
 import { type Comparison, deploymentIdOf, isDeclaredInComposeFiles } from "./comparison.ts";
 import { displacedDeployment } from "./hazards/owner.ts";
+import { allowsIpv6ByDefault } from "./ipv6_default.ts";
 import type { LiveObject } from "./plan.ts";
 import { restrictedRoutesToKeep } from "./restricted_routes.ts";
 import { isSameIdentity } from "./reuse_volumes.ts";
@@ -32,6 +33,7 @@ export function nextRecord(
     id,
     owner: bundle.owner ?? { type: "user" },
     ...(usesRollingUpdatesByDefault(comparison.observed, bundle) && { overlapsVersions: true }),
+    ...(allowsIpv6ByDefault(comparison.observed) && { allowsIpv6: true }),
     ...routesAfter(comparison),
     objects: sortedByKey(objectsAfter(comparison, orphans, deleted), keyOf),
     services: sortedByKey(services, serviceKey),

@@ -99,6 +99,7 @@ const projectObjects = [
 /** Builds a deployment record: the stored description of an app's last deploy. */
 const recordOf = (objects: LiveObject[], fields: Partial<DeploymentRecord> = {}): DeploymentRecord => ({
   version: 1,
+  allowsIpv6: true,
   id: { type: "compose", name: "shop", namespace: "shop" },
   owner: { type: "user" },
   objects: objects.filter(({ kind }) => kind.kind !== "Pod").map(ref),

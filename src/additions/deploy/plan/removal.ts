@@ -5,6 +5,7 @@
  * - `request.forgets` makes the removal permanent, which also deletes the saved files.
  */
 import type { AnyObject } from "../../../client/rest/object.ts";
+import { isPublishedService } from "../../../kinds/core/service/annotations.ts";
 import { replicatedDriver } from "../../../kinds/storage/replicated.ts";
 import { canonicalJson } from "../../../lib/json/fields.ts";
 import { fieldOf } from "../../../lib/record.ts";
@@ -347,6 +348,9 @@ function nextRecord(scope: Scope, deleted: readonly LiveObject[]): DeploymentRec
     request.project === undefined ? !deletedKeys.has(keyOf(one)) : remainingKeys.has(keyOf(one)),
   );
   const isEmpty = services.length === 0 && recorded.every((one) => isSettingsSecret(scope, one));
-  const keepsRestrictions = record.restrictedRoutes !== undefined && !request.forgets;
-  return isEmpty && !keepsRestrictions ? undefined : { ...record, objects: recorded, services };
+  // Without its record, the app would come back as a new one, with its ports open for IPv6.
+  const staysIpv4 = record.allowsIpv6 !== true && deleted.some(({ object }) => isPublishedService(object));
+  const keepsRestrictions = (record.restrictedRoutes !== undefined || staysIpv4) && !request.forgets;
+  if (isEmpty && !keepsRestrictions) return undefined;
+  return { ...record, ...(staysIpv4 && { allowsIpv6: false }), objects: recorded, services };
 }

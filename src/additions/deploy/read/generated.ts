@@ -4,6 +4,7 @@
  */
 
 import { nameSuffix, type Random } from "../../../env/random.ts";
+import { ipFamily } from "../../../lib/ip.ts";
 import { canonicalVariableName, coolifyGeneratorOf, type ValueGenerator } from "../../compose/coolify.ts";
 import { databasesOf } from "../../compose/databases.ts";
 import type { Variable } from "./input.ts";
@@ -20,7 +21,7 @@ export interface GenerateOptions {
    * because a new password would lock the app out of its data.
    */
   readonly previouslySetNames?: readonly string[] | undefined;
-  /** An IPv4 address of the cluster's ingress proxy. Without it, no domain is generated. */
+  /** An IP address of the cluster's ingress proxy. Without it, no domain is generated. */
   readonly address?: string | undefined;
 }
 
@@ -56,10 +57,10 @@ export function generatedValues(
     const generator = coolifyGeneratorOf(name);
     if (generator !== undefined && previouslySetNames.includes(name)) continue;
     if (generator !== undefined) values[name] = randomValue(generator, random);
-    else if (/^\d+(\.\d+){3}$/.test(address ?? "") && !canonicalNamesWithValue.includes(canonicalVariableName(name))) {
+    else if (ipFamily(address ?? "") && !canonicalNamesWithValue.includes(canonicalVariableName(name))) {
       const label = name.replace(/^SERVICE_[A-Z]+_|_\d+$/g, "").toLowerCase();
       const nameParts = label.match(/[a-z0-9]+/g) ?? ["app"];
-      const host = `${nameParts.join("-").slice(0, 50)}-${nameSuffix(random, 8)}.${address}.sslip.io`;
+      const host = `${nameParts.join("-").slice(0, 50)}-${nameSuffix(random, 8)}.${address?.replace(/:$/, ":0").replaceAll(":", "-")}.sslip.io`;
       values[name] = name.startsWith("SERVICE_URL_") ? `http://${host}` : host;
       // Equivalent variables, such as SERVICE_URL_APP and SERVICE_FQDN_APP, share this hostname. Variables with
       // different ports, such as SERVICE_URL_APP_80 and SERVICE_URL_APP_3000, each get their own.

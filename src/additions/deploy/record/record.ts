@@ -130,6 +130,8 @@ export const DeploymentRecord = z.object({
   isReleased: z.optional(z.boolean()),
   /** True if the rule of plan/rolling_updates.ts applies to all services. Only apps of earlier releases lack it. */
   overlapsVersions: z.optional(z.boolean()),
+  /** Whether new ports may answer over IPv6 (plan/ipv6_default.ts). False or absent for apps of earlier releases. */
+  allowsIpv6: z.optional(z.boolean()),
   restrictedRoutes: z.optional(z.array(RestrictedRoute)),
   /** The ports of a project's routes, for when their Ingress is gone. */
   routePorts: z.optional(z.array(RoutePort)),

@@ -4,8 +4,9 @@
  */
 import { describeError } from "../../../env/log.ts";
 import { matchesHost } from "../../../ingress/certificates.ts";
+import { hostLocalNodeIp } from "../../../lib/node_ipv6.ts";
 import { allowsNamespace, type DnsZone, zoneOf } from "../../../wherry_api/networking/dns_zones.ts";
-import { type CertificateSpec, foreignAddresses, isPrivate } from "../certificate_plan.ts";
+import { type CertificateSpec, foreignAddresses, isIpv6, isPrivate } from "../certificate_plan.ts";
 import { type ChallengeOptions, destinationOf } from "./http_challenges.ts";
 
 export interface Validation {
@@ -49,12 +50,15 @@ export async function checkHost(options: CheckOptions, requester: Requester, hos
 }
 
 async function checkAddresses(options: CheckOptions, host: string, dnsAdvice: string): Promise<HostCheck> {
-  const nodeAddresses = [...new Set(options.nodes().flatMap(({ allAddresses }) => allAddresses))].sort();
+  const nodeAddresses = [...new Set(options.nodes().flatMap(({ allAddresses }) => allAddresses))]
+    .filter((address) => address !== hostLocalNodeIp)
+    .sort();
   const addresses = await options.resolveHost(host);
   const mayBePrivate = zoneOf(options.zones, host) !== undefined || [...nodeAddresses, ...addresses].some(isPrivate);
   const adviceIfPrivate = mayBePrivate ? [dnsAdvice] : [];
   if (addresses.length === 0) {
-    const problem = `${host} has no address in DNS yet: create an A record that points to this cluster (${nodeAddresses.join(", ")})`;
+    const type = nodeAddresses.length > 0 && nodeAddresses.every(isIpv6) ? "AAAA" : "A";
+    const problem = `${host} has no address in DNS yet: create an ${type} record that points to this cluster (${nodeAddresses.join(", ")})`;
     return { problem: [problem, ...adviceIfPrivate].join(". "), lacksDnsRecords: true };
   }
   const foreign = foreignAddresses(addresses, nodeAddresses);

@@ -28,6 +28,13 @@ export function hostDnsServers(
   };
 }
 
+/** The addresses of the servers that a container can ask: those of systemd-resolved in place of its stub. */
+export function upstreamNameservers(): string[] {
+  const { configured, upstream } = parseFiles(defaultPaths.map(readOrEmpty));
+  const addresses = (configured.some(isStub) ? upstream : configured).map((server) => server.replace(/:53$/, ""));
+  return addresses.filter((address) => !/^(127\.|::1$)/.test(address));
+}
+
 interface HostFiles {
   readonly configured: readonly string[];
   readonly upstream: readonly string[];

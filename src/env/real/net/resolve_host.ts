@@ -1,8 +1,9 @@
 import { lookup } from "node:dns/promises";
+import { reachesOnlyIpv6 } from "./ipv6_addresses.ts";
 
 /**
  * Returns a host's addresses, or none if the lookup fails or takes more than ten seconds. IPv4 addresses are first,
- * because some callers use only the first address.
+ * unless this host cannot reach them, because some callers use only the first address.
  */
 export async function resolveHost(host: string): Promise<string[]> {
   let timer: ReturnType<typeof setTimeout> | undefined;
@@ -11,5 +12,6 @@ export async function resolveHost(host: string): Promise<string[]> {
   });
   const found = await Promise.race([lookup(host, { all: true }).catch(() => []), timedOut]);
   clearTimeout(timer);
-  return found.toSorted((a, b) => a.family - b.family).map(({ address }) => address);
+  const order = reachesOnlyIpv6() ? -1 : 1;
+  return found.toSorted((a, b) => order * (a.family - b.family)).map(({ address }) => address);
 }

@@ -1,4 +1,5 @@
 /** Service annotations that emulate Docker networking, where containers reach each other by name. */
+import { fieldOf } from "../../../lib/record.ts";
 
 type Annotated = { readonly metadata?: { readonly annotations?: Readonly<Record<string, string>> | null | undefined } };
 
@@ -21,6 +22,21 @@ export const allAddressesAnnotation = "wherry.io/all-addresses";
  * "shared:NAME" spans all namespaces.
  */
 export const networksAnnotation = "compose.wherry.io/networks";
+/**
+ * Whether a Service's node ports and load balancer ports, or a pod's host ports, answer on the nodes' IPv6 addresses.
+ * "always" opens them even where that bypasses a protection (proxy/ipv6_ports.ts).
+ */
+export const ipv6Annotation = "wherry.io/ipv6";
+export const ipv6Choices = ["true", "false", "always"] as const;
+/** The ports that `ipv6Annotation` does not cover, such as "80/TCP,53/UDP". */
+export const ipv4OnlyPortsAnnotation = "wherry.io/ipv4-only-ports";
+
+export const ipv6ChoiceOf = ({ metadata }: Annotated) =>
+  ipv6Choices.find((choice) => choice === metadata?.annotations?.[ipv6Annotation]) ?? "false";
+export const ipv4OnlyPortsOf = ({ metadata }: Annotated) =>
+  metadata?.annotations?.[ipv4OnlyPortsAnnotation]?.toUpperCase().split(/[\s,]+/) ?? [];
+export const isPublishedService = (service: unknown) =>
+  ["NodePort", "LoadBalancer"].includes(String(fieldOf(service, "spec", "type")));
 
 export const usesAllNodeAddresses = ({ metadata }: Annotated) =>
   metadata?.annotations?.[allAddressesAnnotation] === "true";

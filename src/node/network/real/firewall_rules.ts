@@ -4,7 +4,7 @@
  */
 
 import { run } from "../../../env/real/host/run_tool.ts";
-import { changeRules, dumpFilterTable, iptablesTools } from "../../../env/real/net/iptables.ts";
+import { changeRules, dumpFilterTable, ip6tablesTools, iptablesTools } from "../../../env/real/net/iptables.ts";
 import { type FirewallChain, firewallChains } from "../nftables_firewall.ts";
 
 export async function listChains(): Promise<FirewallChain[]> {
@@ -18,7 +18,7 @@ export async function removeRules(comment: string, chains: readonly FirewallChai
     for (const [, handle = ""] of listing.stdout.matchAll(new RegExp(`"${comment}" # handle (\\d+)`, "g")))
       await run("nft", ["delete", "rule", family, table, name, "handle", handle]);
   }
-  for (const tool of await iptablesTools()) {
+  for (const tool of [...(await iptablesTools()), ...(await ip6tablesTools())]) {
     const rules = (await dumpFilterTable(tool))?.match(new RegExp(`(?<=^-A ).*--comment "${comment}".*`, "gm"));
     if (rules) await changeRules(tool, "-D", rules).catch(() => undefined);
   }

@@ -6,7 +6,14 @@
 import { readFileSync } from "node:fs";
 import { run, runOrThrow } from "../../../env/real/host/run_tool.ts";
 import { bridgesInDockerChains, type ForwardRules } from "../../../env/real/net/forward_rules.ts";
-import { dumpFilterTable, hasLegacyTables, iptablesTools, placeForwardRules } from "../../../env/real/net/iptables.ts";
+import {
+  dumpFilterTable,
+  hasLegacyTables,
+  ip6tablesTools,
+  iptablesTools,
+  placeForwardRules,
+} from "../../../env/real/net/iptables.ts";
+import { podIpv6Cidr } from "../../../lib/node_ipv6.ts";
 import {
   type FirewallConfig,
   firewallComment,
@@ -52,7 +59,7 @@ export async function openFirewallsForPods(network: Omit<FirewallConfig, "ipv6Po
   if (await areLegacyTablesUnreadable()) problems.push(legacyIptablesMessage);
   const chains = await listChains();
   if (chains.length === 0) return result;
-  const config = { ...network, ipv6Ports: await readIpv6Ports() };
+  const config = { ...network, ...(await readIpv6Ports()) };
   let isFirewalldTableReadOnly = false;
   for (const chain of chains) {
     const { family, table, name } = chain;
@@ -77,16 +84,24 @@ export async function openFirewallsForPods(network: Omit<FirewallConfig, "ipv6Po
     else problems.push(manualFixFor(chain, change.missing, config));
   }
   if (isFirewalldTableReadOnly && (await openFirewalldIpv6(config.ipv6Ports))) opened.push("IPv6 ports in firewalld");
+  if (isFirewalldTableReadOnly && config.podsHaveIpv6) {
+    const { stdout } = await run("nft", ["list", "table", "inet", firewalldTable]);
+    if (!stdout.includes(podIpv6Cidr) && (await addToTrustedZone(podIpv6Cidr)))
+      opened.push("IPv6 pod network in firewalld's trusted zone");
+  }
   return result;
 }
 
 /** The IPv6 ports that the proxy publishes in its nftables table. */
-async function readIpv6Ports(): Promise<number[]> {
+async function readIpv6Ports(): Promise<Pick<FirewallConfig, "ipv6Ports" | "hasIpv6Redirects">> {
   const { stdout: tables } = await run("nft", ["list", "tables", "ip6"]);
-  const ports: number[] = [];
+  const listings: string[] = [];
   for (const [table] of tables.matchAll(/wherry-proxy-\S+/g))
-    ports.push(...publishedPorts((await run("nft", ["list", "set", "ip6", table, "published"])).stdout));
-  return ports;
+    listings.push((await run("nft", ["list", "table", "ip6", table])).stdout);
+  return {
+    ipv6Ports: listings.flatMap(publishedPorts),
+    hasIpv6Redirects: listings.some((listing) => listing.includes("chain redirects")),
+  };
 }
 
 /** Opens exactly these IPv6 ports in firewalld. Returns true if any port had to be added. */
@@ -109,6 +124,22 @@ export async function openForwardChain(clusterCidr: string): Promise<FirewallOpe
   }
   const opened = result.wasMissing ? ["rules in the iptables FORWARD chain"] : [];
   return { opened, problems: [], acceptsAllDnat: result.acceptsAllDnat };
+}
+
+/** Allows the pods' own IPv6 connections, after the owner's rules in DOCKER-USER. Returns what was missing. */
+export async function openIpv6ForwardChain(): Promise<string[]> {
+  const rules = {
+    comment: firewallComment,
+    beforeOwner: [],
+    afterOwner: [`-i ${bridgeName}`, `-o ${bridgeName} -m conntrack --ctdir REPLY`].map(
+      (match) => `${match} -m comment --comment "${firewallComment}" -j ACCEPT`,
+    ),
+  };
+  const missing: string[] = [];
+  for (const tool of await ip6tablesTools())
+    if (await placeForwardRules(tool, (await dumpFilterTable(tool)) ?? "", rules))
+      missing.push(`rules in the ${tool} FORWARD chain`);
+  return missing;
 }
 
 function forwardRulesFor(clusterCidr: string, ruleDump: string): ForwardRules {

@@ -5,7 +5,7 @@
  */
 
 import { readFileSync } from "node:fs";
-import { readlink, writeFile } from "node:fs/promises";
+import { writeFile } from "node:fs/promises";
 import { describeError, type Log } from "../../../env/log.ts";
 import { realKernelFiles } from "../../../env/real/host/kernel_files.ts";
 import { batchInput, run, runOrThrow } from "../../../env/real/host/run_tool.ts";
@@ -32,6 +32,7 @@ import {
   removePodFirewallRules,
   updateSourceFilter,
 } from "./pod_firewall.ts";
+import { netnsOf, PodIpv6 } from "./pod_ipv6.ts";
 import { PodRoutes } from "./pod_routes.ts";
 import { loadOrCreatePrivateKey, publicKeyOf } from "./wireguard_key.ts";
 
@@ -46,13 +47,10 @@ const restoreCallsPerRuleCheck = 12;
 /** Legacy iptables tables have no change notifications, so they are checked on every Nth call of `restore`. */
 const restoreCallsPerLegacyCheck = 3;
 
-/**
- * The required sysctls, by path in /proc/sys. IPv6 is disabled on the bridge, because pods must not get router
- * advertisements.
- */
-const requiredSysctls: readonly (readonly [string, string])[] = [
+/** The required sysctls, by path in /proc/sys. The bridge has IPv6 only together with the rules that confine it. */
+const requiredSysctls = (hasIpv6: boolean): readonly (readonly [string, string])[] => [
   ["net/ipv4/ip_forward", "1"],
-  [`net/ipv6/conf/${bridgeName}/disable_ipv6`, "1"],
+  [`net/ipv6/conf/${bridgeName}/disable_ipv6`, hasIpv6 ? "0" : "1"],
 ];
 
 interface AttachedPod {
@@ -60,9 +58,8 @@ interface AttachedPod {
   readonly address: string;
   /** Identifies the process's network namespace, so that a reused PID can be detected. */
   readonly netns: string;
+  readonly mayUseIpv6: boolean;
 }
-
-const netnsOf = (pid: number) => readlink(`/proc/${pid}/ns/net`).catch(() => "");
 
 class LinuxPodNetwork implements PodNetwork {
   readonly #log: Log;
@@ -71,6 +68,7 @@ class LinuxPodNetwork implements PodNetwork {
   #nodeConfig: NodeNetworkConfig | undefined;
   #nodeIp: string | undefined;
   readonly #routes: PodRoutes;
+  readonly #ipv6: PodIpv6;
   readonly #keyFile: string;
   readonly #pods = new Map<string, AttachedPod>();
   /** The sysctls that Wherry failed to write on this host. `restore` ignores their values. */
@@ -86,6 +84,7 @@ class LinuxPodNetwork implements PodNetwork {
     this.#log = log;
     this.#keyFile = keyFile;
     this.#routes = new PodRoutes(log, keyFile);
+    this.#ipv6 = new PodIpv6(log);
     this.#proxyAddress = proxyAddress;
   }
 
@@ -99,6 +98,7 @@ class LinuxPodNetwork implements PodNetwork {
         openForwardChain(clusterCidr),
       );
       await Promise.all([this.#prepareBridge(config), natSetup, this.#applyBridgeRules(config), firewallSetup]);
+      await this.#ipv6.maintain(true);
       await this.#applySysctls();
       this.#nodeConfig = config;
     } catch (error) {
@@ -115,8 +115,9 @@ class LinuxPodNetwork implements PodNetwork {
 
   /** Returns the MTU of the default route's interface. With a larger pod MTU, outgoing packets would be fragmented. */
   async #defaultMtu(): Promise<number> {
-    const route = await run("ip", ["-4", "route", "show", "default"]);
-    const device = /\bdev (\S+)/.exec(route.stdout)?.[1];
+    const deviceFor = async (family: string) =>
+      /\bdev (\S+)/.exec((await run("ip", [family, "route", "show", "default"])).stdout)?.[1];
+    const device = (await deviceFor("-4")) ?? (await deviceFor("-6"));
     if (device === undefined) return 1500;
     const link = await run("ip", ["link", "show", "dev", device]);
     return Number(/\bmtu (\d+)/.exec(link.stdout)?.[1] ?? 1500);
@@ -139,7 +140,7 @@ class LinuxPodNetwork implements PodNetwork {
   }
 
   async #applySysctls(): Promise<void> {
-    for (const [path, value] of requiredSysctls) {
+    for (const [path, value] of requiredSysctls(this.#ipv6.isOn)) {
       try {
         await writeFile(`/proc/sys/${path}`, value);
         this.#unwritableSysctls.delete(path);
@@ -173,6 +174,7 @@ class LinuxPodNetwork implements PodNetwork {
       await this.prepareNode(config);
       await this.#reattachPods();
     }
+    restored.push(...(await this.#ipv6.maintain(shouldCheckFirewalls)));
     if (missingRoutes.length > 0) await this.#routes.restore();
     if (shouldCheckFirewalls || missingParts.length > 0) {
       restored.push(...(await this.#routes.openFirewalls()));
@@ -188,7 +190,12 @@ class LinuxPodNetwork implements PodNetwork {
    */
   #openFirewallsForPods({ clusterCidr, serviceCidr }: NodeNetworkConfig): Promise<string[]> {
     const open = async () => {
-      const firewallConfig = { bridge: bridgeName, proxyAddress: this.#proxyAddress, clusterCidr };
+      const firewallConfig = {
+        bridge: bridgeName,
+        proxyAddress: this.#proxyAddress,
+        clusterCidr,
+        podsHaveIpv6: this.#ipv6.isOn,
+      };
       const { opened, problems, acceptsAllDnat } = await openFirewallsForPods(firewallConfig);
       this.#firewallProblems = problems;
       const sourceFilterConfig = { clusterCidr, serviceCidr, nodes: this.#routes.directPeerIps, acceptsAllDnat };
@@ -199,11 +206,13 @@ class LinuxPodNetwork implements PodNetwork {
   }
 
   async #reattachPods(): Promise<void> {
-    for (const [uid, { pid, address, netns }] of [...this.#pods]) {
+    for (const [uid, pod] of [...this.#pods]) {
+      const { pid, address, netns } = pod;
       if ((await netnsOf(pid)) !== netns) continue;
       await this.#attachWithRetry(uid, pid, address);
       // Undo the attachment if the pod was detached in the meantime.
       if (!this.#pods.has(uid)) await this.detach(uid);
+      else await this.#attachIpv6(uid, pod);
     }
   }
 
@@ -220,7 +229,8 @@ class LinuxPodNetwork implements PodNetwork {
     ]);
     // Read synchronously, because each asynchronous read would wake this thread three times.
     const devices = readFileSync("/proc/net/dev", "utf8");
-    const sysctlValues = requiredSysctls.map(([path]) => realKernelFiles.read(`/proc/sys/${path}`));
+    const sysctls = requiredSysctls(this.#ipv6.isOn);
+    const sysctlValues = sysctls.map(([path]) => realKernelFiles.read(`/proc/sys/${path}`));
     const missing: string[] = [];
     const links = new Set([...devices.matchAll(/^\s*(\S+):/gm)].map((match) => match[1] ?? ""));
     if (!links.has(bridgeName)) missing.push(`bridge ${bridgeName}`);
@@ -233,7 +243,7 @@ class LinuxPodNetwork implements PodNetwork {
       false,
     );
     if (isTableMissing) missing.push(`nft table ${podTable}`);
-    for (const [at, [path, value]] of requiredSysctls.entries())
+    for (const [at, [path, value]] of sysctls.entries())
       if (sysctlValues[at]?.trim() !== value && !this.#unwritableSysctls.has(path)) missing.push(`sysctl ${path}`);
     return missing;
   }
@@ -258,10 +268,20 @@ class LinuxPodNetwork implements PodNetwork {
     return publicKeyOf(await loadOrCreatePrivateKey(this.#keyFile));
   }
 
-  async attach(podUid: string, pid: number, address: string): Promise<void> {
+  async attach(podUid: string, pid: number, address: string, mayUseIpv6 = false): Promise<void> {
     const netns = await netnsOf(pid);
     await this.#attachWithRetry(podUid, pid, address);
-    this.#pods.set(podUid, { pid, address, netns });
+    const pod = { pid, address, netns, mayUseIpv6 };
+    this.#pods.set(podUid, pod);
+    await this.#attachIpv6(podUid, pod);
+  }
+
+  #attachIpv6(podUid: string, pod: AttachedPod): Promise<void> {
+    return this.#ipv6.attach(podUid, { ...pod, address: pod.address.replace(/\/.*/, "") });
+  }
+
+  restrictIpv6(addresses: ReadonlySet<string>): Promise<void> {
+    return this.#ipv6.restrict(addresses);
   }
 
   async #attachWithRetry(podUid: string, pid: number, address: string): Promise<void> {
@@ -324,6 +344,7 @@ class LinuxPodNetwork implements PodNetwork {
 
   async detach(podUid: string): Promise<void> {
     this.#pods.delete(podUid);
+    this.#ipv6.detach(podUid);
     await this.#removeVeth(hostVethNameOf(podUid));
   }
 
@@ -336,6 +357,7 @@ class LinuxPodNetwork implements PodNetwork {
   async tearDownNode(): Promise<void> {
     this.#nodeConfig = undefined;
     this.#pods.clear();
+    await this.#ipv6.remove();
     const links = await run("ip", ["-o", "link", "show", "type", "veth"]);
     const veths = [...links.stdout.matchAll(/^\d+: (whr[0-9a-f]{12})@/gm)].map((match) => match[1] ?? "");
     for (const device of [...veths, bridgeName]) await run("ip", ["link", "del", device]);
@@ -354,6 +376,10 @@ class LinuxPodNetwork implements PodNetwork {
  * Creates the Linux pod network. `proxyAddress` is the Service proxy's IP. The host's firewalls are opened so that pods
  * can reach that IP. `keyFile` stores the WireGuard private key.
  */
-export function createPodNetwork(log: Log, proxyAddress: string, keyFile: string): PodNetwork {
+export function createPodNetwork(
+  log: Log,
+  proxyAddress: string,
+  keyFile: string,
+): PodNetwork & Pick<LinuxPodNetwork, "restrictIpv6"> {
   return new LinuxPodNetwork(log, proxyAddress, keyFile);
 }

@@ -5,6 +5,7 @@ import {
   buildDeleteRequest,
   type Flow,
   listFlowsRequest,
+  listIpv6FlowsRequest,
   listUnrepliedRequest,
   matchesStaleEntry,
   parseFlow,
@@ -45,6 +46,16 @@ export async function deleteStaleFlowsAtStartup(tableSpec: TableSpec, netlink: N
   }
   const isValidFlow = validFlowPredicate(tableSpec);
   deleteMatching(({ address, port, endpoint }) => !isValidFlow(address, port, endpoint), netlink);
+}
+
+/** Deletes the IPv6 flows to these UDP ports, so that a client that never pauses finds the port's current relay. */
+export async function deleteIpv6Flows(ports: readonly number[], netlink: Netlink | undefined): Promise<void> {
+  if (netlink === undefined) for (const port of ports) await deleteWithTool(["-f", "ipv6", "--dport", String(port)]);
+  else if (ports.length > 0)
+    for (const message of netlink.dump(listIpv6FlowsRequest)) {
+      const flow = parseFlow(message, "udp");
+      if (flow !== undefined && ports.includes(flow.port)) netlink.request(buildDeleteRequest(flow, true));
+    }
 }
 
 function deleteMatching(matches: (flow: Flow) => boolean, netlink: Netlink): void {

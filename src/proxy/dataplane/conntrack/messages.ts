@@ -19,12 +19,13 @@ export interface Flow {
 
 const conntrackSubsystem = 1;
 const [getMessageType, deleteMessageType] = [1, 2].map((message) => conntrackSubsystem * 256 + message);
-const ipv4 = 2;
+const [ipv4, ipv6] = [2, 10];
 const protocols = { tcp: 6, udp: 17 } as const;
 /** CTA_STATUS, CTA_STATUS_MASK and the status bit IPS_SEEN_REPLY. */
 const [statusAttribute, statusMaskAttribute, seenReplyBit] = [3, 26, 2];
 
 export const listFlowsRequest = netlinkMessage({ type: getMessageType ?? 0, flags: dumpFlag, family: ipv4 });
+export const listIpv6FlowsRequest = netlinkMessage({ type: getMessageType ?? 0, flags: dumpFlag, family: ipv6 });
 
 /**
  * A request to list only the entries that have seen no reply. Linux before 5.15 ignores the filter and lists all
@@ -35,11 +36,11 @@ export const listUnrepliedRequest = netlinkMessage({ type: getMessageType ?? 0, 
   [statusMaskAttribute, Uint8Array.of(0, 0, 0, seenReplyBit)],
 ]);
 
-export function buildDeleteRequest({ tuple }: Flow): Uint8Array {
-  return netlinkMessage({ type: deleteMessageType ?? 0, flags: ackFlag, family: ipv4 }, [[1, tuple]]);
+export function buildDeleteRequest({ tuple }: Flow, isIpv6 = false): Uint8Array {
+  return netlinkMessage({ type: deleteMessageType ?? 0, flags: ackFlag, family: isIpv6 ? ipv6 : ipv4 }, [[1, tuple]]);
 }
 
-/** Parses a conntrack entry. Returns undefined if it is not an IPv4 flow of the given protocol. */
+/** Parses a conntrack entry. Returns undefined if it has another protocol. An IPv6 flow has only its ports. */
 export function parseFlow({ payload }: NetlinkMessage, protocol: keyof typeof protocols): Flow | undefined {
   const attributes = attributesIn(payload, 4);
   // Attribute 1 is CTA_TUPLE_ORIG, and attribute 2 is CTA_TUPLE_REPLY.

@@ -1,4 +1,5 @@
-import type { EndpointAddress, Exposure, Listener, RelayOptions } from "../../state.ts";
+import { cidrFamily, ipFamily } from "../../../lib/ip.ts";
+import type { EndpointAddress, Exposure, Ipv6Port, Listener, RelayOptions } from "../../state.ts";
 import {
   checkCidr,
   checkInteger,
@@ -45,6 +46,28 @@ export function checkListener(value: unknown, at: string): Listener {
       ? {}
       : { affinitySeconds: checkInteger(affinitySeconds, `${at}.affinitySeconds`, 1) }),
     ...(sources === undefined ? {} : { sources: checkListOf(sources, `${at}.sources`, checkCidr) }),
+    ...(relay === undefined ? {} : { relay: checkRelayOptions(relay, `${at}.relay`) }),
+  };
+}
+
+export function checkIpv6Port(value: unknown, at: string): Ipv6Port {
+  const { protocol, port, endpoints, allowLists, keptAddresses, affinitySeconds, relay } = checkObject(value, at);
+  const checkIpv6 = (familyOf: typeof ipFamily) => (item: unknown, itemPath: string) => {
+    const text = checkString(item, itemPath);
+    if (familyOf(text) !== "IPv6") throw new ProtocolError(`${itemPath} is ${JSON.stringify(text)}, expected IPv6`);
+    return text;
+  };
+  return {
+    protocol: checkProtocol(protocol, at),
+    port: checkPortNumber(port, `${at}.port`),
+    endpoints: checkEndpoints(endpoints, `${at}.endpoints`),
+    allowLists: checkListOf(allowLists, `${at}.allowLists`, (list, listPath) =>
+      checkListOf(list, listPath, checkIpv6(cidrFamily)),
+    ),
+    keptAddresses: checkListOf(keptAddresses, `${at}.keptAddresses`, checkIpv6(ipFamily)),
+    ...(affinitySeconds === undefined
+      ? {}
+      : { affinitySeconds: checkInteger(affinitySeconds, `${at}.affinitySeconds`, 1) }),
     ...(relay === undefined ? {} : { relay: checkRelayOptions(relay, `${at}.relay`) }),
   };
 }

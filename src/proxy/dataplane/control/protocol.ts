@@ -9,7 +9,7 @@ import type { HealthCheck, HostListeningPort, ProxyState } from "../../state.ts"
 import type { DataplaneStatus, HttpStatus } from "../dataplane.ts";
 import { checkDnsService, checkDnsState } from "./dns_validation.ts";
 import { validateHttpState } from "./http_validation.ts";
-import { checkListener, checkProtocol } from "./listener_validation.ts";
+import { checkIpv6Port, checkListener, checkProtocol } from "./listener_validation.ts";
 import { checkProbe, checkProbeResult } from "./probe_validation.ts";
 import type { ListChange, StateChange } from "./state_change.ts";
 import {
@@ -130,7 +130,7 @@ export function checkState(value: unknown): ProxyState {
   if (state.version !== 1) throw new ProtocolError(`state.version is ${JSON.stringify(state.version)}, expected 1`);
   const range = checkObject(state.nodePortRange, "state.nodePortRange");
   // `names` holds the DNS records, and `otherClusterIps` are the ClusterIPs outside `serviceCidr`.
-  const { keptPorts, names, http, ownEndpoints, healthChecks, otherClusterIps } = state;
+  const { keptPorts, names, http, ownEndpoints, healthChecks, otherClusterIps, ipv6Ports } = state;
   return {
     version: 1,
     generation: checkInteger(state.generation, "state.generation", 0),
@@ -145,6 +145,7 @@ export function checkState(value: unknown): ProxyState {
     },
     listeners: checkListOf(state.listeners, "state.listeners", checkListener),
     ...checkLists({ ownEndpoints, keptPorts, healthChecks }),
+    ...(ipv6Ports === undefined ? {} : { ipv6Ports: checkListOf(ipv6Ports, "state.ipv6Ports", checkIpv6Port) }),
     ...(names === undefined ? {} : { names: checkDnsState(names, "state.names") }),
     ...(http === undefined ? {} : { http: validateHttpState(http, "state.http") }),
   };

@@ -4,12 +4,17 @@ import { readKernelRoutes } from "../../../env/real/net/kernel_routes.ts";
 import { errnoOf, type Netlink, openNetlink } from "../../../env/real/net/netlink.ts";
 import { RulesGeneration } from "../../../env/real/net/rules_generation.ts";
 import { RulesMonitor } from "../../../env/real/net/rules_monitor.ts";
-import { deleteFlows, deleteStaleFlowsAtStartup, UnrepliedConnectionCleaner } from "../conntrack/cleanup.ts";
+import {
+  deleteFlows,
+  deleteIpv6Flows,
+  deleteStaleFlowsAtStartup,
+  UnrepliedConnectionCleaner,
+} from "../conntrack/cleanup.ts";
 import { removedTcpEndpoints, type StaleEntry, staleAffinities, staleFlows } from "../conntrack/stale_entries.ts";
 import { canAddChainToExistingTable, chainsWithSpares } from "./chains.ts";
 import { encodeElementBatch, maxBatchElements } from "./element_messages.ts";
 import { addAcceptRules, removeAcceptRules } from "./firewall.ts";
-import { hasIpv6Ports, publishIpv6Ports } from "./ipv6_ports.ts";
+import { addRelayAddress, hasIpv6Ports, publishIpv6Ports, removeRelayAddress } from "./ipv6_ports.ts";
 import {
   addChainsScript,
   changedElements,
@@ -32,6 +37,8 @@ export interface HostNetwork {
   supportsKernelForwarding(): Promise<boolean>;
   /** Adds the private address (see `defaultPrivateAddress`), and routes the Service CIDR to this host. */
   prepare(serviceCidr: string, privateAddress: string): Promise<void>;
+  /** Adds the address of the IPv6 relays. */
+  prepareIpv6?(): Promise<void>;
   /** Programs `spec` into the kernel atomically, or throws. Cheap if little or nothing has changed. */
   apply(spec: TableSpec): Promise<void>;
   /** Restores anything that another process has removed. Returns descriptions of the missing parts, for the log. */
@@ -94,6 +101,10 @@ export class LinuxNetwork implements HostNetwork {
     await addAcceptRules(privateAddress, hasIpv6(this.#appliedSpec));
   }
 
+  prepareIpv6(): Promise<void> {
+    return addRelayAddress();
+  }
+
   apply(spec: TableSpec): Promise<void> {
     const work = () => this.#apply(spec);
     return this.#rulesWatcher instanceof RulesGeneration ? this.#rulesWatcher.runOwnChange(work) : work();
@@ -118,14 +129,33 @@ export class LinuxNetwork implements HostNetwork {
       await this.#applyChange(change, spec).catch(() => this.#replaceTable(spec));
     }
     this.#appliedSpec = spec;
-    if (!isSameTable || String(current.ipv6Ports ?? []) !== String(spec.ipv6Ports ?? [])) {
-      await publishIpv6Ports(spec.serviceCidr, spec.ipv6Ports ?? []);
-      if (hasIpv6(spec)) await addAcceptRules(spec.privateAddress, true);
-    }
     if (current === undefined) await deleteStaleFlowsAtStartup(spec, this.#netlink);
     else await deleteFlows(staleFlows(change, spec.privateAddress), this.#netlink);
     this.#unrepliedConnectionCleaner?.deleteSoon(removedTcpEndpoints(change));
     if (isSameTable) await deleteAffinities(staleAffinities(change), spec);
+    await this.#applyIpv6(isSameTable ? current : undefined, spec);
+  }
+
+  async #applyIpv6(current: TableSpec | undefined, spec: TableSpec): Promise<void> {
+    const { serviceCidr, ipv6Ports = [], ipv6Redirects = [] } = spec;
+    const [before, after] = [current?.ipv6Redirects ?? [], ipv6Redirects].map(
+      (list) => new Set(list.map((one) => JSON.stringify(one))),
+    );
+    const changed = [...(current?.ipv6Redirects ?? []), ...ipv6Redirects].filter(
+      (one) => !before?.has(JSON.stringify(one)) || !after?.has(JSON.stringify(one)),
+    );
+    if (current !== undefined && changed.length === 0 && String(current.ipv6Ports ?? []) === String(ipv6Ports)) return;
+    // Without redirects, a failure is harmless: a kernel that cannot load the table has no IPv6 firewall either.
+    if (!(await publishIpv6Ports(serviceCidr, ipv6Ports, ipv6Redirects)) && ipv6Redirects.length > 0) {
+      // The old table may admit clients that the new one does not.
+      await publishIpv6Ports(serviceCidr, ipv6Ports);
+      throw new Error("Cannot publish ports over IPv6: nft rejected the rules. Use the distribution's kernel");
+    }
+    if (hasIpv6(spec)) await addAcceptRules(spec.privateAddress, true);
+    await deleteIpv6Flows(
+      changed.flatMap(({ protocol, port }) => (protocol === "UDP" ? port : [])),
+      this.#netlink,
+    );
   }
 
   async #applyChange(change: ElementChange, spec: TableSpec): Promise<void> {
@@ -176,8 +206,9 @@ export class LinuxNetwork implements HostNetwork {
       await this.#replaceTable(spec);
     }
     const isIpv6TableMissing = shouldCheckRules && hasIpv6(spec) && !(await hasIpv6Ports(spec.serviceCidr));
-    if (isIpv6TableMissing && (await publishIpv6Ports(spec.serviceCidr, spec.ipv6Ports ?? [])))
+    if (isIpv6TableMissing && (await publishIpv6Ports(spec.serviceCidr, spec.ipv6Ports ?? [], spec.ipv6Redirects)))
       missing.push(`nft table ip6 ${table}`);
+    if (shouldCheckRules && spec.ipv6Redirects?.length) await addRelayAddress();
     if (!readKernelRoutes().has(`${spec.serviceCidr} dev lo`)) {
       missing.push(`route ${spec.serviceCidr}`);
       await this.prepare(spec.serviceCidr, spec.privateAddress);
@@ -201,10 +232,11 @@ export async function removeFromHost(serviceCidr: string, privateAddress = defau
   const remainingRoutes = await runOrThrow("ip", ["-4", "route", "show", "proto", String(routeProtocol)]);
   if (remainingRoutes.trim() !== "") return;
   await runOrThrow("ip", ["address", "del", `${privateAddress}/32`, "dev", "lo"]).catch(() => {});
+  await removeRelayAddress();
   await removeAcceptRules();
 }
 
-const hasIpv6 = (spec: TableSpec | undefined) => (spec?.ipv6Ports?.length ?? 0) > 0;
+const hasIpv6 = (spec: TableSpec | undefined) => Boolean(spec?.ipv6Ports?.length || spec?.ipv6Redirects?.length);
 
 const nft = (text: string) => runOrThrow("nft", ["-f", "-"], text);
 

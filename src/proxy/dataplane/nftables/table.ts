@@ -3,6 +3,7 @@
  * elements jump to. host_network.ts applies the script. DESIGN.md explains the table.
  */
 
+import type { Ipv6Port } from "../../state.ts";
 import {
   type ChainOptions,
   chainOf,
@@ -25,6 +26,10 @@ export interface TableSpec extends ChainOptions {
    * they are in `elementGroups`.
    */
   readonly ipv6Ports?: readonly number[];
+  /** The ports that are published over IPv6, each with the port of its relay. */
+  readonly ipv6Redirects?: readonly (Pick<Ipv6Port, "protocol" | "port" | "allowLists" | "keptAddresses"> & {
+    readonly privatePort: number;
+  })[];
   /**
    * The elements of all maps and sets, in groups. For example, each frontend (a Service address and port) has a group.
    * An unchanged group stays the same array object, so that diffs can skip it.

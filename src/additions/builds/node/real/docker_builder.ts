@@ -7,6 +7,8 @@ import { existsSync, readFileSync, realpathSync } from "node:fs";
 import { z } from "zod";
 import { type Clock, sleep } from "../../../../env/clock.ts";
 import { findBuildx, findProgram } from "../../../../env/real/host/find_program.ts";
+import { upstreamNameservers } from "../../../../env/real/net/dns_servers.ts";
+import { reachesOnlyIpv6, readIpv6Table, stableIpv6Addresses } from "../../../../env/real/net/ipv6_addresses.ts";
 import { contentDigestOf } from "../../../../lib/images/inspection.ts";
 import type { RuntimeStream } from "../../../../node/container/runtime.ts";
 import { dockerError, statusOf } from "../../../../node/docker/errors.ts";
@@ -16,12 +18,14 @@ import { DockerImages } from "../../../../node/docker/real/images.ts";
 import { DockerProcesses } from "../../../../node/docker/real/processes.ts";
 import { CreateResponse, InspectedContainer, InspectedImage } from "../../../../node/docker/responses.ts";
 import { jsonLines } from "../../../../node/docker/streams.ts";
+import { connectBuilder, isPodIpv6On } from "../../../../node/network/real/pod_ipv6.ts";
 import type { BuildSpec } from "../../protocol.ts";
 import type { Builder, BuilderHost, BuilderSettings, BuildResult } from "../builder.ts";
 import {
   buildCommand,
   containerdCacheMarker,
   contextsRoot,
+  daemonIpv6Flags,
   daemonSocket,
   dockerConfigDirectory,
   firewallRules,
@@ -119,7 +123,11 @@ class DockerBuilder implements Builder {
     this.#cacheDirectory = requestedSettings.cacheDirectory;
     try {
       const deniedAddresses = [...requestedSettings.deniedAddresses, ...(await this.#hostAddresses())];
-      const settings = { ...requestedSettings, deniedAddresses };
+      // Egress rules are enforced only for IPv4.
+      const nodeAddresses =
+        !requestedSettings.egress && isPodIpv6On() ? requestedSettings.deniedIpv6Addresses : undefined;
+      const deniedIpv6Addresses = nodeAddresses && [...nodeAddresses, ...stableIpv6Addresses(readIpv6Table())];
+      const settings = { ...requestedSettings, deniedAddresses, deniedIpv6Addresses };
       const images = new DockerImages(this.#hostDaemon);
       if ((await images.status(pauseImage)) === undefined) await images.loadPauseImage();
       const info = DaemonInfo.parse(await this.#hostDaemon.request("GET", "/info"));
@@ -132,6 +140,11 @@ class DockerBuilder implements Builder {
         },
       );
       this.#pid = (await this.#inspect(this.#id))?.State.Pid ?? 0;
+      if (deniedIpv6Addresses !== undefined && this.#pid !== 0)
+        await connectBuilder(this.#pid).catch((error: unknown) => {
+          // If the builder has exited, `ready` reports why.
+          if (existsSync(`/proc/${this.#pid}/ns/net`)) throw error;
+        });
       return this;
     } catch (error) {
       await this.remove().catch(() => undefined);
@@ -320,8 +333,15 @@ function registryFlags({ RegistryConfig: config }: z.infer<typeof DaemonInfo>): 
   ];
 }
 
+/** Docker would drop the IPv6 servers, because its own network has no IPv6, and fall back to public IPv4 ones. */
+function ipv6Resolvers(): { readonly Dns?: string[] } {
+  const servers = upstreamNameservers();
+  const ipv6 = servers.filter((server) => server.includes(":") && !server.includes("%"));
+  return ipv6.length > 0 && (reachesOnlyIpv6() || servers.every((server) => server.includes(":"))) ? { Dns: ipv6 } : {};
+}
+
 function createContainerRequest(
-  { cacheDirectory, memoryBytes, deniedAddresses, egress }: BuilderSettings,
+  { cacheDirectory, memoryBytes, deniedAddresses, deniedIpv6Addresses, egress }: BuilderSettings,
   info: z.infer<typeof DaemonInfo>,
   ioWeight: { readonly BlkioWeight?: number },
 ): unknown {
@@ -334,7 +354,8 @@ function createContainerRequest(
       "-c",
       startupScript,
       "builder",
-      firewallRules(deniedAddresses, egress),
+      firewallRules(deniedAddresses, egress, deniedIpv6Addresses),
+      ...(deniedIpv6Addresses ? daemonIpv6Flags : []),
       ...registryFlags(info),
     ],
     Env: [
@@ -355,6 +376,7 @@ function createContainerRequest(
       CgroupnsMode: "private",
       UsernsMode: "host",
       NetworkMode: "bridge",
+      ...(deniedIpv6Addresses && ipv6Resolvers()),
       LogConfig: { Type: "none" },
       Memory: memoryBytes,
       MemorySwap: memoryBytes,

@@ -1,0 +1,56 @@
+/** Reads what decides whether this host may publish a port over IPv6. Implements `HostIpv6` of proxy/ipv6_ports.ts. */
+import { readFile } from "node:fs/promises";
+import type { Clock } from "../../../env/clock.ts";
+import { run } from "../../../env/real/host/run_tool.ts";
+import { ownerRules } from "../../../env/real/net/forward_rules.ts";
+import { dumpFilterTable, ip6tablesTools, iptablesTools } from "../../../env/real/net/iptables.ts";
+import { hostIpv6Addresses, ipv6FromHex } from "../../../env/real/net/ipv6_addresses.ts";
+import { relayIpv6Address } from "../../../lib/node_ipv6.ts";
+import { filtersPublishedPorts } from "../nftables_firewall.ts";
+import { listChains } from "./firewall_rules.ts";
+
+/** Endpoints change in bursts, and each reading starts several processes. */
+const maxAgeMs = 2000;
+
+export function hostIpv6Reader(clock: Clock) {
+  let last: { readonly atMs: number; readonly facts: Awaited<ReturnType<typeof readFacts>> } | undefined;
+  return async () => {
+    if (hostIpv6Addresses().length === 0) return undefined;
+    const atMs = clock.monotonicMs();
+    if (last === undefined || atMs - last.atMs > maxAgeMs) last = { atMs, facts: await readFacts() };
+    return last.facts;
+  };
+}
+
+async function readFacts() {
+  const read = async (name: string, protocol: "TCP" | "UDP") =>
+    parseIpv6Sockets(await readFile(`/proc/self/net/${name}`, "latin1"), protocol);
+  return {
+    sockets: [...(await read("tcp6", "TCP")), ...(await read("udp6", "UDP"))],
+    hasOwnRules: await hasOwnRules(),
+  };
+}
+
+/** Returns the listening sockets in /proc/net/tcp6 or udp6, where each 32-bit word of an address is little-endian. */
+export function parseIpv6Sockets(table: string, protocol: "TCP" | "UDP") {
+  const rows = table.matchAll(
+    new RegExp(`^ *\\d+: (\\w{32}):(\\w{4}) \\S+ ${protocol === "TCP" ? "0A" : "07"} `, "gm"),
+  );
+  return [...rows].flatMap(([, hex = "", port = ""]) => {
+    const address = ipv6FromHex(hex.replace(/(..)(..)(..)(..)/g, "$4$3$2$1"));
+    return address === relayIpv6Address ? [] : [{ protocol, address, port: Number.parseInt(port, 16) }];
+  });
+}
+
+/** Whether the owner filters published ports in a forward chain, which connections to a relay do not pass. */
+async function hasOwnRules(): Promise<boolean> {
+  for (const tool of [...(await iptablesTools()), ...(await ip6tablesTools())])
+    if (ownerRules((await dumpFilterTable(tool)) ?? "").length > 0) return true;
+  for (const { family, table, name, hook } of await listChains()) {
+    if (hook !== "forward") continue;
+    const list = async (...what: string[]) => (await run("nft", ["--terse", "list", ...what])).stdout;
+    if (filtersPublishedPorts(await list("chain", family, table, name), await list("table", family, table)))
+      return true;
+  }
+  return false;
+}
