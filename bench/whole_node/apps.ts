@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { eventually } from "../../test/e2e/support/command.ts";
 import type { DockerInNamespace } from "../../test/e2e/support/docker_in_namespace.ts";
-import { executable } from "../../test/e2e/support/node_under_test.ts";
+import { executable, stockKubectl } from "../../test/e2e/support/node_under_test.ts";
 import { type Measurement, print } from "../stats.ts";
 import { measureMemory } from "./main.ts";
 import { type BenchNode, image, withBothNodes, withWherryNode } from "./nodes.ts";
@@ -89,7 +89,7 @@ function kubernetesObjects(namespace: string, path: string): object[] {
 async function deployOnKubernetes(host: DockerInNamespace, names: readonly string[]): Promise<void> {
   const items = names.flatMap((name) => kubernetesObjects(name, join(host.directory, name)));
   const input = JSON.stringify({ apiVersion: "v1", kind: "List", items });
-  const { code, stderr } = await host.kubectl(["create", "--validate=false", "-f", "-"], input);
+  const { code, stderr } = await host.client(await stockKubectl(), ["create", "-f", "-"], { input, timeoutMs });
   if (code !== 0) throw new Error(`Cannot create the apps on ${host.name}: ${stderr}`);
   const areReady = async () => {
     const { stdout } = await host.kubectl(["get", "deployments", "-A", "--no-headers"]);
