@@ -17,7 +17,7 @@ import { SimDiskStats, SimKernelFiles } from "../../src/sim/devices/kernel_files
 import { SimAddresses } from "../../src/sim/devices/load_balancer_addresses.ts";
 import { SimPlugins } from "../../src/sim/devices/plugins.ts";
 import { SimPodNetwork } from "../../src/sim/devices/pod_network.ts";
-import { SimPolicies } from "../../src/sim/devices/policies.ts";
+import { SimForkFirewall, SimPolicies } from "../../src/sim/devices/policies.ts";
 import { SimPool } from "../../src/sim/devices/pool.ts";
 import { SimulatedProxy } from "../../src/sim/devices/proxy.ts";
 import { SimStorageDirectories } from "../../src/sim/devices/storage_directories.ts";
@@ -46,6 +46,7 @@ function hollowHost(nodeName: string, dataDir: string, random: SeededRandom): Se
     guard: new SimGuard(clock, docker, () => docker.restart()),
     addressManager: new SimAddresses(() => []),
     policyFirewall: new SimPolicies(),
+    forkFirewall: new SimForkFirewall(),
     shutdownInhibitor: new SimShutdownInhibitor(),
     podFiles: files,
     plugins: new SimPlugins(clock),

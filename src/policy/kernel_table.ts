@@ -21,7 +21,7 @@ const masqueradeMark = "0x4000";
  * Returns this node's gateway IP, and an nft match for the gateway IP of any node. A gateway IP is the first address of
  * a pod CIDR. It belongs to the node, never to a pod. The node also uses it as the address of its tunnel endpoint.
  */
-function gatewayIpAndMatch({ podCidr, clusterCidr }: NodeNetwork): {
+export function gatewayIpAndMatch({ podCidr, clusterCidr }: NodeNetwork): {
   readonly ownGatewayIp: string;
   readonly fromAnyGateway: string;
 } {

@@ -19,6 +19,7 @@ import type { StorageDirectories } from "../node/local_path/storage_directories.
 import type { DiskStats } from "../node/metrics/disk_stats.ts";
 import type { KernelFiles } from "../node/metrics/kernel_files.ts";
 import type { PodNetwork } from "../node/network/pod_network_link.ts";
+import type { ForkFirewall } from "../policy/forks/fork_view.ts";
 import type { PolicyFirewall } from "../policy/policy_view.ts";
 import type { HostIpv6 } from "../proxy/ipv6_ports.ts";
 import type { HostListeningPort, ProxyLink } from "../proxy/state.ts";
@@ -65,6 +66,7 @@ export interface ServerEnv extends ApiAddressEnv, ApiPortEnv, EmbeddedDatastoreE
   readonly addressManager: HostAddressManager;
   /** Applies NetworkPolicies in the kernel. */
   readonly policyFirewall: PolicyFirewall;
+  readonly forkFirewall: ForkFirewall;
   readonly shutdownInhibitor: ShutdownInhibitor;
   readonly podFiles: PodFiles;
   /** Connects to CSI drivers and device plugins. */

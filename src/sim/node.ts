@@ -38,7 +38,7 @@ import { type SimulatedHost, SimulatedNetwork } from "./devices/network.ts";
 import { SimulatedPki } from "./devices/pki.ts";
 import { SimPlugins } from "./devices/plugins.ts";
 import { SimPodNetwork } from "./devices/pod_network.ts";
-import { SimPolicies } from "./devices/policies.ts";
+import { SimForkFirewall, SimPolicies } from "./devices/policies.ts";
 import { SimPool } from "./devices/pool.ts";
 import { SimulatedProxy } from "./devices/proxy.ts";
 import { connectionPair } from "./devices/raw_connection.ts";
@@ -136,6 +136,7 @@ export class SimulatedNode {
    */
   restoreOverrides: { readonly restic: Restic; readonly restoreFiles: RestoreFiles } | undefined;
   readonly policies = new SimPolicies();
+  readonly forkFirewall = new SimForkFirewall();
   readonly files = new SimPodFiles();
   readonly plugins: SimPlugins;
   /** The storage pool, which holds the node's replicated volumes and their snapshots. */
@@ -293,6 +294,7 @@ export class SimulatedNode {
         guard: lifetime.bind(this.guard),
         addressManager: lifetime.bind(this.addresses),
         policyFirewall: lifetime.bind(this.policies),
+        forkFirewall: lifetime.bind(this.forkFirewall),
         shutdownInhibitor: new SimShutdownInhibitor(),
         podFiles: lifetime.bind(this.files),
         plugins: lifetime.bind(this.plugins),

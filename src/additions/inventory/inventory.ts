@@ -1,7 +1,9 @@
 /** Lists all persistent state of workloads. Backups, restores, replication and the reports all start from this list. */
+
 import type { Namespace } from "../../kinds/core/namespace.ts";
 import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
 import type { Observed } from "../../kinds/kind.ts";
+import { isFork } from "../../wherry_api/storage/fork.ts";
 import { hostPathItems, isNestedIn, withoutIdleDuplicates } from "./host_path_items.ts";
 import { type BackupCoverage, dumpAnnotation, type Item, type UngroupedItem } from "./item.ts";
 import { volumeItems } from "./volume_items.ts";
@@ -44,9 +46,14 @@ export function takeInventory(input: InventoryInput): Item[] {
     ...withoutIdleDuplicates(paths, namespaces),
   ];
   const dumpsAndImages = [...dumpItems(input), ...imageItems(input.localImages ?? [])];
-  return [...assignGroups(storage), ...dumpsAndImages.map((item) => ({ ...item, group: item.id }))].sort((a, b) =>
-    a.id < b.id ? -1 : 1,
-  );
+  const forks = new Set(namespaces.filter(isFork).map(({ metadata }) => metadata.name));
+  const isInFork = ({ namespace = "", volume }: Item) => forks.has(namespace) || isFork(volume);
+  return [...assignGroups(storage), ...dumpsAndImages.map((item) => ({ ...item, group: item.id }))]
+    .map(
+      (item): Item =>
+        isInFork(item) ? { ...item, coverage: { action: "excluded", reason: "it is in a fork" } } : item,
+    )
+    .sort((a, b) => (a.id < b.id ? -1 : 1));
 }
 
 export function groupsOf(items: readonly Item[]): Group[] {

@@ -24,6 +24,7 @@ import { CustomResourceLifecycle } from "./custom_resource_lifecycle.ts";
 import { CustomResourceRules } from "./custom_resource_rules.ts";
 import { DefaultClass, defaultIngressClassConfig, defaultStorageClassConfig } from "./default_class.ts";
 import { ExpressionCheck } from "./expression_check.ts";
+import { ForkAdmission } from "./fork_isolation.ts";
 import { LimitRanger } from "./limit_ranger.ts";
 import type { MatchConditions } from "./match_conditions.ts";
 import { MutatingPolicies } from "./mutating_policies.ts";
@@ -73,17 +74,19 @@ export function standardPlugins(
   });
   const watchObjects = (resource: ResourceName) => new WatchedObjects(storage, hub, resource);
   const storageClasses = watchObjects(storageClassKind);
+  const namespaces = watchObjects(namespaceKind);
   return [
     new NamespaceLifecycle(storage),
     new CustomResourceLifecycle(storage),
     new CustomResourceRules(),
     new LimitRanger(watchObjects(limitRangeKind)),
     new ServiceAccountAdmission(storage, options.random),
-    new PodSecurity(storage, watchObjects(namespaceKind)),
+    new PodSecurity(storage, namespaces),
     taintNewNodes,
     new Priority(watchObjects(priorityClassKind)),
     defaultTolerationSecondsPlugin(options.tolerationSeconds),
     new DefaultClass(defaultStorageClassConfig, storageClasses),
+    new ForkAdmission({ storage, authorizer, namespaces, storageClasses }),
     storageObjectInUseProtection,
     new ClaimResize(storageClasses),
     new ClaimFailover(storageClasses),

@@ -1,5 +1,7 @@
 import { checkObject } from "../../kinds/machinery/check.ts";
 import { type PriorityClass, priorityClassKind } from "../../kinds/scheduling/priority_class.ts";
+import { isFork } from "../../wherry_api/storage/fork.ts";
+import { forkPriority } from "../../wherry_api/storage/fork_rules.ts";
 import type { WatchedObjects } from "../registry/watch/watched_objects.ts";
 import { type AdmissionPlugin, type AdmissionRequest, admissionForbidden } from "./admission.ts";
 import { specOfNewPod } from "./new_pod.ts";
@@ -38,7 +40,8 @@ export class Priority implements AdmissionPlugin {
 
   #setPriority(request: AdmissionRequest): void {
     const spec = specOfNewPod(request);
-    if (spec === undefined) return;
+    // In a second pass, a fork's pod already has the priority that ForkAdmission has given it.
+    if (spec === undefined || (isFork(request.object) && spec.priority === forkPriority)) return;
     const { name, value, preemptionPolicy } = this.#resolvePriority(request, spec.priorityClassName ?? "");
     if (name !== "") spec.priorityClassName = name;
     if (spec.priority !== undefined && spec.priority !== value)

@@ -3,6 +3,8 @@ import { hasHostPortConflict, matchesNodeSelection, tolerates } from "../../kind
 import type { NodeSelectorTerm } from "../../kinds/core/pod/node_selector.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
+import { isFork } from "../../wherry_api/storage/fork.ts";
+import { canRunForks } from "../../wherry_api/storage/fork_rules.ts";
 import type { ObservedPod } from "../pod_state.ts";
 import type { NodeView } from "./node_view.ts";
 import type { ClusterChange, FilterFailure, SchedulerPlugin } from "./plugin.ts";
@@ -154,6 +156,11 @@ export const nodeFilters: readonly SchedulerPlugin[] = [
   nodePropertyFilter("TaintToleration", "node(s) had untolerated taint(s)", toleratesTaints),
   nodePropertyFilter("NodeAffinity", "node(s) didn't match Pod's node affinity/selector", (pod, node) =>
     matchesNodeSelection(pod.spec, node),
+  ),
+  nodePropertyFilter(
+    "ForkIsolation",
+    "node(s) run a release that cannot isolate a fork",
+    (pod, node) => !isFork(pod) || canRunForks(node),
   ),
   hostPortFilter,
   resourceFilter,

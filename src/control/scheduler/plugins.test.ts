@@ -185,3 +185,7 @@ test("topology spread keeps the difference between domains within maxSkew", () =
     unavailableMessage("3 node(s) didn't match pod topology spread constraints"),
   );
 });
+
+test("a fork's pod is not scheduled to a node that does not report a release with forks", () => {
+  expect(scheduleOrExplain(aPod("web", { "wherry.io/fork-of": "shop" }), {})).toContain("cannot isolate a fork");
+});

@@ -4,6 +4,7 @@ import { podResourcesWithOverhead } from "../../kinds/core/pod/resources.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { formatQuantity, integerValue, quantityOf, tryParseQuantity } from "../../kinds/machinery/quantity.ts";
+import { isFork } from "../../wherry_api/storage/fork.ts";
 import { conditionOf, resourceOf, type Shortage, type StarvedResource } from "./pressure.ts";
 import { absoluteAmount, type Observation, type Threshold } from "./thresholds.ts";
 
@@ -41,8 +42,8 @@ function usageAboveRequest(candidate: Candidate, resource: StarvedResource): num
 }
 
 /**
- * Orders the pods for eviction, and omits critical pods. Pods that exceed their request come first. Ties are broken by
- * lowest priority, and then by largest excess.
+ * Orders the pods for eviction, and omits critical pods. Forks come first, and then pods that exceed their request.
+ * Ties are broken by lowest priority, and then by largest excess.
  */
 export function rankForEviction(candidates: readonly Candidate[], resource: StarvedResource): Candidate[] {
   const priorityOf = ({ pod }: Candidate) => pod.spec.priority ?? 0;
@@ -51,7 +52,9 @@ export function rankForEviction(candidates: readonly Candidate[], resource: Star
     .map((candidate) => ({ candidate, excess: usageAboveRequest(candidate, resource) }))
     .sort((a, b) => {
       const exceedsRequestOrder = resource === "pids" ? 0 : Number(b.excess > 0) - Number(a.excess > 0);
-      return exceedsRequestOrder || priorityOf(a.candidate) - priorityOf(b.candidate) || b.excess - a.excess;
+      const forkOrder = Number(isFork(b.candidate.pod)) - Number(isFork(a.candidate.pod));
+      const priorityOrder = priorityOf(a.candidate) - priorityOf(b.candidate);
+      return forkOrder || exceedsRequestOrder || priorityOrder || b.excess - a.excess;
     })
     .map(({ candidate }) => candidate);
 }

@@ -25,3 +25,17 @@ export const noPolicyGate: PolicyGate = {
   releasePod: () => undefined,
   checkAndRepair: () => Promise.resolve({ restored: [], problems: [] }),
 };
+
+/** A gate that a pod passes only after it has passed all of `gates`. */
+export const allGates = (gates: readonly PolicyGate[]): PolicyGate => ({
+  async waitUntilEnforced(pod, address) {
+    await Promise.all(gates.map((gate) => gate.waitUntilEnforced(pod, address)));
+  },
+  releasePod(podUid) {
+    for (const gate of gates) gate.releasePod(podUid);
+  },
+  async checkAndRepair(rulesMayHaveChanged) {
+    const results = await Promise.all(gates.map((gate) => gate.checkAndRepair(rulesMayHaveChanged)));
+    return { restored: results.flatMap((each) => each.restored), problems: results.flatMap((each) => each.problems) };
+  },
+});

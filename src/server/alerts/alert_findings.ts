@@ -33,6 +33,7 @@ import { jobKind } from "../../kinds/batch/job.ts";
 import { leaseKind } from "../../kinds/coordination/lease.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import { eventKind } from "../../kinds/core/event.ts";
+import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
@@ -45,6 +46,7 @@ import {
   manifestsReportsIn,
 } from "../../wherry_api/cluster/manifests_report.ts";
 import type { KubeletLookup } from "../../wherry_api/node/kubelet_request_handler.ts";
+import { isFork } from "../../wherry_api/storage/fork.ts";
 import { collectAppFindings } from "./app_findings.ts";
 
 export interface FindingSources extends Pick<Env, "clock" | "pki"> {
@@ -60,6 +62,10 @@ export interface FindingSources extends Pick<Env, "clock" | "pki"> {
 /** Collects the current findings. Throws if the cluster cannot be read. */
 export async function collectAlertFindings(sources: FindingSources): Promise<Finding[]> {
   const { client, clock, servers } = sources;
+  const { items: namespaces } = await client.list(namespaceKind);
+  // Nothing in a fork raises an alert.
+  const forks = new Set(namespaces.filter(isFork).map(({ metadata }) => metadata.name));
+  const isVisible = (namespace = "") => !forks.has(namespace);
   const [
     nodes,
     leases,
@@ -85,7 +91,7 @@ export async function collectAlertFindings(sources: FindingSources): Promise<Fin
     client.list(daemonSetKind),
     client.list(jobKind),
     readBackupState(client, clock.now()),
-    readClusterCertificates(sources),
+    readClusterCertificates(sources, { isVisible }),
   ]);
   const reachableNodeNames = nodes.items.filter((node) => !isUnreachable(node)).map(({ metadata }) => metadata.name);
   const workloads = { deployments: deployments.items, statefulSets: statefulSets.items, daemonSets: daemonSets.items };
@@ -98,25 +104,26 @@ export async function collectAlertFindings(sources: FindingSources): Promise<Fin
     servers: servers(),
     nodes: nodes.items,
     leases: leases.items,
-    pods: pods.items,
-    claims: claims.items,
-    volumes: volumes.items,
+    pods: pods.items.filter(({ metadata }) => isVisible(metadata.namespace)),
+    claims: claims.items.filter(({ metadata }) => isVisible(metadata.namespace)),
+    volumes: volumes.items.filter((volume) => !isFork(volume)),
     events: events.items,
     services: [],
     backups,
-    backupObjects: await readBackupObjects(client, workloads),
+    backupObjects: await readBackupObjects(client, { ...workloads, namespaces }),
     nodeStorage,
     certificates,
   };
+  const isOutsideForks = ({ about = "" }: Finding) => isVisible(about.split("/")[0]);
   const disks = await Promise.all(nodes.items.map(({ metadata: { name } }) => nodeDiskFindings(name, sources)));
   return [
     // Leave out the findings about failing pods, because `collectAppFindings` reports failures per application.
     ...clusterFindings(snapshot).filter(({ id }) => id !== "PodFails" && id !== "PodsFail"),
-    ...appFindings,
+    ...appFindings.filter(isOutsideForks),
     ...disks.flat(),
     ...(await manifestsDirectoryFindings(client, snapshot)),
     ...(await gitSourceFindings(client)),
-    ...(await releaseFindings(client, clock.now())),
+    ...(await releaseFindings(client, clock.now())).filter(isOutsideForks),
   ];
 }
 

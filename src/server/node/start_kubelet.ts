@@ -6,7 +6,7 @@ import type { NodeTrash } from "../../additions/volumes/trash/node_trash.ts";
 import { gitVersion } from "../../api/http/version.ts";
 import { Informer } from "../../client/informer.ts";
 import type { HttpState } from "../../ingress/http_state.ts";
-import { namespaceKind } from "../../kinds/core/namespace.ts";
+import type { Namespace } from "../../kinds/core/namespace.ts";
 import { type Pod, podKind } from "../../kinds/core/pod.ts";
 import type { ContainerRuntime } from "../../node/container/runtime.ts";
 import type { EvictionOptions } from "../../node/eviction/eviction.ts";
@@ -17,10 +17,14 @@ import { createKubelet } from "../../node/kubelet.ts";
 import { KubeletRoot } from "../../node/kubelet_root.ts";
 import { runLocalPathProvisioner } from "../../node/local_path/provisioner.ts";
 import { noEndpointGate } from "../../node/network/endpoint_gate.ts";
+import { macOf } from "../../node/network/ip_pool.ts";
 import { bridgeName } from "../../node/network/pod_rules.ts";
+import { allGates, type PolicyGate } from "../../node/network/policy_gate.ts";
+import { hostVethNameOf } from "../../node/network/veth_name.ts";
 import { isLocalVolumeInUse } from "../../node/volumes/local_storage.ts";
 import type { StoragePlugin } from "../../node/volumes/storage_plugin.ts";
 import { PolicyController } from "../../policy/controller.ts";
+import { ForkIsolation } from "../../policy/forks/isolation.ts";
 import type { ProxyController } from "../../proxy/controller.ts";
 import { httpMetricFamilies } from "../../proxy/http_metrics.ts";
 import type { ProxyLink } from "../../proxy/state.ts";
@@ -63,6 +67,8 @@ interface KubeletDependencies {
   readonly storagePlugins: readonly StoragePlugin[];
   readonly access: NodeAccess;
   readonly pods: Informer<Pod>;
+  /** `startNodeStats` runs this informer. */
+  readonly namespaces: Informer<Namespace>;
   readonly proxy: ProxyController | undefined;
   readonly runtime: ContainerRuntime;
   readonly imageOrigins: ImageOrigins;
@@ -77,6 +83,7 @@ export async function startKubelet(
   {
     access,
     pods,
+    namespaces,
     proxy,
     runtime,
     imageOrigins,
@@ -119,7 +126,7 @@ export async function startKubelet(
     lastFrozenMs: (podUid) => fence.lastFrozenMs(podUid),
     paused: env.freezer,
     podNetwork: env.podNetwork,
-    policies: startNetworkPolicies(access, podCidr, proxy, config, env, lifecycle),
+    policies: startFirewalls({ access, namespaces, proxy }, podCidr, config, env, lifecycle),
     shutdownInhibitor: env.shutdownInhibitor,
     files: env.podFiles,
     pki: env.pki,
@@ -211,13 +218,12 @@ export function startNodeStats(
     link: kubelet,
     forgetUsage: forgetNamespaceUsage,
   }: { readonly link: KubeletLink; readonly forgetUsage: (namespace: string) => void },
-  { access, pods, runtime, httpRoutes, httpMetrics }: KubeletDependencies,
+  { access, pods, namespaces, runtime, httpRoutes, httpMetrics }: KubeletDependencies,
   { dataDir, localStoragePath }: Config,
   env: ServerEnv,
   lifecycle: Lifecycle,
 ): KubeletLink {
   // Forget a deleted namespace's statistics. They are keyed by name, so a new namespace of that name would show them.
-  const namespaces = new Informer(namespaceKind, { ...env, client: access.client });
   namespaces.on({ delete: ({ metadata }) => forgetNamespaceUsage(metadata.name) });
   lifecycle.trackTask("namespace informer", namespaces.run(lifecycle.stopSignal));
   if (env.consoleApp === undefined) return kubelet;
@@ -240,29 +246,42 @@ export function startNodeStats(
   return stats.kubeletWithStatsRoutes;
 }
 
-/** Enforces NetworkPolicies for this node's pods, in this node's kernel. */
-function startNetworkPolicies(
-  access: NodeAccess,
+/** Enforces NetworkPolicies and the isolation of forks for this node's pods, in this node's kernel. */
+function startFirewalls(
+  { access, namespaces, proxy }: Pick<KubeletDependencies, "access" | "namespaces" | "proxy">,
   podCidr: string,
-  proxy: ProxyController | undefined,
   config: Config,
   env: ServerEnv,
   lifecycle: Lifecycle,
-): PolicyController {
+): PolicyGate {
   const { clock, random, log, policyFirewall: firewall } = env;
-  const policies = new PolicyController({
+  const common = {
     client: access.policyClient,
     clock,
     random,
     log: log.with({ area: "policy" }),
-    firewall,
     nodeName: config.nodeName,
     node: { podCidr, clusterCidr: config.clusterCidr, bridge: bridgeName },
+  };
+  const policies = new PolicyController({
+    ...common,
+    firewall,
     clusterDns: config.disable.includes("dns") ? undefined : config.clusterDns,
     onRestrictedPods: (addresses, admitted) => proxy?.setRestrictedPods(addresses, admitted),
   });
   lifecycle.trackTask("network policies", policies.run(lifecycle.stopSignal));
-  return policies;
+  const forks = new ForkIsolation({
+    ...common,
+    firewall: env.forkFirewall,
+    namespaces,
+    clusterDns: config.clusterDns,
+    linkOf: (uid, address) => ({
+      name: hostVethNameOf(uid),
+      source: address === undefined ? undefined : { address, mac: macOf(address) },
+    }),
+  });
+  lifecycle.trackTask("isolation of forks", forks.run(lifecycle.stopSignal));
+  return allGates([policies, forks]);
 }
 
 /** Starts the provisioner for local-path volumes on this node. */

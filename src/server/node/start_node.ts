@@ -3,8 +3,9 @@
 import { upgradeOperation } from "../../additions/upgrade/node_protocol.ts";
 import { describeImageOperation } from "../../additions/volumes/groups/images.ts";
 import type { ImageService } from "../../api/image_service.ts";
-import type { Informer } from "../../client/informer.ts";
+import { Informer } from "../../client/informer.ts";
 import type { HttpState } from "../../ingress/http_state.ts";
+import { namespaceKind } from "../../kinds/core/namespace.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { ContainerRuntime } from "../../node/container/runtime.ts";
 import type { ImageExchange } from "../../node/images/exchange.ts";
@@ -112,6 +113,7 @@ export async function startNode(
   const kubeletDependencies = {
     access,
     pods,
+    namespaces: new Informer(namespaceKind, { ...env, client }),
     proxy,
     runtime,
     imageOrigins,

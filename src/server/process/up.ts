@@ -52,6 +52,7 @@ import { createDockerRuntime } from "../../node/docker/real/runtime.ts";
 import { dockerVolumes } from "../../node/image_volumes/docker_volumes.ts";
 import { hostIpv6Reader } from "../../node/network/real/host_ipv6.ts";
 import { createPodNetwork } from "../../node/network/real/pod_network.ts";
+import { KernelForks } from "../../policy/real/kernel_forks.ts";
 import { KernelPolicies } from "../../policy/real/kernel_policies.ts";
 import { enableFlowAccounting, readKernelFlows } from "../../proxy/dataplane/conntrack/flow_stats.ts";
 import { connectProxy } from "../../proxy/dataplane/control/spawn.ts";
@@ -291,6 +292,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
         (await import("../../env/real/net/floating_address.ts")).FloatingAddress.open(address, env.clock, env.log),
       guard,
       policyFirewall: new KernelPolicies((addresses) => podNetwork.restrictIpv6(addresses)),
+      forkFirewall: new KernelForks(),
       shutdownInhibitor: createShutdownInhibitor({ clock: env.clock, log: env.log.with({ area: "power" }) }),
       podFiles: realPodFiles,
       plugins: createPluginSockets(env),

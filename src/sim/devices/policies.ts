@@ -1,3 +1,4 @@
+import type { ForkFirewall, ForkView } from "../../policy/forks/fork_view.ts";
 import type { PolicyFirewall, PolicyView } from "../../policy/policy_view.ts";
 
 /** Records the NetworkPolicy rules that would be programmed into the kernel. */
@@ -17,5 +18,27 @@ export class SimPolicies implements PolicyFirewall {
 
   async restore(): Promise<readonly string[]> {
     return [];
+  }
+}
+
+/** Records the isolation of forks that would be programmed into the kernel. */
+export class SimForkFirewall implements ForkFirewall {
+  view: ForkView | undefined;
+  /** Fault injection: if set, `apply` fails with this message. */
+  applyError: string | undefined;
+  /** The addresses of hostnames. */
+  readonly dns = new Map<string, readonly string[]>();
+
+  async apply(view: ForkView | undefined): Promise<void> {
+    if (this.applyError !== undefined) throw new Error(this.applyError);
+    this.view = view;
+  }
+
+  async restore(): Promise<readonly string[]> {
+    return [];
+  }
+
+  async resolve(name: string): Promise<readonly string[]> {
+    return this.dns.get(name) ?? [];
   }
 }

@@ -1,7 +1,18 @@
 /** What a fork must not contain. Admission rejects these objects, so a restore or a deploy has to rewrite them. */
+
 import { fieldOf, isRecord, listAt } from "../../lib/record.ts";
+import { isOlderRelease, wherryVersionFromKubeletVersion } from "../../lib/version.ts";
 import type { ForkRecord } from "./fork.ts";
 import { egressDestinations } from "./fork_egress.ts";
+
+/** The priority of a fork's pods. It is the lowest possible, so any other pod preempts them. */
+export const forkPriority = -(2 ** 31);
+
+/** Whether the Node's release isolates forks. */
+export function canRunForks(node: unknown): boolean {
+  const version = wherryVersionFromKubeletVersion(String(fieldOf(node, "status", "nodeInfo", "kubeletVersion")));
+  return version !== undefined && !isOlderRelease(version, "0.3.0");
+}
 
 /** The keys of a pod volume whose data belongs to the pod or to its namespace. */
 export const privateVolumeKeys: ReadonlySet<string> = new Set([

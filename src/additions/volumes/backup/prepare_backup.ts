@@ -3,9 +3,11 @@
  * them. Used by the CLI, the web console and scheduled backups. The "archive" is the backup's file of API objects.
  */
 
+import type { AnyObserved } from "../../../client/object.ts";
 import { configMapKind } from "../../../kinds/core/config_map.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
 import { normalizedTag } from "../../../node/images/exchange.ts";
+import { isFork } from "../../../wherry_api/storage/fork.ts";
 import { isMarkedAsCopy } from "../../../wherry_api/storage/namespace_copy.ts";
 import type { Encryption } from "../../backup/encryption.ts";
 import { recordLabel } from "../../deploy/record/keys.ts";
@@ -64,9 +66,8 @@ export async function prepareVolumeBackup(options: VolumeBackupOptions): Promise
   // These ConfigMaps hold the release history of each application that Wherry has deployed. The images of those
   // releases are saved too, so that an application can still be rolled back after a restore.
   const deploymentRecords = await client.listAll(configMapKind, { labelSelector: recordLabel });
-  const images = only
-    ? []
-    : [...new Set([...imagesInUse(inventoryInput), ...deploymentRecords.items.flatMap(builtImagesOfReleases)])];
+  const releasedImages = outsideForks(deploymentRecords.items, inventoryInput).flatMap(builtImagesOfReleases);
+  const images = only ? [] : [...new Set([...imagesInUse(inventoryInput), ...releasedImages])];
   const itemsOf = (input: InventoryInput) => takeInventory(input).filter(({ id }) => only?.has(id) ?? true);
   const nodes = await checkNodes(options, itemsToSave(itemsOf(inventoryInput)), images);
   const items = itemsOf({ ...inventoryInput, localImages: localImagesOf(nodes, images, statuses) });
@@ -123,20 +124,20 @@ export async function prepareVolumeBackup(options: VolumeBackupOptions): Promise
  * Returns the images that the cluster's pods and workload templates use, including workloads that have no pod right
  * now.
  */
-function imagesInUse({
-  pods = [],
-  deployments = [],
-  statefulSets = [],
-  daemonSets = [],
-  cronJobs = [],
-}: InventoryInput) {
+function imagesInUse(input: InventoryInput) {
+  const { pods = [], deployments = [], statefulSets = [], daemonSets = [], cronJobs = [] } = input;
   const specs = [
-    ...pods.map(({ spec }) => spec),
-    ...[...deployments, ...statefulSets, ...daemonSets].map(({ spec }) => spec.template?.spec),
-    ...cronJobs.map(({ spec }) => spec.jobTemplate?.spec?.template?.spec),
+    ...outsideForks(pods, input).map(({ spec }) => spec),
+    ...outsideForks([...deployments, ...statefulSets, ...daemonSets], input).map(({ spec }) => spec.template?.spec),
+    ...outsideForks(cronJobs, input).map(({ spec }) => spec.jobTemplate?.spec?.template?.spec),
   ];
   const containers = specs.flatMap((spec) => [...(spec?.containers ?? []), ...(spec?.initContainers ?? [])]);
   return [...new Set(containers.flatMap(({ image }) => image ?? []))];
+}
+
+function outsideForks<T extends AnyObserved>(objects: readonly T[], { namespaces = [] }: InventoryInput): T[] {
+  const forks = new Set(namespaces.filter(isFork).map(({ metadata }) => metadata.name));
+  return objects.filter(({ metadata }) => !forks.has(metadata.namespace ?? ""));
 }
 
 async function checkNodes(options: VolumeBackupOptions, items: readonly Item[], images: string[]) {

@@ -15,6 +15,7 @@ import type { AnyKind, Observed } from "../../../kinds/kind.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { stringifyJson } from "../../../lib/json/text.ts";
 import { KeyedMutex } from "../../../node/csi/keyed_mutex.ts";
+import { isFork } from "../../../wherry_api/storage/fork.ts";
 import type { RestorableObject } from "../../backup/restored_objects.ts";
 import { volumeOfClaim } from "../../inventory/volume_items.ts";
 import {
@@ -75,6 +76,7 @@ export class DeletionRecorder {
    * deletes anything.
    */
   async saveNamespace(namespace: Observed<Namespace>, kinds: readonly AnyKind[]): Promise<void> {
+    if (isFork(namespace)) return;
     const { name, uid, resourceVersion } = namespace.metadata;
     await this.#save({ kind: "namespace", namespace: name, name, uid }, async (isLastTry) => {
       const omitted: string[] = [];
@@ -101,7 +103,7 @@ export class DeletionRecorder {
       const { metadata } = await this.#options.client.get(namespaceKind, { name: namespace });
       const isSavedWithNamespace = metadata.deletionTimestamp !== undefined;
       const object = { plural: persistentVolumeClaimKind.plural, object: { ...claim } };
-      return { objects: isSavedWithNamespace ? [] : [object], omitted: [] };
+      return { objects: isSavedWithNamespace || isFork({ metadata }) ? [] : [object], omitted: [] };
     });
   }
 

@@ -21,6 +21,7 @@ import { maxDefaultThreshold } from "../../../node/eviction/settings.ts";
 import type { Threshold } from "../../../node/eviction/thresholds.ts";
 import type { StorageDirectories } from "../../../node/local_path/storage_directories.ts";
 import type { DiskStats } from "../../../node/metrics/disk_stats.ts";
+import { isFork } from "../../../wherry_api/storage/fork.ts";
 import { imageVolumeOf } from "../../../wherry_api/storage/image_volumes.ts";
 import { parentOf } from "../paths.ts";
 import { ExpiryTracker } from "./expiry.ts";
@@ -160,7 +161,7 @@ export class NodeTrash implements Trash {
       volume: { ...volume, metadata },
     };
     const mayDelete = async () => whyKeepEntry(entry, await this.#stateOf({ ...entry, path })) === undefined;
-    if (retentionMs === 0 && (await mayDelete())) {
+    if (isFork(volume) || (retentionMs === 0 && (await mayDelete()))) {
       await this.#storageOf(entry.storage).remove(path);
       return undefined;
     }
