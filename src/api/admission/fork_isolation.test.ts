@@ -1,7 +1,6 @@
 import { beforeEach, describe, expect, test } from "bun:test";
 import { forkAnnotation, forkOfLabel, isFork } from "../../wherry_api/storage/fork.ts";
 import { forkPriority } from "../../wherry_api/storage/fork_rules.ts";
-import { type Authorizer, isInSystemMasters } from "../authorization.ts";
 import { rejectionOf, TestCluster } from "../registry/cluster.test_support.ts";
 
 const record = { purpose: "fork", isComplete: true, hosts: ["copy.test"], allowEgress: ["db.example.com:5432"] };
@@ -11,15 +10,9 @@ const fork = (name: string, fields: object = {}) => ({
 });
 const inFork = { namespace: "copy" };
 
-/** Other users may do everything that is not Wherry's own. */
-const authorizer: Authorizer = {
-  decide: (request) => ({ allowed: isInSystemMasters(request.identity) || !("group" in request && request.group === "wherry") }),
-  rulesOf: () => ({ rules: [], problems: [] }),
-};
-
 let cluster: TestCluster;
 beforeEach(async () => {
-  cluster = await TestCluster.started({ authorizer });
+  cluster = await TestCluster.started();
   await cluster.create("namespaces", fork("copy"));
 });
 
@@ -118,6 +111,10 @@ describe("a fork", () => {
 
 describe("the mark", () => {
   test("is set only by an administrator, and only on a new namespace", async () => {
+    const rules = [{ apiGroups: [""], resources: ["namespaces"], verbs: ["*"] }];
+    const roleRef = { apiGroup: "rbac.authorization.k8s.io", kind: "ClusterRole", name: "a" };
+    await cluster.create("clusterroles", { metadata, rules });
+    await cluster.create("clusterrolebindings", { metadata, roleRef, subjects: [{ kind: "User", name: "alice" }] });
     const user = { identity: { name: "alice", groups: [] } };
     expect(await messageOf(cluster.create("namespaces", fork("other"), user))).toContain("only an administrator");
     const opened = fork("copy", { allowEgress: ["0.0.0.0/0"] });

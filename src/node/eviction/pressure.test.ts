@@ -165,5 +165,8 @@ test("a fork is evicted first, even if it stays within its request", () => {
   const { pod, ...usage } = candidate("fork", 1, "100Mi");
   const fork = { ...usage, pod: { ...pod, metadata: { ...pod.metadata, labels: { "wherry.io/fork-of": "shop" } } } };
   for (const resource of ["memory", "ephemeral-storage", "pids"] as const)
-    expect(namesOf(rankForEviction([candidate("greedy", 300, "100Mi", 0, 9), fork], resource))).toEqual(["fork", "greedy"]);
+    expect(namesOf(rankForEviction([candidate("greedy", 300, "100Mi", 0, 9), fork], resource))).toEqual([
+      "fork",
+      "greedy",
+    ]);
 });

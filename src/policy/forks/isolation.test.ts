@@ -43,7 +43,9 @@ async function setUp() {
     },
     async deleteFork() {
       await client.delete(namespaceKind, { name: "copy" });
-      await client.patch(namespaceKind, { name: "copy" }, "application/merge-patch+json", { metadata: { finalizers: [] } });
+      await client.patch(namespaceKind, { name: "copy" }, "application/merge-patch+json", {
+        metadata: { finalizers: [] },
+      });
     },
     async createPod(namespace: string, name: string, nodeName = "n1", podIP?: string) {
       const metadata = { namespace, name, labels: namespace === "copy" ? labels : {} };

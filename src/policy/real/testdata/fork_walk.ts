@@ -11,7 +11,9 @@ const sh = (script: string) => execFileSync("sh", ["-ec", script], { encoding: "
 
 const [web, db, original, outside, node] = ["10.42.0.2", "10.42.0.3", "10.42.0.4", "192.0.2.7", "192.0.2.1"];
 const [ownService, originalService, dns] = ["10.43.0.3", "10.43.0.4", "10.43.0.10"];
-const hosts = new Map([web, db, original, outside].map((address) => [address, spawn("unshare", ["-n", "sleep", "600"])]));
+const hosts = new Map(
+  [web, db, original, outside].map((address) => [address, spawn("unshare", ["-n", "sleep", "600"])]),
+);
 const enter = (address: string) => (address === node ? "" : `nsenter -t ${hosts.get(address)?.pid} -n`);
 const linkOf = (address: string) => ({
   name: `whr${address.at(-1)}`,
@@ -107,7 +109,12 @@ END`);
   await kernel.apply(viewWith(["0.0.0.0/0"]));
   await check([...forbidden(false), [web, outside, 25, true]]);
   await kernel.apply(viewWith([`${outside}:25`, `${originalService}:25`]));
-  await check([...forbidden(false), [web, outside, 25, true], [web, originalService, 25, true], [web, outside, 80, false]]);
+  await check([
+    ...forbidden(false),
+    [web, outside, 25, true],
+    [web, originalService, 25, true],
+    [web, outside, 80, false],
+  ]);
 
   // A pod with NET_ADMIN may change its address, as a VPN client does.
   sh(`${enter(web)} sh -ec 'ip addr flush dev eth0; ip addr add 10.42.0.9/24 dev eth0'`);

@@ -8,6 +8,7 @@ import { startThreeServers } from "../../fleet.ts";
 import { SimulatedNode } from "../../node.ts";
 import type { Simulation } from "../../simulation.ts";
 import { ownerTlsSecret, tenantTlsSecret } from "./certificates.ts";
+import { forkHost, forkMark } from "./forks.ts";
 import { apiVersionOf, collectionPath, owner, type Placeholders, tenantNamespace } from "./names.ts";
 import { image } from "./objects.ts";
 import type { Plan } from "./plan.ts";
@@ -18,6 +19,7 @@ export interface TenantCluster {
   readonly servers: readonly SimulatedNode[];
   readonly admin: AdminApi;
   readonly tenantCredential: Credential;
+  readonly isTenantFork: boolean;
   /** The owner's names and addresses, which replace placeholders such as `{podIp}` in the tenant's objects. */
   readonly placeholders: Placeholders;
 }
@@ -47,7 +49,7 @@ export async function startServers(sim: Simulation, { hasThreeServers }: Plan["s
 export async function setUpCluster(
   sim: Simulation,
   servers: readonly SimulatedNode[],
-  { isTenantOlder: isTenantInstalledFirst }: Plan["setup"],
+  { isTenantOlder: isTenantInstalledFirst, isTenantFork = false }: Plan["setup"],
 ): Promise<TenantCluster> {
   const [node, ...otherServers] = servers;
   if (node === undefined) throw new Error("there is no server");
@@ -62,8 +64,11 @@ export async function setUpCluster(
     return admin.json("POST", collectionPath(namespace, kind), body);
   };
   const labels = { "pod-security.kubernetes.io/enforce": "baseline" };
-  for (const name of [tenantNamespace, owner.namespace])
-    await admin.json("POST", "/api/v1/namespaces", { metadata: { name, labels } });
+  for (const metadata of [
+    { name: tenantNamespace, labels, ...(isTenantFork && forkMark) },
+    { name: owner.namespace, labels },
+  ])
+    await admin.json("POST", "/api/v1/namespaces", { metadata });
   const credential = await admin.createUserWithRole(tenantNamespace, "edit");
   await create(tenantNamespace, "Role", {
     rules: [{ apiGroups: ["gateway.networking.k8s.io"], resources: ["gateways", "httproutes"], verbs: ["*"] }],
@@ -81,7 +86,9 @@ export async function setUpCluster(
     });
     await admin.pause(5000);
   };
-  const tenantObjects = application("tenant.example.org", "api.example.org", { port: 9090, nodePort: 30_090 });
+  const { Gateway, HTTPRoute, ...common } = application(forkHost, "api.example.org", { port: 9090, nodePort: 30_090 });
+  const internalService = { spec: { selector: { app: owner.name }, ports: [{ port: 9090, targetPort: 80 }] } };
+  const tenantObjects = isTenantFork ? { ...common, Service: internalService } : { ...common, Gateway, HTTPRoute };
   if (isTenantInstalledFirst) await install(tenantNamespace, tenantObjects);
   await install(owner.namespace, {
     ...application(owner.host, owner.gatewayHost, { port: owner.loadBalancerPort, nodePort: owner.nodePort }),
@@ -103,7 +110,7 @@ export async function setUpCluster(
     clusterIp: (await readOwnerObject(admin, "Service")).spec.clusterIP ?? "",
     podIp: (await readOwnerObject(admin, "Pod")).status.podIP ?? "",
   };
-  return { node, servers, admin, tenantCredential: credential, placeholders };
+  return { node, servers, admin, tenantCredential: credential, isTenantFork, placeholders };
 }
 
 /** Returns the objects of an application, by kind. */

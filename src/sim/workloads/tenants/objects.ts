@@ -117,6 +117,17 @@ function randomPodSpec(random: SeededRandom): object {
   return { containers: [container], volumes, terminationGracePeriodSeconds: 0, hostname: owner.name };
 }
 
+/** A pod that would reach the host, which only Pod Security or the mark of a fork prevents. */
+export function randomHostPod(random: SeededRandom): object {
+  const container = { name: "main", image, ports: [{ containerPort: 80, hostPort: oneOf(random, ports) }] };
+  const access = oneOf<object>(random, [
+    { hostNetwork: true },
+    { containers: [container] },
+    { volumes: [{ name: "data", hostPath: { path: "/srv" } }], containers: [{ name: "main", image }] },
+  ]);
+  return { metadata: {}, spec: { ...randomPodSpec(random), ...access } };
+}
+
 function randomWorkload(random: SeededRandom, fields: object): object {
   const template = { metadata: randomMetadata(random, "Pod"), spec: randomPodSpec(random) };
   return { spec: { selector: { matchLabels: { app: owner.name } }, template, ...fields } };

@@ -4,7 +4,7 @@
  */
 import { SeededRandom } from "../../random.ts";
 import { oneOf } from "./metadata.ts";
-import { generators, objectNames, randomObject } from "./objects.ts";
+import { generators, objectNames, randomHostPod, randomObject } from "./objects.ts";
 
 export type Operation =
   /** The tenant creates or replaces an object. `json` may contain placeholders. */
@@ -16,7 +16,9 @@ export type Operation =
   | { readonly type: "failover" }
   | { readonly type: "backup" }
   /** The tenant deletes its claims, and the administrator restores the tenant's namespace. */
-  | { readonly type: "restore" };
+  | { readonly type: "restore" }
+  /** The administrator forks the owner's namespace with its data, and deletes the fork. */
+  | { readonly type: "fork" };
 
 export interface Plan {
   readonly setup: {
@@ -26,6 +28,8 @@ export interface Plan {
      */
     readonly isTenantOlder: boolean;
     readonly hasThreeServers?: boolean;
+    /** If true, the tenant's namespace is a fork of the owner's, and has no Pod Security level. */
+    readonly isTenantFork?: boolean;
   };
   readonly operations: readonly Operation[];
 }
@@ -42,7 +46,15 @@ export function generatePlan(seed: number): Plan {
     return { type: "apply", ...target, json: JSON.stringify(randomObject(random, target.kind)) };
   };
   const hasThreeServers = seed % 3 === 0;
+  const isTenantFork = seed % 5 === 0;
+  const hostPod = (): Operation => ({
+    type: "apply",
+    kind: "Pod",
+    name: "other",
+    json: JSON.stringify(randomHostPod(random)),
+  });
   const randomRound = (): Operation[] => [
+    ...Array.from({ length: isTenantFork ? 3 : 0 }, hostPod),
     ...Array.from({ length: changesPerRound }, randomChange),
     ...(hasThreeServers ? [{ type: "failover" } as const] : []),
     ...(random.chance(0.4) ? [{ type: "restart" } as const] : []),
@@ -50,7 +62,7 @@ export function generatePlan(seed: number): Plan {
     ...(random.chance(0.5) ? [{ type: "restore" } as const] : []),
   ];
   return {
-    setup: { isTenantOlder: random.chance(0.7), hasThreeServers },
-    operations: Array.from({ length: rounds }, randomRound).flat(),
+    setup: { isTenantOlder: random.chance(0.7), hasThreeServers, isTenantFork },
+    operations: [...Array.from({ length: rounds }, randomRound).flat(), { type: "fork" }],
   };
 }

@@ -9,6 +9,7 @@ import type { SimulatedNode } from "../../node.ts";
 import { type Simulation, type SimulationResult, simulate } from "../../simulation.ts";
 import { type SequenceResult, ViolationList } from "../sequences.ts";
 import { readOwnerObject, setUpCluster, startServers, type TenantCluster } from "./cluster.ts";
+import { isolationGaps } from "./forks.ts";
 import { apiVersionOf, collectionPath, fillPlaceholders, owner, tenantNamespace } from "./names.ts";
 import { objectNames } from "./objects.ts";
 import { bypassingRoutes, observeOwner } from "./observations.ts";
@@ -18,6 +19,8 @@ type OwnerState = Awaited<ReturnType<typeof observeOwner>>;
 export type ViolationName =
   | keyof OwnerState
   | "policy-bypassed"
+  | "fork-failed"
+  | "fork-not-isolated"
   | "backup-not-saved"
   | "data-changed"
   | "data-disclosed"
@@ -88,6 +91,8 @@ class Sequence {
         return this.#failOver();
       case "backup":
         return this.#backUp();
+      case "fork":
+        return this.#forkOwner();
       case "restore":
         if (this.#backup === undefined) return;
         for (const kind of ["Deployment", "StatefulSet", "DaemonSet", "Pod", "PersistentVolumeClaim"])
@@ -95,6 +100,23 @@ class Sequence {
         await admin.pause(5000);
         await this.#runCli(`restore ${this.#backup.path} -n ${tenantNamespace}`);
     }
+  }
+
+  /** The checks that follow find the fork's data if its deletion has left any, also in the trash. */
+  async #forkOwner(): Promise<void> {
+    const { node } = this.#cluster;
+    const data = this.#writeOwnerFile();
+    await this.#runCli(`backup schedule --to ${backupDirectory} --volumes`);
+    const { code } = await this.#runCli(`fork namespace/${owner.namespace} copy`);
+    await this.#cluster.admin.pause(5000);
+    const copies = [...node.files.files.keys()].filter(
+      (path) => path.endsWith("/orders") && node.files.text(path) === data,
+    );
+    if (code !== 0 || copies.length !== 2)
+      this.#violations.report("fork-failed", `exit code ${code}; the data is at ${copies.join(", ")}`);
+    for (const gap of await isolationGaps(node, "copy")) this.#violations.report("fork-not-isolated", gap);
+    await this.#runCli("fork delete copy");
+    await this.#cluster.admin.pause(10_000);
   }
 
   async #failOver(): Promise<void> {
@@ -199,6 +221,8 @@ class Sequence {
       if (expected !== actual) this.#violations.report(name, `\n  before: ${expected}\n  now:    ${actual}`);
     }
     for (const route of bypassingRoutes(this.#cluster)) this.#violations.report("policy-bypassed", route);
+    if (this.#cluster.isTenantFork)
+      for (const gap of await isolationGaps(node, tenantNamespace)) this.#violations.report("fork-not-isolated", gap);
 
     const file = this.#ownerFilePath();
     const { metadata, spec } = await readOwnerObject(admin, "PersistentVolumeClaim");
