@@ -586,6 +586,7 @@ export class PodWorker {
     await Promise.all(containers.map(({ id }) => runtime.removeContainer(id)));
     await Promise.all(sandboxes.map(({ id }) => runtime.removePodSandbox(id)));
     await this.#directory.remove();
+    this.#context.policies.releasePod(uid);
     ipAllocator.free(uid);
     this.#context.allocations.free(uid);
     puller.forget(uid);

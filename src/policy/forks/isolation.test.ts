@@ -127,6 +127,19 @@ test("a pod stays isolated until its network is gone, even if its fork is gone f
   expect(node.firewall.view).toBeUndefined();
 });
 
+test("a fork loses an address that another pod gets", async () => {
+  await using node = await setUp();
+  await node.createFork();
+  await node.start();
+  for (const namespace of ["copy", "shop"])
+    await node.clock.complete(
+      node.isolation.waitUntilEnforced(await node.createPod(namespace, "web"), "10.42.0.2"),
+      1000,
+    );
+  await node.clock.advance(1000);
+  expect(node.firewall.view?.forks[0]?.pods).toEqual([]);
+});
+
 test("an allowed hostname follows DNS, and keeps its earlier addresses", async () => {
   await using node = await setUp();
   await node.createFork(["api.test:443"]);

@@ -93,6 +93,9 @@ export class ForkIsolation {
   /** Waits until the pod is isolated at `address`. Returns immediately unless it is a fork's pod. Never throws. */
   async waitUntilEnforced(pod: Observed<Pod>, address: string): Promise<void> {
     const { uid, namespace = "" } = pod.metadata;
+    // A pod whose sandbox has died is released only when it is deleted, and another pod may get its address first.
+    const previousOwner = [...this.#attached].find(([other, each]) => other !== uid && each.address === address);
+    if (previousOwner !== undefined) this.releasePod(previousOwner[0]);
     if (!isFork(pod) && !isFork(this.#options.namespaces.get(undefined, namespace))) return;
     this.#attached.set(uid, { namespace, address });
     this.#changed.resolve();

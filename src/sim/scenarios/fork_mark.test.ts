@@ -27,7 +27,7 @@ scenario(
     node.forkFirewall.applyError = "no nftables on bridges";
     await shop.run("compose -n shop-copy up -d");
     await shop.mustRun("create deployment broken -n shop-copy --image=missing:1");
-    await cluster.sleep(900_000);
+    await cluster.sleep(420_000);
     expect(running()).toEqual([]);
     expect(await shop.mustRun("describe nodes")).toContain("forks cannot be isolated");
     expect(reports.alerts).toEqual([]);

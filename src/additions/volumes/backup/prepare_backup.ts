@@ -86,6 +86,10 @@ export async function prepareVolumeBackup(options: VolumeBackupOptions): Promise
     nodes.every(({ response, imageProblem }) => response && !imageProblem) && perImageProblems.length === 0;
   const currentItemIds = new Set(items.map(({ id }) => id));
   const { checkProblem } = await lastIntegrityCheck(client, options.target.to);
+  const forks = forksOf(inventoryInput);
+  const workloadsOutsideForks = workloadsOf(only ? {} : inventoryInput).filter(
+    ({ namespace }) => !forks.has(namespace),
+  );
   const plan: BackupPlan = {
     ...{ items, statuses, nodeProblems, hasCapableNode },
     password: hasVolumeData ? password : undefined,
@@ -98,7 +102,7 @@ export async function prepareVolumeBackup(options: VolumeBackupOptions): Promise
       (id) => !only && !currentItemIds.has(id) && (areAllImagesKnown || !id.startsWith("image/")),
     ),
     problems: [
-      ...new Set(workloadsOf(only ? {} : inventoryInput).flatMap(mountAnnotationProblems)),
+      ...new Set(workloadsOutsideForks.flatMap(mountAnnotationProblems)),
       ...perImageProblems.flatMap(({ name, image, problem, isInvalidName }) =>
         isInvalidName ? [] : [`image ${image} on node ${name}: NOT SAVED: ${problem}`],
       ),
@@ -135,8 +139,11 @@ function imagesInUse(input: InventoryInput) {
   return [...new Set(containers.flatMap(({ image }) => image ?? []))];
 }
 
-function outsideForks<T extends AnyObserved>(objects: readonly T[], { namespaces = [] }: InventoryInput): T[] {
-  const forks = new Set(namespaces.filter(isFork).map(({ metadata }) => metadata.name));
+const forksOf = ({ namespaces = [] }: InventoryInput) =>
+  new Set(namespaces.filter(isFork).map(({ metadata }) => metadata.name));
+
+function outsideForks<T extends AnyObserved>(objects: readonly T[], input: InventoryInput): T[] {
+  const forks = forksOf(input);
   return objects.filter(({ metadata }) => !forks.has(metadata.namespace ?? ""));
 }
 

@@ -63,6 +63,9 @@ export function generatePlan(seed: number): Plan {
   ];
   return {
     setup: { isTenantOlder: random.chance(0.7), hasThreeServers, isTenantFork },
-    operations: [...Array.from({ length: rounds }, randomRound).flat(), { type: "fork" }],
+    operations: [
+      ...Array.from({ length: rounds }, randomRound).flat(),
+      ...(isTenantFork ? [{ type: "fork" } as const] : []),
+    ],
   };
 }

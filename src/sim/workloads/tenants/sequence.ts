@@ -106,7 +106,7 @@ class Sequence {
   async #forkOwner(): Promise<void> {
     const { node } = this.#cluster;
     const data = this.#writeOwnerFile();
-    await this.#runCli(`backup schedule --to ${backupDirectory} --volumes`);
+    await this.#runCli(`backup schedule @daily --to ${backupDirectory} --volumes`);
     const { code } = await this.#runCli(`fork namespace/${owner.namespace} copy`);
     await this.#cluster.admin.pause(5000);
     const copies = [...node.files.files.keys()].filter(
