@@ -72,7 +72,8 @@ test("a pod has ::1, and port-forward reaches a server that listens only on its 
 });
 
 test("port-forward arrives from localhost, and still reaches a server that listens only on the pod's IP", async () => {
-  const page = 'mkdir /tmp/w; echo ahoy >/tmp/w/index.html; printf "A:127.0.0.1\\nD:*\\n" >/tmp/c';
+  const page =
+    'mkdir /tmp/w; seq 1000000 >/tmp/w/big; echo ahoy >/tmp/w/index.html; printf "A:127.0.0.1\\nD:*\\n" >/tmp/c';
   const serve = "httpd -p $(hostname -i):8081 -h /tmp/w; exec httpd -f -c /tmp/c -p 0.0.0.0:8080 -h /tmp/w";
   await start("trusting", { command: ["sh", "-c", `${page}; ${serve}`] });
   // Until a server listens on loopback, a connection is refused, and kubectl may then exit.
@@ -80,6 +81,7 @@ test("port-forward arrives from localhost, and still reaches a server that liste
   const forwarding = host.startKubectl("port-forward", "pod/trusting", "18081:8080", "18082:8081");
   try {
     for (const port of [18081, 18082]) await operator.until(`curl -sS http://127.0.0.1:${port}/`, "ahoy");
+    await operator.run('test "$(curl -sS http://127.0.0.1:18081/big | cksum)" = "$(seq 1000000 | cksum)"');
   } finally {
     forwarding.kill();
   }

@@ -68,7 +68,7 @@ export function takenIngressPorts(
       const name = formatPort({ port });
       const service = services.find(
         (one) =>
-          one.status.loadBalancer?.ingress?.some(({ ip }) => ip === address) &&
+          one.status.loadBalancer?.ingress?.some(({ ip }) => hasAddress(node, ip)) &&
           publishedPortsOf(one).some((published) => formatPort(published) === name),
       );
       const pod = hostPortPods.find(
@@ -89,13 +89,15 @@ export function takenIngressPorts(
   });
 }
 
-const hasPublicHostPort = ({ spec }: ObservedPod, port: number, { status }: Observed<Node>) =>
+/** Behind NAT, what holds the port at the node's private address also holds it at the public one. */
+const hasAddress = ({ status }: Observed<Node>, ip: string | undefined) =>
+  status.addresses?.some(({ address }) => address === ip) === true;
+
+const hasPublicHostPort = ({ spec }: ObservedPod, port: number, node: Observed<Node>) =>
   !spec.hostNetwork &&
   spec.containers.some(({ ports = [] }) =>
     ports.some(
       ({ hostPort, protocol = "TCP", hostIP = "" }) =>
-        hostPort === port &&
-        protocol === "TCP" &&
-        (["", "0.0.0.0"].includes(hostIP) || status.addresses?.some(({ address }) => address === hostIP)),
+        hostPort === port && protocol === "TCP" && (["", "0.0.0.0"].includes(hostIP) || hasAddress(node, hostIP)),
     ),
   );

@@ -173,6 +173,17 @@ describe("exec and attach", () => {
     },
   );
 
+  test.each(["exec?command=ls&stdout=1", "attach?stdout=1", "portforward?ports=80"])(
+    "a WebSocket for %s is accepted without a subprotocol",
+    async (query) => {
+      const open = async () => new EchoProcess(0);
+      const result = await podServer({ exec: open, attach: open }).upgrade(`${path}/${query}`, {
+        "sec-websocket-protocol": "",
+      });
+      expect(result).toMatchObject({ protocol: "" });
+    },
+  );
+
   test.each(["base64.channel.k8s.io", "v4.base64.channel.k8s.io"])(
     "%s uses text frames with a channel digit followed by base64",
     async (protocol) => {
