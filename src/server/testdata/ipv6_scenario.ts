@@ -121,6 +121,7 @@ try {
     ]);
   assert.equal(await ask(router, address), "host");
   await assertConfined();
+  assert.deepEqual((await network.restore()).restored, [], "the rules are stable");
 
   // A restart remembers who turned forwarding on, and a firewall reload is repaired.
   network = await startNetwork();

@@ -176,9 +176,9 @@ ip -6 route add ${defaultRoute("eth0")} || true`;
 }
 
 async function hasRules(): Promise<boolean> {
-  const script = `list chain ip6 ${ipv6Table} from_pods; list chain bridge ${ipv6Table} prerouting`;
-  const { stdout } = await run("nft", [script]);
-  return stdout.includes("goto refuse") && stdout.includes("iifgroup");
+  const has = async (family: string, chain: string, text: string) =>
+    (await run("nft", ["list", "chain", family, ipv6Table, chain])).stdout.includes(text);
+  return (await has("ip6", "from_pods", "goto refuse")) && has("bridge", "prerouting", "iifgroup");
 }
 
 async function prepareBridge(ownsForwarding: boolean): Promise<void> {
