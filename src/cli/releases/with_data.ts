@@ -2,7 +2,7 @@
 import type { DeployContext } from "../../additions/deploy/context.ts";
 import { planDataRollback, runDataRollback } from "../../additions/deploy/releases/data_rollback.ts";
 import type { ManualRollbackRequest, RunOptions } from "../../additions/deploy/releases/manual_rollback.ts";
-import { planReleaseData } from "../../additions/volumes/restore/release_data.ts";
+import { planReleaseData } from "../../additions/volumes/release_data.ts";
 import { isForbidden } from "../../kinds/meta/status_error.ts";
 import { createRestoreContext } from "../backup/restore_context.ts";
 import type { Cli } from "../cli.ts";

@@ -36,7 +36,7 @@ export async function updateMarks(api: RestClient, id: DeploymentId, change: Mar
   await api.json({ method: "PATCH", path: recordPath(id), contentType: "application/merge-patch+json", body });
 }
 
-/** Nothing may start an app whose code and data can be of different releases, unless the caller gives the rollback up. */
+/** Keeps an app stopped while its code and data may not match, unless the caller gives the rollback up. */
 export async function requireNoDataRollback(
   { api, confirm }: Pick<DeployContext, "api" | "confirm">,
   id: DeploymentId,

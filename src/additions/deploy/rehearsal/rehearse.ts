@@ -75,7 +75,8 @@ export async function rehearse(
     const text = `nothing was changed, because ${id.name} cannot be rehearsed: ${describeError(error)}`;
     throw new RehearsalError(`${text}\nTo deploy without a rehearsal, use --no-rehearse`, false);
   });
-  await say(`The rehearsal has passed. Deploying ${id.name}`);
+  const undo = `. To undo that with its data, run: wherry rollback ${id.name} --with-data -n ${id.namespace}`;
+  await say(`The rehearsal has passed. Deploying ${id.name}${backup !== undefined && current ? undo : ""}`);
   return {
     ...(backup !== undefined && { backup, backupOf: current?.number }),
     async requireCurrent() {

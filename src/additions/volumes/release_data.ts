@@ -2,25 +2,24 @@
  * Restores one app's data from the backup that a release names. It uses the live objects in place of the backup's
  * archive, so it needs neither the archive's key nor access to the destination.
  */
-import type { RestClient } from "../../../client/rest/api_connection.ts";
-import { humanDuration } from "../../../lib/duration.ts";
-import { backupApiPath, readArchive } from "../../backup/archive.ts";
-import { BackupError } from "../../backup/backup_error.ts";
-import { parseBackupName } from "../../backup/names.ts";
-import { objectName } from "../../compose/names.ts";
-import type { DeploymentRecord } from "../../deploy/record/record.ts";
-import { writablePathsOf } from "../../deploy/rehearsal/plan.ts";
-import type { DataRollback, RestoreData } from "../../deploy/releases/data_rollback.ts";
-import type { Item } from "../../inventory/item.ts";
-import type { Workload } from "../../inventory/workloads.ts";
-import { findPassword } from "../backup/password.ts";
-import { findSchedule } from "../backup/schedule_objects.ts";
-import { isConsistent } from "../backup/tags.ts";
-import type { RestoreContext } from "./context.ts";
-import { isRestorableItem } from "./members.ts";
-import { planDataRestore } from "./plan_data.ts";
-import { BackupDataReader } from "./restore_data.ts";
-import { runPlan } from "./run_plan.ts";
+import type { RestClient } from "../../client/rest/api_connection.ts";
+import { humanDuration } from "../../lib/duration.ts";
+import { backupApiPath, readArchive } from "../backup/archive.ts";
+import { BackupError } from "../backup/backup_error.ts";
+import { parseBackupName } from "../backup/names.ts";
+import type { DeploymentRecord } from "../deploy/record/record.ts";
+import { writablePathsOf } from "../deploy/rehearsal/plan.ts";
+import type { DataRollback, RestoreData } from "../deploy/releases/data_rollback.ts";
+import type { Item } from "../inventory/item.ts";
+import type { Workload } from "../inventory/workloads.ts";
+import { findPassword } from "./backup/password.ts";
+import { findSchedule } from "./backup/schedule_objects.ts";
+import { isConsistent } from "./backup/tags.ts";
+import type { RestoreContext } from "./restore/context.ts";
+import { isRestorableItem } from "./restore/members.ts";
+import { planDataRestore } from "./restore/plan_data.ts";
+import { BackupDataReader } from "./restore/restore_data.ts";
+import { runPlan } from "./restore/run_plan.ts";
 
 export interface ReleaseData {
   /** Says which writes will be lost. */
@@ -46,7 +45,8 @@ export async function planReleaseData(
   const unknownPath = paths.find((path) => !items.some((item) => item.path === path));
   if (unknownPath !== undefined)
     throw refusal(`no service mounts ${unknownPath} now. Use: wherry restore ${reader.source.path} -n ${namespace}`);
-  const own = items.filter((item) => isRestorableItem(item) && belongsTo(record, item));
+  const app = { objects: record.objects, project: rollback.bundle.project };
+  const own = items.filter((item) => isRestorableItem(item) && belongsTo(app, item));
   const [replaced, kept]: [Item[], Item[]] = [[], []];
   for (const item of own) {
     const { chosen, missing } = contents.chooseForGroup([item]);
@@ -64,7 +64,7 @@ export async function planReleaseData(
   const all = await planDataRestore(context, reader, request, undefined, { restorable, surviving: new Set() });
   const groups = all.groups.filter((group) => group.some(({ saved }) => replaced.some(({ id }) => id === saved?.id)));
   const sharedNote = ({ workloads }: Item) => {
-    const others = workloads.filter((one) => !runs(record, one)).map((one) => one.name);
+    const others = workloads.filter((one) => !runs(app, one)).map((one) => one.name);
     return others.length === 0 ? "" : `, which ${others.join(", ")} also uses`;
   };
   const age = humanDuration(context.clock.now() - Date.parse(time));
@@ -89,8 +89,10 @@ async function openWithLiveObjects(context: RestoreContext, api: RestClient, nam
   return BackupDataReader.open(context, { path: `${to}/${name}`, backup, repository: { to, s3, password } }, {});
 }
 
-function runs({ id, objects }: DeploymentRecord, workload: Workload): boolean {
-  if (id.type === "compose") return workload.composeService?.project === objectName(id.name);
+type App = Pick<DeploymentRecord, "objects"> & { readonly project: string | undefined };
+
+function runs({ project, objects }: App, workload: Workload): boolean {
+  if (project !== undefined) return workload.composeService?.project === project;
   return objects.some(({ kind, name }) =>
     kind === "StatefulSet"
       ? workload.name.replace(/-\d+$/, "") === `pod/${name}`
@@ -98,6 +100,6 @@ function runs({ id, objects }: DeploymentRecord, workload: Workload): boolean {
   );
 }
 
-const belongsTo = (record: DeploymentRecord, { claim, workloads }: Item): boolean =>
-  workloads.some((one) => runs(record, one)) ||
-  record.objects.some(({ kind, name }) => kind === "PersistentVolumeClaim" && name === claim?.metadata.name);
+const belongsTo = (app: App, { claim, workloads }: Item): boolean =>
+  workloads.some((one) => runs(app, one)) ||
+  app.objects.some(({ kind, name }) => kind === "PersistentVolumeClaim" && name === claim?.metadata.name);
