@@ -21,6 +21,7 @@ const scripts: Readonly<Record<string, string>> = {
   scale: join(import.meta.dirname, "scale", "main.ts"),
   volumes: join(import.meta.dirname, "volumes", "main.ts"),
   deploy: join(import.meta.dirname, "deploy", "main.ts"),
+  fork: join(import.meta.dirname, "fork.ts"),
 };
 const known = ["start", "idle", "apps", "pods", "churn", ...Object.keys(scripts)];
 const usage = `Usage: bun run bench [NAME...] [OPTIONS]
@@ -38,7 +39,7 @@ Options:
   --installed-docker  With apps, pods, churn or "--against kubernetes", use the installed Docker whatever its version
   --json          Print JSON
 
-The store, api, scale, volumes and deploy benchmarks have other options: see "bun run bench NAME --help".`;
+The store, api, scale, volumes, deploy and fork benchmarks have other options: see "bun run bench NAME --help".`;
 
 function usageError(text: string): never {
   console.error(`error: ${text}\n\n${usage}`);
@@ -48,7 +49,7 @@ function usageError(text: string): never {
 const args = process.argv.slice(2);
 // "watch" is an alias for one load of the API benchmark.
 if (args[0] === "watch") args.splice(0, 1, "api", "--no-in-process", "--operations", "event to 1000 watchers");
-if (args[0] !== undefined && ["store", "api", "scale", "volumes", "deploy"].includes(args[0])) {
+if (args[0] !== undefined && ["store", "api", "scale", "volumes", "deploy", "fork"].includes(args[0])) {
   const script = scripts[args[0]] ?? "";
   process.exit(spawnSync(process.execPath, [script, ...args.slice(1)], { stdio: "inherit" }).status ?? 1);
 }

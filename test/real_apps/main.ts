@@ -13,6 +13,7 @@ import { gitea } from "./apps/gitea.ts";
 import { nodeRed } from "./apps/node_red.ts";
 import { wagtail } from "./apps/wagtail.ts";
 import { wordpress } from "./apps/wordpress.ts";
+import { forks } from "./forks.ts";
 import { runJourney } from "./journeys/journey.ts";
 import { templatesJourney } from "./journeys/templates.ts";
 import { wagtailJourney } from "./journeys/wagtail.ts";
@@ -22,21 +23,21 @@ import { loadImages } from "./load_images.ts";
 import { Owner } from "./owner.ts";
 import type { RealApp } from "./real_app.ts";
 import { rehearsalSteps } from "./rehearsals.ts";
-import { type Journey, steps } from "./steps.ts";
+import { type Journey, type Steps, steps } from "./steps.ts";
 import { Visitor } from "./visitor.ts";
 
 const apps = [wordpress, gitea, nodeRed, wagtail];
 const journeys = [wagtailJourney, wordpressJourney, wordpressIpv6Journey, templatesJourney];
 /** An app with steps of its own. */
 const rehearsals = { name: "rehearsals", app: wagtail, appSteps: rehearsalSteps };
-const all = [...apps, rehearsals, ...journeys];
+const all = [...apps, rehearsals, ...forks, ...journeys];
 
 function exitWithUsage(problem: string): never {
   console.error(`${problem}\nUsage: bun run real-apps [${all.map(({ name }) => name).join("|")}]...`);
   process.exit(2);
 }
 
-async function runSteps(host: DockerInNamespace, app: RealApp, appSteps: typeof steps): Promise<boolean> {
+async function runSteps(host: DockerInNamespace, app: RealApp, appSteps: Steps): Promise<boolean> {
   const domain = `${app.name}.home.arpa`;
   const owner = new Owner(host, app.name);
   const journey: Journey = { app, domain, owner, visitor: new Visitor(host, domain), content: new Map() };
@@ -44,7 +45,7 @@ async function runSteps(host: DockerInNamespace, app: RealApp, appSteps: typeof 
   for (const [title, step] of Object.entries(appSteps)) {
     const startMs = performance.now();
     try {
-      await step(journey);
+      await step(journey, host);
     } catch (error) {
       console.error(`FAILED ${app.name}: ${title}\n${describeError(error)}\n\n${host.nodeLog().slice(-2000)}`);
       for (const command of ["status", `why ${app.webService} -n ${app.name}`, "compose logs --tail 10"]) {
@@ -58,7 +59,7 @@ async function runSteps(host: DockerInNamespace, app: RealApp, appSteps: typeof 
   return true;
 }
 
-async function check(app: RealApp, appSteps = steps): Promise<boolean> {
+async function check(app: RealApp, appSteps: Steps = steps): Promise<boolean> {
   const host = await DockerInNamespace.create(`real-apps-${process.pid}`);
   const interrupt = () => void host.destroy().finally(() => process.exit(130));
   process.once("SIGINT", interrupt);

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { readdir } from "node:fs/promises";
 import { join } from "node:path";
 import { eventually } from "../e2e/support/command.ts";
+import type { DockerInNamespace } from "../e2e/support/docker_in_namespace.ts";
 import type { Owner } from "./owner.ts";
 import type { RealApp } from "./real_app.ts";
 import type { Visitor } from "./visitor.ts";
@@ -15,6 +16,8 @@ export interface Journey {
   /** By path: the text that the site must show there. */
   readonly content: Map<string, string>;
 }
+
+export type Steps = Readonly<Record<string, (journey: Journey, host: DockerInNamespace) => Promise<void>>>;
 
 const settleMs = 180_000;
 

@@ -1,4 +1,5 @@
 /** Decides what each `--host` of a fork serves. */
+import { createHash } from "node:crypto";
 import { type AnyObject, anyObject } from "../../client/rest/object.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";
 import { fieldOf, listAt } from "../../lib/record.ts";
@@ -17,7 +18,6 @@ import { passwordSecretName } from "../deploy/fork/routes.ts";
 import { selects } from "../deploy/plan/usage.ts";
 import { externalPortsOf } from "../deploy/record/exposure.ts";
 import { readTakenRoutes } from "../deploy/record/taken_routes.ts";
-import { passwordHash } from "../deploy/settings/password_hash.ts";
 import { parseSettingsSecret } from "../deploy/settings/saved.ts";
 import type { ForkContext } from "./context.ts";
 
@@ -113,9 +113,9 @@ export async function checkHostsAreFree({ api, client }: ForkContext, namespace:
   }
 }
 
-/** The password is stored beside its hash, so that an administrator can look it up. */
+/** The password is long and random, so it needs no slow hash. It is stored too, for an administrator to look up. */
 export function passwordSecret(namespace: string, password: string): RestorableObject {
-  const stringData = { auth: `${forkUser}:${passwordHash(password)}`, password };
+  const stringData = { auth: `${forkUser}:{SHA}${createHash("sha1").update(password).digest("base64")}`, password };
   const metadata = { name: passwordSecretName, namespace };
   return { plural: "secrets", object: { apiVersion: "v1", kind: "Secret", metadata, stringData } };
 }

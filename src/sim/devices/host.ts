@@ -106,8 +106,12 @@ export class SimPodFiles implements PodFiles {
     await this.removeTree(path);
   }
 
+  /** The source of each mounted subPath, by its target. */
+  readonly subPaths = new Map<string, string>();
+
   async mountSubPath(base: string, path: string, target: string): Promise<void> {
     const fullPath = `${base}/${path}`;
+    this.subPaths.set(target, fullPath);
     const mode = this.directories.get(base) ?? 0o755;
     if (!this.files.has(fullPath) && !this.directories.has(fullPath)) await this.makeDirectory(fullPath, mode);
     await this.makeDirectory(target, mode);

@@ -156,7 +156,9 @@ export class SimCluster implements DeployCluster {
     const running = this.#volumes.containers().filter(({ state }) => state === "running");
     return running.map(({ id, config, volumes }) => {
       const mounts = [
-        ...config.mounts.filter(({ containerPath }) => !/^\/(etc|dev)\//.test(containerPath)),
+        ...config.mounts
+          .filter(({ containerPath }) => !/^\/(etc|dev)\//.test(containerPath))
+          .map((mount) => ({ ...mount, hostPath: files.subPaths.get(mount.hostPath) ?? mount.hostPath })),
         ...volumes.map(({ name, containerPath }) => ({
           containerPath,
           hostPath: volumeDirectory(name),
