@@ -27,6 +27,7 @@ import { streamBackupArchive } from "./datastore/backup_archive.ts";
 import { runBackupSchedule } from "./datastore/backup_schedule.ts";
 import type { BackupDependencies } from "./datastore/scheduled_backup.ts";
 import { reportUnsupportedSchedule } from "./datastore/unsupported_schedule.ts";
+import type { DrillStarter } from "./drills/open_drills.ts";
 import { runWhileLeader } from "./leadership.ts";
 import type { Lifecycle } from "./lifecycle.ts";
 import { isHostUnreachable } from "./members/host_probe.ts";
@@ -65,6 +66,7 @@ export function startScheduledBackups(
   lifecycle: Lifecycle,
   /** Resolves when any restore of this cluster has finished. The schedule starts only then. */
   backupsUnblocked: Promise<void>,
+  startDrill: DrillStarter,
 ): void {
   const { admin: client } = api;
   const log = env.log.with({ area: "backup" });
@@ -94,7 +96,9 @@ export function startScheduledBackups(
   lifecycle.trackTask(
     "scheduled backups",
     backupsUnblocked.then(() =>
-      runWhileLeader(store, lifecycle.stopSignal, (_term, signal) => runBackupSchedule(options, signal)),
+      runWhileLeader(store, lifecycle.stopSignal, (_term, signal) =>
+        runBackupSchedule({ ...options, startDrillIfDue: (schedule) => startDrill(schedule, signal) }, signal),
+      ),
     ),
   );
 }

@@ -20,6 +20,7 @@ import { saveClusterUid } from "./datastore/cluster_uid.ts";
 import { openEmbeddedDatastore } from "./datastore/embedded_datastore.ts";
 import { serveEtcd } from "./datastore/etcd_port.ts";
 import { openExternalEtcd } from "./datastore/external_etcd.ts";
+import { openDrills } from "./drills/open_drills.ts";
 import { forkRoute, startForkExpiry } from "./forks/open_forks.ts";
 import { recordAgentCrashLogs } from "./history/agent_crash_logs.ts";
 import { recordCrashLogs } from "./history/crash_logs.ts";
@@ -107,6 +108,8 @@ async function startComponents(config: Config, env: ServerEnv, lifecycle: Lifecy
   // node) could act on the restored objects before the restore has prepared them.
   const { backupsUnblocked } = await resumeClusterRestore(api, datastore, rpc.nodeRpc, config, env, lifecycle);
   const gitSources = openSources(api, datastore, rpc, env, lifecycle);
+  const { stopSignal } = lifecycle;
+  const drills = openDrills({ env, authorizer: api.core.authorizer, kubelets, nodeRpc: rpc.nodeRpc, stopSignal });
   const { port: apiPort, clientAs } = await serveApi(
     {
       api,
@@ -122,6 +125,7 @@ async function startComponents(config: Config, env: ServerEnv, lifecycle: Lifecy
         ...gitSources.routes,
         ...imageBuildRoutes(api, datastore, rpc, agents, config, env, lifecycle),
         forkRoute(api, env, lifecycle),
+        drills.route,
         dataRoute(api, datastore, rpc.nodeRpc, config, env, lifecycle),
       ],
       receiveWebhook: gitSources.receiveWebhook,
@@ -140,7 +144,16 @@ async function startComponents(config: Config, env: ServerEnv, lifecycle: Lifecy
   }
 
   startReencryption(api, datastore, env, lifecycle);
-  startScheduledBackups(api, datastore, rpc.nodeRpc, config, env, lifecycle, backupsUnblocked);
+  startScheduledBackups(
+    api,
+    datastore,
+    rpc.nodeRpc,
+    config,
+    env,
+    lifecycle,
+    backupsUnblocked,
+    drills.starter(clientAs),
+  );
   if (history !== undefined) {
     const options = { ...env, registry: agents.registry, client: api.admin, kubelets, store: datastore.store };
     const recordLogs = (_term: number, signal: AbortSignal) => recordAgentCrashLogs(options, signal);

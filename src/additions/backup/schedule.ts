@@ -41,6 +41,8 @@ export const BackupSchedule = z.object({
   schedule: z.string(),
   /** The destination: a directory or an s3:// URL. */
   to: z.string(),
+  /** When the leader runs restore drills, as a cron expression. */
+  drill: z.string().optional(),
   /** The number of backups to retain. */
   keep: z.int().min(1),
   /** The retention policy. If present, it is used instead of `keep` (retention.ts). */
@@ -127,6 +129,8 @@ export const BackupState = z.object({
   volumes: z.enum(["on", "off"]).optional(),
   /** Whether the schedule also saves bind mounts. Absent for a schedule of an earlier release. */
   bindMounts: z.enum(["on", "off"]).optional(),
+  /** A copy of `BackupSchedule.drill`. */
+  drill: z.string().optional(),
   /** The backups that are kept beyond the retention policy: a `KeptBackup[]` as JSON. */
   kept: z.string().optional(),
   /**
@@ -171,11 +175,12 @@ export function keptBackupsOf(state: BackupState | undefined): KeptBackup[] {
  * Returns the schedule's non-secret settings. They are copied into the ConfigMap, so that users can read them without
  * access to the Secret.
  */
-export function publicSettingsOf({ configuredAt, to, volumes }: BackupSchedule) {
+export function publicSettingsOf({ configuredAt, to, volumes, drill }: BackupSchedule) {
   const onOrOff = (isOn: boolean) => (isOn ? ("on" as const) : ("off" as const));
   return {
     set: configuredAt,
     to,
+    ...(drill === undefined ? {} : { drill }),
     ...(volumes === undefined ? {} : { volumes: onOrOff(volumes !== false) }),
     ...(volumes && volumes.bindMounts !== undefined ? { bindMounts: onOrOff(volumes.bindMounts) } : {}),
   };

@@ -15,6 +15,8 @@ type BucketAccess = NonNullable<BackupSchedule["s3"]>;
  */
 export interface ScheduleChange extends Optional<Pick<BackupSchedule, "schedule" | "to" | "encryption">> {
   readonly retention?: Optional<RetentionPolicy> | undefined;
+  /** The cron expression of the restore drills, or false to turn them off. */
+  readonly drill?: string | false | undefined;
   /** Whether to back up volume data. */
   readonly volumes?: boolean | undefined;
   readonly volumeSettings?: Optional<VolumeSettings> | undefined;
@@ -48,9 +50,11 @@ export function applyChange(
     throw new BackupError("the cluster has no backup schedule, so a new one needs a time and a destination");
   if (encryption === undefined) throw new BackupError("backups are encrypted, so a new schedule needs a key");
   const policy = current === undefined ? (previousSettings.retention ?? defaultPolicy) : policyOf(current);
+  const { drill = current?.drill } = change;
   return {
     schedule,
     to,
+    ...(drill ? { drill } : {}),
     ...retentionFields(overlay(policy, change.retention)),
     ...volumeSettingsAfterChange(current, change, previousSettings),
     encryption,

@@ -107,6 +107,11 @@ export const adminCommands: readonly CommandEntry[] = [
         load: () => import("../commands/backup/list.ts"),
       },
       {
+        name: "drill",
+        summary: "Prove that apps start from their newest backup",
+        load: () => import("../commands/backup/drill.ts"),
+      },
+      {
         name: "verify",
         summary: "Verify a backup and summarise its contents",
         load: () => import("../commands/backup/verify.ts"),

@@ -19,6 +19,7 @@ import {
 import { diskFindings } from "../../additions/diagnosis/findings/host_findings.ts";
 import { manifestFindings } from "../../additions/diagnosis/findings/manifest_findings.ts";
 import { sourceFindings } from "../../additions/diagnosis/findings/source_findings.ts";
+import { drillFindings } from "../../additions/diagnosis/storage/drill_findings.ts";
 import type { NodeRpcClient } from "../../additions/rpc/operation.ts";
 import { readBackupObjects } from "../../additions/volumes/backup/read_protection.ts";
 import { readNodeHealth } from "../../additions/volumes/health/node_health.ts";
@@ -122,6 +123,7 @@ export async function collectAlertFindings(sources: FindingSources): Promise<Fin
     ...appFindings.filter(isOutsideForks),
     ...disks.flat(),
     ...(await manifestsDirectoryFindings(client, snapshot)),
+    ...drillFindings(snapshot.backupObjects?.namespaces, pods.items),
     ...(await gitSourceFindings(client)),
     ...(await releaseFindings(client, clock.now())).filter(isOutsideForks),
   ];

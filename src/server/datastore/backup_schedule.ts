@@ -36,6 +36,8 @@ export interface ScheduledBackupsOptions extends BackupDependencies {
   readonly nodeName: string;
   /** Takes one backup (default: `runScheduledBackup`). */
   readonly save?: (attempt: BackupAttempt) => Promise<BackupResult>;
+  /** Called at each poll at which drills are scheduled and no backup is due. A drill must not delay the backups. */
+  readonly startDrillIfDue?: (schedule: BackupSchedule) => void;
 }
 
 const pollMs = 15_000;
@@ -120,7 +122,10 @@ class Scheduler {
     if (schedule === undefined) return;
     const { data: previousState } = BackupState.safeParse((await findState(client))?.data);
     const due = dueAt(schedule, previousState, clock.timeZone ?? "UTC");
-    if (due === undefined || clock.now() < due) return;
+    if (due === undefined || clock.now() < due) {
+      if (schedule.drill !== undefined && !previousState?.paused) this.#options.startDrillIfDue?.(schedule);
+      return;
+    }
     if (previousState?.restored !== undefined && schedule.volumes && (await this.#waitsForDatabase())) return;
     const startedAt = rfc3339(clock.now());
     const outcome = await this.#runSupervisedAttempt(

@@ -5,18 +5,14 @@ import { createFork, removeFork } from "../../additions/forks/create.ts";
 import { keepForkAlive, leaseMs } from "../../additions/forks/lease.ts";
 import type { Authorizer } from "../../api/authorization.ts";
 import { readJson } from "../../api/http/wherry/json_body.ts";
-import { sleep } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
-import { childAbortController } from "../../lib/abort.ts";
 import { type ForkEvent, ForkRequest } from "../../wherry_api/storage/fork_api.ts";
 import type { Caller, CallerRoute } from "../api/caller_routes.ts";
 import { Destinations } from "../console/data/destinations.ts";
 import { forkContext } from "./context.ts";
-
-/** An empty line keeps proxies from closing a silent stream, and reveals a client that has gone. */
-const keepAliveMs = 5000;
+import { eventStream, requireAdministrator } from "./event_stream.ts";
 
 export function forkService(env: Env, authorizer: Authorizer, stopSignal: AbortSignal): CallerRoute["handle"] {
   const destinations = new Destinations(env);
@@ -51,35 +47,9 @@ export function forkService(env: Env, authorizer: Authorizer, stopSignal: AbortS
   }
 
   return async (request, caller) => {
-    const { identity } = caller;
-    if (!authorizer.decide({ identity, verb: "create", group: "wherry", resource: "backups" }).allowed)
-      throw new StatusError(
-        403,
-        "Forbidden",
-        `only cluster administrators can fork, because a fork has the original's data and Secrets, and "${identity.name}" may not create backups.wherry`,
-      );
+    requireAdministrator(authorizer, caller.identity, "fork");
     if (request.method !== "POST") throw new StatusError(405, "MethodNotAllowed", "use POST to create a fork");
     const body = await readJson(request, z.unknown().pipe(ForkRequest));
-    const ended = childAbortController(stopSignal);
-    request.signal.addEventListener("abort", () => ended.abort());
-    let isCancelled = false;
-    const stream = new ReadableStream<Uint8Array>({
-      start(controller) {
-        const write = (line: string) => isCancelled || controller.enqueue(new TextEncoder().encode(`${line}\n`));
-        void (async () => {
-          for (; !ended.signal.aborted; await sleep(env.clock, keepAliveMs, ended.signal)) write("");
-        })();
-        void run(caller, body, (event) => write(JSON.stringify(event)), ended.signal).finally(() => {
-          ended.abort();
-          if (!isCancelled) controller.close();
-          isCancelled = true;
-        });
-      },
-      cancel() {
-        isCancelled = true;
-        ended.abort();
-      },
-    });
-    return new Response(stream, { headers: { "content-type": "application/x-ndjson", "cache-control": "no-store" } });
+    return eventStream<ForkEvent>(request, env.clock, stopSignal, (send, signal) => run(caller, body, send, signal));
   };
 }

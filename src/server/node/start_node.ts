@@ -23,6 +23,7 @@ import type { KubeletLink } from "../../wherry_api/node/kubelet_request_handler.
 import { startBuilds } from "../builds/start_builds.ts";
 import { checkDomainsOperation, checkPortsOperation } from "../checks/operations.ts";
 import type { Config } from "../config/config.ts";
+import { refusedOperation } from "../drills/refused_operation.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { Rpc } from "../rpc/open_rpc.ts";
 import type { ServerEnv } from "../server_env.ts";
@@ -107,6 +108,7 @@ export async function startNode(
     for (const { uid, ports } of pods) items.push(...(await checkPorts(uid, { ports, isFresh })));
     return { items };
   });
+  handlers.handle(refusedOperation, ({ podIp, withinMs }) => env.forkFirewall.refused(podIp, withinMs));
   const prefetcher = Promise.withResolvers<ImagePrefetcher>();
   servePrefetch(handlers, client, prefetcher.promise);
   handlers.start();

@@ -12,11 +12,13 @@ import { type ItemStatuses, itemStatusConfigMap, parseItemStatuses } from "../..
 import type { Client } from "../../client/client.ts";
 import { abortAfter, type Clock } from "../../env/clock.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
+import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import { timeMs } from "../../kinds/meta/timestamp.ts";
 import { estimateReplicationLagMs, replicaStates, replicationParameters } from "../../kinds/storage/replicated.ts";
 import { formatPrometheusText, type Labels, type MetricFamily } from "../../lib/prometheus_text.ts";
+import { type DrillSummary, drillsOf, summarizeDrills } from "../../wherry_api/storage/drills.ts";
 
 /** Limits how long a scrape waits, because an external etcd may not respond. */
 const timeoutMs = 2000;
@@ -42,10 +44,39 @@ async function readMetrics(client: Client, nowMs: number): Promise<string> {
     fieldSelector: `metadata.name=${name}`,
   });
   const statuses = parseItemStatuses(items[0]?.data);
+  const drills = (await client.list(namespaceKind, fromCache)).items.flatMap(drillsOf);
   return formatPrometheusText([
     ...(volumes.length === 0 ? [] : volumeMetricFamilies(listVolumeProtections({ volumes, claims }), nowMs)),
     ...backupItemMetrics(statuses),
+    ...(drills.length === 0 ? [] : drillMetrics(summarizeDrills(drills))),
   ]);
+}
+
+function drillMetrics(summaries: readonly DrillSummary[]): MetricFamily[] {
+  const gauge = (name: string, help: string, valueFor: (summary: DrillSummary) => number): MetricFamily => ({
+    name,
+    help,
+    type: "gauge",
+    samples: summaries.map((summary) => {
+      const { namespace, app = namespace } = summary.last;
+      return { labels: { namespace, app }, value: valueFor(summary) };
+    }),
+  });
+  return [
+    gauge(
+      "wherry_backup_drill_last_success_timestamp_seconds",
+      "Time at which the app last passed a restore drill, or 0 if it never has.",
+      ({ lastPassed }) => (timeMs(lastPassed?.at) ?? 0) / 1000,
+    ),
+    gauge(
+      "wherry_backup_drill_last_success_duration_seconds",
+      "How long that drill took.",
+      ({ lastPassed }) => (lastPassed?.durationMs ?? 0) / 1000,
+    ),
+    gauge("wherry_backup_drill_last_attempt_failed", "1 if the app's last drill that ran has failed.", ({ lastRun }) =>
+      Number(lastRun?.result === "failed"),
+    ),
+  ];
 }
 
 /**

@@ -94,6 +94,8 @@ export interface Retention {
 export interface ScheduleSummary {
   /** A cron expression. */
   readonly schedule: string;
+  /** The cron expression of the restore drills. */
+  readonly drill?: string | undefined;
   /** The backup destination. */
   readonly to: string;
   readonly retention: Retention;

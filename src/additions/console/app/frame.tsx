@@ -3,12 +3,12 @@ import { useEffect, useLayoutEffect, useState } from "preact/hooks";
 import { fetchApi } from "./api.ts";
 import { useCluster } from "./cluster.ts";
 import { Failure } from "./components.tsx";
+import { originOfFork, useNamespaces } from "./fork_badge.tsx";
 import { linkTo, useNow, usePolled, useRoute } from "./hooks.ts";
 import { membersPath } from "./model/first_requests.ts";
 import type { Members } from "./model/members.ts";
-import { withStaleRead } from "./model/paths.ts";
 import { sessionKeyStorageName } from "./model/session_key.ts";
-import { homeRoute, type Route, routes } from "./routes.tsx";
+import { ForkBanner, homeRoute, type Route, routes } from "./routes.tsx";
 import { strings } from "./strings.ts";
 import { Icon, Notice } from "./ui/index.ts";
 
@@ -30,6 +30,10 @@ export function Frame({ user }: { readonly user: string }) {
   useLayoutEffect(() => {
     if (linkedNamespace && (needsNamespace || namespace)) setNamespace(linkedNamespace);
   }, [linkedNamespace, needsNamespace]);
+  const namespaces = useNamespaces();
+  const pageNamespace = linkedNamespace || routeParams[route.namespaceAt ?? -1] || namespace;
+  // A user who may not list namespaces may still read their own, which the banner does.
+  const mayBeFork = namespaces.failure?.status === 403 || originOfFork(namespaces.items, pageNamespace) !== undefined;
   const signOut = () =>
     fetchApi("/console/session", { method: "DELETE" }).then(() => {
       localStorage.removeItem(sessionKeyStorageName);
@@ -58,6 +62,7 @@ export function Frame({ user }: { readonly user: string }) {
         </div>
       </header>
       <main>
+        {pageNamespace && mayBeFork && <ForkBanner key={pageNamespace} namespace={pageNamespace} nowMs={nowMs} />}
         {members.value?.hasQuorum === false && <Notice tone="bad">{strings.noQuorum}</Notice>}
         {needsNamespace && <Notice tone="info">{strings.forbidden}</Notice>}
         {isUnreachable && <UnreachableNotice members={members.value} />}
@@ -103,10 +108,7 @@ interface NamespaceFilterProps {
  * permission to list namespaces.
  */
 function NamespaceFilter({ namespace, setNamespace }: NamespaceFilterProps) {
-  const namespaceList = usePolled<{ readonly items: readonly { readonly metadata: { readonly name: string } }[] }>(
-    withStaleRead("/api/v1/namespaces"),
-    15_000,
-  );
+  const namespaces = useNamespaces();
   return (
     <label class="namespace">
       <span>{strings.namespace}</span>
@@ -118,7 +120,7 @@ function NamespaceFilter({ namespace, setNamespace }: NamespaceFilterProps) {
         onChange={({ currentTarget }) => setNamespace(currentTarget.value.trim() || undefined)}
       />
       <datalist id="namespaces">
-        {namespaceList.value?.items.map(({ metadata: { name } }) => (
+        {namespaces.items.map(({ metadata: { name } }) => (
           <option key={name} value={name} />
         ))}
       </datalist>

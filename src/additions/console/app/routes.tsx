@@ -15,12 +15,15 @@ export interface Route {
    * should be highlighted.
    */
   readonly nav?: { readonly title: string; readonly icon: IconName } | string;
+  /** The index of the URL part that names the page's namespace. For the pages of "apps", that is always the first. */
+  readonly namespaceAt?: number;
 }
 
 const importPages = () => import("./views/pages.ts");
 const importYamlPages = () => import("./views/yaml_pages.ts");
 
 const AppPage = lazyView(async () => (await importPages()).AppPage);
+export const ForkBanner = lazyView(async () => (await importPages()).ForkBanner);
 const Shell = lazyView(async () => (await import("./views/terminal.tsx")).TerminalView);
 const Browse = lazyView(async () => (await importPages()).Browse);
 const ObjectView = lazyView(async () => (await importYamlPages()).ObjectView);
@@ -37,6 +40,7 @@ export const routes: readonly Route[] = [
     nav: "apps",
     View: lazyView<ViewProps>(async () => (await importPages()).ProjectPage),
   },
+  { name: "fork", nav: "apps", View: lazyView<ViewProps>(async () => (await importPages()).ForkPage) },
   { name: "rollback", nav: "apps", View: lazyView<ViewProps>(async () => (await importPages()).RollbackPage) },
   {
     name: "shell",
@@ -69,6 +73,7 @@ export const routes: readonly Route[] = [
   },
   {
     name: "deploy",
+    namespaceAt: 1,
     View: lazyView<ViewProps>(async () => (await importPages()).DeployPage),
   },
   {
@@ -78,6 +83,7 @@ export const routes: readonly Route[] = [
   },
   {
     name: "object",
+    namespaceAt: 2,
     nav: "browse",
     View: ({ routeParams, routeParams: [groupVersion = "", plural = "", namespace = "", name = ""] }) => (
       <ObjectView

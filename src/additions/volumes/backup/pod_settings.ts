@@ -34,6 +34,16 @@ export interface PodSettings {
   readonly freezeLimitMs: number;
 }
 
+/** Parses a shell command, or a JSON array. Returns undefined if `text` is neither. */
+export function parseCommandText(text: string): string[] | undefined {
+  if (text !== "" && !/^\[\s*["\]]/.test(text)) return ["/bin/sh", "-c", text];
+  try {
+    return z.array(z.string()).min(1).parse(JSON.parse(text));
+  } catch {
+    return undefined;
+  }
+}
+
 export const namespacedPodName = ({ metadata }: Observed<Pod>): string => `${metadata.namespace}/${metadata.name}`;
 
 /** Parses the pod's backup annotations. Throws BackupError if an annotation is invalid. */
@@ -51,15 +61,9 @@ export function parsePodSettings(pod: Observed<Pod>): PodSettings {
   const parseCommand = (key: string) => {
     const text = annotations[key]?.trim();
     if (text === undefined) return undefined;
-    if (text !== "" && !/^\[\s*["\]]/.test(text)) return ["/bin/sh", "-c", text];
-    try {
-      return z.array(z.string()).min(1).parse(JSON.parse(text));
-    } catch {
-      throw invalidAnnotationError(
-        key,
-        'use a shell command, or a JSON array such as ["pg_dumpall", "-U", "postgres"]',
-      );
-    }
+    const command = parseCommandText(text);
+    if (command !== undefined) return command;
+    throw invalidAnnotationError(key, 'use a shell command, or a JSON array such as ["pg_dumpall", "-U", "postgres"]');
   };
   const containerNames = [...pod.spec.containers, ...(pod.spec.initContainers ?? [])].map(({ name }) => name);
   const container = annotations[podAnnotations.container] ?? containerNames[0] ?? "";

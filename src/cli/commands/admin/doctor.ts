@@ -14,6 +14,7 @@ import { manifestFindings } from "../../../additions/diagnosis/findings/manifest
 import { plainHttpFindings } from "../../../additions/diagnosis/findings/plain_http_findings.ts";
 import { firewallFindings, preflightFindings, rangeFindings } from "../../../additions/diagnosis/findings/preflight.ts";
 import { sourceFindings } from "../../../additions/diagnosis/findings/source_findings.ts";
+import { drillFindings } from "../../../additions/diagnosis/storage/drill_findings.ts";
 import { findLocalNode } from "../../../additions/installation/local_node.ts";
 import { nodeService, readServiceSettings, witnessService } from "../../../additions/installation/service.ts";
 import { containsNode } from "../../../additions/installation/service_setup.ts";
@@ -198,6 +199,9 @@ function clusterAndHostFindings(
     ...(typeof clusterOrError === "string"
       ? [apiUnreachableFinding(clusterOrError, hostInfo)]
       : clusterFindings({ ...clusterOrError, certificates: [...localCertificates, ...clusterOrError.certificates] })),
+    ...(typeof clusterOrError === "string"
+      ? []
+      : drillFindings(clusterOrError.backupObjects?.namespaces, clusterOrError.pods)),
     ...(hostInfo === undefined
       ? []
       : hostFindings(hostInfo, typeof clusterOrError === "string" ? [] : requestedHostPorts(clusterOrError))),

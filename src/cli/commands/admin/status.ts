@@ -4,6 +4,7 @@ import { recordLabel } from "../../../additions/deploy/record/keys.ts";
 import { rollbackFindings } from "../../../additions/deploy/trial/findings.ts";
 import { manifestFindings } from "../../../additions/diagnosis/findings/manifest_findings.ts";
 import { sourceFindings } from "../../../additions/diagnosis/findings/source_findings.ts";
+import { drillFindings } from "../../../additions/diagnosis/storage/drill_findings.ts";
 import { readBackupObjects } from "../../../additions/volumes/backup/read_protection.ts";
 import { readList } from "../../../client/rest/object.ts";
 import { deploymentKind } from "../../../kinds/apps/deployment.ts";
@@ -18,6 +19,7 @@ import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { ageOf } from "../../../lib/duration.ts";
 import { isRecord } from "../../../lib/record.ts";
 import { wherryVersionFromKubeletVersion } from "../../../lib/version.ts";
+import { drillStatus } from "../../backup/drill_report.ts";
 import { clientOf, findBackupState } from "../../backup/schedule.ts";
 import type { Cli } from "../../cli.ts";
 import { readClosedRoutes } from "../../doctor/closed_routes.ts";
@@ -50,7 +52,7 @@ function statusCommand(cli: Cli, checkOptions: { readonly isFresh: boolean }) {
     .addOption(new Option("-o, --output <format>", "Output format").choices(["json"]).conflicts("watch"))
     .addHelpText(
       "after",
-      "\nThe Cluster line shows how many more server failures the cluster tolerates. Writes require a quorum: a majority of the voting members (servers and witnesses).\n\nExits with 1 if the API, a member, a node, the backups, a volume, a file in the manifests directory or the alert configuration has a problem, if an app is down, or if a disk is about to be full. Warnings do not affect the exit code, and neither do apps that are starting, completed or scaled to zero.\n\nExamples:\n  wherry status\n  wherry status --watch",
+      "\nThe Cluster line shows how many more server failures the cluster tolerates. Writes require a quorum: a majority of the voting members (servers and witnesses).\n\nExits with 1 if the API, a member, a node, the backups, a restore drill, a volume, a file in the manifests directory or the alert configuration has a problem, if an app is down, or if a disk is about to be full. Warnings do not affect the exit code, and neither do apps that are starting, completed or scaled to zero.\n\nExamples:\n  wherry status\n  wherry status --watch",
     )
     .action(async ({ watch, output }) => {
       if (watch === true) {
@@ -263,6 +265,12 @@ function statusCommand(cli: Cli, checkOptions: { readonly isFresh: boolean }) {
           `Backups:\t${backupsProblem ?? `${backups.last === undefined ? (backups.running ? "the first is running" : "none taken yet") : `last taken ${backups.last}`}, destination ${backups.to}`}`,
         );
       }
+      const backupObjects = await readBackupObjects(clientOf(api));
+      const drills = drillStatus(backupObjects.namespaces ?? [], backups?.drill, now);
+      const drillProblems = drillFindings(backupObjects.namespaces, pods);
+      lines.push(...drills.lines, ...findingLines(drillProblems));
+      if (drills.json.length > 0) Object.assign(report, { drills: drills.json, drillProblems });
+      isClusterHealthy = isClusterHealthy && !drillProblems.some(({ severity }) => severity === "high");
       // Ignore errors, so that a user without permission to list volumes still sees the other status lines.
       const [volumes, claims] = await Promise.all([
         readList(api, persistentVolumeKind, undefined).catch(() => []),
@@ -276,7 +284,7 @@ function statusCommand(cli: Cli, checkOptions: { readonly isFresh: boolean }) {
         volumes,
         claims,
         backups: backups && { problem: backupsProblem, state: backups },
-        backupObjects: await readBackupObjects(clientOf(api)),
+        backupObjects,
         nodeStorage: await readNodeStorage(cli, nodes, volumes),
       };
       const volumesReport = await readVolumesReport(cli, reportInput);

@@ -1,8 +1,11 @@
 import { Command } from "@commander-js/extra-typings";
 import { listBackups } from "../../../additions/backup/save.ts";
+import { readList } from "../../../client/rest/object.ts";
+import { namespaceKind } from "../../../kinds/core/namespace.ts";
 import { formatFileSize } from "../../../lib/byte_size.ts";
 import { ageOf } from "../../../lib/duration.ts";
 import { openDestination } from "../../backup/destination.ts";
+import { drillTable } from "../../backup/drill_report.ts";
 import { runningBackupsAmong } from "../../backup/running_backups.ts";
 import { findBackupState, findSchedule } from "../../backup/schedule.ts";
 import { keptBackupsText } from "../../backup/schedule_report.ts";
@@ -49,7 +52,10 @@ export function define(cli: Cli) {
       // cluster.
       const table = destinationArgument === undefined ? await readVolumeAges() : undefined;
       if (table !== undefined) await cli.warn(`\n${table}`);
-      else if (destinationArgument !== undefined && cli.env.terminal.outputIsTerminal)
+      if (destinationArgument === undefined) {
+        const drills = drillTable(await readList((await cli.session()).api, namespaceKind, undefined), now);
+        if (drills !== undefined) await cli.warn(`\n${drills}`);
+      } else if (cli.env.terminal.outputIsTerminal)
         await cli.warn("\nFor the age of each volume's last good backup, run: wherry backup list --volumes");
     });
 }

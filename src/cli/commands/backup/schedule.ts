@@ -34,7 +34,8 @@ ${bucketHelp}
 
 Examples:
   wherry backup schedule "0 3 * * *" --to /mnt/backups --keep 14
-  wherry backup schedule --keep-monthly 12`;
+  wherry backup schedule --keep-monthly 12
+  wherry backup schedule --drill "0 5 * * 0"`;
 
 export function define(cli: Cli) {
   return new Command()
@@ -53,6 +54,8 @@ export function define(cli: Cli) {
     .option("--no-volumes", "Save only the cluster's objects")
     .option("--bind-mounts", "Save the writable bind mounts of Compose projects (default)")
     .option("--no-bind-mounts", "Leave bind mounts out")
+    .option("--drill <schedule>", "Run wherry backup drill on this schedule in cron format, such as @weekly")
+    .option("--no-drill", "Run no scheduled drills (default)")
     .addOption(memoryLimitOption)
     .addOption(commandLimitOption)
     .addOption(dumpLimitOption)
@@ -82,6 +85,7 @@ export function define(cli: Cli) {
       const otherFlags = [
         flags.to,
         flags.volumes,
+        flags.drill,
         flags.passphraseFile,
         flags.recipient,
         flags.release,
@@ -95,7 +99,7 @@ export function define(cli: Cli) {
         return cli.print("Scheduled backups are turned off.");
       }
       if (!hasSettings) return printSchedule(cli, client);
-      checkValues(schedule, retention);
+      checkValues({ schedule, "--drill": flags.drill }, retention);
       const previous = await findScheduleToReplace(client);
       if (previous === undefined && schedule === undefined)
         throw new UsageError("the cluster has no backup schedule: see wherry backup schedule --help");
@@ -108,6 +112,7 @@ export function define(cli: Cli) {
         to,
         s3,
         retention,
+        drill: flags.drill,
         volumes: flags.volumes,
         volumeSettings,
         encryption: await readNewEncryptionKey(cli, flags, previous, schedule !== undefined && to !== undefined),
@@ -136,9 +141,14 @@ export function define(cli: Cli) {
     });
 }
 
-function checkValues(schedule: string | undefined, retention: Readonly<Record<string, number | undefined>>): void {
-  const problem = schedule === undefined ? undefined : scheduleProblem(schedule);
-  if (problem !== undefined) throw new UsageError(`invalid schedule "${schedule}": ${problem}`);
+function checkValues(
+  schedules: Readonly<Record<string, string | false | undefined>>,
+  retention: Readonly<Record<string, number | undefined>>,
+): void {
+  for (const [name, schedule] of Object.entries(schedules)) {
+    const problem = typeof schedule === "string" ? scheduleProblem(schedule) : undefined;
+    if (problem !== undefined) throw new UsageError(`invalid ${name} "${schedule}": ${problem}`);
+  }
   const { last = 1, ...periods } = retention;
   if (last < 1) throw new UsageError(`invalid --keep ${last}: it must be at least 1`);
   for (const [unit, count = 0] of Object.entries(periods))

@@ -30,6 +30,8 @@ const Location = z
 export const ScheduleRequest = z.strictObject({
   /** The cron schedule. In this request, omitting an optional field keeps its current setting. */
   schedule: validatedString(scheduleProblem).optional(),
+  /** The cron schedule of the restore drills, or false to turn them off. */
+  drill: z.union([z.literal(false), validatedString(scheduleProblem)]).optional(),
   // The backup destination.
   to: Location.optional(),
   createDirectory: z.boolean().default(false),

@@ -6,6 +6,7 @@ import { keyFileName, parseBackupName } from "../../../additions/backup/names.ts
 import { policyOf } from "../../../additions/backup/retention.ts";
 import { type BackupSchedule, isRunningBackup, keptBackupsOf } from "../../../additions/backup/schedule.ts";
 import type { Finding } from "../../../additions/diagnosis/finding.ts";
+import { drillFindings } from "../../../additions/diagnosis/storage/drill_findings.ts";
 import {
   isNotBackedUpFinding,
   volumeBackupFindings,
@@ -31,8 +32,10 @@ import type { Client } from "../../../client/client.ts";
 import { abortAfter } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
 import { uuid } from "../../../env/random.ts";
+import { namespaceKind } from "../../../kinds/core/namespace.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
+import { podKind } from "../../../kinds/core/pod.ts";
 import type { BackupsOverview, ScheduleSummary } from "../../../wherry_api/storage/data_api.ts";
 import type { BackupContext } from "./context.ts";
 import type { ScheduleRequest } from "./requests.ts";
@@ -69,6 +72,8 @@ export async function backupsOverview({ client, clock, destinations }: BackupCon
   if (failures.length > 0) problems.push(...failures);
   else if (state?.volumeProblem) problems.push(`The last scheduled backup is incomplete: ${state.volumeProblem}`);
   if (state?.checkProblem) problems.push(`Volume data cannot be read back: ${state.checkProblem}`);
+  const drills = drillFindings((await client.list(namespaceKind)).items, (await client.list(podKind)).items);
+  problems.push(...drills.filter(({ severity }) => severity === "high").map(textOf));
   const warnings = [
     ...(schedule.volumes ? [] : ["This schedule does not save the data in volumes."]),
     ...gaps
@@ -117,9 +122,10 @@ async function backupCoverageGaps(client: Client, backups: BackupScheduleStatus,
 
 function summaryOf(stored: BackupSchedule): ScheduleSummary {
   // `to` is the destination. While volume backups are turned off, `pausedVolumes` holds their previous settings.
-  const { schedule, to, volumes, pausedVolumes, encryption, s3 } = stored;
+  const { schedule, drill, to, volumes, pausedVolumes, encryption, s3 } = stored;
   return {
     schedule,
+    drill,
     to,
     retention: policyOf(stored),
     volumes: Boolean(volumes),

@@ -16,7 +16,7 @@ export const backupStatePath = withStaleRead(pathOf("v1", "configmaps", "kube-sy
 export const mountFailuresPath = `/api/v1/events?fieldSelector=${encodeURIComponent(mountFailureSelector)}`;
 
 const pluralsByApiVersion = {
-  v1: ["pods", "nodes", "services", "persistentvolumeclaims", "persistentvolumes"],
+  v1: ["pods", "nodes", "namespaces", "services", "persistentvolumeclaims", "persistentvolumes"],
   "apps/v1": ["deployments", "statefulsets", "daemonsets", "replicasets"],
   "batch/v1": ["jobs", "cronjobs"],
   "networking.k8s.io/v1": ["ingresses"],

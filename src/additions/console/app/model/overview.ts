@@ -29,6 +29,7 @@ export interface OverviewInput {
   /** The Git repositories that apps are deployed from. */
   readonly sources: readonly Source[];
   readonly forecast: Pick<Forecast, "nodes"> | undefined;
+  readonly drillProblems?: readonly Finding[] | undefined;
 }
 
 /** All findings, the most severe first. The first finding's severity is the cluster's overall health. */
@@ -39,6 +40,7 @@ export function overviewFindings(input: OverviewInput): Finding[] {
     ...closedRouteFindings(closedRoutes),
     ...(forecast ? forecastFindings(forecast) : []),
     ...sourceFindings(sources),
+    ...(input.drillProblems ?? []),
     ...clusterFindings(snapshot).filter((finding) => apps === undefined || !isPodFinding(finding)),
   ].sort((a, b) => severities.indexOf(a.severity) - severities.indexOf(b.severity));
 }
@@ -72,7 +74,7 @@ export function nextStepOf({ id, about = "", command }: Finding): NextStep | und
   if (id === "RouteClosed" || (id === "DomainDown" && / ingress /.test(command)))
     return { page: "ingress", route: ["object", "networking.k8s.io/v1", "ingresses", namespace, name] };
   if (id.startsWith("Source")) return { page: "source", route: ["sources", about] };
-  if (/Backup|BackedUp/.test(id)) return { page: "backups", route: ["data", "backups"] };
+  if (/Backup|BackedUp|Drill/.test(id)) return { page: "backups", route: ["data", "backups"] };
   if (/^(Volume|Replica|Claim)/.test(id)) return { page: "volumes", route: ["data", "volumes"] };
   return /^(Node|Member|EvenMembers)|Pressure$/.test(id) ? { page: "servers", route: ["servers"] } : undefined;
 }

@@ -3,7 +3,7 @@ import type { ComponentChildren } from "preact";
 export type Tone = "good" | "warning" | "bad" | "info";
 
 interface BadgeProps {
-  readonly tone: Tone | "neutral";
+  readonly tone: Tone | "neutral" | "fork";
   readonly children: ComponentChildren;
 }
 

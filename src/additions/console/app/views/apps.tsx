@@ -2,6 +2,7 @@ import { useState } from "preact/hooks";
 import { formatBytes } from "../../../../lib/byte_size.ts";
 import { stateText } from "../../../sources/source_text.ts";
 import { AppStatus, Search, useShowMore } from "../components.tsx";
+import { ForkBadge } from "../fork_badge.tsx";
 import { linkTo } from "../hooks.ts";
 import type { Address } from "../model/addresses.ts";
 import type { App } from "../model/apps.ts";
@@ -92,6 +93,7 @@ function ProjectHeader({ project, origins }: { readonly project: Project; readon
       <h2>
         <a href={linkTo("project", namespace, name)}>{name}</a>
       </h2>
+      <ForkBadge namespace={namespace} />
       <Badge tone="neutral">{texts.projectTypes[origin]}</Badge>
       {name !== namespace && <small>{texts.inNamespace(namespace)}</small>}
       {[...sources].map((source) => (

@@ -1,6 +1,7 @@
 import { useMemo, useState } from "preact/hooks";
 import { wherryCommand } from "../../../diagnosis/command_text.ts";
 import { Command, Failure, Search, useShowMore } from "../components.tsx";
+import { ForkBadge } from "../fork_badge.tsx";
 import { linkTo, useLiveObjects } from "../hooks.ts";
 import { qualifiedResourceName } from "../model/actions.ts";
 import type { ServedKind } from "../model/discovery.ts";
@@ -146,7 +147,10 @@ function KindTable({ kind, namespace, filter, selector, nowMs }: KindTableProps)
                   {shownColumns.map(({ name, index }) => (
                     <td key={index} data-name={index === 0 ? undefined : name}>
                       {index === 0 ? (
-                        <a href={link}>{cellText(row, columns, index, nowMs)}</a>
+                        <>
+                          <a href={link}>{cellText(row, columns, index, nowMs)}</a>{" "}
+                          <ForkBadge namespace={kind.plural === "namespaces" ? metadata.name : metadata.namespace} />
+                        </>
                       ) : (
                         cellText(row, columns, index, nowMs)
                       )}

@@ -1,3 +1,4 @@
+import { useEffect, useState } from "preact/hooks";
 import type { ConfigMap } from "../../../../kinds/core/config_map.ts";
 import type { Event } from "../../../../kinds/core/event_versions.ts";
 import type { Namespace } from "../../../../kinds/core/namespace.ts";
@@ -13,6 +14,7 @@ import { itemStatusConfigMap, parseItemStatuses } from "../../../inventory/backu
 import type { Source } from "../../../sources/source.ts";
 import { sourcesPath } from "../../../sources/sources_path.ts";
 import { Age, Failure, Stat } from "../components.tsx";
+import { useNamespaces } from "../fork_badge.tsx";
 import { linkTo, useLiveObjects, usePolled } from "../hooks.ts";
 import { backupStatePath, mountFailuresPath } from "../model/first_requests.ts";
 import { overviewFindings } from "../model/overview.ts";
@@ -38,10 +40,8 @@ export function Home({ cluster, members, nowMs }: ViewProps) {
   const backupPoll = usePolled<{ readonly data?: BackupStatusSummary & ScheduleState }>(backupStatePath, 60_000);
   const backsUpVolumes = backupPoll.value?.data?.volumes === "on";
   const itemStatusPoll = usePolled<Observed<ConfigMap>>(backsUpVolumes ? itemStatusPath : undefined, 60_000);
-  const namespaces = usePolled<{ readonly items: readonly Observed<Namespace>[] }>(
-    backsUpVolumes ? pathOf("v1", "namespaces", undefined) : undefined,
-    60_000,
-  );
+  const namespaces = useNamespaces();
+  const drillProblems = useDrillFindings(namespaces.items, cluster.objects.pods);
   const { value: forecast, failure: forecastFailure } = usePolled<Forecast>(legacyForecastPath, 30_000);
   const sources = usePolled<{ readonly items: readonly Source[] }>(sourcesPath, 30_000);
   const nodeStorage = useNodeStorage(nodes.items, volumes.items, nowMs);
@@ -69,7 +69,7 @@ export function Home({ cluster, members, nowMs }: ViewProps) {
         : undefined,
     backupObjects: {
       ...cluster.objects,
-      namespaces: namespaces.value?.items,
+      namespaces: namespaces.items,
       itemStatuses: parseItemStatuses(itemStatusPoll.value?.data),
     },
     nodeStorage: nodeStorage ?? [],
@@ -84,6 +84,7 @@ export function Home({ cluster, members, nowMs }: ViewProps) {
     closedRoutes: cluster.reachability.closedRoutes ?? [],
     sources: sources.value?.items ?? [],
     forecast,
+    drillProblems,
   });
   const areChecksComplete =
     [
@@ -91,9 +92,10 @@ export function Home({ cluster, members, nowMs }: ViewProps) {
       backupPoll.value ?? backupPoll.failure,
       sources.value ?? sources.failure,
       nodeStorage,
+      drillProblems,
     ].every((one) => one !== undefined) &&
-    [claims, volumes].every(({ loaded, failure }) => loaded || failure !== undefined) &&
-    (!backsUpVolumes || [itemStatusPoll, namespaces].every(({ value, failure }) => (value ?? failure) !== undefined)) &&
+    [claims, volumes, namespaces].every(({ loaded, failure }) => loaded || failure !== undefined) &&
+    (!backsUpVolumes || (itemStatusPoll.value ?? itemStatusPoll.failure) !== undefined) &&
     cluster.isHealthKnown &&
     // Status 0 means that the server is unreachable.
     members.failure?.status !== 0;
@@ -135,6 +137,14 @@ export function Home({ cluster, members, nowMs }: ViewProps) {
       {forecast && <ForecastTables forecast={forecast} nowMs={nowMs} />}
     </>
   );
+}
+
+/** Loads the code only if an app was ever drilled. Returns undefined until it has loaded. */
+function useDrillFindings(namespaces: readonly Observed<Namespace>[], pods: ClusterSnapshot["pods"]) {
+  const [code, setCode] = useState<Pick<typeof import("./pages.ts"), "drillFindings">>();
+  const isNeeded = namespaces.some(({ metadata }) => metadata.annotations?.["wherry.io/drills"]);
+  useEffect(() => void (isNeeded && import("./pages.ts").then(setCode)), [isNeeded]);
+  return isNeeded ? code?.drillFindings(namespaces, pods) : [];
 }
 
 const isReady = ({ status }: Observed<Node>) =>

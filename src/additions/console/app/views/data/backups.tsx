@@ -6,6 +6,7 @@ import { linkTo, usePolled } from "../../hooks.ts";
 import { backupsTone, clusterRestoreCommand } from "../../model/backups.ts";
 import { Empty, Icon, Notice, useAction } from "../../ui/index.ts";
 import type { ViewProps } from "../../view_props.ts";
+import { AllDrillsCard } from "../forks/fork_cards.tsx";
 import { JobCards, useJobs } from "./jobs.tsx";
 import { sendDataRequest } from "./requests.ts";
 import { strings } from "./strings.ts";
@@ -90,6 +91,7 @@ export function Backups({ nowMs }: ViewProps) {
       {backups.length === 0 && problems.length === 0 && !running && (
         <Notice tone="info">{text.firstBackupPending}</Notice>
       )}
+      <AllDrillsCard nowMs={nowMs} />
       <ClusterRestore schedule={schedule} />
     </>
   );

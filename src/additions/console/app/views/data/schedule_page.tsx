@@ -6,6 +6,7 @@ import { Card, Failure } from "../../components.tsx";
 import { linkTo } from "../../hooks.ts";
 import { withEdits } from "../../model/edited_fields.ts";
 import { confirmAction, Field, PageHeader, useAction } from "../../ui/index.ts";
+import { strings as forkStrings } from "../forks/strings.ts";
 import { useBackups } from "./backups.tsx";
 import { Choice } from "./choice.tsx";
 import { KeyCard, type NewKey } from "./keys.tsx";
@@ -40,6 +41,7 @@ function initialValues(current: ScheduleSummary | undefined) {
     ...{ endpoint: "", region: "us-east-1", accessKeyId: "", ...current?.s3, secret: "" },
     interval: Object.hasOwn(text.intervals, cron) ? cron : "custom",
     cron,
+    drill: current?.drill ?? "",
     ...{ last: `${last}`, daily: `${daily}`, weekly: `${weekly}`, monthly: `${monthly}` },
   };
 }
@@ -113,6 +115,7 @@ function ScheduleForm({ schedule: polled, hasLostBackups }: ScheduleFormProps) {
     const bindMountsToSend = scheduleAtOpen === undefined ? (bindMounts ?? true) : bindMounts;
     const optionalFields = {
       bindMounts: includeVolumesToSend ? bindMountsToSend : undefined,
+      drill: values.drill === initialValues(scheduleAtOpen).drill ? undefined : values.drill || false,
       acceptMissing: acceptMissing || undefined,
     };
     return {
@@ -212,6 +215,15 @@ function ScheduleForm({ schedule: polled, hasLostBackups }: ScheduleFormProps) {
         >
           {text.bindMounts}
         </Choice>
+        <Field label={forkStrings.drills.title} hint={forkStrings.drills.scheduleHint}>
+          <select {...inputProps("drill")} required={false}>
+            {Object.entries({ [values.drill]: values.drill, ...forkStrings.drills.intervals }).map(([value, title]) => (
+              <option key={value} value={value}>
+                {title}
+              </option>
+            ))}
+          </select>
+        </Field>
       </Card>
       <KeyCard schedule={scheduleAtOpen} newKey={newEncryptionKey} onChange={setNewEncryptionKey} />
       <div class="buttons">

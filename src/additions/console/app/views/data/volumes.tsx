@@ -3,6 +3,7 @@ import type { Observed } from "../../../../../kinds/kind.ts";
 import { formatBytes } from "../../../../../lib/byte_size.ts";
 import { type DataList, dataPath, type VolumeSummary } from "../../../../../wherry_api/storage/data_api.ts";
 import { Failure, TableHead, useShowMore } from "../../components.tsx";
+import { ForkBadge } from "../../fork_badge.tsx";
 import { linkTo, type Polled, useLiveObjects, usePolled } from "../../hooks.ts";
 import type { App } from "../../model/apps.ts";
 import { pathOf } from "../../model/paths.ts";
@@ -97,7 +98,9 @@ export function VolumeTable({ volumes, appsOf, emptyText, nowMs }: VolumeTablePr
               <td>
                 <b>{volume.claim ?? volume.name}</b>{" "}
                 {volume.phase !== "Bound" && <Badge tone="warning">{volume.phase}</Badge>}
-                <small>{volume.namespace}</small>
+                <small>
+                  {volume.namespace} <ForkBadge namespace={volume.namespace} />
+                </small>
                 {volume.hold && <small class="problem">{volume.hold.message}</small>}
               </td>
               {appsOf && (

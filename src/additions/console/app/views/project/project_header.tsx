@@ -33,6 +33,8 @@ interface ProjectHeaderProps {
    * because what they do depends on how the project was deployed.
    */
   readonly isLoaded: boolean;
+  /** Undefined if the user may not fork the project. */
+  readonly forkLink: string | undefined;
 }
 
 /**
@@ -45,7 +47,8 @@ async function forEachApp(apps: readonly App[], change: (app: App) => Promise<un
   if (failures.length > 0) throw new Error(strings.partialFailure(failures));
 }
 
-export function ProjectHeader({ project, composeName, cronJobs, sources, savedFiles, isLoaded }: ProjectHeaderProps) {
+export function ProjectHeader(props: ProjectHeaderProps) {
+  const { project, composeName, cronJobs, sources, savedFiles, isLoaded, forkLink } = props;
   const { name, namespace, origin, apps } = project;
   const { run, isBusy, failure } = useAction();
   const [notes, setNotes] = useState<readonly string[]>([]);
@@ -134,6 +137,12 @@ export function ProjectHeader({ project, composeName, cronJobs, sources, savedFi
           </a>
         )}
         {button("restart", strings.redeploy, redeploy)}
+        {isLoaded && forkLink && (
+          <a class="button" href={forkLink}>
+            <Icon name="copy" />
+            {strings.fork}
+          </a>
+        )}
         {stoppableApps.some(isStopped) && button("play", settingsStrings.run.start, () => setStopped(false))}
         {!stoppableApps.every(isStopped) && button("stop", settingsStrings.run.stop, () => setStopped(true))}
         {button("trash", strings.delete, remove)}

@@ -2,6 +2,7 @@ import type { PersistentVolumeClaim } from "../../../../../kinds/core/persistent
 import type { Observed } from "../../../../../kinds/kind.ts";
 import { formatBytes } from "../../../../../lib/byte_size.ts";
 import { composeProjectLabel } from "../../../../../wherry_api/deploy/compose_label.ts";
+import { isFork } from "../../../../../wherry_api/storage/fork.ts";
 import { Card, TableHead } from "../../components.tsx";
 import { linkTo, useLiveObjects } from "../../hooks.ts";
 import type { App } from "../../model/apps.ts";
@@ -22,6 +23,8 @@ import { AppTable, linkToApp, reasonOf } from "../apps.tsx";
 import { useBackups } from "../data/backups.tsx";
 import { ListingNotices, RatingBadge, useVolumes } from "../data/volumes.tsx";
 import { DeployFile } from "../deploy/deploy_file.tsx";
+import { useNamespace } from "../forks/fork_banner.tsx";
+import { DrillsCard, ForkCards } from "../forks/fork_cards.tsx";
 import { Releases } from "../releases/releases.tsx";
 import { useReleases } from "../releases/use_releases.ts";
 import { useConfigObjects } from "../settings/config_objects.ts";
@@ -33,7 +36,10 @@ import { ProjectHeader } from "./project_header.tsx";
 import { settingsLinkOf, useLegacyFilesId, useSavedFiles } from "./saved_files.tsx";
 import { strings } from "./strings.ts";
 
-/** The page #/project/NAMESPACE/NAME. The suffixes /domains and /variables edit those settings. */
+/**
+ * The page #/project/NAMESPACE/NAME. The suffixes /domains and /variables edit those settings. Without a name,
+ * it shows the namespace's first project.
+ */
 export function ProjectPage(props: ViewProps) {
   const { cluster, nowMs } = props;
   const [namespace = "", name = "", part] = props.routeParams;
@@ -47,7 +53,9 @@ export function ProjectPage(props: ViewProps) {
         <DeployFile key={props.routeParams.join("/")} {...props} routeParams={["file", namespace, name, part]} />
       </div>
     );
-  const project = projectsOf(cluster.apps).find(({ key }) => key === `${namespace}/${name}`);
+  const project = projectsOf(cluster.apps).find(
+    (one) => one.namespace === namespace && (one.name === name || name === ""),
+  );
   if (project !== undefined) return <ProjectView key={project.key} project={project} cluster={cluster} nowMs={nowMs} />;
   if (!cluster.loaded) return <p class="loading">{sharedStrings.loading}</p>;
   return (
@@ -89,9 +97,14 @@ function ProjectView({ project, cluster, nowMs }: ProjectProps & Pick<ViewProps,
     isCompose ? settingsLinkOf(project, part, sources[0]?.name, savedFiles.files) : undefined;
   const [data, backups] = [useProjectVolumes(project), useBackups(30_000)];
   const variables = sources.flatMap((source) => source.variables).concat(savedFiles.files?.variables ?? []);
+  const isInFork = isFork(useNamespace(namespace));
+  const forkProps = { namespace, app: soleRecordId?.name, nowMs };
+  // Forks need the same permission as backups.
+  const canFork = !isInFork && backups.value !== undefined;
   return (
     <>
       <ProjectHeader
+        forkLink={canFork ? linkTo("fork", namespace, ...(soleRecordId ? [soleRecordId.name] : [])) : undefined}
         project={project}
         composeName={isCompose ? (soleRecordId?.name ?? project.name) : undefined}
         cronJobs={cluster.objects.cronJobs}
@@ -100,7 +113,7 @@ function ProjectView({ project, cluster, nowMs }: ProjectProps & Pick<ViewProps,
         isLoaded={isLoaded}
       />
       <Verdict project={project} isKnown={cluster.isHealthKnown} />
-      <NoBackupNotice project={project} overview={backups} volumes={data.volumes ?? []} />
+      {!isInFork && <NoBackupNotice project={project} overview={backups} volumes={data.volumes ?? []} />}
       <section class="card project">
         <div class="project-header">
           <h2>{strings.services}</h2>
@@ -142,7 +155,13 @@ function ProjectView({ project, cluster, nowMs }: ProjectProps & Pick<ViewProps,
         </Card>
       )}
       <Volumes {...data} nowMs={nowMs} />
-      <BackupsCard project={project} overview={backups} />
+      {!isInFork && (
+        <>
+          <BackupsCard project={project} overview={backups} />
+          <DrillsCard {...forkProps} canRun={backups.value?.schedule !== undefined} />
+          <ForkCards {...forkProps} source={sources[0]?.name} />
+        </>
+      )}
       <Card title={strings.source}>
         {sources.map((source) => (
           <div key={source.name}>

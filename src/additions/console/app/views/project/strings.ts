@@ -3,6 +3,7 @@ export const strings = {
   notFound: "This project does not exist",
   subtitle: (namespace: string) => `Project in the namespace ${namespace}`,
   edit: "Edit",
+  fork: "Fork",
   redeploy: "Redeploy",
   restartText: (name: string) =>
     `The files of ${name} are not stored in the cluster, so its services restart with their current settings. Files outside volumes are lost.`,

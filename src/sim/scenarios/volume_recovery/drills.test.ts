@@ -1,0 +1,93 @@
+/** Tests restore drills: the command, the schedule, and where their results are shown. */
+import { expect } from "bun:test";
+import type { SimCluster } from "../../workloads/deploys/sim_cluster.ts";
+import { composeFile, scenario, service } from "../shop.test_support.ts";
+
+const onNode = { host: "node", project: "shop" } as const;
+const rowsPath = "/srv/db/rows";
+const database = (fields: object) => service("db", { volumes: ["/srv/db:/data"], ...fields });
+
+/** Deploys a database with a bind mount, and waits for the schedule's first backup. */
+async function setUp(cluster: SimCluster, fields: object = {}) {
+  const run = async (line: string, code: number, ...more: string[]) => {
+    const result = await cluster.wherry(onNode, [...line.split(" "), ...more], 1_200_000);
+    expect(result.code, `${line}: ${result.stdout}${result.stderr}`).toBe(code);
+    return result.stdout + result.stderr;
+  };
+  const backUp = async (...flags: string[]) => {
+    await run("backup schedule @yearly --to /mnt/backups", 0, ...flags);
+    await cluster.sleep(40_000);
+  };
+  await cluster.node.files.writeFile(rowsPath, Buffer.from("orders"), 0o644);
+  await cluster.writeProjectFiles(onNode, composeFile(database(fields)));
+  await run("compose up -d", 0);
+  await cluster.sleep(5000);
+  await backUp();
+  const expectNoFork = async () => expect(await run("get namespaces,pv -o name", 0)).not.toMatch(/drill|fork/);
+  return { run, backUp, expectNoFork };
+}
+
+scenario("a drill passes on a good backup, and fails on a damaged one and on an empty volume", async (_, cluster) => {
+  const { run, backUp, expectNoFork } = await setUp(cluster, {
+    labels: { "wherry.io/drill-command": '["sim", "exit", "0"]' },
+  });
+  const metrics = () => run("get --raw /metrics", 0);
+  expect(await run("backup drill blog", 1)).toContain("blog");
+  expect(await run("backup drill shop", 0)).toMatch(/^shop: passed in \w+, from wherry-/m);
+  await expectNoFork();
+  expect(await run("backup list", 0)).toMatch(/^shop +\w+ ago +\w+ +passed$/m);
+  expect(await run("status", 0)).toMatch(/Drills: +shop: last restored \w+ ago$/m);
+  expect(await metrics()).toMatch(/drill_last_success_timestamp_seconds\{namespace="shop",app="shop"\} [1-9]/);
+
+  cluster.node.restic.isDamaged = true;
+  expect(await run("backup drill", 1)).toMatch(/^shop: FAILED: .*is damaged/m);
+  cluster.node.restic.isDamaged = false;
+  expect(await run("status", 1)).toMatch(/last restored \w+ ago \(last drill: FAILED\)\nProblem: +the restore drill/);
+  expect(await metrics()).toContain('drill_last_attempt_failed{namespace="shop",app="shop"} 1');
+
+  cluster.node.files.files.delete(rowsPath);
+  await backUp();
+  expect(await run("backup drill shop", 1)).toContain(
+    "/srv/db of shop came back empty, but had data in an earlier backup",
+  );
+  await expectNoFork();
+});
+
+scenario("a drill runs the app's check in the fork, and needs the app to start", async (_, cluster) => {
+  const { run, backUp } = await setUp(cluster, { labels: { "wherry.io/drill-command": '["check"]' } });
+  const checkedIn: string[] = [];
+  cluster.node.docker.programs.set("check", ({ pod }) => {
+    checkedIn.push(pod.namespace);
+    return ["sim", "print", "no-orders", "exit", "7"];
+  });
+  const output = await run("backup drill shop", 1);
+  for (const text of ["no-orders", "the check command of db failed with exit code 7"]) expect(output).toContain(text);
+  expect(checkedIn).toEqual([expect.stringMatching(/^drill-/)]);
+
+  await cluster.writeProjectFiles(onNode, composeFile(database({ command: "sim print corrupt sleep 5000 exit 1" })));
+  await run("compose up -d", 0);
+  await backUp();
+  expect(await run("backup drill shop --timeout 20s", 1)).toMatch(/FAILED: db does not start[\s\S]*db \| corrupt/);
+  cluster.node.forkFirewall.refusedDestinations = ["203.0.113.5:443"];
+  expect(await run("backup drill shop --timeout 20s", 3)).toMatch(/needs the outside world.*reach 203.0.113.5:443/);
+});
+
+scenario("a scheduled drill survives a restart, and an interrupted one leaves nothing", async (_, cluster) => {
+  const { run, backUp, expectNoFork } = await setUp(cluster);
+  await cluster.wherry(onNode, ["backup", "drill"], 20_000);
+  await cluster.sleep(20_000);
+  await expectNoFork();
+  expect(await run("backup schedule --drill often", 2)).toContain('invalid --drill "often"');
+  await backUp("--drill", "@every 2m");
+  expect(await run("status", 0)).toContain('none yet, scheduled for "@every 2m"');
+  await cluster.sleep(110_000);
+  expect(await run("get namespaces -o name", 0)).toContain("drill-shop");
+  await cluster.restartServer();
+  for (let tries = 0; tries < 30 && !(await run("backup list", 0)).includes("passed"); tries++)
+    await cluster.sleep(10_000);
+  expect(await run("status", 0)).toContain("shop: last restored");
+  await cluster.sleep(15_000);
+  await expectNoFork();
+  expect(await run("backup schedule --keep 3", 0)).toContain("restore drills");
+  expect(await run("backup schedule --no-drill", 0)).not.toContain("restore drills");
+});

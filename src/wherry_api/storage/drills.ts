@@ -1,0 +1,83 @@
+/** The results of restore drills (`additions/forks/drills/DESIGN.md`), as an annotation of the app's Namespace. */
+import * as z from "zod/mini";
+
+export const drillsAnnotation = "wherry.io/drills";
+
+export const Drill = z.object({
+  /** A restored copy inherits the annotation, so each result names its namespace. */
+  namespace: z.string(),
+  /** Absent if the whole namespace was drilled. */
+  app: z.optional(z.string()),
+  /** When the drill ended, in RFC 3339. */
+  at: z.string(),
+  /** "needs-outside": the data came back, but the app does not start while it is isolated. */
+  result: z.enum(["passed", "failed", "needs-outside", "skipped"]),
+  backup: z.optional(z.string()),
+  /** True if the cluster has no key for the backup's objects, so that only the data came from it. */
+  usesLiveObjects: z.optional(z.boolean()),
+  durationMs: z.number(),
+  /** Why the drill did not pass. It quotes no logs, because these may contain secrets. */
+  reason: z.optional(z.string()),
+});
+export type Drill = z.infer<typeof Drill>;
+
+export interface DrilledNamespace {
+  readonly metadata: { readonly name: string; readonly annotations?: Readonly<Record<string, string>> | undefined };
+}
+
+/** Returns the namespace's drills, newest first. An unreadable record counts as empty. */
+export function drillsOf({ metadata }: DrilledNamespace): Drill[] {
+  try {
+    const drills = z.array(Drill).parse(JSON.parse(metadata.annotations?.[drillsAnnotation] ?? "[]"));
+    return drills.filter(({ namespace }) => namespace === metadata.name);
+  } catch {
+    return [];
+  }
+}
+
+export const drillTitle = ({ namespace, app = namespace }: Pick<Drill, "namespace" | "app">): string =>
+  app === namespace ? app : `${namespace}/${app}`;
+
+export interface DrillSummary {
+  readonly title: string;
+  readonly last: Drill;
+  /** The newest drill that was not skipped, so that a skip hides no failure. */
+  readonly lastRun: Drill | undefined;
+  readonly lastPassed: Drill | undefined;
+}
+
+/** Returns one summary for each app. `drills` are newest first. */
+export function summarizeDrills(drills: readonly Drill[]): DrillSummary[] {
+  return [...Map.groupBy(drills, drillTitle)].flatMap(([title, all]) =>
+    all.slice(0, 1).map((last) => ({
+      title,
+      last,
+      lastRun: all.find(({ result }) => result !== "skipped"),
+      lastPassed: all.find(({ result }) => result === "passed"),
+    })),
+  );
+}
+
+export const drillResultTexts: Readonly<Record<Drill["result"], string>> = {
+  passed: "passed",
+  failed: "FAILED",
+  "needs-outside": "needs the outside world",
+  skipped: "skipped",
+};
+
+/** `POST` runs drills, and responds with a `DrillEvent` on each line. A disconnect ends them, unless `isDetached`. */
+export const drillsPath = "/wherry/v1/drills";
+
+export interface DrillRequest {
+  /** An app or a namespace (default: every app, or every app in `namespace`). */
+  readonly name?: string | undefined;
+  readonly namespace?: string | undefined;
+  /** How long an app may take to start, and how long its check command may run. */
+  readonly timeoutMs?: number | undefined;
+  readonly isDetached?: boolean | undefined;
+}
+
+export type DrillEvent =
+  | { readonly type: "line"; readonly text: string }
+  | { readonly type: "result"; readonly drill: Drill }
+  | { readonly type: "end"; readonly error?: string };
