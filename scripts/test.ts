@@ -196,9 +196,15 @@ const runtimeContract = "src/node/docker/real/runtime.test.ts";
 const installedDockerSuite = [runtimeContract, "test/e2e/crash.test.ts", "test/e2e/pod_details.test.ts"];
 
 /** These files take too long for CI. They test the packages, or combine features that other files test one by one. */
-const releaseSuite = ["application", "console_journey", "packages", "push_journey", "systemd", "tutorial"].map(
-  (name) => `test/e2e/${name}.test.ts`,
-);
+const releaseSuite = [
+  "application",
+  "console_journey",
+  "k3s_manifests",
+  "packages",
+  "push_journey",
+  "systemd",
+  "tutorial",
+].map((name) => `test/e2e/${name}.test.ts`);
 
 /** Together with the runs on the host's daemon, these cover both image stores. */
 function otherDockerRuns(isHostDaemonNewest: boolean): EndToEndRun[] {

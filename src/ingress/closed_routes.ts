@@ -12,12 +12,17 @@ import type { Kind, KubeObject, Observed } from "../kinds/kind.ts";
 import { isNotFound, StatusError } from "../kinds/meta/status_error.ts";
 import { type Ingress, ingressKind } from "../kinds/networking/ingress.ts";
 import { ingressClassKind } from "../kinds/networking/ingress_class.ts";
+import { ingressRouteKind, middlewareKind } from "../kinds/traefik/objects.ts";
 import type { ClosedRoute } from "../wherry_api/networking/closed_route.ts";
+import { routeKindOf } from "../wherry_api/networking/ingress_route.ts";
+import { middlewaresAnnotation } from "../wherry_api/networking/routers.ts";
+import { isFork } from "../wherry_api/storage/fork.ts";
 import { closedRouteEventReason } from "./annotations/closing.ts";
 import { type IngressObjects, ingressRoutes } from "./ingress_routes.ts";
 import { ingressReadyCondition } from "./node_condition.ts";
 import { ingressClaims } from "./owners/host_claims.ts";
 import { HostOwners } from "./owners/host_owners.ts";
+import { ingressesOfRoutes } from "./traefik/ingress_routes.ts";
 
 /** Reads objects from the API. Both methods throw StatusError on failure, for example if the user lacks permission. */
 export interface ObjectReader {
@@ -35,16 +40,30 @@ export async function findClosedRoutes(
   onlyNamespace: string | undefined,
   nowMs: number,
 ): Promise<ClosedRoute[]> {
-  const ingresses = await reader.list(ingressKind, onlyNamespace);
-  if (ingresses.length === 0) return [];
-  const [classes, nodes, services, namespaces] = await Promise.all([
+  // A server of an earlier release lacks Traefik's kinds.
+  const listOptional = <T extends KubeObject>(kind: Kind<T>, namespace: string | undefined) =>
+    reader.list(kind, namespace).catch((error: unknown) => {
+      if (error instanceof StatusError && [403, 404].includes(error.code)) return [];
+      throw error;
+    });
+  const [plain, routes] = await Promise.all([
+    reader.list(ingressKind, onlyNamespace),
+    listOptional(ingressRouteKind, onlyNamespace),
+  ]);
+  if (plain.length + routes.length === 0) return [];
+  const usesMiddlewares =
+    routes.length > 0 ||
+    plain.some(({ metadata }) => metadata.annotations?.[middlewaresAnnotation]?.includes("@kubernetescrd"));
+  const [classes, nodes, services, namespaces, middlewares] = await Promise.all([
     reader.list(ingressClassKind, undefined),
     reader.list(nodeKind, undefined),
     reader.list(serviceKind, undefined),
-    reader.list(namespaceKind, undefined).catch((error: unknown) => {
-      if (error instanceof StatusError && error.code === 403) return [];
-      throw error;
-    }),
+    listOptional(namespaceKind, undefined),
+    usesMiddlewares
+      ? reader
+          .list(middlewareKind, onlyNamespace)
+          .catch((error: unknown) => (isNotFound(error) ? [] : Promise.reject(error)))
+      : [],
   ]);
   const isProxyEnabled = nodes.some(({ status }) =>
     status.conditions?.some(({ type }) => type === ingressReadyCondition),
@@ -52,8 +71,11 @@ export async function findClosedRoutes(
   if (!isProxyEnabled) return [];
   const secrets = new LazyObjectCache(reader, secretKind);
   const configMaps = new LazyObjectCache(reader, configMapKind);
+  const namespaceOf = (name: string) => namespaces.find(({ metadata }) => metadata.name === name);
   const objects = {
-    ingresses,
+    ingresses: [...plain, ...ingressesOfRoutes(routes, classes, namespaceOf)],
+    middlewares: (namespace) => middlewares.filter(({ metadata }) => metadata.namespace === namespace),
+    isFork: (namespace) => isFork(namespaceOf(namespace)),
     classes,
     service: (namespace, name) =>
       services.find(({ metadata }) => metadata.namespace === namespace && metadata.name === name),
@@ -71,7 +93,13 @@ export async function findClosedRoutes(
       .filter(({ reason }) => reason === closedRouteEventReason)
       .map(({ ingress, message }) => {
         const { namespace = "", name } = ingress.metadata;
-        return { namespace, name, services: servicesOf(ingress), message };
+        return {
+          ...(routeKindOf(ingress) === "IngressRoute" && { kind: ingress.kind }),
+          namespace,
+          name,
+          services: servicesOf(ingress),
+          message,
+        };
       });
     return [...new Map(closedRoutes.map((route) => [JSON.stringify(route), route])).values()];
   }

@@ -9,6 +9,7 @@ export type HttpAccessFilter =
   | DeniedSources
   | BasicAuth
   | ForwardAuth
+  | TraefikForwardAuth
   | SatisfyAny
   | RateLimit
   | ClientCertificateFilter;
@@ -18,6 +19,8 @@ export interface AllowedSources {
   readonly type: "sources";
   /** CIDRs or addresses, IPv4 and IPv6. */
   readonly allowed: readonly string[];
+  /** Replaces 403. */
+  readonly status?: number;
 }
 
 /** These clients get 403. */
@@ -26,14 +29,37 @@ export interface DeniedSources {
   readonly denied: readonly string[];
 }
 
-/**
- * Responds with 401 unless the request has a valid user name and password. The Authorization header is not forwarded.
- */
+/** Responds with 401 unless the request has a valid user name and password. */
 export interface BasicAuth {
   readonly type: "basicAuth";
   readonly realm: string;
   /** Lines of an htpasswd file. */
   readonly users: readonly string[];
+  /** Whether the Authorization header is forwarded. */
+  readonly keepsHeader?: boolean;
+  /** The header that tells the backend the user's name, in lower case. */
+  readonly userHeader?: string;
+}
+
+/** A request is served if a subrequest gets 2xx. Otherwise the client gets that response. Names are in lower case. */
+export interface TraefikForwardAuth {
+  readonly type: "traefikForwardAuth";
+  readonly backend: AuthBackend;
+  readonly url: string;
+  /** Whether the X-Forwarded-* headers that an earlier middleware has set are passed on. A client's never are. */
+  readonly trustsEarlierHeaders: boolean;
+  /** The headers to send. Empty stands for all. */
+  readonly requestHeaders: readonly string[];
+  /** The response's headers that replace the request's. */
+  readonly responseHeaders: readonly string[];
+  readonly responseHeaderPattern?: string;
+  /** The names of the response's cookies that an admitted client gets. */
+  readonly cookies: readonly string[];
+  readonly signInUrl?: string;
+  /** Unless set, a relative Location is resolved against `url`. */
+  readonly keepsLocation: boolean;
+  readonly keepsMethod: boolean;
+  readonly maxBodyBytes?: number;
 }
 
 /** A request is served if a subrequest to an authentication service gets a 2xx response. */
@@ -59,7 +85,7 @@ export interface AuthBackend {
   readonly weight: number;
   readonly endpoints: readonly { readonly address: string; readonly port: number }[];
   readonly dnsName?: { readonly name: string; readonly port: number };
-  readonly tls?: { readonly serverName?: string };
+  readonly tls?: { readonly serverName?: string; readonly verify?: { readonly name: string } };
   readonly protocol: "http" | "https" | "h2c" | "h2";
 }
 
@@ -118,6 +144,8 @@ export interface RateLimit {
   readonly connections?: number;
   /** The CIDRs of clients that are exempt from the limits. */
   readonly exempt: readonly string[];
+  /** Replaces 503 for a request over a rate. */
+  readonly status?: number;
 }
 
 /** Verifies the client's TLS certificate and describes it in the ssl-client-* request headers. */
@@ -161,6 +189,7 @@ export const accessFilterTypes: readonly string[] = [
   "deniedSources",
   "basicAuth",
   "forwardAuth",
+  "traefikForwardAuth",
   "satisfyAny",
   "rateLimit",
   "clientCertificate",

@@ -1,6 +1,7 @@
 import type { HttpAccessFilter } from "./http_access.ts";
 import type { AffinityCookie, HttpCanary, HttpTemplate, NginxFilter } from "./http_nginx.ts";
 import type { HttpSettings } from "./http_settings.ts";
+import type { MiddlewareFilter } from "./http_traefik.ts";
 
 /**
  * The complete desired state of a node's ingress proxy, with Ingresses and Gateways fully resolved. `ingress/` computes
@@ -214,6 +215,7 @@ export interface HttpHeaderChange {
 export type HttpFilter =
   | HttpAccessFilter
   | NginxFilter
+  | MiddlewareFilter
   | { readonly type: "requestHeaders"; readonly change: HttpHeaderChange }
   | { readonly type: "responseHeaders"; readonly change: HttpHeaderChange }
   /** Responds with a redirect. Absent fields keep the request's values. */

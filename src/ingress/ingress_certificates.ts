@@ -4,7 +4,7 @@ import type { Ingress } from "../kinds/networking/ingress.ts";
 import { matchesHost, parseTlsSecret } from "./certificates.ts";
 import { effectiveTlsOf, tlsModeOf } from "./managed_tls.ts";
 import type { HostOwners } from "./owners/host_owners.ts";
-import { sourceKeyOf } from "./owners/namespace_limits.ts";
+import { ingressKeyOf } from "./owners/namespace_limits.ts";
 import type { OfferedCertificate } from "./owners/owned_certificates.ts";
 import type { Report } from "./report.ts";
 
@@ -56,7 +56,7 @@ export class HostCertificates {
       const names = (hosts.length > 0 ? hosts : parsedCertificate.names).map((host) => host.toLowerCase());
       this.offers.push({
         namespace,
-        source: sourceKeyOf("Ingress", ingress),
+        source: ingressKeyOf(ingress),
         hosts: names,
         certificate: parsedCertificate.certificate,
         key: parsedCertificate.key,

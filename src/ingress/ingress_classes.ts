@@ -4,6 +4,7 @@ import type { IngressClass } from "../kinds/networking/ingress_class.ts";
 
 /** The controller name of the IngressClasses that Wherry serves. */
 export const ingressController = "wherry.io/ingress";
+export const traefikController = "traefik.io/ingress-controller";
 export const wherryClassName = "wherry";
 const defaultClassAnnotation = "ingressclass.kubernetes.io/is-default-class";
 /** The deprecated annotation for the class name. */
@@ -20,7 +21,8 @@ export function builtInIngressClass(others: readonly Observed<IngressClass>[]): 
   return { metadata: { name: wherryClassName, annotations }, spec: { controller: ingressController } };
 }
 
-const isDefault = ({ metadata }: Observed<IngressClass>) => metadata.annotations?.[defaultClassAnnotation] === "true";
+export const isDefault = ({ metadata }: Observed<IngressClass>) =>
+  metadata.annotations?.[defaultClassAnnotation] === "true";
 
 /** Returns the Ingress's class name, or undefined if it has none. */
 export function classNameOf({ metadata, spec }: Observed<Ingress>): string | undefined {

@@ -3,8 +3,10 @@ import type { Secret } from "../kinds/core/secret.ts";
 import type { Observed } from "../kinds/kind.ts";
 import type { Ingress } from "../kinds/networking/ingress.ts";
 import type { IngressClass } from "../kinds/networking/ingress_class.ts";
+import type { TraefikObject } from "../kinds/traefik/objects.ts";
 import { consoleHosts } from "../wherry_api/networking/console_ingress.ts";
 import { hostTakenReason, shareHostsAnnotation, tooManyRoutesReason } from "../wherry_api/networking/host_record.ts";
+import { routeKindOf } from "../wherry_api/networking/ingress_route.ts";
 import { createClientCertificateEnforcer } from "./annotations/certificate_hosts.ts";
 import { createHostCloser } from "./annotations/closed_hosts.ts";
 import { reportReservedHosts, withConsoleHosts, withSignInRoutes } from "./console_routes.ts";
@@ -23,7 +25,7 @@ import {
 import { allowedIngress } from "./owners/allowed_ingress.ts";
 import { ingressClaims } from "./owners/host_claims.ts";
 import { HostOwners } from "./owners/host_owners.ts";
-import { ingressesOverRouteLimit, routeLimitMessage } from "./owners/namespace_limits.ts";
+import { ingressesOverRouteLimit, ingressKeyOf, routeLimitMessage } from "./owners/namespace_limits.ts";
 import type { OfferedCertificate } from "./owners/owned_certificates.ts";
 import type { Report } from "./report.ts";
 import { Canaries } from "./rules/canaries.ts";
@@ -33,10 +35,13 @@ import type { SecretUse } from "./secret_uses.ts";
 import type { ServiceObjects } from "./service_backends.ts";
 
 export interface IngressObjects extends ServiceObjects {
+  /** Includes IngressRoutes, in the form of Ingresses. */
   readonly ingresses: readonly Observed<Ingress>[];
   readonly classes: readonly Observed<IngressClass>[];
   secret(namespace: string, name: string, use: SecretUse): Observed<Secret> | undefined;
   configMap?(namespace: string, name: string): Observed<ConfigMap> | undefined;
+  middlewares?(namespace: string): readonly Observed<TraefikObject>[];
+  isFork?(namespace: string): boolean;
 }
 
 /** An event to raise on an Ingress. */
@@ -81,9 +86,8 @@ export function ingressRoutes(
   // Findings are deduplicated by key, because each rule is processed once per listener.
   const findings = new Map<string, IngressFinding>();
   const reporterFor = (ingress: Observed<Ingress>, type: IngressFinding["type"] = "Warning"): Report => {
-    const { namespace, name } = ingress.metadata;
-    return (reason, message) =>
-      findings.set(`${namespace}/${name} ${reason} ${message}`, { ingress, type, reason, message });
+    const key = ingressKeyOf(ingress);
+    return (reason, message) => findings.set(`${key} ${reason} ${message}`, { ingress, type, reason, message });
   };
   const certificates = new HostCertificates(nowMs, owners);
   const consoleIngresses = served.filter((ingress) => consoleHosts(ingress).length > 0);
@@ -102,7 +106,7 @@ export function ingressRoutes(
   for (const ingress of [...consoleIngresses, ...regularIngresses]) {
     const { namespace = "" } = ingress.metadata;
     certificates.add(ingress, (name) => objects.secret(namespace, name, "certificate"), reporterFor(ingress));
-    if (servingReasonOf(ingress) === "adopted")
+    if (servingReasonOf(ingress) === "adopted" && routeKindOf(ingress) === "Ingress")
       reporterFor(ingress, "Normal")(
         "ServedByWherry",
         `there is no IngressClass "${classNameOf(ingress)}", so Wherry serves this Ingress`,

@@ -6,7 +6,9 @@ import type { Secret } from "../kinds/core/secret.ts";
 import type { Service } from "../kinds/core/service.ts";
 import type { EndpointSlice } from "../kinds/discovery/endpoint_slice.ts";
 import type { Observed } from "../kinds/kind.ts";
+import { middlewareKind, type TraefikObject } from "../kinds/traefik/objects.ts";
 import { addressPoolEntry, heldPortsOf, kubernetesServiceRef } from "../wherry_api/networking/held_ports.ts";
+import { isFork } from "../wherry_api/storage/fork.ts";
 import { gatewayTargets } from "./checks/gateway_targets.ts";
 import { ingressTargets } from "./checks/ingress_targets.ts";
 import { type CheckTarget, routesBySource } from "./checks/target.ts";
@@ -22,6 +24,7 @@ import { ObservedHosts } from "./owners/observed_hosts.ts";
 import { type ReportedRoutes, withShedReports } from "./owners/shed_reports.ts";
 import { applySizeLimit, type Translation } from "./owners/size_limit.ts";
 import { type SecretUse, secretDataFor } from "./secret_uses.ts";
+import { onSpecChange } from "./spec_changes.ts";
 
 /** The label that names an EndpointSlice's Service. */
 const serviceNameLabel = "kubernetes.io/service-name";
@@ -58,6 +61,7 @@ export class ObservedRoutes {
   /** How each Secret was used in the last call of `routes`, keyed by "NAMESPACE/NAME". */
   readonly #secretUses = new Map<string, Set<SecretUse>>();
   readonly #configMaps: OnDemandWatcher<ConfigMap>;
+  readonly #middlewares: Informer<TraefikObject>;
   readonly synced: Promise<unknown>;
   /** Ports 80 and 443 are opened only once there is an Ingress to serve. Those that did open linger after it. */
   #ingressPorts: readonly number[] = [];
@@ -77,10 +81,12 @@ export class ObservedRoutes {
     this.hosts = new ObservedHosts(informers, onChange);
     this.#secrets = new OnDemandSecretWatcher(options, onChange, signal);
     this.#configMaps = new OnDemandWatcher(configMapKind, options, onChange, signal);
+    this.#middlewares = informers.of(middlewareKind).makeOptional();
+    onSpecChange(this.#middlewares, onChange);
     slices?.addIndex(sliceIndexName, ({ metadata }) => [
       `${metadata.namespace}/${metadata.labels?.[serviceNameLabel] ?? ""}`,
     ]);
-    const caches = [this.hosts, services, ...(slices ? [slices] : [])];
+    const caches = [this.hosts, this.#middlewares, services, ...(slices ? [slices] : [])];
     // Wait for all caches. The proxy keeps its certificates while this process restarts, and a state built from
     // partially synced caches would remove those certificates.
     this.synced = Promise.all(caches.map((cache) => cache.synced)).then(() => {
@@ -115,9 +121,11 @@ export class ObservedRoutes {
         return this.#secrets.get(namespace, name);
       },
       configMap: (namespace: string, name: string) => this.#configMaps.get(namespace, name),
+      middlewares: (namespace: string) => this.#middlewares.list(namespace),
+      isFork: (namespace: string) => isFork(this.hosts.namespaces.get(undefined, namespace)),
     };
     const { hosts } = this;
-    const ingressObjects = { ingresses: hosts.ingresses.list(), classes: hosts.classes.list() };
+    const ingressObjects = { ingresses: hosts.ingresses(), classes: hosts.classes.list() };
     const ingresses = ingressRoutes({ ...lookups, ...ingressObjects }, clock.now(), this.owners());
     const { all: ingressHostnames, withTls } = ingressHostsOf(ingresses);
     const objects = {
@@ -195,7 +203,7 @@ export class ObservedRoutes {
     return [
       ...ingressTargets({
         ...shared,
-        ingresses: hosts.ingresses.list(),
+        ingresses: hosts.ingresses(),
         classes: hosts.classes.list(),
         translated: ingresses,
       }),

@@ -1,3 +1,5 @@
+import { routeKindOf } from "../wherry_api/networking/ingress_route.ts";
+
 /** Reports an event about a setting that cannot be applied. */
 export type Report = (reason: string, message: string) => void;
 
@@ -6,9 +8,12 @@ export type Report = (reason: string, message: string) => void;
  * that namespace is revealed, not the name.
  */
 export function describeIngress(
-  { metadata }: { readonly metadata: { readonly namespace?: string | undefined; readonly name: string } },
+  {
+    kind,
+    metadata,
+  }: { readonly kind?: string; readonly metadata: { readonly namespace?: string | undefined; readonly name: string } },
   eventNamespace: string | undefined,
 ): string {
   const { namespace, name } = metadata;
-  return namespace === eventNamespace ? `Ingress ${namespace}/${name}` : `Ingress in namespace "${namespace}"`;
+  return `${routeKindOf({ kind })} ${namespace === eventNamespace ? `${namespace}/${name}` : `in namespace "${namespace}"`}`;
 }

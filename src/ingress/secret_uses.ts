@@ -2,6 +2,7 @@
  * Defines which parts of a Secret the ingress routes need for each purpose. Agents (worker nodes) receive only those
  * parts.
  */
+import { createHash } from "node:crypto";
 import type { Secret } from "../kinds/core/secret.ts";
 import type { Observed } from "../kinds/kind.ts";
 import { parseTlsSecret } from "./certificates.ts";
@@ -9,9 +10,9 @@ import { detectHashScheme, hashesByUser, htpasswdLines } from "./htpasswd_file.t
 
 /**
  * The purposes for which a route can use a Secret. "auth-file" and "auth-map" are ingress-nginx's two formats for basic
- * auth. "challenges" is for pending ACME challenges.
+ * auth, and "traefik-users" is Traefik's. "challenges" is for pending ACME challenges.
  */
-export type SecretUse = "certificate" | "ca" | "auth-file" | "auth-map" | "challenges";
+export type SecretUse = "certificate" | "ca" | "auth-file" | "auth-map" | "traefik-users" | "challenges";
 
 type Data = Readonly<Record<string, string>>;
 
@@ -39,7 +40,22 @@ export function secretDataFor(use: SecretUse, secret: Observed<Secret>): Data {
     }
     case "auth-map":
       return filterData((_, value) => isHash(firstField(decodeBase64(value))));
+    case "traefik-users": {
+      const users = traefikUsers(secret).filter((line) => isHash(line.split(":")[1] ?? ""));
+      const [key = ""] = Object.keys(data);
+      return users.length === 0 ? {} : { [key]: Buffer.from(users.join("\n")).toString("base64") };
+    }
     case "challenges":
       return data;
   }
+}
+
+/** Reads the lines of a Secret's only key, or its user name and password. In Traefik, a user's last line wins. */
+export function traefikUsers({ type, data = {} }: Observed<Secret>): string[] {
+  const { username, password } = data;
+  if (type === "kubernetes.io/basic-auth" && username && password)
+    return [`${decodeBase64(username)}:{SHA}${createHash("sha1").update(password, "base64").digest("base64")}`];
+  const [only, other] = Object.values(data);
+  if (only === undefined || other !== undefined) return [];
+  return [...hashesByUser(htpasswdLines(decodeBase64(only)).reverse())].map(([user, hash]) => `${user}:${hash}`);
 }

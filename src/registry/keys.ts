@@ -48,9 +48,10 @@ export const registeredKeys: readonly Key[] = [
     ["wherry.io/https-redirect", "object", "Redirects HTTP to HTTPS for hosts that have a certificate: `true`, `false`, or a list of `HOST=true`", "true", "false"],
     ["wherry.io/addresses", "object", "Selects the node addresses in the Ingress's status", "one", "all"],
     ["wherry.io/check", "object", "The path that Wherry requests to check the domain, or `off`. Also on an HTTPRoute", "/healthz", "off"],
+    ["wherry.io/routers", "object", "Gives the rules the middlewares and priorities of a Compose file's Traefik labels, as JSON", '{"routers":[{"hosts":[],"path":"/","priority":999,"middlewares":[]}]}'],
     ["wherry.io/serve-without", "object", "Serves the Ingress without the listed access controls", "server-snippet,auth-tls-secret"],
   ]),
-  ...group("annotation", "Ingress, Gateway, ListenerSet, HTTPRoute, GRPCRoute, TLSRoute", "editor", [
+  ...group("annotation", "Ingress, IngressRoute, Gateway, ListenerSet, HTTPRoute, GRPCRoute, TLSRoute", "editor", [
     ["wherry.io/share-hosts-with", "shared", "Lets other namespaces use the object's hosts, if its namespace owns them", "*", "{namespace}"],
   ]),
   ...group("annotation", "Service", "editor", [

@@ -14,9 +14,10 @@ import { tcpRouteKind, tlsRouteKind, udpRouteKind } from "../kinds/gateway/strea
 import type { AnyKind, Kind, KubeObject, Observed } from "../kinds/kind.ts";
 import type { ObjectMeta } from "../kinds/meta/meta.ts";
 import { alreadyExists, badRequest, conflict, invalid, notFound, StatusError } from "../kinds/meta/status_error.ts";
+import { ingressRouteKind, middlewareKind } from "../kinds/traefik/objects.ts";
 
 /** These kinds are served as if their CRDs were installed. */
-const gatewayKinds: readonly AnyKind[] = [
+const routingKinds: readonly AnyKind[] = [
   gatewayClassKind,
   gatewayKind,
   httpRouteKind,
@@ -27,6 +28,8 @@ const gatewayKinds: readonly AnyKind[] = [
   udpRouteKind,
   listenerSetKind,
   backendTlsPolicyKind,
+  ingressRouteKind,
+  middlewareKind,
 ].map((kind: AnyKind) => ({ ...kind, generation: true }));
 
 /** A stored object of any kind. */
@@ -347,7 +350,7 @@ function replicasIn(body: unknown): unknown {
 }
 
 function kindOf(resource: ResourceRef): AnyKind {
-  const kind = [...allKinds, ...fallbackKinds, ...gatewayKinds].find(
+  const kind = [...allKinds, ...fallbackKinds, ...routingKinds].find(
     (each) => resourceKey(each) === resourceKey(resource),
   );
   if (kind === undefined) throw new StatusError(404, "NotFound", "the server could not find the requested resource");

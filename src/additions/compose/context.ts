@@ -64,6 +64,8 @@ export interface EarlierChoices {
   readonly databaseImages?: Readonly<Record<string, string>> | undefined;
   /** The hosts with a certificate for which no redirect to HTTPS was decided. They keep serving HTTP. */
   readonly plainHttpHosts?: readonly string[];
+  /** The routes, as "HOST/PATH", that only an Ingress from outside the project serves. */
+  readonly otherRoutes?: readonly { readonly namespace: string; readonly ingress: string; readonly route: string }[];
 }
 
 /** The state shared by all steps that convert a Compose project to Kubernetes objects. */

@@ -7,9 +7,9 @@ import type { TlsMode } from "../../wherry_api/networking/tls_annotation.ts";
 import { ComposeError } from "./compose_error.ts";
 import type { ConversionContext, Domain } from "./context.ts";
 import { domainTexts, parseDomainText } from "./domain_text.ts";
+import { isHostname } from "./labels/route.ts";
 import { mainServiceOf } from "./pod_groups.ts";
 import { chooseRoutePort, declaredTcpPorts } from "./route_port.ts";
-import { isHostname } from "./routes.ts";
 import { isRunToCompletionDependency, type ServiceSpec } from "./service_spec.ts";
 import { mainDomainBackend } from "./template/main_domain.ts";
 

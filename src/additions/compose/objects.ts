@@ -11,6 +11,7 @@ import type {
 import { withCoolifyExtensions } from "./coolify.ts";
 import { type DomainOptions, resolveDomains } from "./domain.ts";
 import { parseEnvFile } from "./env_file.ts";
+import { loginAddresses } from "./labels/traefik_routes.ts";
 import type { ServiceInfo } from "./mounts.ts";
 import { objectName, objectNames } from "./names.ts";
 import { projectNamespace } from "./namespace.ts";
@@ -107,7 +108,11 @@ export async function projectToObjects(
   const workloads: [string, ServiceSpec, Workload][] = [];
   for (const [service, spec] of inDependencyOrder(specs))
     workloads.push([service, spec, await workloadOf(context, effects.files, service, spec)]);
-  const configText = [...workloads.map(([, , workload]) => workload.configText), ...context.fileTexts].join("\n");
+  const configText = [
+    ...workloads.map(([, , workload]) => workload.configText),
+    ...context.fileTexts,
+    ...loginAddresses(specs),
+  ].join("\n");
   const networkObjects = workloads.flatMap(([service, spec]) => networkObjectsOf(context, service, spec, configText));
   const workloadObjects = workloads.map(([, , { object }]) => object);
   const scheduleObjects = scheduleObjectsOf(context, workloadObjects);

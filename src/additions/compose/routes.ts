@@ -5,123 +5,18 @@ import { type TlsMode, tlsAnnotation } from "../../wherry_api/networking/tls_ann
 import { ComposeError } from "./compose_error.ts";
 import type { ComposedObject, ConversionContext } from "./context.ts";
 import { declaredRoute, domainOf, noDomain } from "./coolify.ts";
+import { isHostname, type Route, wordsOf } from "./labels/route.ts";
+import type { Labels } from "./labels/traefik_middlewares.ts";
+import { bypassReason, labelsOf, routerAnnotations, traefikRoutes } from "./labels/traefik_routes.ts";
 import { objectName } from "./names.ts";
 import { mainServiceOf } from "./pod_groups.ts";
 import { chooseRoutePort } from "./route_port.ts";
 import type { ServiceSpec } from "./service_spec.ts";
 
-type Labels = ReadonlyMap<string, string>;
-
-export interface Route {
-  readonly hosts: readonly string[];
-  readonly path: string;
-  /** If undefined, `chooseRoutePort` chooses it, or else the node takes it from the image. */
-  readonly port: number | undefined;
-  readonly tls: TlsMode | undefined;
-  /** What the labels say about HTTP requests, if anything. */
-  readonly http?: "serve" | "redirect" | undefined;
-  /** How `tls` differs from what the labels ask for, and what to do. It follows the hostname in a note. */
-  readonly tlsNote?: string | undefined;
-  /** Why the route cannot become an Ingress. */
-  readonly unsupportedReason: string | undefined;
-  /** True if the route is unsupported only because of middlewares that are known not to restrict access. */
-  readonly isHarmless?: boolean;
-  /** True if the Service targets `port` by name instead of by number. See `namedDomainPort`. */
-  readonly isPortNamed?: boolean;
-}
-
-export const isHostname = (host: string): boolean =>
-  /^(\*\.)?[a-z0-9]([a-z0-9-]*[a-z0-9])?(\.[a-z0-9]([a-z0-9-]*[a-z0-9])?)*$/.test(host) && !/^[\d.]+$/.test(host);
-const listOf = (text = "") => text.split(/[\s,]+/).filter((word) => word !== "");
-
-/** Converts keys to lower case, because Traefik's labels are case-insensitive. */
-function labelsOf({ labels, deploy }: ServiceSpec): Labels {
-  return new Map(
-    Object.entries({ ...deploy?.labels, ...labels }).map(([key, value]) => [key.toLowerCase(), value ?? ""]),
-  );
-}
-
-const unrestrictingMiddlewares =
-  /^(compress|redirect(scheme|regex)|headers|(strip|add)prefix(regex)?|replacepath(regex)?|retry|buffering|errors)\b/;
-
-function traefikRoutes(labels: Labels, labelsOfAllServices: readonly Labels[]): Route[] {
-  if (labels.get("traefik.enable") === "false") return [];
-  const keys = [...labels.keys()];
-  const routers = keys.flatMap((key) => /^traefik\.http\.routers\.([^.]+)\.rule$/.exec(key)?.[1] ?? []);
-  const services = new Set(keys.flatMap((key) => /^traefik\.http\.services\.([^.]+)\./.exec(key)?.[1] ?? []));
-  /**
-   * Only two kinds of middleware are accepted: HTTPS redirects, which `ingressesOf` converts, and compression, which
-   * is optional.
-   */
-  const canIgnoreMiddleware = (middleware: string) => hasOnlyTypes(middleware, /^(compress|redirectscheme)\b/);
-  const hasOnlyTypes = (middleware: string, types: RegExp) => {
-    const prefix = `traefik.http.middlewares.${middleware.replace(/@docker$/, "")}.`;
-    const middlewareKeys = labelsOfAllServices.flatMap((each) =>
-      [...each.keys()].filter((key) => key.startsWith(prefix)),
-    );
-    return middlewareKeys.length > 0 && middlewareKeys.every((key) => types.test(key.slice(prefix.length)));
-  };
-  const routes = routers.map((router): Route => {
-    const option = (name: string) => labels.get(`traefik.http.routers.${router}.${name}`);
-    const rule = option("rule") ?? "";
-    const [, hostPart = "", path = "/"] =
-      /^\s*(Host\([^()]*\)(?:\s*\|\|\s*Host\([^()]*\))*)\s*$/.exec(rule) ??
-      /^\s*(Host\([^()]*\))\s*&&\s*PathPrefix\([`"](\/[\w./~-]*)[`"]\)\s*$/.exec(rule) ??
-      [];
-    const hosts = [...hostPart.matchAll(/[`"]([^`"]*)[`"]/g)].map(([, host = ""]) => host.toLowerCase());
-    const serviceName = option("service")?.toLowerCase();
-    const backendOption = (name: string) =>
-      labels.get(`traefik.http.services.${serviceName ?? [...services][0]}.loadbalancer.${name}`);
-    const entryPoints = listOf(option("entrypoints"));
-    const isSecure = option("tls") === "true" || entryPoints.some((name) => /^(websecure|https)$/.test(name));
-    const middlewares = listOf(option("middlewares")?.toLowerCase());
-    const restrictingMiddleware = middlewares.find((name) => !hasOnlyTypes(name, unrestrictingMiddlewares));
-    const otherMiddleware = middlewares.find((name) => !canIgnoreMiddleware(name));
-    const customEntryPoint = entryPoints.find((name) => !/^(web|websecure|https?)$/.test(name));
-    const unsupportedReasons = [
-      (hosts.length === 0 || !hosts.every(isHostname)) && `the rule of the router ${router} is not supported`,
-      restrictingMiddleware !== undefined &&
-        `the middleware ${restrictingMiddleware} is not supported, and it may restrict access`,
-      customEntryPoint !== undefined && `the entry point ${customEntryPoint} may not be public`,
-      option("tls.options") !== undefined && "tls.options is not supported, and it may require client certificates",
-      serviceName !== undefined &&
-        !services.has(serviceName) &&
-        `the Traefik service ${serviceName} is defined elsewhere`,
-      (backendOption("server.scheme") ?? "http") !== "http" && "the backend does not use plain HTTP",
-    ];
-    const redirects = middlewares.some((name) =>
-      labelsOfAllServices.some(
-        (each) =>
-          each.get(`traefik.http.middlewares.${name.replace(/@docker$/, "")}.redirectscheme.scheme`) === "https",
-      ),
-    );
-    const tls = option("tls.certresolver") ? "auto" : isSecure ? "internal" : undefined;
-    const isTlsOnly = option("tls") === "true" || tls === "auto";
-    const getsHttp = !isTlsOnly && (entryPoints.length === 0 || entryPoints.some((name) => /^(web|http)$/.test(name)));
-    const http = redirects ? "redirect" : getsHttp ? "serve" : undefined;
-    const tlsNote =
-      redirects && tls === undefined
-        ? "is not redirected to HTTPS, because no router of the service enables TLS for it. Add a router with tls.certresolver"
-        : undefined;
-    const port = Number(backendOption("server.port")) || undefined;
-    const unsupportedReason = unsupportedReasons.find((text) => text !== false);
-    if (unsupportedReason !== undefined || otherMiddleware === undefined)
-      return { hosts, path, port, tls, http, tlsNote, unsupportedReason };
-    const harmlessReason = `the middleware ${otherMiddleware} is not supported`;
-    return { hosts, path, port, tls, unsupportedReason: harmlessReason, isHarmless: true };
-  });
-  const unsupportedKey = keys.find((key) => /^traefik\.(tcp|udp)\.routers\.|^traefik\.(.+\.)?frontend\./.test(key));
-  const usesDefaultRouter = routes.length === 0 && labels.get("traefik.enable") === "true";
-  if (unsupportedKey === undefined && !usesDefaultRouter) return routes;
-  const unsupportedReason =
-    unsupportedKey === undefined ? "no router has a rule" : `${unsupportedKey} is not supported`;
-  return [...routes, { hosts: [], path: "/", port: undefined, tls: undefined, unsupportedReason }];
-}
-
 function caddyRoutes(labels: Labels): Route[] {
   return [...labels].flatMap(([site, addresses]): Route[] => {
     if (!/^caddy(_\d+)?$/.test(site)) return [];
-    const hosts = listOf(addresses.toLowerCase()).map((address) => address.replace(/^https?:\/\//, ""));
+    const hosts = wordsOf(addresses.toLowerCase()).map((address) => address.replace(/^https?:\/\//, ""));
     const upstream = /^\{\{\s*upstreams(?:\s+http)?(?:\s+(\d+))?\s*\}\}$/.exec(
       labels.get(`${site}.reverse_proxy`) ?? "",
     );
@@ -138,7 +33,7 @@ function caddyRoutes(labels: Labels): Route[] {
     const tls = addresses.startsWith("http://") ? undefined : issuer === "internal" ? "internal" : "auto";
     const unsupportedReason = unsupportedReasons.find((text) => text !== false);
     const route: Route = { hosts, path: "/", port: Number(upstream?.[1] ?? 80), tls, unsupportedReason };
-    const isPlain = (at: number) => /^http:\/\//i.test(listOf(addresses)[at] ?? "");
+    const isPlain = (at: number) => /^http:\/\//i.test(wordsOf(addresses)[at] ?? "");
     const secureHosts = hosts.filter((_, at) => !isPlain(at));
     if (unsupportedReason || secureHosts.length === hosts.length) return [route];
     if (secureHosts.length === 0) return [{ ...route, http: "serve" }];
@@ -183,7 +78,7 @@ function coolifyRoutes(
 function routesInFile(context: ConversionContext, service: string, spec: ServiceSpec): Route[] {
   const labels = labelsOf(spec);
   return [
-    ...traefikRoutes(labels, [...context.specs.values()].map(labelsOf)),
+    ...traefikRoutes(service, labels, [...context.specs.values()].map(labelsOf)),
     ...caddyRoutes(labels),
     ...coolifyRoutes(context, service, spec),
   ];
@@ -222,6 +117,9 @@ export function routesOf(context: ConversionContext, service: string, spec: Serv
   const name = objectNames.get(mainServiceOf(specs, service));
   const parsedRoutes = routesInFile(context, service, spec);
   for (const { host, port, tls } of domains) {
+    const bypass = parsedRoutes.some((route) => route.unsupportedReason) ? undefined : bypassReason(host, parsedRoutes);
+    if (bypass !== undefined)
+      throw new ComposeError(`services.${service}: the domain ${host} cannot be added, because ${bypass}`);
     const isPortNamed = port !== undefined && port === namedDomainPort(context, service, spec);
     parsedRoutes.push({ hosts: [host], path: "/", port, isPortNamed, tls, unsupportedReason: undefined });
   }
@@ -254,7 +152,8 @@ export function routesOf(context: ConversionContext, service: string, spec: Serv
   // If any route is unsupported, create no routes at all. The unsupported route may restrict access to a host, and
   // clients could bypass that restriction through the remaining routes.
   const unsupportedRoutes = routes.filter(({ unsupportedReason }) => unsupportedReason !== undefined);
-  if (unsupportedRoutes.length === 0) return routes;
+  if (unsupportedRoutes.length === 0)
+    return domain === undefined && isServedByHand(context, service, routes) ? [] : routes;
   if (domain !== undefined)
     throw new ComposeError(
       `services.${service}: the domain ${domain.host} cannot be added, because ${unsupportedRoutes[0]?.unsupportedReason}`,
@@ -271,6 +170,25 @@ export function routesOf(context: ConversionContext, service: string, spec: Serv
 }
 
 /**
+ * Whether another Ingress already serves what the labels describe, as after the advice of a release that refused their
+ * middlewares. It may have protections of its own, so it stays until its owner deletes it.
+ */
+function isServedByHand({ earlier, objectNames, note }: ConversionContext, service: string, routes: readonly Route[]) {
+  const isAdvised = (ingress: string) => ingress === `${objectNames.get(service)}-http`;
+  const found = earlier.otherRoutes?.find(({ ingress, route }) =>
+    routes.some(
+      ({ hosts, path, router }) =>
+        router?.isStrict && hosts.some((host) => route === host + path || (isAdvised(ingress) && route === `${host}/`)),
+    ),
+  );
+  if (found !== undefined)
+    note(
+      `services.${service}.labels: no Ingress is created, because the Ingress ${found.ingress} serves ${found.route.replace(/\/$/, "")}, without these labels' middlewares. To use the labels, run "wherry delete ingress ${found.ingress} -n ${found.namespace}", and deploy again`,
+    );
+  return found !== undefined;
+}
+
+/**
  * Returns the name of the extra Service for routes that target a named port. That Service forwards port 80 to the
  * `namedDomainPort` if there is one, and otherwise to the image's lowest exposed port.
  */
@@ -278,11 +196,12 @@ export const namedPortServiceName = (backend: string) => `${backend.slice(0, 52)
 
 /** Builds one Ingress for each TLS mode. If any route of a host uses TLS, all routes of that host do. */
 export function ingressesOf(
-  { labels, domains, note }: ConversionContext,
+  context: ConversionContext,
   service: string,
   backend: string,
   routes: readonly Route[],
 ): ComposedObject[] {
+  const { labels, domains, note } = context;
   const entries = routes.flatMap(({ hosts, ...route }) => hosts.map((host) => ({ ...route, host })));
   const modeOf = (host: string) =>
     (["auto", "internal"] as const).find((tls) => entries.some((one) => one.host === host && one.tls === tls));
@@ -299,25 +218,29 @@ export function ingressesOf(
     const keepsHttp = own.every(({ path }) => isServedOverHttp(path)) && !domains.some((one) => one.host === host);
     return keepsHttp ? false : undefined;
   };
-  const annotationsOf = (tls: TlsMode, hosts: readonly string[]) => {
+  const annotationsOf = (tls: TlsMode | undefined, hosts: readonly string[]) => {
     const redirect = httpsRedirectValue(hosts, redirectOf);
-    return { [tlsAnnotation]: tls, ...(redirect && { [httpsRedirectAnnotation]: redirect }) };
+    const annotations = {
+      ...(tls && { [tlsAnnotation]: tls, ...(redirect && { [httpsRedirectAnnotation]: redirect }) }),
+      ...routerAnnotations(context, routes, hosts),
+    };
+    return Object.keys(annotations).length === 0 ? {} : { annotations };
   };
-  const unique = [...new Map(entries.map((entry) => [`${entry.host} ${entry.path}`, entry])).values()];
+  // The last entry of a path decides its port, and a router that only redirects has none of its own.
+  const onlyRedirects = ({ http, router }: (typeof entries)[number]) =>
+    Number(http === "redirect" && router?.scheme === "http");
+  const ordered = entries.toSorted((a, b) => onlyRedirects(b) - onlyRedirects(a));
+  const unique = [...new Map(ordered.map((one) => [`${one.host} ${one.path} ${!one.router?.isExact}`, one])).values()];
   return [...Map.groupBy(unique, ({ host }) => modeOf(host))].map(([tls, ingressEntries], at) => ({
     apiVersion: "networking.k8s.io/v1",
     kind: "Ingress",
     metadata: {
       name: `${objectName(service)}-routes${at === 0 ? "" : `-${tls ?? "http"}`}`,
       labels,
-      ...(tls === undefined
-        ? {}
-        : {
-            annotations: annotationsOf(
-              tls,
-              ingressEntries.map(({ host }) => host),
-            ),
-          }),
+      ...annotationsOf(
+        tls,
+        ingressEntries.map(({ host }) => host),
+      ),
     },
     spec: {
       rules: [...Map.groupBy(ingressEntries, ({ host }) => host)].map(([host, paths]) => ({
@@ -325,7 +248,7 @@ export function ingressesOf(
         http: {
           paths: paths.map((route) => ({
             path: route.path,
-            pathType: "Prefix",
+            pathType: route.router?.isExact ? "Exact" : "Prefix",
             backend: {
               service: targetsPortByName(route)
                 ? { name: namedPortServiceName(backend), port: { number: 80 } }

@@ -7,7 +7,8 @@ import type { Cause } from "./diagnosis.ts";
 import type { Finding } from "./finding.ts";
 import type { ClosedRoute } from "./observation.ts";
 
-const editCommand = ({ namespace, name }: ClosedRoute) => wherryCommand(["edit", "ingress", name], namespace);
+const editCommand = ({ kind = "Ingress", namespace, name }: ClosedRoute) =>
+  wherryCommand(["edit", kind.toLowerCase(), name], namespace);
 
 export function closedRouteFindings(routes: readonly ClosedRoute[]): Finding[] {
   return [...Map.groupBy(routes, ({ namespace, name }) => `${namespace}/${name}`)].flatMap(
@@ -18,7 +19,7 @@ export function closedRouteFindings(routes: readonly ClosedRoute[]): Finding[] {
             id: "RouteClosed",
             about: qualifiedName,
             severity: "high",
-            finding: `Ingress ${qualifiedName} is closed: ${[first, ...more].map(({ message }) => message).join("; ")}`,
+            finding: `${first.kind ?? "Ingress"} ${qualifiedName} is closed: ${[first, ...more].map(({ message }) => message).join("; ")}`,
             risk: "clients cannot reach the application through this Ingress",
             command: editCommand(first),
             autoFixable: false,
@@ -29,8 +30,11 @@ export function closedRouteFindings(routes: readonly ClosedRoute[]): Finding[] {
 export function closedRouteCauses(routes: readonly ClosedRoute[]): Cause[] {
   return routes.map((route) => ({
     id: "RouteClosed",
-    summary: `its Ingress ${route.name} is closed`,
+    summary: `its ${route.kind ?? "Ingress"} ${route.name} is closed`,
     evidence: route.message,
-    remedy: { text: "Change the annotations", command: editCommand(route) },
+    remedy: {
+      text: route.kind ? "Change the route or its middlewares" : "Change the annotations",
+      command: editCommand(route),
+    },
   }));
 }

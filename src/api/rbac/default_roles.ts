@@ -3,12 +3,14 @@
  * as `allow(verbs, apiGroups, resources)`, with space-separated lists. scripts/kubernetes_api/default_roles.test.ts
  * compares the roles with the pinned Kubernetes release.
  */
+
 import { gatewayGroup } from "../../kinds/gateway/gateway_kind.ts";
 import type { ClusterRole } from "../../kinds/rbac/cluster_role.ts";
 import type { ClusterRoleBinding } from "../../kinds/rbac/cluster_role_binding.ts";
 import type { Role } from "../../kinds/rbac/role.ts";
 import type { RoleBinding } from "../../kinds/rbac/role_binding.ts";
 import { type RoleRef, rbacGroup, type Subject } from "../../kinds/rbac/subject.ts";
+import { traefikGroup } from "../../kinds/traefik/objects.ts";
 import { controllerRules } from "./default_controller_roles.ts";
 import { nodeRules } from "./node_rules.ts";
 import {
@@ -301,6 +303,10 @@ export function defaultClusterRoles(): ClusterRole[] {
     ...Object.entries(gatewayRules).map(([role, rule]) => ({
       metadata: metadataOf(`wherry:gateway-api:aggregate-to-${role}`, { [aggregationLabel(role)]: "true" }),
       rules: [rule()],
+    })),
+    ...Object.entries({ view: readVerbs, edit: writeVerbs }).map(([role, verbs]) => ({
+      metadata: metadataOf(`wherry:traefik:aggregate-to-${role}`, { [aggregationLabel(role)]: "true" }),
+      rules: [allow(verbs, traefikGroup, "ingressroutes middlewares")()],
     })),
     ...aggregatedRoles.flatMap(({ name, aggregatedInto, rules }): ClusterRole[] => [
       {

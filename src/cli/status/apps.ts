@@ -3,12 +3,14 @@
  */
 
 import { type ClusterApp, clusterApps } from "../../additions/diagnosis/apps.ts";
+import { wherryCommand } from "../../additions/diagnosis/command_text.ts";
 import type { HealthState } from "../../additions/diagnosis/diagnosis.ts";
 import type { Finding } from "../../additions/diagnosis/finding.ts";
 import { diskForecastFindings } from "../../additions/diagnosis/findings/forecast_findings.ts";
 import { healthFindings } from "../../additions/diagnosis/findings/health_findings.ts";
 import type { ClosedRoute } from "../../additions/diagnosis/observation.ts";
 import { readList } from "../../client/rest/object.ts";
+import { lostAccessControl } from "../../ingress/lost_access_control.ts";
 import { daemonSetKind } from "../../kinds/apps/daemon_set.ts";
 import { deploymentKind } from "../../kinds/apps/deployment.ts";
 import { replicaSetKind } from "../../kinds/apps/replica_set.ts";
@@ -20,11 +22,12 @@ import type { Service } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { type Ingress, ingressKind } from "../../kinds/networking/ingress.ts";
+import { type IngressClass, ingressClassKind } from "../../kinds/networking/ingress_class.ts";
 import { isRecord } from "../../lib/record.ts";
 import { type Forecast, legacyForecastPath } from "../../wherry_api/metrics/forecast.ts";
 import type { Cli } from "../cli.ts";
 import { printable } from "../output/table.ts";
-import { readChecks, readIngressEvidence } from "../why/route_checks.ts";
+import { readChecks, readIngressEvidence, readServedIngressRoutes } from "../why/route_checks.ts";
 
 export interface AppsReport {
   readonly ingresses: readonly Observed<Ingress>[];
@@ -60,18 +63,52 @@ export async function readApps(
       readList(api, cronJobKind, namespace),
       readList(api, ingressKind, namespace),
     ]);
-    const objects = { deployments, statefulSets, daemonSets, replicaSets, jobs, cronJobs, ingresses, pods, services };
-    const [ingressChecks, checks] = await Promise.all([
-      readIngressEvidence(api, ingresses, namespace),
+    const [checks, classes] = await Promise.all([
       readChecks(api, namespace, { isFresh }),
+      ingresses.length === 0 ? [] : readList(api, ingressClassKind, undefined).catch(() => []),
     ]);
+    const routes = [...ingresses, ...(await readServedIngressRoutes(api, namespace, checks))];
+    const ingressChecks = await readIngressEvidence(api, routes, namespace);
+    const objects = {
+      deployments,
+      statefulSets,
+      daemonSets,
+      replicaSets,
+      jobs,
+      cronJobs,
+      ingresses: routes,
+      pods,
+      services,
+    };
     const nowMs = cli.env.clock.now();
     const apps = clusterApps(objects, nowMs, { ...ingressChecks, ...checks, closedRoutes });
-    return { apps, ingresses, findings: healthFindings(apps, objects, nowMs, checks.domainChecks) };
+    const unprotected = ingresses.flatMap((ingress) => lostAccessControlFindings(ingress, classes));
+    return {
+      apps,
+      ingresses,
+      findings: [...unprotected, ...healthFindings(apps, objects, nowMs, checks.domainChecks)],
+    };
   } catch (error) {
     if (error instanceof StatusError) return error;
     throw error;
   }
+}
+
+function lostAccessControlFindings(ingress: Observed<Ingress>, classes: readonly Observed<IngressClass>[]): Finding[] {
+  const problem = lostAccessControl(ingress, classes);
+  if (problem === undefined) return [];
+  const { namespace, name } = ingress.metadata;
+  return [
+    {
+      id: "AccessControlLost",
+      about: `${namespace}/${name}`,
+      severity: "high",
+      finding: `Ingress ${namespace}/${name} is not protected: ${problem}`,
+      risk: "anybody may reach the app",
+      command: wherryCommand(["edit", "ingress", name], namespace),
+      autoFixable: false,
+    },
+  ];
 }
 
 /**

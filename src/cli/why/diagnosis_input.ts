@@ -30,7 +30,7 @@ import { readClosedRoutes } from "../doctor/closed_routes.ts";
 import { selectorOf } from "../objects/pod_owner.ts";
 import { listSourcesOrEmpty } from "../sources/source_api.ts";
 import { readMetrics } from "../top/metrics.ts";
-import { readChecks, readIngressEvidence } from "./route_checks.ts";
+import { readChecks, readIngressEvidence, readServedIngressRoutes } from "./route_checks.ts";
 import type { DiagnosisTarget } from "./target.ts";
 import { buildOwnerIndex, workloadView } from "./workload.ts";
 
@@ -74,19 +74,22 @@ export async function readDiagnosisInput(cli: Cli, { kind, object }: DiagnosisTa
       : isNode || (kind === podKind && workload !== undefined)
         ? []
         : servicesOfApp({ name, labels: workload?.labels, pods }, services, allPods);
+  const checks = isNode ? undefined : await readChecks(api, namespace, { isFresh: true });
   const ingresses =
     relatedServices.length === 0
       ? []
-      : ingressesRoutingTo(relatedServices, await emptyIfForbidden(readList(api, ingressKind, namespace)));
+      : ingressesRoutingTo(relatedServices, [
+          ...(await emptyIfForbidden(readList(api, ingressKind, namespace))),
+          ...(await readServedIngressRoutes(api, namespace, checks)),
+        ]);
   const [, allJobs = []] = ownerLists;
   // Safe cast: these objects were listed as Jobs.
   const jobs = (allJobs as readonly unknown[] as readonly Observed<Job>[]).filter(({ metadata }) =>
     [metadata, ...owners.ancestors(metadata)].some(({ uid }) => uid === object.metadata?.uid),
   );
-  const [configObjects, lastLogLines, checks, metrics, closedRoutes, { tlsSecrets }, sources] = await Promise.all([
+  const [configObjects, lastLogLines, metrics, closedRoutes, { tlsSecrets }, sources] = await Promise.all([
     isNode ? [] : readConfigTimestamps(session, pods),
     lastLogLinesOf(session, pods.filter((pod) => isPodFailing(pod, cli.env.clock.now())).slice(0, 3)),
-    isNode ? undefined : readChecks(api, namespace, { isFresh: true }),
     readMetrics(cli, { plural: "pods", namespace }).catch(() => []),
     relatedServices.length === 0 ? [] : readClosedRoutes(cli, namespace),
     readIngressEvidence(api, ingresses, namespace),

@@ -15,7 +15,9 @@ import { eventKind } from "../../kinds/core/event.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { Ingress } from "../../kinds/networking/ingress.ts";
+import { ingressRouteKind } from "../../kinds/traefik/objects.ts";
 import { isRecord } from "../../lib/record.ts";
+import { ingressOfRoute } from "../../wherry_api/networking/ingress_route.ts";
 
 /** Reads Ingress events and the metadata of TLS Secrets. Omits anything that the user may not read. */
 export async function readIngressEvidence(
@@ -24,7 +26,11 @@ export async function readIngressEvidence(
   namespace: string | undefined,
 ): Promise<Pick<ReachabilityEvidence, "events" | "tlsSecrets">> {
   if (ingresses.length === 0) return {};
-  const pendingEvents = readList(api, eventKind, namespace, { fieldSelector: ingressEventSelector }).catch(() => []);
+  const hasRoutes = ingresses.some(({ kind }) => kind === ingressRouteKind.kind);
+  const selectors = [ingressEventSelector, ...(hasRoutes ? [`involvedObject.kind=${ingressRouteKind.kind}`] : [])];
+  const pendingEvents = Promise.all(
+    selectors.map((fieldSelector) => readList(api, eventKind, namespace, { fieldSelector }).catch(() => [])),
+  ).then((lists) => lists.flat());
   if (!ingresses.some(hasIssuerAnnotation)) return { events: await pendingEvents };
   const path = resourcePath(secretKind, namespace);
   const [events, secrets] = await Promise.all([
@@ -35,6 +41,21 @@ export async function readIngressEvidence(
   ]);
   // Safe cast: the items of a list have metadata.
   return { events, tlsSecrets: isRecord(secrets) ? ((secrets.items ?? []) as readonly NamedObject[]) : undefined };
+}
+
+/** Reads the IngressRoutes that Wherry serves, in the form of Ingresses. Only those have checks. */
+export async function readServedIngressRoutes(
+  api: ApiConnection,
+  namespace: string | undefined,
+  { domainChecks = [] }: Pick<ReachabilityEvidence, "domainChecks"> = {},
+): Promise<Observed<Ingress>[]> {
+  const served = domainChecks.map(({ route }) => route).filter(({ kind }) => kind === ingressRouteKind.kind);
+  const routes = served.length === 0 ? [] : await readList(api, ingressRouteKind, namespace).catch(() => []);
+  return routes
+    .filter(({ metadata }) =>
+      served.some(({ name, namespace }) => name === metadata.name && namespace === metadata.namespace),
+    )
+    .map((route) => ingressOfRoute(route));
 }
 
 export async function readChecks(

@@ -8,7 +8,6 @@ import { OnDemandSecretWatcher } from "../../ingress/on_demand_watcher.ts";
 import { ingressesOverRouteLimit } from "../../ingress/owners/namespace_limits.ts";
 import { ObservedHosts } from "../../ingress/owners/observed_hosts.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
-import { ingressKind } from "../../kinds/networking/ingress.ts";
 import { ingressClassKind } from "../../kinds/networking/ingress_class.ts";
 import { dnsZonesSecret } from "../../wherry_api/networking/dns_zones.ts";
 import { internalCaConfigMap, type TlsMode } from "../../wherry_api/networking/tls_annotation.ts";
@@ -36,7 +35,6 @@ export async function runCertificates(
   signal: AbortSignal,
 ): Promise<void> {
   const { client, informers, clock, certificates: acmeOptions } = context;
-  const ingresses = informers.of(ingressKind);
   const classes = informers.of(ingressClassKind);
   const nodes = informers.of(nodeKind);
   const events = new CertificateEvents(eventRecorder(context, "certificates"), context);
@@ -53,7 +51,7 @@ export async function runCertificates(
     // Wait for the caches to sync. Until then, a hostname that belongs to another namespace could look unclaimed.
     if (!isSynced) return;
     const servingReasonOf = createServingCheck(classes.list());
-    const servedIngresses = ingresses.list().filter((ingress) => servingReasonOf(ingress) !== undefined);
+    const servedIngresses = hostOwnership.ingresses().filter((ingress) => servingReasonOf(ingress) !== undefined);
     const oversized = ingressesOverRouteLimit(servedIngresses);
     specs = certificateSpecs(
       servedIngresses.filter((ingress) => !oversized.has(ingress)),

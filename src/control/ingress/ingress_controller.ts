@@ -10,7 +10,6 @@ import { podKind } from "../../kinds/core/pod.ts";
 import { type Service, serviceKind } from "../../kinds/core/service.ts";
 import { endpointSliceKind } from "../../kinds/discovery/endpoint_slice.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { ingressKind } from "../../kinds/networking/ingress.ts";
 import { ingressClassKind } from "../../kinds/networking/ingress_class.ts";
 import { tooLargeReason } from "../../wherry_api/networking/host_record.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
@@ -56,7 +55,6 @@ interface IngressContext extends ControlContext {
  */
 export async function runIngressController(context: IngressContext, signal: AbortSignal): Promise<void> {
   const { client, informers, clock, hasAddressPool = false } = context;
-  const ingresses = informers.of(ingressKind);
   const classes = informers.of(ingressClassKind);
   const services = informers.of(serviceKind);
   const slices = informers.of(endpointSliceKind);
@@ -162,8 +160,9 @@ export async function runIngressController(context: IngressContext, signal: Abor
       ...new Set(takenPorts.flatMap(({ message }) => message ?? [])),
     ];
     const failures = new ErrorCollector();
+    const currentIngresses = routes.hosts.ingresses();
     const nodeState = { addresses, takenPorts, portProblems, classes: classes.list() };
-    const statusRetryMs = await statusWriter.update(observed.ingresses, ingresses.list(), nodeState, failures);
+    const statusRetryMs = await statusWriter.update(observed.ingresses, currentIngresses, nodeState, failures);
     await reconcileServices(observed.gateways.gateways, failures);
     await writeGatewayStatuses(context, observed.gateways, (report) => gatewayPorts.addresses(report), failures);
     failures.throwFirst();

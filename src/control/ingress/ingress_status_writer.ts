@@ -1,11 +1,13 @@
 import type { EventRecorder } from "../../client/events.ts";
 import { unknownClassProblem } from "../../ingress/ingress_classes.ts";
 import type { IngressFinding, IngressRoutes } from "../../ingress/ingress_routes.ts";
+import { lostAccessControl } from "../../ingress/lost_access_control.ts";
 import { effectiveTlsOf } from "../../ingress/managed_tls.ts";
 import { mutableCopy, type Observed } from "../../kinds/kind.ts";
 import { type Ingress, ingressKind } from "../../kinds/networking/ingress.ts";
 import type { IngressClass } from "../../kinds/networking/ingress_class.ts";
 import { rejectionReasons, rulesAcceptedReason } from "../../wherry_api/networking/host_record.ts";
+import { routeKindOf } from "../../wherry_api/networking/ingress_route.ts";
 import type { ControlContext } from "../context.ts";
 import type { ErrorCollector } from "../error_collector.ts";
 import { jsonEqual } from "../json_equal.ts";
@@ -70,8 +72,13 @@ export class IngressStatusWriter {
       portProblems.map((message): IngressFinding => ({ ingress, type: "Warning", reason: "PortTaken", message })),
     );
     const classFindings = allIngresses.flatMap((ingress): IngressFinding[] => {
-      const message = unknownClassProblem(ingress, classes);
-      return message === undefined ? [] : [{ ingress, type: "Warning", reason: "ClassUnknown", message }];
+      const messages = {
+        ClassUnknown: unknownClassProblem(ingress, classes),
+        AccessControlLost: lostAccessControl(ingress, classes),
+      };
+      return Object.entries(messages).flatMap(([reason, message]) =>
+        message ? { ingress, type: "Warning", reason, message } : [],
+      );
     });
     const problems = [...findings, ...portFindings, ...classFindings, ...served.flatMap(invalidAnnotationFindings)];
     const { toReport, requeueAfterMs } = this.#debouncer.update(problems, this.#context.clock.monotonicMs());
@@ -102,6 +109,8 @@ export class IngressStatusWriter {
   }
 
   async #write(ingress: Observed<Ingress>, addresses: readonly string[]): Promise<void> {
+    // An IngressRoute has no status.
+    if (routeKindOf(ingress) !== "Ingress") return;
     const loadBalancer = addresses.length === 0 ? {} : { ingress: addresses.map((ip) => ({ ip })) };
     if (jsonEqual(ingress.status?.loadBalancer ?? {}, loadBalancer)) return;
     const changed = { ...mutableCopy(ingress), status: { loadBalancer } };

@@ -228,15 +228,13 @@ const ingressNginx: readonly CatalogRow[] = [
 const traefik: readonly CatalogRow[] = [
   implemented(restricting("router.entrypoints", { note: "web and websecure; other entry points close the route" })),
   implemented(restricting("router.tls", { note: "HTTPS only" })),
-  restricting("router.middlewares", {
-    note: "Middleware objects are not read, and may authenticate or filter clients",
-  }),
+  implemented(restricting("router.middlewares", { note: "the common types, from the Ingress's own namespace" })),
   restricting("router.tls.options", { note: "TLSOption objects are not read, and may require client certificates" }),
   restricting("router.pathmatcher", { noopValues: /^PathPrefix$/, scope: "paths", note: "use pathType" }),
   nonRestricting("router.tls.certresolver router.tls.domains.n.main router.tls.domains.n.sans", {
     note: "set wherry.io/tls to auto to get a certificate",
   }),
-  nonRestricting("router.priority", { note: notes.priority }),
+  implemented(nonRestricting("router.priority", { note: "among the routes of the Ingress's namespace" })),
   nonRestricting("router.rulesyntax", { note: "paths are matched as Kubernetes defines" }),
   nonRestricting("router.observability.accesslogs", { note: notes.logs }),
   nonRestricting("router.observability.metrics", { noopValues: onValue, note: "every route has metrics" }),
@@ -255,7 +253,7 @@ const traefik: readonly CatalogRow[] = [
   ),
   implemented(nonRestricting("service.sticky.cookie.secure service.sticky.cookie.httponly", { onService: true })),
   implemented(nonRestricting("service.sticky.cookie.samesite service.sticky.cookie.domain", { onService: true })),
-  restricting("service.middlewares", { onService: true, note: "Middleware objects are not read" }),
+  restricting("service.middlewares", { onService: true, note: "list the middlewares on the Ingress instead" }),
   nonRestricting("service.serverstransport", { onService: true, note: "ServersTransport objects are not read" }),
   nonRestricting("service.passhostheader", {
     onService: true,

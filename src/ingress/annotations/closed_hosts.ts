@@ -8,6 +8,7 @@ import type { Ingress } from "../../kinds/networking/ingress.ts";
 import { matchesHost } from "../certificates.ts";
 import type { HttpHost, HttpRoute } from "../http_state.ts";
 import { type HostOwners, namespaceOfRoute } from "../owners/host_owners.ts";
+import { ingressKeyOf } from "../owners/namespace_limits.ts";
 import { describeIngress, type Report } from "../report.ts";
 import { classify } from "./catalog.ts";
 import { closedRouteEventReason, closedRouteFilter } from "./closing.ts";
@@ -80,7 +81,7 @@ function closeRoutes(
   // shop.example.com are closed too. A copy stays open only if its Ingress also has an open host (`openHosts`) that
   // matches shop.example.com.
   const affected = ingresses.map((ingress) => ({
-    keyPrefix: `ingress/${ingress.metadata.namespace}/${ingress.metadata.name}/`,
+    keyPrefix: `${ingressKeyOf(ingress)}/`,
     openHosts: hostsOf(ingress).filter((host) => !closedHostnames.has(host)),
   }));
   const isClosed = (host: string, { key }: HttpRoute, namespace = namespaceOfRoute({ key })) =>

@@ -65,7 +65,7 @@ describe("an annotation that is not implemented", () => {
     [`${nginx}enable-access-log`, "false"],
     [`${nginx}service-upstream`, "true"],
     [`${nginx}from-tomorrow`, "1"],
-    [`${traefik}router.priority`, "10"],
+    [`${traefik}router.priority`, "high"],
     [`${traefik}service.serversscheme`, "https"],
     ["ingress.kubernetes.io/rewrite-target", "/"],
     ["nginx.org/hsts", "true"],

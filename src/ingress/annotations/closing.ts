@@ -1,3 +1,4 @@
+import { routeKindOf } from "../../wherry_api/networking/ingress_route.ts";
 import type { HttpFilter } from "../http_state.ts";
 import type { AnnotationContext } from "./context.ts";
 import { type Annotations, waiverAnnotation } from "./reader.ts";
@@ -34,11 +35,12 @@ export function reportUnappliedAnnotations(
     report("AccessControlWaived", `as ${waiverAnnotation} asks, not enforced${where}: ${waived.join(", ")}`);
   if (unenforcedAccessRules.length === 0) return false;
   const keys = [...new Set([...waived, ...unenforcedAccessRules].map((entry) => entry.split(" ")[0]))];
-  const subject = serviceName === undefined ? "this Ingress returns" : `requests for Service "${serviceName}" return`;
+  const subject =
+    serviceName === undefined ? `this ${routeKindOf(ingress)} returns` : `requests for Service "${serviceName}" return`;
   report(
     closedRouteEventReason,
     `${subject} 503 because access control${where} cannot be enforced: ${unenforcedAccessRules.join(", ")}. ` +
-      `Fix or replace the annotation. To serve without it, annotate the Ingress with ${waiverAnnotation}=${keys.join(",")}`,
+      `Fix or replace the annotation. To serve without it, annotate the ${routeKindOf(ingress)} with ${waiverAnnotation}=${keys.join(",")}`,
   );
   return true;
 }

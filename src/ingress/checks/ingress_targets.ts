@@ -4,12 +4,14 @@ import type { Observed } from "../../kinds/kind.ts";
 import type { Ingress } from "../../kinds/networking/ingress.ts";
 import type { IngressClass } from "../../kinds/networking/ingress_class.ts";
 import { hostTakenReason, tooManyRoutesReason } from "../../wherry_api/networking/host_record.ts";
+import { routeKindOf } from "../../wherry_api/networking/ingress_route.ts";
 import { closedRouteEventReason } from "../annotations/closing.ts";
 import { unknownClassProblem } from "../ingress_classes.ts";
 import type { IngressFinding, IngressRoutes } from "../ingress_routes.ts";
 import { effectiveTlsOf, isChallengePath } from "../managed_tls.ts";
 import { namespaceOfRoute } from "../owners/host_owners.ts";
-import { sourceKeyOf } from "../owners/namespace_limits.ts";
+import { ingressKeyOf } from "../owners/namespace_limits.ts";
+import { hiddenRuleReason } from "../traefik/priorities.ts";
 import {
   backendProblem,
   type CheckTarget,
@@ -37,6 +39,8 @@ export interface IngressCheckInput {
 interface Rule {
   readonly domain: Domain;
   readonly port: string | number;
+  /** All paths of the host that lead to this backend. */
+  readonly paths?: readonly string[];
 }
 
 export function ingressTargets(input: IngressCheckInput): CheckTarget[] {
@@ -64,7 +68,7 @@ const withoutRequest = (domain: Domain, outcome: Finding): CheckTarget => ({ dom
 /** One rule for each host and backend. The default backend counts only where it gets all requests. */
 function rulesOf(ingress: Observed<Ingress>): Rule[] {
   const { rules = [], defaultBackend } = ingress.spec;
-  const route = routeRefOf("Ingress", ingress);
+  const route = routeRefOf(routeKindOf(ingress), ingress);
   const all = (rules.length === 0 ? [{ host: "", http: undefined }] : rules).flatMap(({ host = "", http }) =>
     (http?.paths ?? [{ path: "/", backend: defaultBackend }]).flatMap(({ path, backend }): Rule[] => {
       if (backend?.service === undefined || isChallengePath(path || "/")) return [];
@@ -79,31 +83,38 @@ function rulesOf(ingress: Observed<Ingress>): Rule[] {
     }),
   );
   const byBackend = Map.groupBy(all, ({ domain, port }) => `${domain.host} ${domain.service?.name}:${port}`);
-  return [...byBackend.values()]
-    .slice(0, maxTargetsPerRoute)
-    .flatMap((same) => same.sort((a, b) => a.domain.path.length - b.domain.path.length).slice(0, 1));
+  return [...byBackend.values()].slice(0, maxTargetsPerRoute).flatMap((same) => {
+    const [shortest] = same.sort((a, b) => a.domain.path.length - b.domain.path.length);
+    return shortest === undefined ? [] : { ...shortest, paths: same.map(({ domain }) => domain.path) };
+  });
 }
 
 /** `hostRoutes` are the namespace's routes on the rule's host, because another of its Ingresses may serve the rule. */
 function servedTarget(
   ingress: Observed<Ingress>,
-  { domain, port }: Rule,
+  { domain, port, paths = [] }: Rule,
   hostRoutes: readonly PlacedRoute[],
   findings: readonly IngressFinding[],
   service: ServiceLookup,
 ): CheckTarget {
-  const isOwn = ({ route }: PlacedRoute) => route.key.startsWith(`${sourceKeyOf("Ingress", ingress)}/`);
+  const isOwn = ({ route }: PlacedRoute) => route.key.startsWith(`${ingressKeyOf(ingress)}/`);
   const forwarding = routesTo(`${domain.route.namespace}/${domain.service?.name}:${port}`, hostRoutes);
   const candidates = forwarding.some(isOwn) ? forwarding.filter(isOwn) : forwarding;
   const hasTls = effectiveTlsOf(ingress).length > 0;
   const served = candidates.find(({ listener }) => listener.tls === hasTls) ?? candidates[0];
-  if (served === undefined) return withoutRequest(domain, whyNotForwarded(domain, hostRoutes.filter(isOwn), findings));
+  // A router is closed on its own, so another path may still lead to the same backend.
+  const hasClosedPath = hostRoutes.some((one) => isOwn(one) && isClosed(one) && paths.includes(one.route.path.value));
+  if (served === undefined || hasClosedPath)
+    return withoutRequest(domain, whyNotForwarded(domain, hostRoutes.filter(isOwn), findings));
   const problem = backendProblem(domain, port, service);
   if (problem !== undefined) return withoutRequest(domain, problem);
   // A visitor who types the domain starts with HTTP.
   const plain = served.listener.tls ? hostRoutes.find(({ listener }) => listener.port === 80) : undefined;
   return targetFor(domain, ingress, served, [served.listener, ...(plain ? [plain.listener] : [])], service);
 }
+
+const isClosed = ({ route }: PlacedRoute) =>
+  route.filters?.some((filter) => filter.type === "answer" && filter.status >= 500) === true;
 
 function whyNotForwarded(
   domain: Domain,
@@ -116,14 +127,12 @@ function whyNotForwarded(
     ({ reason, message }) =>
       reason === tooManyRoutesReason ||
       ([hostTakenReason, "HostReserved"].includes(reason) && subjects.some((subject) => message.startsWith(subject))) ||
-      (reason === "PathTaken" && message.startsWith(`${host || "every host"}, path ${path}:`)) ||
+      (["PathTaken", hiddenRuleReason].includes(reason) &&
+        message.startsWith(`${host || "every host"}, path ${path}:`)) ||
       (reason === "DefaultBackendTaken" && host === ""),
   );
   if (refusal !== undefined) return notServed(domain, "refused", refusal.message);
-  const isClosed = ownRoutes.some(({ route }) =>
-    route.filters?.some((filter) => filter.type === "answer" && filter.status >= 500),
-  );
-  if (!isClosed) return notChecked(domain, "it is a redirect or a canary");
+  if (!ownRoutes.some(isClosed)) return notChecked(domain, "it is a redirect or a canary");
   const closing = findings.find(({ reason }) => reason === closedRouteEventReason);
   return notServed(
     domain,

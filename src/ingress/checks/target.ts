@@ -94,11 +94,12 @@ export function backendProblem(domain: Domain, port: string | number, lookup: Se
 
 /** The request skips logins, but every visitor gets 500 while the service that checks them has no pod. */
 function stoppedLoginService(domain: Domain, { filters = [] }: HttpRoute): Finding | undefined {
-  const login = filters.find((filter) => filter.type === "forwardAuth");
+  const login = filters.find((filter) => filter.type === "forwardAuth" || filter.type === "traefikForwardAuth");
   if (login === undefined || !("backend" in login)) return undefined;
   const { endpoints, dnsName } = login.backend;
   if (endpoints.length > 0 || dnsName !== undefined) return undefined;
-  const reason = `${domainText(domain)} does not reach the app: its login service ${login.authority} has no ready container`;
+  const name = "url" in login ? new URL(login.url).hostname : login.authority;
+  const reason = `${domainText(domain)} does not reach the app: its login service ${name} has no ready container`;
   return { result: "unreachable", cause: "closed", reason };
 }
 

@@ -2,8 +2,11 @@
  * Limits how many routes one namespace can add to the routing tables, because every node rebuilds the tables on each
  * change.
  */
+
 import type { KubeObject, Observed } from "../../kinds/kind.ts";
 import type { Ingress } from "../../kinds/networking/ingress.ts";
+import { routeKindOf } from "../../wherry_api/networking/ingress_route.ts";
+import { routersAnnotation } from "../../wherry_api/networking/routers.ts";
 import { classify } from "../annotations/catalog.ts";
 
 /** The maximum number of routes per namespace. Ingresses and Gateway API routes are counted separately. */
@@ -20,6 +23,8 @@ export const maxStateBytes = 16 * 1024 * 1024;
 /** Identifies an object as "kind/namespace/name" in lower case. Its route keys start with this text. */
 export const sourceKeyOf = (kind: string, { metadata }: Observed<KubeObject>): string =>
   `${kind.toLowerCase()}/${metadata.namespace}/${metadata.name}`;
+
+export const ingressKeyOf = (ingress: Observed<Ingress>): string => sourceKeyOf(routeKindOf(ingress), ingress);
 
 /**
  * Explains why the object with the key `sourceKey` is not served: `oversizedNamespace` uses more than its share of
@@ -119,7 +124,8 @@ function countRoutes(ingress: Observed<Ingress>): IngressRouteCount {
     rules,
     totalRoutes: rules.reduce((sum, { routes }) => sum + routes, 0),
     ageSortKey: `${metadata.creationTimestamp} ${metadata.name}`,
-    hasAccessControl: settings.some(([key]) => classify(key)?.restrictsAccess),
+    hasAccessControl:
+      settings.some(([key]) => classify(key)?.restrictsAccess) || routersAnnotation in (metadata.annotations ?? {}),
   };
   routeCountCache.set(ingress, routeCount);
   return routeCount;

@@ -4,9 +4,12 @@ import { type Namespace, namespaceKind } from "../../kinds/core/namespace.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { type Ingress, ingressKind } from "../../kinds/networking/ingress.ts";
 import { type IngressClass, ingressClassKind } from "../../kinds/networking/ingress_class.ts";
+import { ingressRouteKind, type TraefikObject } from "../../kinds/traefik/objects.ts";
 import { ownedHostsAnnotation } from "../../wherry_api/networking/host_record.ts";
+import { forkOf } from "../../wherry_api/storage/fork.ts";
 import { ObservedGateways } from "../gateway/observed_gateways.ts";
 import { onSpecChange } from "../spec_changes.ts";
+import { ingressesOfRoutes } from "../traefik/ingress_routes.ts";
 import { gatewayClaims, ingressClaims } from "./host_claims.ts";
 import { HostOwners } from "./host_owners.ts";
 
@@ -15,7 +18,9 @@ import { HostOwners } from "./host_owners.ts";
  * annotations record the existing owners.
  */
 export class ObservedHosts {
-  readonly ingresses: Informer<Ingress>;
+  readonly #ingresses: Informer<Ingress>;
+  readonly #ingressRoutes: Informer<TraefikObject>;
+  #convertedRoutes: readonly Observed<Ingress>[] | undefined;
   readonly classes: Informer<IngressClass>;
   readonly gateways: ObservedGateways;
   readonly namespaces: Informer<Namespace>;
@@ -26,23 +31,36 @@ export class ObservedHosts {
   constructor(informers: Informers, onChange: () => void) {
     const invalidate = () => {
       this.#owners = undefined;
+      this.#convertedRoutes = undefined;
       onChange();
     };
-    this.ingresses = informers.of(ingressKind);
+    this.#ingresses = informers.of(ingressKind);
+    // A server of an earlier release lacks the kind.
+    this.#ingressRoutes = informers.of(ingressRouteKind).makeOptional();
     this.classes = informers.of(ingressClassKind);
     this.namespaces = informers.of(namespaceKind);
     this.gateways = new ObservedGateways(informers, invalidate);
-    onSpecChange(this.ingresses, invalidate);
+    onSpecChange(this.#ingresses, invalidate);
+    onSpecChange(this.#ingressRoutes, invalidate);
     onSpecChange(this.classes, invalidate);
-    const ownedHostsAnnotationOf = ({ metadata }: Observed<Namespace>) => metadata.annotations?.[ownedHostsAnnotation];
+    const hostsOf = (namespace: Observed<Namespace>) =>
+      `${namespace.metadata.annotations?.[ownedHostsAnnotation]} ${forkOf(namespace)?.hosts}`;
     this.namespaces.on({
       add: invalidate,
-      update: (namespace, old) => ownedHostsAnnotationOf(namespace) !== ownedHostsAnnotationOf(old) && invalidate(),
+      update: (namespace, old) => hostsOf(namespace) !== hostsOf(old) && invalidate(),
       delete: invalidate,
     });
     this.synced = Promise.all(
-      [this.ingresses, this.classes, this.namespaces, this.gateways].map(({ synced }) => synced),
+      [this.#ingresses, this.#ingressRoutes, this.classes, this.namespaces, this.gateways].map(({ synced }) => synced),
     );
+  }
+
+  /** The Ingresses, and the IngressRoutes in the same form. */
+  ingresses(): Observed<Ingress>[] {
+    this.#convertedRoutes ??= ingressesOfRoutes(this.#ingressRoutes.list(), this.classes.list(), (name) =>
+      this.namespaces.get(undefined, name),
+    );
+    return [...this.#ingresses.list(), ...this.#convertedRoutes];
   }
 
   /**
@@ -56,7 +74,7 @@ export class ObservedHosts {
     this.#hadAddressPool = hasAddressPool;
     this.#owners ??= new HostOwners(
       [
-        ...ingressClaims({ ingresses: this.ingresses.list(), classes: this.classes.list() }),
+        ...ingressClaims({ ingresses: this.ingresses(), classes: this.classes.list() }),
         ...gatewayClaims({ ...this.gateways.objects(), hasAddressPool }),
       ],
       this.namespaces.list(),

@@ -8,7 +8,7 @@ import { tooLargeReason } from "../../wherry_api/networking/host_record.ts";
 import { falseCondition } from "../gateway/gateway_objects.ts";
 import type { GatewayRoutes } from "../gateway/gateway_routes.ts";
 import type { IngressFinding, IngressRoutes } from "../ingress_routes.ts";
-import { sourceKeyOf, tooLargeMessage } from "./namespace_limits.ts";
+import { ingressKeyOf, sourceKeyOf, tooLargeMessage } from "./namespace_limits.ts";
 
 export interface ReportedRoutes {
   readonly ingresses: IngressRoutes;
@@ -40,7 +40,7 @@ export function withShedReports(
     return namespace === undefined ? undefined : tooLargeMessage(source, namespace);
   };
   const findings = ingresses.served.flatMap((ingress): IngressFinding[] => {
-    const message = messageFor(sourceKeyOf("Ingress", ingress));
+    const message = messageFor(ingressKeyOf(ingress));
     return message === undefined ? [] : [{ ingress, type: "Warning", reason: tooLargeReason, message }];
   });
   const routes = gateways.routes.map((report) => {

@@ -14,7 +14,7 @@ import { bySpecificity } from "../gateway/port_table.ts";
 import type { HttpCertificate, HttpHost, HttpListener, HttpRoute, HttpState, TlsRoute } from "../http_state.ts";
 import type { IngressRoutes } from "../ingress_routes.ts";
 import { type HostOwners, namespaceOfRoute } from "./host_owners.ts";
-import { maxStateBytes, sourceKeyOf } from "./namespace_limits.ts";
+import { ingressKeyOf, maxStateBytes } from "./namespace_limits.ts";
 import { chooseCertificatesWithOffers } from "./owned_certificates.ts";
 import { gatewayObjectsBySource } from "./shed_reports.ts";
 import { StateSizes } from "./state_sizes.ts";
@@ -197,7 +197,7 @@ class Budget {
     const share = fairShare(totals, limit);
     const { ingresses, gateways } = this.#translation;
     const objects = new Map(gatewayObjectsBySource(gateways));
-    for (const ingress of ingresses.served) objects.set(sourceKeyOf("Ingress", ingress), ingress);
+    for (const ingress of ingresses.served) objects.set(ingressKeyOf(ingress), ingress);
     // Sort a namespace's own objects first, oldest to newest. Broad routes copied from other namespaces come last.
     const sortKey = ({ source, namespace }: Item) =>
       `${Number(namespaceOfSource(source) !== namespace)} ${objects.get(source)?.metadata.creationTimestamp ?? ""} ${source}`;

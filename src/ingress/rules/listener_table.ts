@@ -5,6 +5,7 @@ import { isWrittenForNginx } from "../ingress_classes.ts";
 import { challengePath } from "../managed_tls.ts";
 import { defaultBackendPseudoHost } from "../owners/host_owners.ts";
 import { describeIngress } from "../report.ts";
+import { applyPriorities, type Claim } from "../traefik/priorities.ts";
 import {
   describeLocation,
   locationKey,
@@ -16,12 +17,6 @@ import { buildPathMatches, type IsRegexHost, regexHostPredicate } from "./path_m
 import { type ListenerContext, type RouteAction, redirectAction, ruleAction } from "./rule_routes.ts";
 
 const matchAllPaths: HttpPathMatch = { type: "prefix", value: "/" };
-
-/** A rule that competes for a location (a host and path). The first claim on a location wins. */
-interface Claim {
-  readonly parsed: ParsedIngress;
-  readonly rule: Rule;
-}
 
 /**
  * Builds the per-host routing tables for the HTTP or HTTPS listener. `ingresses` must be sorted oldest first, and must
@@ -52,7 +47,11 @@ export function buildListenerHosts(
     return [0, 1, 2, 3].flatMap((rankValue) => ranked.get(rankValue) ?? []);
   };
   for (const parsed of orderedIngresses) table.addAppRoot(parsed, ingresses);
-  for (const { parsed, rule } of rankClaims(({ rules }) => rules)) table.addRule(parsed, rule);
+  for (const { parsed, rule } of applyPriorities(
+    rankClaims(({ rules }) => rules),
+    listener.isSecure,
+  ))
+    table.addRule(parsed, rule);
   table.addPathsWithoutSlash();
   for (const parsed of orderedIngresses) table.addWwwRedirects(parsed, ingresses);
   for (const { parsed, rule } of rankClaims(({ defaultBackendRules }) => defaultBackendRules))
@@ -155,6 +154,8 @@ class ListenerTable {
    */
   addPathsWithoutSlash(): void {
     for (const { parsed, rule } of this.#trailingSlashClaims) {
+      // In Traefik, "/docs" belongs to a broader router, whose middlewares may restrict access.
+      if (rule.router?.priority !== undefined) continue;
       const shouldRedirect = isWrittenForNginx(parsed.ingress);
       if (rule.type === "Exact" && !shouldRedirect) continue;
       const withoutSlash = { host: rule.host, path: withoutTrailingSlash(rule.path) };
@@ -233,7 +234,7 @@ function findBypassedIngress(parsed: ParsedIngress, { variables }: Rule, allIngr
   return allIngresses.find(
     (other) =>
       other !== parsed &&
-      (other.rejectsAllRequests || other.accessControlFilters.length > 0) &&
+      (other.rejectsAllRequests || other.accessControlFilters.length > 0 || other.rules.some(({ router }) => router)) &&
       other.rules.some(isSameService),
   );
 }

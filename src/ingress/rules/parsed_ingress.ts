@@ -8,6 +8,8 @@ import type { RuleVariables } from "../annotations/templates.ts";
 import { type Schemes, servedSchemes } from "../annotations/traefik.ts";
 import type { HttpFilter } from "../http_state.ts";
 import { type IngressSettings, ingressSettings } from "../nginx_annotations.ts";
+import { ingressKeyOf } from "../owners/namespace_limits.ts";
+import { type RuleRouter, routersOf } from "../traefik/routers.ts";
 
 /** An Ingress with its annotations read and its rules flattened. */
 export interface ParsedIngress extends AnnotationContext {
@@ -35,6 +37,7 @@ export interface Rule {
   readonly type: "Exact" | "Prefix" | "ImplementationSpecific" | "Default";
   readonly backend: DeepReadonly<IngressBackend>;
   readonly variables: RuleVariables;
+  readonly router?: RuleRouter;
 }
 
 /** Parses an Ingress, and reports the annotations that are not honoured. */
@@ -46,6 +49,7 @@ export function parseIngress(context: AnnotationContext): ParsedIngress {
   const settings = ingressSettings(annotations, context);
   const accessControlFilters = accessFilters(annotations, context);
   const schemes = servedSchemes(annotations);
+  const findRouters = routersOf(annotations, context, settings.redirects.allRequests !== undefined);
   // If `accessFilters` cannot enforce an access-control annotation, it returns a filter of type "answer", which rejects
   // every request with a fixed response.
   const rejectsAllRequests =
@@ -60,18 +64,26 @@ export function parseIngress(context: AnnotationContext): ParsedIngress {
       service_port: `${service?.port?.name || service?.port?.number || ""}`,
       location_path: location.path,
     };
-    return { key: `ingress/${name}/${index}`, ...location, backend, variables };
+    return { key: `${ingressKeyOf(context.ingress)}/${index}`, ...location, backend, variables };
   };
+  const withRouters = (rule: Rule): Rule[] =>
+    findRouters?.({ host: rule.host, path: rule.path, isExact: rule.type === "Exact" }).map((router) => {
+      // Traefik compares a prefix by characters.
+      const isText = rule.type === "Prefix" && router.priority !== undefined;
+      return { ...rule, router, ...(isText && { type: "ImplementationSpecific" }) };
+    }) ?? [rule];
   const rules: Rule[] = [];
   for (const { host = "", http } of spec.rules ?? [])
     for (const { path, pathType, backend } of http?.paths ?? []) {
       const type = pathType === "Exact" || pathType === "Prefix" ? pathType : "ImplementationSpecific";
-      rules.push(ruleOf(rules.length, { host: host.toLowerCase(), path: path || "/", type }, backend));
+      rules.push(...withRouters(ruleOf(rules.length, { host: host.toLowerCase(), path: path || "/", type }, backend)));
     }
   const hosts = [...new Set((spec.rules ?? []).map(({ host = "" }) => host.toLowerCase()))];
   const { defaultBackend } = spec;
   const defaultBackendRules = [...new Set([...hosts, ""])].flatMap((host) =>
-    defaultBackend === undefined ? [] : [ruleOf(rules.length, { host, path: "/", type: "Default" }, defaultBackend)],
+    defaultBackend === undefined
+      ? []
+      : withRouters(ruleOf(rules.length, { host, path: "/", type: "Default" }, defaultBackend)),
   );
   // An Ingress that redirects every request may have hosts without paths. Give each such host a rule for the redirect.
   // The rule's backend is empty, because it is never used.

@@ -43,7 +43,8 @@ export function buildPathMatches(parsed: ParsedIngress, rule: Rule, isRegexHost:
     // The path is not a usable regular expression. If the rule itself does not enable regular expressions (another rule
     // on the same host does), its author meant literal text. In that case, match the path literally.
     if (!enablesRegex) return [literalMatch];
-    const hasAccessControl = parsed.rejectsAllRequests || parsed.accessControlFilters.length > 0;
+    const hasAccessControl =
+      parsed.rejectsAllRequests || parsed.accessControlFilters.length > 0 || rule.router !== undefined;
     const effect = hasAccessControl ? "Requests that it might match get 503" : "It matches no request";
     parsed.report("PathInvalid", `cannot use the regular expression ${path}: ${plan.problem}. ${effect}`);
   }

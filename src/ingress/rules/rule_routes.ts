@@ -12,6 +12,7 @@ import { apiServerBackend } from "../console_routes.ts";
 import type { HttpBackend, HttpFilter, HttpRoute } from "../http_state.ts";
 import { isChallengePath } from "../managed_tls.ts";
 import type { HostOwners } from "../owners/host_owners.ts";
+import { isGuard } from "../route_guards.ts";
 import { findServicePort } from "../service_backends.ts";
 import type { Canaries } from "./canaries.ts";
 import type { ParsedIngress, Rule } from "./parsed_ingress.ts";
@@ -31,8 +32,10 @@ const httpsRedirect = { type: "redirect", scheme: "https", status: 308 } satisfi
 const rejectAllAction: RouteAction = { filters: [closedRouteFilter], backends: [] };
 
 export function ruleAction(parsed: ParsedIngress, rule: Rule, listener: ListenerContext): RouteAction {
-  if (parsed.rejectsAllRequests) return rejectAllAction;
+  const { isClosed, services, filters: middlewares = [] } = rule.router ?? {};
   const { cors, redirects, rewrites, upstream } = parsed.settings;
+  // A rule that always redirects needs no router.
+  if (parsed.rejectsAllRequests || (isClosed && !redirects.allRequests)) return rejectAllAction;
   // A default backend also receives requests for unknown hosts. As in ingress-nginx, those requests are not rewritten.
   const isCatchAll = rule.type === "Default" && !parsed.hosts.includes(rule.host);
   const rewrite = isCatchAll ? undefined : rewriteFilter(rewrites, rule.variables);
@@ -42,22 +45,40 @@ export function ruleAction(parsed: ParsedIngress, rule: Rule, listener: Listener
     (redirects.allRequests && redirectFilter(redirects.allRequests, rule.variables, redirects.isRelative)) ??
     (rewrite?.type === "nginxRedirect" ? rewrite : needsHttps(parsed, rule, listener) ? httpsRedirect : undefined);
   // The limits also apply to a redirect, because nginx checks the size of the body before it redirects.
-  if (redirect !== undefined)
-    return { ...redirectAction(parsed, [...corsFilters, redirect], listener), ...upstream.limits };
+  if (redirect !== undefined) {
+    const { filters = [] } = redirectAction(parsed, [...corsFilters, redirect], listener);
+    return { filters: [...filters, ...middlewares.filter(isGuard)], backends: [], ...upstream.limits };
+  }
 
-  const mainBackend = backendOf(parsed, rule, parsed, parsed.settings.balancing, listener);
-  if (mainBackend.filters?.includes(closedRouteFilter)) return rejectAllAction;
+  const { balancing } = parsed.settings;
+  const backends = services?.map(({ name, port, weight, scheme }) => {
+    const backend = { service: { name, port: typeof port === "number" ? { number: port } : { name: port } } };
+    return {
+      ...backendOf(parsed, { ...rule, backend }, parsed, balancing, listener),
+      weight,
+      ...(scheme && { protocol: scheme }),
+    };
+  }) ?? [backendOf(parsed, rule, parsed, balancing, listener)];
+  if (backends.some(({ filters }) => filters?.includes(closedRouteFilter))) return rejectAllAction;
+  // A middleware's own redirect keeps its status, unless a password would be asked for before it.
+  const hasRedirect =
+    parsed.accessControlFilters.length === 0 && middlewares.some(({ type }) => type === "redirectScheme");
   const upgradesVisitors =
-    !listener.isSecure && !isChallengePath(rule.path) && ownChoice(parsed, rule) && listener.hasCertificate(rule.host);
+    !listener.isSecure &&
+    !hasRedirect &&
+    !isChallengePath(rule.path) &&
+    ownChoice(parsed, rule) &&
+    listener.hasCertificate(rule.host);
   const earlyFilters = upgradesVisitors ? [...corsFilters, { ...httpsRedirect, onlyIfPlainHttp: true }] : corsFilters;
   const filters = [
     ...withAccessControl(accessControlFor(parsed, rule, listener), earlyFilters, listener),
+    ...middlewares,
     ...(rewrite === undefined ? [] : [rewrite]),
     ...headerFilters(rewrites, rule.variables, rewrite !== undefined),
   ];
   return {
     ...(filters.length === 0 ? {} : { filters }),
-    backends: [mainBackend, ...canaryBackends(parsed, rule, listener)],
+    backends: [...backends, ...canaryBackends(parsed, rule, listener)],
     ...upstream.limits,
   };
 }

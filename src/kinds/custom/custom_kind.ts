@@ -14,7 +14,9 @@ import {
 import { TypeMismatch } from "../machinery/check.ts";
 import { type FieldError, invalidValue, StatusError } from "../meta/status_error.ts";
 import { validateCheckAnnotation } from "../networking/check_annotation.ts";
-import type { SchemaCompiler } from "./compiler.ts";
+import { traefikGroup } from "../traefik/objects.ts";
+import { traefikWarnings, validateTraefikObject } from "../traefik/validation.ts";
+import { needsCompiler, type SchemaCompiler } from "./compiler.ts";
 import { type Converter, createVersionConversion } from "./conversion.ts";
 import { setDefaults } from "./defaulting.ts";
 import { rootDescriptor } from "./descriptor.ts";
@@ -79,6 +81,7 @@ function kindOf(
   const { subresources } = version;
   const schema = schemaOf(version) ?? acceptAllSchema;
   const apiVersion = apiVersionOf(group, version.name);
+  const isBuiltInTraefik = group === traefikGroup && loadCompiler !== undefined;
   // The CEL rules are compiled lazily, on the first write.
   let validator: ObjectValidator | undefined;
   const getValidator = () => {
@@ -111,7 +114,7 @@ function kindOf(
       ...(loadCompiler && {
         builtIn: {
           async prepareValidation() {
-            compiler ??= await loadCompiler();
+            if (compiler === undefined && needsCompiler(schema)) compiler = await loadCompiler();
           },
         },
       }),
@@ -131,7 +134,9 @@ function kindOf(
       ...validateObject(getValidator(), object, old, warnings),
       ...(subresources?.scale ? validateScale(subresources.scale, object) : []),
       ...(group === gatewayGroup ? validateCheckAnnotation(object.metadata, old?.metadata) : []),
+      ...(isBuiltInTraefik ? validateTraefikObject(kind, object, old) : []),
     ],
+    ...(isBuiltInTraefik && { warnings: (object: KubeObject) => traefikWarnings(kind, object) }),
     validateStatus: (object, { old, warnings }) =>
       validateStatusUpdate(getValidator(), { ...object }, { ...old }, warnings),
   };

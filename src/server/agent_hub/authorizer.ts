@@ -21,6 +21,7 @@ const rules = [
   allow(readVerbs, "networking.k8s.io", "ingresses ingressclasses networkpolicies"),
   allow(readVerbs, "gateway.networking.k8s.io", "gatewayclasses gateways httproutes grpcroutes referencegrants"),
   allow(readVerbs, "gateway.networking.k8s.io", "tlsroutes tcproutes udproutes listenersets backendtlspolicies"),
+  allow(readVerbs, "traefik.io", "ingressroutes middlewares"),
   allow(readVerbs, "storage.k8s.io", "storageclasses"),
   eventsRule,
   allow("create update patch delete", "", "persistentvolumes"),

@@ -17,6 +17,7 @@ import type { KeyPair } from "../../env/pki.ts";
 import { allKinds, fallbackKinds } from "../../kinds/all.ts";
 import { loadGatewayDefinitions } from "../../kinds/gateway/definitions.ts";
 import { KindRegistry } from "../../kinds/registry.ts";
+import { traefikDefinitions } from "../../kinds/traefik/objects.ts";
 import type { AgentHub } from "../agent_hub/agent_hub.ts";
 import type { Config } from "../config/config.ts";
 import { decodeKeys, KeyRing, loadEncryptionKeys } from "../datastore/encryption.ts";
@@ -110,7 +111,7 @@ export async function openApiServer(
       ...(await authenticationOptions(config, adminToken, env)),
       runsEarlierRelease: rpc.runsEarlierRelease,
     },
-    loadBuiltInCrds: loadGatewayDefinitions,
+    loadBuiltInCrds: async () => [...(await loadGatewayDefinitions()), ...traefikDefinitions()],
     onUpdated: config.history.maxDays === 0 ? undefined : createChangeRecorder(store, env),
   });
   lifecycle.onStop(() => core.close());

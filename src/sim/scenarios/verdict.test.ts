@@ -41,6 +41,10 @@ const httpRoute = (name: string, parent: object = { name: "g" }, annotations: ob
     { parentRefs: [parent], hostnames: [`${name}.test`], rules: [{ backendRefs: [{ name, port: 80 }] }] },
     annotations,
   );
+const ingressRoute = (name: string, middlewares: object[] = []) =>
+  object("traefik.io/v1alpha1", "IngressRoute", name, {
+    routes: [{ match: `Host(\`${name}.test\`)`, middlewares, services: [{ name, port: 80 }] }],
+  });
 const serves = "listen 0.0.0.0:80 200";
 const fails = "listen 0.0.0.0:80 500";
 const site = (name: string, script: string, route: object = ingress(name)) => [
@@ -105,6 +109,7 @@ scenario("status, why and the alert name the cause for each way of breaking a si
       "Ingress default/mute has it",
     ],
     routed: [site("routed", fails, httpRoute("routed")), "routed.test answers with status 500"],
+    traefik: [site("traefik", fails, ingressRoute("traefik")), "traefik.test answers with status 500"],
     refused: [
       site("refused", serves, httpRoute("refused", { name: "g", sectionName: "x" })),
       "HTTPRoute refused is refused",

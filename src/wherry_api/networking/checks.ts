@@ -35,3 +35,7 @@ export function portProblemText({ port, result, listening }: PortCheck, subject 
     ? `${subject} does not listen on port ${port}, or on any other port`
     : `${subject} does not listen on port ${port}, but on ${otherPorts.length === 1 ? "port" : "ports"} ${otherPorts.join(", ")}`;
 }
+
+/** The API version of the kind that a check's `route` names. */
+export const routeApiVersion = (kind: string): string =>
+  kind === "IngressRoute" ? "traefik.io/v1alpha1" : `${kind === "Ingress" ? "" : "gateway."}networking.k8s.io/v1`;

@@ -3,6 +3,8 @@ export const closedRoutesPath = "/wherry/v1/closed-routes";
 
 /** An Ingress that fails closed: it returns 503 because Wherry cannot enforce its access control. */
 export interface ClosedRoute {
+  /** Set only for an IngressRoute. */
+  readonly kind?: string;
   /** The namespace and name of the Ingress. */
   readonly namespace: string;
   readonly name: string;

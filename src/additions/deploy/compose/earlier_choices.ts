@@ -1,4 +1,5 @@
 /** Reads what earlier deploys of a project decided, so that the conversion keeps ports, mounts and versions. */
+
 import type { RestClient } from "../../../client/rest/api_connection.ts";
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { daemonSetKind } from "../../../kinds/apps/daemon_set.ts";
@@ -8,16 +9,18 @@ import { serviceKind } from "../../../kinds/core/service.ts";
 import { ingressKind } from "../../../kinds/networking/ingress.ts";
 import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import { undecidedHttpsHosts } from "../../../wherry_api/networking/https_redirect.ts";
+import { routersAnnotation } from "../../../wherry_api/networking/routers.ts";
 import type { EarlierChoices } from "../../compose/context.ts";
 import { isAddedDatabase } from "../../compose/databases.ts";
 import type { ServiceInfo } from "../../compose/mounts.ts";
 import { objectName } from "../../compose/names.ts";
 import type { ProjectRef } from "../generated_values.ts";
+import { routesOf } from "../record/exposure.ts";
 import { LiveObjects } from "../record/live_objects.ts";
 import type { DeploymentRecord } from "../record/record.ts";
 import { mergeRoutePorts, routePortsOf } from "../record/route_ports.ts";
 import { readRecord } from "../record/store.ts";
-import { containersOf } from "../record/workloads.ts";
+import { containersOf, projectOf } from "../record/workloads.ts";
 import { readSettings } from "../settings/saved.ts";
 
 interface Converted {
@@ -76,11 +79,29 @@ export async function findEarlierChoices(
     .flatMap(containersOf)
     .some(({ name = "", image }) => Object.hasOwn(databaseImages, name) && databaseImages[name] !== image);
   const plainHttpHosts = live.objects.flatMap(({ object }) => undecidedHttpsHosts(object));
-  if (!changesPort && !changesKind && !changesVersion && plainHttpHosts.length === 0) return undefined;
+  const hasRouters = objects.some(({ metadata }) => metadata?.annotations?.[routersAnnotation] !== undefined);
+  const otherRoutes = hasRouters
+    ? await readOtherRoutes(
+        api,
+        namespace,
+        live.objects.flatMap(({ object }) => routesOf(object)),
+      )
+    : [];
+  if (!changesPort && !changesKind && !changesVersion && plainHttpHosts.length + otherRoutes.length === 0)
+    return undefined;
   // A port from --port was no guess, and --no-port asks for one.
   const settings = changesPort ? await readSettings(api, { name, namespace }) : undefined;
   const routes = deployedRoutes.filter(({ isDomain, port }) => !isDomain || port !== settings?.port);
-  return { routes, dataSources, copiedMounts, databaseImages, plainHttpHosts };
+  return { routes, dataSources, copiedMounts, databaseImages, plainHttpHosts, otherRoutes };
+}
+
+async function readOtherRoutes(api: RestClient, namespace: string, ownRoutes: readonly string[]) {
+  const live = new LiveObjects(api);
+  await live.list([{ kind: ingressKind, namespace }]);
+  return live.objects
+    .filter((one) => projectOf(one) === undefined)
+    .flatMap(({ name, object }) => routesOf(object).map((route) => ({ namespace, ingress: name, route })))
+    .filter(({ route }) => !ownRoutes.includes(route));
 }
 
 /** The record lists a removed database for as long as its volume exists. */

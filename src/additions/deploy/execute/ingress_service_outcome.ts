@@ -8,6 +8,7 @@ import { namespaceKind } from "../../../kinds/core/namespace.ts";
 import { serviceKind } from "../../../kinds/core/service.ts";
 import { gatewayGroup } from "../../../kinds/gateway/gateway_kind.ts";
 import { ingressKind } from "../../../kinds/networking/ingress.ts";
+import { ingressRouteKind } from "../../../kinds/traefik/objects.ts";
 import { fieldOf, listAt } from "../../../lib/record.ts";
 import { portsAvailableCondition, portsHeldCondition } from "../../../wherry_api/networking/held_ports.ts";
 import { hostTakenReason, recordedHostRoles, rulesAcceptedReason } from "../../../wherry_api/networking/host_record.ts";
@@ -27,13 +28,16 @@ export type Outcome = "ok" | "pending" | { readonly problem: string; readonly ma
 export const ingressOrServiceTimeoutMs = 12_000;
 
 /**
- * Checks an Ingress, a Gateway route or a Service. Returns "ok" for other kinds, and for an object that is missing or
+ * Checks a route or a Service. Returns "ok" for other kinds, and for an object that is missing or
  * that the caller may not read.
  */
 export async function ingressOrServiceOutcome(api: RestClient, ref: ObjectRef): Promise<Outcome> {
   const isKind = ({ apiVersion, kind }: Pick<ObjectRef, "apiVersion" | "kind">) =>
     apiVersion === ref.apiVersion && kind === ref.kind;
-  const isRoute = isKind(ingressKind) || (ref.apiVersion.startsWith(`${gatewayGroup}/`) && ref.kind.endsWith("Route"));
+  const isRoute =
+    isKind(ingressKind) ||
+    isKind(ingressRouteKind) ||
+    (ref.apiVersion.startsWith(`${gatewayGroup}/`) && ref.kind.endsWith("Route"));
   const check = isRoute ? routeOutcome : isKind(serviceKind) ? addressOutcome : undefined;
   return (await check?.(api, ref).catch(ignoreForbiddenOrNotFound)) ?? "ok";
 }
@@ -51,6 +55,8 @@ async function routeOutcome(api: RestClient, ref: ObjectRef): Promise<Outcome> {
   );
   if (problem !== undefined) return { problem, mayBeTransient: true };
   if (checks.some(({ cause }) => cause === "unknownClass" || cause === "incomplete")) return "ok";
+  // An IngressRoute has no status.
+  if (ref.kind === ingressRouteKind.kind) return checks.length > 0 ? "ok" : "pending";
   return ref.kind === ingressKind.kind ? hostsOutcome(api, ref, checks.length > 0) : acceptedOutcome(api, ref);
 }
 

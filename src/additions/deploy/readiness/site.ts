@@ -7,7 +7,12 @@ import type { Pod } from "../../../kinds/core/pod.ts";
 import { type Service, serviceKind } from "../../../kinds/core/service.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { fieldOf } from "../../../lib/record.ts";
-import { type DomainCheck, type PortCheck, portProblemText } from "../../../wherry_api/networking/checks.ts";
+import {
+  type DomainCheck,
+  type PortCheck,
+  portProblemText,
+  routeApiVersion,
+} from "../../../wherry_api/networking/checks.ts";
 import { isReady } from "../../diagnosis/pod_view.ts";
 import { serviceSelects } from "../../diagnosis/routing.ts";
 import { keyOf, type ObjectRef } from "../manifest.ts";
@@ -93,7 +98,7 @@ function domainOfApp(
   services: readonly Observed<Service>[],
 ): AppDomain | undefined {
   const { kind, namespace, name } = check.route;
-  const route = { apiVersion: `${kind === "Ingress" ? "" : "gateway."}networking.k8s.io/v1`, kind, namespace, name };
+  const route = { apiVersion: routeApiVersion(kind), kind, namespace, name };
   const service = services.find(
     ({ metadata }) => metadata.name === check.service?.name && metadata.namespace === check.service?.namespace,
   );

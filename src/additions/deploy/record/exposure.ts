@@ -2,8 +2,10 @@
  * Extracts the published ports, HTTP routes and access restrictions of Kubernetes objects, as strings that can be
  * stored and compared.
  */
+
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { fieldOf, isRecord, listAt } from "../../../lib/record.ts";
+import { middlewaresAnnotation, parseRouters, routersAnnotation } from "../../../wherry_api/networking/routers.ts";
 import { containersOf } from "./workloads.ts";
 
 const portText = (address: unknown, port: unknown, protocol: unknown) =>
@@ -71,7 +73,17 @@ const accessAnnotations: Readonly<Record<string, RegExp>> = {
 
 /** Returns the types of access restriction that an Ingress's annotations configure. */
 export function accessRestrictionTypes(annotations: Readonly<Record<string, string>> | null | undefined): string[] {
-  const entries = Object.entries(annotations ?? {}).filter(([, value]) => value);
+  const specs = parseRouters(annotations?.[routersAnnotation])?.middlewares ?? {};
+  const hasType = (pattern: RegExp) =>
+    Object.values(specs).some((spec) => pattern.test(Object.keys(spec ?? {}).join()));
+  // The middlewares of Compose labels count by their types, so removing one that only sets headers needs no answer.
+  const hasOnlyKnown = (names = "") => names.split(",").every((name) => Object.hasOwn(specs, name));
+  const entries = Object.entries({
+    ...annotations,
+    ...(hasOnlyKnown(annotations?.[middlewaresAnnotation]) && { [middlewaresAnnotation]: "" }),
+    ...(hasType(/Auth$/) && { "/auth-type": "middleware" }),
+    ...(hasType(/^ip/) && { "/allow-list": "middleware" }),
+  }).filter(([, value]) => value);
   return Object.entries(accessAnnotations).flatMap(([restrictionType, pattern]) =>
     entries.some(
       ([key, value]) => pattern.test(key) && !(restrictionType === "allow-list" && allowsAllAddresses(value)),

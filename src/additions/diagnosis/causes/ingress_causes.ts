@@ -31,7 +31,8 @@ export function ingressProblems(input: ReachabilityInput, failedChecks: readonly
   return (input.ingresses ?? []).flatMap((ingress) => {
     const isShown = (wanted: DomainCheck["cause"]) =>
       failedChecks.some(
-        ({ route, cause }) => route.kind === "Ingress" && route.name === ingress.metadata.name && cause === wanted,
+        ({ route, cause }) =>
+          route.kind === (ingress.kind || "Ingress") && route.name === ingress.metadata.name && cause === wanted,
       );
     return [
       ...(isShown("refused") ? [] : rejectedHostProblems(input, ingress)),
@@ -140,7 +141,9 @@ function certificateProblems(
         remedy: {
           text: "Check that the hostname resolves to the cluster and that port 80 is reachable. To see each attempt",
           command: wherryCommand(
-            isManagedByWherry ? ["describe", "ingress", name] : ["describe", "certificates"],
+            isManagedByWherry
+              ? ["describe", (ingress.kind || "Ingress").toLowerCase(), name]
+              : ["describe", "certificates"],
             namespace,
           ),
         },

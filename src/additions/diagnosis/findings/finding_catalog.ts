@@ -46,6 +46,7 @@ const apps = {
   ServiceWithoutEndpoints: withoutAlert("medium", "A published Service selects no pod", "Correct its selector"),
   PlainHttp: withoutAlert("low", "A domain has a certificate from Wherry, but [does not redirect HTTP to HTTPS](../guides/domains.md#https)", "Run the command that it shows"),
   RouteClosed: withoutAlert("high", "An Ingress is [closed](ingress-annotations.md#closed-routes)", "Change its annotations"),
+  AccessControlLost: withoutAlert("high", "[Another controller](../guides/traefik.md#if-you-install-traefik) serves an Ingress, and ignores its access control", "Set its class to `wherry`"),
   AppsNotChecked: withoutAlert("low", "The apps could not be read", "`wherry auth can-i --list`"),
   SourceFails: withAlert("medium", "A [Git source](../guides/git-sources.md#states) cannot be read, or its commit cannot be built or applied", showSourceCommand),
   SourceWaits: withAlert("medium", "A source's commit has hazards", "Push another commit, or run `wherry source approve`"),

@@ -13,6 +13,7 @@ test.each([
 
 test.each([
   ["networking.k8s.io/v1", "ingresses", 0],
+  ["traefik.io/v1alpha1", "ingressroutes", 0],
   ["gateway.networking.k8s.io/v1", "gateways", 0],
   ["gateway.networking.k8s.io/v1", "httproutes", 0],
   ["gateway.networking.k8s.io/v1alpha2", "tcproutes", 0],

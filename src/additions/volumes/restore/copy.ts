@@ -167,7 +167,7 @@ export function withoutDeployHistory(objects: readonly RestorableObject[]): Rest
 
 /** Matches "GROUP/VERSION/PLURAL" of the kinds that claim a domain or a port. */
 const routingResources =
-  /^networking\.k8s\.io\/\w+\/ingresses$|^gateway\.networking\.k8s\.io\/\w+\/(gateways|listenersets|\w+routes)$/;
+  /^networking\.k8s\.io\/\w+\/ingresses$|^traefik\.io\/\w+\/ingressroute\w+$|^gateway\.networking\.k8s\.io\/\w+\/(gateways|listenersets|\w+routes)$/;
 
 const isRouting = ({ plural, object }: RestorableObject) => routingResources.test(`${object.apiVersion}/${plural}`);
 

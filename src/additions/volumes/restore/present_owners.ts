@@ -18,8 +18,10 @@ import type { Kind, Observed } from "../../../kinds/kind.ts";
 import { isNotFound, StatusError } from "../../../kinds/meta/status_error.ts";
 import { ingressKind } from "../../../kinds/networking/ingress.ts";
 import { type RoleBinding, roleBindingKind } from "../../../kinds/rbac/role_binding.ts";
+import { ingressRouteKind } from "../../../kinds/traefik/objects.ts";
 import { formatPort, heldPortsOf } from "../../../wherry_api/networking/held_ports.ts";
 import { recordedHostRoles, shareHostsAnnotation } from "../../../wherry_api/networking/host_record.ts";
+import { ingressOfRoute } from "../../../wherry_api/networking/ingress_route.ts";
 import { imageVolumeOf } from "../../../wherry_api/storage/image_volumes.ts";
 import type { RestorableObject } from "../../backup/restored_objects.ts";
 import { metadataOf } from "../trash/undeleted_objects.ts";
@@ -130,8 +132,13 @@ async function listRoutes(client: Client) {
       hosts: spec?.hostnames ?? [],
     }));
   });
-  const ingresses = (await visibleItems(client.listAll(ingressKind))).map(({ metadata, spec }) => ({
-    plural: ingressKind.plural,
+  const traefikRoutes = await visibleItems(client.listAll(ingressRouteKind));
+  const all = [
+    ...(await visibleItems(client.listAll(ingressKind))),
+    ...traefikRoutes.map((one) => ingressOfRoute(one)),
+  ];
+  const ingresses = all.map(({ kind, metadata, spec }) => ({
+    plural: kind === ingressRouteKind.kind ? ingressRouteKind.plural : ingressKind.plural,
     metadata,
     hosts: spec.rules?.flatMap(({ host }) => host ?? []) ?? [],
   }));

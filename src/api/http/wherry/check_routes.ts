@@ -1,3 +1,4 @@
+import { routeApiVersion } from "../../../wherry_api/networking/checks.ts";
 import { authorize } from "../../authorization.ts";
 import type { CheckQuery } from "../../check_service.ts";
 import type { Identity } from "../../core.ts";
@@ -18,7 +19,7 @@ const listing = (identity: Identity, group: string, resource: string, namespace:
   ...(namespace === undefined ? {} : { namespace }),
 });
 
-/** Requires the permission to list Ingresses. A Gateway route is included only if the user may list its kind too. */
+/** Requires the permission to list Ingresses. Another route is included only if the user may list its kind too. */
 export async function serveDomainChecks(
   { appChecks: checks, authorizer }: HttpOptions,
   identity: Identity,
@@ -32,7 +33,7 @@ export async function serveDomainChecks(
   const all = await checks.domains({ ...query, seesAllNamespaces: mayList("", "services") && mayList("", "pods") });
   const items = all.filter(
     ({ route: { kind, namespace } }) =>
-      kind === "Ingress" || mayList("gateway.networking.k8s.io", `${kind.toLowerCase()}s`, namespace),
+      kind === "Ingress" || mayList(routeApiVersion(kind).replace(/\/.*/, ""), `${kind.toLowerCase()}s`, namespace),
   );
   return jsonResponse(200, { items });
 }

@@ -1,5 +1,6 @@
 import { expect, test } from "bun:test";
 import { loadGatewayDefinitions } from "../../../kinds/gateway/definitions.ts";
+import { traefikDefinitions } from "../../../kinds/traefik/objects.ts";
 import { rejectionOf, TestCluster, valueAt } from "../cluster.test_support.ts";
 import type { Fields } from "../object.ts";
 
@@ -43,4 +44,18 @@ test("a stored CRD replaces the built-in CRD of the same name and serves the exi
   await cluster.core.refreshKinds();
   expect(kind()?.custom?.builtIn).toBeUndefined();
   expect(valueAt(await cluster.get("gatewayclasses", "mine"), "spec.controllerName")).toBe("example.com/x");
+});
+
+test("Traefik's kinds reject what is malformed, and keep what only Wherry lacks", async () => {
+  const cluster = await TestCluster.started({ loadBuiltInCrds: async () => traefikDefinitions() });
+  await cluster.core.refreshKinds();
+  const plugin = { metadata: { name: "bouncer" }, spec: { plugin: { bouncer: { enabled: true } } } };
+  expect(valueAt(await cluster.create("middlewares", plugin), "spec")).toEqual(plugin.spec);
+  expect(cluster.kinds.byKind("traefik.io/v1alpha1", "Middleware")?.warnings?.(plugin)).toEqual([
+    expect.stringContaining("the type plugin is not supported"),
+  ]);
+  const problemOf = async (plural: string, spec: Fields) =>
+    (await rejectionOf(cluster.create(plural, { metadata: { name: "bad" }, spec }))).message;
+  expect(await problemOf("middlewares", { ipAllowList: { sourceRange: ["lan"] } })).toContain('sourceRange.0 is "lan"');
+  expect(await problemOf("ingressroutes", { routes: [{ match: "Host(a.test)" }] })).toContain("a value in backticks");
 });

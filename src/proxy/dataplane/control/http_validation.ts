@@ -1,6 +1,7 @@
 import { isAddress } from "../../../ingress/cidr.ts";
 import { accessFilterTypes } from "../../../ingress/http_access.ts";
 import type { HttpState } from "../../../ingress/http_state.ts";
+import { middlewareFilterTypes } from "../../../ingress/http_traefik.ts";
 import {
   checkArray,
   checkInteger,
@@ -90,6 +91,7 @@ const filterTypes = [
   "nginxRedirect",
   "nginxRequestHeader",
   "nginxCors",
+  ...middlewareFilterTypes,
 ];
 
 function checkFilters(value: unknown, at: string): void {

@@ -33,8 +33,9 @@ import {
  * - Version 6 added forwarding of unlisted ports (`otherPorts`).
  * - Version 7 added TLSRoutes and deduplicated CA bundles (`sharedPems`).
  * - Version 8 added the probes that check domains.
+ * - Version 9 added Traefik's middlewares.
  */
-export const protocolVersion = 8;
+export const protocolVersion = 9;
 export const maxLineBytes = 48 * 1024 * 1024;
 
 /** The first message from the proxy. */

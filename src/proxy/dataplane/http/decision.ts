@@ -1,8 +1,8 @@
 import type { HttpHeaderChange, HttpRoute } from "../../../ingress/http_state.ts";
+import type { Compress } from "../../../ingress/http_traefik.ts";
 import type { AccessControl, AccessVerdict } from "./access/access_control.ts";
 import { errorPage, type LocalResponse } from "./error_pages.ts";
 import { forwardedHeaders } from "./filters/forwarded.ts";
-import { changeHeaders } from "./filters/header_change.ts";
 import { RequestPlan } from "./filters/plan.ts";
 import type { Client, ClientRequest, UpstreamRequestHead } from "./interfaces.ts";
 import { inheritedGuards } from "./routing/inherited_guards.ts";
@@ -36,6 +36,7 @@ export interface RoutingDecision {
     readonly head: UpstreamRequestHead;
     readonly mirrors: readonly LiveBackend[];
     readonly affinity: Affinity | undefined;
+    readonly compression?: readonly Compress[] | undefined;
   };
 }
 
@@ -81,22 +82,26 @@ export function routeRequest(
   // (guards) of the route for "/admin". These filters are called "inherited" below.
   const inheritedFilters = inheritedGuards(match);
   const filters = [...ownFilters, ...inheritedFilters.map(({ filter }) => filter)];
-  const plan = new RequestPlan(client, request, match, dependencies.randomFraction);
+  let forwarded: readonly string[] | undefined;
+  const buildHeadersOnce = () => {
+    forwarded ??= buildHeaders();
+    return forwarded;
+  };
+  const plan = new RequestPlan(client, request, match, dependencies.randomFraction, buildHeadersOnce);
   const releaseCallbacks: (() => void)[] = [];
   const buildDecision = (): RoutingDecision => {
-    const { response, responseChanges, requestChanges, target, authority } = plan;
+    const { response, responseChanges, target, authority, compression } = plan;
     if (response !== undefined) return { liveRoute, route, response, responseChanges, releaseCallbacks };
     if (backend === undefined) return { ...errorDecision(500, match), releaseCallbacks };
-    const changedHeaders = requestChanges.reduce<readonly string[]>(changeHeaders, buildHeaders());
     const { method, length, upgrade } = request;
-    const head = { method, target, authority, headers: changedHeaders, length, upgrade };
+    const head = { method, target, authority, headers: plan.headers(), length, upgrade };
     const mirrors = plan.mirrors.flatMap((mirror) => liveRoute.filterBackends.get(mirror) ?? []);
     return {
       liveRoute,
       route,
       responseChanges,
       releaseCallbacks,
-      upstream: { backend, head, mirrors, affinity },
+      upstream: { backend, head, mirrors, affinity, compression },
     };
   };
   const applyFiltersFrom = (startIndex: number): RoutingDecision | Promise<RoutingDecision> => {
@@ -120,6 +125,11 @@ export function routeRequest(
       client,
       request,
       match: inheritedMatch ?? match,
+      // A middleware sees what the earlier ones have changed. An inherited one belongs to another chain.
+      ...(plan.hasMiddlewares &&
+        inheritedMatch === undefined && {
+          changed: () => ({ ...request, target: plan.target, authority: plan.authority, headers: plan.headers() }),
+        }),
     });
     return verdict instanceof Promise ? verdict.then(applyVerdict) : applyVerdict(verdict);
   };

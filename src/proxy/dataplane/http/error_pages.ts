@@ -4,8 +4,8 @@ import type { Headers } from "./messages/head.ts";
 export interface LocalResponse {
   readonly status: number;
   readonly headers: Headers;
-  /** Sent as UTF-8. */
-  readonly body: string;
+  /** Text is sent as UTF-8. */
+  readonly body: string | Uint8Array;
 }
 
 /** The texts that visitors see in their browser: what happened, and what they can do. */

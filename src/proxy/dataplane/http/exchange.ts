@@ -1,11 +1,13 @@
 import { Buffer } from "node:buffer";
 import type { HttpHeaderChange, HttpRoute } from "../../../ingress/http_state.ts";
+import type { Compress } from "../../../ingress/http_traefik.ts";
 import type { AccessLog } from "./access_log.ts";
 import type { DeadlineItem, Deadlines } from "./deadlines.ts";
 import { type DecisionDependencies, type RoutingDecision, routeRequest } from "./decision.ts";
 import type { SharedListenerState } from "./edge/edge.ts";
 import { errorPage, type LocalResponse } from "./error_pages.ts";
 import { timeoutOf, type WaitState } from "./exchange_timeouts.ts";
+import { type GzipEncoder, planCompression } from "./filters/compression.ts";
 import { validatedHead } from "./filters/filtered_head.ts";
 import { changeHeaders } from "./filters/header_change.ts";
 import { Mirror } from "./filters/mirror.ts";
@@ -89,6 +91,8 @@ export class Exchange implements ClientEvents, UpstreamEvents, ConnectCallbacks,
   #isBackendBackpressured = false;
   #isClientBackpressured = false;
   #responseChanges: readonly HttpHeaderChange[] = [];
+  #compression: readonly Compress[] | undefined;
+  #encoder: GzipEncoder | undefined;
   /** The response status, or 0 until the response starts. */
   #status = 0;
   #hasConnectTimedOut = false;
@@ -155,6 +159,7 @@ export class Exchange implements ClientEvents, UpstreamEvents, ConnectCallbacks,
     if (route?.requestTimeoutMs !== undefined) this.#requestDeadlineMs = this.#startedMs + route.requestTimeoutMs;
     this.#backend = backend;
     this.#affinity = upstream.affinity;
+    this.#compression = upstream.compression;
     this.#head = head;
     this.isGrpc =
       backend.config.protocol.startsWith("h2") &&
@@ -449,6 +454,12 @@ export class Exchange implements ClientEvents, UpstreamEvents, ConnectCallbacks,
       changedHeaders === backendHeaders || this.#request.method === "HEAD" || status === 304
         ? changedHeaders
         : withoutFramingFields(changedHeaders);
+    if (this.#compression !== undefined) {
+      const compressed = planCompression(this.#compression, status, headers, length);
+      this.#encoder = compressed.encoder;
+      this.#client.startResponse(status, compressed.headers, this.#encoder ? chunkedBody : length, headerCasing);
+      return;
+    }
     // Send gRPC responses without a length. Otherwise the stream would end before the trailers with the gRPC status.
     this.#client.startResponse(status, headers, this.isGrpc && length > 0 ? chunkedBody : length, headerCasing);
   }
@@ -461,8 +472,11 @@ export class Exchange implements ClientEvents, UpstreamEvents, ConnectCallbacks,
   }
 
   responseData(bytes: Uint8Array, from: number, to: number): void {
-    this.#sentBytes += to - from;
-    this.#isClientBackpressured = !this.#client.send(bytes, from, to);
+    const encoded = this.#encoder?.encode(bytes.subarray(from, to));
+    this.#sentBytes += encoded?.length ?? to - from;
+    this.#isClientBackpressured = !(encoded
+      ? this.#client.send(encoded, 0, encoded.length)
+      : this.#client.send(bytes, from, to));
     this.#restartTimeout();
     if (!this.#isClientBackpressured) return;
     this.#upstreamRequest?.setReadingResponse(false);
@@ -479,6 +493,8 @@ export class Exchange implements ClientEvents, UpstreamEvents, ConnectCallbacks,
   responseEnded(trailers: Headers | undefined): void {
     this.#upstreamRequest = undefined;
     if (this.#isFinished) return;
+    const end = this.#encoder?.end();
+    if (end !== undefined) this.#client.send(end, 0, end.length);
     this.#finish();
     this.#client.finish(trailers);
   }

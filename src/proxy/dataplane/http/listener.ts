@@ -234,7 +234,7 @@ export class Listener implements HttpConnectionOwner, LinkOwner {
     // Whether the route that matches the request belongs to an Ingress. Returns undefined if no route matches.
     const matchesIngressRoute = (table: RouteTable<LiveRoute>) => {
       const match = table.find(request);
-      return typeof match === "string" ? undefined : match.route.key.startsWith("ingress/");
+      return typeof match === "string" ? undefined : /^ingress(route)?\//.test(match.route.key);
     };
     return matchesIngressRoute(this.table) !== false && matchesIngressRoute(otherSchemeTable) === true
       ? otherSchemeTable

@@ -49,6 +49,8 @@ const shapingFilters: ReadonlySet<HttpFilter["type"]> = new Set([
   "rewrite",
   "nginxRewrite",
   "nginxRequestHeader",
+  "stripPrefix",
+  "addPrefix",
 ]);
 
 export async function probeRoute(

@@ -49,13 +49,15 @@ export class AccessControl {
     const { client, request } = accessRequest;
     switch (filter.type) {
       case "sources":
-        return isInCidrs(client.address(), filter.allowed) ? allowed : denied(403);
+        return isInCidrs(client.address(), filter.allowed) ? allowed : denied(filter.status ?? 403);
       case "deniedSources":
         return isInCidrs(client.address(), filter.denied) ? denied(403) : allowed;
       case "basicAuth":
         return this.#basicAuth.check(filter, accessRequest);
       case "forwardAuth":
         return this.#forwardAuth.check(filter, accessRequest, this.#certificates.headers(accessRequest));
+      case "traefikForwardAuth":
+        return this.#forwardAuth.checkAsTraefik(filter, accessRequest);
       case "satisfyAny":
         return this.#satisfyAny(filter, accessRequest);
       case "rateLimit":

@@ -110,7 +110,7 @@ const headersNamed = (name: string, values: readonly string[]): Headers => value
  * Reinterprets a raw header value, which was read as Latin-1, as UTF-8 if possible. Without this step, the value would
  * be double-encoded, because changed headers are sent as UTF-8.
  */
-function decodeHeaderValue(value: string): string {
+export function decodeHeaderValue(value: string): string {
   const bytes = Buffer.from(value, "latin1");
   return isUtf8(bytes) ? bytes.toString() : value;
 }

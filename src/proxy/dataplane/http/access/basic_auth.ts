@@ -7,11 +7,10 @@ import type { BasicAuth } from "../../../../ingress/http_access.ts";
 import type { ClientRequest } from "../interfaces.ts";
 import { FairQueue } from "./fair_queue.ts";
 import { matchesHash } from "./htpasswd.ts";
-import { type AccessRequest, type AccessVerdict, denied, headerValues } from "./verdict.ts";
+import { type AccessRequest, type AccessVerdict, confusableHeaderNames, denied, headerValues } from "./verdict.ts";
 
 const maxCachedPasswords = 1000;
 const queueLimits = { total: 256, perClient: 16, maxWaitMs: 10_000 };
-const allowVerdict: AccessVerdict = { requestChange: { remove: ["authorization"] } };
 
 export function basicCredentials({ headers }: ClientRequest): { user: string; password: Buffer } | undefined {
   const [, encoded] = /^basic +([\w+/=-]+) *$/i.exec(headerValues(headers, "authorization").join()) ?? [];
@@ -37,10 +36,15 @@ export class BasicAuthenticator {
     this.#queue = new FairQueue(clock, queueLimits);
   }
 
-  check(filter: BasicAuth, { client, request }: AccessRequest): AccessVerdict | Promise<AccessVerdict> {
+  check(
+    filter: BasicAuth,
+    { client, request: original, changed }: AccessRequest,
+  ): AccessVerdict | Promise<AccessVerdict> {
+    const request = changed?.() ?? original;
     const credentials = basicCredentials(request);
     const hash = credentials && this.#hashesOf(filter).get(credentials.user);
     if (credentials === undefined || hash === undefined) return challenge(filter.realm);
+    const allowVerdict = admission(filter, credentials.user, request);
     const cacheKey = createHmac("sha256", this.#hmacKey)
       .update(`${hash}\n`)
       .update(credentials.password)
@@ -77,6 +81,13 @@ export class BasicAuthenticator {
     this.#hashes.set(filter, hashes);
     return hashes;
   }
+}
+
+function admission({ keepsHeader, userHeader }: BasicAuth, user: string, request: ClientRequest): AccessVerdict {
+  const remove = keepsHeader ? [] : ["authorization"];
+  if (userHeader === undefined) return { requestChange: { remove } };
+  const set = [{ name: userHeader, value: user }];
+  return { requestChange: { remove: [...remove, ...confusableHeaderNames([userHeader], request)], set } };
 }
 
 function challenge(realm: string): AccessVerdict {

@@ -3,7 +3,7 @@ import type { Clock } from "../../../../env/clock.ts";
 import type { Log } from "../../../../env/log.ts";
 import { expandVariables } from "../../../../ingress/auth_variables.ts";
 import { clientKey } from "../../../../ingress/cidr.ts";
-import type { AuthService } from "../../../../ingress/http_access.ts";
+import type { AuthBackend, AuthService, TraefikForwardAuth } from "../../../../ingress/http_access.ts";
 import type { HttpHeaderChange } from "../../../../ingress/http_state.ts";
 import type { LocalResponse } from "../error_pages.ts";
 import type { Client, ClientRequest, UpstreamRequestHead } from "../interfaces.ts";
@@ -14,6 +14,7 @@ import { InFlightCounter } from "./in_flight.ts";
 import { RequestVariables } from "./request_variables.ts";
 import { isInCidrs } from "./sources.ts";
 import { type SubrequestResult, sendSubrequest } from "./subrequest.ts";
+import { traefikSubrequest, traefikVerdict } from "./traefik_auth.ts";
 import { type AccessRequest, type AccessVerdict, denied } from "./verdict.ts";
 
 /**
@@ -49,6 +50,9 @@ export interface ForwardAuthOptions {
 const maxInFlight = 1024;
 /** The maximum number of subrequests in flight for one client of a route. */
 const maxInFlightPerClient = 512;
+const traefikTimeoutMs = 30_000;
+/** The largest login page that is passed on to a client. */
+const maxDenialBytes = 256 << 10;
 const logIntervalMs = 60_000;
 const dotDotSegmentPattern = /(\/|\\|%2f|%5c)(\.|%2e){2}($|[/\\;]|%2f|%5c)/i;
 
@@ -78,7 +82,7 @@ export class ForwardAuthenticator {
     access: AccessRequest,
     certificateHeaders: HttpHeaderChange["set"],
   ): Promise<AccessVerdict> {
-    const { client, request, match } = access;
+    const { request } = access;
     // If a subrequest reaches this check, the authentication URL itself requires authentication. Stop the infinite
     // loop.
     if (this.isSubrequest(request)) return denied(508);
@@ -90,17 +94,45 @@ export class ForwardAuthenticator {
     const cached = cacheKey === undefined ? undefined : this.#cache.get(cacheKey);
     if (cached !== undefined) return this.#verdict(service, cached, access, variables);
 
+    return this.#withinLimits(access, async () => {
+      const result = await this.#send(service, access, variables, certificateHeaders);
+      if (cacheKey !== undefined && subrequest.cache !== undefined && "status" in result)
+        this.#cache.set(cacheKey, result, subrequest.cache);
+      return this.#verdict(service, result, access, variables);
+    });
+  }
+
+  checkAsTraefik(filter: TraefikForwardAuth, access: AccessRequest): Promise<AccessVerdict> {
+    const { client, match, changed } = access;
+    const request = changed?.() ?? { ...access.request, headers: new RequestVariables(access).forwardedHeaders };
+    // Without `changed`, nothing has removed the client's own X-Forwarded-Uri.
+    const trustsEarlierHeaders = filter.trustsEarlierHeaders && changed !== undefined;
+    const { isSecure } = client.publicListener;
+    const head = traefikSubrequest({ ...filter, trustsEarlierHeaders }, request, {
+      address: client.address(),
+      isSecure,
+    });
+    return this.#withinLimits(access, async () => {
+      const backend = admittedBackend(filter.backend, access);
+      const maxBytes = Math.min(filter.maxBodyBytes ?? maxDenialBytes, maxDenialBytes);
+      const result =
+        "failure" in backend
+          ? backend
+          : await sendSubrequest(backend, head, this.#options.clock, traefikTimeoutMs, maxBytes);
+      if ("status" in result) return traefikVerdict(filter, result, request);
+      this.#logFailure(match.route.key, result.failure);
+      return denied(500);
+    });
+  }
+
+  async #withinLimits({ client, match }: AccessRequest, check: () => Promise<AccessVerdict>): Promise<AccessVerdict> {
     const releaseClientSlot = this.#inFlight.acquire(
       `${match.route.key} ${clientKey(client.address())}`,
       maxInFlightPerClient,
     );
     const releaseRouteSlot = releaseClientSlot && this.#inFlight.acquire(match.route.key, maxInFlight);
     try {
-      if (releaseRouteSlot === undefined) return denied(503, ["retry-after", "1"]);
-      const result = await this.#send(service, access, variables, certificateHeaders);
-      if (cacheKey !== undefined && subrequest.cache !== undefined && "status" in result)
-        this.#cache.set(cacheKey, result, subrequest.cache);
-      return this.#verdict(service, result, access, variables);
+      return releaseRouteSlot === undefined ? denied(503, ["retry-after", "1"]) : await check();
     } finally {
       releaseClientSlot?.();
       releaseRouteSlot?.();
@@ -125,12 +157,8 @@ export class ForwardAuthenticator {
     // Reject "..", so that a client cannot use a variable in the URL to escape the configured path.
     if (dotDotSegmentPattern.test(head.target.replace(/\?.*/, ""))) return { status: 403, headers: [] };
     if ("backend" in service) {
-      const backend = match.data.filterBackends.get(service.backend);
-      if (backend === undefined) return { failure: "it has no backend" };
-      // Enforce the NetworkPolicies of the service's pods.
-      const { filters = [] } = backend.config;
-      if (filters.some((filter) => filter.type === "sources" && !isInCidrs(client.address(), filter.allowed)))
-        return { failure: "a NetworkPolicy of its pods does not admit the client" };
+      const backend = admittedBackend(service.backend, { client, request, match });
+      if ("failure" in backend) return backend;
       const host = subrequest.headers.findLast(({ name }) => name === "host");
       const authority = (host && variables.expandUrl(host.value)) || service.authority;
       return sendSubrequest(backend, { ...head, authority }, clock, subrequest.timeoutMs);
@@ -175,7 +203,7 @@ export class ForwardAuthenticator {
     }
     if (this.#loggedRoutes.has(route)) return;
     this.#loggedRoutes.add(route);
-    log.warn("the authentication service of auth-url failed, so requests get 500", { route, reason });
+    log.warn("the authentication service failed, so requests get 500", { route, reason });
   }
 
   /** Returns the cache key for a request, or undefined if the response must not be cached. */
@@ -203,6 +231,15 @@ export class ForwardAuthenticator {
     this.#fingerprints.set(service, fingerprint);
     return fingerprint;
   }
+}
+
+/** Enforces the NetworkPolicies of the authentication service's pods. */
+function admittedBackend(config: AuthBackend, { client, match }: AccessRequest): LiveBackend | { failure: string } {
+  const backend = match.data.filterBackends.get(config);
+  if (backend === undefined) return { failure: "it has no backend" };
+  const { filters = [] } = backend.config;
+  const isRefused = filters.some((filter) => filter.type === "sources" && !isInCidrs(client.address(), filter.allowed));
+  return isRefused ? { failure: "a NetworkPolicy of its pods does not admit the client" } : backend;
 }
 
 /**

@@ -26,7 +26,7 @@ export class RateLimiter {
     this.#generationSize = generationSize;
   }
 
-  check({ zone, rates, connections, exempt }: RateLimit, address: string): AccessVerdict {
+  check({ zone, rates, connections, exempt, status = 503 }: RateLimit, address: string): AccessVerdict {
     if (isInCidrs(address, exempt)) return allowed;
     const client = `${zone} ${clientKey(address)}`;
     const nowMs = this.#clock.monotonicMs();
@@ -41,7 +41,7 @@ export class RateLimiter {
     // A rejected request does not count against any bucket.
     for (const { key, emptyAtMs, intervalMs } of buckets)
       this.#store(key, waitMs > 0 ? emptyAtMs : emptyAtMs + intervalMs);
-    if (waitMs > 0) return denied(503, ["retry-after", String(Math.ceil(waitMs / 1000))]);
+    if (waitMs > 0) return denied(status, ["retry-after", String(Math.ceil(waitMs / 1000))]);
     if (connections === undefined) return allowed;
     const release = this.#inFlight.acquire(client, connections);
     return release === undefined ? denied(503, ["retry-after", "1"]) : { release };

@@ -1,3 +1,4 @@
+import { Buffer } from "node:buffer";
 import type { Clock, Timer } from "../../../../env/clock.ts";
 import type { UpstreamEvents, UpstreamRequest, UpstreamRequestHead } from "../interfaces.ts";
 import type { Headers } from "../messages/head.ts";
@@ -8,6 +9,7 @@ import type { ConnectCallbacks, Endpoint, EndpointConnection } from "../upstream
 export interface SubrequestResponse {
   readonly status: number;
   readonly headers: Headers;
+  readonly body?: Uint8Array;
 }
 
 export type SubrequestResult = SubrequestResponse | { readonly failure: string };
@@ -20,14 +22,18 @@ const maxDiscardedBytes = 64 << 10;
 const discardTimeoutMs = 1000;
 const idempotentMethods: ReadonlySet<string> = new Set(["GET", "HEAD", "PUT", "DELETE", "OPTIONS", "TRACE"]);
 
-/** Sends a request without a body, and returns the response's status and headers, or a failure. Never throws. */
+/**
+ * Sends a request without a body, and returns the response's status and headers, or a failure. With `maxBodyBytes`, a
+ * response other than 2xx includes its body. Never throws.
+ */
 export function sendSubrequest(
   backend: LiveBackend,
   head: UpstreamRequestHead,
   clock: Clock,
   timeoutMs: number,
+  maxBodyBytes?: number,
 ): Promise<SubrequestResult> {
-  return new Promise((resolve) => new Subrequest(backend, head, clock, resolve).start(timeoutMs));
+  return new Promise((resolve) => new Subrequest(backend, head, clock, resolve).start(timeoutMs, maxBodyBytes));
 }
 
 class Subrequest implements UpstreamEvents, ConnectCallbacks {
@@ -44,7 +50,10 @@ class Subrequest implements UpstreamEvents, ConnectCallbacks {
   #upstreamRequest: UpstreamRequest | undefined;
   #responseTimer: Timer | undefined;
   #hasResponse = false;
-  #discardedBytes = 0;
+  #bodyBytes = 0;
+  #maxBodyBytes: number | undefined;
+  /** The response whose body is being collected. */
+  #pending: { readonly status: number; readonly headers: Headers; readonly parts: Uint8Array[] } | undefined;
 
   constructor(
     backend: LiveBackend,
@@ -58,7 +67,8 @@ class Subrequest implements UpstreamEvents, ConnectCallbacks {
     this.#resolve = resolve;
   }
 
-  start(timeoutMs: number): void {
+  start(timeoutMs: number, maxBodyBytes: number | undefined): void {
+    this.#maxBodyBytes = maxBodyBytes;
     this.#responseTimer = this.#clock.schedule(timeoutMs, () => this.#stop(`no response within ${timeoutMs} ms`));
     this.#attempt("it has no ready endpoint, or its name does not resolve");
   }
@@ -121,19 +131,28 @@ class Subrequest implements UpstreamEvents, ConnectCallbacks {
 
   responseStarted(status: number, headers: Headers): void {
     this.#hasResponse = true;
+    if (this.#maxBodyBytes !== undefined && status >= 300) {
+      this.#pending = { status, headers, parts: [] };
+      return;
+    }
     this.#resolve({ status, headers });
     this.#responseTimer?.cancel();
     this.#responseTimer = this.#clock.schedule(discardTimeoutMs, () => this.#stop("the body is too slow"));
   }
 
-  responseData(_bytes: Uint8Array, from: number, to: number): void {
-    this.#discardedBytes += to - from;
-    if (this.#discardedBytes > maxDiscardedBytes) this.#stop("the body is too long");
+  responseData(bytes: Uint8Array, from: number, to: number): void {
+    this.#bodyBytes += to - from;
+    this.#pending?.parts.push(Buffer.from(bytes.subarray(from, to)));
+    if (this.#bodyBytes > ((this.#pending && this.#maxBodyBytes) ?? maxDiscardedBytes))
+      this.#stop("the body is too long");
   }
 
   responseEnded(): void {
     this.#upstreamRequest = undefined;
     this.#responseTimer?.cancel();
+    if (this.#pending === undefined) return;
+    const { status, headers, parts } = this.#pending;
+    this.#resolve({ status, headers, body: Buffer.concat(parts) });
   }
 
   switchedProtocols(_headers: Headers, _upgrade: string, wire: Wire): void {

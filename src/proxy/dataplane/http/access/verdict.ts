@@ -10,6 +10,8 @@ export interface AccessRequest {
   readonly client: Client;
   readonly request: ClientRequest;
   readonly match: Match<LiveRoute>;
+  /** Among Traefik's middlewares, returns the request as the backend would get it so far. */
+  readonly changed?: () => ClientRequest;
 }
 
 export interface AccessVerdict {

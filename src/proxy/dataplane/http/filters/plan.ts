@@ -1,13 +1,17 @@
 import { accessFilterTypes, type HttpAccessFilter } from "../../../../ingress/http_access.ts";
 import type { HttpBackend, HttpFilter, HttpHeaderChange } from "../../../../ingress/http_state.ts";
+import type { Compress, MiddlewareFilter } from "../../../../ingress/http_traefik.ts";
 import { errorPage, type LocalResponse } from "../error_pages.ts";
 import type { Client, ClientRequest } from "../interfaces.ts";
+import type { Headers } from "../messages/fields.ts";
 import { nginxCorsOutcome } from "../routing/nginx_cors.ts";
 import { nginxRedirectResponse, nginxRewriteTarget } from "../routing/nginx_rewrite.ts";
 import { expandTemplate } from "../routing/nginx_variables.ts";
 import { encodeUnprintable } from "../routing/request_path.ts";
-import type { Match } from "../routing/route_table.ts";
+import { headerValue, type Match } from "../routing/route_table.ts";
 import { corsOutcome } from "./cors.ts";
+import { changeHeaders } from "./header_change.ts";
+import { middlewareOutcome } from "./middlewares.ts";
 import { rewriteTarget } from "./path_change.ts";
 import { mayHaveUsedHttps, redirectResponse } from "./redirect.ts";
 
@@ -25,12 +29,23 @@ export class RequestPlan {
   readonly requestChanges: HttpHeaderChange[] = [];
   readonly responseChanges: HttpHeaderChange[] = [];
   readonly mirrors: HttpBackend[] = [];
+  compression: readonly Compress[] | undefined;
+  /** Whether the route has Traefik's middlewares, which start with a "sanitizeRequest" filter. */
+  hasMiddlewares = false;
+  readonly #forwardedHeaders: () => Headers;
   readonly #client: Client;
   readonly #request: ClientRequest;
   readonly #match: Match<unknown>;
   readonly #random: () => number;
 
-  constructor(client: Client, request: ClientRequest, match: Match<unknown>, random: () => number) {
+  constructor(
+    client: Client,
+    request: ClientRequest,
+    match: Match<unknown>,
+    random: () => number,
+    forwardedHeaders = () => request.headers,
+  ) {
+    this.#forwardedHeaders = forwardedHeaders;
     this.target = request.target;
     this.authority = request.authority;
     this.#client = client;
@@ -55,6 +70,11 @@ export class RequestPlan {
       this.#apply(filter);
     }
     return undefined;
+  }
+
+  /** The headers for the backend, with the changes so far. */
+  headers(): Headers {
+    return this.requestChanges.reduce<Headers>(changeHeaders, this.#forwardedHeaders());
   }
 
   #apply(filter: Exclude<HttpFilter, HttpAccessFilter>): void {
@@ -104,7 +124,26 @@ export class RequestPlan {
           headers: ["content-type", filter.contentType ?? "text/plain; charset=utf-8"],
           body: filter.body ?? "",
         };
+        break;
+      default:
+        this.#applyMiddleware(filter);
     }
+  }
+
+  #applyMiddleware(filter: MiddlewareFilter): void {
+    const { target, response, requestChange, responseChange, compression } = middlewareOutcome(filter, {
+      original: this.#request,
+      target: this.target,
+      authority: this.authority,
+      isSecure: this.#client.publicListener.isSecure,
+      header: (name) => headerValue(this.headers(), name),
+    });
+    this.hasMiddlewares = true;
+    this.target = target ?? this.target;
+    this.response = response;
+    if (compression !== undefined) this.compression = [...(this.compression ?? []), compression];
+    if (requestChange !== undefined) this.requestChanges.push(requestChange);
+    if (responseChange !== undefined) this.responseChanges.unshift(responseChange);
   }
 
   #setHeader(name: string, value: string): void {

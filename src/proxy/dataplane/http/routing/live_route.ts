@@ -1,5 +1,6 @@
 import type { HttpBackend, HttpRoute } from "../../../../ingress/http_state.ts";
 import { Balancer } from "../../../balancer.ts";
+import { compileMiddlewarePatterns } from "../filters/middleware_patterns.ts";
 import type { Headers } from "../messages/fields.ts";
 import type { RouteMetrics } from "../metrics.ts";
 import type { Endpoint, EndpointRegistry } from "../upstream/endpoints.ts";
@@ -48,6 +49,7 @@ export class BackendRegistry {
 
   createLiveRoute(route: HttpRoute, metrics: RouteMetrics): LiveRoute {
     const backends = route.backends.filter(({ weight }) => weight > 0).map((backend) => this.acquire(backend));
+    compileMiddlewarePatterns(route.filters);
     const canaryBackend = route.backends.find((backend) => backend.canary !== undefined);
     const calledByFilters = backendsCalledByFilters(route);
     return {

@@ -1,0 +1,139 @@
+import { expect, test } from "bun:test";
+import { ingressRoutes } from "../../../ingress/ingress_routes.ts";
+import { routeFor } from "../../../ingress/objects.test_support.ts";
+import { clusterWith } from "../../../ingress/traefik/objects.test_support.ts";
+import { readInThisProcess } from "../bundle.ts";
+import { accessRestrictionTypes } from "../record/exposure.ts";
+import type { DeployInput } from "./input.ts";
+
+/** The keys of `labels` lack "traefik.http.". */
+async function convert(labels: Record<string, string>, settings: Partial<DeployInput> = {}) {
+  const entries = Object.entries(labels).map(([key, value]) => [`traefik.http.${key}`, value]);
+  const services = {
+    web: { image: "a", expose: [80], labels: Object.fromEntries(entries) },
+    Single_Sign: { image: "a" },
+  };
+  const files = new Map([["compose.yaml", { bytes: Buffer.from(JSON.stringify({ services })) }]]);
+  const { objects, problem, notes } = await readInThisProcess({ files, project: "shop", ...settings });
+  const all = objects.map(({ object }) => object);
+  const { httpHosts, httpsHosts } = ingressRoutes(clusterWith(all), 0);
+  const filtersAt = (path: string, host = "a.test") =>
+    [httpHosts, httpsHosts].map((hosts) => {
+      const route = routeFor(hosts, host, path);
+      return route && (route.filters ?? []).flatMap(({ type }) => (type === "sanitizeRequest" ? [] : type)).join(" ");
+    });
+  const annotations = all.find(({ kind }) => kind === "Ingress")?.metadata?.annotations;
+  return { all, problem, notes: notes.join("\n"), filtersAt, annotations };
+}
+
+const host = "Host(`a.test`)";
+const defined = {
+  "middlewares.login.basicauth.users": "ann:{SHA}5en6G6MezRroT3XKqkdPOmY/BfQ=",
+  "middlewares.up.redirectscheme.scheme": "https",
+  "middlewares.zip.compress": "true",
+  "middlewares.lan.ipwhitelist.sourcerange": "10.0.0.0/8, ::1",
+  "middlewares.both.chain.middlewares": "lan,login@docker",
+  "middlewares.frame.headers.framedeny": "true",
+};
+const router = (name: string, rule: string, middlewares: string, entrypoints = "") => ({
+  ...defined,
+  [`routers.${name}.rule`]: rule,
+  [`routers.${name}.middlewares`]: middlewares,
+  [`routers.${name}.entrypoints`]: entrypoints,
+});
+const upgrade = router("plain", host, "up", "web");
+
+test.each<[string, Record<string, string>, Partial<DeployInput>, (string | undefined)[]]>([
+  ["a chain", router("a", host, "zip,both"), {}, ["compress sources basicAuth", "compress sources basicAuth"]],
+  [
+    "a router for each scheme",
+    { ...upgrade, ...router("a", host, "login", "websecure") },
+    {},
+    ["redirectScheme", "basicAuth"],
+  ],
+  ["a router for HTTPS", router("a", host, "login", "websecure"), {}, ["basicAuth", "basicAuth"]],
+  [
+    "a redirect of other paths",
+    { ...upgrade, ...router("a", `${host} && Path(\`/a\`)`, "login", "websecure") },
+    {},
+    ["redirectScheme", undefined],
+  ],
+  [
+    "--host for a router on HTTP",
+    router("a", host, "login", "web"),
+    { host: "web=a.test" },
+    ["basicAuth", "basicAuth"],
+  ],
+  [
+    "compression and Wherry's own redirect",
+    { ...upgrade, ...router("a", host, "zip", "websecure") },
+    {},
+    ["compress", "compress"],
+  ],
+])("%s gives / these filters over HTTP and HTTPS", async (_, labels, settings, expected) => {
+  expect((await convert(labels, settings)).filtersAt("/")).toEqual(expected);
+});
+
+test.each<[Record<string, string>, string]>([
+  [{}, "the middleware m is not defined"],
+  [{ "middlewares.m.digestauth.users": "a:b:c" }, "digestauth is not supported"],
+  [{ "middlewares.m.basicauth.usersfile": "/users" }, "usersfile is not supported"],
+  [{ "middlewares.m.basicauth.users": "ann" }, "USER:HASH"],
+  [{ "middlewares.m.ipallowlist.sourcerange": "10.0.0.0/8,lan" }, '"lan", which is not an IP address'],
+  [
+    { "middlewares.m.ipallowlist.sourcerange": "::1", "middlewares.m.ipallowlist.ipstrategy.depth": "2" },
+    "ipstrategy is not supported",
+  ],
+  [{ "middlewares.m.chain.middlewares": "m" }, "contains itself"],
+  [{ "middlewares.m.__proto__.x": "y" }, "is not supported"],
+])("%j creates no Ingress, and a note says why", async (labels, message) => {
+  const { annotations, notes } = await convert({ ...router("a", host, "m"), ...labels });
+  expect([annotations, notes]).toEqual([undefined, expect.stringContaining(message)]);
+});
+
+test("--host cannot lead past a login", async () => {
+  expect((await convert(router("a", host, "login"), { host: "web=b.test" })).problem).toContain(
+    "bypass the middleware login",
+  );
+});
+
+test.each([
+  ["web-http", "a.test/", false],
+  ["by-hand", "a.test/admin", false],
+  ["by-hand", "a.test/", true],
+])("beside the Ingress %s for %s, the labels get an Ingress: %p", async (ingress, route, isCreated) => {
+  const earlier = {
+    routes: [],
+    dataSources: [],
+    copiedMounts: [],
+    otherRoutes: [{ namespace: "shop", ingress, route }],
+  };
+  const { annotations, notes } = await convert(router("a", `${host} && PathPrefix(\`/admin\`)`, "login"), { earlier });
+  expect([annotations !== undefined, notes.includes(`wherry delete ingress ${ingress}`)]).toEqual([
+    isCreated,
+    !isCreated,
+  ]);
+});
+
+test("an earlier release closes a route with middlewares, and the Ingress has no password hash", async () => {
+  const { annotations } = await convert(router("a", host, "zip,login"));
+  expect(annotations?.["traefik.ingress.kubernetes.io/router.middlewares"]).toBe("login@docker");
+  expect(JSON.stringify(annotations)).not.toContain("{SHA}");
+});
+
+test.each([
+  ["frame", []],
+  ["frame,both", ["login", "allow-list"]],
+])("the middlewares %s count as the restrictions %j", async (names, types) => {
+  expect(accessRestrictionTypes((await convert(router("a", host, names))).annotations)).toEqual(types);
+});
+
+test("forwardAuth finds a service of the project, whose Service lists that port", async () => {
+  const { all, annotations } = await convert({
+    ...router("a", host, "m"),
+    "middlewares.m.forwardauth.address": "http://Single_Sign:9091/verify",
+  });
+  expect(annotations?.["wherry.io/routers"]).toContain("http://single-sign:9091/verify");
+  const service = all.find(({ kind, metadata }) => kind === "Service" && metadata?.name === "single-sign");
+  expect(service).toMatchObject({ spec: { ports: [{ port: 9091 }] } });
+});
