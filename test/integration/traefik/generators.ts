@@ -22,9 +22,11 @@ export interface Site {
   readonly requests: readonly TestRequest[];
 }
 
+type Model = Record<string, fc.Arbitrary<unknown>>;
+
 const oneOf = fc.constantFrom;
 const yes = fc.constant(true);
-const options = (type: string, required: Record<string, fc.Arbitrary<unknown>>, optional = {}) =>
+const options = (type: string, required: Model, optional: Model = {}) =>
   fc
     .record({ ...required, ...optional }, { requiredKeys: Object.keys(required) })
     .map((values): TestMiddleware => ({ [type]: { ...values } }));
@@ -109,7 +111,7 @@ const middleware: fc.Arbitrary<TestMiddleware> = fc.oneof(
   options(
     "basicAuth",
     { users: oneOf([htpasswd.trim()]) },
-    { realm: oneOf("staff"), removeHeader: yes, headerField: oneOf("x-user") },
+    { realm: oneOf("staff"), removeHeader: yes, headerField: oneOf("X-User") },
   ),
   options(
     "ipAllowList",

@@ -1,7 +1,9 @@
 /** Gives an app's Ingress the fork's domains, with TLS and the fork's password. Pure. */
+
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import { httpsRedirectAnnotation } from "../../../wherry_api/networking/https_redirect.ts";
+import { parseRouters, routersAnnotation } from "../../../wherry_api/networking/routers.ts";
 import { tlsAnnotation } from "../../../wherry_api/networking/tls_annotation.ts";
 import type { ForkRecord } from "../../../wherry_api/storage/fork.ts";
 import { isOutboundAnnotation } from "../../../wherry_api/storage/fork_rules.ts";
@@ -31,6 +33,7 @@ export function ingressInFork(ingress: AnyObject, fork: ForkRecord): AnyObject |
   );
   const annotations = {
     ...Object.fromEntries(kept),
+    ...routersInFork(ingress, fork),
     [tlsAnnotation]: fork.tls ?? ingress.metadata?.annotations?.[tlsAnnotation] ?? "auto",
     [httpsRedirectAnnotation]: "true",
     ...(!isPublic && {
@@ -39,4 +42,19 @@ export function ingressInFork(ingress: AnyObject, fork: ForkRecord): AnyObject |
     }),
   };
   return { ...ingress, metadata: { ...ingress.metadata, annotations }, spec: { rules } };
+}
+
+/** Moves the routers of Traefik's labels to the fork's domains. The fork's password replaces their logins. */
+function routersInFork(ingress: AnyObject, { domains = {}, isPublic }: ForkRecord): Record<string, string> {
+  const parsed = parseRouters(ingress.metadata?.annotations?.[routersAnnotation]);
+  if (parsed === undefined) return {};
+  const routers = parsed.routers.map((router) => ({
+    ...router,
+    hosts: router.hosts.map((host) => String(fieldOf(domains, host) ?? host)),
+  }));
+  const specs = Object.entries(parsed.middlewares ?? {}).map(([name, spec]) => {
+    const isReplaced = !isPublic && (fieldOf(spec, "basicAuth") ?? fieldOf(spec, "forwardAuth")) !== undefined;
+    return [name, isReplaced ? { chain: {} } : spec];
+  });
+  return { [routersAnnotation]: JSON.stringify({ ...parsed, routers, middlewares: Object.fromEntries(specs) }) };
 }

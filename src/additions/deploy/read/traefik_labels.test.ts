@@ -3,6 +3,7 @@ import { ingressRoutes } from "../../../ingress/ingress_routes.ts";
 import { routeFor } from "../../../ingress/objects.test_support.ts";
 import { clusterWith } from "../../../ingress/traefik/objects.test_support.ts";
 import { readInThisProcess } from "../bundle.ts";
+import { ingressInFork, passwordSecretName } from "../fork/routes.ts";
 import { accessRestrictionTypes } from "../record/exposure.ts";
 import type { DeployInput } from "./input.ts";
 
@@ -113,6 +114,15 @@ test.each([
     isCreated,
     !isCreated,
   ]);
+});
+
+test("a fork keeps the middlewares on its own domain, and its password replaces their login", async () => {
+  const { all } = await convert({ ...router("a", host, "both"), ...router("b", "Host(`b.test`)", "") });
+  const fork = { purpose: "fork" as const, isComplete: true, hosts: ["f.test"], domains: { "a.test": "f.test" } };
+  const password = { kind: "Secret", metadata: { name: passwordSecretName }, data: { auth: btoa("fork:x") } };
+  const ingress = ingressInFork(all.find(({ kind }) => kind === "Ingress") ?? {}, fork) ?? {};
+  const route = routeFor(ingressRoutes(clusterWith([ingress, password]), 0).httpsHosts, "f.test", "/");
+  expect(route?.filters?.map(({ type }) => type)).toEqual(["basicAuth", "sanitizeRequest", "sources"]);
 });
 
 test("an earlier release closes a route with middlewares, and the Ingress has no password hash", async () => {

@@ -49,7 +49,7 @@ export function traefikSubrequest(
 /** Any response other than 2xx goes to the client as it is, because it is the login page or the way to it. */
 export function traefikVerdict(
   filter: TraefikForwardAuth,
-  { status, headers, body = "" }: SubrequestResponse,
+  { status, headers, body = new Uint8Array() }: SubrequestResponse,
   request: ClientRequest,
 ): AccessVerdict {
   if (status === 401 && filter.signInUrl !== undefined)
