@@ -89,7 +89,10 @@ function kubernetesObjects(namespace: string, path: string): object[] {
 async function deployOnKubernetes(host: DockerInNamespace, names: readonly string[]): Promise<void> {
   const items = names.flatMap((name) => kubernetesObjects(name, join(host.directory, name)));
   const input = JSON.stringify({ apiVersion: "v1", kind: "List", items });
-  const { code, stderr } = await host.client(await stockKubectl(), ["create", "--validate=false", "-f", "-"], { input, timeoutMs });
+  const { code, stderr } = await host.client(await stockKubectl(), ["create", "--validate=false", "-f", "-"], {
+    input,
+    timeoutMs,
+  });
   if (code !== 0) throw new Error(`Cannot create the apps on ${host.name}: ${stderr}`);
   const areReady = async () => {
     const { stdout } = await host.kubectl(["get", "deployments", "-A", "--no-headers"]);
