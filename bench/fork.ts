@@ -116,7 +116,10 @@ try {
   mkdirSync(backups);
   // A new schedule takes its first backup at once.
   await run("backup", "schedule", "@weekly", "--to", backups, "--volumes", "--bind-mounts");
-  const hasBackup = async () => /^bind mount .* good$/m.test(await run("backup", "list"));
+  const hasBackup = async () => {
+    const list = await run("backup", "list");
+    return /^bind mount .* good$/m.test(list) && !list.includes("(running)");
+  };
   await eventually("the scheduled backup", hasBackup, timeoutMs);
   const [existing, fresh] = [await forkSeconds("existing", "--at", "0s"), await forkSeconds("fresh")];
 
