@@ -46,8 +46,8 @@ function DrillResult({ drill, nowMs }: { readonly drill: Drill; readonly nowMs: 
     <>
       <Badge tone={tones[drill.result]}>{texts.results[drill.result]}</Badge> {ageText(drill, nowMs)} ago,{" "}
       {texts.took(humanDuration(drill.durationMs))}
-      {drill.usesLiveObjects && <small>{texts.withLiveObjects}</small>}
-      {drill.reason && <small>{drill.reason}</small>}
+      {drill.usesLiveObjects && <div class="quiet">{texts.withLiveObjects}</div>}
+      {drill.reason && <div class="quiet">{drill.reason}</div>}
     </>
   );
 }
