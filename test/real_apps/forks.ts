@@ -22,6 +22,7 @@ const forkedApps: readonly Forked[] = [
 ];
 
 const [fork, forkDomain] = ["copy", "copy.home.arpa"];
+const firstAddress = "jsonpath={.subsets[0].addresses[0].ip}";
 const [nodeAddress, mailPort] = ["192.0.2.10", 2525];
 
 /** Publishes and reads without a pause while `work` runs. A request that a copy answered would miss the newest text. */
@@ -45,16 +46,15 @@ async function underLoad(journey: Journey, work: () => Promise<void>): Promise<v
 
 /** The original must reach each target, so that the fork's failure to do so proves something. */
 async function checkIsolated({ app, owner }: Journey, databasePort: number): Promise<void> {
-  const address = async (namespace: string) =>
-    (
-      await owner.mustRun("get", "endpoints", "db", "-n", namespace, "-o", "jsonpath={.subsets[0].addresses[0].ip}")
-    ).trim();
+  const address = /^[\d.]+/.exec(
+    await owner.mustRun("get", "endpoints", "db", "-n", app.name, "-o", firstAddress),
+  )?.[0];
   const reaches = async (namespace: string, target: string) => {
     const connect = ["timeout", "3", "bash", "-c", `</dev/tcp/${target}`];
     return (await owner.run("exec", "-n", namespace, `deploy/${app.webService}`, "--", ...connect)).code === 0;
   };
   await eventually("the fork to reach its own database", () => reaches(fork, `db/${databasePort}`), 180_000);
-  const database = [await address(app.name), `db.${app.name}.svc.cluster.local`].map((one) => `${one}/${databasePort}`);
+  const database = [address, `db.${app.name}.svc.cluster.local`].map((one) => `${one}/${databasePort}`);
   for (const target of [...database, ...[443, 6443, mailPort].map((port) => `${nodeAddress}/${port}`)])
     assert.deepEqual(
       { target, original: await reaches(app.name, target), fork: await reaches(fork, target) },
