@@ -1,4 +1,4 @@
-/** Fills one claim of a fork. No pod exists yet, so a volume needs no hold, and is committed as soon as it is staged. */
+/** Fills one claim of a fork. No pod exists yet, so a volume needs no hold, and is committed once it is staged. */
 import { describeError } from "../../env/log.ts";
 import { uuid } from "../../env/random.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";

@@ -132,7 +132,7 @@ describe("the mark", () => {
     expect(await cluster.get("namespaces", "copy")).toMatchObject({ metadata: { annotations } });
   });
 
-  test("is on a fork's pods for good, with the lowest priority, and on no other pod", async () => {
+  test("is on a fork's pods permanently, with the lowest priority, and on no other pod", async () => {
     await cluster.create("priorityclasses", { metadata: { name: "high" }, value: 1000 });
     const created = await cluster.create("pods", pod({ priorityClassName: "high" }), inFork);
     expect(created.spec).toMatchObject({ priority: forkPriority, preemptionPolicy: "Never" });

@@ -1,6 +1,6 @@
 /**
- * The HTTP routes that configure a Git source's webhook, commit statuses and previews. A Git source is a repository that Wherry
- * deploys from, and its provider is the hosting service, such as GitHub.
+ * The HTTP routes that configure a Git source's webhook, commit statuses and previews. A Git source is a repository
+ * that Wherry deploys from, and its provider is the hosting service, such as GitHub.
  */
 import { CommitStatusRequest } from "../../additions/sources/commit_status/commit_status.ts";
 import { disableCommitStatus, enableCommitStatus } from "../../additions/sources/commit_status/status_settings.ts";

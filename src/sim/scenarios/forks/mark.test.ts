@@ -1,8 +1,8 @@
 /** Tests what the mark of a fork enforces by itself, in a namespace that no command has prepared. */
 import { expect } from "bun:test";
-import { forkOfLabel } from "../../wherry_api/storage/fork.ts";
-import { composeFile, projectDir, scenario, service } from "./shop.test_support.ts";
-import { Reports } from "./verdicts/reports.test_support.ts";
+import { forkOfLabel } from "../../../wherry_api/storage/fork.ts";
+import { composeFile, projectDir, scenario, service } from "../shop.test_support.ts";
+import { Reports } from "../verdicts/reports.test_support.ts";
 
 const namespace = {
   apiVersion: "v1",

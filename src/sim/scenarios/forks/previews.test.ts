@@ -1,5 +1,5 @@
 import { expect } from "bun:test";
-import { composeFile, projectDir, type Shop, scenario, service } from "./shop.test_support.ts";
+import { composeFile, projectDir, type Shop, scenario, service } from "../shop.test_support.ts";
 
 const url = "https://git.example.com/team/shop.git";
 const filesOf = (level: string, fields: object = {}) =>

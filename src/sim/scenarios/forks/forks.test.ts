@@ -1,7 +1,7 @@
 /** Tests the creation of forks, deploys into them, and their end. */
 import { expect } from "bun:test";
-import type { SimCluster } from "../workloads/deploys/sim_cluster.ts";
-import { composeFile, type Shop, scenario, service } from "./shop.test_support.ts";
+import type { SimCluster } from "../../workloads/deploys/sim_cluster.ts";
+import { composeFile, type Shop, scenario, service } from "../shop.test_support.ts";
 
 const onServer = { host: "node", project: "shop" } as const;
 const onLaptop = { host: "laptop", project: "shop" } as const;
