@@ -66,6 +66,8 @@ export interface EarlierChoices {
   readonly plainHttpHosts?: readonly string[];
   /** The routes, as "HOST/PATH", that only an Ingress from outside the project serves. */
   readonly otherRoutes?: readonly { readonly namespace: string; readonly ingress: string; readonly route: string }[];
+  /** The routes that the project's own Ingresses have. */
+  readonly ownRoutes?: readonly string[];
 }
 
 /** The state shared by all steps that convert a Compose project to Kubernetes objects. */
@@ -79,6 +81,8 @@ export interface ConversionContext {
   readonly earlier: EarlierChoices;
   /** See `ServiceInfo.blockedRouteReason`. The keys are the services' object names. */
   readonly blockedRoutes: Map<string, string>;
+  /** See `ServiceInfo.labelError`. The keys are the services' object names. */
+  readonly labelErrors: Map<string, string>;
   /** The text of the copied files that are not private. It is searched for ports, such as "app:9000". */
   readonly fileTexts: string[];
   /** The Kubernetes object name of each service. */

@@ -83,8 +83,10 @@ export interface ServiceInfo {
   readonly fromEnvFiles?: readonly string[] | undefined;
   /** The VOLUME paths of the image. They are known only if the cluster has built the image. */
   readonly imageVolumes?: readonly string[] | undefined;
-  /** Why the service's labels get no Ingress, if the reason is known not to be a restriction of access. */
+  /** Why the service's routes are not served, if the reason is known not to be a restriction of access. */
   readonly blockedRouteReason?: string | undefined;
+  /** A malformed middleware. Only the plan rejects it, because the earlier choices may show that it is not used. */
+  readonly labelError?: string | undefined;
   /** The paths of volumes into which a Dockerfile app's image has files copied. */
   readonly volumesOverCode?: readonly string[] | undefined;
   /** `deploy.update_config.order`, if the file sets it. */

@@ -321,7 +321,7 @@ networks: {back: {internal: true}}
   expect(objects.filter(({ kind }) => kind === "Service").map(({ metadata }) => metadata.name)).toEqual(["db"]);
 });
 
-test("routing labels become an Ingress, unless they use an unsupported access restriction", async () => {
+test("routing labels become an Ingress, which is closed if they use an unsupported access restriction", async () => {
   const { find, objects, notes } = await convertFile(`
 services:
   page:
@@ -344,10 +344,8 @@ services:
   });
   expect(find("Service", "page").spec).toMatchObject({ ports: [{ port: 3000 }] });
   expect(find("Ingress", "blog-routes").spec).toMatchObject({ rules: [{ http: { paths: paths("/", "blog", 8000) } }] });
-  expect(objects.filter(({ kind }) => kind === "Ingress")).toHaveLength(2);
-  expect(notes.join("\n")).toMatch(
-    /auth@file.*wherry expose deployment admin --name admin-http --host admin.example.com/,
-  );
+  expect(objects.filter(({ kind }) => kind === "Ingress")).toHaveLength(3);
+  expect(notes.join("\n")).toMatch(/admin.example.com get 503, because the middleware auth@file/);
 });
 
 test("unsupported nested and top-level keys are reported too", async () => {

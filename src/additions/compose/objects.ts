@@ -97,6 +97,7 @@ export async function projectToObjects(
     domains: resolveDomains({ project, specs, builtImages, objectNames: names, earlier, note }, domainOptions),
     earlier,
     blockedRoutes: new Map(),
+    labelErrors: new Map(),
     fileTexts: [],
     objectNames: names,
     labels: { [composeProjectLabel]: objectName(project.name) },
@@ -128,7 +129,8 @@ export async function projectToObjects(
       .flatMap(([, , { services }]) => services)
       .map((one) => {
         const blockedRouteReason = context.blockedRoutes.get(one.name);
-        return blockedRouteReason === undefined ? one : { ...one, blockedRouteReason };
+        const labelError = context.labelErrors.get(one.name);
+        return { ...one, ...(blockedRouteReason ? { blockedRouteReason } : {}), ...(labelError ? { labelError } : {}) };
       }),
     declared: [...names.values(), ...Object.keys(project.inactiveServices ?? {}).map(objectName)],
     notes: mergeSimilarNotes([...notes]),

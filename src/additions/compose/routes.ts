@@ -107,8 +107,8 @@ export const targetsPortByName = ({ port, isPortNamed }: Pick<Route, "port" | "i
   port === undefined || isPortNamed === true;
 
 /**
- * Returns the service's routes that become Ingresses. If any route is unsupported, adds a note about it and returns no
- * routes.
+ * Returns the service's routes that become Ingresses. If any route is unsupported, adds a note about it, and returns only
+ * closed routes.
  */
 export function routesOf(context: ConversionContext, service: string, spec: ServiceSpec): Route[] {
   const { specs, objectNames, note } = context;
@@ -149,7 +149,7 @@ export function routesOf(context: ConversionContext, service: string, spec: Serv
         route.unsupportedReason ?? proxyConflict ?? (port || canUseImagePort ? undefined : "no port is given"),
     };
   });
-  // If any route is unsupported, create no routes at all. The unsupported route may restrict access to a host, and
+  // If any route is unsupported, serve no routes at all. The unsupported route may restrict access to a host, and
   // clients could bypass that restriction through the remaining routes.
   const unsupportedRoutes = routes.filter(({ unsupportedReason }) => unsupportedReason !== undefined);
   if (unsupportedRoutes.length === 0)
@@ -160,6 +160,8 @@ export function routesOf(context: ConversionContext, service: string, spec: Serv
     );
   if (unsupportedRoutes.every(({ isHarmless }) => isHarmless))
     context.blockedRoutes.set(objectNames.get(service) ?? service, unsupportedRoutes[0]?.unsupportedReason ?? "");
+  const closed = proxyService === undefined ? closedRoutesOf(context, service, routes) : [];
+  if (closed.length > 0) return closed;
   const portFlag = (port: number | undefined) =>
     port === undefined && canUseImagePort ? "" : ` --port ${port ?? "PORT"}`;
   for (const { hosts, port, tls, unsupportedReason } of unsupportedRoutes)
@@ -167,6 +169,41 @@ export function routesOf(context: ConversionContext, service: string, spec: Serv
       `services.${service}.labels: no Ingress is created, because ${unsupportedReason}. To publish the service without these labels' options, run: wherry expose deployment ${name} --name ${name}-http${portFlag(port)} --host ${hosts[0] ?? "HOSTNAME"}${tls ? ` --tls ${tls}` : ""}`,
     );
   return [];
+}
+
+/**
+ * Returns the Traefik routes of a refused service as routes that return 503, so that no broader route answers for them.
+ * Omits those that something else serves on purpose.
+ */
+function closedRoutesOf(context: ConversionContext, service: string, routes: readonly Route[]): Route[] {
+  const { specs, domains, earlier, objectNames, note } = context;
+  const name = objectNames.get(service) ?? service;
+  const isServedElsewhere = (route: string) =>
+    !earlier.ownRoutes?.includes(route) &&
+    earlier.otherRoutes?.some(
+      (other) => other.ingress === `${name}-http` || `${route}/`.startsWith(other.route.replace(/\/?$/, "/")),
+    );
+  const own = routes
+    .flatMap((route) => route.hosts.filter(isHostname).map((host): Route => ({ ...route, hosts: [host] })))
+    .filter(({ router, hosts, path }) => router !== undefined && !isServedElsewhere(`${hosts[0]}${path}`));
+  const malformed = own.flatMap(({ router }) => router?.middlewares ?? []).find(({ isMalformed }) => isMalformed);
+  if (malformed !== undefined)
+    context.labelErrors.set(name, `services.${service}.labels: ${malformed.problem}. Correct its labels`);
+  // Only one Ingress can have a path. A service that can serve it comes first, and then the first in the file.
+  const services = [...specs.keys()];
+  const taken = [...specs].flatMap(([other, spec], at) => {
+    const theirs = routesInFile(context, other, spec);
+    const comesFirst = at < services.indexOf(service) || !theirs.some((one) => one.unsupportedReason);
+    return other !== service && comesFirst ? theirs.flatMap(({ hosts, path }) => hosts.map((host) => host + path)) : [];
+  });
+  taken.push(...domains.map(({ host }) => `${host}/`));
+  const closed = own.filter(({ hosts, path }) => !taken.includes(`${hosts[0]}${path}`));
+  const reason = [...new Set(routes.flatMap(({ unsupportedReason }) => unsupportedReason ?? []))].join("; ");
+  const addresses = new Set(closed.map(({ hosts, path }) => `${hosts[0]}${path === "/" ? "" : path}`));
+  const remedy = `Change the labels of ${service}, and deploy again`;
+  if (closed.length > 0)
+    note(`services.${service}.labels: requests for ${[...addresses].join(", ")} get 503, because ${reason}. ${remedy}`);
+  return closed.map((route) => ({ ...route, tlsNote: undefined, unsupportedReason: `${reason}. ${remedy}` }));
 }
 
 /**

@@ -192,7 +192,7 @@ function resolveManifest(kinds: KindRegistry, parsed: ParsedObject, defaultNames
     const similarKind = kinds.byName(kindName);
     const hint =
       similarKind === undefined
-        ? (k3sKindAdvice(apiVersion) ?? "Check the spelling, or install its CustomResourceDefinition")
+        ? (k3sKindAdvice(apiVersion, kindName) ?? "Check the spelling, or install its CustomResourceDefinition")
         : `Use apiVersion: ${similarKind.apiVersion} and kind: ${similarKind.kind}`;
     throw new DeployError(
       `${locationOf(parsed, "kind")}: the cluster has no kind ${kindName} in ${apiVersion}. ${hint}`,

@@ -27,14 +27,23 @@ export function closedRouteFindings(routes: readonly ClosedRoute[]): Finding[] {
   );
 }
 
+/** Returns one cause for each Ingress. Its summary includes the reason, because `status` prints nothing else. */
 export function closedRouteCauses(routes: readonly ClosedRoute[]): Cause[] {
-  return routes.map((route) => ({
-    id: "RouteClosed",
-    summary: `its ${route.kind ?? "Ingress"} ${route.name} is closed`,
-    evidence: route.message,
-    remedy: {
-      text: route.kind ? "Change the route or its middlewares" : "Change the annotations",
-      command: editCommand(route),
-    },
-  }));
+  const byIngress = Map.groupBy(routes, ({ kind, namespace, name }) => `${kind} ${namespace}/${name}`);
+  return [...byIngress.values()].flatMap(([route, ...more]): Cause[] => {
+    if (route === undefined) return [];
+    const [reason = "", ...advice] = route.message.split(/(?<=\.) (?=[A-Z])/);
+    const evidence = [advice.join(" "), ...more.map(({ message }) => message)].filter(Boolean).join("; ");
+    return [
+      {
+        id: "RouteClosed",
+        summary: `its ${route.kind ?? "Ingress"} ${route.name} is closed: ${reason.replace(/\.$/, "")}`,
+        ...(evidence === "" ? {} : { evidence }),
+        remedy: {
+          text: route.kind ? "Change the route or its middlewares" : "Change the annotations",
+          command: editCommand(route),
+        },
+      },
+    ];
+  });
 }

@@ -283,7 +283,7 @@ function toManifest(cli: Cli, source: string, object: AnyObject, namespace: stri
   if (typeof kindName !== "string" || kindName === "") throw new Error(`error validating "${source}": kind not set`);
   const kind = cli.kinds.byKind(apiVersion, kindName);
   const name = metadata?.name ?? "";
-  const advice = k3sKindAdvice(apiVersion);
+  const advice = k3sKindAdvice(apiVersion, kindName);
   if (kind === undefined)
     throw new Error(
       `resource mapping not found for name: "${name}" namespace: "${metadata?.namespace ?? ""}" from "${source}": no matches for kind "${kindName}" in version "${apiVersion}"${advice === undefined ? "" : `. ${advice}`}`,

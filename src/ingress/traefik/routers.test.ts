@@ -124,6 +124,7 @@ test.each<[object, string, string]>([
   [{ tls: {} }, "308", "web"],
   [{ entryPoints: ["vpn"] }, "503", "503"],
   [{ tls: { options: { name: "mtls" } } }, "503", "503"],
+  [{ tls: { options: { name: "default" } } }, "308", "web"],
   [{ parentRefs: [{ name: "login" }] }, "503", "503"],
 ])("an IngressRoute with %j gives %s over HTTP and %s over HTTPS", (more, http, https) => {
   const { at, httpsHosts } = translate(route([open], more));

@@ -59,6 +59,8 @@ test.each([
   ["--flannel-iface eth1", "set --node-ip"],
   ["--resolv-conf /etc/r.conf", "--dns-forward"],
   ["--etcd-s3", "wherry backup schedule"],
+  ["--etcd-s3-region eu", "wherry backup schedule"],
+  ["-t secret", "use --token"],
   ["--disable-network-policy", "always enforced"],
   ["--kubelet-arg cpu-manager-policy=static", "--kubelet-arg cpu-manager-policy has no equivalent"],
   ["--kube-apiserver-arg data-dir=/x", "data-dir has no equivalent"],

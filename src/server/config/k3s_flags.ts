@@ -52,9 +52,13 @@ const adviceByFlags: Readonly<Record<string, string>> = {
   "container-runtime-endpoint snapshotter default-runtime pause-image selinux":
     "Wherry runs containers with Docker. Configure Docker, or choose one with --docker-host",
   "token-file agent-token agent-token-file": 'run "wherry token create" on a server, and pass the result as --token',
+  "-t": 'use --token, with the result of "wherry token create" on a server',
+  "-s": "use --server",
+  "-d": "use --data-dir",
+  "-c": "use --config",
   "cluster-reset": "after quorum is lost, use --recover majority",
   "cluster-reset-restore-path": "use --restore with a backup of Wherry. A snapshot of k3s cannot be restored",
-  "etcd-snapshot-schedule-cron etcd-snapshot-retention etcd-snapshot-dir etcd-snapshot-compress etcd-s3 etcd-s3-bucket etcd-s3-endpoint etcd-s3-access-key etcd-s3-secret-key":
+  "etcd-snapshot-schedule-cron etcd-snapshot-retention etcd-snapshot-dir etcd-snapshot-compress etcd-s3 etcd-s3-bucket etcd-s3-endpoint etcd-s3-access-key etcd-s3-secret-key etcd-s3-region etcd-s3-folder etcd-s3-endpoint-ca etcd-s3-skip-ssl-verify etcd-s3-insecure etcd-s3-timeout etcd-s3-proxy etcd-s3-config-secret etcd-s3-session-token etcd-s3-bucket-lookup-type etcd-s3-retention etcd-snapshot-name":
     'remove it, and run "wherry backup schedule"',
   "etcd-expose-metrics": "remove it. The API server's /metrics includes the store",
   "disable-network-policy": "remove it. NetworkPolicies are always enforced, so delete those that should not apply",

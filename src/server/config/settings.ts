@@ -181,6 +181,9 @@ function fromFlags(command: ServerCommand, argv: readonly string[]): Record<stri
   for (let index = 0; index < argv.length; index++) {
     const argument = argv[index] ?? "";
     const match = /^--([^=]+)(?:=([\s\S]*))?$/.exec(argument);
+    const shortFlag = /^-\w(?==|$)/.exec(argument)?.[0];
+    const advice = shortFlag === undefined ? undefined : command.aliases?.get(shortFlag)?.translate("true");
+    if (typeof advice === "string") throw new ConfigError(`${shortFlag} ${advice}`);
     if (!match)
       throw new ConfigError(
         `unexpected argument "${argument}": wherry ${command.name} takes only flags; see wherry ${command.name} --help`,

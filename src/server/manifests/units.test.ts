@@ -18,9 +18,9 @@ test.each<[string, Record<string, string>, string]>([
   ["a kustomization at the top", empty("kustomization.yaml a.yaml d/b.yaml"), "kustomization.yaml"],
   ["nothing of a skipped kustomization", { ...base, "base/kustomization.yaml.skip": "" }, ""],
   [
-    "an overlay without its base",
+    "no nested overlay, and not its base",
     { ...base, "o/p/kustomization.yaml": "resources:\r\n- ../../base/\r\n" },
-    "o/p/kustomization.yaml",
+    "!o/p/kustomization.yaml",
   ],
   [
     "no base of a malformed overlay",
@@ -29,22 +29,40 @@ test.each<[string, Record<string, string>, string]>([
   ],
   ["no base of a skipped overlay", { ...base, "o/kustomization.yaml": "resources: [../base]", "o.skip": "" }, ""],
   [
-    "a base that only a comment names",
-    { ...base, "o/kustomization.yaml": "# ../base" },
-    "base/kustomization.yaml o/kustomization.yaml",
+    "a kustomization that only a comment names",
+    { "app/kustomization.yaml": "", "o/kustomization.yaml": "# ../app" },
+    "app/kustomization.yaml o/kustomization.yaml",
+  ],
+  ["no base without an overlay", base, "!base/kustomization.yaml"],
+  ["no file of a base that is still being copied", empty("k/base/web.yaml"), "!k/base/web.yaml"],
+  [
+    "no base of an overlay with a mistyped reference",
+    { "k/common/kustomization.yaml": "", "k/o/p/kustomization.yaml": "resources: [../../comon]" },
+    "!k/common/kustomization.yaml !k/o/p/kustomization.yaml",
+  ],
+  [
+    "an overlay that the top of its tree names",
+    empty("k/kustomization.yaml k/base/kustomization.yaml k/o/p/kustomization.yaml"),
+    "k/kustomization.yaml",
+  ],
+  [
+    "no overlay whose base could be built alone",
+    { "app/kustomization.yaml": "", "o/kustomization.yaml": "resources: [../app]" },
+    "!o/kustomization.yaml",
   ],
   ["no component", { "c/kustomization.yaml": "kind: Component", "c/patch.yaml": "" }, ""],
 ])("the directory applies %s", (_, files, expected) => {
+  // "!" marks a unit that is only reported.
   expect(
     plan(files)
-      .map(({ path }) => path)
+      .map(({ path, file }) => (file.bytes ? path : `!${path}`))
       .join(" "),
   ).toBe(expected);
 });
 
 test("a kustomization changes with every file that it can read, and with no other", () => {
   const files = {
-    ...empty("common/kustomization.yaml common/a.yaml prod/.env other.yaml"),
+    ...empty("common/kustomization.yaml common/a.yaml common.skip prod/.env other.yaml"),
     "base/kustomization.yaml": "resources: [../common]",
     "prod/kustomization.yaml": "resources: [../base]",
   };

@@ -5,7 +5,7 @@ export interface DirectoryFile {
   readonly digest: string;
   /** Only for manifests and kustomization files. */
   readonly bytes?: Uint8Array;
-  /** Why the file cannot be read. */
+  /** Why the file cannot be read or applied. */
   readonly problem?: string;
 }
 
@@ -40,6 +40,13 @@ function readKustomization(path: string, { bytes }: DirectoryFile): Kustomizatio
   return { path, directory, references, isComponent: /^kind:\s*["']?Component\b/m.test(text) };
 }
 
+const isInBase = (path: string) => /(^|\/)bases?\//.test(path);
+/** Depends only on the path, because a base's overlay may be broken, removed, or not copied yet. */
+const mayBeBuilt = ({ path, directory }: Kustomization) => !directory.includes("/") && !isInBase(path);
+
+const unusedProblem =
+  "a directory named base, or a nested kustomization, is applied only by reference, and nothing names this one. Put the app in one directory, with a kustomization.yaml at its top that names the overlay to apply. To ignore a directory, add a file NAME.skip beside it";
+
 /** Returns the units in the order of their paths. */
 export function unitsOf(files: ReadonlyMap<string, DirectoryFile>): Unit[] {
   const entries = [...files].sort(([a], [b]) => (a < b ? -1 : 1));
@@ -51,16 +58,40 @@ export function unitsOf(files: ReadonlyMap<string, DirectoryFile>): Unit[] {
     (posix.basename(path).startsWith(".") || files.has(`${path}.skip`) || isSkipped(posix.dirname(path)));
   const inputsOf = ({ directory, references }: Kustomization) => [directory, ...references];
 
-  const fingerprintOf = (root: Kustomization) => {
+  const allInputsOf = (root: Kustomization) => {
     // A Set's iterator also visits what is added meanwhile.
     const inputs = new Set([root.directory]);
     for (const input of inputs)
       for (const { path, references } of kustomizations)
         if (isWithin(path, input)) for (const reference of references) inputs.add(reference);
-    return entries
-      .filter(([path]) => [...inputs].some((input) => isWithin(path, input)))
+    return [...inputs];
+  };
+  const refused = (path: string, problem: string): Unit => ({
+    path,
+    file: { digest: "", problem },
+    fingerprint: problem,
+  });
+  const unitOfKustomization = (root: Kustomization, file: DirectoryFile): Unit => {
+    if (!mayBeBuilt(root)) return refused(root.path, unusedProblem);
+    const inputs = allInputsOf(root);
+    const base = kustomizations.find(
+      (one) =>
+        !isWithin(one.path, root.directory) &&
+        inputs.includes(one.directory) &&
+        mayBeBuilt(one) &&
+        !one.isComponent &&
+        !isSkipped(one.path),
+    );
+    if (base !== undefined)
+      return refused(
+        root.path,
+        `its base ${base.directory} would be applied alone if this file were removed. To prevent that, add a file ${base.directory}.skip`,
+      );
+    const fingerprint = entries
+      .filter(([path]) => inputs.some((input) => isWithin(path, input)))
       .map(([path, { digest }]) => `${path} ${digest}`)
       .join("\n");
+    return { path: root.path, file, fingerprint };
   };
 
   return entries.flatMap(([path, file]): Unit[] => {
@@ -69,7 +100,9 @@ export function unitsOf(files: ReadonlyMap<string, DirectoryFile>): Unit[] {
       (other) => other.directory !== own?.directory && inputsOf(other).some((input) => isWithin(path, input)),
     );
     if (isInput || isSkipped(path) || own?.isComponent) return [];
-    if (own !== undefined) return [{ path, file, fingerprint: fingerprintOf(own) }];
-    return isManifestFile(path) ? [{ path, file, fingerprint: file.digest }] : [];
+    if (own !== undefined) return [unitOfKustomization(own, file)];
+    if (!isManifestFile(path)) return [];
+    // A base's files may arrive before its kustomization.
+    return [isInBase(path) ? refused(path, unusedProblem) : { path, file, fingerprint: file.digest }];
   });
 }

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
-import { chown, mkdtemp, readdir, rm, symlink, writeFile } from "node:fs/promises";
+import { chmod, chown, mkdtemp, readdir, rm, stat, symlink, writeFile } from "node:fs/promises";
 import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -9,6 +9,7 @@ import {
   hostAddress,
   lockDataDirectory,
   lockNetwork,
+  makePrivate,
   NetworkInUse,
   runningNodeDataDir,
 } from "./host.ts";
@@ -18,6 +19,12 @@ beforeEach(async () => {
   directory = await mkdtemp(join(tmpdir(), "wherry-lock-"));
 });
 afterEach(() => rm(directory, { recursive: true, force: true }));
+
+test("makePrivate closes a directory to other users, and ignores a missing one", async () => {
+  await chmod(directory, 0o755);
+  for (const path of [directory, join(directory, "missing")]) await makePrivate(path);
+  expect((await stat(directory)).mode & 0o777).toBe(0o700);
+});
 
 describe("lockDataDirectory", () => {
   test("a directory can be locked again after it is unlocked", async () => {

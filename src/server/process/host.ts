@@ -1,6 +1,6 @@
 /** Reads the host's name and address, and locks the data directory and the network namespace. */
 import { existsSync, readFileSync, realpathSync } from "node:fs";
-import { mkdir, readdir, readFile, readlink, rename, rm, stat, symlink } from "node:fs/promises";
+import { chmod, lstat, mkdir, readdir, readFile, readlink, rename, rm, stat, symlink } from "node:fs/promises";
 import { connect, createServer } from "node:net";
 import { hostname, networkInterfaces } from "node:os";
 import { join, resolve as resolveRelative } from "node:path";
@@ -112,6 +112,12 @@ async function startTimeOf(pid: number): Promise<string | undefined> {
     // No such process.
     return undefined;
   }
+}
+
+/** Gives a directory that the user has created mode 0700. It may be missing or read-only. A link's target is left alone. */
+export async function makePrivate(directory: string): Promise<void> {
+  const found = await lstat(directory).catch(() => undefined);
+  if (found?.isDirectory()) await chmod(directory, 0o700).catch(() => undefined);
 }
 
 /**

@@ -58,6 +58,7 @@ import { enableFlowAccounting, readKernelFlows } from "../../proxy/dataplane/con
 import { connectProxy } from "../../proxy/dataplane/control/spawn.ts";
 import { defaultPrivateAddress } from "../../proxy/dataplane/nftables/host_network.ts";
 import { systemdMarkerPath } from "../../proxy/dataplane/systemd_scope.ts";
+import { manifestsDirectoryOf } from "../../wherry_api/cluster/manifests_report.ts";
 import { podsCgroupLimitsOf } from "../config/capacity_flags.ts";
 import type { Config } from "../config/config.ts";
 import { type ConfigSources, readConfig } from "../config/read_config.ts";
@@ -73,6 +74,7 @@ import {
   hostName,
   lockDataDirectory,
   lockNetwork,
+  makePrivate,
   NetworkInUse,
   resolvePath,
   waitForAddress,
@@ -155,6 +157,8 @@ export async function up(argv: readonly string[], version: string): Promise<numb
   };
   try {
     unlockCallbacks.push(await lockDataDirectory(config.dataDir));
+    // Manifests may hold Secrets.
+    await makePrivate(manifestsDirectoryOf(config.dataDir));
     // Allow only one node per network namespace, because two nodes would share one bridge and one set of packet rules.
     // If both the kubelet and the proxy are disabled, the node does not touch the network and needs no lock.
     if (touchesNetwork) {

@@ -90,3 +90,31 @@ scenario(
     expect(await deploy(loadBalancerService, "blog")).toMatch(/cannot publish 5432.*"isOk":false/s);
   },
 );
+
+scenario("a malformed middleware changes nothing, and an unsupported one closes the route", async (shop, cluster) => {
+  const up = async (middleware: Record<string, string>) => {
+    const entries = Object.entries(middleware).flatMap(([key, value]) => [
+      ["traefik.http.routers.web.middlewares", "m"],
+      [`traefik.http.middlewares.m.${key}`, value],
+    ]);
+    const labels = { "traefik.http.routers.web.rule": "Host(`a.test`)", ...Object.fromEntries(entries) };
+    await cluster.writeProjectFiles(projectDir, composeFile(service("web", { expose: ["80"], labels })));
+    return shop.run("compose up -d --wait");
+  };
+  const isServed = () => cluster.backendsOf({ host: "a.test" }).length > 0;
+  const malformed = { "ipallowlist.sourcerange": "10.9.0.0/33" };
+  await up({});
+  expect(await up(malformed)).toMatchObject({ code: 1, stderr: expect.stringContaining("10.9.0.0/33") });
+  expect(isServed()).toBe(true);
+
+  expect(await up({ "digestauth.users": "a:b:c" })).toMatchObject({ code: 0 });
+  await cluster.sleep(120_000);
+  expect(isServed()).toBe(false);
+  expect((await shop.run("status")).stdout).toContain("digestauth");
+
+  // An earlier release created no Ingress for refused labels, and advised this command.
+  await shop.mustRun("delete ingress web-routes -n shop");
+  await shop.mustRun("expose deployment web --name web-http --port 80 --host a.test -n shop");
+  expect(await up(malformed)).toMatchObject({ code: 0 });
+  expect(isServed()).toBe(true);
+});

@@ -32,7 +32,12 @@ export function ingressOfRoute(object: Observed<TraefikObject>, defaultClass = "
   const textAt = (...path: string[]) => String(fieldOf(spec, ...path) ?? "");
   const namedSecret = textAt("tls", "secretName");
   const secretName = dnsSubdomainProblems(namedSecret).length === 0 ? namedSecret : "";
-  const tlsProblem = secretName === namedSecret ? undefined : "tls.secretName is not the name of a Secret";
+  const options = textAt("tls", "options", "name");
+  // Traefik applies "default" to every route that names no options, so naming it changes nothing.
+  const optionsProblem = ["", "default"].includes(options)
+    ? undefined
+    : `the TLSOption ${options} is not supported, and it may require client certificates. If it does not, remove tls.options`;
+  const tlsProblem = secretName === namedSecret ? optionsProblem : "tls.secretName is not the name of a Secret";
   const routers: Router[] = [];
   for (const { matches, priority, middlewares, services, problem = tlsProblem } of routes)
     for (const same of Map.groupBy(matches, ({ path, isExact }) => `${isExact} ${path}`).values()) {
@@ -60,7 +65,6 @@ export function ingressOfRoute(object: Observed<TraefikObject>, defaultClass = "
     ...Object.fromEntries(Object.entries(metadata.annotations ?? {}).filter(([key]) => keptAnnotations.includes(key))),
     [`${routerPrefix}entrypoints`]: listAt(spec, "entryPoints").join(),
     [`${routerPrefix}tls`]: isRecord(tls) ? "true" : "",
-    [`${routerPrefix}tls.options`]: textAt("tls", "options", "name"),
     [routersAnnotation]: JSON.stringify({ routers, ignored } satisfies Routers),
   }).filter(([, value]) => value !== "");
   const hosts = [...byHost.keys()].filter((host) => host !== "");

@@ -11,7 +11,7 @@ export interface Route {
   readonly http?: "serve" | "redirect" | undefined;
   /** How `tls` differs from what the labels ask for, and what to do. It follows the hostname in a note. */
   readonly tlsNote?: string | undefined;
-  /** Why the route cannot become an Ingress. */
+  /** Why the route cannot be served. */
   readonly unsupportedReason: string | undefined;
   /** True if the route is unsupported only because of middlewares that are known not to restrict access. */
   readonly isHarmless?: boolean;

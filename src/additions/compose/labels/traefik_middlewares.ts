@@ -16,6 +16,8 @@ export interface LabelMiddleware {
   readonly secret?: { readonly name: string; readonly users: string };
   /** Why a route with this middleware cannot be served. */
   readonly problem?: string | undefined;
+  /** True if the problem is a mistake in its labels, and not a feature that Wherry lacks. */
+  readonly isMalformed?: boolean;
 }
 
 const unrestrictingTypes =
@@ -37,7 +39,8 @@ export function labelMiddlewares(
   const visit = (name: string, chains: readonly string[]) => {
     const known = found.get(name);
     if (known !== undefined) {
-      if (chains.includes(name)) found.set(name, { ...known, problem: `the chain ${shortName(name)} contains itself` });
+      if (chains.includes(name))
+        found.set(name, { ...known, problem: `the chain ${shortName(name)} contains itself`, isMalformed: true });
       return;
     }
     const middleware = labelMiddleware(name, labelsOfAllServices, secretPrefix);
@@ -58,7 +61,8 @@ function labelMiddleware(name: string, labelsOfAllServices: readonly Labels[], s
       [...labels].flatMap(([key, value]) => (key.startsWith(prefix) ? [[key.slice(prefix.length), value]] : [])),
     )
     .filter((entries) => entries.length > 0);
-  const refused = (why: string, type = "") => ({
+  const refused = (why: string, type = "", isMalformed = false) => ({
+    isMalformed,
     name,
     type,
     spec: {},
@@ -95,9 +99,9 @@ function labelMiddleware(name: string, labelsOfAllServices: readonly Labels[], s
   const secret = spec.basicAuth && { name: `${secretPrefix}-${digest}-users`, users: `${lines.join("\n")}\n` };
   if (secret) spec.basicAuth = { ...login, secret: secret.name };
   const read = readMiddleware(spec);
-  if ("problem" in read) return refused(`cannot be used: ${read.problem}`, type);
+  if ("problem" in read) return refused(`cannot be used: ${read.problem}`, type, read.isMalformed);
   if (secret && (lines.length === 0 || !lines.every((line) => /^[^:\s]+:[^:\s]+$/.test(line))))
-    return refused("cannot be used: basicAuth.users is not a list of USER:HASH", type);
+    return refused("cannot be used: basicAuth.users is not a list of USER:HASH", type, true);
   return { name, type, spec, ...(secret && { secret }) };
 }
 

@@ -29,6 +29,10 @@ export function labelsOf({ labels, deploy }: ServiceSpec): Labels {
 
 const plainRule = /^\s*Host\([^()]*\)(?:(?:\s*\|\|\s*Host\([^()]*\))*|\s*&&\s*PathPrefix\([`"][^`"]*[`"]\))\s*$/;
 
+/** The keys under "traefik.http" in Traefik 2 and 3. Middlewares are checked when a router uses them. */
+const knownHttpKey =
+  /^traefik\.http\.((services|middlewares|serverstransports)\.|routers\.[^.]+\.(rule|rulesyntax|entrypoints|middlewares|service|priority|observability\..+|tls(\.(certresolver|options|domains\[\d+\]\.(main|sans)))?)$)/;
+
 const redirectsToHttps = ({ spec }: LabelMiddleware) =>
   fieldOf(spec, "redirectScheme", "scheme") === "https" &&
   ["", "443"].includes(`${fieldOf(spec, "redirectScheme", "port") ?? ""}`);
@@ -81,7 +85,7 @@ export function traefikRoutes(service: string, labels: Labels, labelsOfAllServic
     const isTlsOnly = option("tls") === "true" || tls === "auto";
     const getsHttp = !isTlsOnly && (entryPoints.length === 0 || hasEntryPoint(/^(web|http)$/));
     const scheme = !getsHttp ? "https" : entryPoints.length === 0 || isSecure ? undefined : "http";
-    const priority = Number(option("priority") ?? 0) || (isStrict ? rule.length : undefined);
+    const priority = Number(option("priority") ?? 0) || (isStrict && !ruleProblem ? rule.length : undefined);
     const kept = isStrict ? middlewares : middlewares.filter((one) => !redirectsToHttps(one));
     const route = {
       port: Number(backendOption("server.port")) || undefined,
@@ -111,12 +115,13 @@ export function traefikRoutes(service: string, labels: Labels, labelsOfAllServic
   });
   const unsupportedKey = keys.find((key) => /^traefik\.(tcp|udp)\.routers\.|^traefik\.(.+\.)?frontend\./.test(key));
   const usesDefaultRouter = routes.length === 0 && labels.get("traefik.enable") === "true";
+  const unknownKey = keys.find((key) => key.startsWith("traefik.http") && !knownHttpKey.test(key));
   const unsupportedReason =
-    unsupportedKey !== undefined
-      ? `${unsupportedKey} is not supported`
-      : usesDefaultRouter
-        ? "no router has a rule"
-        : portConflict(routes);
+    [
+      unknownKey !== undefined && `the label ${unknownKey} is unknown, and it may be meant to restrict access`,
+      unsupportedKey !== undefined && `${unsupportedKey} is not supported`,
+      usesDefaultRouter && "no router has a rule",
+    ].find((text): text is string => typeof text === "string") ?? portConflict(routes);
   if (unsupportedReason === undefined) return routes;
   return [...routes, { hosts: [], path: "/", port: undefined, tls: undefined, unsupportedReason }];
 }
@@ -169,6 +174,7 @@ export function routerAnnotations(
   const routes = allRoutes.flatMap((route) =>
     route.hosts.filter((host) => hosts.includes(host)).map((host) => ({ ...route, hosts: [host] })),
   );
+  if (routes.some(({ unsupportedReason }) => unsupportedReason !== undefined)) return closingAnnotations(routes);
   if (!routes.some(({ router }) => router !== undefined && (router.priority !== undefined || router.names.length > 0)))
     return {};
   const routers = routes.flatMap((route): Router[] => {
@@ -200,6 +206,25 @@ export function routerAnnotations(
   return {
     [routersAnnotation]: JSON.stringify({ routers: merged, middlewares } satisfies Routers),
     ...(needed.length > 0 && { [middlewaresAnnotation]: needed.join() }),
+  };
+}
+
+/** A node of an earlier release ignores the routers, and closes the Ingress because it names a middleware. */
+function closingAnnotations(routes: readonly Route[]): Record<string, string> {
+  const name = "closed@docker";
+  const routers = routes.map(
+    ({ hosts, path, router, unsupportedReason }): Router => ({
+      hosts: [...hosts],
+      path,
+      isExact: router?.isExact,
+      priority: router?.priority,
+      middlewares: [],
+      problem: unsupportedReason,
+    }),
+  );
+  return {
+    [routersAnnotation]: JSON.stringify({ routers, middlewares: { [name]: {} } } satisfies Routers),
+    [middlewaresAnnotation]: name,
   };
 }
 

@@ -80,19 +80,14 @@ export async function findEarlierChoices(
     .some(({ name = "", image }) => Object.hasOwn(databaseImages, name) && databaseImages[name] !== image);
   const plainHttpHosts = live.objects.flatMap(({ object }) => undecidedHttpsHosts(object));
   const hasRouters = objects.some(({ metadata }) => metadata?.annotations?.[routersAnnotation] !== undefined);
-  const otherRoutes = hasRouters
-    ? await readOtherRoutes(
-        api,
-        namespace,
-        live.objects.flatMap(({ object }) => routesOf(object)),
-      )
-    : [];
+  const ownRoutes = live.objects.flatMap(({ object }) => routesOf(object));
+  const otherRoutes = hasRouters ? await readOtherRoutes(api, namespace, ownRoutes) : [];
   if (!changesPort && !changesKind && !changesVersion && plainHttpHosts.length + otherRoutes.length === 0)
     return undefined;
   // A port from --port was no guess, and --no-port asks for one.
   const settings = changesPort ? await readSettings(api, { name, namespace }) : undefined;
   const routes = deployedRoutes.filter(({ isDomain, port }) => !isDomain || port !== settings?.port);
-  return { routes, dataSources, copiedMounts, databaseImages, plainHttpHosts, otherRoutes };
+  return { routes, dataSources, copiedMounts, databaseImages, plainHttpHosts, otherRoutes, ownRoutes };
 }
 
 async function readOtherRoutes(api: RestClient, namespace: string, ownRoutes: readonly string[]) {

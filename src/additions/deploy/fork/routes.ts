@@ -7,6 +7,7 @@ import { parseRouters, routersAnnotation } from "../../../wherry_api/networking/
 import { tlsAnnotation } from "../../../wherry_api/networking/tls_annotation.ts";
 import type { ForkRecord } from "../../../wherry_api/storage/fork.ts";
 import { isOutboundAnnotation } from "../../../wherry_api/storage/fork_rules.ts";
+import { isClosedByLabels } from "../record/exposure.ts";
 import { recordsAt } from "./storage.ts";
 
 /** The Secret with the fork's login. While it is missing, the proxy serves nobody. */
@@ -28,6 +29,7 @@ export function ingressInFork(ingress: AnyObject, fork: ForkRecord): AnyObject |
   if (rules.length === 0) return undefined;
   // It was written for this fork, as a preview's is.
   if (isPublic && given.every(({ host }) => hosts.includes(String(host)))) return ingress;
+  if (isClosedByLabels(ingress)) return undefined;
   const kept = Object.entries(ingress.metadata?.annotations ?? {}).filter(
     ([key]) => !ofOriginal.test(key) && !isOutboundAnnotation(key) && (isPublic || !ofOtherLogin.test(key)),
   );

@@ -85,7 +85,7 @@ const cases: [string, ScenarioStep[], string[]][] = [
       composeFile(serviceWithRoute("web")),
       composeFile(serviceWithRoute("web", "traefik.http.routers.a.middlewares: x")),
     ],
-    ["delete web-routes", "apply web"],
+    ["apply web-routes", "apply web"],
   ],
   [
     "a route of a renamed service",

@@ -93,7 +93,7 @@ export function planDeploy(observed: ClusterSnapshot, originalBundle: Bundle, op
       const keptReason = removalPlan.kept.find((other) => keyOf(other.object) === keyOf(object))?.reason;
       return { object, reason: whyNotPruned(comparison, one) ?? keptReason ?? "orphans are removed only on request" };
     });
-  const problems = [...tooLargeProblems(comparison), ...takenRouteProblems(comparison)];
+  const problems = [...tooLargeProblems(comparison), ...takenRouteProblems(comparison), ...labelProblems(comparison)];
   const lasting = newNotes(observed, bundle, [...notes, ...dnsNameConflictNotes(comparison)]);
   const record = nextRecord(comparison, orphans, deleted);
   return {
@@ -157,6 +157,11 @@ function compare(
     liveOf: (one) => live.get(targetKey(one)),
   };
 }
+
+const labelProblems = ({ bundle, changes }: Comparison): string[] =>
+  bundle.services.flatMap(({ name, labelError }) =>
+    labelError !== undefined && changes.some(({ next }) => next.name === name) ? [labelError] : [],
+  );
 
 function takenRouteProblems({ observed, manifestsToApply }: Comparison): string[] {
   // A copy gets a hazard for a domain of its original instead, with advice that fits a copy.

@@ -2,7 +2,7 @@
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
 import { fieldOf, isRecord, listAt } from "../../../lib/record.ts";
-import { closedTargetPort, externalPortsOf, routesOf } from "../record/exposure.ts";
+import { closedTargetPort, externalPortsOf, openRoutesOf } from "../record/exposure.ts";
 import { isKind } from "../record/workloads.ts";
 import type { LiveObject } from "./plan.ts";
 
@@ -11,7 +11,7 @@ const withSpec = (object: AnyObject, fields: object): AnyObject => ({
   spec: { ...(isRecord(object.spec) ? object.spec : {}), ...fields },
 });
 
-const declaredPortsAndRoutes = (object: AnyObject) => [...externalPortsOf(object), ...routesOf(object)];
+const declaredPortsAndRoutes = (object: AnyObject) => [...externalPortsOf(object), ...openRoutesOf(object)];
 
 function exposedPortsAndRoutes(object: AnyObject | undefined): string[] {
   if (object === undefined) return [];

@@ -8,7 +8,7 @@ import { fieldOf, isRecord } from "../../../lib/record.ts";
 import type { Bundle } from "../bundle.ts";
 import { keyOf, type Manifest } from "../manifest.ts";
 import { lastApplied } from "../patch/last_applied.ts";
-import { accessRestrictionTypes, routesOf } from "../record/exposure.ts";
+import { accessRestrictionTypes, openRoutesOf, routesOf } from "../record/exposure.ts";
 import type { RestrictedRoute } from "../record/record.ts";
 import { findByKindAndName, isKind, targetKey } from "../record/workloads.ts";
 import type { ClusterSnapshot } from "./plan.ts";
@@ -33,7 +33,7 @@ export const containsRoute = (outer: string, inner: string): boolean =>
 
 /** Returns the recorded routes that no Ingress serves. Once one does, its own annotations count. */
 export function closedRoutes({ record, objects }: ClusterSnapshot): RestrictedRoute[] {
-  const served = objects.flatMap(({ object }) => routesOf(object));
+  const served = objects.flatMap(({ object }) => openRoutesOf(object));
   return (record?.restrictedRoutes ?? []).filter(({ route }) => !served.includes(route));
 }
 
@@ -44,9 +44,9 @@ export function restrictedRoutesToKeep(observed: ClusterSnapshot, { manifests }:
     .filter((one) => isKind(one, "Ingress") && recorded.has(targetKey(one)))
     .flatMap(({ name, namespace, object }) => {
       const types = accessRestrictionTypes(object.metadata?.annotations);
-      const staying = routesOf(findByKindAndName(manifests, "Ingress", namespace, name)?.object ?? {});
+      const staying = openRoutesOf(findByKindAndName(manifests, "Ingress", namespace, name)?.object ?? {});
       const annotations = proxyOptions(manualAnnotationsOf(object));
-      return routesOf(object)
+      return openRoutesOf(object)
         .filter((route) => types.length > 0 && !staying.includes(route))
         .map((route) => ({ route, ingress: name, types, annotations }));
     });

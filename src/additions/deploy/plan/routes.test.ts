@@ -110,12 +110,20 @@ test.each<[string, ScenarioStep[], string[]]>([
   expect([...hazards.map(({ id }) => id), ...types]).toEqual(expected);
 });
 
+const withMiddleware = (option: string, value = "x") =>
+  routed("web", `traefik.http.routers.a.middlewares: m, traefik.http.middlewares.m.${option}: "${value}"`);
+
 test.each([
-  ["headers.framedeny", ["in-use:route:web"]],
-  ["basicauth.users", []],
+  ["buffering.maxrequestbodybytes", ["in-use:route:web"]],
+  ["digestauth.users", []],
 ])("a route that the middleware %s would close has the hazards %j", async (option, expected) => {
-  const labels = `traefik.http.routers.a.middlewares: m, traefik.http.middlewares.m.${option}: x`;
-  const { hazards, steps } = await planAfter([routed(), routed("web", labels)]);
+  const { hazards, steps } = await planAfter([routed(), withMiddleware(option)]);
   expect(hazards.map(({ id }) => id)).toEqual(expected);
-  expect(steps.flatMap((step) => (step.type === "delete" ? step.target.name : []))).toEqual(["web-routes"]);
+  expect(steps[0]).toMatchObject({ type: "apply", manifest: { name: "web-routes" } });
+});
+
+test("a login may give way to a closed route, and opening that route needs a confirmation", async () => {
+  const history = [withMiddleware("basicauth.users", "a:b"), withMiddleware("digestauth.users")];
+  expect((await planAfter(history)).hazards).toEqual([]);
+  expect((await planAfter([...history, routed()])).hazards).toMatchObject([{ id: "restriction:ingress:web-routes" }]);
 });

@@ -7,6 +7,8 @@ const programs = [
   ["kustomize", "build"],
   ["kubectl", "kustomize"],
 ] as const;
+/** Some builds of kubectl print their error as a log line. */
+const klogFailure = /^[EF]\d{4} [^\]\n]*\] "command failed" err="(.*)"$/gm;
 /** Long enough to clone a remote base. */
 const timeoutMs = 120_000;
 
@@ -21,7 +23,10 @@ export async function buildKustomization(
     if (exit.status === "rejected") continue;
     const { code, stderr } = exit.value;
     if (code === 0 && chunks.status === "fulfilled") return { yaml: concatBytes(chunks.value), warnings: stderr };
-    const cause = stderr.replace(/^error: /gim, "") || `it was stopped, or took more than ${timeoutMs / 1000} s`;
+    const message = stderr
+      .replace(klogFailure, (_, quoted: string) => quoted.replace(/\\(.)/g, (_, char) => (char === "n" ? "\n" : char)))
+      .replace(/^error: /gim, "");
+    const cause = message || `it was stopped, or took more than ${timeoutMs / 1000} s`;
     throw new DeployError(`${program} ${command} failed: ${cause}`);
   }
   throw new DeployError("a kustomization needs kustomize or kubectl, and neither is on the PATH: install one of them");

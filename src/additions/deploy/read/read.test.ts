@@ -139,7 +139,7 @@ test.each<[Readonly<Record<string, string | Uint8Array>>, string]>([
     { "a.yaml": `kind: List\nitems: [${"{apiVersion: v1, kind: Pod, metadata: {name: a}},".repeat(501)}]` },
     "the limit is 500",
   ],
-  [{ "kustomization.yaml": "resources: []" }, "needs Kustomize"],
+  [{ "kustomization.yaml": "resources: []" }, "wherry apply -k"],
   [{ "../a.yaml": "" }, "not a valid file name"],
   [{ "README.md": "" }, "there is no Compose file and no manifest"],
 ])("reports the cause and returns no objects for invalid input %#", async (files, cause) => {

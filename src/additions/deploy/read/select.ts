@@ -113,7 +113,9 @@ function selectDirectory(files: FileTree, directory: string, requiredType: Input
   const helmOrKustomizeFile = candidates.find((path) => /(^|\/)(kustomization\.ya?ml|Chart\.yaml)$/.test(path));
   if (helmOrKustomizeFile !== undefined && requiredType !== "compose")
     throw new NothingToApplyError(
-      `${helmOrKustomizeFile} needs ${helmOrKustomizeFile.endsWith("Chart.yaml") ? "Helm" : "Kustomize"}, which Wherry does not run: deploy the rendered manifests instead`,
+      helmOrKustomizeFile.endsWith("Chart.yaml")
+        ? `${helmOrKustomizeFile} needs Helm, which Wherry does not run: deploy the rendered manifests instead`
+        : `${helmOrKustomizeFile} needs Kustomize, which a deploy does not run: use "wherry apply -k DIRECTORY", or deploy the rendered manifests`,
     );
   const composeFiles = mainComposeFile === undefined ? [] : existingPaths([...composeFileNames, ...overrideFileNames]);
   const manifests = candidates.filter(

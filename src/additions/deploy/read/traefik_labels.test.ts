@@ -87,9 +87,32 @@ test.each<[Record<string, string>, string]>([
   ],
   [{ "middlewares.m.chain.middlewares": "m" }, "contains itself"],
   [{ "middlewares.m.__proto__.x": "y" }, "is not supported"],
-])("%j creates no Ingress, and a note says why", async (labels, message) => {
-  const { annotations, notes } = await convert({ ...router("a", host, "m"), ...labels });
-  expect([annotations, notes]).toEqual([undefined, expect.stringContaining(message)]);
+  [{ "routers.a.middlewares": "", "routers.a.middleware": "login" }, "traefik.http.routers.a.middleware is unknown"],
+  [{ "routers.a.middlewares": "", "router.a.middlewares": "login" }, "traefik.http.router.a.middlewares is unknown"],
+  [{ "routers.a.middlewares": "", "routers.a.tls.option": "mtls" }, "tls.option is unknown"],
+])("%j closes the route, and a note says why", async (labels, message) => {
+  const { filtersAt, notes } = await convert({ ...router("a", host, "m"), ...labels });
+  expect([filtersAt("/"), notes]).toEqual([["answer", "answer"], expect.stringContaining(message)]);
+  expect(notes).not.toContain("wherry expose");
+});
+
+test.each(["ruleSyntax", "tls.domains[0].main", "tls.domains[1].sans", "observability.accessLogs"])(
+  "the router option %s is accepted",
+  async (option) => {
+    expect((await convert({ ...router("a", host, ""), [`routers.a.${option}`]: "x" })).notes).not.toContain("503");
+  },
+);
+
+test.each<[string, string, string[], boolean]>([
+  ["web-http", "b.test/", [], false],
+  ["by-hand", "a.test/", [], false],
+  ["by-hand", "a.test/", ["a.test/admin"], true],
+  ["by-hand", "b.test/", [], true],
+])("beside the Ingress %s for %s, with %j deployed, labels close a route: %p", async (ingress, route, own, closes) => {
+  const otherRoutes = [{ namespace: "shop", ingress, route }];
+  const earlier = { routes: [], dataSources: [], copiedMounts: [], otherRoutes, ownRoutes: own };
+  const { annotations } = await convert(router("a", `${host} && PathPrefix(\`/admin\`)`, "m@file"), { earlier });
+  expect(annotations !== undefined).toBe(closes);
 });
 
 test("--host cannot lead past a login", async () => {

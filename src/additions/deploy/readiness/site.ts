@@ -6,6 +6,7 @@ import { type AnyObject, readList } from "../../../client/rest/object.ts";
 import type { Pod } from "../../../kinds/core/pod.ts";
 import { type Service, serviceKind } from "../../../kinds/core/service.ts";
 import type { Observed } from "../../../kinds/kind.ts";
+import { ingressKind } from "../../../kinds/networking/ingress.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import {
   type DomainCheck,
@@ -16,6 +17,7 @@ import {
 import { isReady } from "../../diagnosis/pod_view.ts";
 import { serviceSelects } from "../../diagnosis/routing.ts";
 import { keyOf, type ObjectRef } from "../manifest.ts";
+import { isClosedByLabels } from "../record/exposure.ts";
 import { ignoreForbiddenOrNotFound } from "../record/store.ts";
 import type { LiveWorkload } from "./workloads.ts";
 
@@ -61,7 +63,7 @@ export async function readSite(
     [...routes, ...workloads.map(({ ref }) => ref)].flatMap((one) => one.namespace ?? []),
   )) {
     const [checks, ports, services] = await Promise.all([
-      readDomainChecks(api, namespace, { isFresh: true }),
+      readChecksOfOpenRoutes(api, namespace),
       readPortChecks(api, namespace, { isFresh: true }),
       readList(api, serviceKind, namespace).catch(ignoreForbiddenOrNotFound),
     ]);
@@ -85,6 +87,15 @@ export async function readSite(
     closedPorts: sites.flatMap((one) => one.closedPorts),
     listening: sites.flatMap((one) => one.listening ?? []),
   };
+}
+
+/** A route that its labels close must not fail a release, because a rollback would open it without its restriction. */
+async function readChecksOfOpenRoutes(api: RestClient, namespace: string): Promise<readonly DomainCheck[]> {
+  const checks = await readDomainChecks(api, namespace, { isFresh: true });
+  if (!checks.some(({ result }) => result === "notServed")) return checks;
+  const ingresses = (await readList(api, ingressKind, namespace).catch(ignoreForbiddenOrNotFound)) ?? [];
+  const closed = ingresses.filter(isClosedByLabels).map(({ metadata }) => metadata.name);
+  return checks.filter(({ route }) => route.kind !== ingressKind.kind || !closed.includes(route.name));
 }
 
 // Safe cast: the server has validated the labels.

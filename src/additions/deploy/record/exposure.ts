@@ -41,6 +41,15 @@ export function routesOf(object: AnyObject): string[] {
   return fieldOf(object, "spec", "defaultBackend") ? [...routes, "*/"] : routes;
 }
 
+/** Whether the Ingress only returns 503, as that of a Compose service with refused labels does. */
+export function isClosedByLabels(object: { readonly metadata?: unknown }): boolean {
+  const text = fieldOf(object.metadata, "annotations", routersAnnotation);
+  const routers = parseRouters(typeof text === "string" ? text : undefined)?.routers ?? [];
+  return routers.length > 0 && routers.every(({ problem }) => problem !== undefined);
+}
+
+export const openRoutesOf = (object: AnyObject): string[] => (isClosedByLabels(object) ? [] : routesOf(object));
+
 /** Returns the routes of an Ingress's rules, each with its backend as "SERVICE:PORT". */
 export const backendRoutesOf = (object: AnyObject): { route: string; backend: string }[] =>
   listAt(object, "spec", "rules").flatMap((rule) =>

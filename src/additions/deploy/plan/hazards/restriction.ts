@@ -16,7 +16,9 @@ import {
   backendRoutesOf,
   type Direction,
   externalPortsOf,
+  isClosedByLabels,
   isolatesDirection,
+  openRoutesOf,
   routesOf,
 } from "../../record/exposure.ts";
 import { isKind, isTopLevelWorkload, projectOf, targetKey } from "../../record/workloads.ts";
@@ -89,7 +91,9 @@ function lostRestrictions(comparison: Comparison): Loss[] {
   // A domain that only redirects serves nothing that a restriction would protect.
   const onlyRedirects = ({ object }: LiveObject) =>
     isProject && object.metadata?.annotations?.["nginx.ingress.kubernetes.io/permanent-redirect"] !== undefined;
-  const ingresses = comparison.manifestsToApply.filter((one) => isKind(one, "Ingress") && !onlyRedirects(one));
+  const ingresses = comparison.manifestsToApply.filter(
+    (one) => isKind(one, "Ingress") && !onlyRedirects(one) && !isClosedByLabels(one.object),
+  );
   const oldIngresses = objectsOfThisDeploy(comparison, "Ingress");
   const onOldRoutes = oldIngresses.flatMap((old) =>
     ingresses.flatMap((manifest) => {
@@ -225,7 +229,7 @@ function returningRouteHazards({ observed, bundle, manifestsToApply, liveOf }: C
     .flatMap((manifest) => {
       const isIngress = isKind(manifest, "Ingress");
       const routesIn = (object: AnyObject = {}) =>
-        isIngress ? routesOf(object) : listAt(object, "spec", "hostnames").map((host) => `${host}/`);
+        isIngress ? openRoutesOf(object) : listAt(object, "spec", "hostnames").map((host) => `${host}/`);
       const live = liveOf(manifest);
       const added = routesIn(manifest.object).filter((route) => !routesIn(live?.object).includes(route));
       const typesAfter = isIngress ? accessRestrictionTypes(annotationsAfter(manifest, live)) : [];
@@ -246,9 +250,14 @@ function returningRouteHazards({ observed, bundle, manifestsToApply, liveOf }: C
  * Reports a working route that an unsupported but harmless option would close. If the option may restrict access, the
  * route closes without a question, because it must not stay public.
  */
-export function blockedRouteHazards({ bundle }: Comparison, deleted: readonly LiveObject[]): Hazard[] {
+export function blockedRouteHazards(
+  { bundle, manifestsToApply, liveOf }: Comparison,
+  deleted: readonly LiveObject[],
+): Hazard[] {
+  const closing = manifestsToApply.filter(({ object }) => isClosedByLabels(object)).flatMap((one) => liveOf(one) ?? []);
+  const lost = [...deleted, ...closing].filter(({ object }) => openRoutesOf(object).length > 0);
   return bundle.services.flatMap(({ name, blockedRouteReason }) => {
-    const ingress = deleted.find((one) => isKind(one, "Ingress") && one.name.startsWith(`${name}-routes`));
+    const ingress = lost.find((one) => one.name.startsWith(`${name}-routes`));
     if (blockedRouteReason === undefined || ingress === undefined) return [];
     const message = `${routesOf(ingress.object).join(", ")} would no longer be served, because ${blockedRouteReason}`;
     return [hazard("in-use", ["route", name], message, `Remove it from the labels of ${name}`)];
