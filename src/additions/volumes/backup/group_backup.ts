@@ -51,6 +51,9 @@ const poolSnapshotName = `${snapshotPrefixes.backup}data`;
 /** The timeout for inspecting a path, which may be on a hung network file system. */
 const inspectTimeoutMs = 60_000;
 
+/** The most data that may skip the live pass. restic may have to read all of it while the pods are frozen. */
+const maxSkippedBytes = 8 * 2 ** 20;
+
 interface Member {
   readonly job: StorageJob;
   readonly directory: string;
@@ -236,9 +239,12 @@ export class GroupBackup {
       );
     }
     const withoutPoolSnapshot = this.#members.filter((member) => member.snapshottableVolume === undefined);
+    const maySkipLivePass =
+      pods.every(({ freezeLimitMs }) => freezeLimitMs >= defaultFreezeLimitMs) &&
+      withoutPoolSnapshot.reduce((sum, { job }) => sum + (job.savedBytes ?? 0), 0) <= maxSkippedBytes;
     await this.#tryEachMember(withoutPoolSnapshot, async (member) => {
       // The live pass only shortens the frozen pass, which saves every change by itself.
-      if (!(await this.#looksUnchanged(member))) await this.#livePass(member);
+      if (!maySkipLivePass || !(await this.#looksUnchanged(member))) await this.#livePass(member);
     });
     if (this.#members.length === 0) return;
     // The live pass can take hours, during which the pods may have been replaced.

@@ -46,7 +46,7 @@ const storageFields = {
   mustHaveFiles: z.boolean(),
   /** The mount point that contained the data at its last good backup, if that is known. */
   mountPoint: z.string().optional(),
-  /** The size of the files in its last good backup. */
+  /** The size of the files in its last backup. Absent if that was not good. */
   savedBytes: z.number().optional(),
 };
 

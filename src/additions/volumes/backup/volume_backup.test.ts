@@ -175,6 +175,7 @@ class TestCluster {
   }
 
   unchangedDirectories: string[] = [];
+  totalBytes = 10;
 
   readonly #repository: ResticRepository = {
     ...{ restore: failIfCalled, ls: failIfCalled, dump: failIfCalled, sizeBytes: failIfCalled, init: failIfCalled },
@@ -210,7 +211,7 @@ class TestCluster {
   #store({ tags }: BackupOptions) {
     const id = String(this.#nextId++);
     this.snapshots.push({ id, time: "", tags, root: "root" });
-    return { snapshotId: id, totalBytes: 10, addedBytes: 1 };
+    return { snapshotId: id, totalBytes: this.totalBytes, addedBytes: 1 };
   }
 
   async addVolume(
@@ -357,7 +358,26 @@ scenario("a volume that looks unchanged skips the live pass, but is still read w
   };
   await cluster.backUp();
   expect(cluster.remainingSnapshots().slice(4).sort()).toEqual(["data inconsistent", "logs inconsistent"]);
+  cluster.onResticPass = async () => {};
+  cluster.steps.length = 0;
+  await cluster.backUp();
+  expect(cluster.steps[0]).toBe("inconsistent /data/data");
 });
+
+for (const [what, totalBytes, limit] of [
+  ["is large", 2 ** 30, "20s"],
+  ["has a short freeze limit", 10, "5s"],
+] as const)
+  scenario(`a volume that looks unchanged keeps the live pass if it ${what}`, async (cluster) => {
+    await cluster.addVolume("data");
+    await cluster.addPod(["data"], { "freeze-limit": limit });
+    cluster.unchangedDirectories = ["/data/data"];
+    cluster.totalBytes = totalBytes;
+    await cluster.backUp();
+    cluster.steps.length = 0;
+    await cluster.backUp();
+    expect(cluster.steps[0]).toBe("inconsistent /data/data");
+  });
 
 scenario("thaws the pods at the freeze limit, and does not count that backup as good", async (cluster) => {
   await cluster.addVolume("data");

@@ -84,6 +84,8 @@ const maxLockAttempts = 12;
 const lockRetryMs = 5000;
 /** The time limit of the steps that only make a backup faster. */
 const optionalStepMs = 20_000;
+/** A larger directory never looks unchanged, because a wrong guess would take too long to read. */
+const maxUnchangedEntries = 1000;
 
 /** Escapes a path so that it is matched literally in a restic pattern. */
 const escapePattern = (path: string) => path.replace(/[\\*?[\]]/g, "\\$&");
@@ -239,11 +241,12 @@ class RealResticRepository implements ResticRepository {
     if (!this.#hasBackedUp) return false;
     // Renaming an entry changes its ctime too. The sizes reveal old files that the parent has excluded.
     const changed = ["-newerct", `@${Math.floor(Date.parse(parent.time) / 1000)}`, "-printf", "changed\\n", "-quit"];
-    const args = ["-H", directory, ...changed, "-o", "-type", "f", "-printf", "%s\\n"];
+    const args = ["-H", directory, ...changed, "-o", "-type", "f", "-printf", "%s\\n", "-o", "-printf", "0\\n"];
     const signal = AbortSignal.any([this.#context.signal, AbortSignal.timeout(optionalStepMs)]);
     const found = await promisify(execFile)("find", args, { signal }).catch(() => undefined);
     if (found === undefined || found.stdout.includes("changed")) return false;
-    return found.stdout.split("\n").reduce((sum, size) => sum + Number(size), 0) <= parent.totalBytes;
+    const sizes = found.stdout.split("\n").map(Number);
+    return sizes.length <= maxUnchangedEntries && sizes.reduce((sum, size) => sum + size, 0) <= parent.totalBytes;
   }
 
   unlock(): Promise<void> {
