@@ -22,3 +22,9 @@ export const podIpv6Prefix = 0xfd77_6865_7272_0000_0000_0000n;
 
 /** The node IP of a host that has only IPv6. Only the host and its pods reach it. It is RFC 7600's dummy address. */
 export const hostLocalNodeIp = "192.0.0.8";
+
+/** The host, as written in a URL, at which other hosts reach a node. */
+export function urlHostOf(nodeIp: string, externalIps: readonly string[] = []): string {
+  const ipv6 = externalIps.find((address) => address.includes(":"));
+  return nodeIp === hostLocalNodeIp && ipv6 !== undefined ? `[${ipv6}]` : nodeIp;
+}

@@ -144,6 +144,7 @@ export const registeredKeys: readonly Key[] = [
     ["wherry.io/node-taints", "node", "Lists the taints that came from `--node-taint`"],
     ["wherry.io/taken-ports", "node", "Lists the host's listening ports, which load balancers avoid"],
     ["wherry.io/ipv6-addresses", "node", "Lists the host's IPv6 addresses, which builds cannot reach"],
+    ["wherry.io/closed-to-ipv6", "node", "Lists what the host's firewall rules keep from IPv6: `pods`, `ports` or both"],
     ["wherry.io/other-addresses", "node", "Lists the host's other IPs, whose used ports `externalIPs` cannot take"],
     ["wherry.io/networks", "node", "Lists the host's networks, on which it can announce load balancer IPs"],
     ["wherry.io/pod-network", "cluster", "Selects how other nodes reach this node's pods"],

@@ -6,6 +6,7 @@
 import { loadCa } from "../api/credentials.ts";
 import { ControllerMetrics } from "../client/controller_meters.ts";
 import { namespaceKind } from "../kinds/core/namespace.ts";
+import { urlHostOf } from "../lib/node_ipv6.ts";
 import { assertNotAgentDirectory } from "./agent/agent_files.ts";
 import { openAgentHub } from "./agent_hub/agent_hub.ts";
 import { serveApi } from "./api/api_port.ts";
@@ -189,5 +190,6 @@ async function startComponents(config: Config, env: ServerEnv, lifecycle: Lifecy
     );
   }
   const ready = node?.ready ?? Promise.resolve();
-  return { url: `https://${config.nodeIp}:${apiPort}`, client: api.admin, ready, stop: () => lifecycle.stop() };
+  const url = `https://${urlHostOf(config.nodeIp, config.node.externalIps)}:${apiPort}`;
+  return { url, client: api.admin, ready, stop: () => lifecycle.stop() };
 }

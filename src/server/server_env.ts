@@ -87,8 +87,10 @@ export interface ServerEnv extends ApiAddressEnv, ApiPortEnv, EmbeddedDatastoreE
   readonly localNetworks: () => readonly string[];
   /** The host's IPv4 addresses, sorted. */
   readonly localAddresses?: () => readonly string[];
-  /** The addresses at which other hosts reach this one over IPv6, sorted. */
+  /** The addresses at which other hosts reach this one over IPv6, the preferred one first. */
   readonly localIpv6Addresses?: () => readonly string[];
+  /** See `HostReport`. */
+  readonly closedToIpv6?: () => readonly string[];
   /** Resolves to undefined if the host has no IPv6. */
   readonly hostIpv6?: () => Promise<HostIpv6 | undefined>;
   /** Reads the kernel's connection tracking counters. Absent if they are unavailable. */

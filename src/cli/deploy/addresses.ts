@@ -3,12 +3,14 @@ import type { Bundle } from "../../additions/deploy/bundle.ts";
 import { ignoreForbiddenOrNotFound } from "../../additions/deploy/record/store.ts";
 import { isKind } from "../../additions/deploy/record/workloads.ts";
 import { urlsOf } from "../../additions/deploy/urls.ts";
-import type { RestClient } from "../../client/rest/api_connection.ts";
 import { readList, readObject } from "../../client/rest/object.ts";
-import { nodeKind } from "../../kinds/core/node.ts";
-import { serviceKind } from "../../kinds/core/service.ts";
+import { type Node, nodeKind } from "../../kinds/core/node.ts";
+import { ipv4OnlyPortsOf, ipv6Annotation, ipv6ChoiceOf } from "../../kinds/core/service/annotations.ts";
+import { type Service, serviceKind } from "../../kinds/core/service.ts";
+import type { Observed } from "../../kinds/kind.ts";
 import { hostLocalNodeIp } from "../../lib/node_ipv6.ts";
 import { fieldOf } from "../../lib/record.ts";
+import { type HostReport, hostReportOf } from "../../wherry_api/node/host_report.ts";
 import type { Cli } from "../cli.ts";
 import { reportPendingCertificates } from "./pending_certificates.ts";
 
@@ -18,21 +20,58 @@ export async function printAddresses(cli: Cli, bundle: Bundle): Promise<void> {
   const ingresses = bundle.manifests.filter((manifest) => isKind(manifest, "Ingress"));
   for (const namespace of new Set(ingresses.flatMap((one) => one.namespace ?? [])))
     await reportPendingCertificates(cli, namespace, urls);
+  let nodes: readonly Observed<Node>[] | undefined;
   for (const manifest of bundle.manifests) {
     const { name, namespace, object } = manifest;
     if (!isKind(manifest, "Service") || fieldOf(object, "spec", "type") !== "LoadBalancer") continue;
     const service = await readObject(api, serviceKind, namespace, name).catch(ignoreForbiddenOrNotFound);
-    const ip = service?.status.loadBalancer?.ingress?.[0]?.ip;
-    const address = ip === hostLocalNodeIp ? await ipv6AddressOfNode(api) : ip;
-    // Print ADDRESS:PORT instead of a URL, because the port might not serve HTTP.
-    for (const { port, protocol = "TCP" } of (address && service?.spec.ports) || [])
-      await cli.print(`${address}:${port}${protocol === "TCP" ? "" : `/${protocol.toLowerCase()}`}`);
+    if (service === undefined) continue;
+    nodes ??= (await readList(api, nodeKind, undefined).catch(ignoreForbiddenOrNotFound)) ?? [];
+    const { addresses, remarks } = publishedAddresses(service, nodes);
+    for (const address of addresses) await cli.print(address);
+    for (const remark of remarks) await cli.warn(remark);
   }
   for (const url of urls) await cli.print(url);
 }
 
-async function ipv6AddressOfNode(api: RestClient): Promise<string | undefined> {
-  const [node] = (await readList(api, nodeKind, undefined).catch(ignoreForbiddenOrNotFound)) ?? [];
-  const ipv6 = node?.status.addresses?.find(({ address }) => address.includes(":"));
-  return ipv6 && `[${ipv6.address}]`;
+/** Returns one address for each port that can be reached, for scripts to read, and remarks about IPv6. */
+export function publishedAddresses(service: Observed<Service>, nodes: readonly Observed<Node>[]) {
+  const addresses: string[] = [];
+  const remarks: string[] = [];
+  const ip = service.status.loadBalancer?.ingress?.[0]?.ip;
+  const node = nodes.find(({ status }) => status.addresses?.some(({ address }) => address === ip));
+  const report = node && hostReportOf(node);
+  const ipv6 =
+    node?.status.addresses?.find(({ address }) => address.includes(":"))?.address ?? report?.ipv6Addresses?.[0];
+  for (const { port, protocol = "TCP" } of (ip && service.spec.ports) || []) {
+    // Print ADDRESS:PORT instead of a URL, because the port might not serve HTTP.
+    const suffix = `${port}${protocol === "TCP" ? "" : `/${protocol.toLowerCase()}`}`;
+    const reason = whyClosedToIpv6(service, `${port}/${protocol}`, report);
+    const ipv6Address = reason === undefined && ipv6 !== undefined ? `[${ipv6}]:${suffix}` : undefined;
+    if (ip !== hostLocalNodeIp) {
+      addresses.push(`${ip}:${suffix}`);
+      if (ipv6Address !== undefined && ipv6 !== ip) remarks.push(`Also over IPv6: ${ipv6Address}`);
+    } else if (ipv6Address !== undefined) addresses.push(ipv6Address);
+    else if (reason !== undefined)
+      remarks.push(`warning: no other host can reach port ${suffix}, because the server has only IPv6, and ${reason}`);
+  }
+  return { addresses, remarks };
+}
+
+/** Follows proxy/ipv6_ports.ts, except for NetworkPolicies and the host's own sockets. */
+function whyClosedToIpv6(service: Observed<Service>, port: string, report: HostReport | undefined): string | undefined {
+  const { metadata, spec } = service;
+  const choice = ipv6ChoiceOf(service);
+  const annotatedRanges = metadata.annotations?.["service.beta.kubernetes.io/load-balancer-source-ranges"];
+  const ranges = spec.loadBalancerSourceRanges?.join() || annotatedRanges?.trim();
+  if (ipv4OnlyPortsOf(service).includes(port)) return 'the port is bound to IPv4. Remove the host IP from "ports"';
+  if (choice === "false") return `the port is closed to IPv6. Set the annotation ${ipv6Annotation} to "true"`;
+  if (spec.selector === undefined) return "its Service has no selector";
+  if (ranges && !ranges.includes(":")) return "its source ranges are all IPv4. Add an IPv6 range";
+  if (choice === "always") return undefined;
+  const step = `To open it anyway, set the annotation ${ipv6Annotation} to "always"`;
+  if (report?.closedToIpv6?.includes("ports")) return `your firewall rules would not apply to its clients. ${step}`;
+  if (spec.externalTrafficPolicy === "Local" && metadata.annotations?.["wherry.io/proxy-protocol"] === undefined)
+    return `its pods would not see the clients' addresses, although externalTrafficPolicy is Local. ${step}`;
+  return undefined;
 }

@@ -14,6 +14,8 @@ export interface Ipv6RulesConfig {
   /** True if Wherry has turned forwarding on. If the owner has, the owner's firewall decides what else is forwarded. */
   readonly ownsForwarding: boolean;
   readonly lacksIpv4: boolean;
+  /** Cuts off a running build too, and pods whose policies are not known yet. */
+  readonly isClosed?: boolean;
 }
 
 export const removeIpv6RulesScript = ["ip6", "bridge", "ip"]
@@ -37,7 +39,7 @@ function routerGuard(devices: string): string[] {
   ];
 }
 
-export function ipv6Rules({ devices, ownsForwarding, lacksIpv4 }: Ipv6RulesConfig): string {
+export function ipv6Rules({ devices, ownsForwarding, lacksIpv4, isClosed }: Ipv6RulesConfig): string {
   // Matching IPv6 itself would miss frames with VLAN tags.
   const notIpv4 = 'iifname "whr*" meta protocol != { ip, arp }';
   const bridge = table(
@@ -57,7 +59,7 @@ export function ipv6Rules({ devices, ownsForwarding, lacksIpv4 }: Ipv6RulesConfi
       `ip6 saddr != ${podIpv6Cidr} drop`,
       "ct state invalid drop",
       ...[bridgeName, ...dockerBridgesIn(devices)].map((name) => `oifname "${name}" goto refuse`),
-      "accept",
+      isClosed ? "goto refuse" : "accept",
     ),
     chain(
       "forward",

@@ -20,6 +20,7 @@ export interface HostReportOptions {
   /** The host's IPv4 addresses, sorted. */
   readonly localAddresses?: (() => readonly string[]) | undefined;
   readonly localIpv6Addresses?: (() => readonly string[]) | undefined;
+  readonly closedToIpv6?: (() => readonly string[]) | undefined;
   readonly clock: Clock;
   readonly log: Log;
   readonly nodeName: string;
@@ -81,11 +82,13 @@ export async function runHostReport(options: HostReportOptions, signal: AbortSig
       for (const [port, untilMs] of expiries) if (nowMs > untilMs) expiries.delete(port);
       const otherAddresses = options.localAddresses?.().filter((address) => address !== nodeIp) ?? [];
       const ipv6Addresses = options.localIpv6Addresses?.() ?? [];
+      const closedToIpv6 = options.closedToIpv6?.() ?? [];
       const report: HostReport = {
         ports: sortPorts(expiries.keys()),
         networks: localNetworks(),
         ...(otherAddresses.length > 0 && { otherAddresses }),
         ...(ipv6Addresses.length > 0 && { ipv6Addresses }),
+        ...(closedToIpv6.length > 0 && { closedToIpv6 }),
       };
       if (JSON.stringify(report) !== lastReportJson) {
         const body = { metadata: { annotations: hostReportPatch(report) } };

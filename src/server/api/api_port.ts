@@ -25,7 +25,7 @@ import type { HttpListener } from "../../env/http.ts";
 import { describeError } from "../../env/log.ts";
 import { childAbortController } from "../../lib/abort.ts";
 import { formatIpv4, ipv4ToNumber } from "../../lib/ipv4.ts";
-import { hostLocalNodeIp } from "../../lib/node_ipv6.ts";
+import { urlHostOf } from "../../lib/node_ipv6.ts";
 import { formatPrometheusText } from "../../lib/prometheus_text.ts";
 import type { AgentApiWrappers } from "../agent_hub/agent_hub.ts";
 import { clusterChecks } from "../checks/cluster_checks.ts";
@@ -159,7 +159,7 @@ export async function serveApi(
       : withConsole({
           api: handler,
           loadAppFiles: consoleApp,
-          address: `${urlHostOf(config)}:${config.httpsListenPort}`,
+          address: `${urlHostOf(config.nodeIp, config.node.externalIps)}:${config.httpsListenPort}`,
           issuer: oidc && { ...oidc, clientSecret, httpClient: env.httpClient, log: log.with({ area: "console" }) },
           publicHost: () => readConsoleHost(api.admin, clock.now()).catch(() => undefined),
           isValidToken: async (token) => (await core.authentication.tokens.identityOf(token)) !== undefined,
@@ -203,12 +203,6 @@ export async function serveApi(
 /** Returns the first usable address of a CIDR, such as "10.43.0.1" for "10.43.0.0/16". */
 function firstAddress(cidr: string): string {
   return formatIpv4(ipv4ToNumber(cidr.split("/")[0] ?? "") + 1);
-}
-
-/** The host at which browsers reach this server. */
-function urlHostOf({ nodeIp, node }: Config): string {
-  const ipv6 = node.externalIps?.find((address) => address.includes(":"));
-  return nodeIp === hostLocalNodeIp && ipv6 !== undefined ? `[${ipv6}]` : nodeIp;
 }
 
 interface CertificateOptions {

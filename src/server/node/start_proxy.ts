@@ -95,6 +95,7 @@ export function announceAddresses(access: NodeAccess, config: Config, env: Serve
     localNetworks,
     localAddresses,
     localIpv6Addresses: env.localIpv6Addresses,
+    closedToIpv6: env.closedToIpv6,
     clock,
     log,
     nodeName: config.nodeName,

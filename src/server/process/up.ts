@@ -323,6 +323,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
       localNetworks: hostNetworks,
       localAddresses: hostAddresses,
       localIpv6Addresses: hostIpv6Addresses,
+      closedToIpv6: () => podNetwork.closedToIpv6(),
       hostIpv6: hostIpv6Reader(env.clock),
       resolveHost: publicAddressesOf,
       lego: async (...run) => (await import("../../control/ingress/acme/real/lego.ts")).realLego(env.pki)(...run),

@@ -13,6 +13,7 @@ import { sleep } from "../../env/clock.ts";
 import type { Log } from "../../env/log.ts";
 import { realClock as clock } from "../../env/real/clock.ts";
 import { hostIpv6Addresses, readIpv6Table } from "../../env/real/net/ipv6_addresses.ts";
+import { addHostLocalNodeIp } from "../../env/real/net/ipv6_only_host.ts";
 import { realRandom } from "../../env/real/random.ts";
 import { podIpv6Of } from "../../lib/node_ipv6.ts";
 import { hostIpv6Reader } from "../../node/network/real/host_ipv6.ts";
@@ -181,6 +182,22 @@ try {
   assert.deepEqual(await readHost(), { sockets: [{ protocol: "TCP", address: "::", port: 8080 }], hasOwnRules: false });
   sh(host, "iptables -N DOCKER-USER; iptables -A DOCKER-USER -p tcp --dport 80 -j DROP");
   assert.equal((await readHost())?.hasOwnRules, true);
+  const restart = async () => {
+    network = await startNetwork();
+    await network.restrictIpv6(new Set());
+    return [network.closedToIpv6(), hasIpv6(other)];
+  };
+  assert.deepEqual(await restart(), [["pods", "ports"], false], "IPv6 would bypass the owner's rules");
+  sh(host, "ip6tables -N DOCKER-USER; ip6tables -I FORWARD -j DOCKER-USER");
+  sh(host, "ip6tables -I DOCKER-USER -i wherry0 -d 2001:db8:9::/48 -j REJECT");
+  sh(host, "ip6tables -A FORWARD -i wherry0 -d 2001:db8:2::/64 -j REJECT");
+  await network.restore();
+  assert.equal(await ask(other, "2001:db8:1::1"), address, "the owner has repeated the rules");
+  await assertClosed("a rule in DOCKER-USER", other, "2001:db8:9::9");
+  await assertClosed("a rule in FORWARD", other, "2001:db8:2::2");
+  sh(host, "ip6tables -F FORWARD; ip6tables -F DOCKER-USER");
+  await addHostLocalNodeIp();
+  assert.deepEqual(await restart(), [[], true], "IPv4 rules close nothing on a host with only IPv6");
   await proxy.apply(proxyState());
   await assertClosed("a port that is no longer published", router, address, 80);
 

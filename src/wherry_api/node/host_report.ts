@@ -18,12 +18,15 @@ export interface HostReport {
   readonly otherAddresses?: readonly string[];
   /** Undefined if the host has no IPv6, or if the node runs an older Wherry release. */
   readonly ipv6Addresses?: readonly string[];
+  /** What gets no IPv6, because it would bypass the owner's firewall rules: "pods", "ports" or both. */
+  readonly closedToIpv6?: readonly string[];
 }
 
 const portsAnnotation = "wherry.io/taken-ports";
 const networksAnnotation = "wherry.io/networks";
 const addressesAnnotation = "wherry.io/other-addresses";
 const ipv6Annotation = "wherry.io/ipv6-addresses";
+const closedAnnotation = "wherry.io/closed-to-ipv6";
 
 const splitList = (text: string) => text.split(",").filter((part) => part !== "");
 
@@ -32,6 +35,7 @@ export function hostReportOf({ metadata: { annotations = {} } }: Observed<Node>)
   const [ports, networks] = [annotations[portsAnnotation], annotations[networksAnnotation]];
   const otherAddresses = splitList(annotations[addressesAnnotation] ?? "");
   const ipv6Addresses = splitList(annotations[ipv6Annotation] ?? "");
+  const closedToIpv6 = splitList(annotations[closedAnnotation] ?? "");
   return ports === undefined || networks === undefined
     ? undefined
     : {
@@ -39,6 +43,7 @@ export function hostReportOf({ metadata: { annotations = {} } }: Observed<Node>)
         networks: splitList(networks),
         ...(otherAddresses.length > 0 && { otherAddresses }),
         ...(ipv6Addresses.length > 0 && { ipv6Addresses }),
+        ...(closedToIpv6.length > 0 && { closedToIpv6 }),
       };
 }
 
@@ -57,16 +62,23 @@ export function hostReportAnnotations({
   networks,
   otherAddresses = [],
   ipv6Addresses = [],
+  closedToIpv6 = [],
 }: HostReport): Record<string, string> {
   return {
     [portsAnnotation]: ports.join(),
     [networksAnnotation]: networks.join(),
     ...(otherAddresses.length > 0 && { [addressesAnnotation]: otherAddresses.join() }),
     ...(ipv6Addresses.length > 0 && { [ipv6Annotation]: ipv6Addresses.join() }),
+    ...(closedToIpv6.length > 0 && { [closedAnnotation]: closedToIpv6.join() }),
   };
 }
 
 /** The annotations for a merge patch that replaces an earlier report. */
 export function hostReportPatch(report: HostReport): Record<string, string | null> {
-  return { [addressesAnnotation]: null, [ipv6Annotation]: null, ...hostReportAnnotations(report) };
+  return {
+    [addressesAnnotation]: null,
+    [ipv6Annotation]: null,
+    [closedAnnotation]: null,
+    ...hostReportAnnotations(report),
+  };
 }

@@ -17,6 +17,7 @@ import { serviceKind } from "../../../kinds/core/service.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { ageOf } from "../../../lib/duration.ts";
+import { hostLocalNodeIp } from "../../../lib/node_ipv6.ts";
 import { isRecord } from "../../../lib/record.ts";
 import { wherryVersionFromKubeletVersion } from "../../../lib/version.ts";
 import { drillStatus } from "../../backup/drill_report.ts";
@@ -170,11 +171,13 @@ function statusCommand(cli: Cli, checkOptions: { readonly isFresh: boolean }) {
         const isReady = readyCondition?.status === "True";
         isClusterHealthy = isClusterHealthy && isReady;
         const address = node.status.addresses?.find(({ type }) => type === "InternalIP")?.address ?? "no address";
+        const ipv6 = node.status.addresses?.find((one) => one.address.includes(":"))?.address;
+        const shownAddress = address === hostLocalNodeIp ? (ipv6 ?? address) : address;
         const runtime = node.status.nodeInfo?.containerRuntimeVersion ?? "no container runtime";
         const wherryVersion = wherryVersionFromKubeletVersion(node.status.nodeInfo?.kubeletVersion);
         const state = isReady ? "Ready" : `NotReady (${readyCondition?.message || "no status reported"})`;
         lines.push(
-          `Node ${node.metadata.name}:\t${state}, ${address}, ${runtime}, age ${ageOf(node.metadata.creationTimestamp, now)}${wherryVersion === undefined ? "" : `, wherry ${wherryVersion}`}`,
+          `Node ${node.metadata.name}:\t${state}, ${shownAddress}, ${runtime}, age ${ageOf(node.metadata.creationTimestamp, now)}${wherryVersion === undefined ? "" : `, wherry ${wherryVersion}`}`,
         );
         const condition = (type: string) => node.status.conditions?.find((candidate) => candidate.type === type);
         const ingressCondition = condition("IngressReady");

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { bridgesInDockerChains, ownerRules, planForwardRules } from "./forward_rules.ts";
+import { bridgesInDockerChains, hasOwnerRuleFrom, ownerRules, planForwardRules } from "./forward_rules.ts";
 
 const own = (match: string) => `${match} -m comment --comment "wherry pods" -j ACCEPT`;
 const [internal, first, second, old] = [own("-d internal"), own("-i first"), own("-o second"), own("-o old")];
@@ -42,6 +42,29 @@ test.each<[string, string, string[], string[], string[], string[]]>([
   const after = applied(before, planForwardRules(dumpOf(before, policy), wanted).commands);
   expect(after).toEqual({ FORWARD: wantedForward, "DOCKER-USER": wantedUser });
   expect(planForwardRules(dumpOf(after, policy), wanted)).toEqual({ commands: [], addsRules: false });
+});
+
+// biome-ignore format: a table
+test.each<[string[], string[], string[]]>([
+  [[first, second, drop], [], [drop, first, second]],
+  [[drop, reject], [], [drop, first, second, reject]],
+  [[drop, jump, docker], [], [drop, jump, docker, first, second]],
+  [[reject, jump], [drop], [reject, jump, first, second]],
+])("rules that come last override only a final rule in %j", (forward, user, wantedForward) => {
+  const plan = (chains: Chains) => planForwardRules(dumpOf(chains), { ...wanted, comesLast: true }).commands;
+  const before = { FORWARD: forward, "DOCKER-USER": user };
+  const after = applied(before, plan(before));
+  expect([after, plan(after)]).toEqual([{ ...before, FORWARD: wantedForward }, []]);
+});
+
+test.each<[string[], string, boolean]>([
+  [[jump], "-d 2001:db8::/32 -i wherry0 -j DROP", true],
+  [[jump], "-i wherry0 -j RETURN", true],
+  [[], "-i wherry0 -j DROP", false],
+  [[jump], "! -i wherry0 -j DROP", false],
+  [[jump], drop, false],
+])("whether the owner has a rule for pods, with %j and %s", (forward, rule, expected) => {
+  expect(hasOwnerRuleFrom("wherry0", dumpOf({ FORWARD: forward, "DOCKER-USER": [rule] }))).toBe(expected);
 });
 
 test("moving a rule does not count as adding one", () => {

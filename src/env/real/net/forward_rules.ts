@@ -8,6 +8,8 @@ export interface ForwardRules {
   readonly beforeOwner: readonly string[];
   /** Rules that see only what DOCKER-USER has let through, as Docker's own rules do. */
   readonly afterOwner: readonly string[];
+  /** Puts `afterOwner` below the owner's rules in FORWARD too. For IPv6, which has no DOCKER-USER before Docker 27. */
+  readonly comesLast?: boolean;
 }
 
 export interface ForwardChange {
@@ -38,6 +40,16 @@ export function ownerRules(ruleDump: string): string[] {
   return rules;
 }
 
+/** Whether the rule matches only packets that arrive on this interface. */
+export const isRuleFrom = (device: string, rule: string): boolean => new RegExp(`(?<!! )-i ${device} `).test(rule);
+
+/** Whether DOCKER-USER is in use, and has a rule of the owner for packets that arrive on this interface. */
+export const hasOwnerRuleFrom = (device: string, ruleDump: string): boolean =>
+  rulesIn(ruleDump, "FORWARD").includes(jumpToOwner) && ownerRules(ruleDump).some((rule) => isRuleFrom(device, rule));
+
+/** Matches a rule that stands for the chain's policy: it refuses all that is left, or logs it as blocked. */
+const finalRule = /^-j (DROP|REJECT|ufw6-after-logging-forward)( |$)/;
+
 /** Rules that belong directly after the first `foreignCount` rules that others have in the chain. */
 interface Group {
   readonly chain: string;
@@ -45,10 +57,15 @@ interface Group {
   readonly rules: readonly string[];
 }
 
-function wantedGroups(ruleDump: string, { beforeOwner, afterOwner }: ForwardRules): Group[] {
+function wantedGroups(ruleDump: string, { beforeOwner, afterOwner, comesLast }: ForwardRules): Group[] {
   const foreignRules = rulesIn(ruleDump, "FORWARD").filter(isForeign);
   if (foreignRules.length === 0 && !/^:FORWARD DROP/m.test(ruleDump)) return [];
   const jumpIndex = foreignRules.indexOf(jumpToOwner);
+  if (comesLast) {
+    const ownerIndex = hasOwnerRules(ruleDump) ? jumpIndex : -1;
+    const finalIndex = foreignRules.findIndex((rule, at) => at > ownerIndex && finalRule.test(rule));
+    return [{ chain: "FORWARD", foreignCount: finalIndex < 0 ? foreignRules.length : finalIndex, rules: afterOwner }];
+  }
   // The jump is missing if firewalld started after Docker. If other rules come before it, they may block pods.
   if (jumpIndex < 0 || (jumpIndex > 0 && !hasOwnerRules(ruleDump)))
     return [{ chain: "FORWARD", foreignCount: 0, rules: afterOwner }];

@@ -19,3 +19,10 @@ test.each([
 ])("the reachable addresses of a host with %s, default route: %p", (table, hasDefaultRoute, expected) => {
   expect(reachableIpv6Addresses(table, () => hasDefaultRoute)).toEqual(expected);
 });
+
+test("public addresses come first, and a static one before an autoconfigured one", () => {
+  const table = `fd000000000000000000000000000001 02 40 00 80 eth0
+20010db8000000000000000000000001 02 40 00 00 eth0
+20010db8000000000000000000000007 02 40 00 80 eth0`;
+  expect(reachableIpv6Addresses(table, () => true)).toEqual(["2001:db8::7", "2001:db8::1", "fd00::1"]);
+});

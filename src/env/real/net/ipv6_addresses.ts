@@ -4,6 +4,8 @@ import { realKernelFiles } from "../host/kernel_files.ts";
 const globalScope = "00";
 /** IFA_F_TEMPORARY: a privacy address, which changes daily. */
 const temporaryFlag = 0x01;
+/** IFA_F_PERMANENT: a static address. */
+const permanentFlag = 0x80;
 
 /** Formats 32 hexadecimal digits as an address. */
 export const ipv6FromHex = (hex: string): string =>
@@ -14,7 +16,8 @@ function stableEntries(table: string) {
     const [hex = "", , length = "", scope, flags = "", device = ""] = line.trim().split(/\s+/);
     if (scope !== globalScope || (Number.parseInt(flags, 16) & temporaryFlag) !== 0) return [];
     const address = ipv6FromHex(hex);
-    return address === relayIpv6Address ? [] : [{ address, device, length: Number.parseInt(length, 16) }];
+    const isStatic = (Number.parseInt(flags, 16) & permanentFlag) !== 0;
+    return address === relayIpv6Address ? [] : [{ address, device, isStatic, length: Number.parseInt(length, 16) }];
   });
 }
 
@@ -22,13 +25,15 @@ function stableEntries(table: string) {
 export const stableIpv6Addresses = (table: string): string[] => stableEntries(table).map(({ address }) => address);
 
 /**
- * Returns the addresses at which other hosts reach this one, public ones first. A host has none if it is on no IPv6
- * network: the single address that a VPN such as Tailscale assigns does not count by itself.
+ * Returns the addresses at which other hosts reach this one, public ones first, and static ones first among those. A
+ * host has none if it is on no IPv6 network: the single address that a VPN such as Tailscale assigns does not count.
  */
 export function reachableIpv6Addresses(table: string, hasDefaultRoute: () => boolean): string[] {
   const entries = stableEntries(table).filter(({ device }) => !/^(docker|wherry|veth|br-[0-9a-f]{12}$)/.test(device));
   if (entries.length === 0 || (entries.every(({ length }) => length === 128) && !hasDefaultRoute())) return [];
-  return entries.map(({ address }) => address).sort();
+  const keyOf = ({ address, isStatic }: (typeof entries)[number]) =>
+    `${Number(address.startsWith("f"))}${Number(!isStatic)}${address}`;
+  return entries.sort((a, b) => (keyOf(a) < keyOf(b) ? -1 : 1)).map(({ address }) => address);
 }
 
 export const readIpv6Table = (): string => realKernelFiles.read("/proc/net/if_inet6") ?? "";

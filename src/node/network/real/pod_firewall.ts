@@ -126,10 +126,11 @@ export async function openForwardChain(clusterCidr: string): Promise<FirewallOpe
   return { opened, problems: [], acceptsAllDnat: result.acceptsAllDnat };
 }
 
-/** Allows the pods' own IPv6 connections, after the owner's rules in DOCKER-USER. Returns what was missing. */
+/** Allows the pods' own IPv6 connections, after the owner's rules. Returns what was missing. */
 export async function openIpv6ForwardChain(): Promise<string[]> {
   const rules = {
     comment: firewallComment,
+    comesLast: true,
     beforeOwner: [],
     afterOwner: [`-i ${bridgeName}`, `-o ${bridgeName} -m conntrack --ctdir REPLY`].map(
       (match) => `${match} -m comment --comment "${firewallComment}" -j ACCEPT`,

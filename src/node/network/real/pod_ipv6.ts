@@ -10,6 +10,7 @@ import { grantedGroup, ipv6Rules, ipv6Table, removeIpv6RulesScript } from "../ip
 import { bridgeName } from "../pod_rules.ts";
 import { hostVethNameOf } from "../veth_name.ts";
 import { removeFromTrustedZone } from "./firewalld.ts";
+import { readClosedToIpv6 } from "./host_ipv6.ts";
 import { openIpv6ForwardChain } from "./pod_firewall.ts";
 
 const settings = "/proc/sys/net/ipv6/conf";
@@ -63,6 +64,7 @@ export class PodIpv6 {
   readonly #pods = new Map<string, Ipv6Pod & { isGranted?: boolean }>();
   /** Undefined until the NetworkPolicies are known. */
   #restricted: ReadonlySet<string> | undefined;
+  #closed: readonly string[] = [];
   #ownsForwarding: boolean | undefined;
   #appliedScript: string | undefined;
   #lastError = "";
@@ -74,6 +76,10 @@ export class PodIpv6 {
 
   get isOn(): boolean {
     return this.#appliedScript !== undefined;
+  }
+
+  get closed(): readonly string[] {
+    return this.#closed;
   }
 
   #enqueue<T>(work: () => Promise<T>): Promise<T> {
@@ -125,7 +131,9 @@ export class PodIpv6 {
     this.#ownsForwarding ||= !isForwarding;
     const ownsForwarding = this.#ownsForwarding;
     const devices = readFileSync("/proc/net/dev", "utf8");
-    const script = ipv6Rules({ devices, ownsForwarding, lacksIpv4: reachesOnlyIpv6() });
+    if (!wasOn || shouldCheckRules) this.#closed = await readClosedToIpv6();
+    const isClosed = this.#closed.includes("pods");
+    const script = ipv6Rules({ devices, ownsForwarding, lacksIpv4: reachesOnlyIpv6(), isClosed });
     const missing = hasGateway && isForwarding ? [] : ["IPv6 forwarding for pods"];
     if (wasOn && shouldCheckRules && !(await hasRules())) missing.push(`nft table ${ipv6Table}`);
     const isOutdated = missing.length > 0 || script !== this.#appliedScript;
@@ -142,9 +150,10 @@ export class PodIpv6 {
   async #syncPods(): Promise<void> {
     if (!this.isOn) return;
     for (const [uid, pod] of this.#pods) {
+      const mayUseIpv6 = pod.mayUseIpv6 && !this.#closed.includes("pods");
       // A pod keeps what it has until the policies are known.
-      if (this.#restricted === undefined && pod.mayUseIpv6) continue;
-      const isGranted = pod.mayUseIpv6 && this.#restricted?.has(pod.address) === false;
+      if (this.#restricted === undefined && mayUseIpv6) continue;
+      const isGranted = mayUseIpv6 && this.#restricted?.has(pod.address) === false;
       if (isGranted === pod.isGranted) continue;
       const group = String(isGranted ? grantedGroup : 0);
       const { code, stderr } = await run("ip", ["link", "set", "dev", hostVethNameOf(uid), "group", group]);

@@ -280,6 +280,10 @@ class LinuxPodNetwork implements PodNetwork {
     return this.#ipv6.attach(podUid, { ...pod, address: pod.address.replace(/\/.*/, "") });
   }
 
+  closedToIpv6(): readonly string[] {
+    return this.#ipv6.closed;
+  }
+
   restrictIpv6(addresses: ReadonlySet<string>): Promise<void> {
     return this.#ipv6.restrict(addresses);
   }
@@ -380,6 +384,6 @@ export function createPodNetwork(
   log: Log,
   proxyAddress: string,
   keyFile: string,
-): PodNetwork & Pick<LinuxPodNetwork, "restrictIpv6"> {
+): PodNetwork & Pick<LinuxPodNetwork, "restrictIpv6" | "closedToIpv6"> {
   return new LinuxPodNetwork(log, proxyAddress, keyFile);
 }

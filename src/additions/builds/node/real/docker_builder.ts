@@ -18,6 +18,7 @@ import { DockerImages } from "../../../../node/docker/real/images.ts";
 import { DockerProcesses } from "../../../../node/docker/real/processes.ts";
 import { CreateResponse, InspectedContainer, InspectedImage } from "../../../../node/docker/responses.ts";
 import { jsonLines } from "../../../../node/docker/streams.ts";
+import { readClosedToIpv6 } from "../../../../node/network/real/host_ipv6.ts";
 import { connectBuilder, isPodIpv6On } from "../../../../node/network/real/pod_ipv6.ts";
 import type { BuildSpec } from "../../protocol.ts";
 import type { Builder, BuilderHost, BuilderSettings, BuildResult } from "../builder.ts";
@@ -124,8 +125,8 @@ class DockerBuilder implements Builder {
     try {
       const deniedAddresses = [...requestedSettings.deniedAddresses, ...(await this.#hostAddresses())];
       // Egress rules are enforced only for IPv4.
-      const nodeAddresses =
-        !requestedSettings.egress && isPodIpv6On() ? requestedSettings.deniedIpv6Addresses : undefined;
+      const hasIpv6 = !requestedSettings.egress && isPodIpv6On() && !(await readClosedToIpv6()).includes("pods");
+      const nodeAddresses = hasIpv6 ? requestedSettings.deniedIpv6Addresses : undefined;
       const deniedIpv6Addresses = nodeAddresses && [...nodeAddresses, ...stableIpv6Addresses(readIpv6Table())];
       const settings = { ...requestedSettings, deniedAddresses, deniedIpv6Addresses };
       const images = new DockerImages(this.#hostDaemon);
