@@ -14,6 +14,7 @@ import type { ConvertedProject } from "../compose/objects.ts";
 import { findProjectNamespace } from "./compose/project_namespace.ts";
 import { DeployError } from "./context.ts";
 import { apiGroupsDefinedBy } from "./definitions.ts";
+import { findFork } from "./fork/find.ts";
 import { k3sKindAdvice } from "./k3s_kinds.ts";
 import { locationOf } from "./location.ts";
 import { keyOf, type Manifest, refOf } from "./manifest.ts";
@@ -110,7 +111,14 @@ export async function resolveBundle(
     const groups: DiscoveredGroup[] = [...(await discover(api, "/apis")), ...objects.flatMap(apiGroupsDefinedBy)];
     kinds.setCustom(customKinds(groups));
   }
-  const manifests = objects.map((one) => resolveManifest(kinds, one, namespace));
+  // The original's files may name its namespace.
+  const namesOther = objects.some(({ object }) => (object.metadata?.namespace || namespace) !== namespace);
+  const origin = requestedNamespace && namesOther ? (await findFork(api, namespace))?.origin : undefined;
+  const moved = ({ object, ...rest }: ParsedObject): ParsedObject =>
+    origin !== undefined && object.metadata?.namespace === origin
+      ? { ...rest, object: { ...object, metadata: { ...object.metadata, namespace } } }
+      : { ...rest, object };
+  const manifests = objects.map((one) => resolveManifest(kinds, moved(one), namespace));
   const manifestsByKey = new Map<string, Manifest>();
   for (const manifest of manifests) {
     const displayName = `${manifest.kind.kind} ${manifest.name}`;

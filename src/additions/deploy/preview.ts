@@ -2,10 +2,12 @@
  * Determines what applying a bundle (a set of manifests or a Compose project) would change, using only reads and dry
  * runs.
  */
+
 import type { RestClient } from "../../client/rest/api_connection.ts";
 import type { Bundle } from "./bundle.ts";
 import type { DeployContext } from "./context.ts";
 import { type CheckedPlan, checkPlan } from "./dry_run.ts";
+import { findEndedFork } from "./fork/ended.ts";
 import { fitToFork } from "./fork/fit_bundle.ts";
 import { deploymentIdOf } from "./plan/comparison.ts";
 import { planDeploy } from "./plan/deploy.ts";
@@ -39,8 +41,12 @@ export async function checkBundle(
 ): Promise<CheckedPlan> {
   const bundle = await fitToFork(context.api, given);
   const inCluster = await observe(context.api, bundle, options);
+  const isNew =
+    bundle.manifests.some(({ namespace }) => namespace === bundle.namespace) &&
+    !inCluster.objects.some(({ namespace }) => namespace === bundle.namespace);
   const observed = {
     ...inCluster,
+    endedFork: isNew ? await findEndedFork(context.api, bundle.namespace, context.clock.now()) : undefined,
     hostPathHasFiles: await inspectChangedHostPaths(context, bundle, inCluster),
     hostFirewall: await context.hostFirewall?.(),
   };

@@ -1,4 +1,5 @@
 /** Creates a fork: checks, the marked Namespace, a backup, the volumes, the objects, and last the routes. */
+
 import { anyObject } from "../../client/rest/object.ts";
 import { markFormatInUse } from "../../client/stored_formats.ts";
 import { rfc3339, sleep } from "../../env/clock.ts";
@@ -39,6 +40,7 @@ import { fillClaim } from "./restore.ts";
 import { checkDiskSpace, checkMemory, measure } from "./room.ts";
 import { checkHostsAreFree, passwordSecret, planRoutes, type Routes } from "./routes.ts";
 import { chooseEarlierBackup, type ForkSource, openForkSource, requireDestination, takeBackup } from "./source.ts";
+import { saveSourceVariables } from "./source_variables.ts";
 import { entryIn, itemsOf, type OriginalItem, planVolumes } from "./volumes.ts";
 
 const deleteAttempts = 15;
@@ -280,6 +282,7 @@ async function fill(
     ...ownRoutes,
   ])
     await createObject(context, { plural, object: withNodeNames(object, () => movedNodes) });
+  if (request.purpose === "fork") await saveSourceVariables(context, name, prepared.objects);
   const urls = routes.hosts.map((host) => `https://${host}`);
   const created: CreatedFork = {
     name,

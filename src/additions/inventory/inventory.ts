@@ -36,6 +36,8 @@ export interface Group {
   readonly workloads: readonly Workload[];
 }
 
+export const inForkReason = "it is in a fork";
+
 /** Returns all items, sorted by ID. */
 export function takeInventory(input: InventoryInput): Item[] {
   const workloads = workloadsOf(input);
@@ -49,10 +51,7 @@ export function takeInventory(input: InventoryInput): Item[] {
   const forks = new Set(namespaces.filter(isFork).map(({ metadata }) => metadata.name));
   const isInFork = ({ namespace = "", volume }: Item) => forks.has(namespace) || isFork(volume);
   return [...assignGroups(storage), ...dumpsAndImages.map((item) => ({ ...item, group: item.id }))]
-    .map(
-      (item): Item =>
-        isInFork(item) ? { ...item, coverage: { action: "excluded", reason: "it is in a fork" } } : item,
-    )
+    .map((item): Item => (isInFork(item) ? { ...item, coverage: { action: "excluded", reason: inForkReason } } : item))
     .sort((a, b) => (a.id < b.id ? -1 : 1));
 }
 

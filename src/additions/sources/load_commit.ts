@@ -142,7 +142,7 @@ async function readCommit(
   commit: Commit,
   files: CommitFiles,
 ): Promise<Pick<OpenCommit, "readResult" | "usedFiles" | "convert">> {
-  const { spec, variables, namespace, type, isDockerfileApp } = draft;
+  const { spec, variables, namespace, type, isDockerfileApp, previewOf } = draft;
   // Earlier versions accepted profiles for a Dockerfile app. The merge drops them.
   const stored = settingsOf({ ...spec, variables });
   const settings = isDockerfileApp ? mergeSettings(stored, {}, "dockerfile") : stored;
@@ -151,7 +151,7 @@ async function readCommit(
   // if the current profiles do not select them.
   const reader = withRunningGuestsPreserved(api, context.inputReader ?? readInThisProcess, namespace);
   const readWith = (values: DraftDefinition["variables"], images?: Images) =>
-    files.read(reader, { ...input, variables: values, images });
+    files.read(reader, { ...input, variables: values, images, previewOf });
   const { read: firstRead, generated } = await readWithGeneratedValues(
     api,
     context.random,

@@ -32,8 +32,8 @@ const Definition = z.object({
    * `revision` token (see `SyncControl`) changes.
    */
   approval: z.object({ commit: z.string(), revision: z.string(), hazards: z.array(z.string()) }).optional(),
-  /** Set if the leader has derived this source from another, for a preview. */
-  previewOf: z.object({ source: z.string() }).optional(),
+  /** Set if the leader has derived this source from another, for a preview. `domain` is the other's main one. */
+  previewOf: z.object({ source: z.string(), domain: z.string().optional() }).optional(),
 });
 /** The settings that determine what is applied, and with which user's permissions. */
 export type Definition = z.infer<typeof Definition>;

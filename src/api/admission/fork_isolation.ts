@@ -35,6 +35,17 @@ function setMark({ metadata }: ApiObject, origin: string | undefined): void {
   else delete metadata.labels?.[forkOfLabel];
 }
 
+/** A pull moves the node's tag, which production uses too. A rehearsal pulls what production is about to pull. */
+function pullOnlyMissingImages({ spec }: ApiObject, { purpose }: Fork): void {
+  if (purpose === "rehearsal") return;
+  const restrict = (fields: unknown, key: string) => {
+    if (isRecord(fields) && fields[key] === "Always") fields[key] = "IfNotPresent";
+  };
+  for (const list of ["containers", "initContainers", "ephemeralContainers"])
+    for (const container of listAt(spec, list)) restrict(container, "imagePullPolicy");
+  for (const volume of listAt(spec, "volumes")) restrict(fieldOf(volume, "image"), "pullPolicy");
+}
+
 /**
  * Keeps a fork from acting as production. It also copies the mark to the fork's pods and volumes, and keeps it off all
  * others, so that a node can trust the label without reading the Namespace. See DESIGN.md.
@@ -60,10 +71,15 @@ export class ForkAdmission implements AdmissionPlugin {
         return;
       }
       case "pods.":
-        if (old !== undefined) return setMark(object, oldMark);
+        if (old !== undefined) {
+          setMark(object, oldMark);
+          if (oldMark === undefined || request.subresource === "status") return;
+          return this.#ifFork(namespace, (fork) => pullOnlyMissingImages(object, fork));
+        }
         setMark(object, undefined);
-        return this.#ifFork(namespace, ({ origin }) => {
-          setMark(object, origin);
+        return this.#ifFork(namespace, (fork) => {
+          setMark(object, fork.origin);
+          pullOnlyMissingImages(object, fork);
           const spec = specOfNewPod(request);
           delete spec?.priorityClassName;
           Object.assign(spec ?? {}, { priority: forkPriority, preemptionPolicy: "Never" });

@@ -81,7 +81,8 @@ export async function newestBackupIn(cli: Cli, pathOrUrl: string): Promise<strin
   const location = resolveLocation(cli, pathOrUrl).replace(/(?<=.)\/+$/, "");
   const files = location.endsWith(".age") ? undefined : await listIfDestination(cli, location);
   if (files === undefined) return pathOrUrl;
-  const name = (await withoutRunningBackup(cli, location, files)).toSorted().findLast(parseBackupName);
+  const isFull = (file: string) => parseBackupName(file) !== undefined && parseBackupName(file)?.fork === undefined;
+  const name = (await withoutRunningBackup(cli, location, files)).toSorted().findLast(isFull);
   if (name === undefined) throw new BackupError(`there are no backups in ${location}`);
   await cli.warn(`Using ${name}, the backup of ${parseBackupName(name)?.created}`);
   return `${location}/${name}`;

@@ -4,7 +4,7 @@
  */
 
 import { backupStatusOfItem } from "../../additions/inventory/backup_status.ts";
-import { takeInventory } from "../../additions/inventory/inventory.ts";
+import { inForkReason, takeInventory } from "../../additions/inventory/inventory.ts";
 import type { Item } from "../../additions/inventory/item.ts";
 import { readItemStatuses } from "../../additions/volumes/backup/record_status.ts";
 import { readInventoryInput } from "../../additions/volumes/groups/read_inventory.ts";
@@ -23,8 +23,11 @@ function nameOf({ volume, title }: Item): string {
 /** Builds the table. Returns undefined if the cluster has no volumes. */
 export async function backupAgeTable(client: Client, nowMs: number): Promise<string | undefined> {
   const statuses = await readItemStatuses(client);
-  // Leave out system directories, sockets and devices, because they are never backed up.
-  const items = takeInventory(await readInventoryInput(client)).filter(({ coverage }) => coverage.action !== "system");
+  // Leave out system directories, sockets, devices and forks, because they are never backed up.
+  const items = takeInventory(await readInventoryInput(client)).filter(
+    ({ coverage }) =>
+      coverage.action !== "system" && !(coverage.action === "excluded" && coverage.reason === inForkReason),
+  );
   const rows = items.map((item) => {
     const { lastGood, lastAttempt } = backupStatusOfItem(item, statuses) ?? {};
     const attempt = lastAttempt && `${lastAttempt.result}${lastAttempt.problem ? `: ${lastAttempt.problem}` : ""}`;

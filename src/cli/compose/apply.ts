@@ -16,6 +16,7 @@ import { withBaseBuilds } from "./builds/selection.ts";
 import { listContainers, specOf } from "./containers.ts";
 import { type ComposeDeployment, checkDataNotInUseOnHost, manifestFilter, replanDeployment } from "./deployment.ts";
 import { noteFirewallGaps } from "./firewall_notes.ts";
+import { isInFork, movedTagError } from "./fork_images.ts";
 import { checkPreview, reportAllowedHazards, unconfirmedHazards, withAllowFlagHints } from "./hazards.ts";
 import { workloadNameOf } from "./lifecycle.ts";
 import { dockerHostsIfAllReachable, outdatedContainers } from "./node_images.ts";
@@ -79,6 +80,8 @@ export async function applyProject(
   const outdatedWorkloads = new Set<string | undefined>();
   const onPreviewed = async (result: Preview) => {
     if (options.shouldBuild) {
+      if (converted.builds.length > 0 && (await isInFork(cli, target.namespace)))
+        throw movedTagError(target.namespace, "--build", "Use wherry deploy, which builds in the cluster");
       builtImages = await buildWithLocalDocker(cli, withBaseBuilds(converted.builds, deployment.services));
       await recordBuilds(context.api, target, converted.builds, {});
     } else

@@ -1,4 +1,5 @@
 /** Pulls and builds images for `up` and `run`, as Compose does before it changes a container. */
+
 import { Option } from "@commander-js/extra-typings";
 import { imageOf } from "../../additions/compose/container.ts";
 import { type ServiceBuild, shortImageName } from "../../additions/compose/service_builds.ts";
@@ -14,6 +15,7 @@ import { readBuildHistory, recordBuilds } from "./builds/history.ts";
 import { withBaseBuilds } from "./builds/selection.ts";
 import { serviceSpec } from "./canonical_form.ts";
 import { type ComposeDeployment, replanDeployment } from "./deployment.ts";
+import { isInFork, movedTagError, newVersionAdvice } from "./fork_images.ts";
 import { pullImages } from "./node_images.ts";
 
 export const pullOption = new Option("--pull <policy>", "When to pull images (default: policy)").choices([
@@ -55,10 +57,12 @@ export async function planImages(
   deployment: ComposeDeployment,
   flags: ImageFlags,
 ): Promise<ImagePlan> {
-  const { project, services, converted, images } = deployment;
+  const { target, project, services, converted, images } = deployment;
   const servicesToBuild: string[] = [];
   const policyOf = (service: string) =>
     flags.pull === undefined || flags.pull === "policy" ? serviceSpec(project, service).pull_policy : flags.pull;
+  const keepsTags = services.some((one) => policyOf(one) === "always") && (await isInFork(cli, target.namespace));
+  if (keepsTags && flags.pull === "always") throw movedTagError(target.namespace, "--pull always", newVersionAdvice);
   for (const service of services) {
     const build = converted.builds.find((candidate) => candidate.service === service);
     if (
@@ -75,8 +79,8 @@ export async function planImages(
     const image = imageOf({ project }, service, spec);
     const buildsImage = (build: ServiceBuild) => shortImageName(build.image) === shortImageName(image);
     if (builds.some(buildsImage)) continue;
-    if (policyOf(service) === "always" && spec.image !== undefined && (hosts.length > 0 || flags.pull === "always"))
-      pulls.push(image);
+    const isAlwaysPulled = policyOf(service) === "always" && spec.image !== undefined && !keepsTags;
+    if (isAlwaysPulled && (hosts.length > 0 || flags.pull === "always")) pulls.push(image);
     else if (builtEarlier.some(buildsImage)) continue;
     else if (flags.pull === "never" && (hosts.length === 0 || !(await isOnAllHosts(hosts, image))))
       throw new Error(
@@ -134,7 +138,8 @@ export async function prepareImages(
     const hosts = await nodeDockerHosts(cli, [], { warnsOfOtherNodes: false });
     if (hosts[0]?.isLocal && (await readList((await cli.session()).api, nodeKind, undefined)).length > 1)
       await cli.warn("warning: only this node pulls. For the other nodes, run: wherry compose pull --to USER@HOST");
-    const failed = await pullImages(cli, hosts, pulls, { isQuiet: flags.quietPull === true });
+    const onlyMissing = await isInFork(cli, deployment.target.namespace);
+    const failed = await pullImages(cli, hosts, pulls, { isQuiet: flags.quietPull === true, onlyMissing });
     if (failed.length > 0) throw new Error(`nothing was changed, because ${failed.join(", ")} cannot be pulled`);
   }
   const buildsReplacedByPull = deployment.converted.builds.filter(({ image }) => pulls.includes(image));

@@ -4,6 +4,7 @@ import type { BuiltImages, EarlierChoices } from "../../additions/compose/contex
 import { dockerfileProject } from "../../additions/compose/dockerfile_app.ts";
 import { composeFileNames } from "../../additions/compose/file_names.ts";
 import { normalisedProjectName } from "../../additions/compose/namespace.ts";
+import { findFork } from "../../additions/deploy/fork/find.ts";
 import { readRecord } from "../../additions/deploy/record/store.ts";
 import { appsDeployedFrom, readSettings } from "../../additions/deploy/settings/saved.ts";
 import type { SavedSettings } from "../../additions/deploy/settings/schema.ts";
@@ -30,11 +31,11 @@ import {
   warnAboutOverriddenVariables,
   withGeneratedValues,
 } from "../compose/target.ts";
-import { domainChangeNotes } from "../domain_flags.ts";
 import { UsageError } from "../errors.ts";
 import { absolutePath, baseName, directoryOf } from "../path.ts";
 import { printableLines } from "../sources/source_details.ts";
 import { type DetectedFiles, detectAppType } from "./detect.ts";
+import { reviewDomainChange } from "./domain_change.ts";
 import {
   type DeployRequest,
   describeReusedSettings,
@@ -54,13 +55,15 @@ export async function findProject(
 ): Promise<TargetWithFiles> {
   const { api } = await cli.session();
   const target = await resolveTarget(cli, await readWithoutSettings(cli, request, detectedWithoutSettings));
+  const fork = await findFork(api, target.namespace);
   const pending = await findPendingSettings(api, target);
   const saved = pending ?? (await readSettings(api, target));
   if (request.name === undefined && !saved?.directories.includes(request.directory))
-    await checkNameIsUnambiguous(cli, target, request.directory, saved);
+    await checkNameIsUnambiguous(cli, target, request.directory, saved, fork !== undefined);
   const detected = await detectAppType(cli, request.directory, filesToDeploy(saved, request));
   const settings = withFlags(saved, request, detected.isDockerfileApp === true);
   checkSettings(settings, appKindOf(detected));
+  const domainNotes = reviewDomainChange(target.namespace, fork, saved ?? {}, settings, request.change);
 
   const { name, namespace } = target;
   const projectSources = settings.isDockerfileApp
@@ -70,12 +73,12 @@ export async function findProject(
     ? await readDefinition(cli, projectSources.sources, projectSources.options, name)
     : await dockerfileDefinition(cli, name, request.directory, detected, settings);
   await cli.warn(`Deploying ${name} from ${definition.paths.map(baseName).join(", ")} to the namespace ${namespace}`);
-  const reused = describeReusedSettings(settings, request);
+  // A fork saves the original's domains, and does not serve them.
+  const reused = describeReusedSettings(settings, request).filter((flag) => !fork || !/^--(host|redirect) /.test(flag));
   if (reused.length > 0)
     await cli.warn(
       printableLines(`Kept from the last deploy${pending ? ", whose build failed" : ""}: ${reused.join(", ")}`),
     );
-  const domainNotes = domainChangeNotes(saved ?? {}, settings, request.change);
   for (const note of [...domainNotes, ...unsavedSettingNotes(saved, request.change)])
     await cli.warn(printableLines(note));
   for (const note of detected.notes) await cli.warn(`note: ${note}. To deploy other files, name them with -f`);
@@ -107,6 +110,7 @@ async function checkNameIsUnambiguous(
   target: TargetProject,
   directory: string,
   saved: SavedSettings | undefined,
+  isFork: boolean,
 ) {
   const { name, namespace } = target;
   const { api } = await cli.session();
@@ -115,6 +119,8 @@ async function checkNameIsUnambiguous(
     throw new Error(
       `nothing was changed, because this directory was deployed as ${earlierApp.name} in the namespace ${earlierApp.namespace}. To update that app, add --name ${earlierApp.name} -n ${earlierApp.namespace}. To deploy it as ${name} too, add --name ${name}`,
     );
+  // A fork is there to be deployed to, from any checkout.
+  if (isFork) return;
   // Do not throw if a Git source manages the app. That case is rejected later, with a more helpful error.
   const id = { type: "compose", name, namespace } as const;
   const record = await readRecord(api, id);

@@ -1,8 +1,10 @@
 /** Deploys an app's saved files with changed settings, for a `wherry deploy` outside the app's directory. */
+
 import { composeFileNames } from "../../additions/compose/file_names.ts";
 import { normalisedProjectName } from "../../additions/compose/namespace.ts";
 import { readInThisProcess } from "../../additions/deploy/bundle.ts";
 import { deployApp } from "../../additions/deploy/deploy_app.ts";
+import { findFork } from "../../additions/deploy/fork/find.ts";
 import { type Preview, preview, withEdits } from "../../additions/deploy/preview.ts";
 import { readRecord } from "../../additions/deploy/record/store.ts";
 import { loadRequest, savedRequestOf } from "../../additions/deploy/route/load_request.ts";
@@ -15,11 +17,11 @@ import type { Cli } from "../cli.ts";
 import { composeContext } from "../compose/deployment.ts";
 import { checkPreview, reportAllowedHazards } from "../compose/hazards.ts";
 import { findTarget, type TargetProject } from "../compose/target.ts";
-import { domainChangeNotes } from "../domain_flags.ts";
 import { UsageError } from "../errors.ts";
 import { acceptsHazards, canAskAboutHazards } from "../hazard_prompt.ts";
 import { baseName } from "../path.ts";
 import { printableLines } from "../sources/source_details.ts";
+import { reviewDomainChange } from "./domain_change.ts";
 import { type DeployedApp, printChanges } from "./report.ts";
 import { type DeployRequest, unsavedSettingNotes } from "./settings.ts";
 import { trialOnServer } from "./trial.ts";
@@ -94,8 +96,9 @@ export async function deploySavedApp(
     );
   const isDockerfileApp = (await readSettings(context.api, id))?.isDockerfileApp;
   const settings = mergeSettings(definition.settings, change, appKindOf({ isDockerfileApp }));
+  const fork = await findFork(context.api, namespace);
+  const domainNotes = reviewDomainChange(namespace, fork, definition.settings, settings, change);
   await cli.warn(`Deploying the saved files of ${name} to the namespace ${namespace}`);
-  const domainNotes = domainChangeNotes(definition.settings, settings, change);
   for (const note of [...domainNotes, ...unsavedSettingNotes(definition.settings, change)])
     await cli.warn(printableLines(note));
   return deployFiles(cli, savedRequestOf(id, { ...definition, settings }), flags);

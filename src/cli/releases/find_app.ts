@@ -1,6 +1,8 @@
 /** Finds the app that is named in `wherry releases` or `wherry rollback`. */
+
 import { objectName } from "../../additions/compose/names.ts";
 import { projectNamespace } from "../../additions/compose/namespace.ts";
+import { findFork } from "../../additions/deploy/fork/find.ts";
 import type { DeploymentRecord } from "../../additions/deploy/record/record.ts";
 import { listRecords } from "../../additions/deploy/record/store.ts";
 import type { Cli } from "../cli.ts";
@@ -9,8 +11,8 @@ import { printable } from "../output/table.ts";
 export const appArgumentHelp = "Name of a Compose project, a Git source, or manifests deployed in the console";
 
 /**
- * Finds the app's deployment record, the stored description of what was deployed. Without -n, all namespaces are
- * searched. Throws if several apps match.
+ * Finds the app's deployment record, the stored description of what was deployed. Without -n, all namespaces but
+ * forks are searched. Throws if several apps match.
  */
 export async function findApp(cli: Cli, app: string): Promise<DeploymentRecord> {
   const { api, namespace } = await cli.session();
@@ -21,11 +23,20 @@ export async function findApp(cli: Cli, app: string): Promise<DeploymentRecord> 
     cli.flags.namespace,
     cli.flags.namespace ? [] : [...new Set(fallbackNamespaces)],
   );
+  // A fork has its original's names. It counts only if it was chosen, as a preview is by the name of its source.
+  const withoutForks = async (found: readonly DeploymentRecord[]) => {
+    const kept: DeploymentRecord[] = [];
+    for (const one of found)
+      if ([namespace, app].includes(one.id.namespace) || !(await findFork(api, one.id.namespace))) kept.push(one);
+    return kept;
+  };
   const named = records.filter(({ id, owner }) =>
     [id.name, `${id.type}/${id.name}`, owner.type === "source" && owner.name].includes(app),
   );
   // `why` knows a project only by its label.
-  const matches = named.length > 0 ? named : records.filter(({ id }) => objectName(id.name) === app);
+  const matches = await withoutForks(
+    named.length > 0 ? named : records.filter(({ id }) => objectName(id.name) === app),
+  );
   const [match] = matches;
   if (match === undefined)
     throw new Error(

@@ -130,6 +130,8 @@ export interface BackupsOverview {
     readonly created: string;
     readonly bytes: number;
     readonly isScheduled: boolean;
+    /** The fork or rehearsal that the backup was taken for. It then has the data of only one app. */
+    readonly fork?: string | undefined;
     readonly hasVolumeData: boolean;
     /** Why the backup is kept although the retention policy alone would delete it. */
     readonly keptBecause?: string | undefined;

@@ -1,27 +1,38 @@
 /** Applies the fork's rewrite to a deploy. */
-import { type RestClient, resourcePath } from "../../../client/rest/api_connection.ts";
-import { findObject } from "../../../client/rest/object.ts";
-import { namespaceKind } from "../../../kinds/core/namespace.ts";
+
+import type { RestClient } from "../../../client/rest/api_connection.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
 import { secretKind } from "../../../kinds/core/secret.ts";
-import { type ForkRecord, forkOf } from "../../../wherry_api/storage/fork.ts";
+import type { ForkRecord } from "../../../wherry_api/storage/fork.ts";
 import type { Bundle } from "../bundle.ts";
 import { DeployError } from "../context.ts";
 import type { Manifest } from "../manifest.ts";
 import { referencesObject } from "../plan/usage.ts";
-import { ignoreForbiddenOrNotFound } from "../record/store.ts";
 import { isKind, targetKey } from "../record/workloads.ts";
+import { findFork } from "./find.ts";
 import { rewriteForFork } from "./rewrite.ts";
 
 /** Returns the bundle itself unless its namespace is a fork. Admission stops a caller who may not read the mark. */
 export async function fitToFork(api: RestClient, bundle: Bundle): Promise<Bundle> {
-  const path = resourcePath(namespaceKind, undefined, bundle.namespace);
-  const fork = forkOf(await findObject(api, path).catch(ignoreForbiddenOrNotFound));
+  const fork = await findFork(api, bundle.namespace);
   if (fork === undefined) return bundle;
   if (!fork.isComplete)
     throw new DeployError(`nothing was changed, because the fork ${bundle.namespace} is still being created`);
+  // Another main domain would take the fork's own hostname offline.
+  const { domain } = bundle;
+  if (domain !== undefined && Object.keys(fork.domains ?? {}).length > 0 && !isServedInFork(fork, domain))
+    throw unservedDomainError(bundle.namespace, fork, domain);
   return bundleInFork(bundle, fork);
 }
+
+/** Whether the fork serves the domain, under that name or under its own. */
+export const isServedInFork = ({ hosts = [], domains = {} }: ForkRecord, domain: string): boolean =>
+  hosts.includes(domain) || Object.hasOwn(domains, domain);
+
+export const unservedDomainError = (namespace: string, { hosts = [] }: ForkRecord, domain: string): DeployError =>
+  new DeployError(
+    `nothing was changed, because the fork ${namespace} serves ${hosts.length === 0 ? "no domain" : `only ${hosts.join(", ")}`}, and a deploy cannot add ${domain}. Leave the domain as it is, or fork again with --host ${domain}`,
+  );
 
 export function bundleInFork(bundle: Bundle, fork: ForkRecord): Bundle {
   const { namespace, services, definition, fileNotes } = bundle;

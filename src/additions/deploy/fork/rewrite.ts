@@ -79,6 +79,10 @@ export function rewriteForFork(original: AnyObject, input: RewriteInput): Rewrit
     replaceSharedStorage(template.spec, { ...input, project, forked: input.fork.mounts ?? [], mountAt }, changes);
     const lost = [...removeHostAccess(template.spec), ...removeHostSettings(template)];
     if (lost.length > 0) changes.notes.push(`${object.metadata?.name} runs in the fork without ${lost.join(", ")}`);
+    // Admission enforces this for each pod.
+    const isAlwaysPulled = allContainersOf(template.spec).some(({ imagePullPolicy }) => imagePullPolicy === "Always");
+    if (isAlwaysPulled && input.fork.purpose !== "rehearsal")
+      changes.notes.push(`${object.metadata?.name} pulls its image in the fork only if the node lacks it`);
     // A laptop's copy of a directory allows a rolling update, but the claim that replaces it does not.
     const hasData = input.fork.mounts?.some(
       (one) => one.isWritable && changes.added.some(({ metadata }) => metadata?.name === one.claim),

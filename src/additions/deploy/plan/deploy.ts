@@ -16,6 +16,7 @@ import { addedDatabaseHazards, droppedWorkloads } from "./hazards/added_services
 import { dataHazards, reusedVolumeNotes } from "./hazards/data.ts";
 import { volumeOnOtherNodeHazards } from "./hazards/data_node.ts";
 import { emptiedValueHazards } from "./hazards/emptied_values.ts";
+import { endedForkHazards } from "./hazards/ended_fork.ts";
 import { firewallHazards } from "./hazards/firewall.ts";
 import { hostAccessHazards } from "./hazards/host_access.ts";
 import { missingConfigHazards, routedServiceHazards } from "./hazards/in_use.ts";
@@ -70,6 +71,7 @@ export function planDeploy(observed: ClusterSnapshot, originalBundle: Bundle, op
   const deleted = steps.flatMap((step) => (step.type === "delete" ? [step.target] : []));
 
   const hazards = [
+    ...endedForkHazards(comparison),
     ...ownerHazards(comparison),
     ...dataHazards(comparison),
     ...addedDatabaseHazards(comparison),

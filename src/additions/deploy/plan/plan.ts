@@ -8,6 +8,7 @@
 import type { AnyObject } from "../../../client/rest/object.ts";
 import type { Original } from "../../../wherry_api/storage/namespace_copy.ts";
 import type { Mount } from "../../compose/mounts.ts";
+import type { EndedFork } from "../fork/ended.ts";
 import type { Manifest, ObjectRef, Target } from "../manifest.ts";
 import type { DeploymentRecord, RecordedObject } from "../record/record.ts";
 import type { Hazard } from "./hazard.ts";
@@ -48,6 +49,10 @@ export interface ClusterSnapshot {
   readonly takenRoutes?: ReadonlyMap<string, string> | undefined;
   /** Set if the namespace is a copy. Read only for a new writable host path, port or domain. */
   readonly original?: Original | undefined;
+  /** Set if the namespace does not exist, and was a fork until recently. */
+  readonly endedFork?: EndedFork | undefined;
+  /** Whether the namespace is a fork. Read only for a removal of volumes. */
+  readonly isInFork?: boolean | undefined;
   /** Whether the old and the new source of each changed bind mount have files. Known only on the mount's node. */
   readonly hostPathHasFiles?: ReadonlyMap<string, boolean> | undefined;
   /** Known only to a command that runs as root on a node. */

@@ -47,7 +47,7 @@ interface Scope {
   readonly isEntireProject: boolean;
 }
 
-/** The plan's note for a deleted claim whose storage has no trash, such as a CSI volume. */
+/** The plan's note for a deleted claim whose storage has no trash, such as a CSI volume or a fork's. */
 export const noTrashNote = (claim: string) =>
   `the volume ${claim} does not go to the trash. If its reclaim policy is Delete, its data is deleted permanently`;
 
@@ -72,7 +72,7 @@ export function planRemoval(observed: ClusterSnapshot, request: RemovalRequest):
     hazards: [...gitSourceHazards(observed, deleted), ...accessControlHazards(deleted)],
     problems: otherProjectProblems(observed, request),
     notes: ofKinds(deleted, "PersistentVolumeClaim")
-      .filter(({ object }) => !goesToTrash(object))
+      .filter(({ object }) => observed.isInFork || !goesToTrash(object))
       .map(({ name }) => noTrashNote(name)),
     kept: [...attached.kept, ...irreplaceable, ...kept, ...claims.kept],
     record: nextRecord(scope, deleted),

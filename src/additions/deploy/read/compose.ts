@@ -75,10 +75,8 @@ export async function readDockerfileApp(input: DeployInput, path: string): Promi
 async function convert(input: DeployInput, project: Project, source: string, files: TreeFiles): Promise<ReadResult> {
   const images = input.keptImages ?? imagesOrPlaceholders(project, input);
   const { files: _, ...settings } = input;
-  const converted = await convertApp(project, { files, directories: files }, settings, {
-    images,
-    earlier: input.earlier,
-  });
+  const options = { images, earlier: input.earlier };
+  const converted = await convertApp(project, { files, directories: files }, settings, options, input.previewOf);
   const { objects, notes, builds, domain, services, declared, unusedVariables } = converted;
   const isBuiltHere = ({ service }: ServiceBuild) => Object.hasOwn(images, service);
   return {

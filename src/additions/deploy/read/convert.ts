@@ -13,6 +13,7 @@ import { externalPortsOf } from "../record/exposure.ts";
 import { hostsOf } from "../settings/domains.ts";
 import { type ConversionSettings, isSet, settingRules } from "../settings/schema.ts";
 import { withDomainSettings } from "./domain_ingresses.ts";
+import { convertOnLabelDomain, type PreviewOf } from "./preview_domain.ts";
 
 export interface ConvertedApp extends ConvertedProject {
   /** The names of the variables that no Compose file and no service uses. */
@@ -26,14 +27,17 @@ export async function convertApp(
   effects: Parameters<typeof projectToObjects>[1],
   settings: ConversionSettings,
   options: Pick<ConversionOptions, "isLenient" | "images" | "earlier">,
+  previewOf?: PreviewOf,
 ): Promise<ConvertedApp> {
   const { variables = {}, probe, extendsDotEnv } = settings;
   const addedToDotEnv = extendsDotEnv && Object.keys(variables).length > 0 ? variables : undefined;
   const domainOptions = domainOptionsOf(settings, project);
-  const converted = await projectToObjects({ ...withSchedules(project, settings.schedules), addedToDotEnv }, effects, {
-    ...options,
-    ...domainOptions,
-  });
+  const complete = { ...withSchedules(project, settings.schedules), addedToDotEnv };
+  const convert = (domains: DomainOptions) => projectToObjects(complete, effects, { ...options, ...domains });
+  // A template and a Dockerfile app take their domain from the settings alone.
+  const mayHaveLabels = previewOf !== undefined && !project.mainDomain && !project.dockerfile;
+  const onLabelDomain = mayHaveLabels ? await convertOnLabelDomain(convert, settings, previewOf) : undefined;
+  const converted = onLabelDomain ?? (await convert(domainOptions));
   const idleHosts = hostsOf(settings).filter((host) => !hostsOf(domainOptions).includes(host));
   const objects = withDomainSettings(converted.objects, settings, {
     plainHttpHosts: options.earlier?.plainHttpHosts ?? [],

@@ -49,6 +49,8 @@ export interface DeployInput
   /** The project's services that already exist in the cluster. See `ReadResult.inactiveGuests`. */
   readonly running?: readonly string[] | undefined;
   readonly earlier?: EarlierChoices | undefined;
+  /** Set for a preview, whose `host` takes the place of the app's main domain. */
+  readonly previewOf?: { readonly domain?: string | undefined } | undefined;
   /** The project name, as set by `docker compose -p`. */
   readonly project?: string | undefined;
   /** The project's name if its files do not give one. */

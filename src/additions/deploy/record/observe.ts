@@ -2,6 +2,7 @@
  * Reads the cluster state that the deploy planner needs, without changing anything. A "record" is the stored
  * description of a deployment, and a "source" is a Git repository that Wherry deploys from.
  */
+
 import { type RestClient, resourcePath } from "../../../client/rest/api_connection.ts";
 import { customKinds } from "../../../client/rest/custom_kinds.ts";
 import { discover } from "../../../client/rest/discovery.ts";
@@ -33,6 +34,7 @@ import { environmentOwnerLabel } from "../../../wherry_api/deploy/values_label.t
 import { addressesOf, originalOf } from "../../../wherry_api/storage/namespace_copy.ts";
 import type { Bundle } from "../bundle.ts";
 import { DeployError } from "../context.ts";
+import { findFork } from "../fork/find.ts";
 import type { ObjectRef, Target } from "../manifest.ts";
 import { deploymentIdOf } from "../plan/comparison.ts";
 import { writesToHost } from "../plan/hazards/writer_start.ts";
@@ -143,7 +145,8 @@ export async function observeRemoval(api: RestClient, request: RemovalRequest): 
   await live.get(namespaceToRead(id, storedRecord));
   const { objects, unreadable } = live;
   const record = id && currentRecord({ id, stored: storedRecord, objects });
-  return { record, otherRecords: withoutForeignObjects(others, objects), objects, unreadable };
+  const isInFork = volumes === true && (await findFork(api, namespace)) !== undefined;
+  return { record, otherRecords: withoutForeignObjects(others, objects), objects, unreadable, isInFork };
 }
 
 /**

@@ -3,6 +3,7 @@
  * rollback restores them together with the services. Deploys from the console and from Git sources also update these
  * settings.
  */
+
 import { type RestClient, resourcePath } from "../../../client/rest/api_connection.ts";
 import { findObject, readAnyList } from "../../../client/rest/object.ts";
 import { secretKind } from "../../../kinds/core/secret.ts";
@@ -10,6 +11,7 @@ import { fieldOf } from "../../../lib/record.ts";
 import { composeProjectLabel } from "../../../wherry_api/storage/image_volumes.ts";
 import type { ComposedObject } from "../../compose/context.ts";
 import { objectName } from "../../compose/names.ts";
+import { findFork } from "../fork/find.ts";
 import type { ProjectRef } from "../generated_values.ts";
 import { ignoreForbiddenOrNotFound, readRecord } from "../record/store.ts";
 import { readContent } from "../releases/content.ts";
@@ -86,15 +88,18 @@ async function settingsOfLastRelease(api: RestClient, project: ProjectRef): Prom
   return parseSettingsSecret(content?.objects.find(({ metadata }) => metadata.name === secretName(project.name)));
 }
 
-/** Lists the apps that were deployed from the directory. If `namespace` is undefined, searches all namespaces. */
+/** Lists the apps that were deployed from the directory. Without `namespace`, searches all but forks. */
 export async function appsDeployedFrom(api: RestClient, directory: string, namespace?: string): Promise<ProjectRef[]> {
   const list = await readAnyList(api, secretKind, namespace, { labelSelector: settingsLabel }).catch(
     ignoreForbiddenOrNotFound,
   );
-  return (list?.items ?? [])
+  const found = (list?.items ?? [])
     .filter((secret) => parseSettingsSecret(secret)?.directories.includes(directory))
     .map(({ metadata }) => ({
       name: metadata?.labels?.[composeProjectLabel] ?? "",
       namespace: metadata?.namespace ?? "",
     }));
+  if (namespace !== undefined) return found;
+  const forks = await Promise.all(found.map((one) => findFork(api, one.namespace)));
+  return found.filter((_, at) => forks[at] === undefined);
 }

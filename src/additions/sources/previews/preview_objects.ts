@@ -50,7 +50,9 @@ export function definitionOf({ parent, settings, name, branch }: Preview): Defin
   const { buildContext, target, databases, releaseCommand, setsPortVariable } = spec;
   const main = parseDomainText(spec.host ?? "");
   const onEveryDomain = (value: string | undefined) => (value === undefined ? undefined : { [everyDomain]: value });
-  const ofMainDomain = (values: Readonly<Record<string, string>> = {}) => values[main.host] ?? values[everyDomain];
+  // If only labels name the domains, any of them may be the main one.
+  const ofMainDomain = (values: Readonly<Record<string, string>> = {}) =>
+    values[main.host] ?? values[everyDomain] ?? (main.host === "" ? Object.values(values)[0] : undefined);
   const { variables } = settings;
   const buildArgs = Object.entries(variables).filter(([variable]) => Object.hasOwn(spec.buildArgs ?? {}, variable));
   return {
@@ -74,7 +76,7 @@ export function definitionOf({ parent, settings, name, branch }: Preview): Defin
     },
     credentials,
     variables,
-    previewOf: { source: parent.name },
+    previewOf: { source: parent.name, ...(main.host !== "" && { domain: main.host }) },
   };
 }
 

@@ -15,8 +15,9 @@ import type { AnyKind, Observed } from "../../../kinds/kind.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { stringifyJson } from "../../../lib/json/text.ts";
 import { KeyedMutex } from "../../../node/csi/keyed_mutex.ts";
-import { isFork } from "../../../wherry_api/storage/fork.ts";
+import { forkOf, isFork } from "../../../wherry_api/storage/fork.ts";
 import type { RestorableObject } from "../../backup/restored_objects.ts";
+import { recordNamespaceEnd } from "../../deploy/fork/ended.ts";
 import { volumeOfClaim } from "../../inventory/volume_items.ts";
 import {
   type DeletionContents,
@@ -76,8 +77,14 @@ export class DeletionRecorder {
    * deletes anything.
    */
   async saveNamespace(namespace: Observed<Namespace>, kinds: readonly AnyKind[]): Promise<void> {
-    if (isFork(namespace)) return;
+    const { client, clock, log } = this.#options;
     const { name, uid, resourceVersion } = namespace.metadata;
+    await recordNamespaceEnd(client, name, forkOf(namespace), clock.now()).catch((error: unknown) => {
+      // A quota or an admission policy would deny it again, and must not block the deletion.
+      if (isFork(namespace) && !hasCode(error, 400, 403, 422)) throw error;
+      log.warn("cannot update the names of ended forks", { namespace: name, error: describeError(error) });
+    });
+    if (isFork(namespace)) return;
     await this.#save({ kind: "namespace", namespace: name, name, uid }, async (isLastTry) => {
       const omitted: string[] = [];
       const lists = kinds

@@ -1,4 +1,5 @@
 import { Command } from "@commander-js/extra-typings";
+import { parseBackupName } from "../../../additions/backup/names.ts";
 import { listBackups } from "../../../additions/backup/save.ts";
 import { readList } from "../../../client/rest/object.ts";
 import { namespaceKind } from "../../../kinds/core/namespace.ts";
@@ -40,9 +41,13 @@ export function define(cli: Cli) {
         cli,
         backups.map(({ name }) => name),
       );
+      const remarkOn = (name: string) => {
+        const fork = parseBackupName(name)?.fork?.fork;
+        if (fork !== undefined) return ` (not a full backup: taken for the fork ${fork})`;
+        return running.includes(name) ? " (running)" : "";
+      };
       const lines = backups.map(
-        ({ name, created, bytes }) =>
-          `${name}\t${formatFileSize(bytes)}\t${ageOf(created, now)}${running.includes(name) ? " (running)" : ""}`,
+        ({ name, created, bytes }) => `${name}\t${formatFileSize(bytes)}\t${ageOf(created, now)}${remarkOn(name)}`,
       );
       await cli.print(alignTabs(["NAME\tSIZE\tAGE", ...lines].join("\n"), kubectlDescribeTabStops));
       const keptBackupsNote = schedule && keptBackupsText(await findBackupState((await cli.session()).api));

@@ -1,4 +1,5 @@
 import { withDependencies } from "../../../additions/compose/selection.ts";
+import { findEndedFork } from "../../../additions/deploy/fork/ended.ts";
 import { parseBuildArgs } from "../../builds/build_flags.ts";
 import type { Cli } from "../../cli.ts";
 import { buildAndRecord, builderOption } from "../../compose/builds/builder.ts";
@@ -45,6 +46,12 @@ export function define(cli: Cli) {
       }));
       if (builds.length === 0) return cli.warn("warning: no services to build");
       await checkNamespaceIsFree(cli, target);
+      // A build creates the namespace, and the next `up` would then find no hazard.
+      const { namespace } = target;
+      if (await findEndedFork((await cli.session()).api, namespace, cli.env.clock.now()))
+        throw new Error(
+          `nothing was built, because the fork ${namespace} has expired or was deleted. Fork again, or for an app that is not isolated, run: wherry create namespace ${namespace}`,
+        );
       for (const note of deployment.converted.notes.filter((text) => /\.build\b|^the variable /.test(text)))
         await cli.warn(`note: ${note}`);
       await buildAndRecord(cli, deployment, builds, { builder: flags.builder, quietBuild: flags.quiet });

@@ -5,6 +5,7 @@ import { recordBuilds } from "../../compose/builds/history.ts";
 import { buildsOf } from "../../compose/builds/selection.ts";
 import { serviceSpec } from "../../compose/canonical_form.ts";
 import { requireDefinition } from "../../compose/definition.ts";
+import { isInFork, movedTagError, newVersionAdvice } from "../../compose/fork_images.ts";
 import { reportStep } from "../../compose/lifecycle.ts";
 import { pullImages } from "../../compose/node_images.ts";
 import { composeCommand } from "../../compose/project_flags.ts";
@@ -30,6 +31,9 @@ export function define(cli: Cli) {
     )
     .addHelpText("after", "\nExample:\n  wherry compose pull && wherry compose up -d")
     .action(async (serviceArguments, flags) => {
+      const { namespace } = cli.flags;
+      if (namespace && flags.policy !== "missing" && (await isInFork(cli, namespace)))
+        throw movedTagError(namespace, "a pull", newVersionAdvice);
       const definition = await requireDefinition(cli, flags);
       const project = await definition.enabledProject(serviceArguments);
       const serviceNames = serviceArguments.length > 0 ? serviceArguments : Object.keys(project.services);

@@ -149,7 +149,7 @@ async function waitUntilStarted(cli: Cli, namespace: string, timeoutMs: number):
     if (waiting.length === 0) return;
     if (clock.monotonicMs() < endMs) continue;
     return cli.warn(
-      `warning: not ready in the fork: ${waiting.join(", ")}. A service that needs the outside world needs --allow-egress. To see why: wherry why -n ${namespace}`,
+      `warning: not ready in the fork: ${waiting.join(", ")}. A service that needs the outside world needs --allow-egress. To see why: wherry why ${waiting[0]} -n ${namespace}`,
     );
   }
 }

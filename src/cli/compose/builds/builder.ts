@@ -1,6 +1,7 @@
 /**
  * Builds images for the Compose commands. The build runs in the cluster if possible, and otherwise in the local Docker.
  */
+
 import { Option } from "@commander-js/extra-typings";
 import { BuildFailed } from "../../../additions/builds/protocol.ts";
 import type { ServiceBuild } from "../../../additions/compose/service_builds.ts";
@@ -9,6 +10,7 @@ import { remoteContextOf } from "../../../additions/deploy/builds/prepare.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { Cli } from "../../cli.ts";
 import type { ComposeDeployment } from "../deployment.ts";
+import { isInFork, movedTagError } from "../fork_images.ts";
 import { buildInCluster } from "./cluster.ts";
 import { recordBuilds } from "./history.ts";
 import { buildWithLocalDocker, canBuildLocally } from "./local_docker.ts";
@@ -30,12 +32,16 @@ export async function buildAndRecord(
   builds: readonly ServiceBuild[],
   flags: BuilderFlags,
 ): Promise<string | undefined> {
-  const built = await tryClusterBuild(cli, deployment, builds, flags);
+  const { namespace } = deployment.target;
+  const keepsTags = await isInFork(cli, namespace);
+  if (keepsTags && flags.builder === "local") throw movedTagError(namespace, "--builder local", "Omit that flag");
+  const builder = keepsTags ? "cluster" : flags.builder;
+  const built = await tryClusterBuild(cli, deployment, builds, { ...flags, builder });
   if (built === undefined) await buildWithLocalDocker(cli, builds, flags.quietBuild);
   await recordBuilds((await cli.session()).api, deployment.target, builds, built?.images ?? {});
   for (const { service, image } of flags.quietBuild ? [] : builds)
     await cli.warn(` Image ${built?.images[service]?.image ?? image} Built`);
-  if (built !== undefined && flags.builder === undefined && !flags.quietBuild)
+  if (built !== undefined && builder === undefined && !flags.quietBuild)
     await cli.warn(
       `note: built in the cluster, which sets no Docker tag such as ${builds[0]?.image}. If you need the tag, add --builder local`,
     );

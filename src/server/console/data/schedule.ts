@@ -84,13 +84,21 @@ export async function backupsOverview({ client, clock, destinations }: BackupCon
   const keepReasons = new Map(keptBackupsOf(state).map(({ backup, reason }) => [backup, reason]));
   const names = new Set(files.map(({ name }) => name));
   const backups = files.toReversed().flatMap(({ name, bytes }) => {
-    const { created, owner } = parseBackupName(name) ?? {};
+    const { created, owner, fork } = parseBackupName(name) ?? {};
     if (created === undefined || isRunningBackup(name, state)) return [];
     const hasVolumeData = names.has(keyFileName(name));
     return [
       // A backup's name contains an `owner` ID only if a schedule created the backup. `keptBecause` is set if the
       // backup is kept although the retention policy would delete it.
-      { name, bytes, created, isScheduled: owner !== undefined, hasVolumeData, keptBecause: keepReasons.get(name) },
+      {
+        name,
+        bytes,
+        created,
+        isScheduled: owner !== undefined,
+        hasVolumeData,
+        keptBecause: keepReasons.get(name),
+        fork: fork?.fork,
+      },
     ];
   });
   const hasLostBackups = lastRunReportedLoss || lossMessage !== undefined;

@@ -49,7 +49,7 @@ export function Backups({ nowMs }: ViewProps) {
       </>
     );
   const tone = backupsTone(overview);
-  const lastBackupTime = backups[0]?.created ?? overview.last;
+  const lastBackupTime = backups.find(({ fork }) => fork === undefined)?.created ?? overview.last;
   const msUntilNextBackup = Date.parse(due ?? "") - nowMs;
   const isBusy = action.isBusy || jobsState.jobs.some(({ kind, state }) => kind === "backup" && state === "running");
   return (
@@ -106,14 +106,16 @@ function BackupTable({ backups }: Pick<BackupsOverview, "backups">) {
       <table class="data">
         <TableHead names={text.columns} />
         <tbody>
-          {visibleBackups.map(({ name, created, bytes, isScheduled, hasVolumeData, keptBecause }) => (
+          {visibleBackups.map(({ name, created, bytes, isScheduled, hasVolumeData, keptBecause, fork }) => (
             <tr key={name}>
               <td>
                 <time dateTime={created}>{localTime(created)}</time>
                 {keptBecause && <small class="kept-reason">{text.keptBecause(keptBecause)}</small>}
               </td>
-              <td data-name={typeHeader}>{isScheduled ? text.scheduled : text.manual}</td>
-              <td data-name={contentsHeader}>{hasVolumeData ? text.withVolumes : text.objectsOnly}</td>
+              <td data-name={typeHeader}>{fork ? text.forFork(fork) : isScheduled ? text.scheduled : text.manual}</td>
+              <td data-name={contentsHeader}>
+                {fork ? text.oneApp : hasVolumeData ? text.withVolumes : text.objectsOnly}
+              </td>
               <td data-name={sizeHeader}>{formatFileSize(bytes)}</td>
               <td class="number">
                 <a href={linkTo("data", "backups", name)}>{text.browseAndRestore}</a>
@@ -131,7 +133,7 @@ function BackupTable({ backups }: Pick<BackupsOverview, "backups">) {
           />
         </>
       )}
-      {backups.some(({ isScheduled }) => !isScheduled) && <p class="quiet">{text.manualNote}</p>}
+      {backups.some(({ isScheduled, fork }) => !isScheduled && !fork) && <p class="quiet">{text.manualNote}</p>}
     </Card>
   );
 }

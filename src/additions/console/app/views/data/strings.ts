@@ -76,6 +76,8 @@ export const strings = {
     columns: ["Taken", "Type", "Contents", "Size of objects", ""],
     scheduled: "Scheduled",
     manual: "Manual",
+    forFork: (name: string) => `For the fork ${name}`,
+    oneApp: "Objects, and the data of only one app",
     withVolumes: "Objects and volumes",
     objectsOnly: "Objects only",
     browseAndRestore: "Browse and restore",

@@ -58,7 +58,9 @@ export function NoBackupNotice({
 }
 
 export function BackupsCard({ project: { namespace, name }, overview: { value, failure } }: BackupProps) {
-  const [backups, showMoreButton] = useShowMore(value?.backups ?? [], 3);
+  // A backup for a fork may have another app's data.
+  const fullBackups = (value?.backups ?? []).filter(({ fork }) => fork === undefined);
+  const [backups, showMoreButton] = useShowMore(fullBackups, 3);
   return (
     <Card title={texts.title} actions={value?.schedule && <a href={backupsLink}>{texts.manage}</a>}>
       {failure?.status === 403 ? <p>{texts.askToRestore}</p> : <Failure failure={failure} />}
@@ -67,7 +69,7 @@ export function BackupsCard({ project: { namespace, name }, overview: { value, f
           {problem}
         </Notice>
       ))}
-      {value?.backups.length === 0 && <p>{texts.none}</p>}
+      {value !== undefined && fullBackups.length === 0 && <p>{texts.none}</p>}
       <ul class="entries">
         {backups.map(({ name: backup, created, hasVolumeData }) => (
           <li key={backup}>

@@ -1,0 +1,22 @@
+/** Reviews what the flags of `wherry deploy` do to an app's domains. */
+import { isServedInFork, unservedDomainError } from "../../additions/deploy/fork/fit_bundle.ts";
+import { hostsOf } from "../../additions/deploy/settings/domains.ts";
+import type { ConversionSettings, SettingsChange } from "../../additions/deploy/settings/schema.ts";
+import type { Fork } from "../../wherry_api/storage/fork.ts";
+import { domainChangeNotes } from "../domain_flags.ts";
+
+/** Returns the notes to print. Throws if the change adds a domain that the fork would not serve. */
+export function reviewDomainChange(
+  namespace: string,
+  fork: Fork | undefined,
+  before: ConversionSettings,
+  after: ConversionSettings,
+  change: SettingsChange,
+): string[] {
+  if (fork === undefined) return domainChangeNotes(before, after, change);
+  const added = hostsOf(after).filter((host) => !hostsOf(before).includes(host));
+  const unserved = added.find((host) => !isServedInFork(fork, host));
+  if (unserved !== undefined) throw unservedDomainError(namespace, fork, unserved);
+  // The fork's own hostname takes the place of the saved domain in any case.
+  return domainChangeNotes(before, after, { ...change, host: undefined });
+}
