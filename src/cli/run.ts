@@ -176,8 +176,7 @@ function resolveCommand(argv: readonly string[]): ResolvedCommand {
         throw new UsageError(
           `wherry ${path.join(" ")} has no "${arg}" command. Instead, use: ${entry.unsupportedSubcommands[arg]}`,
         );
-      // A command with both arguments and subcommands, as in `fork APP NEW` and `fork list`.
-      if (found === undefined && entry?.load !== undefined)
+      if (found === undefined && entry?.takesArguments)
         return toResolvedCommand(entry, path, [...remainingArgs, ...argv.slice(position)]);
       // Detect commands that only kubectl has. If the Wherry command has no subcommands, include the next argument in
       // the check, because it may be a kubectl subcommand, as in `apply view-last-applied`.

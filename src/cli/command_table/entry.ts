@@ -32,5 +32,7 @@ export interface CommandEntry {
   readonly unsupportedSubcommands?: Readonly<Record<string, string>>;
   /** If true, flag parsing stops at the first positional argument, because another program's command line follows. */
   readonly stopsFlagsAtFirstArg?: boolean;
+  /** If true, a word that is no subcommand is an argument, as in `fork APP NEW` beside `fork list`. */
+  readonly takesArguments?: boolean;
   readonly subcommands?: readonly Omit<CommandEntry, "group">[];
 }

@@ -70,6 +70,7 @@ export const volumesCommands: readonly CommandEntry[] = [
     group: "nodes",
     summary: "Copy an app with its data into an isolated namespace",
     load: () => import("../commands/fork/create.ts"),
+    takesArguments: true,
     subcommands: [
       { name: "list", aliases: ["ls"], summary: "List the forks", load: () => import("../commands/fork/list.ts") },
       { name: "delete", summary: "Permanently delete a fork", load: () => import("../commands/fork/delete.ts") },

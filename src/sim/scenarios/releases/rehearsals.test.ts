@@ -172,7 +172,10 @@ scenario("named manifests are rehearsed, and start again after a rollback with d
     const claim = { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } } };
     const spec = {
       selector: { matchLabels: { app: "web" } },
-      template: { metadata: { labels: { app: "web" } }, spec: { terminationGracePeriodSeconds: 1, containers: [container] } },
+      template: {
+        metadata: { labels: { app: "web" } },
+        spec: { terminationGracePeriodSeconds: 1, containers: [container] },
+      },
       volumeClaimTemplates: [{ metadata: { name: "data" }, spec: claim }],
     };
     return {
