@@ -54,7 +54,11 @@ export async function deployApp(context: DeployContext, app: App): Promise<Deplo
   const rehearsal = await resolveRehearsal(context.api, app.bundle, app.rehearses);
   if (id !== undefined) await requireNoDataRollback(context, id, app.options.allow);
   if (app.review !== undefined || app.build !== undefined) await plan(context, app);
-  const { bundle: built, options } = await build(context, app)
+  const {
+    bundle: built,
+    options,
+    undoCommand,
+  } = await build(context, app)
     .then((ready) => rehearseIfOn(context, ready, rehearsal))
     .catch(async (error: unknown) => {
       // The owner fixes the app and deploys again, perhaps without the flag.
@@ -76,11 +80,9 @@ export async function deployApp(context: DeployContext, app: App): Promise<Deplo
       applyBundle({ ...context, report, signal }, bundle, { ...options, onRelease: trial.start });
     const result = await (app.attach?.(apply) ?? apply());
     await rehearsal.save();
-    return {
-      ...result,
-      bundle,
-      conclusion: await withUnreplaced(context, await trial.conclude(result), result, applied),
-    };
+    const conclusion = await withUnreplaced(context, await trial.conclude(result), result, applied);
+    const canUndo = conclusion?.outcome === "failed" && undoCommand !== undefined;
+    return { ...result, bundle, conclusion: canUndo ? { ...conclusion, undoCommand } : conclusion };
   } finally {
     trial.detach();
   }
@@ -144,14 +146,14 @@ async function rehearseIfOn(
   context: DeployContext,
   { bundle, options }: Pick<App, "bundle" | "options">,
   { isOn, notes }: RehearsalSetting,
-): Promise<Pick<App, "bundle" | "options">> {
+): Promise<Pick<App, "bundle" | "options"> & { readonly undoCommand?: string | undefined }> {
   const id = deploymentIdOf(bundle);
   if (!isOn || id === undefined) return { bundle: { ...bundle, notes: [...bundle.notes, ...notes] }, options };
   const rehearsed = await rehearse(context, id, bundle, options);
   if (rehearsed === undefined) return { bundle, options };
-  const { backup, backupOf, requireCurrent } = rehearsed;
+  const { backup, backupOf, undoCommand, requireCurrent } = rehearsed;
   const onChecked = (checked: Preview) => requireCurrent().then(() => options.onChecked?.(checked));
-  return { bundle, options: { ...options, onChecked, release: { ...options.release, backup, backupOf } } };
+  return { bundle, undoCommand, options: { ...options, onChecked, release: { ...options.release, backup, backupOf } } };
 }
 
 /** The trial starts before the release's first change, so that it is decided even if the caller is gone by then. */

@@ -32,7 +32,7 @@ export async function planReleaseData(
   context: RestoreContext,
   api: RestClient,
   record: DeploymentRecord,
-  { backup, rollback }: DataRollback,
+  { backup, rollback, codePaths }: DataRollback,
 ): Promise<ReleaseData> {
   const { namespace, name } = record.id;
   const refusal = (cause: string) => new BackupError(`nothing was changed, because ${cause}`);
@@ -42,13 +42,17 @@ export async function planReleaseData(
   if (reader === undefined) throw refusal(`the cluster has no backup destination. Set the one that has ${backup}`);
   const { items, contents } = reader.readNamespace(namespace);
   const paths = rollback.content.services.flatMap(({ mounts }) => writablePathsOf(mounts));
-  const unknownPath = paths.find((path) => !items.some((item) => item.path === path));
+  const { number } = rollback.release;
+  const unknownPath = paths.find((path) => !codePaths.includes(path) && !items.some((item) => item.path === path));
   if (unknownPath !== undefined)
-    throw refusal(`no service mounts ${unknownPath} now. Use: wherry restore ${reader.source.path} -n ${namespace}`);
+    throw refusal(
+      `no service mounts ${unknownPath} now, so it cannot be replaced. To go back to that directory as it is, run: wherry rollback ${name} ${number} -n ${namespace}\nAfter that, --with-data can restore the data of the backup`,
+    );
   const app = { objects: record.objects, project: rollback.bundle.project };
   const own = items.filter((item) => isRestorableItem(item) && belongsTo(app, item));
   const [replaced, kept]: [Item[], Item[]] = [[], []];
-  for (const item of own) {
+  const code = own.filter(({ path = "" }) => codePaths.includes(path));
+  for (const item of own.filter((one) => !code.includes(one))) {
     const { chosen, missing } = contents.chooseForGroup([item]);
     const data = chosen.get(item.id);
     const existed = item.volume
@@ -58,9 +62,14 @@ export async function planReleaseData(
     else if (item.coverage.action !== "save" || !(data || existed)) kept.push(item);
     else throw refusal(`${reader.source.path} is gone, or has no good copy of the ${item.title}`);
   }
+  if (replaced.length === 0 && code.length > 0)
+    throw refusal(
+      `${name} has no data in the backup apart from ${codePaths.join(", ")}, which has its code. To replace that too, with the newer code, run: wherry restore ${reader.source.path} -n ${namespace} --in-place`,
+    );
   if (replaced.length === 0) throw refusal(`${reader.source.path} is gone, or has no data of ${name}`);
   const restorable = new Set(own.flatMap(({ claim }) => claim?.metadata.name ?? []));
-  const request = { namespace, inPlace: true, allowMixed: kept.some(({ coverage }) => coverage.action === "save") };
+  const allowMixed = [...kept, ...code].some(({ coverage }) => coverage.action === "save");
+  const request = { namespace, inPlace: true, allowMixed, keptPaths: codePaths };
   const all = await planDataRestore(context, reader, request, undefined, { restorable, surviving: new Set() });
   const groups = all.groups.filter((group) => group.some(({ saved }) => replaced.some(({ id }) => id === saved?.id)));
   const sharedNote = ({ workloads }: Item) => {
@@ -69,11 +78,12 @@ export async function planReleaseData(
   };
   const age = humanDuration(context.clock.now() - Date.parse(time));
   const lines = [
-    `These go back to ${time} (${age} ago), and every write since then is lost. The newer data goes to the trash:`,
+    `${name} goes back to release ${number}. These go back to ${time} (${age} ago), and every write since then is lost. The newer data goes to the trash:`,
     ...replaced.map((item) => `  ${item.title}${sharedNote(item)}`),
     ...kept.map(({ title }) => `The ${title} keeps its newer data, because the backup does not have it.`),
+    ...code.map(({ title }) => `The ${title} stays as it is, with any data in it, because it has the app's code.`),
   ];
-  const finishCommand = `wherry rollback ${name} ${rollback.release.number} --with-data -n ${namespace}`;
+  const finishCommand = `wherry rollback ${name} ${number} --with-data -n ${namespace}`;
   return {
     losses: lines.join("\n"),
     restore: (beforeCommit) => runPlan(context, reader, { ...all, groups, finishCommand }, beforeCommit),
@@ -86,7 +96,8 @@ async function openWithLiveObjects(context: RestoreContext, api: RestClient, nam
   const { to, s3 } = schedule;
   const request = { method: "GET", path: backupApiPath(false), accept: "*/*" } as const;
   const backup = await readArchive(name, await api.stream(request, new AbortController().signal));
-  return BackupDataReader.open(context, { path: `${to}/${name}`, backup, repository: { to, s3, password } }, {});
+  const source = { path: `${to}/${name}`, backup, repository: { to, s3, password }, hasLiveObjects: true };
+  return BackupDataReader.open(context, source, {});
 }
 
 type App = Pick<DeploymentRecord, "objects"> & { readonly project: string | undefined };

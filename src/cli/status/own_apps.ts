@@ -1,6 +1,6 @@
 /** The part of `wherry status` that a user without rights on the nodes can see. */
 import { recordLabel } from "../../additions/deploy/record/keys.ts";
-import { rollbackFindings } from "../../additions/deploy/trial/findings.ts";
+import { rollbackFindings, unfinishedRollbackFindings } from "../../additions/deploy/trial/findings.ts";
 import { sourceFindings } from "../../additions/diagnosis/findings/source_findings.ts";
 import { readList } from "../../client/rest/object.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
@@ -39,10 +39,10 @@ async function reportOf(cli: Cli, namespace: string | undefined, checkOptions: {
   const health = await readApps(cli, { pods, services, closedRoutes }, checkOptions, namespace);
   if (health instanceof StatusError) throw health;
   const records = await readList(api, configMapKind, namespace, { labelSelector: recordLabel }).catch(() => []);
-  const releaseProblems = rollbackFindings(records, cli.env.clock.now());
+  const releaseProblems = [...unfinishedRollbackFindings(records), ...rollbackFindings(records, cli.env.clock.now())];
   const sourceProblems = sourceFindings(await listSourcesOrEmpty(cli));
   return {
-    areAppsUp: !health.findings.some(({ severity }) => severity === "high"),
+    areAppsUp: ![...health.findings, ...releaseProblems].some(({ severity }) => severity === "high"),
     report: {
       namespace,
       apps: health.apps.map(appToJson),

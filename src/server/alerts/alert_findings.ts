@@ -6,7 +6,7 @@
 import { z } from "zod";
 import { backupProblem } from "../../additions/backup/backup_problem.ts";
 import { BackupState, scheduleObjectRef } from "../../additions/backup/schedule.ts";
-import { recordLabel, releasesKey } from "../../additions/deploy/record/keys.ts";
+import { marksKey, recordLabel, releasesKey } from "../../additions/deploy/record/keys.ts";
 import { isUnreachable } from "../../additions/diagnosis/causes/node_causes.ts";
 import type { Finding } from "../../additions/diagnosis/finding.ts";
 import { clusterCaName, isRenewedAutomatically } from "../../additions/diagnosis/findings/certificate_findings.ts";
@@ -149,9 +149,13 @@ async function gitSourceFindings(client: Client): Promise<Finding[]> {
 async function releaseFindings(client: Client, nowMs: number): Promise<Finding[]> {
   const { items } = await client.list(configMapKind, { labelSelector: recordLabel });
   // Most clusters never have such a release, and need not load the code.
-  const records = items.filter(({ data }) => /"(isAutomatic|notRolledBack)"/.test(data?.[releasesKey] ?? ""));
+  const records = items.filter(
+    ({ data }) =>
+      /"(isAutomatic|notRolledBack)"/.test(data?.[releasesKey] ?? "") || data?.[marksKey]?.includes('"dataRollback"'),
+  );
   if (records.length === 0) return [];
-  return (await import("../../additions/deploy/trial/findings.ts")).rollbackFindings(records, nowMs);
+  const { rollbackFindings, unfinishedRollbackFindings } = await import("../../additions/deploy/trial/findings.ts");
+  return [...unfinishedRollbackFindings(records), ...rollbackFindings(records, nowMs)];
 }
 
 async function readBackupState(client: Client, nowMs: number): Promise<ClusterSnapshot["backups"]> {

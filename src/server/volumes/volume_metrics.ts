@@ -73,8 +73,10 @@ function drillMetrics(summaries: readonly DrillSummary[]): MetricFamily[] {
       "How long that drill took.",
       ({ lastPassed }) => (lastPassed?.durationMs ?? 0) / 1000,
     ),
-    gauge("wherry_backup_drill_last_attempt_failed", "1 if the app's last drill that ran has failed.", ({ lastRun }) =>
-      Number(lastRun?.result === "failed"),
+    gauge(
+      "wherry_backup_drill_last_attempt_failed",
+      "1 if a drill of the app has failed, and none has passed since.",
+      ({ lastRun }) => Number(lastRun?.result === "failed"),
     ),
   ];
 }

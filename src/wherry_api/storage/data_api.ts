@@ -122,6 +122,12 @@ export interface BackupsOverview {
   /** The reasons why backups are missing or incomplete. */
   readonly problems: readonly string[];
   readonly warnings: readonly string[];
+  /** `app` is absent if the whole namespace was drilled. */
+  readonly failedDrills?: readonly {
+    readonly namespace: string;
+    readonly app?: string | undefined;
+    readonly text: string;
+  }[];
   /** True if the last backup attempt failed because earlier backups have disappeared from the destination. */
   readonly hasVanished?: boolean | undefined;
   /** Newest first. */

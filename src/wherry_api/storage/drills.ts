@@ -10,7 +10,7 @@ export const Drill = z.object({
   app: z.optional(z.string()),
   /** When the drill ended, in RFC 3339. */
   at: z.string(),
-  /** "needs-outside": the data came back, but the app does not start while it is isolated. */
+  /** "needs-outside": the app does not start while it is isolated, so the backup is not proven. */
   result: z.enum(["passed", "failed", "needs-outside", "skipped"]),
   backup: z.optional(z.string()),
   /** True if the cluster has no key for the backup's objects, so that only the data came from it. */
@@ -41,7 +41,7 @@ export const drillTitle = ({ namespace, app = namespace }: Pick<Drill, "namespac
 export interface DrillSummary {
   readonly title: string;
   readonly last: Drill;
-  /** The newest drill that was not skipped, so that a skip hides no failure. */
+  /** The newest drill that passed or failed, so that only a pass clears a failure. */
   readonly lastRun: Drill | undefined;
   readonly lastPassed: Drill | undefined;
 }
@@ -52,7 +52,7 @@ export function summarizeDrills(drills: readonly Drill[]): DrillSummary[] {
     all.slice(0, 1).map((last) => ({
       title,
       last,
-      lastRun: all.find(({ result }) => result !== "skipped"),
+      lastRun: all.find(({ result }) => result === "passed" || result === "failed"),
       lastPassed: all.find(({ result }) => result === "passed"),
     })),
   );

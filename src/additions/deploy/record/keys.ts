@@ -9,3 +9,5 @@ export const recordLabel = "wherry.io/deployment-record";
 export const recordKey = "record.json";
 /** The data key for the deployment's list of releases, which is its deploy history (see releases/release.ts). */
 export const releasesKey = "releases.json";
+/** The data key for what neither a deploy nor a rollback replaces (see marks.ts). */
+export const marksKey = "marks.json";

@@ -5,10 +5,9 @@ import { findObject } from "../../../client/rest/object.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import { type DeployContext, HazardError } from "../context.ts";
 import { hazardText } from "../plan/hazard.ts";
+import { marksKey } from "./keys.ts";
 import type { DeploymentId } from "./record.ts";
 import { ignoreForbiddenOrNotFound, recordPath } from "./store.ts";
-
-const marksKey = "marks.json";
 
 const Marks = z.object({
   /** Whether every deploy of the app is rehearsed. */
@@ -18,9 +17,12 @@ const Marks = z.object({
 });
 export type Marks = z.infer<typeof Marks>;
 
-/** A copy of the namespace has no marks, because they name the original. */
 export async function readMarks(api: RestClient, id: DeploymentId): Promise<Marks> {
-  const record = await findObject(api, recordPath(id)).catch(ignoreForbiddenOrNotFound);
+  return parseMarks(await findObject(api, recordPath(id)).catch(ignoreForbiddenOrNotFound), id);
+}
+
+/** `record` is the ConfigMap. A copy of the namespace has no marks, because they name the original. */
+export function parseMarks(record: unknown, id: DeploymentId): Marks {
   try {
     const stored: unknown = JSON.parse(String(fieldOf(record, "data", marksKey)));
     return fieldOf(stored, "namespace") === id.namespace ? Marks.parse(stored) : {};

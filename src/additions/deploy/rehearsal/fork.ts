@@ -49,8 +49,9 @@ export async function withFork<T>(
   const request = { namespace: id.namespace, app: id.name, name, purpose: "rehearsal", data } as const;
   const stopListening = context.onInterrupt?.(() => [`${id.name} was not changed, and the server deletes the copy`]);
   try {
-    const { backup, warnings } = await requestFork(api, request, onEvent, connection.signal).catch((cause: unknown) => {
-      throw new Error(describeError(cause).replace(forkAdvice, ""), { cause });
+    const { backup, warnings } = await requestFork(api, request, onEvent, connection.signal).catch((error: unknown) => {
+      // A `cause` would be printed too, with its advice.
+      throw new Error(describeError(error).replace(forkAdvice, ""));
     });
     // The other warnings are about what every fork lacks.
     for (const text of warnings) if (/is empty in the fork|INCONSISTENT/.test(text)) await say(`warning: ${text}`);

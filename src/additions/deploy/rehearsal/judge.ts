@@ -2,9 +2,10 @@
 import { sleep } from "../../../env/clock.ts";
 import type { DeployContext } from "../context.ts";
 import type { ObjectRef } from "../manifest.ts";
+import { readinessOf, startupGraceMs } from "../readiness/judge.ts";
 import { readSite } from "../readiness/site.ts";
 import { readWorkloads } from "../readiness/workloads.ts";
-import { failureText, type Judgement, judgeTrial } from "../trial/rules.ts";
+import { failureText, includesRef, type Judgement, judgeTrial } from "../trial/rules.ts";
 import { withRetries } from "../trial/run.ts";
 
 export interface ForkTrial {
@@ -19,7 +20,7 @@ export interface ForkTrial {
 /** Longer than after a deploy, because no trial continues in a fork. */
 const minServingMs = 10_000;
 
-/** Returns when the app has served for a while, or has failed. Unchanged services may need what a fork cannot reach. */
+/** Returns when the app has served for a while, or has failed. The failures of unchanged services are in `others`. */
 export async function judgeFork(context: DeployContext, request: ForkTrial): Promise<Judgement> {
   const { api, clock, signal } = context;
   const { objects, changed, published, timeoutMs } = request;
@@ -40,8 +41,15 @@ export async function judgeFork(context: DeployContext, request: ForkTrial): Pro
     const isLate = nowMs >= appliedAtMs + timeoutMs;
     if (state === "failed" || (isLate && own.length > 0)) return judgement;
     const awaited = own[0] ?? others.find(({ isFailing }) => !isFailing && !isLate);
-    if (awaited === undefined && (isLate || Math.min(stableMs, nowMs - servingSinceMs) >= minServingMs))
-      return judgement;
+    // A service that crashed while another was starting gets time to recover.
+    const failing = others.map(({ object }) => object);
+    const mayRecover =
+      others.length > 0 &&
+      observation.workloads.some(
+        (one) => !includesRef(failing, one.ref) && nowMs - readinessOf(one, nowMs).stableSinceMs < startupGraceMs,
+      );
+    const hasSettled = !mayRecover && Math.min(stableMs, nowMs - servingSinceMs) >= minServingMs;
+    if (awaited === undefined && (isLate || hasSettled)) return judgement;
     if (awaited === undefined) continue;
     servingSinceMs = nowMs;
     const text = `waiting for ${failureText(awaited)}`;
@@ -50,4 +58,10 @@ export async function judgeFork(context: DeployContext, request: ForkTrial): Pro
       await context.report({ type: "progress", text });
     }
   }
+}
+
+/** Returns the workloads that fail in the fork as it is, for example because they need the outside world. */
+export async function findFailing(context: DeployContext, objects: readonly ObjectRef[], timeoutMs: number) {
+  const trial = { objects, changed: [], published: [], timeoutMs: Math.max(timeoutMs, 2 * startupGraceMs) };
+  return (await judgeFork(context, trial)).others.flatMap(({ object, isFailing }) => (isFailing ? object : []));
 }

@@ -5,8 +5,9 @@ import { fieldOf, isRecord, listAt } from "../../../lib/record.ts";
 import { tlsAnnotation } from "../../../wherry_api/networking/tls_annotation.ts";
 import { isSystemPath, type Mount } from "../../compose/mounts.ts";
 import type { Bundle } from "../bundle.ts";
+import type { Manifest } from "../manifest.ts";
 import type { ClusterSnapshot } from "../plan/plan.ts";
-import { backendNames } from "../plan/usage.ts";
+import { backendNames, dependenciesOf } from "../plan/usage.ts";
 import { isKind, isTopLevelWorkload, projectOf, targetKey } from "../record/workloads.ts";
 
 export const writablePathsOf = (mounts: readonly Pick<Mount, "isWritable" | "backing">[]): string[] =>
@@ -36,6 +37,23 @@ export function whyNotRehearsable({ record, objects }: ClusterSnapshot, bundle: 
       .flatMap(({ mounts }) => writablePathsOf(mounts));
   const unsaved = pathsOf(false).find((path) => mounted.includes(path) && !pathsOf(true).includes(path));
   return unsaved && `its services are removed, so a backup would lack ${unsaved}. Deploy the previous version first`;
+}
+
+/** Returns the workloads that are not among `changed`, and do not depend on one that is, even indirectly. */
+export function independentOf(changed: readonly string[], workloads: readonly Manifest[]): Manifest[] {
+  const affected = new Set(changed);
+  for (const name of affected)
+    for (const one of workloads) if (Object.hasOwn(dependenciesOf(one.object), name)) affected.add(one.name);
+  return workloads.filter(({ name }) => !affected.has(name));
+}
+
+/** Whether the deploy keeps every writable bind mount. A rollback with data can replace only what is mounted. */
+export function keepsPaths({ record }: ClusterSnapshot, { project, services }: Bundle): boolean {
+  const mounted = services.flatMap(({ mounts }) => writablePathsOf(mounts));
+  const before = (record?.services ?? []).flatMap(({ mounts, isRemoved }) =>
+    isRemoved ? [] : writablePathsOf(mounts),
+  );
+  return project === undefined || before.every((path) => mounted.includes(path));
 }
 
 /** Leaves out whatever is outside the app's namespace, because applying it would change production. */

@@ -21,11 +21,19 @@ import { settingsLabel } from "../settings/saved.ts";
 import { failureDetails } from "../trial/conclusion.ts";
 import { lastLogLines } from "../trial/last_log_lines.ts";
 import { readAppliedReleases } from "../trial/rollback.ts";
-import { failureText, watchedObjects } from "../trial/rules.ts";
+import { failureText, includesRef, watchedObjects } from "../trial/rules.ts";
 import { defaultTrialTimeoutMs } from "../trial/run.ts";
 import { forkNameFor, withFork } from "./fork.ts";
-import { judgeFork } from "./judge.ts";
-import { bundleForFork, hasData, type StandIn, standInsFor, whyNotRehearsable } from "./plan.ts";
+import { findFailing, judgeFork } from "./judge.ts";
+import {
+  bundleForFork,
+  hasData,
+  independentOf,
+  keepsPaths,
+  type StandIn,
+  standInsFor,
+  whyNotRehearsable,
+} from "./plan.ts";
 
 /** The new version has failed in the fork, or no fork could be made. Production is unchanged. */
 export class RehearsalError extends Error {
@@ -39,6 +47,8 @@ export class RehearsalError extends Error {
 }
 
 export interface Rehearsed extends Pick<Release, "backup" | "backupOf"> {
+  /** The command that undoes the deploy with its data, if there is one. */
+  readonly undoCommand: string | undefined;
   /** Throws if another deploy has replaced the version on which this one was tried. */
   requireCurrent(): Promise<void>;
 }
@@ -75,9 +85,12 @@ export async function rehearse(
     const text = `nothing was changed, because ${id.name} cannot be rehearsed: ${describeError(error)}`;
     throw new RehearsalError(`${text}\nTo deploy without a rehearsal, use --no-rehearse`, false);
   });
-  const undo = `. To undo that with its data, run: wherry rollback ${id.name} --with-data -n ${id.namespace}`;
-  await say(`The rehearsal has passed. Deploying ${id.name}${backup !== undefined && current ? undo : ""}`);
+  const canUndo = backup !== undefined && current !== undefined && keepsPaths(observed, bundle);
+  const undoCommand = canUndo ? `wherry rollback ${id.name} --with-data -n ${id.namespace}` : undefined;
+  const undo = canUndo ? `. To undo that with its data, run: ${undoCommand}` : "";
+  await say(`The rehearsal has passed. Deploying ${id.name}${undo}`);
   return {
+    undoCommand,
     ...(backup !== undefined && { backup, backupOf: current?.number }),
     async requireCurrent() {
       if ((await readAppliedReleases(context, id))[0]?.number !== current?.number)
@@ -144,6 +157,15 @@ async function deployAndJudge(context: DeployContext, subject: Subject, fork: st
   const confirm: DeployContext["confirm"] = async (open) =>
     open.every(({ id, kind }) => kind !== "data" && !id.startsWith("owner:original:"));
   const { prunes, refreshesServices, readyTimeoutMs: timeoutMs = defaultTrialTimeoutMs } = options;
+  const restarted = [...checked.decisions].flatMap(([step, { mustRestart }]) =>
+    step.type === "apply" && mustRestart ? refOf(step.manifest) : [],
+  );
+  const changed = watchedObjects(restarted, changes).map(inFork);
+  const workloads = bundle.manifests.filter(isTopLevelWorkload);
+  const changedNames = changed.map(({ name }) => name);
+  const independent = changed.length > 0 ? independentOf(changedNames, workloads).map(refOf) : [];
+  const failedBefore = independent.length > 0 ? await findFailing(context, workloads.map(refOf), timeoutMs) : [];
+  const isExcused = (object: ObjectRef) => includesRef(independent, object) && includesRef(failedBefore, object);
   await context.report({ type: "progress", text: "deploying the new version into the copy" });
   const { errors, isComplete, preview } = await applyBundle({ ...context, confirm, onInterrupt: undefined }, bundle, {
     ...{ only, prunes, refreshesServices, readyTimeoutMs: timeoutMs },
@@ -155,10 +177,6 @@ async function deployAndJudge(context: DeployContext, subject: Subject, fork: st
   const routes = standIns.map(({ ingress }) =>
     refOf({ kind: ingressKind, namespace: fork, name: ingress.metadata?.name ?? "" }),
   );
-  const restarted = [...checked.decisions].flatMap(([step, { mustRestart }]) =>
-    step.type === "apply" && mustRestart ? refOf(step.manifest) : [],
-  );
-  const changed = watchedObjects(restarted, changes).map(inFork);
   const { own, others } = await judgeFork(context, {
     objects: [...applied, ...routes],
     // If only a tag or a ConfigMap has changed, any service may be affected.
@@ -168,17 +186,23 @@ async function deployAndJudge(context: DeployContext, subject: Subject, fork: st
     ),
     timeoutMs: isComplete ? timeoutMs : 0,
   });
-  const issues = [...own, ...(isComplete ? [] : others)];
+  const issues = [...own, ...others.filter(({ object }) => !isComplete || !isExcused(object))];
   const issue = issues.find(({ isFinal }) => isFinal) ?? issues[0];
   if (isComplete && issue === undefined) {
-    for (const other of others) await context.report({ type: "progress", text: `not judged: ${failureText(other)}` });
+    for (const other of others)
+      await context.report({
+        type: "progress",
+        text: `not judged, because it failed before the update too: ${failureText(other)}`,
+      });
     return undefined;
   }
   const variables = { ...bundle.generated, ...bundle.definition?.settings.variables };
   // The hint would name the fork, which is about to be deleted.
   const applyError = errors[0]?.replace(/\. For details, run: .*/, "");
+  const isUnchanged = isComplete && issue !== undefined && others.includes(issue);
+  const note = isUnchanged ? ". The update does not change it, but may have broken it" : "";
   return {
-    message: issue && (isComplete || issue.isFinal) ? failureText(issue) : (applyError ?? "it was not applied"),
+    message: issue && (isComplete || issue.isFinal) ? failureText(issue) + note : (applyError ?? "it was not applied"),
     logLines: issue ? await lastLogLines(context, issue.object, variables, 40) : [],
   };
 }

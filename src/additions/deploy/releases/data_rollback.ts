@@ -3,11 +3,12 @@ import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { findObject } from "../../../client/rest/object.ts";
 import { listAt } from "../../../lib/record.ts";
 import { type ApplyResult, requireApproved } from "../apply.ts";
-import { type DeployContext, DeployError } from "../context.ts";
+import { type DeployContext, DeployError, HazardError } from "../context.ts";
 import { deleteAndWait } from "../execute/deletion.ts";
 import { stopHolderIdentity, withLock } from "../execute/lock.ts";
 import { patchWorkload, stopWorkload } from "../execute/run_steps.ts";
 import { isFinished, isStopped, resumeChangeFor, startPatch, stopPatch } from "../execute/stopped.ts";
+import { type Hazard, hazardText } from "../plan/hazard.ts";
 import { isOwnedBy, podTemplateOf } from "../plan/usage.ts";
 import { checkBundle } from "../preview.ts";
 import { readMarks, updateMarks } from "../record/marks.ts";
@@ -23,15 +24,23 @@ import {
   type RunOptions,
   runManualRollback,
 } from "./manual_rollback.ts";
+import { codeMountsOf, hostPathsOf } from "./mounted_code.ts";
 import { listWorkloads } from "./pods.ts";
 import { recordPodStates } from "./recorder.ts";
 import { appliedReleases, type Release } from "./release.ts";
+import { changedServerFileNotes } from "./server_files.ts";
 
 export interface DataRollback extends ManualRollback {
   /** It was taken while the release ran. */
   readonly backup: string;
   /** True if an interrupted run has restored the data already. */
   readonly hasData: boolean;
+  /** The paths of the mounted code, which are never replaced. */
+  readonly codePaths: readonly string[];
+  /** Set if newer code may run on the restored data. */
+  readonly hazard: Hazard | undefined;
+  /** The release that belongs to the data that is replaced. */
+  readonly newerRelease: number | undefined;
 }
 
 /**
@@ -64,7 +73,35 @@ export async function planDataRollback(context: DeployContext, request: ManualRo
   const releases = await readReleases(context.api, id);
   const { number, backup } = chooseDataRollback(releases, id, request.number ?? unfinished?.release);
   const plan = await planManualRollback(context, { ...request, number, runsJobs: true, prunes: true });
-  return { ...plan, backup, hasData: unfinished?.hasData === true && unfinished.release === number };
+  const hasData = unfinished?.hasData === true && unfinished.release === number;
+  const hazard = hasData ? undefined : await mountedCodeHazard(plan, request);
+  if (hazard !== undefined && !request.allow?.includes(hazard.id) && !(await context.confirm?.([hazard])))
+    throw new HazardError(`nothing was changed, because ${hazardText(hazard)}`, [hazard]);
+  const newerRelease = appliedReleases(releases).find((one) => (one.restores ?? one.number) !== number)?.number;
+  return { ...plan, backup, hasData, hazard, newerRelease, codePaths: hostPathsOf(codeMountsOf(plan.rollback)) };
+}
+
+/** A mount with a digest counts only if it has changed. */
+async function mountedCodeHazard(
+  { rollback }: ManualRollback,
+  { record, directories }: ManualRollbackRequest,
+): Promise<Hazard | undefined> {
+  const { content, release } = rollback;
+  const code = codeMountsOf(rollback);
+  const mayBeNewer = code.filter(({ digest }) => digest === undefined);
+  for (const service of content.services)
+    for (const mount of service.mounts.filter((one) => !one.isWritable || code.includes(one))) {
+      const only = { objects: [], services: [{ ...service, mounts: [mount] }] };
+      const notes = await changedServerFileNotes(only, release.number, { record, workloads: [], directories });
+      if (notes.length > 0) mayBeNewer.push(mount);
+    }
+  if (mayBeNewer.length === 0) return undefined;
+  return {
+    id: "data:mounted-code",
+    kind: "data",
+    message: `${record.id.name} mounts code or configuration from ${hostPathsOf(mayBeNewer).join(", ")}, where nothing is rolled back. Newer code there would run on the restored data, and may migrate it again`,
+    remedy: `First put back the files of release ${release.number}, for example with git checkout`,
+  };
 }
 
 /** Puts the data beside the volumes, calls `stopApp`, and then replaces theirs. */

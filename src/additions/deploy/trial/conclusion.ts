@@ -38,6 +38,8 @@ export type Conclusion =
       readonly rolledBackTo?: number | undefined;
       /** A clause that follows "because". */
       readonly noRollbackReason?: string | undefined;
+      /** The command that restores the previous release with its data. Set after a rehearsal. */
+      readonly undoCommand?: string | undefined;
       /** The running services that the deploy did not get to. */
       readonly unreplaced?: readonly string[] | undefined;
       /** Those of them that are not ready yet, as after a stop for a one-shot step. */
@@ -46,7 +48,7 @@ export type Conclusion =
 
 /** The lines that explain a failed deploy, after its message. */
 export function failureDetails(failure: Extract<Conclusion, { outcome: "failed" }>): string[] {
-  const { logLines, rolledBackTo, noRollbackReason, unreplaced = [], starting = [] } = failure;
+  const { logLines, rolledBackTo, noRollbackReason, undoCommand, unreplaced = [], starting = [] } = failure;
   const state = starting.length > 0 ? "is starting again" : "runs now";
   return [
     ...(logLines.length > 0 ? ["Last log lines:", ...logLines.map((line) => `  ${line}`)] : []),
@@ -54,6 +56,9 @@ export function failureDetails(failure: Extract<Conclusion, { outcome: "failed" 
     ...(unreplaced.length === 0
       ? []
       : [`The previous version of ${unreplaced.join(", ")} ${state}. Changes to its data were not undone.`]),
+    ...(undoCommand === undefined || rolledBackTo !== undefined
+      ? []
+      : [`To go back to the previous release and the data that it had, run: ${undoCommand}`]),
     ...(rolledBackTo === undefined
       ? []
       : [`Rolled back to the images and settings of release ${rolledBackTo}. Data in volumes was left as it is.`]),

@@ -1,10 +1,11 @@
-/** Tells the owner about failed trials, which may end after `wherry deploy` has reported success. */
+/** Tells the owner about failed trials and unfinished rollbacks, which no command may have reported. */
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import { wherryCommand } from "../../diagnosis/command_text.ts";
 import type { Finding } from "../../diagnosis/finding.ts";
 import { isWithinGracePeriod } from "../../diagnosis/pod_view.ts";
 import { releasesKey } from "../record/keys.ts";
+import { parseMarks } from "../record/marks.ts";
 import { parseRecord } from "../record/store.ts";
 import { appliedReleases, parseReleases } from "../releases/release.ts";
 
@@ -32,6 +33,25 @@ export function rollbackFindings(records: readonly AnyObject[], nowMs: number): 
         finding: `release ${failed.number} of ${id.name} has failed (${cause}), and ${result}`.replace(/\p{Cc}/gu, " "),
         risk: isRolledBack ? "the newest changes are not deployed" : "the failed release stays in place",
         command: wherryCommand(["releases", id.name, String(failed.number)], id.namespace),
+        autoFixable: false,
+      },
+    ];
+  });
+}
+
+export function unfinishedRollbackFindings(records: readonly AnyObject[]): Finding[] {
+  return records.flatMap((record): Finding[] => {
+    const id = parseRecord(record)?.id;
+    const release = id && parseMarks(record, id).dataRollback?.release;
+    if (id === undefined || release === undefined) return [];
+    return [
+      {
+        id: "RollbackUnfinished",
+        about: `${id.namespace}/${id.name}`,
+        severity: "high",
+        finding: `the rollback of ${id.name} to release ${release} with its data has not finished`,
+        risk: "the app stays stopped, because its code and its data may not match",
+        command: wherryCommand(["rollback", id.name, String(release), "--with-data"], id.namespace),
         autoFixable: false,
       },
     ];

@@ -8,7 +8,7 @@ const kinds = {
   "needs-outside": {
     id: "DrillNeedsOutside",
     severity: "low",
-    verb: "restored its data, but it needs the outside world to start",
+    verb: "could not prove its backup, because it seems to need the outside world",
     risk: "a drill cannot show that it starts from its backup",
   },
 } as const;

@@ -116,12 +116,13 @@ async function judge(
   domains: Record<string, boolean>,
 ): Promise<Outcome> {
   context.print("waiting until it has served for a minute");
-  const outcome = await waitForVerdict(context, fork, originals, domains);
-  if (outcome.result !== "passed") return outcome;
+  const { notStarted = [], ...outcome } = await waitForVerdict(context, fork, originals, domains);
+  if (outcome.result === "failed" || outcome.result === "skipped") return outcome;
   const copies = workloadsOf(await readInventoryInput(context.client, fork));
   for (const [name, [original]] of Map.groupBy(originals, (one) => one.name)) {
     const copy = copies.find((one) => one.name === name);
-    if (original?.annotations[checkCommandAnnotation] === undefined || copy === undefined) continue;
+    if (original?.annotations[checkCommandAnnotation] === undefined || copy === undefined || notStarted.includes(name))
+      continue;
     const reason = await runCheckCommand(context, original, copy);
     if (reason !== undefined) return { result: "failed", reason };
   }

@@ -43,25 +43,28 @@ test.each<[Drill["result"], Failure[]]>([
   expect(outcomeOfFailures(failures, ["db", "web"]).result).toBe(result);
 });
 
-test("skipped drills hide neither the last success nor a failure, and a copy inherits none", () => {
-  const drill = (result: Drill["result"], app = "shop"): Drill => ({
-    namespace: "shop",
-    app,
-    at: "",
-    result,
-    durationMs: 1,
-  });
-  let drills = [drill("failed"), drill("passed"), drill("failed", "removed")];
-  for (let count = 0; count < 9; count++) drills = withDrill(drills, drill("skipped"), []);
-  expect(drills.map(({ result }) => result)).toEqual([...Array(5).fill("skipped"), "failed", "passed"]);
-  const findingsIn = (name: string, podsIn: string) =>
-    drillFindings(
-      [{ metadata: { name, annotations: { [drillsAnnotation]: JSON.stringify(drills) } } }],
-      [{ metadata: { namespace: podsIn } }],
-    ).map(({ id }) => id);
-  expect([findingsIn("shop", "shop"), findingsIn("copy", "copy"), findingsIn("shop", "")]).toEqual([
-    ["DrillFailed"],
-    [],
-    [],
-  ]);
-});
+test.each(["skipped", "needs-outside"] as const)(
+  "%s hides no success or failure, and a copy inherits none",
+  (later) => {
+    const drill = (result: Drill["result"], app = "shop"): Drill => ({
+      namespace: "shop",
+      app,
+      at: "",
+      result,
+      durationMs: 1,
+    });
+    let drills = [drill("failed"), drill("passed"), drill("failed", "removed")];
+    for (let count = 0; count < 9; count++) drills = withDrill(drills, drill(later), []);
+    expect(drills.map(({ result }) => result)).toEqual([...Array(5).fill(later), "failed", "passed"]);
+    const findingsIn = (name: string, podsIn: string) =>
+      drillFindings(
+        [{ metadata: { name, annotations: { [drillsAnnotation]: JSON.stringify(drills) } } }],
+        [{ metadata: { namespace: podsIn } }],
+      ).map(({ id }) => id);
+    expect([findingsIn("shop", "shop"), findingsIn("copy", "copy"), findingsIn("shop", "")]).toEqual([
+      ["DrillFailed"],
+      [],
+      [],
+    ]);
+  },
+);

@@ -16,6 +16,11 @@ import type { DrillContext } from "./context.ts";
 
 export type Outcome = Pick<Drill, "result" | "reason">;
 
+export interface Verdict extends Outcome {
+  /** The workloads that did not start, by their names in the inventory. */
+  readonly notStarted?: readonly string[];
+}
+
 const pollMs = 3000;
 /** All services of a fork start at once, so one may crash for this long while another, its database, is starting. */
 const dependencyWaitMs = 180_000;
@@ -26,7 +31,7 @@ export async function waitForVerdict(
   fork: string,
   originals: readonly Workload[],
   domains: Record<string, boolean>,
-): Promise<Outcome> {
+): Promise<Verdict> {
   const { api, clock, signal, print } = context;
   const objects = (await listWorkloads(api, fork)).objects.filter(isTopLevelWorkload).map(refOf);
   const startMs = clock.now();
@@ -49,9 +54,11 @@ export async function waitForVerdict(
     if (isStarting && clock.now() - startMs < Math.min(dependencyWaitMs, context.timeoutMs)) appliedAtMs = clock.now();
     else if (state === "failed") {
       const failures: Failure[] = [];
+      const notStarted: string[] = [];
       for (const workload of workloads) {
         const issue = own.find(({ object }) => includesRef([object], workload.ref));
         if (issue === undefined) continue;
+        notStarted.push(...(workload.currentPods ?? []).map((pod) => workloadOfPod(pod).name));
         const log = await lastLogLines({ api, clock, report: () => undefined }, workload.ref, {});
         for (const line of log) print(`  ${workload.ref.name} | ${line}`);
         const outside = await outsideNeedOf(context, workload, originals);
@@ -64,10 +71,8 @@ export async function waitForVerdict(
         });
       }
       if (failures.length === 0) return { result: "skipped", reason: `the fork is not served: ${own[0]?.message}` };
-      return outcomeOfFailures(
-        failures,
-        objects.map(({ name }) => name),
-      );
+      const services = objects.map(({ name }) => name);
+      return { ...outcomeOfFailures(failures, services), notStarted };
     }
   }
 }

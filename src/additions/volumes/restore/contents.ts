@@ -81,6 +81,7 @@ export interface ContentsSource {
   readonly backup: { readonly manifest: { readonly created: string } };
   readonly manifests?: DataManifests | undefined;
   readonly lacksKeyFile?: boolean | undefined;
+  readonly hasLiveObjects?: boolean | undefined;
 }
 
 /** A snapshot, with what its backup's manifest says about it. */
@@ -104,6 +105,7 @@ export const lostKeyFileError = (path: string): BackupError =>
  */
 export class BackupContents {
   readonly #requestedBackup: string;
+  readonly #hasLiveObjects: boolean;
   readonly #manifests: DataManifests;
   /** The snapshots of this backup and of earlier backups, newest first. */
   readonly #snapshots: readonly SavedSnapshot[];
@@ -124,6 +126,7 @@ export class BackupContents {
         Date.parse(parseBackupName(name)?.created ?? "") <= Date.parse(timeOf(requestedBackup)),
     );
     this.#requestedBackup = requestedBackup;
+    this.#hasLiveObjects = source.hasLiveObjects === true;
     this.#manifests = source.manifests ?? new Map();
     this.#namespaces = namespaces;
     this.#snapshots = [requestedBackup, ...earlierBackups.sort().reverse()].flatMap((backup) => {
@@ -295,7 +298,10 @@ export class BackupContents {
     if (isSameVolume(item, saved))
       return saved.backup === this.#requestedBackup || this.#whyLeftOut(item) === undefined;
     if (!hasSameId(item, saved)) return false;
-    if (saved.backup === this.#requestedBackup) return item.volume === undefined;
+    if (saved.backup === this.#requestedBackup)
+      return (
+        item.volume === undefined || (this.#hasLiveObjects && this.#namespaceExistedAt(item.namespace, saved.time))
+      );
     return this.#namespaceExistedAt(item.namespace, saved.time) && this.#whyLeftOut(item) === undefined;
   }
 

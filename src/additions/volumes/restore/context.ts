@@ -20,6 +20,8 @@ export interface RestoreSource {
   /** The archive's path or URL. */
   readonly path: string;
   readonly backup: Backup;
+  /** True if `backup` has the cluster's current objects, whose claims may have other volumes by now. */
+  readonly hasLiveObjects?: boolean | undefined;
   /**
    * The restic repository that stores the volume data. Undefined if neither this backup nor an earlier one has volume
    * data, or if the user chose not to restore the data.

@@ -67,6 +67,8 @@ export interface DataRequest extends DataRestoreOptions {
   readonly claim?: string | undefined;
   /** The name to restore under. It renames the PVC if `claim` is set, and otherwise the namespace. */
   readonly newName?: string | undefined;
+  /** The host paths that are left as they are. */
+  readonly keptPaths?: readonly string[] | undefined;
 }
 
 export interface StageSettings {
@@ -135,7 +137,11 @@ export async function planDataRestore(
   const shouldRestore = (item: Item) => isRestorableItem(item) && !(isCopy && isHostPath(item));
   const live = { namespace, input, items: takeInventory(input).filter(shouldRestore), claims: input.claims ?? [] };
   const items = saved.items.filter(
-    (item) => shouldRestore(item) && (!item.claim || (claims?.restorable.has(item.claim.metadata.name) ?? true)),
+    (item) =>
+      shouldRestore(item) &&
+      (item.claim
+        ? (claims?.restorable.has(item.claim.metadata.name) ?? true)
+        : !request.keptPaths?.includes(item.path ?? "")),
   );
   const chosen =
     request.claim === undefined

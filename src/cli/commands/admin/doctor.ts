@@ -1,4 +1,6 @@
 import { Command, Option } from "@commander-js/extra-typings";
+import { recordLabel } from "../../../additions/deploy/record/keys.ts";
+import { unfinishedRollbackFindings } from "../../../additions/deploy/trial/findings.ts";
 import { closedRouteFindings } from "../../../additions/diagnosis/closed_routes.ts";
 import { type Finding, severities } from "../../../additions/diagnosis/finding.ts";
 import { buildxFindings } from "../../../additions/diagnosis/findings/build_findings.ts";
@@ -18,7 +20,9 @@ import { drillFindings } from "../../../additions/diagnosis/storage/drill_findin
 import { findLocalNode } from "../../../additions/installation/local_node.ts";
 import { nodeService, readServiceSettings, witnessService } from "../../../additions/installation/service.ts";
 import { containsNode } from "../../../additions/installation/service_setup.ts";
+import { readList } from "../../../client/rest/object.ts";
 import type { HostDiagnostics } from "../../../env/host_inspector.ts";
+import { configMapKind } from "../../../kinds/core/config_map.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { Cli } from "../../cli.ts";
 import { localAgentFindings } from "../../doctor/agent_findings.ts";
@@ -74,6 +78,11 @@ export function define(cli: Cli) {
       const manifestsReports = canListObjects
         ? await readManifestsReports((await cli.session()).api, clusterOrError.servers?.members)
         : [];
+      const records = canListObjects
+        ? await readList((await cli.session()).api, configMapKind, undefined, { labelSelector: recordLabel }).catch(
+            () => [],
+          )
+        : [];
       const appsReport = appsResult instanceof StatusError ? undefined : appsResult;
       const podsToCheck = appsReport?.apps.flatMap(({ status }) => status.failingPods);
       const snapshotOrError = typeof clusterOrError === "string" ? clusterOrError : { ...clusterOrError, podsToCheck };
@@ -87,6 +96,7 @@ export function define(cli: Cli) {
         // If the host was inspected, its checks already report the current disk usage. In that case, keep only the
         // forecasts that a disk will fill up ("DiskFills").
         ...diskFindings.filter(({ id }) => id === "DiskFills" || hostInfo === undefined),
+        ...unfinishedRollbackFindings(records),
         ...closedRouteFindings(closedRoutes),
         ...plainHttpFindings(appsReport?.ingresses ?? []),
         ...manifestFindings(manifestsReports),

@@ -1,7 +1,7 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import { backupProblem } from "../../../additions/backup/backup_problem.ts";
 import { recordLabel } from "../../../additions/deploy/record/keys.ts";
-import { rollbackFindings } from "../../../additions/deploy/trial/findings.ts";
+import { rollbackFindings, unfinishedRollbackFindings } from "../../../additions/deploy/trial/findings.ts";
 import { manifestFindings } from "../../../additions/diagnosis/findings/manifest_findings.ts";
 import { sourceFindings } from "../../../additions/diagnosis/findings/source_findings.ts";
 import { drillFindings } from "../../../additions/diagnosis/storage/drill_findings.ts";
@@ -235,7 +235,8 @@ function statusCommand(cli: Cli, checkOptions: { readonly isFresh: boolean }) {
         areAppsUp = !apps.findings.some(({ severity }) => severity === "high");
       }
       const records = await readList(api, configMapKind, undefined, { labelSelector: recordLabel }).catch(() => []);
-      const rollbacks = rollbackFindings(records, now);
+      const rollbacks = [...unfinishedRollbackFindings(records), ...rollbackFindings(records, now)];
+      areAppsUp = areAppsUp && !rollbacks.some(({ severity }) => severity === "high");
       lines.push(...findingLines(rollbacks));
       if (rollbacks.length > 0) report.releaseProblems = rollbacks;
       if (sources.length > 0) {

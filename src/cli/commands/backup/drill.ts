@@ -59,5 +59,7 @@ function resultText(drill: Drill): string {
   const { result, durationMs, backup, reason } = drill;
   const head = `${drillTitle(drill)}: ${drillResultTexts[result]}`;
   if (result === "passed") return `${head} in ${humanDuration(durationMs)}, from ${backup}`;
-  return result === "needs-outside" ? `${head}. Its data was restored, but ${reason}` : `${head}: ${reason}`;
+  return result === "needs-outside"
+    ? `${head}, so its backup could not be proven: ${reason}. Its last log lines are above, and may show another cause`
+    : `${head}: ${reason}`;
 }

@@ -64,7 +64,8 @@ export function define(cli: Cli) {
         return printChanges(cli, await withAllowFlagHints(check()), { showsFields: true });
       }
       const onPreviewed = async (result: Preview) => {
-        await reportAllowedHazards(cli, result, flags.allow);
+        const ownHazards = withData?.plan.hazard === undefined ? [] : [withData.plan.hazard];
+        await reportAllowedHazards(cli, { hazards: [...result.hazards, ...ownHazards] }, flags.allow);
         await releasePortReservations(cli, rollback.bundle.manifests.filter(rollback.options.only));
       };
       const options = { origin: { via: "cli" }, timeoutMs: flags.timeout, onPreviewed } as const;
@@ -77,6 +78,10 @@ export function define(cli: Cli) {
           ? `Its data is that of ${printableLines(withData.plan.backup)}.`
           : "Data in volumes and databases was left as it is.",
       );
+      if (withData?.plan.newerRelease !== undefined)
+        await cli.print(
+          `If you get the newer data back, return to its release too: wherry rollback ${rollback.id.name} ${withData.plan.newerRelease} -n ${rollback.id.namespace}`,
+        );
     });
 }
 

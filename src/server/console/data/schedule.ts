@@ -37,6 +37,7 @@ import { nodeKind } from "../../../kinds/core/node.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
 import type { BackupsOverview, ScheduleSummary } from "../../../wherry_api/storage/data_api.ts";
+import { drillsOf, summarizeDrills } from "../../../wherry_api/storage/drills.ts";
 import type { BackupContext } from "./context.ts";
 import type { ScheduleRequest } from "./requests.ts";
 
@@ -72,8 +73,13 @@ export async function backupsOverview({ client, clock, destinations }: BackupCon
   if (failures.length > 0) problems.push(...failures);
   else if (state?.volumeProblem) problems.push(`The last scheduled backup is incomplete: ${state.volumeProblem}`);
   if (state?.checkProblem) problems.push(`Volume data cannot be read back: ${state.checkProblem}`);
-  const drills = drillFindings((await client.list(namespaceKind)).items, (await client.list(podKind)).items);
-  problems.push(...drills.filter(({ severity }) => severity === "high").map(textOf));
+  const { items: namespaces } = await client.list(namespaceKind);
+  const drills = drillFindings(namespaces, (await client.list(podKind)).items);
+  const failedDrills = summarizeDrills(namespaces.flatMap(drillsOf)).flatMap(({ title, last: { namespace, app } }) =>
+    drills
+      .filter(({ id, about }) => id === "DrillFailed" && about === title)
+      .map((one) => ({ namespace, app, text: textOf(one) })),
+  );
   const warnings = [
     ...(schedule.volumes ? [] : ["This schedule does not save the data in volumes."]),
     ...gaps
@@ -111,6 +117,7 @@ export async function backupsOverview({ client, clock, destinations }: BackupCon
     running,
     problems,
     warnings,
+    failedDrills,
     hasVanished: hasLostBackups,
     backups,
   };

@@ -1,7 +1,7 @@
 /** Tests `wherry deploy --rehearse` and `wherry rollback --with-data`, from each entry point. */
 import { expect } from "bun:test";
 import { deployPath } from "../../../additions/deploy/route/protocol.ts";
-import { image, projectDir, type Shop, savedRequest, scenario, service } from "../shop.test_support.ts";
+import { composeFile, image, projectDir, type Shop, savedRequest, scenario, service } from "../shop.test_support.ts";
 
 const host = "shop.example.com";
 const labels = {
@@ -116,6 +116,11 @@ scenario("a rollback with data restores both, from a backup that retention has k
   expect(await shop.mustRun("rollback shop --with-data")).toMatch(/in the trash[\s\S]*is lost.*\n +volume shop\/data/);
   expect(await state(shop)).toBe("version 1 on old rows");
   expect(starts).toEqual(["migrate 1 on old rows", "web 1 on old rows"]);
+  await shop.mustRun("undelete pvc data -n shop --replace");
+  expect(await shop.mustRun("rollback shop --with-data")).toMatch(
+    /release too: wherry rollback shop 2[\s\S]*back to release 1\./,
+  );
+  expect(await state(shop)).toBe("version 1 on old rows");
   expect((await deploy(shop, files("3"))).output).toContain("The rehearsal has passed");
 });
 
@@ -127,6 +132,10 @@ scenario("an interrupted rollback never mixes code and data, and can be run agai
   const argv = ["rollback", "shop", "--with-data"];
   expect((await cluster.wherry(projectDir, argv, 5000)).stderr).toEndWith("stopping shop\n");
   await cluster.sleep(10_000);
+  expect(await shop.run("status")).toMatchObject({
+    code: 1,
+    stdout: expect.stringContaining("rollback shop 1 --with-data"),
+  });
   for (const line of ["compose start", "deploy", "rollback shop 1"])
     expect(await shop.run(line)).toMatchObject({ code: 1, stderr: expect.stringContaining("has not finished") });
   expect((await cluster.wherry(projectDir, argv, 5000)).stderr).toContain("waiting for migrate");
@@ -186,7 +195,7 @@ scenario("named manifests are rehearsed, and start again after a rollback with d
   await shop.mustRun("deploy --name shop -n shop");
   await (await web(shop)).write("/data/rows", "old rows");
   await cluster.writeProjectFiles(projectDir, manifests("2"));
-  expect((await shop.run("deploy --name shop -n shop --rehearse")).stderr).toContain("wherry backup schedule");
+  expect((await shop.run("deploy --name shop -n shop --rehearse")).stderr).toMatch(/--to s3:\/\/BUCKET"\nTo deploy/);
   await addRowsAndBackups(shop);
   await shop.mustRun("deploy --name shop -n shop --rehearse");
   await (await web(shop)).write("/data/rows", "new rows");
@@ -194,3 +203,59 @@ scenario("named manifests are rehearsed, and start again after a rollback with d
   await shop.mustRun("rollback shop -n shop --with-data");
   expect(starts).toEqual(["web 1 on old rows"]);
 });
+
+scenario("an unchanged service is excused only if it failed before the update too", async (shop, cluster) => {
+  const version = (LEVEL: string) =>
+    composeFile(service("db", { environment: { PROJECT: "shop", LEVEL } }), service("web"), service("worker"));
+  await deploy(shop, version("1"), "deploy --rehearse");
+  const [{ docker }, production] = [cluster.node, await shop.containerIds()];
+  cluster.onStart(({ id, environment: { SERVICE, LEVEL } }, running) => {
+    if (SERVICE === "worker") docker.kill(id, 1);
+    if (LEVEL !== "3" && !running.some(({ environment }) => environment.LEVEL === "3")) return;
+    for (const one of running)
+      if (one.environment.SERVICE === "web" && !production.includes(one.id)) docker.kill(one.id, 1);
+  });
+  expect(await deploy(shop, version("3"))).toEqual({
+    code: 1,
+    output: expect.stringMatching(/has failed: Deployment web.*may have broken/),
+  });
+  expect(await deploy(shop, version("2"))).toEqual({
+    code: 0,
+    output: expect.stringContaining("before the update too: Deployment worker"),
+  });
+});
+
+scenario(
+  "a rollback with data never replaces mounted code, and is not promised for a moved directory",
+  async (shop, cluster) => {
+    const onNode = { host: "node", project: "shop" } as const;
+    const run = async (line: string, code = 0) => {
+      const { stdout, stderr, ...result } = await cluster.wherry(onNode, line.split(" "), 600_000);
+      expect(result.code, stdout + stderr).toBe(code);
+      return stdout + stderr;
+    };
+    const update = async (level: string, data: string, flags = "") => {
+      await cluster.writeProjectFiles(onNode, {
+        ...files(level, { volumes: [".:/app", `${data}:/data`] }),
+        "start.sh": level,
+      });
+      return run(`deploy --rehearse${flags}`);
+    };
+    await update("1", "./data");
+    await addRowsAndBackups(shop);
+    await update("2", "./data");
+    await (await web(shop)).write("/data/rows", "new rows");
+    await (await web(shop)).write("/app/start.sh", "checked out");
+    expect(await run("rollback shop --with-data", 1)).toMatch(
+      /code.* from \/srv\/shop,[\s\S]*--allow data:mounted-code/,
+    );
+    await run("rollback shop --with-data --allow data:mounted-code");
+    expect([await state(shop), await (await web(shop)).read("/app/start.sh")]).toEqual([
+      "version 1 on old rows",
+      "checked out",
+    ]);
+    expect(await update("3", "./data18", " --allow data:web:/data --allow data:migrate:/data")).not.toContain(
+      "--with-data",
+    );
+  },
+);

@@ -69,7 +69,17 @@ scenario("a drill runs the app's check in the fork, and needs the app to start",
   await backUp();
   expect(await run("backup drill shop --timeout 20s", 1)).toMatch(/FAILED: db does not start[\s\S]*db \| corrupt/);
   cluster.node.forkFirewall.refusedDestinations = ["203.0.113.5:443"];
-  expect(await run("backup drill shop --timeout 20s", 3)).toMatch(/needs the outside world.*reach 203.0.113.5:443/);
+  expect(await run("backup drill shop --timeout 20s", 3)).toMatch(
+    /outside world, so its backup could not be proven.*reach 203.0.113.5:443[\s\S]*db \| corrupt/,
+  );
+  expect(await run("get --raw /metrics", 0)).toContain('drill_last_attempt_failed{namespace="shop",app="shop"} 1');
+
+  const labels = { "wherry.io/drill-command": '["check"]' };
+  const caller = service("caller", { labels, command: "sim sleep 5000 exit 1" });
+  await cluster.writeProjectFiles(onNode, composeFile(caller, database({ labels })));
+  await run("compose up -d", 0);
+  await backUp();
+  expect(await run("backup drill shop --timeout 20s", 1)).toContain("FAILED: the check command of db failed");
 });
 
 scenario("a scheduled drill survives a restart, and an interrupted one leaves nothing", async (_, cluster) => {

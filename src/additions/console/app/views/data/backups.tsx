@@ -25,7 +25,8 @@ export function Backups({ nowMs }: ViewProps) {
   const action = useAction();
   if (overview === undefined)
     return failure === undefined ? <p class="loading">{strings.loading}</p> : <Failure failure={failure} />;
-  const { schedule, due, running, problems, warnings, backups } = overview;
+  const { schedule, due, running, warnings, backups, failedDrills = [] } = overview;
+  const problems = [...overview.problems, ...failedDrills.map(({ text }) => text)];
   const notices = (
     <>
       {[...problems, ...warnings].map((notice, index) => (

@@ -61,10 +61,11 @@ export function BackupsCard({ project: { namespace, name }, overview: { value, f
   // A backup for a fork may have another app's data.
   const fullBackups = (value?.backups ?? []).filter(({ fork }) => fork === undefined);
   const [backups, showMoreButton] = useShowMore(fullBackups, 3);
+  const drills = (value?.failedDrills ?? []).filter((one) => one.namespace === namespace && (one.app ?? name) === name);
   return (
     <Card title={texts.title} actions={value?.schedule && <a href={backupsLink}>{texts.manage}</a>}>
       {failure?.status === 403 ? <p>{texts.askToRestore}</p> : <Failure failure={failure} />}
-      {value?.problems.map((problem) => (
+      {[...(value?.problems ?? []), ...drills.map(({ text }) => text)].map((problem) => (
         <Notice key={problem} tone="warning">
           {problem}
         </Notice>

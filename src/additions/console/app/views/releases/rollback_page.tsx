@@ -5,6 +5,7 @@ import type {
   ReleaseRollbackRequest,
   RollbackPreview,
 } from "../../../../deploy/route/protocol.ts";
+import { wherryCommand } from "../../../../diagnosis/command_text.ts";
 import { Card, Failure } from "../../components.tsx";
 import { Icon, Notice, PageHeader, useAction } from "../../ui/index.ts";
 import type { ViewProps } from "../../view_props.ts";
@@ -28,13 +29,19 @@ export function RollbackPage({
 }: ViewProps) {
   const id = { type: type === "manifests" ? type : "compose", namespace, name } as const;
   const number = Number(numberText);
-  const release = useReleases(namespace)(id).find((one) => one.number === number);
+  const releases = useReleases(namespace)(id);
+  const release = releases.find((one) => one.number === number);
   return (
     <div class="deploy">
       <PageHeader title={strings.rollBackTo(number)} subtitle={texts.subtitle(name)} />
       {release && (
         <p class="card">
           <ReleaseTitle release={release} nowMs={nowMs} />
+        </p>
+      )}
+      {releases.some(({ backupOf }) => backupOf === number) && (
+        <p class="card">
+          {texts.withDataNotice} <code>{wherryCommand(["rollback", name, `${number}`, "--with-data"], namespace)}</code>
         </p>
       )}
       <RollbackForm key={routeParams.join("/")} target={{ id, number }} nowMs={nowMs} />

@@ -37,6 +37,7 @@ export const strings = {
   rollback: {
     subtitle: (name: string) => `Restores the images, variables and files of ${name}, without building.`,
     dataNotice: "Data in volumes and databases is left as it is. A migration is not undone.",
+    withDataNotice: "This release has a backup. To restore its data too, run:",
     sourcePauseNotice: (source: string) =>
       `The Git source ${source} will be paused, so pushes are not deployed until you resume it.`,
     options: "Options",
