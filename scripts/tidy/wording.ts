@@ -7,7 +7,7 @@ const terms: readonly (readonly [pattern: RegExp, instead: string])[] = [
   [/\bmend(s|ed|ing)?\b/gi, '"fix" or "repair"'],
   [/\bpatience\b/gi, '"timeout"'],
   [/\bgravity\b/gi, '"severity"'],
-  [/\bfolders?\b/gi, '"directory"'],
+  [/\b(?<!s3-)folders?\b/gi, '"directory"'],
   [/\b(un)?seal(s|ed|ing)?\b(?![ -]secrets)/gi, '"encrypt" or "decrypt"'],
   [/\bwhoever\b/gi, 'the subject, such as "the client" or "anyone who"'],
   [/\bsomebody\b/gi, 'the subject, such as "a user" or "another process"'],

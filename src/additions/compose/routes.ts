@@ -107,8 +107,8 @@ export const targetsPortByName = ({ port, isPortNamed }: Pick<Route, "port" | "i
   port === undefined || isPortNamed === true;
 
 /**
- * Returns the service's routes that become Ingresses. If any route is unsupported, adds a note about it, and returns only
- * closed routes.
+ * Returns the service's routes that become Ingresses. If any route is unsupported, adds a note about it, and returns
+ * only closed routes.
  */
 export function routesOf(context: ConversionContext, service: string, spec: ServiceSpec): Route[] {
   const { specs, objectNames, note } = context;

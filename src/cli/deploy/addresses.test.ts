@@ -34,7 +34,10 @@ test.each<[string, object, object, string[]]>([
   ["source ranges", {}, { loadBalancerSourceRanges: ["192.0.2.0/24"] }, []],
   ["is Local", {}, { externalTrafficPolicy: "Local" }, []],
   ["firewall rules", {}, {}, ["ports"]],
-])("shows no IPv6 address of a closed port, and warns if it has no other: %s", (reason, ...input) => {
-  expect(published("192.0.0.8", ...input)).toEqual({ addresses: [], remarks: [expect.stringContaining(reason)] });
-  expect(published("192.0.2.7", ...input)).toEqual({ addresses: ["192.0.2.7:80"], remarks: [] });
+])("shows no IPv6 address of a closed port, and warns if it has no other: %s", (reason, annotations, spec, closed) => {
+  expect(published("192.0.0.8", annotations, spec, closed)).toEqual({
+    addresses: [],
+    remarks: [expect.stringContaining(reason)],
+  });
+  expect(published("192.0.2.7", annotations, spec, closed)).toEqual({ addresses: ["192.0.2.7:80"], remarks: [] });
 });

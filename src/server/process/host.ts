@@ -114,7 +114,7 @@ async function startTimeOf(pid: number): Promise<string | undefined> {
   }
 }
 
-/** Gives a directory that the user has created mode 0700. It may be missing or read-only. A link's target is left alone. */
+/** Sets mode 0700 on a user's directory, which may be missing or read-only. A link's target is left alone. */
 export async function makePrivate(directory: string): Promise<void> {
   const found = await lstat(directory).catch(() => undefined);
   if (found?.isDirectory()) await chmod(directory, 0o700).catch(() => undefined);

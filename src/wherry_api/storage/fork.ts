@@ -51,6 +51,9 @@ export const forkRecordSchema = z.object({
 });
 export type ForkRecord = z.infer<typeof forkRecordSchema>;
 
+export const EndedFork = z.object({ name: z.string(), original: z.string(), at: z.string(), hasExpired: z.boolean() });
+export type EndedFork = z.infer<typeof EndedFork>;
+
 /** Returns the marked Namespace. It has the Pod Security labels among `originalLabels`, so it admits no more. */
 export function forkNamespace(
   name: string,

@@ -9,16 +9,13 @@ import { configMapKind } from "../../../kinds/core/config_map.ts";
 import { namespaceKind } from "../../../kinds/core/namespace.ts";
 import { isNotFound } from "../../../kinds/meta/status_error.ts";
 import { fieldOf } from "../../../lib/record.ts";
-import type { Fork } from "../../../wherry_api/storage/fork.ts";
+import { EndedFork, type Fork } from "../../../wherry_api/storage/fork.ts";
 import { ignoreForbiddenOrNotFound } from "../record/store.ts";
 
 const ref = { namespace: "kube-system", name: "wherry-ended-forks" } as const;
 const key = "forks.json";
 const keepMs = 30 * 86_400_000;
 const maxEntries = 500;
-
-const EndedFork = z.object({ name: z.string(), original: z.string(), at: z.string(), hasExpired: z.boolean() });
-export type EndedFork = z.infer<typeof EndedFork>;
 
 function entriesOf(configMap: unknown, nowMs: number): EndedFork[] {
   try {

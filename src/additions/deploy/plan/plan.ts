@@ -6,9 +6,9 @@
  */
 
 import type { AnyObject } from "../../../client/rest/object.ts";
+import type { EndedFork } from "../../../wherry_api/storage/fork.ts";
 import type { Original } from "../../../wherry_api/storage/namespace_copy.ts";
 import type { Mount } from "../../compose/mounts.ts";
-import type { EndedFork } from "../fork/ended.ts";
 import type { Manifest, ObjectRef, Target } from "../manifest.ts";
 import type { DeploymentRecord, RecordedObject } from "../record/record.ts";
 import type { Hazard } from "./hazard.ts";

@@ -1,4 +1,4 @@
-/** Finds an app's code among its bind mounts. It was edited before the deploy, so a rehearsal's backup has the new one. */
+/** Finds an app's code among its bind mounts. It was edited before the deploy, so the backup has the new code. */
 import { posix } from "node:path";
 import { fieldOf, listAt } from "../../../lib/record.ts";
 import { isWithin } from "../../../wherry_api/storage/host_paths.ts";
