@@ -1,7 +1,8 @@
 /** Compares `wherry fork` of PostgreSQL with restic and pg_dump. The method is in docs/internals/benchmarks.md. */
-import { mkdirSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
+import { passwordSecretRef } from "../src/additions/volumes/backup/password.ts";
 import { eventually, must } from "../test/e2e/support/command.ts";
 import { DockerInNamespace } from "../test/e2e/support/docker_in_namespace.ts";
 import { wherry } from "../test/e2e/support/volume_cluster.ts";
@@ -65,10 +66,21 @@ const inDatabase = (namespace: string, script: string) =>
   run("exec", "-n", namespace, "deploy/db", "--", "bash", "-eo", "pipefail", "-c", script);
 const sql = (namespace: string, statement: string) =>
   inDatabase(namespace, `PGPASSWORD=$POSTGRES_PASSWORD psql -h 127.0.0.1 -U postgres -Atc "${statement}"`);
-const restic = (...args: string[]) => {
-  const env = { RESTIC_REPOSITORY: `${scratch}/repository`, RESTIC_PASSWORD: "bench", RESTIC_CACHE_DIR: scratch };
-  return must("restic", ["--quiet", ...args], { env, timeoutMs });
-};
+const backups = join(host.directory, "backups");
+
+/** Plain restic restores the same snapshot that the fork gets. */
+async function resticSeconds(): Promise<number> {
+  const { namespace, name } = passwordSecretRef;
+  const env = {
+    RESTIC_REPOSITORY: join(backups, readdirSync(backups).find((file) => file.startsWith("wherry-volumes-")) ?? ""),
+    RESTIC_PASSWORD: atob(await run("get", "secret", name, "-n", namespace, "-o", "jsonpath={.data.password}")),
+    RESTIC_CACHE_DIR: scratch,
+  };
+  const args = ["--quiet", "restore", "latest", "--tag", `path=${project}/data`, "--target", `${scratch}/restored`];
+  const seconds = await secondsOf(() => must("restic", args, { env, timeoutMs }));
+  rmSync(scratch, { recursive: true });
+  return seconds;
+}
 
 async function secondsOf(work: () => Promise<unknown>): Promise<number> {
   await must("sync", ["--file-system", host.directory], { timeoutMs });
@@ -96,15 +108,11 @@ try {
   writeFileSync(join(project, "compose.yaml"), compose);
   await run("deploy");
   await eventually("PostgreSQL to start", () => sql("shop", "select 1"), 120_000);
-  const text = Array.from({ length: 14 }, () => "md5(random()::text)").join(" || ");
-  await sql("shop", `create table orders as select id, ${text} as body from generate_series(1, ${rows}) id`);
+  const text = `encode(${[1, 2, 3, 4].map((part) => `sha512(int8send(id * 4::int8 + ${part}))`).join(" || ")}, 'hex')`;
+  await sql("shop", `create table orders as select id, left(${text}, 448) as body from generate_series(1, ${rows}) id`);
   for (const statement of ["alter table orders add primary key (id)", "vacuum freeze", "checkpoint"])
     await sql("shop", statement);
 
-  await restic("init");
-  const backup = await secondsOf(() => restic("backup", join(project, "data")));
-  const restore = await secondsOf(() => restic("restore", "latest", "--target", `${scratch}/restored`));
-  rmSync(scratch, { recursive: true });
   await sql("shop", "create database dumped");
   const dump = await secondsOf(() =>
     inDatabase("shop", "pg_dump -U postgres -Fc -Z0 | pg_restore -U postgres -d dumped"),
@@ -112,22 +120,22 @@ try {
 
   await sql("shop", "drop database dumped");
   await sql("shop", "checkpoint");
-  const backups = join(host.directory, "backups");
   mkdirSync(backups);
   // A new schedule takes its first backup at once.
   await run("backup", "schedule", "@weekly", "--to", backups, "--volumes", "--bind-mounts");
   const hasBackup = async () => {
+    await Bun.sleep(5000);
     const list = await run("backup", "list");
     return /^bind mount .* good$/m.test(list) && !list.includes("(running)");
   };
   await eventually("the scheduled backup", hasBackup, timeoutMs);
+  const restore = await resticSeconds();
   const [existing, fresh] = [await forkSeconds("existing", "--at", "0s"), await forkSeconds("fresh")];
 
   const against = `aim: ${(1.3 * restore + 10).toFixed(1)} s`;
   print(
     `fork of ${values.megabytes} MB of PostgreSQL`,
     [
-      { name: "restic backup, the first", value: backup, unit: "s" },
       { name: "restic restore", value: restore, unit: "s" },
       { name: "pg_dump | pg_restore", value: dump, unit: "s" },
       { name: "wherry fork --at 0s, until the copy answers", value: existing, unit: "s", against },
