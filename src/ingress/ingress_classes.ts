@@ -4,7 +4,6 @@ import type { IngressClass } from "../kinds/networking/ingress_class.ts";
 
 /** The controller name of the IngressClasses that Wherry serves. */
 export const ingressController = "wherry.io/ingress";
-export const traefikController = "traefik.io/ingress-controller";
 export const wherryClassName = "wherry";
 const defaultClassAnnotation = "ingressclass.kubernetes.io/is-default-class";
 /** The deprecated annotation for the class name. */

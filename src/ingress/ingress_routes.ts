@@ -33,6 +33,7 @@ import { buildListenerHosts } from "./rules/listener_table.ts";
 import { type ParsedIngress, parseIngress } from "./rules/parsed_ingress.ts";
 import type { SecretUse } from "./secret_uses.ts";
 import type { ServiceObjects } from "./service_backends.ts";
+import { withoutYieldedPaths } from "./traefik/placeholders.ts";
 
 export interface IngressObjects extends ServiceObjects {
   /** Includes IngressRoutes, in the form of Ingresses. */
@@ -135,7 +136,7 @@ export function ingressRoutes(
     canaries.reportUnused();
     return tables;
   };
-  const regularTables = buildRoutingTables(regularIngresses);
+  const regularTables = buildRoutingTables(withoutYieldedPaths(regularIngresses));
   // Translate the console's Ingress separately, so that no other Ingress can add a path, a canary or a host-wide
   // annotation to its host.
   const consoleTables = buildRoutingTables(consoleIngresses, { schemes: { http: false, https: true } });

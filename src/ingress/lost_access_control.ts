@@ -3,10 +3,11 @@
 import type { Observed } from "../kinds/kind.ts";
 import type { Ingress } from "../kinds/networking/ingress.ts";
 import type { IngressClass } from "../kinds/networking/ingress_class.ts";
+import { traefikController } from "../kinds/traefik/objects.ts";
 import { routeKindOf } from "../wherry_api/networking/ingress_route.ts";
 import { middlewaresAnnotation, routersAnnotation } from "../wherry_api/networking/routers.ts";
 import { classify } from "./annotations/catalog.ts";
-import { classNameOf, createServingCheck, isDefault, traefikController, traefikPrefix } from "./ingress_classes.ts";
+import { classNameOf, createServingCheck, isDefault, traefikPrefix } from "./ingress_classes.ts";
 
 const nginxController = "k8s.io/ingress-nginx";
 /** The annotations that turn a protection on, as opposed to its options. */

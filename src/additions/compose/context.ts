@@ -68,6 +68,8 @@ export interface EarlierChoices {
   readonly otherRoutes?: readonly { readonly namespace: string; readonly ingress: string; readonly route: string }[];
   /** The routes that the project's own Ingresses have. */
   readonly ownRoutes?: readonly string[];
+  /** The routes of refused labels whose domain belongs to another namespace. */
+  readonly takenRoutes?: readonly string[];
 }
 
 /** The state shared by all steps that convert a Compose project to Kubernetes objects. */

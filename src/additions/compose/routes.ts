@@ -7,7 +7,7 @@ import type { ComposedObject, ConversionContext } from "./context.ts";
 import { declaredRoute, domainOf, noDomain } from "./coolify.ts";
 import { isHostname, type Route, wordsOf } from "./labels/route.ts";
 import type { Labels } from "./labels/traefik_middlewares.ts";
-import { bypassReason, labelsOf, routerAnnotations, traefikRoutes } from "./labels/traefik_routes.ts";
+import { bypassReason, hasStreamRouter, labelsOf, routerAnnotations, traefikRoutes } from "./labels/traefik_routes.ts";
 import { objectName } from "./names.ts";
 import { mainServiceOf } from "./pod_groups.ts";
 import { chooseRoutePort } from "./route_port.ts";
@@ -116,6 +116,10 @@ export function routesOf(context: ConversionContext, service: string, spec: Serv
   const [domain] = domains;
   const name = objectNames.get(mainServiceOf(specs, service));
   const parsedRoutes = routesInFile(context, service, spec);
+  if (hasStreamRouter(labelsOf(spec)))
+    note(
+      `services.${service}.labels: Traefik's TCP and UDP routers and their middlewares have no effect. To publish such a port, list it under "ports:"`,
+    );
   for (const { host, port, tls } of domains) {
     const bypass = parsedRoutes.some((route) => route.unsupportedReason) ? undefined : bypassReason(host, parsedRoutes);
     if (bypass !== undefined)
@@ -160,8 +164,8 @@ export function routesOf(context: ConversionContext, service: string, spec: Serv
     );
   if (unsupportedRoutes.every(({ isHarmless }) => isHarmless))
     context.blockedRoutes.set(objectNames.get(service) ?? service, unsupportedRoutes[0]?.unsupportedReason ?? "");
-  const closed = proxyService === undefined ? closedRoutesOf(context, service, routes) : [];
-  if (closed.length > 0) return closed;
+  const closed = proxyService === undefined ? closedRoutesOf(context, service, routes) : undefined;
+  if (closed !== undefined) return closed;
   const portFlag = (port: number | undefined) =>
     port === undefined && canUseImagePort ? "" : ` --port ${port ?? "PORT"}`;
   for (const { hosts, port, tls, unsupportedReason } of unsupportedRoutes)
@@ -173,36 +177,48 @@ export function routesOf(context: ConversionContext, service: string, spec: Serv
 
 /**
  * Returns the Traefik routes of a refused service as routes that return 503, so that no broader route answers for them.
- * Omits those that something else serves on purpose.
+ * Omits those that something else serves on purpose. Returns undefined, and adds no note, if none is the project's.
  */
-function closedRoutesOf(context: ConversionContext, service: string, routes: readonly Route[]): Route[] {
+function closedRoutesOf(context: ConversionContext, service: string, routes: readonly Route[]): Route[] | undefined {
   const { specs, domains, earlier, objectNames, note } = context;
   const name = objectNames.get(service) ?? service;
   const isServedElsewhere = (route: string) =>
-    !earlier.ownRoutes?.includes(route) &&
+    earlier.takenRoutes?.includes(route) ||
     earlier.otherRoutes?.some(
-      (other) => other.ingress === `${name}-http` || `${route}/`.startsWith(other.route.replace(/\/?$/, "/")),
+      (other) =>
+        other.route === route ||
+        (!earlier.ownRoutes?.includes(route) &&
+          (other.ingress === `${name}-http` || `${route}/`.startsWith(other.route.replace(/\/?$/, "/")))),
     );
   const own = routes
     .flatMap((route) => route.hosts.filter(isHostname).map((host): Route => ({ ...route, hosts: [host] })))
     .filter(({ router, hosts, path }) => router !== undefined && !isServedElsewhere(`${hosts[0]}${path}`));
+  if (own.length === 0) return undefined;
   const malformed = own.flatMap(({ router }) => router?.middlewares ?? []).find(({ isMalformed }) => isMalformed);
-  if (malformed !== undefined)
-    context.labelErrors.set(name, `services.${service}.labels: ${malformed.problem}. Correct its labels`);
+  const error = malformed
+    ? `${malformed.problem}. Correct its labels`
+    : routes.find((one) => one.labelError)?.labelError;
+  if (error !== undefined) context.labelErrors.set(name, `services.${service}.labels: ${error}`);
   // Only one Ingress can have a path. A service that can serve it comes first, and then the first in the file.
   const services = [...specs.keys()];
-  const taken = [...specs].flatMap(([other, spec], at) => {
-    const theirs = routesInFile(context, other, spec);
-    const comesFirst = at < services.indexOf(service) || !theirs.some((one) => one.unsupportedReason);
-    return other !== service && comesFirst ? theirs.flatMap(({ hosts, path }) => hosts.map((host) => host + path)) : [];
+  const others = [...specs].flatMap(([other, spec], at) => {
+    const theirs = other === service ? [] : routesInFile(context, other, spec);
+    const serves = !theirs.some((one) => one.unsupportedReason);
+    if (!serves && at > services.indexOf(service)) return [];
+    return theirs.flatMap(({ hosts, path }) => hosts.map((host) => ({ route: host + path, other, serves })));
   });
-  taken.push(...domains.map(({ host }) => `${host}/`));
-  const closed = own.filter(({ hosts, path }) => !taken.includes(`${hosts[0]}${path}`));
+  others.push(...domains.map(({ host, service: other }) => ({ route: `${host}/`, other, serves: true })));
+  const othersAt = ({ hosts, path }: Route) => others.filter(({ route }) => route === `${hosts[0]}${path}`);
+  const closed = own.filter((route) => othersAt(route).length === 0);
   const reason = [...new Set(routes.flatMap(({ unsupportedReason }) => unsupportedReason ?? []))].join("; ");
-  const addresses = new Set(closed.map(({ hosts, path }) => `${hosts[0]}${path === "/" ? "" : path}`));
   const remedy = `Change the labels of ${service}, and deploy again`;
-  if (closed.length > 0)
-    note(`services.${service}.labels: requests for ${[...addresses].join(", ")} get 503, because ${reason}. ${remedy}`);
+  for (const [other, same] of Map.groupBy(own, (route) => othersAt(route).find(({ serves }) => serves)?.other)) {
+    const addresses = new Set(same.map(({ hosts, path }) => `${hosts[0]}${path === "/" ? "" : path}`));
+    const outcome = other === undefined ? "get 503" : `are all answered by the service ${other}, without these labels`;
+    note(
+      `services.${service}.labels: requests for ${[...addresses].join(", ")} ${outcome}, because ${reason}. ${remedy}`,
+    );
+  }
   return closed.map((route) => ({ ...route, tlsNote: undefined, unsupportedReason: `${reason}. ${remedy}` }));
 }
 
@@ -215,7 +231,8 @@ function isServedByHand({ earlier, objectNames, note }: ConversionContext, servi
   const found = earlier.otherRoutes?.find(({ ingress, route }) =>
     routes.some(
       ({ hosts, path, router }) =>
-        router?.isStrict && hosts.some((host) => route === host + path || (isAdvised(ingress) && route === `${host}/`)),
+        router?.wasRefused &&
+        hosts.some((host) => route === host + path || (isAdvised(ingress) && route === `${host}/`)),
     ),
   );
   if (found !== undefined)

@@ -1,6 +1,7 @@
 import { fieldOf, listAt } from "../../lib/record.ts";
 import { tlsAnnotation } from "../../wherry_api/networking/tls_annotation.ts";
 import type { Bundle } from "./bundle.ts";
+import { isClosedByLabels } from "./record/exposure.ts";
 import { isKind } from "./record/workloads.ts";
 
 const maxUrls = 20;
@@ -8,7 +9,7 @@ const maxUrls = 20;
 /** Returns a URL for each hostname of the bundle's Ingresses, or undefined if there is none. */
 export function urlsOf({ manifests }: Bundle, { withWildcards = false } = {}): string[] | undefined {
   const urls = manifests
-    .filter((manifest) => isKind(manifest, "Ingress"))
+    .filter((manifest) => isKind(manifest, "Ingress") && !isClosedByLabels(manifest.object))
     .flatMap(({ object }) => {
       const hasTls = listAt(object, "spec", "tls").length > 0 || object.metadata?.annotations?.[tlsAnnotation];
       const hosts = listAt(object, "spec", "rules").map((rule) => String(fieldOf(rule, "host") || "*"));

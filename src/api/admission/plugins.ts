@@ -36,6 +36,7 @@ import { Priority } from "./priority.ts";
 import { RuntimeClassAdmission } from "./runtime_class.ts";
 import { ServiceAccountAdmission } from "./service_account.ts";
 import { ClaimFailover, ClaimResize, storageObjectInUseProtection } from "./storage_objects.ts";
+import { traefikClientAuth } from "./traefik_client_auth.ts";
 import { ValidatingPolicies } from "./validating_policies.ts";
 import { ValidatingWebhooks } from "./validating_webhooks.ts";
 import { WebhookSource } from "./webhook_source.ts";
@@ -92,6 +93,7 @@ export function standardPlugins(
     new ClaimFailover(storageClasses),
     new RuntimeClassAdmission(watchObjects(runtimeClassKind)),
     new DefaultClass(defaultIngressClassConfig, watchObjects(ingressClassKind)),
+    traefikClientAuth(storage),
     ...extraPlugins,
     new ExpressionCheck(options.kinds),
     new MutatingPolicies(options),

@@ -6,8 +6,12 @@ import { objectName } from "../../additions/compose/names.ts";
 import type { BuiltServices } from "../../additions/deploy/builds/build_services.ts";
 import { type Preview, withEdits } from "../../additions/deploy/preview.ts";
 import { unusedVariablesNotes } from "../../additions/deploy/read/convert.ts";
+import { isClosedByLabels } from "../../additions/deploy/record/exposure.ts";
 import { readRecord } from "../../additions/deploy/record/store.ts";
 import { resolveRehearsal } from "../../additions/deploy/rehearsal/setting.ts";
+import { resourcePath } from "../../client/rest/api_connection.ts";
+import { findObject } from "../../client/rest/object.ts";
+import { ingressKind } from "../../kinds/networking/ingress.ts";
 import type { Cli } from "../cli.ts";
 import { buildInCluster } from "../compose/builds/cluster.ts";
 import { recordBuilds } from "../compose/builds/history.ts";
@@ -119,14 +123,19 @@ async function planWithImages(
 async function checkNothingIsDropped(cli: Cli, target: TargetWithFiles, request: DeployRequest, { changes }: Preview) {
   const { name, namespace, definition } = target;
   const { host, variables = {}, isDockerfileApp } = definition.settings ?? {};
-  const { services = [] } = (await readRecord((await cli.session()).api, { type: "compose", name, namespace })) ?? {};
+  const { api } = await cli.session();
+  const { services = [] } = (await readRecord(api, { type: "compose", name, namespace })) ?? {};
   const ingressChanges = changes.filter(({ object }) => object.kind === "Ingress");
   const losesAllRoutes = ingressChanges.length > 0 && ingressChanges.every(({ action }) => action === "delete");
   const wouldLoseError = (text: string) =>
     new Error(printableLines(`nothing was changed, because ${name} would lose ${text}`));
   if (losesAllRoutes && host === undefined && request.change.host !== null && request.change.domains === undefined) {
     const domain = services.flatMap(({ routes }) => routes)[0]?.split("/")[0] ?? "DOMAIN";
-    throw wouldLoseError(`its domain. Keep it with --host ${domain}, or remove it with --no-host`);
+    const lostIngresses = await Promise.all(
+      ingressChanges.map(({ object }) => findObject(api, resourcePath(ingressKind, namespace, object.name))),
+    );
+    if (!lostIngresses.every((one) => one !== undefined && isClosedByLabels(one)))
+      throw wouldLoseError(`its domain. Keep it with --host ${domain}, or remove it with --no-host`);
   }
   const deployedVariables = services.find((service) => isDockerfileApp && service.name === "web")?.variables ?? [];
   const databases = databasesOf(Object.fromEntries(services.flatMap((one) => (one.isRemoved ? [] : [[one.name, ""]]))));

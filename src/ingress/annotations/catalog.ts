@@ -3,6 +3,7 @@
  * it. docs/reference/ingress-annotations.md is generated from this table: run `bun scripts/annotation_docs.ts` after a
  * change.
  */
+import { defaultTlsOptions } from "../../kinds/traefik/objects.ts";
 import { nginxPrefix, traefikPrefix } from "../ingress_classes.ts";
 import { isSecurityHeader, snippetRisk } from "./snippets.ts";
 import { splitCommaSeparated } from "./values.ts";
@@ -229,7 +230,10 @@ const traefik: readonly CatalogRow[] = [
   implemented(restricting("router.entrypoints", { note: "web and websecure; other entry points close the route" })),
   implemented(restricting("router.tls", { note: "HTTPS only" })),
   implemented(restricting("router.middlewares", { note: "the common types, from the Ingress's own namespace" })),
-  restricting("router.tls.options", { note: "TLSOption objects are not read, and may require client certificates" }),
+  restricting("router.tls.options", {
+    noopValues: defaultTlsOptions,
+    note: "options other than default may require client certificates",
+  }),
   restricting("router.pathmatcher", { noopValues: /^PathPrefix$/, scope: "paths", note: "use pathType" }),
   nonRestricting("router.tls.certresolver router.tls.domains.n.main router.tls.domains.n.sans", {
     note: "set wherry.io/tls to auto to get a certificate",

@@ -80,6 +80,8 @@ describe("an annotation that is not implemented", () => {
     [`${nginx}proxy-buffering`, "off"],
     [`${nginx}proxy-buffer-size`, "16k"],
     [`${traefik}router.middlewares`, ""],
+    [`${traefik}router.tls.options`, "default"],
+    [`${traefik}router.tls.options`, "default@file"],
     ["nginx.org/websocket-services", "web"],
     ["cert-manager.io/cluster-issuer", "letsencrypt"],
     ["traefik.io/auth", "x"],

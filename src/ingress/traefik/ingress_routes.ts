@@ -3,10 +3,9 @@ import type { Namespace } from "../../kinds/core/namespace.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { Ingress } from "../../kinds/networking/ingress.ts";
 import type { IngressClass } from "../../kinds/networking/ingress_class.ts";
-import type { TraefikObject } from "../../kinds/traefik/objects.ts";
+import { type TraefikObject, traefikController } from "../../kinds/traefik/objects.ts";
 import { ingressOfRoute } from "../../wherry_api/networking/ingress_route.ts";
 import { forkOf } from "../../wherry_api/storage/fork.ts";
-import { traefikController } from "../ingress_classes.ts";
 
 /**
  * If Traefik has an IngressClass, a route without a class gets that one, so Wherry does not serve it. A route in a fork

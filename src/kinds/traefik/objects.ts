@@ -3,6 +3,9 @@ import type { Kind, KubeObject, Observed } from "../kind.ts";
 import { message } from "../schema.ts";
 
 export const traefikGroup = "traefik.io";
+export const traefikController = "traefik.io/ingress-controller";
+/** Traefik applies these TLS options to every router that names none, so naming them changes nothing. */
+export const defaultTlsOptions = /^default(@file)?$/;
 const version = "v1alpha1";
 
 /** The spec is unchecked, because the objects may have been stored under Traefik's own definitions. */

@@ -37,8 +37,14 @@ test.each<[string, Record<string, string>, string]>([
   ["no file of a base that is still being copied", empty("k/base/web.yaml"), "!k/base/web.yaml"],
   [
     "no base of an overlay with a mistyped reference",
-    { "k/common/kustomization.yaml": "", "k/o/p/kustomization.yaml": "resources: [../../comon]" },
-    "!k/common/kustomization.yaml !k/o/p/kustomization.yaml",
+    { "k/base/kustomization.yaml": "", "k/o/p/kustomization.yaml": "resources: [../../bse]" },
+    "!k/base/kustomization.yaml !k/o/p/kustomization.yaml",
+  ],
+  ["a standalone kustomization at any depth", empty("a/b/kustomization.yaml a/b/c.yaml"), "a/b/kustomization.yaml"],
+  [
+    "no overlay whose nested base could be built alone",
+    { "a/b/kustomization.yaml": "", "o/kustomization.yaml": "resources: [../a/b]" },
+    "!o/kustomization.yaml",
   ],
   [
     "an overlay that the top of its tree names",
@@ -70,4 +76,18 @@ test("a kustomization changes with every file that it can read, and with no othe
   for (const path of ["common/a.yaml", "prod/.env", "base/new.yaml"])
     expect(fingerprint({ [path]: "x" })).not.toBe(fingerprint({}));
   expect(fingerprint({ "other.yaml": "x" })).toBe(fingerprint({}));
+});
+
+test.each([
+  ["base/cm.yaml", "", "named base are", "base-app/kustomization.yaml"],
+  ["a/b/bases/c/kustomization.yaml", "", "named bases,", "a/b/kustomization.yaml"],
+  ["a/overlays/prod/kustomization.yaml", "", "named overlays,", "a/kustomization.yaml"],
+  ["components/c/kustomization.yaml", "", "named components,", "components-c-app/kustomization.yaml"],
+  ["a/prod/kustomization.yaml", "resources: [../common]", "refers to a/common", "a-prod-app/kustomization.yaml"],
+])("the refusal of %s names its cause, and the files that end it", (path, text, cause, added) => {
+  const problem = plan({ [path]: text })[0]?.file.problem ?? "";
+  expect(problem).toContain(cause);
+  const advised = [...problem.matchAll(/(\S+\/kustomization\.yaml) (?:with "(.*?)")?/g)];
+  const files = Object.fromEntries(advised.map(([, file = "", content = ""]) => [file, content]));
+  expect(plan({ [path]: text, ...files }).map((unit) => unit.file.problem ?? unit.path)).toEqual([added]);
 });

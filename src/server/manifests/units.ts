@@ -40,12 +40,37 @@ function readKustomization(path: string, { bytes }: DirectoryFile): Kustomizatio
   return { path, directory, references, isComponent: /^kind:\s*["']?Component\b/m.test(text) };
 }
 
-const isInBase = (path: string) => /(^|\/)bases?\//.test(path);
-/** Depends only on the path, because a base's overlay may be broken, removed, or not copied yet. */
-const mayBeBuilt = ({ path, directory }: Kustomization) => !directory.includes("/") && !isInBase(path);
+const baseDirectory = /(^|\/)(bases?)\//;
+const partDirectory = /(^|\/)(bases?|overlays|components)\//;
 
-const unusedProblem =
-  "a directory named base, or a nested kustomization, is applied only by reference, and nothing names this one. Put the app in one directory, with a kustomization.yaml at its top that names the overlay to apply. To ignore a directory, add a file NAME.skip beside it";
+/**
+ * Says why a kustomization is applied only by reference. It ignores the other files, because a base's overlay may be
+ * broken, removed, or not copied yet.
+ */
+function whyNotBuilt({ path, directory, references }: Kustomization): string | undefined {
+  const isNested = directory.includes("/");
+  const [, , part] = (isNested ? partDirectory : baseDirectory).exec(path) ?? [];
+  if (part !== undefined) return `it is in a directory named ${part}`;
+  return isNested && references.length > 0
+    ? `it is nested and refers to ${references[0]}, outside its directory`
+    : undefined;
+}
+
+/** Names the file that would apply `target`. It is never at the top, where it would replace all other units. */
+function fileToAdd(target: string): string {
+  const parent = target.slice(0, partDirectory.exec(`${target}/`)?.index ?? 0);
+  return parent === ""
+    ? `${target.replaceAll("/", "-")}-app/kustomization.yaml with "resources: [../${target}]"`
+    : `${parent}/kustomization.yaml with "resources: [${posix.relative(parent, target)}]"`;
+}
+
+function plainBaseProblem(path: string): string | undefined {
+  const found = baseDirectory.exec(path);
+  if (found === null) return undefined;
+  const directory = posix.dirname(path);
+  const files = `${directory}/kustomization.yaml that lists this file, and ${fileToAdd(directory)}`;
+  return `files in a directory named ${found[2]} are applied only through a kustomization. Rename the directory, or add ${files}`;
+}
 
 /** Returns the units in the order of their paths. */
 export function unitsOf(files: ReadonlyMap<string, DirectoryFile>): Unit[] {
@@ -72,13 +97,18 @@ export function unitsOf(files: ReadonlyMap<string, DirectoryFile>): Unit[] {
     fingerprint: problem,
   });
   const unitOfKustomization = (root: Kustomization, file: DirectoryFile): Unit => {
-    if (!mayBeBuilt(root)) return refused(root.path, unusedProblem);
+    const cause = whyNotBuilt(root);
+    if (cause !== undefined)
+      return refused(
+        root.path,
+        `${cause}, so it is applied only if another kustomization names it. To apply it as it is, add ${fileToAdd(root.directory)}. To ignore it, add ${root.directory}.skip`,
+      );
     const inputs = allInputsOf(root);
     const base = kustomizations.find(
       (one) =>
         !isWithin(one.path, root.directory) &&
         inputs.includes(one.directory) &&
-        mayBeBuilt(one) &&
+        whyNotBuilt(one) === undefined &&
         !one.isComponent &&
         !isSkipped(one.path),
     );
@@ -103,6 +133,7 @@ export function unitsOf(files: ReadonlyMap<string, DirectoryFile>): Unit[] {
     if (own !== undefined) return [unitOfKustomization(own, file)];
     if (!isManifestFile(path)) return [];
     // A base's files may arrive before its kustomization.
-    return [isInBase(path) ? refused(path, unusedProblem) : { path, file, fingerprint: file.digest }];
+    const problem = plainBaseProblem(path);
+    return [problem === undefined ? { path, file, fingerprint: file.digest } : refused(path, problem)];
   });
 }

@@ -5,7 +5,7 @@ import { dnsSubdomainProblems } from "../../kinds/machinery/names.ts";
 import { checkAnnotation } from "../../kinds/networking/check_annotation.ts";
 import type { Ingress } from "../../kinds/networking/ingress.ts";
 import { readRoutes } from "../../kinds/traefik/ingress_route.ts";
-import type { TraefikObject } from "../../kinds/traefik/objects.ts";
+import { defaultTlsOptions, type TraefikObject } from "../../kinds/traefik/objects.ts";
 import { fieldOf, isRecord, listAt } from "../../lib/record.ts";
 import { shareHostsAnnotation } from "./host_record.ts";
 import { type Router, type Routers, routersAnnotation } from "./routers.ts";
@@ -33,10 +33,10 @@ export function ingressOfRoute(object: Observed<TraefikObject>, defaultClass = "
   const namedSecret = textAt("tls", "secretName");
   const secretName = dnsSubdomainProblems(namedSecret).length === 0 ? namedSecret : "";
   const options = textAt("tls", "options", "name");
-  // Traefik applies "default" to every route that names no options, so naming it changes nothing.
-  const optionsProblem = ["", "default"].includes(options)
-    ? undefined
-    : `the TLSOption ${options} is not supported, and it may require client certificates. If it does not, remove tls.options`;
+  const optionsProblem =
+    options === "" || defaultTlsOptions.test(options)
+      ? undefined
+      : `the TLSOption ${options} is not supported, and it may require client certificates. If it does not, remove tls.options`;
   const tlsProblem = secretName === namedSecret ? optionsProblem : "tls.secretName is not the name of a Secret";
   const routers: Router[] = [];
   for (const { matches, priority, middlewares, services, problem = tlsProblem } of routes)

@@ -5,6 +5,11 @@ import * as z from "zod/mini";
 export const routersAnnotation = "wherry.io/routers";
 /** Traefik's own annotation. An earlier release and Traefik itself close a route whose middlewares they lack. */
 export const middlewaresAnnotation = "traefik.ingress.kubernetes.io/router.middlewares";
+/** The only middleware of a placeholder: the Ingress that returns 503 for a Compose service with refused labels. */
+export const placeholderMiddleware = "closed@docker";
+
+export const isPlaceholder = (annotations: Readonly<Record<string, string>> | null | undefined): boolean =>
+  annotations?.[middlewaresAnnotation] === placeholderMiddleware;
 
 function createSchema() {
   const service = z.object({

@@ -15,6 +15,8 @@ export interface Route {
   readonly unsupportedReason: string | undefined;
   /** True if the route is unsupported only because of middlewares that are known not to restrict access. */
   readonly isHarmless?: boolean;
+  /** Set if a label is mistyped. It fails the deploy, and says what to do. */
+  readonly labelError?: string | undefined;
   /** True if the Service targets `port` by name instead of by number. See `namedDomainPort`. */
   readonly isPortNamed?: boolean;
   readonly router?: LabelRouter;
@@ -24,6 +26,8 @@ export interface Route {
 export interface LabelRouter {
   /** False if the service's routers need no more than `--host` gives, apart from compression and priorities. */
   readonly isStrict: boolean;
+  /** True if an earlier release refused the labels, and advised an Ingress from `expose` instead. */
+  readonly wasRefused: boolean;
   readonly isExact: boolean;
   readonly scheme: "http" | "https" | undefined;
   readonly priority: number | undefined;

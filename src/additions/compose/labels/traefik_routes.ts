@@ -1,8 +1,10 @@
 /** Reads the labels of Traefik's routers, and writes the annotations that give them to an Ingress. */
+import { defaultTlsOptions } from "../../../kinds/traefik/objects.ts";
 import { parseRule } from "../../../kinds/traefik/rule.ts";
 import { fieldOf, isRecord } from "../../../lib/record.ts";
 import {
   middlewaresAnnotation,
+  placeholderMiddleware,
   type Router,
   type Routers,
   routersAnnotation,
@@ -36,6 +38,10 @@ const knownHttpKey =
 const redirectsToHttps = ({ spec }: LabelMiddleware) =>
   fieldOf(spec, "redirectScheme", "scheme") === "https" &&
   ["", "443"].includes(`${fieldOf(spec, "redirectScheme", "port") ?? ""}`);
+
+export const hasStreamRouter = (labels: Labels): boolean =>
+  labels.get("traefik.enable") !== "false" &&
+  [...labels.keys()].some((key) => /^traefik\.(tcp|udp)\.routers\./.test(key));
 
 export function traefikRoutes(service: string, labels: Labels, labelsOfAllServices: readonly Labels[]): Route[] {
   if (labels.get("traefik.enable") === "false") return [];
@@ -71,7 +77,8 @@ export function traefikRoutes(service: string, labels: Labels, labelsOfAllServic
       refused.find(mayRestrictAccess)?.problem,
       !/^-?\d{1,15}$/.test(option("priority") ?? "0") && `the priority of the router ${name} is not a number`,
       customEntryPoint !== undefined && `the entry point ${customEntryPoint} may not be public`,
-      option("tls.options") !== undefined && "tls.options is not supported, and it may require client certificates",
+      !defaultTlsOptions.test(option("tls.options") ?? "default") &&
+        "tls.options is not supported, and it may require client certificates",
       serviceName !== undefined &&
         !services.has(serviceName) &&
         `the Traefik service ${serviceName} is defined elsewhere`,
@@ -105,6 +112,7 @@ export function traefikRoutes(service: string, labels: Labels, labelsOfAllServic
       path: same[0]?.path ?? "/",
       router: {
         isStrict,
+        wasRefused: isStrict || hasStreamRouter(labels) || option("tls.options") !== undefined,
         isExact: same[0]?.isExact === true,
         scheme: isStrict ? scheme : undefined,
         priority,
@@ -113,8 +121,8 @@ export function traefikRoutes(service: string, labels: Labels, labelsOfAllServic
       },
     }));
   });
-  const unsupportedKey = keys.find((key) => /^traefik\.(tcp|udp)\.routers\.|^traefik\.(.+\.)?frontend\./.test(key));
-  const usesDefaultRouter = routes.length === 0 && labels.get("traefik.enable") === "true";
+  const unsupportedKey = keys.find((key) => /^traefik\.(.+\.)?frontend\./.test(key));
+  const usesDefaultRouter = routes.length === 0 && labels.get("traefik.enable") === "true" && !hasStreamRouter(labels);
   const unknownKey = keys.find((key) => key.startsWith("traefik.http") && !knownHttpKey.test(key));
   const unsupportedReason =
     [
@@ -123,7 +131,8 @@ export function traefikRoutes(service: string, labels: Labels, labelsOfAllServic
       usesDefaultRouter && "no router has a rule",
     ].find((text): text is string => typeof text === "string") ?? portConflict(routes);
   if (unsupportedReason === undefined) return routes;
-  return [...routes, { hosts: [], path: "/", port: undefined, tls: undefined, unsupportedReason }];
+  const labelError = unknownKey && `${unsupportedReason}. Correct or remove it`;
+  return [...routes, { hosts: [], path: "/", port: undefined, tls: undefined, unsupportedReason, labelError }];
 }
 
 /** Whether both have the same path, and a host in common. */
@@ -211,7 +220,6 @@ export function routerAnnotations(
 
 /** A node of an earlier release ignores the routers, and closes the Ingress because it names a middleware. */
 function closingAnnotations(routes: readonly Route[]): Record<string, string> {
-  const name = "closed@docker";
   const routers = routes.map(
     ({ hosts, path, router, unsupportedReason }): Router => ({
       hosts: [...hosts],
@@ -223,8 +231,8 @@ function closingAnnotations(routes: readonly Route[]): Record<string, string> {
     }),
   );
   return {
-    [routersAnnotation]: JSON.stringify({ routers, middlewares: { [name]: {} } } satisfies Routers),
-    [middlewaresAnnotation]: name,
+    [routersAnnotation]: JSON.stringify({ routers, middlewares: { [placeholderMiddleware]: {} } } satisfies Routers),
+    [middlewaresAnnotation]: placeholderMiddleware,
   };
 }
 

@@ -13,6 +13,7 @@ import { fieldOf, listAt } from "../../../lib/record.ts";
 import { portsAvailableCondition, portsHeldCondition } from "../../../wherry_api/networking/held_ports.ts";
 import { hostTakenReason, recordedHostRoles, rulesAcceptedReason } from "../../../wherry_api/networking/host_record.ts";
 import type { ObjectRef } from "../manifest.ts";
+import { isClosedByLabels } from "../record/exposure.ts";
 import { ignoreForbiddenOrNotFound } from "../record/store.ts";
 
 /**
@@ -47,6 +48,11 @@ export async function ingressOrServiceOutcome(api: RestClient, ref: ObjectRef): 
  * exist passes, because objects may be applied in any order. A release's trial judges such a route.
  */
 async function routeOutcome(api: RestClient, ref: ObjectRef): Promise<Outcome> {
+  if (ref.kind === ingressKind.kind) {
+    const ingress = await findObject(api, resourcePath(ingressKind, ref.namespace, ref.name));
+    // It serves nothing, so it loses nothing if its host or path is taken.
+    if (ingress !== undefined && isClosedByLabels(ingress)) return "ok";
+  }
   const checks = (await readDomainChecks(api, ref.namespace, { isFresh: true, skipsApps: true })).filter(
     ({ route }) => route.kind === ref.kind && route.name === ref.name,
   );

@@ -6,7 +6,7 @@
 import { dnsAliasesOf } from "../../../kinds/core/service/annotations.ts";
 import type { Bundle } from "../bundle.ts";
 import { keyOf, refOf } from "../manifest.ts";
-import { routesOf } from "../record/exposure.ts";
+import { openRoutesOf } from "../record/exposure.ts";
 import { isKind, projectOf, targetKey } from "../record/workloads.ts";
 import { bindMountNotes, hiddenCodeNotes, tooLargeProblems } from "./bind_mounts.ts";
 import { withExistingClaimSettings } from "./claim_settings.ts";
@@ -168,7 +168,7 @@ const labelProblems = ({ bundle, changes }: Comparison): string[] =>
 function takenRouteProblems({ observed, manifestsToApply }: Comparison): string[] {
   // A copy gets a hazard for a domain of its original instead, with advice that fits a copy.
   const isOfOriginal = (route: string) => observed.original?.addresses.includes(route.replace(/\/.*/, ""));
-  const routes = manifestsToApply.flatMap(({ object }) => routesOf(object)).filter((route) => !isOfOriginal(route));
+  const routes = manifestsToApply.flatMap(({ object }) => openRoutesOf(object)).filter((route) => !isOfOriginal(route));
   return [...(observed.takenRoutes ?? [])].flatMap(([route, problem]) => (routes.includes(route) ? problem : []));
 }
 

@@ -5,7 +5,7 @@ import type { Bundle } from "../bundle.ts";
 import { isStopped } from "../execute/stopped.ts";
 import { keyOf } from "../manifest.ts";
 import type { Change, ServiceOutcome } from "../preview_types.ts";
-import { domainsOf } from "../record/exposure.ts";
+import { domainsOf, isClosedByLabels } from "../record/exposure.ts";
 import { imageVolumeClaims, mountsOfWorkload } from "../record/services.ts";
 import { containersOf, isActive, isKind, isTopLevelWorkload, targetKey } from "../record/workloads.ts";
 import type { ClusterSnapshot, LiveObject, Plan } from "./plan.ts";
@@ -104,7 +104,7 @@ export function serviceOutcomes(
 function domainsRoutedTo(workload: LiveObject, routes: readonly LiveObject[], all: readonly LiveObject[]): string[] {
   const backends = all.filter((one) => isKind(one, "Service") && selects(one.object, workload.object));
   const hosts = routes
-    .filter((one) => isKind(one, "Ingress") && one.namespace === workload.namespace)
+    .filter((one) => isKind(one, "Ingress") && one.namespace === workload.namespace && !isClosedByLabels(one.object))
     .flatMap(({ object }) => listAt(object, "spec", "rules").map((rule) => ({ ...object, spec: { rules: [rule] } })))
     .flatMap((one) => (backends.some(({ name }) => backendNames(one).includes(name)) ? domainsOf(one) : []));
   return [...new Set(hosts)];

@@ -87,9 +87,7 @@ test.each<[Record<string, string>, string]>([
   ],
   [{ "middlewares.m.chain.middlewares": "m" }, "contains itself"],
   [{ "middlewares.m.__proto__.x": "y" }, "is not supported"],
-  [{ "routers.a.middlewares": "", "routers.a.middleware": "login" }, "traefik.http.routers.a.middleware is unknown"],
-  [{ "routers.a.middlewares": "", "router.a.middlewares": "login" }, "traefik.http.router.a.middlewares is unknown"],
-  [{ "routers.a.middlewares": "", "routers.a.tls.option": "mtls" }, "tls.option is unknown"],
+  [{ "routers.a.middlewares": "", "routers.a.tls.options": "mtls@file" }, "tls.options is not supported"],
 ])("%j closes the route, and a note says why", async (labels, message) => {
   const { filtersAt, notes } = await convert({ ...router("a", host, "m"), ...labels });
   expect([filtersAt("/"), notes]).toEqual([["answer", "answer"], expect.stringContaining(message)]);
@@ -107,12 +105,27 @@ test.each<[string, string, string[], boolean]>([
   ["web-http", "b.test/", [], false],
   ["by-hand", "a.test/", [], false],
   ["by-hand", "a.test/", ["a.test/admin"], true],
+  ["by-hand", "a.test/admin", ["a.test/admin"], false],
   ["by-hand", "b.test/", [], true],
 ])("beside the Ingress %s for %s, with %j deployed, labels close a route: %p", async (ingress, route, own, closes) => {
   const otherRoutes = [{ namespace: "shop", ingress, route }];
   const earlier = { routes: [], dataSources: [], copiedMounts: [], otherRoutes, ownRoutes: own };
   const { annotations } = await convert(router("a", `${host} && PathPrefix(\`/admin\`)`, "m@file"), { earlier });
   expect(annotations !== undefined).toBe(closes);
+});
+
+test.each([
+  ["shop", "/", []],
+  ["shop", "/other", ["NotServed"]],
+  ["blog", "/", ["NotServed"]],
+])("beside a newer Ingress in %s for %s, a closed route has the events %j", async (namespace, path, reasons) => {
+  const { all } = await convert(router("a", host, "m@file"));
+  const paths = [{ path, pathType: "Prefix", backend: { service: { name: "web", port: { number: 80 } } } }];
+  const metadata = { name: "z", namespace, creationTimestamp: "2099-01-01T00:00:00Z" };
+  const exposed = { kind: "Ingress", metadata, spec: { rules: [{ host: "a.test", http: { paths } }] } };
+  const { httpHosts, findings } = ingressRoutes(clusterWith([...all, exposed]), 0);
+  expect(findings.flatMap((one) => (one.ingress.metadata.name === "z" ? [] : one.reason))).toEqual([...reasons]);
+  expect(routeFor(httpHosts, "a.test", "/")?.key.includes("/z/")).toBe(reasons.length === 0);
 });
 
 test("--host cannot lead past a login", async () => {

@@ -10,8 +10,10 @@ import { routesOf } from "./exposure.ts";
 import { ignoreForbiddenOrNotFound } from "./store.ts";
 import { isKind, projectOf } from "./workloads.ts";
 
+type Objects = readonly { readonly object: AnyObject }[];
+
 const hostOf = (route: string) => route.replace(/\/.*/, "");
-const routesIn = (all: readonly { readonly object: AnyObject }[]) => all.flatMap(({ object }) => routesOf(object));
+const routesIn = (all: Objects) => all.flatMap(({ object }) => routesOf(object));
 
 /**
  * Returns the new routes of a project with domains that another namespace has, each with its message. The ingress
@@ -19,7 +21,7 @@ const routesIn = (all: readonly { readonly object: AnyObject }[]) => all.flatMap
  */
 export async function readTakenRoutes(
   api: RestClient,
-  { project, namespace, manifests }: Bundle,
+  { project, namespace, manifests }: Pick<Bundle, "project" | "namespace"> & { readonly manifests: Objects },
   objects: readonly LiveObject[],
 ): Promise<Map<string, string>> {
   const taken = new Map<string, string>();

@@ -156,3 +156,26 @@ scenario("a taken domain changes nothing, and no domain gets past a password unn
   await shop.mustRun("compose up -d");
   expect(await shop.mustRun("get ingress -n shop -o yaml")).toMatch(/auth-secret/);
 });
+
+scenario("refused labels neither claim a taken domain nor keep a path from expose", async (shop, cluster) => {
+  const refused = (name: string, rule: string) =>
+    service(name, {
+      expose: [80],
+      labels: { [`traefik.http.routers.${name}.rule`]: rule, [`traefik.http.routers.${name}.middlewares`]: "a@file" },
+    });
+  const admin = refused("admin", "Host(`bank.test`) && PathPrefix(`/admin`)");
+  await cluster.writeProjectFiles(projectDir, composeFile(admin, refused("web", "Host(`a.test`)")));
+  await shop.mustRun("create ingress bank -n default --rule=bank.test/*=bank:80");
+  await cluster.sleep(5000);
+  expect(await shop.mustRun("deploy --dry-run")).not.toContain("gets the domain");
+  const output = await shop.mustRun("deploy");
+  expect(output).toMatch(/admin.labels: no Ingress is created.*a.test get 503/s);
+  expect(output).not.toContain("http://a.test");
+  expect(await shop.mustRun("get ingress -n shop")).not.toContain("bank.test");
+
+  await shop.mustRun("expose web -n shop --host a.test");
+  await cluster.sleep(5000);
+  expect(await cluster.respondingService({ host: "a.test" })).toBe("shop/web");
+  await shop.mustRun("deploy");
+  expect(await shop.mustRun("get ingress -n shop")).not.toContain("web-routes");
+});
