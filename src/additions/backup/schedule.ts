@@ -43,6 +43,8 @@ export const BackupSchedule = z.object({
   to: z.string(),
   /** When the leader runs restore drills, as a cron expression. */
   drill: z.string().optional(),
+  /** When `drill` was set, if that was after `configuredAt`. Setting only `drill` triggers no backup. */
+  drillSetAt: z.string().optional(),
   /** The number of backups to retain. */
   keep: z.int().min(1),
   /** The retention policy. If present, it is used instead of `keep` (retention.ts). */

@@ -4,7 +4,10 @@ import { policyOf, type RetentionPolicy, retentionFields } from "./retention.ts"
 import type { BackupSchedule, VolumeSettings } from "./schedule.ts";
 
 /** The settings that a user chooses. The omitted fields are bookkeeping. */
-export type ScheduleSettings = Omit<BackupSchedule, "version" | "id" | "configuredAt" | "adopted" | "released">;
+export type ScheduleSettings = Omit<
+  BackupSchedule,
+  "version" | "id" | "configuredAt" | "drillSetAt" | "adopted" | "released"
+>;
 
 type Optional<T> = { readonly [Key in keyof T]?: T[Key] | undefined };
 type BucketAccess = NonNullable<BackupSchedule["s3"]>;

@@ -244,10 +244,12 @@ async function fill(
       objects.find(isClaim)?.object ?? item.claim ?? forkClaim(claim, size, { namespace: name, project: undefined });
     const target = { namespace: name, node: nodeOf(item), repository: source?.repository, manifest: { ...manifest } };
     const restoredBytes = data === undefined ? 0 : await fillClaim(context, { ...volume, ...target, data }, output);
+    // The backup's sizes include the holes of sparse files, and `restoredBytes` does not.
+    const shownBytes = restoredBytes && (typeof data === "object" ? (data.savedBytes ?? restoredBytes) : restoredBytes);
     if (data !== undefined)
       output({
         type: "line",
-        text: `${data === "node" ? "Copied" : "Restored"} ${item.title}: ${formatBytes(restoredBytes)}`,
+        text: `${data === "node" ? "Copied" : "Restored"} ${item.title}: ${formatBytes(shownBytes)}`,
       });
     if (problem !== undefined) warnings.push(`the ${item.title} is empty in the fork, because ${problem}`);
     if (typeof data === "object") warnings.push(...data.warnings.map((warning) => `${item.title}: ${warning}`));

@@ -27,6 +27,7 @@ import { readEarlierManifests, tryReadManifest } from "../volumes/restore/source
 import { type ForkContext, type ForkOutput, NotInBackup } from "./context.ts";
 
 const backupTimeoutMs = 24 * 3_600_000;
+const quietMs = 10_000;
 const readTimeoutMs = 10 * 60_000;
 
 export interface ForkSource extends ContentsSource {
@@ -63,12 +64,14 @@ export async function takeBackup(
   const settings = { ...(schedule.volumes || schedule.pausedVolumes), bindMounts: true };
   const encryption = "passphrase" in key ? { ...key, workFactor: lowScryptWorkFactor } : key;
   const work = async (destination: Destination) => {
+    let hasProgress = false;
     await checkDestination(client, destination);
     const volumes = await prepareVolumeBackup({
       ...{ ...context, destination, encryption, settings },
       target: { to, s3, memoryLimitBytes: settings.memoryLimitBytes },
       only: new Set(items.map(({ id }) => id)),
       onProgress(progress) {
+        hasProgress = true;
         if (!("finished" in progress)) output({ type: "progress", text: describeProgress(progress) });
         else if (progress.finished.saved) output({ type: "line", text: `Saved ${describeOutcome(progress.finished)}` });
       },
@@ -78,7 +81,10 @@ export async function takeBackup(
       owner: { cluster: await clusterTagOf(context), fork },
       yieldToOthers: () => sleep(clock, 0).then(() => signal.throwIfAborted()),
     });
-    const report = await volumes.save(name);
+    const waiting = clock.schedule(quietMs, () => {
+      if (!hasProgress) output({ type: "line", text: "Waiting for the node, which finishes other backup work first" });
+    });
+    const report = await volumes.save(name).finally(() => waiting.cancel());
     const [problem] = [
       ...report.items.filter((one) => hasFailed(one) && !one.saved).map(describeOutcome),
       ...report.problems,

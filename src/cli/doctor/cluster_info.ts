@@ -5,10 +5,12 @@ import {
   type ClusterSnapshot,
   mountFailureSelector,
 } from "../../additions/diagnosis/findings/cluster_findings.ts";
+import { outsideForks } from "../../additions/diagnosis/outside_forks.ts";
 import { readBackupObjects } from "../../additions/volumes/backup/read_protection.ts";
 import { readList } from "../../client/rest/object.ts";
 import { leaseKind } from "../../kinds/coordination/lease.ts";
 import { eventKind } from "../../kinds/core/event.ts";
+import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
@@ -89,7 +91,8 @@ async function readTlsSecretCertificates(cli: Cli): Promise<CertificateView[]> {
       },
     ];
   };
-  return (await Promise.all(secrets.map(read))).flat();
+  const namespaces = await readList(api, namespaceKind, undefined).catch(() => []);
+  return (await Promise.all(outsideForks(secrets, namespaces).map(read))).flat();
 }
 
 /** Reads the certificates of the node on this host. A running node renews them automatically. */

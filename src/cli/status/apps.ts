@@ -9,6 +9,7 @@ import type { Finding } from "../../additions/diagnosis/finding.ts";
 import { diskForecastFindings } from "../../additions/diagnosis/findings/forecast_findings.ts";
 import { healthFindings } from "../../additions/diagnosis/findings/health_findings.ts";
 import type { ClosedRoute } from "../../additions/diagnosis/observation.ts";
+import { outsideForks } from "../../additions/diagnosis/outside_forks.ts";
 import { readList } from "../../client/rest/object.ts";
 import { lostAccessControl } from "../../ingress/lost_access_control.ts";
 import { daemonSetKind } from "../../kinds/apps/daemon_set.ts";
@@ -17,6 +18,7 @@ import { replicaSetKind } from "../../kinds/apps/replica_set.ts";
 import { statefulSetKind } from "../../kinds/apps/stateful_set.ts";
 import { cronJobKind } from "../../kinds/batch/cron_job.ts";
 import { jobKind } from "../../kinds/batch/job.ts";
+import type { Namespace } from "../../kinds/core/namespace.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Service } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
@@ -40,6 +42,8 @@ interface PrefetchedObjects {
   readonly services: readonly Observed<Service>[];
   /** The Ingresses that return 503 because their access control cannot be enforced. */
   readonly closedRoutes: readonly ClosedRoute[];
+  /** The forks among these are left out. */
+  readonly namespaces: readonly Observed<Namespace>[] | undefined;
 }
 
 /**
@@ -48,7 +52,7 @@ interface PrefetchedObjects {
  */
 export async function readApps(
   cli: Cli,
-  { pods, services, closedRoutes }: PrefetchedObjects,
+  { pods, services, closedRoutes, namespaces }: PrefetchedObjects,
   { isFresh = true } = {},
   namespace?: string,
 ): Promise<AppsReport | StatusError> {
@@ -82,11 +86,15 @@ export async function readApps(
     };
     const nowMs = cli.env.clock.now();
     const apps = clusterApps(objects, nowMs, { ...ingressChecks, ...checks, closedRoutes });
+    // This is reported in a fork too, because a fork has production's data.
     const unprotected = ingresses.flatMap((ingress) => lostAccessControlFindings(ingress, classes));
     return {
-      apps,
-      ingresses,
-      findings: [...unprotected, ...healthFindings(apps, objects, nowMs, checks.domainChecks)],
+      apps: outsideForks(apps, namespaces),
+      ingresses: outsideForks(ingresses, namespaces),
+      findings: [
+        ...unprotected,
+        ...outsideForks(healthFindings(apps, objects, nowMs, checks.domainChecks), namespaces),
+      ],
     };
   } catch (error) {
     if (error instanceof StatusError) return error;

@@ -2,8 +2,10 @@
 import { recordLabel } from "../../additions/deploy/record/keys.ts";
 import { rollbackFindings, unfinishedRollbackFindings } from "../../additions/deploy/trial/findings.ts";
 import { sourceFindings } from "../../additions/diagnosis/findings/source_findings.ts";
+import { outsideForks } from "../../additions/diagnosis/outside_forks.ts";
 import { readList } from "../../client/rest/object.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
+import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import { serviceKind } from "../../kinds/core/service.ts";
 import { isForbidden, StatusError } from "../../kinds/meta/status_error.ts";
@@ -36,10 +38,15 @@ async function reportOf(cli: Cli, namespace: string | undefined, checkOptions: {
     readList(api, serviceKind, namespace),
     readClosedRoutes(cli, namespace),
   ]);
-  const health = await readApps(cli, { pods, services, closedRoutes }, checkOptions, namespace);
+  // A report on one namespace shows its apps even if it is a fork.
+  const namespaces = namespace === undefined ? await readList(api, namespaceKind, undefined).catch(() => []) : [];
+  const health = await readApps(cli, { pods, services, closedRoutes, namespaces }, checkOptions, namespace);
   if (health instanceof StatusError) throw health;
   const records = await readList(api, configMapKind, namespace, { labelSelector: recordLabel }).catch(() => []);
-  const releaseProblems = [...unfinishedRollbackFindings(records), ...rollbackFindings(records, cli.env.clock.now())];
+  const releaseProblems = outsideForks(
+    [...unfinishedRollbackFindings(records), ...rollbackFindings(records, cli.env.clock.now())],
+    namespaces,
+  );
   const sourceProblems = sourceFindings(await listSourcesOrEmpty(cli));
   return {
     areAppsUp: ![...health.findings, ...releaseProblems].some(({ severity }) => severity === "high"),

@@ -19,6 +19,7 @@ import {
 import { diskFindings } from "../../additions/diagnosis/findings/host_findings.ts";
 import { manifestFindings } from "../../additions/diagnosis/findings/manifest_findings.ts";
 import { sourceFindings } from "../../additions/diagnosis/findings/source_findings.ts";
+import { originOfFork, outsideForks } from "../../additions/diagnosis/outside_forks.ts";
 import { drillFindings } from "../../additions/diagnosis/storage/drill_findings.ts";
 import type { NodeRpcClient } from "../../additions/rpc/operation.ts";
 import { readBackupObjects } from "../../additions/volumes/backup/read_protection.ts";
@@ -65,8 +66,7 @@ export async function collectAlertFindings(sources: FindingSources): Promise<Fin
   const { client, clock, servers } = sources;
   const { items: namespaces } = await client.list(namespaceKind);
   // Nothing in a fork raises an alert.
-  const forks = new Set(namespaces.filter(isFork).map(({ metadata }) => metadata.name));
-  const isVisible = (namespace = "") => !forks.has(namespace);
+  const isVisible = (namespace = "") => !originOfFork(namespaces, namespace);
   const [
     nodes,
     leases,
@@ -105,8 +105,8 @@ export async function collectAlertFindings(sources: FindingSources): Promise<Fin
     servers: servers(),
     nodes: nodes.items,
     leases: leases.items,
-    pods: pods.items.filter(({ metadata }) => isVisible(metadata.namespace)),
-    claims: claims.items.filter(({ metadata }) => isVisible(metadata.namespace)),
+    pods: pods.items,
+    claims: claims.items,
     volumes: volumes.items.filter((volume) => !isFork(volume)),
     events: events.items,
     services: [],
@@ -115,17 +115,16 @@ export async function collectAlertFindings(sources: FindingSources): Promise<Fin
     nodeStorage,
     certificates,
   };
-  const isOutsideForks = ({ about = "" }: Finding) => isVisible(about.split("/")[0]);
   const disks = await Promise.all(nodes.items.map(({ metadata: { name } }) => nodeDiskFindings(name, sources)));
   return [
     // Leave out the findings about failing pods, because `collectAppFindings` reports failures per application.
     ...clusterFindings(snapshot).filter(({ id }) => id !== "PodFails" && id !== "PodsFail"),
-    ...appFindings.filter(isOutsideForks),
+    ...outsideForks(appFindings, namespaces),
     ...disks.flat(),
     ...(await manifestsDirectoryFindings(client, snapshot)),
     ...drillFindings(snapshot.backupObjects?.namespaces, pods.items),
     ...(await gitSourceFindings(client)),
-    ...(await releaseFindings(client, clock.now())).filter(isOutsideForks),
+    ...outsideForks(await releaseFindings(client, clock.now()), namespaces),
   ];
 }
 

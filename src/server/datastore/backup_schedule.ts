@@ -135,9 +135,10 @@ class Scheduler {
     );
     // Record nothing if the schedule was changed or turned off meanwhile, because the state ConfigMap no longer
     // describes the schedule that started this backup.
-    if (outcome === undefined || (await this.#rereadSchedule(schedule)) === undefined) return;
-    if ("result" in outcome) await this.#recordSuccess(schedule, startedAt, outcome.result);
-    else await this.#recordFailure(schedule, startedAt, previousState, outcome.error);
+    const current = outcome && (await this.#rereadSchedule(schedule));
+    if (outcome === undefined || current === undefined) return;
+    if ("result" in outcome) await this.#recordSuccess(current, startedAt, outcome.result);
+    else await this.#recordFailure(current, startedAt, previousState, outcome.error);
   }
 
   /** After a restore, a database may still be starting. Its dump would fail, and be retried only by the next backup. */
@@ -151,11 +152,12 @@ class Scheduler {
 
   /**
    * Reads the schedule again. Returns undefined if it was turned off or changed. The comparison ignores `adopted`,
-   * which lists the older backups that this schedule may prune.
+   * which lists the older backups that this schedule may prune, and the drills.
    */
   async #rereadSchedule(schedule: BackupSchedule): Promise<BackupSchedule | undefined> {
     const current = await findSchedule(this.#options.client);
-    const settingsJson = (candidate: BackupSchedule) => JSON.stringify({ ...candidate, adopted: undefined });
+    const settingsJson = (candidate: BackupSchedule) =>
+      JSON.stringify({ ...candidate, adopted: undefined, drill: undefined, drillSetAt: undefined });
     return current !== undefined && settingsJson(current) === settingsJson(schedule) ? current : undefined;
   }
 

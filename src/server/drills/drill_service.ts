@@ -54,7 +54,7 @@ export class DrillService {
   readonly #destinations: Destinations;
   #isRunningScheduled = false;
   /** No drill of that version of the schedule is due before then, so the cluster need not be read. */
-  #idle = { configuredAt: "", untilMs: 0 };
+  #idle = { version: "", untilMs: 0 };
 
   constructor(options: DrillOptions) {
     this.#options = options;
@@ -83,15 +83,17 @@ export class DrillService {
   }
 
   /** Drills one app at most, so that a changed schedule and a waiting user get their turn before the next. */
-  async runIfDue(api: RestClient, { drill: cron = "", configuredAt }: BackupSchedule, signal: AbortSignal) {
+  async runIfDue(api: RestClient, schedule: BackupSchedule, signal: AbortSignal) {
     const { clock, log } = this.#options.env;
+    const { drill: cron = "", configuredAt, drillSetAt = configuredAt } = schedule;
+    const version = `${drillSetAt} ${cron}`;
     const parsed = parseSchedule(cron);
-    const isIdle = this.#idle.configuredAt === configuredAt && clock.now() < this.#idle.untilMs;
+    const isIdle = this.#idle.version === version && clock.now() < this.#idle.untilMs;
     if (this.#isRunningScheduled || isIdle || typeof parsed === "string") return;
     const nextAfter = (ms: number) =>
       nextScheduledTime(
         parsed.times,
-        Math.max(ms, Date.parse(configuredAt)),
+        Math.max(ms, Date.parse(drillSetAt)),
         parsed.timeZone ?? clock.timeZone ?? "UTC",
       ) ?? Number.POSITIVE_INFINITY;
     this.#isRunningScheduled = true;
@@ -100,11 +102,11 @@ export class DrillService {
       const [first] = await listDrillTargets(context);
       const dueMs = nextAfter(first?.sinceMs ?? clock.now());
       if (first !== undefined && dueMs <= clock.now()) await this.#drill(context, first);
-      else this.#idle = { configuredAt, untilMs: dueMs };
+      else this.#idle = { version, untilMs: dueMs };
     } catch (error) {
       if (signal.aborted) return;
       log.warn("a scheduled restore drill was interrupted; retrying", { area: "drills", error: describeError(error) });
-      this.#idle = { configuredAt, untilMs: clock.now() + retryMs };
+      this.#idle = { version, untilMs: clock.now() + retryMs };
     } finally {
       this.#isRunningScheduled = false;
     }

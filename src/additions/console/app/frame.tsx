@@ -1,9 +1,10 @@
 /** The console's layout: the navigation, the namespace filter and cluster-wide notices around the current page. */
 import { useEffect, useLayoutEffect, useState } from "preact/hooks";
+import { originOfFork } from "../../diagnosis/outside_forks.ts";
 import { fetchApi } from "./api.ts";
 import { useCluster } from "./cluster.ts";
 import { Failure } from "./components.tsx";
-import { originOfFork, useNamespaces } from "./fork_badge.tsx";
+import { useNamespaces } from "./fork_badge.tsx";
 import { linkTo, useNow, usePolled, useRoute } from "./hooks.ts";
 import { membersPath } from "./model/first_requests.ts";
 import type { Members } from "./model/members.ts";

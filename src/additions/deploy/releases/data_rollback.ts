@@ -8,6 +8,7 @@ import { deleteAndWait } from "../execute/deletion.ts";
 import { stopHolderIdentity, withLock } from "../execute/lock.ts";
 import { patchWorkload, stopWorkload } from "../execute/run_steps.ts";
 import { isFinished, isStopped, resumeChangeFor, startPatch, stopPatch } from "../execute/stopped.ts";
+import { findFork } from "../fork/find.ts";
 import { type Hazard, hazardText } from "../plan/hazard.ts";
 import { isOwnedBy, podTemplateOf } from "../plan/usage.ts";
 import { checkBundle } from "../preview.ts";
@@ -69,6 +70,10 @@ export function chooseDataRollback(releases: readonly Release[], id: DeploymentI
 /** Nothing of the newer release may remain, so its other services are removed and its Jobs replaced. */
 export async function planDataRollback(context: DeployContext, request: ManualRollbackRequest): Promise<DataRollback> {
   const { id } = request.record;
+  if ((await findFork(context.api, id.namespace)) !== undefined)
+    throw new DeployError(
+      `nothing was changed, because ${id.namespace} is a fork, which has no backups and cannot roll back with its data. Omit --with-data, or fork the original again`,
+    );
   const { dataRollback: unfinished } = await readMarks(context.api, id);
   const releases = await readReleases(context.api, id);
   const { number, backup } = chooseDataRollback(releases, id, request.number ?? unfinished?.release);

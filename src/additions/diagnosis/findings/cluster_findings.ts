@@ -11,6 +11,7 @@ import { timeMs } from "../../../kinds/meta/timestamp.ts";
 import type { BackupObjects } from "../../inventory/backup_status.ts";
 import { quoted, wherryCommand } from "../command_text.ts";
 import type { Finding } from "../finding.ts";
+import { outsideForks } from "../outside_forks.ts";
 import { isPodFailing, isReady, isSucceededOrDeleting } from "../pod_view.ts";
 import { heldVolumeFindings } from "../storage/held_volumes.ts";
 import { type KeptData, keptDataFindings } from "../storage/kept_data_findings.ts";
@@ -63,13 +64,15 @@ export type { CertificateView };
 /** The field selector for listing `ClusterSnapshot.events`. */
 export const mountFailureSelector = "reason=FailedMount";
 
-export function clusterFindings(snapshot: ClusterSnapshot): Finding[] {
+export function clusterFindings(all: ClusterSnapshot): Finding[] {
+  const namespaces = all.backupObjects?.namespaces;
+  const snapshot = { ...all, pods: outsideForks(all.pods, namespaces), claims: outsideForks(all.claims, namespaces) };
   return [
     ...memberFindings(snapshot),
     ...memberDiskFullFindings(snapshot),
     ...snapshot.nodes.flatMap(nodeFindings),
     ...snapshot.nodes.flatMap((node) => ipv6Findings(node, snapshot.services)),
-    ...volumeFindings(snapshot),
+    ...outsideForks(volumeFindings(snapshot), namespaces),
     ...heldVolumeFindings(snapshot),
     ...keptDataFindings(snapshot.keptData ?? []),
     ...stuckPodFindings(snapshot),

@@ -10,18 +10,19 @@ import { childAbortController } from "../../../lib/abort.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import { type Drill, drillsAnnotation, drillsOf, drillTitle } from "../../../wherry_api/storage/drills.ts";
 import type { CreatedFork } from "../../../wherry_api/storage/fork_api.ts";
+import { parseBackupName } from "../../backup/names.ts";
 import type { BackedUpObject } from "../../backup/objects.ts";
 import { objectName } from "../../compose/names.ts";
 import { waitUntilUnlocked, withLock } from "../../deploy/execute/lock.ts";
 import { listRecords } from "../../deploy/record/store.ts";
 import { type Workload, workloadsOf } from "../../inventory/workloads.ts";
-import { findBackupState } from "../../volumes/backup/schedule_objects.ts";
 import { readInventoryInput } from "../../volumes/groups/read_inventory.ts";
 import { inventoryInputOf } from "../../volumes/restore/saved_inventory.ts";
 import { NoRoomForFork, NotInBackup } from "../context.ts";
 import { createFork, removeFork } from "../create.ts";
 import { keepForkAlive, leaseMs } from "../lease.ts";
 import { objectsOfApp, readLiveNamespace } from "../original.ts";
+import { chooseEarlierBackup, requireDestination } from "../source.ts";
 import { itemsOf } from "../volumes.ts";
 import { checkCommandAnnotation, runCheckCommand } from "./check_command.ts";
 import type { DrillContext } from "./context.ts";
@@ -68,11 +69,12 @@ async function forkAndJudge(context: DrillContext, { namespace, app }: DrillTarg
     const objects = objectsOfApp(live.objects, app);
     // The name resolves nowhere, and nobody learns the password. It lets the proxy ask the app for an answer.
     const host = `${name}.invalid`;
-    const paths = await answeringPaths(context, namespace, objects);
+    const backup = await chooseEarlierBackup(guarded, await requireDestination(guarded), "newest-backup");
+    const paths = await answeringPaths(context, namespace, objects, backup);
     fork = await createFork(
       guarded,
       {
-        ...{ namespace, app, name, purpose: "drill", data: "newest-backup", ttlMs: leaseMs },
+        ...{ namespace, app, name, purpose: "drill", data: { backup }, ttlMs: leaseMs },
         ...(paths.length > 0 && { hosts: [host], tls: "internal" as const }),
       },
       (event) => event.type === "line" && print(event.text),
@@ -95,12 +97,17 @@ async function forkAndJudge(context: DrillContext, { namespace, app }: DrillTarg
 }
 
 /** Returns the paths at which all of the app's domains answer, if they are old enough to be in the backup. */
-async function answeringPaths({ api, client }: DrillContext, namespace: string, objects: readonly BackedUpObject[]) {
-  const lastBackup = (await findBackupState(client))?.last ?? "";
+async function answeringPaths(
+  { api }: DrillContext,
+  namespace: string,
+  objects: readonly BackedUpObject[],
+  backup: string,
+) {
+  const backupTime = parseBackupName(backup)?.created ?? "";
   const routes = objects
     .filter(
       ({ plural, object }) =>
-        plural === "ingresses" && `${fieldOf(object, "metadata", "creationTimestamp")}` < lastBackup,
+        plural === "ingresses" && `${fieldOf(object, "metadata", "creationTimestamp")}` < backupTime,
     )
     .map(({ object }) => fieldOf(object, "metadata", "name"));
   const checks = (await readDomainChecks(api, namespace)).filter(({ route }) => routes.includes(route.name));

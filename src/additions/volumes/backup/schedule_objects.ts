@@ -10,7 +10,7 @@ import { isNotFound } from "../../../kinds/meta/status_error.ts";
 import { BackupError } from "../../backup/backup_error.ts";
 import { policyOf } from "../../backup/retention.ts";
 import {
-  type BackupSchedule,
+  BackupSchedule,
   BackupState,
   isSameDestination,
   publicSettingsOf,
@@ -88,6 +88,8 @@ export interface ScheduleActions {
   readonly release?: readonly string[] | undefined;
   /** Confirms that backups missing from the destination were removed on purpose. */
   readonly acceptMissing?: boolean | undefined;
+  /** Whether the request names no setting but the drills. It then starts no backup, even if it changes nothing. */
+  readonly namesOnlyDrill?: boolean | undefined;
 }
 
 /**
@@ -98,15 +100,26 @@ const maxReleased = 1000;
 
 /**
  * Stores a schedule in place of `oldSchedule`. The leader then starts a backup at once. The new schedule inherits the
- * old schedule's ID, so that it continues to prune the old schedule's backups.
+ * old schedule's ID, so that it continues to prune the old schedule's backups. A change of only the drills keeps the
+ * schedule's state, and starts no backup.
  */
 export async function setSchedule(
   { client, clock, random }: { readonly client: Client; readonly clock: Clock; readonly random: Random },
   oldSchedule: BackupSchedule | undefined,
   settings: ScheduleSettings,
-  { release = [], acceptMissing }: ScheduleActions = {},
+  { release = [], acceptMissing, namesOnlyDrill }: ScheduleActions = {},
 ): Promise<BackupSchedule> {
   const configuredAt = rfc3339(clock.now());
+  const { drill } = settings;
+  const setsDrill = (namesOnlyDrill || drill !== oldSchedule?.drill) && release.length === 0 && !acceptMissing;
+  if (oldSchedule !== undefined && setsDrill && hasSameBackupSettings(oldSchedule, settings)) {
+    const changed = { ...oldSchedule, drill, drillSetAt: configuredAt };
+    await writeSchedule(client, changed);
+    await client
+      .patch(configMapKind, scheduleObjectRef, "application/merge-patch+json", { data: { drill: drill ?? null } })
+      .catch(ignoreNotFound);
+    return changed;
+  }
   const sameDestinationSchedule =
     oldSchedule !== undefined && isSameDestination(oldSchedule.to, settings.to) ? oldSchedule : undefined;
   const released = [...new Set([...(sameDestinationSchedule?.released ?? []), ...release])].slice(-maxReleased);
@@ -128,6 +141,13 @@ export async function setSchedule(
   await writeBackupState(client, { ...publicSettingsOf(schedule), ...check, kept, paused, due: configuredAt });
   await writeSchedule(client, schedule);
   return schedule;
+}
+
+function hasSameBackupSettings(schedule: BackupSchedule, settings: ScheduleSettings): boolean {
+  // The schema puts the keys in one order.
+  const textOf = (one: ScheduleSettings) =>
+    JSON.stringify(BackupSchedule.safeParse({ ...one, version: 1, configuredAt: "", drill: undefined }).data);
+  return textOf(settings) === textOf(applyChange(schedule, {}));
 }
 
 /** Turns off scheduled backups. Existing backups are not deleted. */

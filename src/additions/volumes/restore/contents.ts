@@ -31,6 +31,8 @@ export interface ChosenSnapshot extends SourceBackup {
   readonly warnings: readonly string[];
   /** True if the manifest says that the snapshot has no bytes. */
   readonly isEmpty?: boolean | undefined;
+  /** The size that the backup has reported, which includes the holes of sparse files. */
+  readonly savedBytes?: number | undefined;
 }
 
 /** The volumes and paths that were used together according to an earlier backup's manifest. */
@@ -369,6 +371,7 @@ export class BackupContents {
       excludes: entry?.excludes ?? item.excludes,
       warnings,
       isEmpty: entry?.snapshot?.bytes === 0,
+      savedBytes: entry?.snapshot?.bytes,
     };
   }
 }

@@ -266,7 +266,7 @@ function canUndoWithOneCommand(group: readonly PreparedMember[], restored: reado
 function describeResult({ namespace, request }: DataPlan, member: PreparedMember, restored: RestoredMember): string[] {
   const { bytes, trashPath, keptSnapshot } = restored;
   const { claimName, saved, write } = member;
-  const what = request.path ?? `its data (${formatBytes(bytes)})`;
+  const what = request.path ?? `its data (${formatBytes(bytes && (member.data?.savedBytes ?? bytes))})`;
   const lines = [`${memberDisplayName(member)} restored with ${what} on node ${write?.nodeName}`];
   if (trashPath !== undefined) {
     const subject = claimName === undefined ? `path ${shellQuote(saved?.path ?? "")}` : `pvc ${claimName}`;

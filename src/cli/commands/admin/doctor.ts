@@ -16,6 +16,7 @@ import { manifestFindings } from "../../../additions/diagnosis/findings/manifest
 import { plainHttpFindings } from "../../../additions/diagnosis/findings/plain_http_findings.ts";
 import { firewallFindings, preflightFindings, rangeFindings } from "../../../additions/diagnosis/findings/preflight.ts";
 import { sourceFindings } from "../../../additions/diagnosis/findings/source_findings.ts";
+import { outsideForks } from "../../../additions/diagnosis/outside_forks.ts";
 import { drillFindings } from "../../../additions/diagnosis/storage/drill_findings.ts";
 import { findLocalNode } from "../../../additions/installation/local_node.ts";
 import { nodeService, readServiceSettings, witnessService } from "../../../additions/installation/service.ts";
@@ -71,8 +72,9 @@ export function define(cli: Cli) {
       // A route is "closed" if the ingress proxy refuses to serve it, for example because it cannot enforce the route's
       // access control.
       const closedRoutes = canListObjects ? await readClosedRoutes(cli) : [];
+      const namespaces = canListObjects ? clusterOrError.backupObjects?.namespaces : undefined;
       const [appsResult, diskFindings] = canListObjects
-        ? await Promise.all([readApps(cli, { ...clusterOrError, closedRoutes }), readDiskFindings(cli)])
+        ? await Promise.all([readApps(cli, { ...clusterOrError, closedRoutes, namespaces }), readDiskFindings(cli)])
         : [undefined, []];
       const sources = canListObjects ? await listSourcesOrEmpty(cli) : [];
       const manifestsReports = canListObjects
@@ -96,8 +98,7 @@ export function define(cli: Cli) {
         // If the host was inspected, its checks already report the current disk usage. In that case, keep only the
         // forecasts that a disk will fill up ("DiskFills").
         ...diskFindings.filter(({ id }) => id === "DiskFills" || hostInfo === undefined),
-        ...unfinishedRollbackFindings(records),
-        ...closedRouteFindings(closedRoutes),
+        ...outsideForks([...unfinishedRollbackFindings(records), ...closedRouteFindings(closedRoutes)], namespaces),
         ...plainHttpFindings(appsReport?.ingresses ?? []),
         ...manifestFindings(manifestsReports),
         ...buildxFindings(hostInfo?.hasBuildx),

@@ -4,6 +4,7 @@ import { recordLabel } from "../../../additions/deploy/record/keys.ts";
 import { rollbackFindings, unfinishedRollbackFindings } from "../../../additions/deploy/trial/findings.ts";
 import { manifestFindings } from "../../../additions/diagnosis/findings/manifest_findings.ts";
 import { sourceFindings } from "../../../additions/diagnosis/findings/source_findings.ts";
+import { outsideForks } from "../../../additions/diagnosis/outside_forks.ts";
 import { drillFindings } from "../../../additions/diagnosis/storage/drill_findings.ts";
 import { readBackupObjects } from "../../../additions/volumes/backup/read_protection.ts";
 import { readList } from "../../../client/rest/object.ts";
@@ -20,6 +21,7 @@ import { ageOf } from "../../../lib/duration.ts";
 import { hostLocalNodeIp } from "../../../lib/node_ipv6.ts";
 import { isRecord } from "../../../lib/record.ts";
 import { wherryVersionFromKubeletVersion } from "../../../lib/version.ts";
+import { isFork } from "../../../wherry_api/storage/fork.ts";
 import { drillStatus } from "../../backup/drill_report.ts";
 import { clientOf, findBackupState } from "../../backup/schedule.ts";
 import type { Cli } from "../../cli.ts";
@@ -53,7 +55,7 @@ function statusCommand(cli: Cli, checkOptions: { readonly isFresh: boolean }) {
     .addOption(new Option("-o, --output <format>", "Output format").choices(["json"]).conflicts("watch"))
     .addHelpText(
       "after",
-      "\nThe Cluster line shows how many more server failures the cluster tolerates. Writes require a quorum: a majority of the voting members (servers and witnesses).\n\nExits with 1 if the API, a member, a node, the backups, a restore drill, a volume, a file in the manifests directory or the alert configuration has a problem, if an app is down, or if a disk is about to be full. Warnings do not affect the exit code, and neither do apps that are starting, completed or scaled to zero.\n\nExamples:\n  wherry status\n  wherry status --watch",
+      "\nThe Cluster line shows how many more server failures the cluster tolerates. Writes require a quorum: a majority of the voting members (servers and witnesses).\n\nExits with 1 if the API, a member, a node, the backups, a restore drill, a volume, a file in the manifests directory or the alert configuration has a problem, if an app is down, or if a disk is about to be full. Warnings do not affect the exit code, and neither do apps that are starting, completed, scaled to zero or in a fork.\n\nExamples:\n  wherry status\n  wherry status --watch",
     )
     .action(async ({ watch, output }) => {
       if (watch === true) {
@@ -162,7 +164,10 @@ function statusCommand(cli: Cli, checkOptions: { readonly isFresh: boolean }) {
         report.error = objects.message;
         return printReport(false);
       }
-      const [nodes, pods, services, deployments] = objects;
+      const backupObjects = await readBackupObjects(clientOf(api));
+      const { namespaces } = backupObjects;
+      const [nodes, allPods, services, deployments] = objects;
+      const pods = outsideForks(allPods, namespaces);
       const now = cli.env.clock.now();
       const nodeReports: object[] = [];
       report.nodes = nodeReports;
@@ -216,11 +221,13 @@ function statusCommand(cli: Cli, checkOptions: { readonly isFresh: boolean }) {
       report.pods = { ready, completed, notReady };
       lines.push(
         `Pods:\t${ready} ready, ${completed} completed, ${notReady} not ready`,
-        `Workloads:\t${pluralize(deployments.length, "deployment")}, ${pluralize(services.length, "service")}`,
+        `Workloads:\t${pluralize(outsideForks(deployments, namespaces).length, "deployment")}, ${pluralize(outsideForks(services, namespaces).length, "service")}`,
       );
       const [apps, diskFindings, sources] = await Promise.all([
         // "Closed routes" are the routes that the ingress proxy refuses to serve.
-        readClosedRoutes(cli).then((closedRoutes) => readApps(cli, { pods, services, closedRoutes }, checkOptions)),
+        readClosedRoutes(cli).then((closedRoutes) =>
+          readApps(cli, { pods, services, closedRoutes, namespaces }, checkOptions),
+        ),
         readDiskFindings(cli),
         listSourcesOrEmpty(cli),
       ]);
@@ -235,7 +242,10 @@ function statusCommand(cli: Cli, checkOptions: { readonly isFresh: boolean }) {
         areAppsUp = !apps.findings.some(({ severity }) => severity === "high");
       }
       const records = await readList(api, configMapKind, undefined, { labelSelector: recordLabel }).catch(() => []);
-      const rollbacks = [...unfinishedRollbackFindings(records), ...rollbackFindings(records, now)];
+      const rollbacks = outsideForks(
+        [...unfinishedRollbackFindings(records), ...rollbackFindings(records, now)],
+        namespaces,
+      );
       areAppsUp = areAppsUp && !rollbacks.some(({ severity }) => severity === "high");
       lines.push(...findingLines(rollbacks));
       if (rollbacks.length > 0) report.releaseProblems = rollbacks;
@@ -269,7 +279,6 @@ function statusCommand(cli: Cli, checkOptions: { readonly isFresh: boolean }) {
           `Backups:\t${backupsProblem ?? `${backups.last === undefined ? (backups.running ? "the first is running" : "none taken yet") : `last taken ${backups.last}`}, destination ${backups.to}`}`,
         );
       }
-      const backupObjects = await readBackupObjects(clientOf(api));
       const drills = drillStatus(backupObjects.namespaces ?? [], backups?.drill, now);
       const drillProblems = drillFindings(backupObjects.namespaces, pods);
       lines.push(...drills.lines, ...findingLines(drillProblems));
@@ -285,8 +294,8 @@ function statusCommand(cli: Cli, checkOptions: { readonly isFresh: boolean }) {
         servers: membership,
         nodes,
         pods,
-        volumes,
-        claims,
+        volumes: volumes.filter((volume) => !isFork(volume)),
+        claims: outsideForks(claims, namespaces),
         backups: backups && { problem: backupsProblem, state: backups },
         backupObjects,
         nodeStorage: await readNodeStorage(cli, nodes, volumes),

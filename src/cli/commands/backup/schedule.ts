@@ -29,7 +29,8 @@ import { UsageError } from "../../errors.ts";
 import { collect, parseInteger } from "../../flags.ts";
 
 const help = `
-A setting that you do not mention stays as it is. The defaults apply to a new schedule. Each change starts a backup.
+A setting that you do not mention stays as it is. The defaults apply to a new schedule. Each change starts a backup,
+unless it changes only the drills.
 ${bucketHelp}
 
 Examples:
@@ -122,7 +123,8 @@ export function define(cli: Cli) {
       });
       const state = flags.release === undefined ? undefined : await findBackupState(client);
       const release = flags.release?.map((file) => backupNameToRelease(cli, settings.to, state, file));
-      const actions = { release, acceptMissing: flags.acceptMissing };
+      const namesOnlyDrill = flags.drill !== undefined && specified.filter((value) => value !== undefined).length === 1;
+      const actions = { release, acceptMissing: flags.acceptMissing, namesOnlyDrill };
       const stored = await setSchedule({ ...cli.env, client }, previous, settings, actions);
       await printSettings(cli, stored);
       if (previous !== undefined && JSON.stringify(previous.encryption) !== JSON.stringify(stored.encryption))
@@ -136,6 +138,7 @@ export function define(cli: Cli) {
       if (release !== undefined) await cli.print(`Deleted after the next backup: ${release.join(", ")}`);
       if ((await findBackupState(client))?.paused)
         return cli.warn(`warning: backups are paused: ${whyPaused(stored.to)}`);
+      if (stored.drillSetAt !== undefined) return;
       const ordinal = previous === undefined ? "first" : "next";
       await cli.print(`The ${ordinal} backup starts within a minute. To check the result, run: wherry backup schedule`);
     });

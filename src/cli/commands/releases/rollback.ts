@@ -1,5 +1,6 @@
 import { Command } from "@commander-js/extra-typings";
 import type { DeployContext } from "../../../additions/deploy/context.ts";
+import { withoutKeptData } from "../../../additions/deploy/plan/service_outcomes.ts";
 import type { Preview } from "../../../additions/deploy/preview.ts";
 import {
   planManualRollback,
@@ -59,7 +60,7 @@ export function define(cli: Cli) {
         const check = async () => {
           const result = await previewManualRollback(context, plan);
           checkPreview(result, flags.allow);
-          return result;
+          return withData ? { ...result, services: (result.services ?? []).map(withoutKeptData) } : result;
         };
         return printChanges(cli, await withAllowFlagHints(check()), { showsFields: true });
       }

@@ -67,6 +67,21 @@ scenario("a bind mount becomes one claim, which deploys from everywhere keep", a
   expect([await shop.containerIds(), await original.read("/data/rows")]).toEqual([[original.id], "real"]);
 });
 
+scenario("a crashing fork is no problem of the cluster, and cannot roll back with data", async (shop, cluster) => {
+  await deployOriginal(shop, cluster);
+  await shop.mustRun("fork shop copy");
+  const containers = [{ name: "web", command: ["sim", "sleep", "1000", "exit", "1"] }];
+  const spec = { strategy: { type: "Recreate", rollingUpdate: null }, template: { spec: { containers } } };
+  await shop.mustRun(`patch deployment web -n copy -p ${JSON.stringify({ spec })}`);
+  await cluster.sleep(300_000);
+  expect((await shop.run("why deployment/web -n copy")).stdout).toMatch(/down|crash/i);
+  const status = await shop.mustRun("status");
+  expect(status).toMatch(/Apps: +1 healthy\n/);
+  expect(status).toContain(" 0 not ready");
+  expect((await shop.run("doctor -o json")).stdout).not.toContain("copy/");
+  expect((await shop.run("rollback shop --with-data -n copy")).stderr).toContain("copy is a fork");
+});
+
 scenario("a fork without data starts empty, and is deleted when it expires", async (shop, cluster) => {
   const original = await deployOriginal(shop, cluster);
   await shop.mustRun("fork shop copy --no-data --ttl 2m");

@@ -110,7 +110,9 @@ scenario("a rollback with data restores both, from a backup that retention has k
   await shop.mustRun("backup schedule @hourly");
   await cluster.sleep(20_000);
   expect([...(await cluster.node.hostDisk.list("/mnt/backups"))]).toContain(backup);
-  expect(await shop.mustRun("rollback shop --with-data --dry-run")).toContain("every write since then is lost");
+  const dryRun = await shop.mustRun("rollback shop --with-data --dry-run");
+  expect(dryRun).toContain("every write since then is lost");
+  expect(dryRun).not.toContain("keeps its data");
   expect(await state(shop)).toBe("version 2 on new rows");
   const starts = watchStarts(shop);
   expect(await shop.mustRun("rollback shop --with-data")).toMatch(/in the trash[\s\S]*is lost.*\n +volume shop\/data/);

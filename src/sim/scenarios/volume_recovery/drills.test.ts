@@ -82,6 +82,30 @@ scenario("a drill runs the app's check in the fork, and needs the app to start",
   expect(await run("backup drill shop --timeout 20s", 1)).toContain("FAILED: the check command of db failed");
 });
 
+scenario("a change of only the drills keeps the last backup, and starts none", async (_, cluster) => {
+  const { run } = await setUp(cluster);
+  const state = async () => JSON.parse(await run("status -o json", 0)).backups;
+  const before = await state();
+  expect(before.last).toBeString();
+  for (const flags of ["--drill @weekly", "--drill @weekly", "@yearly --drill @daily", "--no-drill"]) {
+    expect(await run(`backup schedule ${flags}`, 0)).not.toContain("backup starts");
+    await cluster.sleep(20_000);
+    expect(await state()).toEqual(before);
+  }
+  expect(await run("backup schedule --drill @weekly --keep 3", 0)).toContain("backup starts");
+});
+
+scenario("a drill checks the app's domains, also right after a change of the schedule", async (_, cluster) => {
+  const { run, backUp } = await setUp(cluster, { ports: ["8080:80"] });
+  await run("deploy --host shop.example.com --tls internal", 0);
+  await backUp();
+  await run("backup schedule --keep 3", 0);
+  const drilling = cluster.wherry(onNode, ["backup", "drill", "shop"], 1_200_000);
+  await cluster.sleep(40_000);
+  expect(await run("get ingress -A", 0)).toMatch(/drill-shop-\w+\.invalid/);
+  await drilling;
+});
+
 scenario("a scheduled drill survives a restart, and an interrupted one leaves nothing", async (_, cluster) => {
   const { run, backUp, expectNoFork } = await setUp(cluster);
   await cluster.wherry(onNode, ["backup", "drill"], 20_000);

@@ -32,6 +32,12 @@ test("an app that is down is a high-severity finding and is listed first", () =>
   ]);
 });
 
+test("an app that is down in a fork is not a finding", () => {
+  const namespaces = [{ metadata: { name: "shop", labels: { "wherry.io/fork-of": "store" } } }] as never;
+  const snapshot = { ...healthy.snapshot, backupObjects: { namespaces } };
+  expect(findingsFor({ snapshot, apps: [app("db", "down")] })).toEqual([]);
+});
+
 test("a disk that will be full within two hours is a high-severity finding, even with only 15 minutes of samples", () => {
   const disk = {
     path: "/",

@@ -12,6 +12,7 @@ import { type ClusterSnapshot, clusterFindings } from "../../../diagnosis/findin
 import { healthFindings, isPodFinding } from "../../../diagnosis/findings/health_findings.ts";
 import { sourceFindings } from "../../../diagnosis/findings/source_findings.ts";
 import type { ClosedRoute } from "../../../diagnosis/observation.ts";
+import { outsideForks } from "../../../diagnosis/outside_forks.ts";
 import type { Source } from "../../../sources/source.ts";
 import { forecastFindings } from "./metrics/forecast.ts";
 
@@ -36,8 +37,13 @@ export interface OverviewInput {
 export function overviewFindings(input: OverviewInput): Finding[] {
   const { snapshot, apps, objects, closedRoutes, sources, forecast } = input;
   return [
-    ...(apps ? healthFindings(apps, objects, snapshot.nowMs, input.domainChecks) : []),
-    ...closedRouteFindings(closedRoutes),
+    ...outsideForks(
+      [
+        ...(apps ? healthFindings(apps, objects, snapshot.nowMs, input.domainChecks) : []),
+        ...closedRouteFindings(closedRoutes),
+      ],
+      snapshot.backupObjects?.namespaces,
+    ),
     ...(forecast ? forecastFindings(forecast) : []),
     ...sourceFindings(sources),
     ...(input.drillProblems ?? []),

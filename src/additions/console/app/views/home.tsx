@@ -9,6 +9,7 @@ import type { Observed } from "../../../../kinds/kind.ts";
 import { type Forecast, legacyForecastPath } from "../../../../wherry_api/metrics/forecast.ts";
 import { type BackupStatusSummary, backupProblem } from "../../../backup/backup_problem.ts";
 import type { ClusterSnapshot } from "../../../diagnosis/findings/cluster_findings.ts";
+import { outsideForks } from "../../../diagnosis/outside_forks.ts";
 import type { ScheduleState } from "../../../diagnosis/storage/volume_protection.ts";
 import { itemStatusConfigMap, parseItemStatuses } from "../../../inventory/backup_status.ts";
 import type { Source } from "../../../sources/source.ts";
@@ -99,7 +100,7 @@ export function Home({ cluster, members, nowMs }: ViewProps) {
     cluster.isHealthKnown &&
     // Status 0 means that the server is unreachable.
     members.failure?.status !== 0;
-  const activeApps = cluster.apps.filter(({ health }) => health !== "idle");
+  const activeApps = outsideForks(cluster.apps, namespaces.items).filter(({ health }) => health !== "idle");
   // Count an unreachable server as not ready, even if its Node is still marked Ready. A cluster that has lost quorum
   // cannot update Node statuses.
   const unreachableServers = new Set(

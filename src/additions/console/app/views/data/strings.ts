@@ -130,7 +130,8 @@ export const strings = {
     acceptMissing: "I removed the earlier backups from this destination on purpose. Continue without them.",
     save: "Save schedule",
     changeTitle: "Change the schedule?",
-    changeText: "A backup starts now. Afterwards, scheduled backups beyond the new retention are deleted.",
+    changeText:
+      "A backup starts now, unless only the drills change. Afterwards, scheduled backups beyond the new retention are deleted.",
     turnOff: "Turn off",
     turnOffTitle: "Turn off scheduled backups?",
     turnOffText: (hasPassphrase: boolean) =>
