@@ -3,7 +3,7 @@
 import type { Namespace } from "../../kinds/core/namespace.ts";
 import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { isFork } from "../../wherry_api/storage/fork.ts";
+import { isFork } from "../../wherry_api/storage/fork_label.ts";
 import { hostPathItems, isNestedIn, withoutIdleDuplicates } from "./host_path_items.ts";
 import { type BackupCoverage, dumpAnnotation, type Item, type UngroupedItem } from "./item.ts";
 import { volumeItems } from "./volume_items.ts";

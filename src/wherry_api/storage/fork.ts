@@ -2,10 +2,11 @@
 import * as z from "zod/mini";
 import type { Namespace } from "../../kinds/core/namespace.ts";
 import { tlsModes } from "../networking/tls_annotation.ts";
+import { forkOfLabel, isFork, type Marked } from "./fork_label.ts";
 import { copyOfAnnotation } from "./namespace_copy.ts";
 
-/** Names the namespace that was forked. Everything that isolates a fork depends on this label alone. */
-export const forkOfLabel = "wherry.io/fork-of";
+export { forkOfLabel, isFork };
+
 /** A `ForkRecord` as JSON. */
 export const forkAnnotation = "wherry.io/fork";
 
@@ -66,12 +67,6 @@ export function forkNamespace(
   const annotations = { [forkAnnotation]: JSON.stringify(record), [copyOfAnnotation]: origin };
   return { apiVersion: "v1", kind: "Namespace", metadata: { name, labels, annotations } };
 }
-
-type Entries = Readonly<Record<string, unknown>> | null | undefined;
-type Marked = { readonly metadata?: { readonly labels?: Entries; readonly annotations?: Entries } | undefined };
-
-export const isFork = (namespace: Marked | undefined): boolean =>
-  namespace?.metadata?.labels?.[forkOfLabel] !== undefined;
 
 export interface Fork extends ForkRecord {
   /** The namespace that was forked. */

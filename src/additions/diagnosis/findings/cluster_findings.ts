@@ -21,7 +21,6 @@ import { volumeFindings } from "../storage/volume_problems.ts";
 import type { BackupScheduleStatus } from "../storage/volume_protection.ts";
 import { stuckPodFindings } from "../stuck_pods.ts";
 import { type CertificateView, certificateFindings } from "./certificate_findings.ts";
-import { ipv6Findings } from "./ipv6_findings.ts";
 
 /** The input of the cluster checks. Data that could not be read is undefined or empty. */
 export interface ClusterSnapshot {
@@ -71,7 +70,6 @@ export function clusterFindings(all: ClusterSnapshot): Finding[] {
     ...memberFindings(snapshot),
     ...memberDiskFullFindings(snapshot),
     ...snapshot.nodes.flatMap(nodeFindings),
-    ...snapshot.nodes.flatMap((node) => ipv6Findings(node, snapshot.services)),
     ...outsideForks(volumeFindings(snapshot), namespaces),
     ...heldVolumeFindings(snapshot),
     ...keptDataFindings(snapshot.keptData ?? []),

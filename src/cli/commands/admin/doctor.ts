@@ -12,6 +12,7 @@ import {
 import { dockerHeapFindings } from "../../../additions/diagnosis/findings/docker_heap.ts";
 import { isPodFinding } from "../../../additions/diagnosis/findings/health_findings.ts";
 import { hostFindings } from "../../../additions/diagnosis/findings/host_findings.ts";
+import { ipv6Findings } from "../../../additions/diagnosis/findings/ipv6_findings.ts";
 import { manifestFindings } from "../../../additions/diagnosis/findings/manifest_findings.ts";
 import { plainHttpFindings } from "../../../additions/diagnosis/findings/plain_http_findings.ts";
 import { firewallFindings, preflightFindings, rangeFindings } from "../../../additions/diagnosis/findings/preflight.ts";
@@ -212,7 +213,10 @@ function clusterAndHostFindings(
       : clusterFindings({ ...clusterOrError, certificates: [...localCertificates, ...clusterOrError.certificates] })),
     ...(typeof clusterOrError === "string"
       ? []
-      : drillFindings(clusterOrError.backupObjects?.namespaces, clusterOrError.pods)),
+      : [
+          ...drillFindings(clusterOrError.backupObjects?.namespaces, clusterOrError.pods),
+          ...clusterOrError.nodes.flatMap((node) => ipv6Findings(node, clusterOrError.services)),
+        ]),
     ...(hostInfo === undefined
       ? []
       : hostFindings(hostInfo, typeof clusterOrError === "string" ? [] : requestedHostPorts(clusterOrError))),
