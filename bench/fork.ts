@@ -123,7 +123,9 @@ try {
   mkdirSync(backups);
   // A new schedule takes its first backup at once.
   await run("backup", "schedule", "@weekly", "--to", backups, "--volumes", "--bind-mounts");
-  const hasBackup = () => readdirSync(backups).some((file) => file.endsWith(".manifest"));
+  const hasBackup = async () =>
+    readdirSync(backups).some((file) => file.endsWith(".manifest")) &&
+    !(await run("backup", "list")).includes("(running)");
   await eventually("the scheduled backup", hasBackup, timeoutMs);
   const restore = await resticSeconds();
   const [existing, fresh] = [await forkSeconds("existing", "--at", "0s"), await forkSeconds("fresh")];
