@@ -16,8 +16,11 @@ const checkEveryMs = 5000;
  * idle node uses about 20 ms in that interval, or 130 ms with 50 apps.
  */
 const idleCpuMs = 250;
-/** The most that one interval may use after quieter ones. With 50 apps, the work of every minute takes 400 ms. */
-const idleBurstCpuMs = 750;
+/**
+ * The most that one interval may use after quieter ones. With 50 apps, the work of every minute takes 400 ms, and
+ * several times that on a slow or busy host.
+ */
+const idleBurstCpuMs = 1500;
 /**
  * The number of consecutive idle checks before the first shrink. The number is low because startup code rarely runs
  * again, so its compiled form can be discarded early.
