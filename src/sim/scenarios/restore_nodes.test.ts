@@ -337,7 +337,8 @@ test("status reports the backup that was restored", () =>
     // The expected time comes from the backup's file name. `data.last` would not work, because it records when the
     // backup run started, and simulated time may pass while the run loads its modules.
     expect(stdout).toContain(`PAUSED, the last backup was at ${parseBackupName(data.file)?.created}`);
-    expect(stdout.match(/, backed up \S+ ago/g)).toHaveLength(4);
+    expect(stdout).toMatch(/^Volumes: +3 backed up \(the oldest \S+ ago\)/m);
+    expect(stdout).toMatch(/^Other data: +host path \/srv\/db .*, backed up \S+ ago/m);
   }));
 
 test("moving a replicated volume to an agent fails with an explanation", () =>
