@@ -122,8 +122,8 @@ export class PreviewKeeper {
       const isOurs = source?.definition.previewOf?.source === parent.name;
       if (source && isOurs && stopReason !== undefined && source.pausedBy === undefined)
         await this.#patchSource(source, { control: encodeValue({ revision: source.revision, pausedBy: parent.name }) });
-      waitMs = Math.min(waitMs, Math.max(1000, branch.pushedAtMs + settings.ttlMs - clock.now()));
       if (branches === before) continue;
+      waitMs = Math.min(waitMs, Math.max(1000, branch.pushedAtMs + settings.ttlMs - clock.now()));
       const isReady = await this.#ensure({ ...branch, parent, settings }, cluster).catch((error: unknown) => {
         problems.push(`${branch.branch}: ${describeError(error)}`);
         return true;

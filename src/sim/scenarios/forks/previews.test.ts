@@ -97,6 +97,14 @@ scenario("previews are limited in number and time, and end with their source", a
   expect([await levels(shop), await forks(shop)]).toEqual([["main-production"], ""]);
 });
 
+scenario("an unreachable repository is polled at its interval after a preview has expired", async (shop, cluster) => {
+  await setUp(shop, " --preview-ttl 5s");
+  let polls = 0;
+  cluster.git.branches = () => Promise.reject(new Error(`unreachable at poll ${++polls}`));
+  await cluster.sleep(65_000);
+  expect(polls).toBeWithin(1, 5);
+});
+
 scenario("bad settings for previews are rejected with the cause", async (shop) => {
   await shop.mustRun(`source add ${await shop.cluster.push("team/shop", filesOf("main"))}`);
   for (const [flags, message] of [
