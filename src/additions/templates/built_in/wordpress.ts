@@ -8,7 +8,7 @@ export const wordpress = `# description: A website or blog, with MariaDB
 
 services:
   wordpress:
-    image: wordpress:6
+    image: wordpress:7
     restart: unless-stopped
     depends_on:
       db:

@@ -32,6 +32,7 @@ import { applyFixes } from "../../doctor/auto_fix.ts";
 import { readClosedRoutes } from "../../doctor/closed_routes.ts";
 import { nodeCertificates, readClusterInfo } from "../../doctor/cluster_info.ts";
 import { findingText } from "../../doctor/findings_text.ts";
+import { readTemplateFindings } from "../../doctor/template_findings.ts";
 import { tokenFindings } from "../../doctor/token_findings.ts";
 import { writeBundle } from "../../doctor/write_bundle.ts";
 import { ExitError, formatError, UsageError } from "../../errors.ts";
@@ -100,6 +101,7 @@ export function define(cli: Cli) {
         // forecasts that a disk will fill up ("DiskFills").
         ...diskFindings.filter(({ id }) => id === "DiskFills" || hostInfo === undefined),
         ...outsideForks([...unfinishedRollbackFindings(records), ...closedRouteFindings(closedRoutes)], namespaces),
+        ...outsideForks(await readTemplateFindings(cli, records), namespaces),
         ...plainHttpFindings(appsReport?.ingresses ?? []),
         ...manifestFindings(manifestsReports),
         ...buildxFindings(hostInfo?.hasBuildx),
