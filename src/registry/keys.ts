@@ -169,6 +169,7 @@ export const registeredKeys: readonly Key[] = [
     ["wherry.io/hosts", "shared", "Records the hosts that the namespace owns or shares, with its UID"],
     ["compose.wherry.io/project-name", "namespace", "Holds the exact name of the project that the namespace was created for"],
     ["wherry.io/copy-of", "shared", "Names the namespace that a restore copied, and keeps the copy off the Compose networks of other namespaces"],
+    ["wherry.io/updates", "namespace", "Holds the schedule and the results of the automatic updates of the namespace's apps"],
     ["wherry.io/drills", "namespace", "Records the results of the restore drills of the namespace's apps"],
     ["wherry.io/fork", "shared", "Records a fork's purpose, backup, expiry, domains and allowed destinations"],
     ["wherry.io/original-addresses", "shared", "Lists the ports, domains and scheduled commands that a copy leaves to its original"],

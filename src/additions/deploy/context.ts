@@ -23,6 +23,8 @@ export interface DeployContext {
   readonly confirm?: ((hazards: readonly Hazard[]) => Promise<boolean>) | undefined;
   /** Shows `notes` if Ctrl-C ends the process, until the returned function is called. */
   readonly onInterrupt?: ((notes: () => readonly string[]) => () => void) | undefined;
+  /** Set for an automatic update, whose `api` may not fork. `admit` lets `api` deploy into a fork of `forkApi`. */
+  readonly unattended?: { readonly forkApi: RestClient; admit(fork: string): Promise<void> } | undefined;
   /** Aborts the deploy. Objects that were already applied are not rolled back. */
   readonly signal?: AbortSignal | undefined;
 }

@@ -12,9 +12,10 @@ import { readinessOf } from "./readiness/judge.ts";
 import { readWorkloads } from "./readiness/workloads.ts";
 import { requireNoDataRollback } from "./record/marks.ts";
 import { RehearsalError, rehearse } from "./rehearsal/rehearse.ts";
-import { type RehearsalSetting, resolveRehearsal } from "./rehearsal/setting.ts";
 import { type ReleaseOrigin, recordFailedBuild } from "./releases/recorder.ts";
+import type { PolicyChange } from "./route/protocol.ts";
 import type { Conclusion, TrialRequest } from "./trial/conclusion.ts";
+import { type Policy, resolvePolicy } from "./updates/policy.ts";
 
 export interface BuiltBundle {
   /** The objects with the new images. */
@@ -31,8 +32,7 @@ export interface App {
   readonly review?: ((plan: Preview) => Promise<void>) | undefined;
   /** Pulls and builds the images. Undefined if there is nothing to do. */
   readonly build?: (() => Promise<BuiltBundle>) | undefined;
-  /** Turns rehearsals on or off, for this deploy and later ones (default: the saved setting). */
-  readonly rehearses?: boolean | undefined;
+  readonly policy?: PolicyChange | undefined;
   /** Runs the apply, for a command that follows the logs meanwhile. */
   readonly attach?: ((apply: (signal?: AbortSignal) => Promise<ApplyResult>) => Promise<ApplyResult>) | undefined;
   /** Undefined if the caller does not wait. The leader, or the Git source, then follows the trial. */
@@ -51,7 +51,7 @@ export interface DeployResult extends ApplyResult {
 /** Throws, and changes no workload, if the plan is rejected, or a build or a rehearsal fails. */
 export async function deployApp(context: DeployContext, app: App): Promise<DeployResult> {
   const id = deploymentIdOf(app.bundle);
-  const rehearsal = await resolveRehearsal(context.api, app.bundle, app.rehearses);
+  const policy = await resolvePolicy(context, app.bundle, app.policy);
   if (id !== undefined) await requireNoDataRollback(context, id, app.options.allow);
   if (app.review !== undefined || app.build !== undefined) await plan(context, app);
   const {
@@ -59,11 +59,12 @@ export async function deployApp(context: DeployContext, app: App): Promise<Deplo
     options,
     undoCommand,
   } = await build(context, app)
-    .then((ready) => rehearseIfOn(context, ready, rehearsal))
+    .then((ready) => rehearseIfOn(context, ready, policy))
     .catch(async (error: unknown) => {
       // The owner fixes the app and deploys again, perhaps without the flag.
-      const isAppsFault = error instanceof ServiceBuildFailed || (error instanceof RehearsalError && error.hasRun);
-      if (rehearsal.isOn && isAppsFault) await rehearsal.save();
+      const isAppsFault =
+        error instanceof ServiceBuildFailed || (error instanceof RehearsalError && error.failure !== undefined);
+      if (policy.rehearses && isAppsFault) await policy.save();
       throw error;
     });
   const bundle = await fitToFork(context.api, built);
@@ -79,7 +80,7 @@ export async function deployApp(context: DeployContext, app: App): Promise<Deplo
     const apply = (signal = context.signal) =>
       applyBundle({ ...context, report, signal }, bundle, { ...options, onRelease: trial.start });
     const result = await (app.attach?.(apply) ?? apply());
-    await rehearsal.save();
+    await policy.save();
     const conclusion = await withUnreplaced(context, await trial.conclude(result), result, applied);
     const canUndo = conclusion?.outcome === "failed" && undoCommand !== undefined;
     return { ...result, bundle, conclusion: canUndo ? { ...conclusion, undoCommand } : conclusion };
@@ -145,11 +146,11 @@ async function build(
 async function rehearseIfOn(
   context: DeployContext,
   { bundle, options }: Pick<App, "bundle" | "options">,
-  { isOn, notes }: RehearsalSetting,
+  { rehearses, allowEgress, notes }: Policy,
 ): Promise<Pick<App, "bundle" | "options"> & { readonly undoCommand?: string | undefined }> {
   const id = deploymentIdOf(bundle);
-  if (!isOn || id === undefined) return { bundle: { ...bundle, notes: [...bundle.notes, ...notes] }, options };
-  const rehearsed = await rehearse(context, id, bundle, options);
+  if (!rehearses || id === undefined) return { bundle: { ...bundle, notes: [...bundle.notes, ...notes] }, options };
+  const rehearsed = await rehearse(context, id, bundle, options, allowEgress);
   if (rehearsed === undefined) return { bundle, options };
   const { backup, backupOf, undoCommand, requireCurrent } = rehearsed;
   const onChecked = (checked: Preview) => requireCurrent().then(() => options.onChecked?.(checked));

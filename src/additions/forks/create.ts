@@ -28,6 +28,7 @@ import { deleteFork } from "../deploy/fork/client.ts";
 import { ingressInFork } from "../deploy/fork/routes.ts";
 import { forkClaim } from "../deploy/fork/storage.ts";
 import type { Item } from "../inventory/item.ts";
+import { isConsistent } from "../volumes/backup/tags.ts";
 import { readyNodes } from "../volumes/restore/group_node.ts";
 import { withNodeNames } from "../volumes/restore/node_names.ts";
 import { getIfExists } from "../volumes/restore/restore_volume.ts";
@@ -259,6 +260,8 @@ async function fill(
     results.push({
       name: item.title,
       id: item.id,
+      path: item.path,
+      isConsistent: typeof data === "object" && !item.isReadOnly ? isConsistent(data.snapshot) : undefined,
       claim,
       savedBytes: bytes,
       restoredBytes,

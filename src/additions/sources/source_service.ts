@@ -15,9 +15,9 @@ import { isFork } from "../../wherry_api/storage/fork.ts";
 import { withService } from "../compose/domain_text.ts";
 import { isAddedDatabaseHazard } from "../deploy/plan/hazards/added_services.ts";
 import { preview } from "../deploy/preview.ts";
-import { resolveRehearsal } from "../deploy/rehearsal/setting.ts";
 import { readSettings } from "../deploy/settings/saved.ts";
 import { withOptIns } from "../deploy/settings/schema.ts";
+import { resolvePolicy } from "../deploy/updates/policy.ts";
 import {
   droppedSettingsHazards,
   NeedsApproval,
@@ -327,7 +327,7 @@ export class SourceService {
       const { items } = await this.#context.client.list(namespaceKind, { fieldSelector: `metadata.name=${namespace}` });
       if (items.some(isFork))
         throw invalid(`the namespace ${namespace} is a fork, which has no sources. To deploy branches, use --previews`);
-      await resolveRehearsal(attempt.api, bundle, draft.spec.rehearse);
+      await resolvePolicy(attempt, bundle, { rehearse: draft.spec.rehearse });
       if (loaded.hasUnbuiltImages) requireBuildPermission(this.#context, draft.user, namespace);
       const others = (await listStoredSources(this.#context.client)).filter((other) => other.name !== name);
       const duplicateSource = others.find(

@@ -3,6 +3,7 @@ import { nodeKind } from "../../kinds/core/node.ts";
 import { failoverAfterAnnotation, replicatedDriver } from "../../kinds/storage/failover_setting.ts";
 import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
 import { fieldOf, isRecord, listAt } from "../../lib/record.ts";
+import { updatesAnnotation } from "../../wherry_api/deploy/updates.ts";
 import { type Fork, forkAnnotation, forkOf, forkOfLabel, isFork } from "../../wherry_api/storage/fork.ts";
 import { egressProblem } from "../../wherry_api/storage/fork_egress.ts";
 import { canRunForks, forbiddenInFork, forkPriority } from "../../wherry_api/storage/fork_rules.ts";
@@ -154,9 +155,15 @@ export class ForkAdmission implements AdmissionPlugin {
         request,
         `the label ${forkOfLabel} is set when a fork is created, and cannot be added, changed or removed later`,
       );
+    const isAdministrator = () =>
+      this.#options.authorizer.decide({ identity, verb: "create", group: "wherry", resource: "backups" }).allowed;
+    // The leader creates forks for this annotation.
+    const [updates, oldUpdates] = [object, old].map((each) => each?.metadata.annotations?.[updatesAnnotation]);
+    if (updates !== oldUpdates && !isAdministrator())
+      throw admissionForbidden(request, `only an administrator can change the annotation ${updatesAnnotation}`);
     const [record, oldRecord] = [object, old].map((each) => each?.metadata.annotations?.[forkAnnotation]);
     if (!isFork(object) || (old !== undefined && record === oldRecord)) return;
-    if (!this.#options.authorizer.decide({ identity, verb: "create", group: "wherry", resource: "backups" }).allowed)
+    if (!isAdministrator())
       throw admissionForbidden(request, "only an administrator can create a fork or change its settings");
     const problem = egressProblem(forkOf(object)?.allowEgress);
     if (problem !== undefined) throw admissionForbidden(request, problem);

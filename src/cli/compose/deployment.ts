@@ -218,7 +218,7 @@ export interface DeployOptions
       | "onPreviewed"
       | "readyTimeoutMs"
     >,
-    Pick<App, "review" | "attach" | "trial" | "rehearses"> {
+    Pick<App, "review" | "attach" | "trial" | "policy"> {
   /** Pulls and builds images, and returns the deployment with them. */
   readonly build?: (() => Promise<ComposeDeployment>) | undefined;
   readonly signal?: AbortSignal | undefined;
@@ -252,7 +252,7 @@ export async function composeContext(cli: Cli, recreated: ReadonlySet<string> = 
 export async function deployServices(
   cli: Cli,
   planned: ComposeDeployment,
-  { build, review, attach, trial, rehearses, signal, isQuiet, ...options }: DeployOptions = {},
+  { build, review, attach, trial, policy, signal, isQuiet, ...options }: DeployOptions = {},
 ): Promise<DeployResult> {
   const { target } = planned;
   await checkNamespaceIsFree(cli, target);
@@ -287,7 +287,7 @@ export async function deployServices(
     deployApp(
       { ...context, report, signal },
       {
-        ...{ bundle: bundleOf(planned), review, build: build && buildImages, attach, trial, rehearses },
+        ...{ bundle: bundleOf(planned), review, build: build && buildImages, attach, trial, policy },
         options: {
           ...options,
           waitsForOldPodsToStop: trial === undefined,

@@ -2,10 +2,12 @@
  * Reports hazards, and lets the user accept them with --allow. A hazard is a risky change, such as one that could lose
  * data. It blocks a deployment until the user accepts it.
  */
+
 import { Option } from "@commander-js/extra-typings";
 import { DeployError, HazardError } from "../../additions/deploy/context.ts";
 import type { Hazard } from "../../additions/deploy/plan/hazard.ts";
 import type { Preview } from "../../additions/deploy/preview.ts";
+import { noUndoHazardId } from "../../additions/deploy/rehearsal/undo.ts";
 import type { Cli } from "../cli.ts";
 import { collect } from "../flags.ts";
 
@@ -57,7 +59,8 @@ export async function reportAllowedHazards(
   { hazards }: Pick<Preview, "hazards">,
   allow: readonly string[] = [],
 ) {
-  for (const id of allow) {
+  // A rehearsal finds its own hazard, which no preview has.
+  for (const id of allow.filter((one) => one !== noUndoHazardId)) {
     const hazard = hazards.find((candidate) => candidate.id === id);
     await cli.warn(hazard ? `warning: ${hazard.message} (allowed)` : `note: --allow ${id} matches no hazard`);
   }

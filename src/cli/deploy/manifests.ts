@@ -22,7 +22,7 @@ export async function deployManifests(
   request: DeployRequest,
   { tree, paths, notes }: DetectedFiles,
 ): Promise<DeployedApp | undefined> {
-  const { name, allow, prunes, rehearses } = request;
+  const { name, allow, prunes, policy } = request;
   const setting = settingNames.find((one) => isSet(request.change[one]));
   if (setting !== undefined)
     throw new UsageError(
@@ -47,6 +47,6 @@ export async function deployManifests(
     return undefined;
   }
   const onPreviewed = (result: Preview) => reportAllowedHazards(cli, result, allow);
-  const app = { bundle, rehearses, options: { ...options, onPreviewed, release: { via: "cli" } } } as const;
+  const app = { bundle, policy, options: { ...options, onPreviewed, release: { via: "cli" } } } as const;
   return { name, result: await deployApp(context, { ...app, trial: trialOnServer(cli, request) }) };
 }

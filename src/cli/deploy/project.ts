@@ -8,7 +8,7 @@ import { type Preview, withEdits } from "../../additions/deploy/preview.ts";
 import { unusedVariablesNotes } from "../../additions/deploy/read/convert.ts";
 import { isClosedByLabels } from "../../additions/deploy/record/exposure.ts";
 import { readRecord } from "../../additions/deploy/record/store.ts";
-import { resolveRehearsal } from "../../additions/deploy/rehearsal/setting.ts";
+import { resolvePolicy } from "../../additions/deploy/updates/policy.ts";
 import { resourcePath } from "../../client/rest/api_connection.ts";
 import { findObject } from "../../client/rest/object.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";
@@ -28,6 +28,7 @@ import { workloadNameOf } from "../compose/lifecycle.ts";
 import { dockerHostsIfAllReachable, outdatedContainers } from "../compose/node_images.ts";
 import { projectExists, type TargetWithFiles } from "../compose/target.ts";
 import { planImages, prepareImages } from "../compose/up_images.ts";
+import { deployContext } from "../deploy_context.ts";
 import { printableLines } from "../sources/source_details.ts";
 import { type DeployedApp, printChanges } from "./report.ts";
 import type { DeployRequest } from "./settings.ts";
@@ -68,7 +69,7 @@ export async function deployProject(
         ? { ...one, text: `${one.text}, unless the build changes its image` }
         : one,
     );
-    const { notes } = await resolveRehearsal(api, preBuildPlan.bundle, request.rehearses);
+    const { notes } = await resolvePolicy(await deployContext(cli), preBuildPlan.bundle, request.policy);
     await printChanges(cli, { ...preview, services, notes: [...preview.notes, ...buildNotes, ...notes] });
     return undefined;
   }
@@ -84,7 +85,7 @@ export async function deployProject(
   };
   const result = await deployServices(cli, preBuildPlan, {
     ...{ ...options, review, build, trial: trialOnServer(cli, request), readyTimeoutMs: request.timeoutMs },
-    rehearses: request.rehearses,
+    policy: request.policy,
     onPreviewed: () => recordBuilds(api, target, builds, images),
     mustRecreate: ({ name }) => outdatedWorkloads.includes(name),
   });

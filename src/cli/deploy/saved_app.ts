@@ -33,14 +33,14 @@ import { trialOnServer } from "./trial.ts";
  */
 export async function findAppToReconfigure(
   cli: Cli,
-  { name, directory, change, rehearses }: DeployRequest,
+  { name, directory, change, policy }: DeployRequest,
   isForced: boolean,
 ): Promise<TargetProject | undefined> {
   if (isForced && name === undefined) throw new UsageError("--saved-files needs the app's name: add --name APP");
   if (
     !isForced &&
     (name !== normalisedProjectName(name ?? "") ||
-      [...Object.values(change), rehearses].every((one) => one === undefined))
+      Object.values({ ...change, ...policy }).every((one) => one === undefined))
   )
     return undefined;
   const { api } = await cli.session();
@@ -135,7 +135,7 @@ export async function deployFiles(
     bundle,
     options: { ...options, onChecked, readyTimeoutMs: flags.timeoutMs, release: { via: "cli" } },
     build: buildPlan?.servicesToBuild.length ? build : undefined,
-    rehearses: flags.rehearses,
+    policy: flags.policy,
     trial: trialOnServer(cli, flags),
   });
   return { name: files.name ?? "", result, variables: files.variables };

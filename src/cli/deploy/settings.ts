@@ -1,6 +1,7 @@
 /** Merges the flags of `wherry deploy` with the settings saved by earlier deploys. Does no I/O. */
 
 import { entryText, perDomainText } from "../../additions/compose/domain_text.ts";
+import type { PolicyChange } from "../../additions/deploy/route/protocol.ts";
 import { databaseText } from "../../additions/deploy/settings/added_service_text.ts";
 import { usersOf } from "../../additions/deploy/settings/password_hash.ts";
 import type { ConversionSettings, SavedSettings } from "../../additions/deploy/settings/schema.ts";
@@ -31,8 +32,7 @@ export interface DeployRequest {
   readonly prunes?: boolean | undefined;
   readonly timeoutMs?: number | undefined;
   readonly rollsBack?: boolean | undefined;
-  /** Undefined if neither --rehearse nor --no-rehearse is given. */
-  readonly rehearses?: boolean | undefined;
+  readonly policy?: PolicyChange | undefined;
   readonly isDryRun?: boolean | undefined;
 }
 

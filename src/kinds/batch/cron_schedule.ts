@@ -47,6 +47,13 @@ export interface Schedule {
   readonly times: CalendarSchedule | { readonly everyMs: number };
 }
 
+/** False for a schedule such as 31 February. */
+export function isEverDue(times: Schedule["times"]): boolean {
+  if ("everyMs" in times || !times.hasWildcardDay) return true;
+  const daysInLeapYear = (month: number) => new Date(Date.UTC(2024, month, 0)).getUTCDate();
+  return [...times.months].some((month) => Math.min(...times.days) <= daysInLeapYear(month));
+}
+
 /** Returns the parse error, or undefined if the schedule is valid. */
 export function scheduleProblem(schedule: string): string | undefined {
   const parsed = parseSchedule(schedule);

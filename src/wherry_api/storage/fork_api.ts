@@ -37,6 +37,10 @@ export interface ForkedVolume {
   /** Its ID in the backups' manifests. */
   readonly id: string;
   readonly claim: string;
+  /** Set for a bind mount. */
+  readonly path?: string | undefined;
+  /** False if the data changed while it was saved. Absent unless it is data that the app writes, from the backup. */
+  readonly isConsistent?: boolean | undefined;
   readonly savedBytes: number;
   readonly restoredBytes: number;
   /** Its largest size in the earlier backups that were read. */

@@ -6,7 +6,7 @@ import { describeError } from "../../../env/log.ts";
 import { namespaceKind } from "../../../kinds/core/namespace.ts";
 import { childAbortController } from "../../../lib/abort.ts";
 import { forkAnnotation, forkOf } from "../../../wherry_api/storage/fork.ts";
-import type { ForkEvent } from "../../../wherry_api/storage/fork_api.ts";
+import type { CreatedFork, ForkEvent, ForkRequest } from "../../../wherry_api/storage/fork_api.ts";
 import { objectName } from "../../compose/names.ts";
 import type { DeployContext } from "../context.ts";
 import { deleteFork, requestFork } from "../fork/client.ts";
@@ -21,18 +21,19 @@ export interface RehearsalFork {
   readonly isStateful: boolean;
   /** The domains that the rehearsal will route itself. */
   readonly hosts: readonly string[];
+  readonly allowEgress: readonly string[];
 }
 
 const progressIntervalMs = 10_000;
 /** The flags of `wherry fork` do not exist here. */
 const forkAdvice = /, or fork with --no-data|\. To fork the newest existing backup instead, add --at 0s/;
 
-/** `work` gets the backup that the fork was made from. */
 export async function withFork<T>(
-  context: DeployContext,
-  { id, name, isStateful, hosts }: RehearsalFork,
-  work: (backup: string | undefined) => Promise<T>,
+  caller: DeployContext,
+  { id, name, isStateful, hosts, allowEgress }: RehearsalFork,
+  work: (fork: CreatedFork) => Promise<T>,
 ): Promise<T> {
+  const context = { ...caller, api: caller.unattended?.forkApi ?? caller.api };
   const { api, clock, signal = new AbortController().signal } = context;
   const connection = childAbortController(signal);
   const say = (text: string) => context.report({ type: "progress", text });
@@ -46,17 +47,25 @@ export async function withFork<T>(
     await say(event.text);
   };
   const data = isStateful ? "new-backup" : "none";
-  const request = { namespace: id.namespace, app: id.name, name, purpose: "rehearsal", data } as const;
+  const request: ForkRequest = {
+    namespace: id.namespace,
+    app: id.name,
+    name,
+    purpose: "rehearsal",
+    data,
+    allowEgress: [...allowEgress],
+  };
   const stopListening = context.onInterrupt?.(() => [`${id.name} was not changed, and the server deletes the copy`]);
   try {
-    const { backup, warnings } = await requestFork(api, request, onEvent, connection.signal).catch((error: unknown) => {
+    const fork = await requestFork(api, request, onEvent, connection.signal).catch((error: unknown) => {
       // A `cause` would be printed too, with its advice.
       throw new Error(describeError(error).replace(forkAdvice, ""));
     });
-    // The other warnings are about what every fork lacks.
-    for (const text of warnings) if (/is empty in the fork|INCONSISTENT/.test(text)) await say(`warning: ${text}`);
+    for (const volume of fork.volumes)
+      if (volume.problem) await say(`warning: the ${volume.name} is empty in the fork, because ${volume.problem}`);
     if (hosts.length > 0) await allowHosts(context, name, hosts);
-    return await work(backup);
+    await caller.unattended?.admit(name);
+    return await work(fork);
   } finally {
     connection.abort();
     // Waiting gives production the copy's memory back.

@@ -1,12 +1,14 @@
 /** Tries a deploy on a fork of the app. See DESIGN.md. */
+
 import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { describeError } from "../../../env/log.ts";
 import { ingressKind } from "../../../kinds/networking/ingress.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
 import { fieldOf } from "../../../lib/record.ts";
+import type { CreatedFork } from "../../../wherry_api/storage/fork_api.ts";
 import { type ApplyBundleOptions, applyBundle, requireApproved } from "../apply.ts";
 import type { Bundle } from "../bundle.ts";
-import { type DeployContext, DeployError } from "../context.ts";
+import { type DeployContext, DeployError, HazardError } from "../context.ts";
 import type { CheckedPlan } from "../dry_run.ts";
 import { withImageFacts } from "../execute/image_facts.ts";
 import { type Manifest, type ObjectRef, refOf } from "../manifest.ts";
@@ -34,15 +36,17 @@ import {
   standInsFor,
   whyNotRehearsable,
 } from "./plan.ts";
+import { isRestorable, requireConsistentBackup, undoCommandOf } from "./undo.ts";
 
 /** The new version has failed in the fork, or no fork could be made. Production is unchanged. */
 export class RehearsalError extends Error {
   override readonly name = "RehearsalError";
-  readonly hasRun: boolean;
+  /** Undefined if the new version was not tried. */
+  readonly failure: { readonly message: string; readonly logLines: readonly string[] } | undefined;
 
-  constructor(message: string, hasRun: boolean) {
+  constructor(message: string, failure?: RehearsalError["failure"]) {
     super(message);
-    this.hasRun = hasRun;
+    this.failure = failure;
   }
 }
 
@@ -58,6 +62,7 @@ interface Subject {
   readonly bundle: Bundle;
   readonly options: ApplyBundleOptions;
   readonly checked: CheckedPlan;
+  readonly allowEgress: readonly string[];
 }
 
 /** Returns undefined if there is nothing to rehearse. Throws RehearsalError unless the new version serves. */
@@ -66,6 +71,7 @@ export async function rehearse(
   id: DeploymentId,
   bundle: Bundle,
   options: ApplyBundleOptions,
+  allowEgress: readonly string[],
 ): Promise<Rehearsed | undefined> {
   const checked = requireApproved(await checkBundle(context, bundle, options), options.digest);
   const { observed } = checked;
@@ -77,16 +83,20 @@ export async function rehearse(
   if (observed.record === undefined || !(isDeployed || (isStateful && observed.record.services.length > 0)))
     return void (await say(`${id.name} is new, so there is nothing to rehearse on. Its next deploy is rehearsed`));
   const [current] = await readAppliedReleases(context, id);
-  const subject = { id, bundle, options, checked };
+  const subject = { id, bundle, options, checked, allowEgress };
   if (await isSameVersion(context, subject, current)) return undefined;
-  const backup = await tryOnFork(context, subject, isStateful).catch((error: unknown) => {
+  const fork = await tryOnFork(context, subject, isStateful).catch((error: unknown) => {
     context.signal?.throwIfAborted();
-    if (error instanceof RehearsalError) throw error;
+    if (error instanceof RehearsalError || error instanceof HazardError) throw error;
     const text = `nothing was changed, because ${id.name} cannot be rehearsed: ${describeError(error)}`;
-    throw new RehearsalError(`${text}\nTo deploy without a rehearsal, use --no-rehearse`, false);
+    throw new RehearsalError(
+      context.unattended ? text : `${text}\nTo deploy without a rehearsal this once, use --skip-rehearsal`,
+    );
   });
-  const canUndo = backup !== undefined && current !== undefined && keepsPaths(observed, bundle);
-  const undoCommand = canUndo ? `wherry rollback ${id.name} --with-data -n ${id.namespace}` : undefined;
+  const { backup } = fork;
+  const canUndo =
+    backup !== undefined && keepsPaths(observed, bundle) && (await isRestorable(context, id, current, fork));
+  const undoCommand = canUndo ? undoCommandOf(id) : undefined;
   const undo = canUndo ? `. To undo that with its data, run: ${undoCommand}` : "";
   await say(`The rehearsal has passed. Deploying ${id.name}${undo}`);
   return {
@@ -117,9 +127,8 @@ async function isSameVersion(context: DeployContext, subject: Subject, current: 
   return true;
 }
 
-/** Returns the backup that the fork was made from. */
-async function tryOnFork(context: DeployContext, subject: Subject, isStateful: boolean): Promise<string | undefined> {
-  const { id, bundle, checked } = subject;
+async function tryOnFork(context: DeployContext, subject: Subject, isStateful: boolean): Promise<CreatedFork> {
+  const { id, bundle, options, checked, allowEgress } = subject;
   const obstacle = whyNotRehearsable(checked.observed, bundle);
   if (obstacle !== undefined) throw new Error(obstacle);
   const name = forkNameFor(id, context.clock.now());
@@ -127,21 +136,25 @@ async function tryOnFork(context: DeployContext, subject: Subject, isStateful: b
   const withDomains = (text: string) => standIns.reduce((all, { host, domain }) => all.replaceAll(host, domain), text);
   const forkContext: DeployContext = {
     ...{ api: context.api, clock: context.clock, signal: context.signal, onInterrupt: context.onInterrupt },
+    unattended: context.unattended,
     ...(context.manager !== undefined && { manager: context.manager }),
     report: (event) =>
       event.type === "progress" ? context.report({ ...event, text: `  ${withDomains(event.text)}` }) : undefined,
   };
   await context.report({ type: "progress", text: `Rehearsing on a copy of ${id.name}, in the fork ${name}` });
-  const request = { id, name, isStateful, hosts: standIns.map(({ host }) => host) };
-  return withFork(forkContext, request, async (backup) => {
+  const request = { id, name, isStateful, allowEgress, hosts: standIns.map(({ host }) => host) };
+  return withFork(forkContext, request, async (fork) => {
+    await requireConsistentBackup(context, fork, options.allow);
     const failure = await deployAndJudge(forkContext, subject, name, standIns);
-    if (failure === undefined) return backup;
+    if (failure === undefined) return fork;
+    const message = withDomains(failure.message);
+    const reach = allowEgress.length === 0 ? "nothing" : `only ${allowEgress.join(", ")}`;
     const lines = [
-      `the rehearsal of ${id.name} has failed: ${withDomains(failure.message)}`,
+      `the rehearsal of ${id.name} has failed: ${message}`,
       ...failureDetails({ outcome: "failed", ...failure }),
-      `Production was not changed. The copy could reach nothing outside itself; if ${id.name} needs that to start, use --no-rehearse`,
+      `Production was not changed. The copy could reach ${reach} outside itself; if ${id.name} needs more to start, use --allow-egress HOST, or --skip-rehearsal to deploy it untried this once`,
     ];
-    throw new RehearsalError(lines.join("\n"), true);
+    throw new RehearsalError(lines.join("\n"), { ...failure, message });
   });
 }
 

@@ -40,7 +40,7 @@ export interface DataRollback extends ManualRollback {
   readonly codePaths: readonly string[];
   /** Set if newer code may run on the restored data. */
   readonly hazard: Hazard | undefined;
-  /** The release that belongs to the data that is replaced. */
+  /** The release that has written the data that is replaced, unless it is the restored one. */
   readonly newerRelease: number | undefined;
 }
 
@@ -82,7 +82,9 @@ export async function planDataRollback(context: DeployContext, request: ManualRo
   const hazard = hasData ? undefined : await mountedCodeHazard(plan, request);
   if (hazard !== undefined && !request.allow?.includes(hazard.id) && !(await context.confirm?.([hazard])))
     throw new HazardError(`nothing was changed, because ${hazardText(hazard)}`, [hazard]);
-  const newerRelease = appliedReleases(releases).find((one) => (one.restores ?? one.number) !== number)?.number;
+  const isOther = (one: Release) => (one.restores ?? one.number) !== number;
+  const lastWriter = appliedReleases(releases).find((one) => isOther(one) || (one.withData && !hasData));
+  const newerRelease = lastWriter && isOther(lastWriter) ? lastWriter.number : undefined;
   return { ...plan, backup, hasData, hazard, newerRelease, codePaths: hostPathsOf(codeMountsOf(plan.rollback)) };
 }
 
@@ -141,7 +143,8 @@ export async function runDataRollback(
       await updateMarks(context.api, id, { dataRollback: undefined });
       isUnfinished = false;
     };
-    return await runManualRollback(context, { ...plan, source: undefined }, { ...options, finishDataRollback });
+    const origin = { ...options.origin, withData: true };
+    return await runManualRollback(context, { ...plan, source: undefined }, { ...options, origin, finishDataRollback });
   } finally {
     stopListening?.();
     if (isUnfinished) await context.report({ type: "note", text: hint });

@@ -36,8 +36,8 @@ import { changeSummary, type Snapshot, snapshotOf } from "./snapshot.ts";
 
 /** Describes where a deploy comes from. */
 export interface ReleaseOrigin
-  extends Pick<Release, "source" | "commit" | "restores" | "isAutomatic" | "backup" | "backupOf"> {
-  readonly via: "cli" | "console" | "git";
+  extends Pick<Release, "source" | "commit" | "restores" | "isAutomatic" | "withData" | "backup" | "backupOf"> {
+  readonly via: "cli" | "console" | "git" | "auto-update";
   /** The user who deploys (default: the user of the context's client). */
   readonly user?: string | undefined;
   /** For an automatic rollback, the trial that the restored release had not passed yet. */
@@ -229,11 +229,11 @@ export class ReleaseRecorder {
 const nextNumber = ([newest]: readonly Release[]) => (newest?.number ?? 0) + 1;
 
 async function originFields({ api, clock }: DeployContext, origin: ReleaseOrigin) {
-  const { user, via, source, restores, isAutomatic, commit, backup, backupOf } = origin;
+  const { user, via, source, restores, isAutomatic, withData, commit, backup, backupOf } = origin;
   return {
     at: rfc3339(clock.now()),
     user: (user ?? (await currentUser(api))).slice(0, 300),
-    ...{ via, source, restores, isAutomatic, backup, backupOf },
+    ...{ via, source, restores, isAutomatic, withData, backup, backupOf },
     commit: commit && { id: commit.id, subject: commit.subject.slice(0, 300), author: commit.author.slice(0, 300) },
   };
 }

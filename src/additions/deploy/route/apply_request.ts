@@ -5,27 +5,27 @@ import { deployApp, type FollowTrial } from "../deploy_app.ts";
 import { continuationText, failureDetails } from "../trial/conclusion.ts";
 import { defaultTrialTimeoutMs } from "../trial/run.ts";
 import type { LoadedRequest } from "./load_request.ts";
-import type { ApplyEvent } from "./protocol.ts";
+import type { ApplyEvent, PolicyChange } from "./protocol.ts";
 import { type BuildPlan, runBuilds } from "./uploaded_builds.ts";
 
 export interface RequestToApply extends LoadedRequest {
   readonly user: string;
   /** The digest of the preview that the user saw. */
   readonly digest: string | undefined;
-  readonly rehearses: boolean | undefined;
+  readonly policy: PolicyChange;
   readonly send: (event: ApplyEvent) => void;
   readonly follow: FollowTrial;
 }
 
 /** Returns whether the deploy succeeded. Throws if it is rejected, or if a build fails. */
 export async function applyRequest(context: DeployContext, loaded: RequestToApply): Promise<boolean> {
-  const { user, bundle, buildPlan, digest, follow, rehearses } = loaded;
+  const { user, bundle, buildPlan, digest, follow, policy } = loaded;
   const build = async (plan: BuildPlan) => {
     const { images, log } = await runBuilds(context, plan, loaded.send);
     return { bundle: await loaded.bundleWith(images), buildLog: log };
   };
   const { conclusion } = await deployApp(context, {
-    ...{ bundle, rehearses },
+    ...{ bundle, policy },
     options: { ...loaded.options, digest, release: { via: "console", user } },
     build: buildPlan?.servicesToBuild.length ? () => build(buildPlan) : undefined,
     trial: { timeoutMs: defaultTrialTimeoutMs, rollsBack: true, follow },

@@ -45,7 +45,18 @@ export interface SavedBuild {
   readonly built: BuiltImage;
 }
 
-export interface DeployRequest extends AppSettings {
+/** How an app is updated (../updates/policy.ts). An absent field keeps what the app has. */
+export interface PolicyChange {
+  readonly rehearse?: boolean | undefined;
+  /** Applies only to this deploy. */
+  readonly skipRehearsal?: boolean | undefined;
+  /** What the copy in a rehearsal may reach. */
+  readonly allowEgress?: readonly string[] | undefined;
+  /** A cron expression, or false to end automatic updates. */
+  readonly autoUpdate?: string | false | undefined;
+}
+
+export interface DeployRequest extends AppSettings, PolicyChange {
   readonly files: readonly RequestFile[];
   readonly paths?: readonly string[] | undefined;
   /** Overrides the name of a Compose project. Manifests are saved only if they have a name. */
@@ -62,8 +73,6 @@ export interface DeployRequest extends AppSettings {
   readonly saved?: AppRequest | undefined;
   /** Runs every build step again. */
   readonly noCache?: boolean | undefined;
-  /** Turns rehearsals on or off (default: as the app has them). */
-  readonly rehearse?: boolean | undefined;
   /** The IDs of the confirmed hazards. This and the following fields are not saved. */
   readonly allow?: readonly string[] | undefined;
   /** The digest of the preview that the user saw. */

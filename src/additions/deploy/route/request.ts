@@ -41,6 +41,9 @@ const Request = z.strictObject({
   saved: App.optional(),
   noCache: z.boolean().optional(),
   rehearse: z.boolean().optional(),
+  skipRehearsal: z.boolean().optional(),
+  allowEgress: z.array(z.string().max(300)).max(100).optional(),
+  autoUpdate: z.union([ShortString, z.literal(false)]).optional(),
   allow: ConfirmedHazardIds,
   // The digest of the preview that the user saw.
   digest: ShortString.optional(),

@@ -16,7 +16,6 @@ import { type Preview, preview, withEdits } from "../preview.ts";
 import type { Reader, ReadResult } from "../read/input.ts";
 import { readMarks } from "../record/marks.ts";
 import { readRecord, recordPath } from "../record/store.ts";
-import { resolveRehearsal } from "../rehearsal/setting.ts";
 import { readBuildLog, readDeployLog } from "../releases/content.ts";
 import {
   type FindOwningSource,
@@ -27,6 +26,7 @@ import {
 import { applyRemoval, previewRemoval } from "../remove.ts";
 import { startProject, stopProject } from "../stop_start.ts";
 import type { TrialRequest } from "../trial/conclusion.ts";
+import { resolvePolicy } from "../updates/policy.ts";
 import { applyRequest } from "./apply_request.ts";
 import { withEventLoopYield } from "./event_loop.ts";
 import {
@@ -124,7 +124,7 @@ export class DeployService {
           inspection = inspectionOf(read);
         };
         const { bundle, options, buildPlan } = await this.#load(context, request, { seed, onRead });
-        const { notes } = await resolveRehearsal(context.api, bundle, request.rehearse);
+        const { notes } = await resolvePolicy(context, bundle, request);
         const planned = await preview(context, { ...bundle, notes: [...bundle.notes, ...notes] }, options);
         const result = await withEdits(context.api, bundle, planned);
         const hasGenerated = Object.keys(bundle.generated ?? {}).length > 0;
@@ -149,7 +149,7 @@ export class DeployService {
       const variables = { ...loaded.bundle.generated, ...request.variables };
       const follow: FollowTrial = (trial) =>
         this.#trials.start({ api: caller.api, report: send }, trial, { via: "console", user, variables });
-      const isOk = await applyRequest(context, { ...loaded, user, digest, send, follow, rehearses: request.rehearse });
+      const isOk = await applyRequest(context, { ...loaded, user, digest, send, follow, policy: request });
       const fields = {
         area: "deploy",
         user,

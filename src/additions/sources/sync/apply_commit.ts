@@ -10,6 +10,7 @@ import { type Preview, preview } from "../../deploy/preview.ts";
 import { writeRecordFromBundle } from "../../deploy/record/adopt.ts";
 import { readRecord } from "../../deploy/record/store.ts";
 import { RehearsalError } from "../../deploy/rehearsal/rehearse.ts";
+import { noUndoHazardId } from "../../deploy/rehearsal/undo.ts";
 import { listStopIds, requireNoNewStop, StoppedError } from "../../deploy/releases/stops.ts";
 import { urlsOf } from "../../deploy/urls.ts";
 import { logPage } from "../builds/build_log.ts";
@@ -108,10 +109,12 @@ export async function applyCommit(
     followsUnrecordedDeploy: previousApply !== undefined && !previousApply.hasRelease,
   };
   // The images were built in the background, and the polls follow the trial, so that both survive a leader change.
-  const app = { bundle, rehearses: definition.spec.rehearse, options: { ...options, onChecked, release } };
+  const policy = { rehearse: definition.spec.rehearse };
+  const app = { bundle, policy, options: { ...options, onChecked, release } };
   const result = await deployApp({ ...attempt, holder }, app).catch((cause) => {
-    if (cause instanceof HazardError) requireConfirmed(cause.hazards, [], nextStep);
-    if (cause instanceof RehearsalError) {
+    const lacksUndo = cause instanceof HazardError && cause.hazards.some(({ id }) => id === noUndoHazardId);
+    if (cause instanceof HazardError && !lacksUndo) requireConfirmed(cause.hazards, [], nextStep);
+    if (cause instanceof RehearsalError || lacksUndo) {
       // Otherwise every poll would take a backup.
       const error = new SourceError(
         "RehearsalFailed",

@@ -15,10 +15,11 @@ import { UsageError } from "../../errors.ts";
 import { collect, parseDurationMs } from "../../flags.ts";
 import { rejectEmptyNamespace } from "../../global_flags.ts";
 import { absolutePath } from "../../path.ts";
+import { policyChangeOf, withPolicyFlags } from "../../policy_flags.ts";
 import { settingsChangeOf, withSettingFlags } from "../../setting_flags.ts";
 
 export function define(cli: Cli) {
-  return withSettingFlags(new Command())
+  return withPolicyFlags(withSettingFlags(new Command()))
     .description("Build and deploy a directory, wait until it serves, and print its URL. Needs no local Docker")
     .argument("[dir]", "Directory with a Compose file, a Dockerfile or manifests (default: .)")
     .option("--name <name>", "Name of the app; required for manifests (default: the project's or the directory's name)")
@@ -30,6 +31,7 @@ export function define(cli: Cli) {
     .addOption(allowOption)
     .option("--rehearse", "Try this and later deploys on a copy of the app's data first; for administrators")
     .option("--no-rehearse", "Stop rehearsing the app's deploys")
+    .option("--skip-rehearsal", "Deploy without a rehearsal this once")
     .option("--no-auto-rollback", "Leave a release that fails in place")
     .option("--timeout <duration>", "How long the app may take to serve (default: 5m)", parseDurationMs)
     .option("--dry-run", "Print what would change, and build and change nothing")
@@ -59,7 +61,7 @@ export function define(cli: Cli) {
         prunes: flags.removeOrphans,
         timeoutMs: flags.timeout,
         rollsBack: flags.autoRollback,
-        rehearses: flags.rehearse,
+        policy: policyChangeOf(flags),
         isDryRun: flags.dryRun,
       };
       if (template !== undefined) return deployTemplate(cli, template, request);

@@ -115,13 +115,15 @@ scenario("a rollback with data restores both, from a backup that retention has k
   expect(dryRun).not.toContain("keeps its data");
   expect(await state(shop)).toBe("version 2 on new rows");
   const starts = watchStarts(shop);
-  expect(await shop.mustRun("rollback shop --with-data")).toMatch(/in the trash[\s\S]*is lost.*\n +volume shop\/data/);
+  expect(await shop.mustRun("rollback shop --with-data")).toMatch(
+    /in the trash[\s\S]*release too: wherry rollback shop 2[\s\S]*is lost.*\n +volume shop\/data/,
+  );
   expect(await state(shop)).toBe("version 1 on old rows");
   expect(starts).toEqual(["migrate 1 on old rows", "web 1 on old rows"]);
   await shop.mustRun("undelete pvc data -n shop --replace");
-  expect(await shop.mustRun("rollback shop --with-data")).toMatch(
-    /release too: wherry rollback shop 2[\s\S]*back to release 1\./,
-  );
+  const repeated = await shop.mustRun("rollback shop --with-data");
+  expect(repeated).toContain("back to release 1.");
+  expect(repeated).not.toContain("release too");
   expect(await state(shop)).toBe("version 1 on old rows");
   expect((await deploy(shop, files("3"))).output).toContain("The rehearsal has passed");
 });
@@ -159,6 +161,21 @@ scenario("an interrupted rehearsal leaves no fork, and an editor never deploys u
   expect(await asEditor(" --no-rehearse")).toEqual({ code: 0, output: expect.stringContaining("no longer rehearsed") });
   expect(await asEditor(" --rehearse")).toEqual({ code: 1, output: expect.stringContaining("only administrators") });
   expect((await shop.run("rollback shop --with-data")).stderr).toContain("has no backup of its data");
+});
+
+scenario("one rehearsal can be skipped, and later ones reach what was allowed", async (shop, cluster) => {
+  const version = (level: string) => files(level, { volumes: [] });
+  const egress = "--allow-egress s3.example.com:443";
+  expect((await deploy(shop, version("1"), `deploy ${egress}`)).output).toContain("applies only to a rehearsal");
+  await deploy(shop, version("1"), `deploy --rehearse ${egress}`);
+  expect(await deploy(shop, version("2"), "deploy --skip-rehearsal")).toEqual({
+    code: 0,
+    output: expect.not.stringContaining("Rehearsing"),
+  });
+  const third = deploy(shop, version("3"));
+  await cluster.sleep(5000);
+  expect(await shop.mustRun("get namespaces -l wherry.io/fork-of -o json")).toContain("s3.example.com:443");
+  expect((await third).output).toContain("The rehearsal has passed");
 });
 
 scenario("a source rehearses each commit once", async (shop, cluster) => {

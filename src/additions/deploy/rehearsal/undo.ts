@@ -1,0 +1,48 @@
+/** Decides whether `wherry rollback --with-data` could undo a rehearsed deploy. */
+import type { CreatedFork } from "../../../wherry_api/storage/fork_api.ts";
+import { type DeployContext, DeployError, HazardError } from "../context.ts";
+import { hazardText } from "../plan/hazard.ts";
+import type { DeploymentId } from "../record/record.ts";
+import { codeMountsOf, hostPathsOf } from "../releases/mounted_code.ts";
+import type { Release } from "../releases/release.ts";
+import { prepareRollback } from "../releases/rollback.ts";
+
+export const noUndoHazardId = "data:no-undo";
+
+export const undoCommandOf = ({ name, namespace }: DeploymentId) =>
+  `wherry rollback ${name} --with-data -n ${namespace}`;
+
+/** Throws HazardError if the fork's backup could not be restored, unless the caller accepts that. */
+export async function requireConsistentBackup(
+  { confirm }: DeployContext,
+  { volumes }: CreatedFork,
+  allow: readonly string[] = [],
+): Promise<void> {
+  const names = volumes.flatMap(({ name, isConsistent }) => (isConsistent === false ? name : []));
+  const hazard = {
+    id: noUndoHazardId,
+    kind: "data",
+    message: `the ${names.join(" and the ")} changed while it was backed up, so this deploy could not be undone with its data`,
+    remedy: "Deploy at a quieter time, or raise the label wherry.io/backup-freeze-limit",
+  } as const;
+  if (names.length > 0 && !allow.includes(hazard.id) && !(await confirm?.([hazard])))
+    throw new HazardError(`nothing was changed, because ${hazardText(hazard)}`, [hazard]);
+}
+
+/** Whether `release` can be restored, and the fork's backup has good data for it other than mounted code. */
+export async function isRestorable(
+  context: DeployContext,
+  id: DeploymentId,
+  release: Release | undefined,
+  { volumes }: CreatedFork,
+): Promise<boolean> {
+  if (release?.outcome !== "deployed" || volumes.some(({ isConsistent }) => isConsistent === false)) return false;
+  const request = { id, owner: { type: "user" }, number: release.number, runsJobs: true } as const;
+  try {
+    const codePaths = hostPathsOf(codeMountsOf(await prepareRollback(context, request)));
+    return volumes.some(({ isConsistent, path = "" }) => isConsistent && !codePaths.includes(path));
+  } catch (error) {
+    if (error instanceof DeployError) return false;
+    throw error;
+  }
+}
