@@ -85,8 +85,9 @@ async function runThawCommand([dockerHost, ...containerIds]: readonly string[]):
     process.stderr.write("error: wherry thaw-containers is an internal command that wherry up starts\n");
     return 2;
   }
-  const { thawContainers } = await import("./additions/volumes/backup/real/freezer.ts");
-  await thawContainers(dockerHost, containerIds, (await import("./env/real/clock.ts")).realClock);
+  const { thawContainers } = await import("./additions/volumes/backup/real/thaw.ts");
+  const { realClock: clock } = await import("./env/real/clock.ts");
+  await thawContainers({ dockerHost, clock }, containerIds, /* retryForMs */ 24 * 3_600_000);
   return 0;
 }
 

@@ -384,6 +384,8 @@ export interface RuntimeExecOptions {
 }
 
 export interface RuntimeStream {
+  /** Resolves when an exec's process has started, or has failed to. Docker returns the stream before that. */
+  untilStarted?(): Promise<void>;
   readonly output: AsyncIterable<LogChunk>;
   writeStdin(bytes: Uint8Array): Promise<void>;
   endStdin(): void;

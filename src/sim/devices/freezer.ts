@@ -29,6 +29,11 @@ export class SimFreezer implements Freezer {
     return this.isPaused(containerId) || (this.#thawedAtMs.get(containerId) ?? -1) >= monotonicMs;
   }
 
+  async startExec<T>(containerId: string, start: () => Promise<T>): Promise<T> {
+    while (this.isPaused(containerId)) await this.untilUnpaused(containerId);
+    return start();
+  }
+
   async whileFrozen<T>(containerIds: readonly string[], _limitMs: number, work: () => Promise<T>): Promise<T> {
     if (this.pauseError !== undefined) throw new Error(this.pauseError);
     while (containerIds.some((id) => this.isPaused(id)))

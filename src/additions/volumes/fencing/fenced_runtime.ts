@@ -11,7 +11,7 @@ import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume
 import type { Pod } from "../../../kinds/core/pod.ts";
 import { failoverAfterAnnotation, isReplicated } from "../../../kinds/storage/replicated.ts";
 import { type ContainerRuntime, RuntimeError, type SandboxConfig } from "../../../node/container/runtime.ts";
-import type { PausedContainers } from "../../../node/probes/handlers.ts";
+import type { Freezer } from "../backup/freezer.ts";
 import type { Fence } from "./fence.ts";
 import { epochsLabel, type FencedPods } from "./fenced_pods.ts";
 import { formatEpochs, needsFencing } from "./lease.ts";
@@ -25,7 +25,7 @@ export interface FencedRuntimeOptions {
   /**
    * Tracks containers that are paused briefly for a snapshot or a backup. Docker rejects an exec in a paused container.
    */
-  readonly paused?: PausedContainers | undefined;
+  readonly paused?: Pick<Freezer, "startExec"> | undefined;
 }
 
 export function fencedRuntime(runtime: ContainerRuntime, options: FencedRuntimeOptions): ContainerRuntime {
@@ -68,15 +68,9 @@ export function fencedRuntime(runtime: ContainerRuntime, options: FencedRuntimeO
       if (podUid !== undefined) await fence.admit(podUid);
       await runtime.startContainer(id);
     },
-    async exec(id, execOptions) {
-      await options.paused?.untilUnpaused(id);
-      return runtime.exec(id, execOptions).catch(async (error: unknown) => {
-        // The container may have been paused since the check above. If it is paused now, wait and retry.
-        const unpaused = options.paused?.untilUnpaused(id);
-        if (unpaused === undefined) throw error;
-        await unpaused;
-        return runtime.exec(id, execOptions);
-      });
+    exec(id, execOptions) {
+      const start = () => runtime.exec(id, execOptions);
+      return options.paused?.startExec(id, start) ?? start();
     },
     async removeContainer(id) {
       await runtime.removeContainer(id);

@@ -13,7 +13,7 @@ import { dockerError } from "../errors.ts";
 import { withOneTimestampPerLine } from "../partial_log_lines.ts";
 import { CreateResponse, type InspectedContainer, InspectedExec } from "../responses.ts";
 import { asStdout, demultiplex } from "../streams.ts";
-import type { DockerConnection } from "./connection.ts";
+import { type DockerConnection, slowRequestTimeoutMs } from "./connection.ts";
 
 export interface DockerProcessesOptions {
   readonly connection: DockerConnection;
@@ -81,9 +81,19 @@ export class DockerProcesses {
         clientClosed.abort();
         stream.close();
       };
-      return { ...stream, close };
+      return { ...stream, close, untilStarted: () => this.#waitForExecStart(id) };
     } catch (error) {
       throw dockerError(action, error);
+    }
+  }
+
+  async #waitForExecStart(id: string): Promise<void> {
+    const { clock } = this.#options;
+    const deadlineMs = clock.monotonicMs() + slowRequestTimeoutMs;
+    for (let waitMs = 10; clock.monotonicMs() < deadlineMs; waitMs = nextBackoffMs(waitMs, 200)) {
+      const { Pid, ExitCode } = InspectedExec.parse(await this.#connection.request("GET", `/exec/${id}/json`));
+      if (Pid || typeof ExitCode === "number") return;
+      await sleep(clock, waitMs);
     }
   }
 

@@ -1,9 +1,12 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
-import { mkdtemp, rm, writeFile } from "node:fs/promises";
+import { readFileSync, writeFileSync } from "node:fs";
+import { mkdir, mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import Docker from "dockerode";
 import { realClock } from "../../../../env/real/clock.ts";
+import type { RuntimeStream } from "../../../../node/container/runtime.ts";
+import { setCgroupFrozen } from "./cgroup_freezer.ts";
 import { dockerFreezer } from "./freezer.ts";
 
 const docker = new Docker();
@@ -41,6 +44,67 @@ test.each([
     await server.stop(true);
     await rm(directory, { recursive: true });
   }
+});
+
+describe.each([
+  ["v1", "freezer/docker/db/freezer.state", "FROZEN", "THAWED"],
+  ["v2", "system.slice/docker-db.scope/cgroup.freeze", "1", "0"],
+])("with cgroups %s", (version, file, frozen, thawed) => {
+  /** A Docker that, at its first `hangsAt` request, responds only after someone else has thawed the cgroup. */
+  async function setUp(hangsAt?: string) {
+    const cgroupRoot = await mkdtemp(join(tmpdir(), "wherry-freezer-"));
+    const [unix, stateFile] = [join(cgroupRoot, "docker.sock"), join(cgroupRoot, file)];
+    await mkdir(dirname(stateFile), { recursive: true });
+    if (version === "v1") await writeFile(join(cgroupRoot, "freezer/tasks"), "");
+    await writeFile(stateFile, thawed);
+    const isFrozen = () => readFileSync(stateFile, "utf8") !== thawed;
+    let [Paused, hasHung] = [false, false];
+    const server = Bun.serve({
+      unix,
+      async fetch(request) {
+        const action = new URL(request.url).pathname.split("/").at(-1);
+        if (action === "pause") writeFileSync(stateFile, frozen);
+        if (action === hangsAt && isFrozen() && !hasHung) {
+          hasHung = true;
+          while (isFrozen()) await Bun.sleep(5);
+        }
+        if (action === "unpause" && !isFrozen()) return Response.json({ message: "not paused" }, { status: 500 });
+        if (action === "unpause") writeFileSync(stateFile, thawed);
+        if (action?.endsWith("pause")) Paused = action === "pause";
+        return Response.json({ ApiVersion: "1.45", MinAPIVersion: "1.24", Version: "26", Arch: "", State: { Paused } });
+      },
+    });
+    const freezer = dockerFreezer({
+      ...{ dockerHost: `unix://${unix}`, statePath: join(cgroupRoot, "frozen.json"), cgroupRoot },
+      clock: { ...realClock, schedule: (ms, run) => realClock.schedule(ms < 10_000 ? ms / 20 : ms, run) },
+      thawCommand: { executable: "true", args: [] },
+    });
+    const close = () => server.stop(true).then(() => rm(cgroupRoot, { recursive: true }));
+    return { freezer, isRunning: () => !Paused && !isFrozen(), [Symbol.asyncDispose]: close };
+  }
+
+  test.each([
+    ["json", 60_000, "copied"],
+    ["unpause", 60_000, "copied"],
+    ["pause", 1000, "was thawed"],
+  ])("a freeze ends, also in Docker's view, if Docker hangs at %s", async (hangsAt, limitMs, expected) => {
+    await using host = await setUp(hangsAt);
+    expect(await host.freezer.whileFrozen(["db"], limitMs, async () => "copied").catch(String)).toContain(expected);
+    expect(host.isRunning()).toBe(true);
+  });
+
+  test("a freeze waits for an exec that is starting, and a new exec waits for the thaw", async () => {
+    await using host = await setUp();
+    const events: string[] = [];
+    const note = async (event: string) => void events.push(`${event}: ${host.isRunning() ? "running" : "frozen"}`);
+    const stream = { exitCode: new Promise(() => {}), untilStarted: () => note("first") } as RuntimeStream;
+    await host.freezer.startExec("db", async () => stream);
+    await Promise.all([
+      host.freezer.whileFrozen(["db"], 60_000, () => note("work")),
+      host.freezer.startExec("db", () => note("second").then(() => stream)),
+    ]);
+    expect(events).toEqual(["first: running", "work: frozen", "second: running"]);
+  });
 });
 
 describe.skipIf(!hasDocker)("freezing a container (needs Docker)", () => {
@@ -95,6 +159,12 @@ describe.skipIf(!hasDocker)("freezing a container (needs Docker)", () => {
     await child.exited;
     expect(child.signalCode).toBe("SIGKILL");
     while (await isPaused()) await Bun.sleep(100);
+  }, 60_000);
+
+  test("Docker accepts an exec again after the cgroup was thawed without it", async () => {
+    await newFreezer().whileFrozen([container.id], 60_000, async () => setCgroupFrozen(container.id, false));
+    expect(await isPaused()).toBe(false);
+    await container.exec({ Cmd: ["true"] });
   }, 60_000);
 
   test("recovery unpauses only the containers that Wherry paused", async () => {
