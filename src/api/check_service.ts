@@ -6,6 +6,8 @@ export interface CheckQuery {
   readonly isFresh: boolean;
   /** If true, the apps get no request. */
   readonly skipsApps: boolean;
+  /** A pod of `namespace` that gets the requests for its Services' domains, even if it is not ready. */
+  readonly pod?: string | undefined;
 }
 
 /** Checks whether domains reach their apps, and whether pods listen on their ports. */

@@ -4,7 +4,7 @@ import type { Clock } from "../env/clock.ts";
 import { type CheckTarget, notChecked, notServed, type ServedRoute } from "../ingress/checks/target.ts";
 import { type DomainCheck, domainText } from "../wherry_api/networking/checks.ts";
 import { describeForwardedPort } from "./port_holder.ts";
-import { type Probe, type ProbeResult, probeTimeoutMs } from "./probe.ts";
+import { type Probe, type ProbeResult, probeTimeoutMs, type RouteProbe } from "./probe.ts";
 import type { ProxyLink, ProxyState } from "./state.ts";
 
 export interface DomainQuery {
@@ -15,6 +15,14 @@ export interface DomainQuery {
   readonly skipsApps: boolean;
   /** Whether the reader may know the names of other namespaces' Services and pods. */
   readonly seesAllNamespaces: boolean;
+  /** A pod to check in place of the endpoints of its Services. Other routes are left out. */
+  readonly candidate?: Candidate | undefined;
+}
+
+export interface Candidate {
+  readonly pod: string;
+  readonly services: readonly string[];
+  readonly endpoints: NonNullable<RouteProbe["candidate"]>;
 }
 
 export interface AppliedRoutes {
@@ -54,8 +62,12 @@ export class DomainChecker {
     const startMs = clock.monotonicMs();
     for (const [key, { finished }] of this.#cache)
       if (finished !== undefined && startMs - finished.atMs > maxAgeMs.answer) this.#cache.delete(key);
-    const selected = targets.filter(
-      ({ domain }) => domain.route.namespace === (query.namespace ?? domain.route.namespace),
+    const { candidate } = query;
+    const byNamespace = Map.groupBy(targets, ({ domain }) => domain.route.namespace);
+    const selected = (query.namespace === undefined ? targets : (byNamespace.get(query.namespace) ?? [])).filter(
+      ({ domain: { service } }) =>
+        candidate === undefined ||
+        (service?.namespace === query.namespace && candidate.services.includes(service?.name ?? "")),
     );
     if (selected.length === 0) return [];
     const status = await link.status?.().catch(() => undefined);
@@ -70,7 +82,8 @@ export class DomainChecker {
       (await this.#foreignAnswer(port, query));
     const probeCounts = new Map<string, number>();
 
-    const checkTarget = async ({ domain, listeners, outcome }: CheckTarget): Promise<DomainCheck> => {
+    const checkTarget = async (target: CheckTarget): Promise<DomainCheck> => {
+      const { domain, listeners, outcome } = target;
       const { namespace } = domain.route;
       const [holder, ...otherHolders] = await Promise.all(listeners.map(({ port }) => holderOf(port, namespace)));
       if (holder !== undefined) return { ...domain, ...notServed(domain, "portTaken", holder) };
@@ -84,7 +97,8 @@ export class DomainChecker {
       probeCounts.set(namespace, count);
       if (count > maxProbesPerNamespace || clock.monotonicMs() - startMs > budgetMs)
         return { ...domain, ...notChecked(domain, "there are too many domains to check them all"), ...warning };
-      return { ...domain, ...(await this.#request(domain, outcome, query)), ...warning };
+      const siblings = siblingsOf(target, byNamespace.get(namespace) ?? []);
+      return { ...domain, ...(await this.#request(domain, outcome, siblings, query)), ...warning };
     };
 
     const checks: DomainCheck[] = [];
@@ -93,7 +107,7 @@ export class DomainChecker {
       for (const [index, target] of queue) checks[index] = await checkTarget(target);
     };
     await Promise.all(Array.from({ length: concurrency }, work));
-    return checks;
+    return candidate ? checks.map((check) => ({ ...check, pod: candidate.pod })) : checks;
   }
 
   /** Finds a program that gets the port's traffic by means that Wherry cannot see, such as Docker's own rules. */
@@ -105,14 +119,20 @@ export class DomainChecker {
       : undefined;
   }
 
-  async #request(domain: CheckTarget["domain"], { listener, host, route, backend }: ServedRoute, query: DomainQuery) {
+  async #request(
+    domain: CheckTarget["domain"],
+    { listener, host, route, backend }: ServedRoute,
+    siblings: readonly ServedRoute[],
+    query: DomainQuery,
+  ) {
     const [name, service] = [domainText(domain), `the service ${domain.service?.name}`];
-    const port = backend.endpoints[0]?.port;
+    const candidate = query.candidate?.endpoints;
+    const port = (candidate?.filter(({ backendKey }) => backendKey === backend.key) ?? backend.endpoints)[0]?.port;
     if (port === undefined) {
       const reason = `${name} does not reach the app: ${service} has no ready container`;
       return { result: "unreachable", cause: "noPods", reason } as const;
     }
-    const { outcome, status, traffic } = await this.#probe(
+    const { outcome, status, traffic, lastBackendKey, redirectsTo, isOfCandidate } = await this.#probe(
       {
         type: "route",
         port: listener.port,
@@ -121,28 +141,36 @@ export class DomainChecker {
         backendKey: backend.key,
         path: domain.path,
         address: this.#options.nodeIp,
+        siblings: siblings.map((one) => ({ host: one.host, backendKey: one.backend.key })),
+        ...(candidate && { candidate }),
       },
-      JSON.stringify(backend.endpoints),
+      query.candidate?.pod ?? JSON.stringify(backend.endpoints),
       query,
     );
-    if (outcome === "unknown" || outcome === "foreign") return notChecked(domain, "the proxy cannot check it now");
-    if (outcome === "loop")
-      return notServed(
-        domain,
-        "refused",
-        `the app redirects to a domain that redirects back, in a loop. Set the app's own address to ${domain.host}, or reverse the redirect`,
-      );
+    if (outcome === "unknown" || outcome === "foreign" || (candidate && !isOfCandidate))
+      return notChecked(domain, "the proxy cannot check it now");
+    if (outcome === "loginFailed") {
+      const reason = `${name} does not reach the app: its login service accepts no connection`;
+      return { result: "unreachable", cause: "closed", reason } as const;
+    }
+    if (outcome === "loop") {
+      const why = `the app redirects in a loop. Set the app's own address to ${domain.host}, or reverse the redirect`;
+      return { ...notServed(domain, "refused", why), isLoop: true };
+    }
     if (outcome === "response") {
       const result = (status ?? 0) >= 500 ? "serverError" : "answered";
-      return { result, status, port, traffic, reason: `${name} answers with status ${status}` } as const;
+      const reason = `${name} answers with status ${status}${lastBackendKey ? " after a redirect" : ""}`;
+      return { result, status, port, traffic, redirectsTo, reason } as const;
     }
     const why = {
       connectionFailed: "accepts no connection",
       notHttp: `does not answer with ${backend.protocol.toUpperCase()}${port === 22 ? " (it is the port of SSH)" : ""}`,
       timeout: `does not answer within ${probeTimeoutMs / 1000} s`,
     }[outcome];
-    const reason = `${name} does not reach the app: port ${port} of ${service} ${why}`;
-    return { result: "unreachable", cause: outcome, port, reason } as const;
+    const isOwn = (lastBackendKey ?? backend.key) === backend.key;
+    const subject = isOwn ? `port ${port} of ${service}` : `it redirects to the service ${lastBackendKey}, which`;
+    const reason = `${name} does not reach the app: ${subject} ${why}`;
+    return { result: "unreachable", cause: outcome, port: isOwn ? port : undefined, reason } as const;
   }
 
   /** Sends the probe, unless the same one is in flight or recent. `version` separates the results of different pods. */
@@ -161,4 +189,15 @@ export class DomainChecker {
     });
     return entry.result;
   }
+}
+
+/** The checked routes of the same app: those of its Compose project, or else of its host, Service or route object. */
+function siblingsOf({ domain, project }: CheckTarget, inNamespace: readonly CheckTarget[]): ServedRoute[] {
+  const isSameApp = ({ domain: { host, service, route }, ...other }: CheckTarget) =>
+    project !== undefined && other.project !== undefined
+      ? project === other.project
+      : host === domain.host || service?.name === domain.service?.name || route.name === domain.route.name;
+  return inNamespace
+    .flatMap((other) => ("result" in other.outcome || !isSameApp(other) ? [] : other.outcome))
+    .slice(0, maxProbesPerNamespace);
 }

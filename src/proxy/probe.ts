@@ -2,7 +2,7 @@
 
 export type Probe = RouteProbe | PortProbe;
 
-/** Requests `path` from a backend of a route in the proxy's own table. A probe cannot name any other destination. */
+/** Requests `path` from a backend of a route in the proxy's own table, and follows redirects within the app. */
 export interface RouteProbe {
   readonly type: "route";
   readonly port: number;
@@ -13,6 +13,10 @@ export interface RouteProbe {
   readonly path: string;
   /** The node's IP, which the backend is told is the client's. Apps grant privileges to 127.0.0.1. */
   readonly address: string;
+  /** The app's other domains, to which a redirect is followed. */
+  readonly siblings?: readonly Pick<RouteProbe, "host" | "backendKey">[];
+  /** A pod that gets the requests for these backends in place of their endpoints. */
+  readonly candidate?: readonly { readonly backendKey: string; readonly address: string; readonly port: number }[];
 }
 
 /** Fetches a token from a listener of the proxy through the node's IP, as a visitor would reach it. */
@@ -28,17 +32,24 @@ export const probeOutcomes = [
   "notHttp",
   "timeout",
   "loop",
+  "loginFailed",
   "foreign",
   "unknown",
 ] as const;
 
 export interface ProbeResult {
   /**
-   * "loop" means that the app redirects to a route that redirects back. "foreign" means that another program answered a
-   * `PortProbe`. "unknown" means that nothing was learned.
+   * "loop" means that the redirects do not end. "loginFailed" means that the route's login service accepts no
+   * connection. "foreign" means that another program answered a `PortProbe`. "unknown" means that nothing was learned.
    */
   readonly outcome: (typeof probeOutcomes)[number];
   readonly status?: number;
+  /** The backend that got the last request. Set only if a redirect was followed. */
+  readonly lastBackendKey?: string;
+  /** The hostname of a redirect that was not followed. */
+  readonly redirectsTo?: string;
+  /** Confirms that `candidate` was used, because an earlier release ignores it. */
+  readonly isOfCandidate?: true;
   /** The route's recent requests from visitors. */
   readonly traffic?: { readonly requests: number; readonly failures: number };
 }

@@ -6,6 +6,7 @@ import { DomainCheckSchema, PortCheckSchema } from "../../wherry_api/networking/
 import {
   type DomainCheck,
   domainChecksPath,
+  domainText,
   type PortCheck,
   portChecksPath,
   portProblemText,
@@ -17,6 +18,8 @@ export interface CheckOptions {
   readonly isFresh?: boolean;
   /** If true, the apps get no request, so a domain's check shows only whether it is served. */
   readonly skipsApps?: boolean;
+  /** Checks only the routes whose Service selects this pod, and sends their requests to it, even if it is not ready. */
+  readonly pod?: string;
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -24,12 +27,19 @@ export interface CheckOptions {
  * Returns a check for each host and backend of the namespace's Ingresses and Gateway routes. A route that was written a
  * moment ago may be missing, or have its previous result.
  */
-export function readDomainChecks(
+export async function readDomainChecks(
   api: RestClient,
   namespace: string | undefined,
   options: CheckOptions = {},
 ): Promise<DomainCheck[]> {
-  return readChecks(api, domainChecksPath, DomainCheckSchema, namespace, options);
+  const { pod, isFresh = pod !== undefined } = options;
+  const checks = await readChecks(api, domainChecksPath, DomainCheckSchema, namespace, { ...options, isFresh });
+  return checks.map((check) => {
+    if (check.pod === pod) return check;
+    const { route, host, path, service } = check;
+    const reason = `${domainText(check)} is not checked: a server of an earlier release cannot check a single pod`;
+    return { route, host, path, service, result: "notChecked", reason };
+  });
 }
 
 /** Returns the checks of the running pods' ports. A port that cannot be checked is left out. */
@@ -62,14 +72,14 @@ async function readChecks<T>(
   path: string,
   schema: z.ZodType<T>,
   namespace: string | undefined,
-  { isFresh, skipsApps, signal }: CheckOptions,
+  { isFresh, skipsApps, pod, signal }: CheckOptions,
 ): Promise<T[]> {
   const response = await api
     .json(
       {
         method: "GET",
         path,
-        query: query({ namespace, fresh: isFresh || undefined, skipApps: skipsApps || undefined }),
+        query: query({ namespace, pod, fresh: isFresh || undefined, skipApps: skipsApps || undefined }),
       },
       signal,
     )

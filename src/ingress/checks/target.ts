@@ -1,6 +1,7 @@
 import type { Service } from "../../kinds/core/service.ts";
 import type { KubeObject, Observed } from "../../kinds/kind.ts";
 import { checkAnnotation, checkOff, checkValueProblem } from "../../kinds/networking/check_annotation.ts";
+import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
 import { type DomainCheck, domainText } from "../../wherry_api/networking/checks.ts";
 import type { HttpBackend, HttpListener, HttpRoute, HttpState } from "../http_state.ts";
 import { literalPrefix } from "../regex/regex_plan.ts";
@@ -18,6 +19,8 @@ export interface CheckTarget {
   readonly listeners: readonly HttpListener[];
   /** A result that follows from the objects, or else the route to send a request through. */
   readonly outcome: Finding | ServedRoute;
+  /** The Compose project of the Service, if the route gets a request. */
+  readonly project?: string | undefined;
 }
 
 /** A route in the proxy's table. */
@@ -129,5 +132,6 @@ export function targetFor(
   const { type: pathType, value } = served.route.path;
   const literalPath = pathType === "regex" ? literalPrefix(value) : value;
   const routePath = literalPath.startsWith("/") && checkValueProblem(literalPath) === undefined ? literalPath : "/";
-  return { domain: { ...domain, path: setting ?? routePath }, listeners, outcome: served };
+  const project = lookup(namespace, name)?.metadata.labels?.[composeProjectLabel];
+  return { domain: { ...domain, path: setting ?? routePath }, listeners, outcome: served, project };
 }

@@ -28,7 +28,8 @@ export function clusterChecks({ client, nodeRpc, nodeName }: ClusterCheckOptions
     (await client.list(nodeKind, cachedRead)).items.filter(isReady).map(({ metadata }) => metadata.name);
   return {
     /** One node sends the requests. Another is asked only if a port is taken, because it may be free there. */
-    async domains(query) {
+    async domains({ pod, ...given }) {
+      const query = { ...given, candidate: pod ? await readCandidate(client, given.namespace, pod) : undefined };
       let checks: DomainCheck[] | undefined;
       let answers = 0;
       for (const node of new Set([nodeName, ...(await readyNodeNames())])) {
@@ -71,6 +72,27 @@ export function clusterChecks({ client, nodeRpc, nodeName }: ClusterCheckOptions
       return (await Promise.all(nodeNames.map(checkNode))).flat();
     },
   };
+}
+
+/** A pod that is missing is selected by no Service. One that does not run has no endpoints: its IP may be reused. */
+async function readCandidate(client: Client, namespace: string | undefined, name: string) {
+  if (namespace === undefined) return { pod: name, services: [], endpoints: [] };
+  const [pod] = (await client.list(podKind, { namespace, fieldSelector: `metadata.name=${name}` })).items;
+  const { items } = await client.list(serviceKind, { ...cachedRead, namespace });
+  const services = items.filter((service) => pod && serviceSelects(service, pod.metadata.labels));
+  const address = pod?.status.phase === "Running" ? pod.status.podIP : undefined;
+  const containers = [...(pod?.spec.containers ?? []), ...(pod?.spec.initContainers ?? [])];
+  const declared = containers.flatMap(({ ports = [] }) => ports).filter(isTcp);
+  const endpoints = services.flatMap(({ metadata, spec: { ports = [] } }) =>
+    ports.filter(isTcp).flatMap(({ name: portName, port: servicePort, targetPort: target = servicePort }) => {
+      const port = typeof target === "number" ? target : declared.find((one) => one.name === target)?.containerPort;
+      if (address === undefined || port === undefined) return [];
+      // A route names a Service's port by its number or by its name.
+      const keys = [servicePort, portName || []].flat().map((id) => `${namespace}/${metadata.name}:${id}`);
+      return keys.map((backendKey) => ({ backendKey, address, port }));
+    }),
+  );
+  return { pod: name, services: services.map(({ metadata }) => metadata.name), endpoints };
 }
 
 const isReady = ({ status }: Observed<Node>) =>

@@ -12,6 +12,13 @@ export const checkDomainsOperation = {
     isFresh: z.boolean(),
     skipsApps: z.boolean(),
     seesAllNamespaces: z.boolean(),
+    candidate: z
+      .object({
+        pod: z.string(),
+        services: z.array(z.string()),
+        endpoints: z.array(z.object({ backendKey: z.string(), address: z.string(), port: z.number().int() })),
+      })
+      .optional(),
   }),
   result: z.object({ items: z.array(DomainCheckSchema).optional() }),
 } as const;

@@ -58,9 +58,11 @@ export class SimulatedProxy implements ProxyLink {
       ?.routes.find(({ key }) => key === probe.routeKey)
       ?.backends.find(({ key }) => key === probe.backendKey);
     if (backend === undefined) return { outcome: "unknown" };
-    const [status] = backend.endpoints.flatMap(({ address, port }) => this.#statusAt(address, port) ?? []);
-    if (status === undefined) return { outcome: "connectionFailed" };
-    return status === 0 ? { outcome: "notHttp" } : { outcome: "response", status, traffic: this.traffic };
+    const endpoints = probe.candidate?.filter(({ backendKey }) => backendKey === backend.key) ?? backend.endpoints;
+    const [status] = endpoints.flatMap(({ address, port }) => this.#statusAt(address, port) ?? []);
+    const source = probe.candidate ? ({ isOfCandidate: true } as const) : { traffic: this.traffic };
+    if (status === undefined) return { outcome: "connectionFailed", ...source };
+    return status === 0 ? { outcome: "notHttp", ...source } : { outcome: "response", status, ...source };
   }
 
   close(): void {}

@@ -17,8 +17,16 @@ export const DomainCheckSchema = z.object({
    * - "notChecked": nothing is known. This is never a failure.
    */
   result: z.enum(["answered", "serverError", "unreachable", "notServed", "notChecked"]),
-  /** The status code of the app's response. */
+  /** The status code of the app's last response, after the redirects among its own domains. */
   status: z.number().optional(),
+  /** The hostname of a redirect that was not followed. */
+  redirectsTo: z.string().optional(),
+  /** With the cause "refused": the redirects do not end. */
+  isLoop: z.boolean().optional(),
+  /** With the cause "refused": the host's previous owner has stopped using it, so waiting helps. */
+  isBeingReleased: z.boolean().optional(),
+  /** The pod that was checked in place of the Service's endpoints. */
+  pod: z.string().optional(),
   /** Set if the result is "unreachable" (the first four, or "closed" by a login service) or "notServed". */
   cause: z
     .enum([

@@ -2,7 +2,7 @@
 import type { z } from "zod";
 import type { DomainCheckSchema, PortCheckSchema } from "./check_schemas.ts";
 
-/** GET returns `{ items: DomainCheck[] }`. The parameters are `namespace` (default: all), `fresh` and `skipApps`. */
+/** GET returns `{ items: DomainCheck[] }`. Parameters: `namespace` (default: all), `fresh`, `skipApps` and `pod`. */
 export const domainChecksPath = "/wherry/v1/domain-checks";
 /** GET returns `{ items: PortCheck[] }`. The parameters are those of `domainChecksPath`. */
 export const portChecksPath = "/wherry/v1/port-checks";

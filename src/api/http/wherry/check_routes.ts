@@ -9,6 +9,7 @@ const queryOf = ({ searchParams }: URL): CheckQuery => ({
   namespace: searchParams.get("namespace") || undefined,
   isFresh: searchParams.get("fresh") === "true",
   skipsApps: searchParams.get("skipApps") === "true",
+  pod: searchParams.get("pod") || undefined,
 });
 
 const listing = (identity: Identity, group: string, resource: string, namespace: string | undefined) => ({
@@ -28,6 +29,7 @@ export async function serveDomainChecks(
   if (checks === undefined) return pathNotFound();
   const query = queryOf(url);
   authorize(authorizer, listing(identity, "networking.k8s.io", "ingresses", query.namespace));
+  if (query.pod !== undefined) authorize(authorizer, listing(identity, "", "pods", query.namespace));
   const mayList = (group: string, resource: string, namespace?: string) =>
     authorizer.decide(listing(identity, group, resource, namespace)).allowed;
   const all = await checks.domains({ ...query, seesAllNamespaces: mayList("", "services") && mayList("", "pods") });

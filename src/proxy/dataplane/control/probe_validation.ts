@@ -1,5 +1,13 @@
 import { type Probe, type ProbeResult, probeOutcomes } from "../../probe.ts";
-import { checkInteger, checkIpv4, checkObject, checkPortNumber, checkString, ProtocolError } from "./validation.ts";
+import {
+  checkArray,
+  checkInteger,
+  checkIpv4,
+  checkObject,
+  checkPortNumber,
+  checkString,
+  ProtocolError,
+} from "./validation.ts";
 
 export function checkProbe(value: unknown): Probe {
   const probe = checkObject(value, "probe");
@@ -11,6 +19,13 @@ export function checkProbe(value: unknown): Probe {
   if (probe.type !== "route")
     throw new ProtocolError(`probe.type is ${JSON.stringify(probe.type)}, expected route or port`);
   const text = (name: string) => checkString(probe[name], `probe.${name}`);
+  const list = (name: string) =>
+    checkArray(probe[name] ?? [], `probe.${name}`).map((one) => checkObject(one, `probe.${name}[]`));
+  const candidate = list("candidate").map(({ backendKey, address, port }) => ({
+    backendKey: checkString(backendKey, "probe.candidate[].backendKey"),
+    address: checkIpv4(address, "probe.candidate[].address"),
+    port: checkPortNumber(port, "probe.candidate[].port"),
+  }));
   return {
     type: "route",
     ...target,
@@ -18,16 +33,24 @@ export function checkProbe(value: unknown): Probe {
     routeKey: text("routeKey"),
     backendKey: text("backendKey"),
     path: text("path"),
+    siblings: list("siblings").map(({ host, backendKey }) => ({
+      host: checkString(host, "probe.siblings[].host"),
+      backendKey: checkString(backendKey, "probe.siblings[].backendKey"),
+    })),
+    ...(candidate.length > 0 && { candidate }),
   };
 }
 
 export function checkProbeResult(value: unknown): ProbeResult {
-  const { outcome, status, traffic } = checkObject(value, "probed");
+  const { outcome, status, traffic, lastBackendKey, redirectsTo, isOfCandidate } = checkObject(value, "probed");
   const count = (name: string) =>
     checkInteger(checkObject(traffic, "probed.traffic")[name], `probed.traffic.${name}`, 0);
   return {
     outcome: probeOutcomes.find((known) => known === outcome) ?? "unknown",
     ...(status === undefined ? {} : { status: checkInteger(status, "probed.status", 0) }),
+    ...(typeof lastBackendKey === "string" && { lastBackendKey }),
+    ...(typeof redirectsTo === "string" && { redirectsTo }),
+    ...(isOfCandidate === true && { isOfCandidate }),
     ...(traffic === undefined ? {} : { traffic: { requests: count("requests"), failures: count("failures") } }),
   };
 }

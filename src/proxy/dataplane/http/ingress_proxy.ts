@@ -14,7 +14,8 @@ import type { ExchangeDependencies } from "./exchange.ts";
 import { createRequestIdGenerator } from "./filters/forwarded.ts";
 import { Listener, type ListenerOptions } from "./listener.ts";
 import { RouteMetrics } from "./metrics.ts";
-import { probePort, probeRoute } from "./probe.ts";
+import { probePort } from "./probe.ts";
+import { probeRoute } from "./route_probe.ts";
 import { BackendRegistry, backendsCalledByFilters, type LiveRoute } from "./routing/live_route.ts";
 import { RouteTable } from "./routing/route_table.ts";
 import { Certificates, KeyPairCache } from "./tls/certificates.ts";
@@ -136,7 +137,12 @@ export class IngressProxy implements HttpServer {
     const listener = [...this.#listeners.values()].find(({ port, boundPort }) => (port || boundPort) === probe.port);
     const dependencies = { ...this.#options, requestId: this.#listenerOptions.dependencies.requestId };
     if (listener === undefined) return { outcome: "unknown" };
-    if (probe.type === "route") return probeRoute(probe, listener, dependencies);
+    if (probe.type === "route")
+      return probeRoute(probe, listener, {
+        ...dependencies,
+        listeners: [...this.#listeners.values()],
+        temporaryEndpoint: (address, backend) => this.#endpoints.createTemporary(address, backend),
+      });
     // Such a port would reject the probe itself.
     const isSpecial = !listener.servesHttp || this.#sharedState.settings.proxyProtocolFrom.length > 0;
     return isSpecial || !listener.isOpen ? { outcome: "unknown" } : probePort(probe, listener, dependencies);

@@ -119,15 +119,65 @@ test("a port probe gets its token from both listeners, and notices another serve
   expect(requests).toEqual([]);
 });
 
-test.each([
-  ["http://www.test/", "loop"],
-  ["http://www.test/login", "response"],
-  ["http://other.test/", "response"],
-  ["/login", "response"],
-])("if the app redirects to %s and www.test redirects to the app, the outcome is %s", async (location, outcome) => {
-  const backend = fixture.startBackend(() => new Response("", { status: 301, headers: { location } }));
+/** Starts a backend that redirects / to `location`, and responds to other paths with `status`. */
+const redirecting = (location: string, status = 500) =>
+  fixture.startBackend(
+    ({ url }) => new Response("", { status: url.endsWith("/") ? 301 : status, headers: { location } }),
+  );
+
+test.each<[string, object]>([
+  ["/", { outcome: "loop" }],
+  ["http://www.test/", { outcome: "loop" }],
+  ["login", { status: 500 }],
+  ["http://www.test/login", { status: 500 }],
+  [`https://${host}/login`, { status: 500 }],
+  ["http://api.test/v1", { status: 404, lastBackendKey: "api.test/0:80" }],
+  ["http://other.test/", { status: 301, redirectsTo: "other.test" }],
+  [`http://${host}@other.test/`, { status: 301, redirectsTo: "other.test" }],
+  [`http://${host}:81/login`, { status: 301 }],
+  [`ftp://${host}/login`, { status: 301 }],
+  ["http://[", { status: 301 }],
+])("a redirect to %s is followed only within the app: %j", async (location, expected) => {
   const url = [`http://${host}`, { variable: "request_uri" }] as const;
-  const back: HttpFilter = { type: "nginxRedirect", status: 308, url, keepsQuery: false };
-  await fixture.apply({ [host]: [{ to: [backend] }], "www.test": [{ filters: [back] }] });
-  expect(await probe()).toMatchObject({ outcome, status: 301 });
+  await fixture.apply({
+    [host]: [{ to: [redirecting(location)] }],
+    "www.test": [{ filters: [{ type: "nginxRedirect", status: 308, url, keepsQuery: false }] }],
+    "api.test": [{ to: [redirecting("", 404)] }],
+    "other.test": [{ to: [fixture.startBackend(() => new Response("another app"))] }],
+  });
+  const siblings = [{ host: "api.test", backendKey: "api.test/0:80" }];
+  expect(await probe("/", { siblings })).toMatchObject({ outcome: "response", ...expected });
+});
+
+test("a redirect that sets a cookie is no loop", async () => {
+  const headers = { location: "/", "set-cookie": "seen=1; Path=/; Max-Age=60" };
+  const backend = fixture.startBackend(
+    (request) => new Response("", { status: request.headers.get("cookie") === "seen=1" ? 200 : 302, headers }),
+  );
+  await fixture.apply({ [host]: [{ to: [backend] }] });
+  expect(await probe()).toMatchObject({ outcome: "response", status: 200 });
+});
+
+test("a fork's stand-in follows a redirect to the domain that it stands in for", async () => {
+  const filters: HttpFilter[] = [{ type: "rewrite", host }];
+  await fixture.apply({ "a.invalid": [{ filters, to: [redirecting(`http://${host}/login`)] }] });
+  const standIn = { host: "a.invalid", routeKey: "a.invalid/0", backendKey: "a.invalid/0:80" };
+  expect((await probe("/", standIn)).status).toBe(500);
+});
+
+test("a candidate gets every request, also if the backend has no endpoint", async () => {
+  const candidate = [{ ...redirecting("/login"), backendKey: `${host}/0:80` }];
+  await fixture.apply({ [host]: [{ to: [] }] });
+  expect(await probe("/", { candidate })).toMatchObject({ status: 500, isOfCandidate: true });
+  const requests = await serve({});
+  await fixture.fetchText(host, "/");
+  expect((await probe("/", { candidate })).status).toBe(500);
+  expect(requests).toHaveLength(1);
+  expect(await probe()).toMatchObject({ status: 200, traffic: { requests: 1, failures: 0 } });
+});
+
+test("a port that only accepts WebSockets answers", async () => {
+  const upgraded = "HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n\r\n";
+  await fixture.apply({ [host]: [{ to: [startTcpServer(upgraded)] }] });
+  expect(await probe()).toMatchObject({ outcome: "response", status: 101 });
 });

@@ -269,6 +269,14 @@ export class EndpointRegistry {
     return addresses.map(({ address, port }) => this.#acquire({ address, port, ...commonFields }));
   }
 
+  /** Returns an endpoint that is in no configuration, and therefore pools no connections. */
+  createTemporary({ address, port }: EndpointAddress, { protocol, tls }: HttpBackend): Endpoint {
+    const target = { address, port, protocol, isDnsName: false, ...(tls && { tls }) };
+    const endpoint = new Endpoint(target, this.#options, this.#scheduleSweep);
+    endpoint.remove();
+    return endpoint;
+  }
+
   #acquire(target: EndpointTarget): Endpoint {
     const key = `${target.protocol} ${target.address}:${target.port} ${JSON.stringify(target.tls)}`;
     const existing = this.#nextEndpoints.get(key) ?? this.#currentEndpoints.get(key);
