@@ -28,6 +28,8 @@ interface SettingFlags extends DomainFlags {
   with?: string[];
   releaseCommand?: string;
   schedule?: string[];
+  releaseTimeout?: string;
+  scale?: string[];
 }
 
 /** Adds the flags to the command, whose type does not change. */
@@ -72,6 +74,11 @@ export function withSettingFlags<
       "--release-command <command>",
       'Command that runs before each version of a Dockerfile app starts, or "" for none',
     ),
+    new Option(
+      "--release-timeout <duration>",
+      'How long the release command may run, or "" to reset it (default: 25m)',
+    ),
+    repeatable("--scale <service=number>", "Set a service's number of replicas, or reset it with SERVICE-"),
     repeatable(
       "--schedule <name=line>",
       'Run a command as in a crontab: "[SERVICE/]NAME=0 3 * * * COMMAND", or remove it with NAME-',
@@ -110,6 +117,8 @@ export async function settingsChangeOf(cli: Cli, parsedFlags: object): Promise<S
     volumes: flags.volume && parseVolumes(flags.volume),
     databases: flags.with && entriesOnce("--with", flags.with, parseDatabaseText),
     releaseCommand: orRemoved(flags.releaseCommand),
+    releaseTimeout: orRemoved(flags.releaseTimeout),
+    scale: flags.scale && entriesOnce("--scale", flags.scale, parseScale),
     schedules: flags.schedule && entriesOnce("--schedule", flags.schedule, parseSchedule),
   };
 }
@@ -125,6 +134,14 @@ function parseSchedule(text: string): [string, string | null] {
   if (entry !== undefined) return entry;
   throw new UsageError(
     `--schedule ${JSON.stringify(text)} has no name: use a value such as "cleanup=0 3 * * * ./cleanup", or NAME- to remove a command`,
+  );
+}
+
+function parseScale(text: string): [string, string | null] {
+  const [, service, count = null] = /^([^\s=]+)(?:=(.*)|-)$/.exec(text) ?? [];
+  if (service !== undefined) return [service, count];
+  throw new UsageError(
+    `--scale ${JSON.stringify(text)} must be SERVICE=NUMBER, such as web=3, or SERVICE- to reset it`,
   );
 }
 

@@ -1,6 +1,6 @@
 /** Writes the Compose file that a Dockerfile and its settings stand for, and reads it as any other. */
 import { posix } from "node:path";
-import { releaseCommandAnnotation } from "../../wherry_api/deploy/compose_label.ts";
+import { releaseCommandAnnotation, releaseTimeoutAnnotation } from "../../wherry_api/deploy/compose_label.ts";
 import { parseCommand } from "./command_line.ts";
 import { ComposeError } from "./compose_error.ts";
 import type { BuiltImages, EarlierChoices } from "./context.ts";
@@ -27,6 +27,9 @@ export interface DockerfileApp extends DomainOptions {
   /** The version, or "" for none, by the database's name. */
   readonly databases?: Values | undefined;
   readonly releaseCommand?: string | undefined;
+  readonly releaseTimeout?: string | undefined;
+  /** The number of replicas, by service. */
+  readonly scale?: Values | undefined;
   /** Lines of a crontab, by name. */
   readonly schedules?: Values | undefined;
   readonly setsPortVariable?: boolean | undefined;
@@ -76,6 +79,7 @@ export function dockerfileComposeFile(app: DockerfileApp) {
       ...(target && { target }),
     }),
     restart: "unless-stopped",
+    ...(app.scale?.web && { deploy: { replicas: Number(app.scale.web) } }),
     expose: port === undefined ? [] : [port],
     ...{ environment, ...volumes, ...afterDatabases },
     ...(releaseCommand && {
@@ -87,7 +91,10 @@ export function dockerfileComposeFile(app: DockerfileApp) {
     image: `${name}-web`,
     entrypoint: escaped(parseCommand(releaseCommand)),
     restart: "no",
-    labels: { [releaseCommandAnnotation]: "true" },
+    labels: {
+      [releaseCommandAnnotation]: "true",
+      ...(app.releaseTimeout && { [releaseTimeoutAnnotation]: app.releaseTimeout }),
+    },
     ...{ environment, ...afterDatabases },
     // Only `volumes_from` can share a volume without a name.
     ...(mounts.every(({ source }) => source) ? volumes : { volumes_from: ["web"] }),

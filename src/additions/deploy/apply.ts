@@ -16,7 +16,7 @@ import { waitForOldPodsToStop } from "./execute/rollout.ts";
 import { reportStandbyObstacles } from "./execute/standby_notes.ts";
 import { fitToFork } from "./fork/fit_bundle.ts";
 import { storeValues } from "./generated_values.ts";
-import { keyOf, type Manifest, refOf } from "./manifest.ts";
+import { keyOf, type Manifest, refOf, type Target } from "./manifest.ts";
 import { createObject, deleteObject } from "./objects.ts";
 import { usesRollingUpdate } from "./plan/rolling_updates.ts";
 import { checkBundle, type Preview, type PreviewOptions } from "./preview.ts";
@@ -25,7 +25,7 @@ import { isComposeWorkloadKind } from "./record/workloads.ts";
 import { type ReleaseOrigin, ReleaseRecorder } from "./releases/recorder.ts";
 import type { Trial } from "./trial/rules.ts";
 
-export interface ApplyBundleOptions extends PreviewOptions, Omit<ExecuteOptions, "onRecorded"> {
+export interface ApplyBundleOptions extends PreviewOptions, Omit<ExecuteOptions, "onRecorded" | "beforePodsGo"> {
   /**
    * Where the deploy came from. If set, the deploy is recorded in the release history. Unnamed sets of manifests have
    * no release history.
@@ -123,7 +123,8 @@ async function checkAndExecute(
     const onRecorded = async () => {
       if (await recorder?.start(checked)) options.onRelease?.(recorder?.trial?.release);
     };
-    const record = await execute({ ...lockedContext, report }, checked, { ...options, onRecorded });
+    const beforePodsGo = async (workload: Target) => recorder?.keepLogsOf(checked, workload);
+    const record = await execute({ ...lockedContext, report }, checked, { ...options, onRecorded, beforePodsGo });
     // Make sure that the release recorder has started. `execute` normally starts it through `onRecorded`, but not if an
     // image pull fails or nothing changes.
     await onRecorded();

@@ -35,6 +35,8 @@ export type DeployEvent =
       readonly text: string;
       /** True for an error that follows from a failed Job, which a trial reports too. */
       readonly isFailedJob?: true;
+      /** True for a line that a release command has printed. */
+      readonly isOutput?: true;
     }
   | {
       readonly type: "object";

@@ -106,10 +106,17 @@ export async function createObject(
   api: RestClient,
   { kind, namespace, object }: Manifest,
   options: ApplyOptions = {},
+  /** Adds fields that stay out of the last applied configuration, so that later applies see no change in them. */
+  complete = (body: AnyObject) => body,
 ): Promise<AnyObject> {
   const path = resourcePath(kind, namespace);
   return anyObject(
-    await api.json({ method: "POST", path, body: buildRequestBody(object, options), ...writeOptions(options) }),
+    await api.json({
+      method: "POST",
+      path,
+      body: complete(buildRequestBody(object, options)),
+      ...writeOptions(options),
+    }),
   );
 }
 

@@ -37,8 +37,18 @@ export async function withSettingsSecret(
     if (!isForbidden(error)) throw error;
     return "forbidden" as const;
   });
-  const { host, probe, redirects, passwords, allowFrom, httpsRedirect, schedules } = request;
-  const hasSettings = [host, probe, redirects, passwords, allowFrom, httpsRedirect, schedules].some(isSet);
+  const { host, probe, redirects, passwords, allowFrom, httpsRedirect, schedules, scale, releaseTimeout } = request;
+  const hasSettings = [
+    host,
+    probe,
+    redirects,
+    passwords,
+    allowFrom,
+    httpsRedirect,
+    schedules,
+    scale,
+    releaseTimeout,
+  ].some(isSet);
   if (secret === "forbidden" || !(creates || secret || hasSettings || readResult.isDockerfileApp)) return bundle;
   const stored = parseSettingsSecret(secret);
   const previousSettings = stored && (await withoutRolledBackSettings(api, { name, namespace }, stored));

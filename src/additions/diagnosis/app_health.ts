@@ -12,6 +12,7 @@ import { timeMs } from "../../kinds/meta/timestamp.ts";
 import { isFailedCheck } from "../../wherry_api/networking/checks.ts";
 import { checksOfApp, domainProblems } from "./causes/domain_causes.ts";
 import { ingressProblems } from "./causes/ingress_causes.ts";
+import { describeOverrun } from "./causes/release_command.ts";
 import { serviceProblems } from "./causes/service_causes.ts";
 import { awaitedPort, hasStartedWithin, portGraceMs } from "./closed_ports.ts";
 import { closedRouteCauses } from "./closed_routes.ts";
@@ -108,7 +109,8 @@ export function appHealth(input: HealthInput): Health {
   const stallReason = rollout?.state === "stalled" ? rollout.reason : undefined;
   const failureDetail = worstPod === undefined ? stallReason : podProblem(worstPod, input);
   const podsReason = `${readinessText({ ready, wanted, rollout, failingPods })}${failureDetail === undefined ? "" : `: ${failureDetail}`}`;
-  if (lastJob?.failure !== undefined) return healthOf("failed", lastJob.failure);
+  const overrun = describeOverrun(pods);
+  if (lastJob?.failure !== undefined) return healthOf("failed", overrun ? `it ${overrun}` : lastJob.failure);
   if (isBatch && worstPod !== undefined)
     return healthOf(kind === "Pod" && hasFailed(worstPod) ? "failed" : "degraded", podProblem(worstPod, input));
   const jobWithoutPods = active.length === 0 && replicas !== 0 ? input.jobs?.find(hasNoPodYet) : undefined;

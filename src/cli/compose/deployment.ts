@@ -8,6 +8,7 @@ import { projectOfNamespace } from "../../additions/compose/namespace.ts";
 import { type ConversionOptions, projectToObjects } from "../../additions/compose/objects.ts";
 import type { Project } from "../../additions/compose/project.ts";
 import { inactiveGuests, withRunningGuests } from "../../additions/compose/selection.ts";
+import { withReplicas } from "../../additions/compose/service_settings.ts";
 import type { ApplyBundleOptions } from "../../additions/deploy/apply.ts";
 import { type Bundle, composeBundle, implicitNamespace } from "../../additions/deploy/bundle.ts";
 import { findEarlierChoices } from "../../additions/deploy/compose/earlier_choices.ts";
@@ -24,7 +25,6 @@ import { resourcePath } from "../../client/rest/api_connection.ts";
 import { readList } from "../../client/rest/object.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { podKind } from "../../kinds/core/pod.ts";
-import { isRecord } from "../../lib/record.ts";
 import type { Cli } from "../cli.ts";
 import { deployContext } from "../deploy_context.ts";
 import { currentImages, markDeployedBuilds, readBuildHistory } from "./builds/history.ts";
@@ -82,9 +82,12 @@ export async function planDeployment(
     options.images ?? (builds.length > 0 ? currentImages(await readBuildHistory(api, target), builds) : {});
   const { settings, projectForImages } = target.definition;
   const collector = new DefinitionCollector(projectFiles(cli), localDirectories(cli));
-  const projectWith = (earlier?: EarlierChoices) => projectForImages?.(images, earlier) ?? projectWithGuests;
+  const { replicas = new Map<string, number>() } = target;
+  const scale = Object.fromEntries(Object.entries(settings?.scale ?? {}).filter(([service]) => !replicas.has(service)));
+  const projectWith = async (earlier?: EarlierChoices) =>
+    withReplicas((await projectForImages?.(images, earlier)) ?? projectWithGuests, replicas);
   const convert = async (earlier?: EarlierChoices) =>
-    convertApp(await projectWith(earlier), collector.effects, settings ?? {}, { ...options, images, earlier });
+    convertApp(await projectWith(earlier), collector.effects, { ...settings, scale }, { ...options, images, earlier });
   const guessed = await convert();
   const earlier = await findEarlierChoices(api, async () => target, guessed);
   const converted = earlier === undefined ? guessed : await convert(earlier);
@@ -117,17 +120,6 @@ export async function replanDeployment(
   const plan = await planDeployment(cli, deployment.target, deployment.project, deployment.services, { images });
   const workloads = plan.workloads.filter(({ name }) => deployment.workloads.some((other) => other.name === name));
   return { ...deployment, ...plan, workloads };
-}
-
-export function withReplicas(project: Project, counts: ReadonlyMap<string, number>): Project {
-  const services = Object.entries(project.services).map(([name, service]) => {
-    const replicas = counts.get(name);
-    const deploy = { ...(isRecord(service.deploy) ? service.deploy : {}), replicas };
-    if (replicas !== undefined && Reflect.get(deploy, "mode") === "global")
-      throw new Error(`${name} cannot be scaled, because it runs once on every node`);
-    return [name, replicas === undefined ? service : { ...service, deploy }];
-  });
-  return { ...project, services: Object.fromEntries(services) };
 }
 
 /**

@@ -46,6 +46,8 @@ export interface TargetProject {
 export interface TargetWithFiles extends TargetProject {
   /** True if the definition's settings include the flags of this command, and those of an earlier failed build. */
   readonly hasNewSettings?: boolean | undefined;
+  /** The numbers of `up --scale`, which override the files and the settings. */
+  readonly replicas?: ReadonlyMap<string, number> | undefined;
   readonly definition: ProjectDefinition;
 }
 

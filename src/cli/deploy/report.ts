@@ -2,6 +2,7 @@
 import type { DeployResult } from "../../additions/deploy/deploy_app.ts";
 import type { Preview } from "../../additions/deploy/preview.ts";
 import { isComposeWorkloadKind } from "../../additions/deploy/record/workloads.ts";
+import { savedLogsHint } from "../../additions/deploy/releases/release.ts";
 import { continuationText, failureDetails } from "../../additions/deploy/trial/conclusion.ts";
 import { SecretMasker } from "../../lib/secret_masker.ts";
 import type { Cli } from "../cli.ts";
@@ -53,6 +54,7 @@ export async function reportDeploy(cli: Cli, { name, result, variables }: Deploy
   const masker = SecretMasker.forLogs(Object.values({ ...bundle.generated, ...variables }));
   const logLines = conclusion.logLines.map((line) => masker.mask(line));
   const lines = [`${releaseLabel} has failed: ${conclusion.message}`, ...failureDetails({ ...conclusion, logLines })];
+  if (release !== undefined) lines.push(savedLogsHint({ name, namespace: bundle.namespace }, release));
   if (conclusion.rolledBackTo === undefined && release !== 1)
     lines.push(`To see the releases that you can roll back to, run: wherry releases ${name} -n ${bundle.namespace}`);
   throw new Error(printableLines(lines.join("\n")));

@@ -73,6 +73,7 @@ export function describeReusedSettings(settings: SavedSettings, { change, files 
       | "volumes"
       | "databases"
       | "schedules"
+      | "scale"
       | "domains"
       | "redirects"
       | "passwords"
@@ -83,6 +84,7 @@ export function describeReusedSettings(settings: SavedSettings, { change, files 
     if (name === "releaseCommand")
       return change[name] === undefined && settings[name] ? [JSON.stringify(settings[name])] : [];
     if (name === "buildArgs" || name === "schedules") return reusedEntries(name).map(([key]) => key);
+    if (name === "scale") return reusedEntries(name).map((entry) => entry.join("="));
     if (name === "volumes") return reusedEntries(name).map(volumeText);
     if (name === "domains") return reusedEntries(name).map((entry) => `+${entryText(entry)}`);
     if (name === "redirects" || name === "allowFrom") return reusedEntries(name).map(perDomainText);
@@ -112,6 +114,8 @@ const composeKeys: Partial<Record<SettingName, string>> = {
   databases: "a service",
   releaseCommand: "a one-shot service",
   schedules: "x-wherry-schedules",
+  releaseTimeout: "the label wherry.io/release-timeout",
+  scale: "deploy.replicas",
 };
 
 /** A removal affects only the saved settings, so it does nothing to what the app's files set. */

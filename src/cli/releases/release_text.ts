@@ -3,6 +3,7 @@
  * because any user with write access to the namespace can modify a stored release.
  */
 import type { Release } from "../../additions/deploy/releases/release.ts";
+import type { ReleaseLog } from "../../additions/deploy/route/protocol.ts";
 import { shortCommit } from "../../additions/sources/source_text.ts";
 import { ageOf } from "../../lib/duration.ts";
 import { alignTabs, kubectlDescribeTabStops, kubectlTableTabStops } from "../output/tab_writer.ts";
@@ -40,7 +41,7 @@ export function releaseTable(releases: readonly Release[], nowMs: number): strin
   return alignTabs([headerRow, ...rows].map((row) => row.map(printable).join("\t")).join("\n"), kubectlTableTabStops);
 }
 
-export function releaseDetails(release: Release, log: string, buildLog: string): string {
+export function releaseDetails(release: Release, { log, buildLog, containerLogs }: ReleaseLog): string {
   const { commit, images, changes } = release;
   const rows: [title: string, lines: readonly string[]][] = [
     ["Release", [String(release.number)]],
@@ -64,5 +65,10 @@ export function releaseDetails(release: Release, log: string, buildLog: string):
   const lines = rows.flatMap(([title, texts]) =>
     texts.map((text, index) => `${index === 0 ? `${title}:` : ""}\t${printable(text)}`),
   );
-  return alignTabs(lines.join("\n"), kubectlDescribeTabStops);
+  const logs = containerLogs.flatMap((one) => [
+    "",
+    `Log of the ${one.hasFailed ? "failed" : "previous"} ${one.container} (${one.pod}):`,
+    ...(one.lines.length > 0 ? one.lines : ["(no output)"]).map((line) => `  ${line}`),
+  ]);
+  return [alignTabs(lines.join("\n"), kubectlDescribeTabStops), ...logs.map(printable)].join("\n");
 }

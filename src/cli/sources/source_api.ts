@@ -4,6 +4,7 @@
  */
 import { Option } from "@commander-js/extra-typings";
 import { hostsOf } from "../../additions/deploy/settings/domains.ts";
+import { withoutBuild } from "../../additions/sources/builds/build_log.ts";
 import type { PreviewChange } from "../../additions/sources/previews/previews.ts";
 import { Source, SourceList, sourcesPath } from "../../additions/sources/source.ts";
 import { shortCommit } from "../../additions/sources/source_text.ts";
@@ -100,22 +101,25 @@ interface SyncOptions {
 const willRetryBuildSoon = ({ state, status: { build, error } }: Source) =>
   state === "Failed" && error?.reason === "BuildFailed" && build?.retryAt !== undefined && build.attempt < 3;
 
-/** Returns a function that prints the new lines of the build log. Builds that had already finished are skipped. */
+/** Returns a function that prints the new lines of the source's log. Its first call skips a finished build. */
 function buildLogPrinter(cli: Cli, { name, status }: Source): (source: Source) => Promise<void> {
   const reader = new BuildLogReader(cli, name);
-  let finishedBuildId = status.build?.state === "running" ? undefined : status.build?.id;
+  let skipped = status.build?.state === "running" ? undefined : (status.build?.id ?? withoutBuild);
+  let isDenied = false;
+  let announced = skipped;
   return async ({ status: { build } }) => {
-    if (build === undefined || build.id === finishedBuildId) return;
     try {
-      const { text } = await reader.next();
-      if (text !== "") await cli.warn(text);
-      if (build.state !== "running") finishedBuildId = build.id;
+      const page = isDenied ? undefined : await reader.next();
+      if (page?.text && page.build !== skipped) await cli.warn(page.text);
+      skipped = undefined;
     } catch (error) {
-      if (mayBeCausedByFailover(error)) return;
-      if (!isForbidden(error)) throw error;
-      finishedBuildId = build.id;
-      await cli.warn(`building ${shortCommit(build.commit)}; you may not read the build log`);
+      isDenied = isForbidden(error);
+      // A server without builds has no such route.
+      if (!isDenied && !mayBeCausedByFailover(error) && !isNotFound(error)) throw error;
     }
+    if (!isDenied || build === undefined || build.id === announced) return;
+    announced = build.id;
+    await cli.warn(`building ${shortCommit(build.commit)}; you may not read the build log`);
   };
 }
 
@@ -134,6 +138,7 @@ export async function waitAndReportSync(
   let source = initialSource;
   let lastPrintedStep: string | undefined;
   const printBuildLog = buildLogPrinter(cli, initialSource);
+  if (source.state === "Syncing" && timeout > 0) await printBuildLog(source);
   while ((source.state === "Syncing" || willRetryBuildSoon(source)) && clock.monotonicMs() < deadlineMs) {
     const { applying, revision } = source.status;
     const [rollout] = revision === source.revision ? rolloutLines(source) : [];

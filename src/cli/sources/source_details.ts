@@ -4,7 +4,7 @@
  */
 
 import { domainTexts, perDomainText } from "../../additions/compose/domain_text.ts";
-import { databaseText } from "../../additions/deploy/settings/added_service_text.ts";
+import { databaseText, scaleText } from "../../additions/deploy/settings/added_service_text.ts";
 import { usersOf } from "../../additions/deploy/settings/password_hash.ts";
 import { volumeText } from "../../additions/deploy/settings/volume_text.ts";
 import type { Commit } from "../../additions/sources/git/git.ts";
@@ -168,6 +168,8 @@ export function sourceDetails(source: Source, nowMs: number): string {
     ],
     ["Rehearse", spec.rehearse ? "yes" : undefined],
     ["Release command", spec.releaseCommand],
+    ["Release timeout", spec.releaseTimeout],
+    ["Scale", scaleText(spec.scale)],
     [
       "Schedules",
       Object.entries(spec.schedules ?? {})

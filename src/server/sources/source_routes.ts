@@ -159,10 +159,13 @@ async function readBuildLogPage(
   const offset = query.get("offset") || "0";
   if (!/^\d{1,15}$/.test(offset)) throw badRequest(`the offset must be a whole number, but it is "${offset}"`);
   const position = { build: query.get("build") ?? "", offset: Number(offset) };
-  if (source.status.build?.state !== "running") return logPage(source.readBuilds().log, position);
+  // A release command adds to the log during the apply.
+  const isApplying = source.status.applying !== undefined && source.pausedBy === undefined;
+  const stillRunning = isApplying && { isRunning: true };
+  if (source.status.build?.state !== "running" && !isApplying) return logPage(source.readBuilds().log, position);
   const poller = localPoller();
-  if (poller !== undefined) return poller.buildLog(source.uid, position);
+  if (poller !== undefined) return { ...poller.buildLog(source.uid, position), ...stillRunning };
   for await (const outcome of rpc.callServers(readSourceBuildLogOperation, { uid: source.uid, ...position }, 3000))
-    if (outcome.ok) return outcome.result;
+    if (outcome.ok) return { ...outcome.result, ...stillRunning };
   throw new StatusError(503, "ServiceUnavailable", "the leader has the build log, but does not respond. Try again");
 }

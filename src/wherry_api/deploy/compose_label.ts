@@ -45,6 +45,8 @@ export const imagePulledReason = "ImagePulled";
 export const oneOffLabel = "compose.wherry.io/one-off";
 /** Marks the pods of a one-shot service that runs only in a deploy, and not at `start` or `restart`. */
 export const releaseCommandAnnotation = "wherry.io/release-command";
+/** How long that service may run, as a duration such as "1h". */
+export const releaseTimeoutAnnotation = "wherry.io/release-timeout";
 /** Labels a `compose run` pod with the pod's name, so that a NetworkPolicy can select just that pod. */
 export const runLabel = "compose.wherry.io/run";
 /** Labels the objects and pods of a service's scheduled commands with the name of the service's workload. */

@@ -1,6 +1,8 @@
 import { humanDuration } from "../../../lib/duration.ts";
+import { describeOverrun } from "../../diagnosis/causes/release_command.ts";
 import type { DeployContext } from "../context.ts";
 import { type Manifest, refOf } from "../manifest.ts";
+import { defaultStepTimeoutMs } from "../plan/release_command.ts";
 import { dependenciesOf } from "../plan/usage.ts";
 import { readinessOf } from "../readiness/judge.ts";
 import { isComposeWorkloadKind } from "../record/workloads.ts";
@@ -18,11 +20,7 @@ export interface UnmetDependency {
   readonly isFailedJob?: true;
 }
 
-/**
- * How long to wait for a dependency to start or to complete. The completion timeout is longer because a database
- * migration may be slow. Both timeouts stay below the API's 30-minute limit for an apply request.
- */
-const [startTimeoutMs, completionTimeoutMs] = [5 * 60_000, 25 * 60_000];
+const startTimeoutMs = 5 * 60_000;
 /** How long to wait for a dependency before suggesting `wherry why`. */
 const hintDelayMs = 20_000;
 
@@ -43,7 +41,7 @@ export async function waitForDependencies(
     const dependency = workloads.find((one) => one.name === name && isComposeWorkloadKind(one.kind));
     if (dependency === undefined) continue;
     const timeoutMs =
-      condition === "service_completed_successfully" ? Math.max(completionTimeoutMs, readyTimeoutMs) : readyTimeoutMs;
+      condition === "service_completed_successfully" ? Math.max(defaultStepTimeoutMs, readyTimeoutMs) : readyTimeoutMs;
     const hintTimer = context.clock.schedule(hintDelayMs, () => {
       const text = `still waiting for ${name}, for up to ${durationText(timeoutMs)}. For details, run: wherry why ${name} -n ${namespace}`;
       void context.report({ type: "progress", text });
@@ -102,7 +100,10 @@ async function waitForCondition(
   );
   if (!isSettled) return timeoutResult(needsCompletion ? "complete" : "healthy");
   if (!isFailed) return "met";
-  const exitCode = (await judgeWorkload(context, dependency))?.failure?.exitCode;
+  const { failure, pods = [] } = (await judgeWorkload(context, dependency)) ?? {};
+  const overrun = describeOverrun(pods);
+  if (overrun !== undefined) return { failedService: name, problem: overrun, isFailedJob: true };
+  const exitCode = failure?.exitCode;
   if (exitCode === undefined || dependency.kind.kind !== "Job") return { failedService: name };
   return { failedService: name, problem: `failed with exit code ${exitCode}`, isFailedJob: true };
 }

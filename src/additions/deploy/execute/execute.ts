@@ -17,6 +17,7 @@ import { type ApplyObjectResult, applyObject, createObject } from "../objects.ts
 import { exitedPodsOf } from "../plan/exited.ts";
 import { isStepRunning } from "../plan/hazards/writer_step.ts";
 import type { Step } from "../plan/plan.ts";
+import { isReleaseCommand, withTimeLimit } from "../plan/release_command.ts";
 import { podTemplateOf, referencesObject, selects } from "../plan/usage.ts";
 import type { PreviewOptions } from "../preview_types.ts";
 import { appliedByAnnotationToAdd } from "../record/membership.ts";
@@ -27,9 +28,10 @@ import { type UnmetDependency, waitForDependencies } from "./dependencies.ts";
 import { OldWriters } from "./one_shots.ts";
 import { pullImages } from "./pull.ts";
 import { recordForProgress } from "./record_state.ts";
+import { followReleaseCommand } from "./release_command.ts";
 import { isUpToDate, waitForRollout } from "./rollout.ts";
 import { patchWorkload, restartTemplatePatch } from "./run_steps.ts";
-import { resumeChangeFor } from "./stopped.ts";
+import { isFinished, resumeChangeFor } from "./stopped.ts";
 import { waitForOldVolumeWriters } from "./writers.ts";
 
 export interface ExecuteOptions extends Pick<PreviewOptions, "graceSeconds"> {
@@ -41,7 +43,7 @@ export interface ExecuteOptions extends Pick<PreviewOptions, "graceSeconds"> {
   readonly unchangedDependencies?: readonly Manifest[] | undefined;
   /**
    * How long to wait for a service to become ready, before starting its dependents or publishing its new ports and
-   * routes (default: 5 minutes).
+   * routes (default: 5 minutes). If given, it is also the time limit of a release command that has none of its own.
    */
   readonly readyTimeoutMs?: number | undefined;
   /**
@@ -49,6 +51,8 @@ export interface ExecuteOptions extends Pick<PreviewOptions, "graceSeconds"> {
    * changed.
    */
   readonly onRecorded?: (() => Promise<void>) | undefined;
+  /** Called before a workload's pods are stopped, replaced or deleted. */
+  readonly beforePodsGo?: ((workload: Target) => Promise<void>) | undefined;
 }
 
 type StepOf<Type extends Step["type"]> = Extract<Step, { readonly type: Type }>;
@@ -103,7 +107,12 @@ class Execution {
     this.#options = options;
     const applied = checked.plan.steps.flatMap((step) => (step.type === "apply" ? [step.manifest] : []));
     this.#manifests = [...applied, ...(options.unchangedDependencies ?? [])];
-    this.#oldWriters = new OldWriters(context, checked, (one) => this.#appliedUids.has(keyOf(refOf(one))));
+    this.#oldWriters = new OldWriters(
+      context,
+      checked,
+      (one) => this.#appliedUids.has(keyOf(refOf(one))),
+      options.beforePodsGo,
+    );
   }
 
   run(): Promise<DeploymentRecord | undefined> {
@@ -197,6 +206,7 @@ class Execution {
   }
 
   async #delete(step: StepOf<"delete">): Promise<void> {
+    await this.#options.beforePodsGo?.(step.target);
     await deleteAndWait(this.#context, step.target, this.#options.graceSeconds);
     this.#deletedKeys.add(keyOfStep(step));
     if (!isOmittedFromOutput(step.target.object))
@@ -222,7 +232,9 @@ class Execution {
     const context = this.#context;
     const { manifest } = step;
     const { observed, decisions } = this.#checkedPlan;
-    const { action, mustRestart, deletesExitedPods, isRerun } = decisions.get(step) ?? { action: "change" };
+    const { action, replacesPods, mustRestart, deletesExitedPods, isRerun } = decisions.get(step) ?? {
+      action: "change",
+    };
     const live = liveObject(observed, manifest);
     const hasPods = podTemplateOf(manifest.object) !== undefined;
     if (hasPods && action !== "unchanged") this.#checkPrerequisites(manifest);
@@ -232,6 +244,7 @@ class Execution {
         throw new Error(`it was not applied, because it would publish the previous version of ${workload.name}`);
       await waitForRollout(context, workload, this.#options.readyTimeoutMs);
     }
+    if (replacesPods || action === "replace") await this.#options.beforePodsGo?.(manifest);
     if (hasPods && action !== "unchanged") await this.#oldWriters.stopFor(manifest);
     if (action === "replace" && live !== undefined && !this.#deletedKeys.has(keyOfStep(step))) {
       const old = { ...manifest, object: live };
@@ -253,6 +266,9 @@ class Execution {
       action: wasResumedOrRestarted || deletesExitedPods || isRerun ? "configured" : operationOf(applied),
       ...(isRerun && { isRerun }),
     });
+    const hasTimeLimit = podTemplateOf(applied.object)?.spec.activeDeadlineSeconds !== undefined;
+    if (isReleaseCommand(manifest.object) && hasTimeLimit && !isFinished(applied.object))
+      await followReleaseCommand(context, { ...manifest, object: applied.object });
     if (manifest.kind.kind === "CustomResourceDefinition") await waitUntilEstablished(context, manifest);
   }
 
@@ -266,9 +282,12 @@ class Execution {
     // Use create instead of apply, so that the request fails if another project has just taken this name. The deploy
     // lock cannot prevent that race, because each project has its own lock.
     if (isNew && this.#checkedPlan.isComposeProject) {
+      const complete = (body: AnyObject) => withTimeLimit(body, this.#options.readyTimeoutMs);
       const created =
-        (this.#options.write === undefined || manifest.addedAnnotations !== undefined) &&
-        (await createObject(api, manifest, options).catch((error: unknown) =>
+        (this.#options.write === undefined ||
+          manifest.addedAnnotations !== undefined ||
+          isReleaseCommand(manifest.object)) &&
+        (await createObject(api, manifest, options, complete).catch((error: unknown) =>
           isAlreadyExists(error) ? undefined : Promise.reject(error),
         ));
       if (created && this.#options.write === undefined) return { object: created, operation: "created" };

@@ -15,9 +15,10 @@ import { type CheckedPlan, type Decision, liveObject } from "../dry_run.ts";
 import type { Manifest } from "../manifest.ts";
 import { hasExited, podsOwnedBy } from "../plan/exited.ts";
 import type { LiveObject } from "../plan/plan.ts";
+import { databaseServiceOf } from "../plan/release_command.ts";
 import { isOwnedBy } from "../plan/usage.ts";
 import { mountsOfWorkload, overlapsData } from "../record/services.ts";
-import { isActive, isKind } from "../record/workloads.ts";
+import { findByKindAndName, isActive, isKind } from "../record/workloads.ts";
 import { waitForObject } from "../wait.ts";
 import { resumeAfterSteps } from "./resume.ts";
 import { patchWorkload } from "./run_steps.ts";
@@ -32,10 +33,17 @@ export class OldWriters {
   readonly #decisions: ReadonlyMap<Manifest, Decision>;
   /** Whether the workload's new version has been applied. */
   readonly #isApplied: (workload: Manifest) => boolean;
+  readonly #beforeStop: ((workload: Manifest) => Promise<void>) | undefined;
   /** The workloads that were stopped, each with the one-shot services that it was stopped for, as KIND/NAME. */
   readonly #stopped = new Map<Manifest, readonly string[]>();
 
-  constructor(context: DeployContext, checked: CheckedPlan, isApplied: (workload: Manifest) => boolean) {
+  constructor(
+    context: DeployContext,
+    checked: CheckedPlan,
+    isApplied: (workload: Manifest) => boolean,
+    beforeStop?: (workload: Manifest) => Promise<void>,
+  ) {
+    this.#beforeStop = beforeStop;
     this.#context = context;
     this.#checked = checked;
     this.#isApplied = isApplied;
@@ -49,6 +57,9 @@ export class OldWriters {
     const { observed, isComposeProject } = this.#checked;
     const live = liveObject(observed, workload);
     if (!isComposeProject || !(isKind(workload, "Job") || (live && hasExited(observed, live)))) return;
+    // If the database is new, the old version may still have its own in a volume.
+    const database = databaseServiceOf(workload.object);
+    if (database && findByKindAndName(observed.objects, "Deployment", workload.namespace, database)) return;
     const mounts = mountsOfWorkload(workload);
     const sharesData = (other: LiveObject) =>
       mountsOfWorkload(other).some((one) => one.isWritable && mounts.some((at) => overlapsData(at, one)));
@@ -108,6 +119,7 @@ export class OldWriters {
     // Without the images of an earlier `stop`, this does not count as a user's stop (releases/stops.ts).
     const marks = { [lastImagesAnnotation]: stoppedByDeploy, [stoppedForAnnotation]: steps.join() };
     const annotations = { ...patch?.metadata?.annotations, ...marks };
+    await this.#beforeStop?.(writer);
     await patchWorkload(this.#context, old, { ...patch, metadata: { annotations } });
     this.#stopped.set(writer, steps);
   }

@@ -8,6 +8,7 @@ import type { DeployContext } from "../context.ts";
 import type { Target } from "../manifest.ts";
 import { lastApplied, lastAppliedAnnotation } from "../patch/last_applied.ts";
 import type { LiveObject } from "../plan/plan.ts";
+import { withTimeLimit } from "../plan/release_command.ts";
 import type { RunStep } from "../plan/run_state.ts";
 import { isOwnedBy, podTemplateOf } from "../plan/usage.ts";
 import { containersOf, isKind } from "../record/workloads.ts";
@@ -131,6 +132,6 @@ async function recreateJob(
     Object.assign(container, { image: imagesByContainer.get(container.name) ?? container.image });
   await deleteAndWait(context, job);
   await waitForOldVolumeWriters(context, job, undefined);
-  const body = { ...applied, metadata: { ...applied.metadata, annotations } };
+  const body = withTimeLimit({ ...applied, metadata: { ...applied.metadata, annotations } });
   await context.api.json({ method: "POST", path: resourcePath(job.kind, job.namespace), body });
 }

@@ -36,6 +36,7 @@ import { removalSteps } from "./removal_steps.ts";
 import { withKeptRestrictions } from "./restricted_routes.ts";
 import { reuseExistingVolumes } from "./reuse_volumes.ts";
 import { withRollingUpdates } from "./rolling_updates.ts";
+import { scaleNotes } from "./scale_notes.ts";
 import { withStorageOfServices } from "./scheduled_commands.ts";
 import { orderedSteps } from "./steps.ts";
 import { belongsToAny } from "./usage.ts";
@@ -109,6 +110,7 @@ export function planDeploy(observed: ClusterSnapshot, originalBundle: Bundle, op
       ...bindMountNotes(comparison),
       ...hiddenCodeNotes(comparison),
       ...reusedVolumeNotes(comparison),
+      ...scaleNotes(comparison),
       ...removedRestrictionNotes(comparison),
     ],
     kept,

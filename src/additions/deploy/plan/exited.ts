@@ -29,7 +29,7 @@ export function hasExited(observed: ClusterSnapshot, workload: AnyObject): boole
 }
 
 /** Classifies a rerun. A host directory is an input, unless another service writes to it, which makes it data. */
-export function rerunOf({ objects }: ClusterSnapshot, workload: LiveObject): Change["rerun"] {
+export function rerunOf({ objects }: Pick<ClusterSnapshot, "objects">, workload: LiveObject): Change["rerun"] {
   const data = objects
     .filter((one) => isServiceOf(projectOf(workload), one) && targetKey(one) !== targetKey(workload))
     .flatMap(mountsOfWorkload)

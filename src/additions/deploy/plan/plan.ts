@@ -144,7 +144,9 @@ export interface PlanOptions {
    */
   readonly howToPrune?: string | undefined;
   /** The flags of `wherry deploy`. A password or an allow-list that they remove by name is no hazard. */
-  readonly settingsChange?: { readonly passwords?: EntryEdits; readonly allowFrom?: EntryEdits } | undefined;
+  readonly settingsChange?:
+    | { readonly passwords?: EntryEdits; readonly allowFrom?: EntryEdits; readonly scale?: EntryEdits }
+    | undefined;
   /** The IDs of the hazards that the user has confirmed. */
   readonly allow?: readonly string[] | undefined;
   /**

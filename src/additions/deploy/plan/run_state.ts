@@ -5,7 +5,6 @@
 
 import { storagePathsOverlap } from "../../../kinds/core/pod/writable_data.ts";
 import { fieldOf, listAt } from "../../../lib/record.ts";
-import { releaseCommandAnnotation } from "../../../wherry_api/deploy/compose_label.ts";
 import { objectName } from "../../compose/names.ts";
 import { isFinished, isStopped, startPatch, stepsThatStopped, stopPatch } from "../execute/stopped.ts";
 import { keyOf } from "../manifest.ts";
@@ -16,6 +15,7 @@ import { oneOffHazards } from "./hazards/writer_one_off.ts";
 import { hazardsOfStarting } from "./hazards/writer_start.ts";
 import { runningStepHazard, runningStepsOf } from "./hazards/writer_step.ts";
 import type { ClusterSnapshot, LiveObject, Plan } from "./plan.ts";
+import { isReleaseCommand } from "./release_command.ts";
 import { dependenciesOf, isOwnedBy, podTemplateOf, scheduledFor, writableVolumeKeys } from "./usage.ts";
 
 export interface RunRequest {
@@ -68,9 +68,7 @@ export interface RunPlan extends Pick<Plan, "hazards" | "problems" | "notes"> {
 }
 
 /** It may belong to a release that has failed or was rolled back, so only a deploy runs it again. */
-const isPastReleaseCommand = ({ object }: LiveObject) =>
-  isFinished(object) &&
-  fieldOf(object, "spec", "template", "metadata", "annotations", releaseCommandAnnotation) === "true";
+const isPastReleaseCommand = ({ object }: LiveObject) => isFinished(object) && isReleaseCommand(object);
 
 export function planRunState(observed: ClusterSnapshot, request: RunRequest): RunPlan {
   const { namespace, project, action, graceSeconds } = request;

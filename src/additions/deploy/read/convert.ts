@@ -9,6 +9,7 @@ import { entryText, parseDomainText, withService } from "../../compose/domain_te
 import { type ConversionOptions, type ConvertedProject, projectToObjects } from "../../compose/objects.ts";
 import type { Project } from "../../compose/project.ts";
 import { withSchedules } from "../../compose/schedules.ts";
+import { checkScalable, withReleaseTimeout, withScale } from "../../compose/service_settings.ts";
 import { externalPortsOf } from "../record/exposure.ts";
 import { hostsOf } from "../settings/domains.ts";
 import { type ConversionSettings, isSet, settingRules } from "../settings/schema.ts";
@@ -22,6 +23,10 @@ export interface ConvertedApp extends ConvertedProject {
   readonly readsDotEnv: boolean;
 }
 
+/** Adds the settings that stand for keys of a Compose file. */
+export const withServiceSettings = (project: Project, { schedules, scale, releaseTimeout }: ConversionSettings) =>
+  withReleaseTimeout(withScale(withSchedules(project, schedules), scale), releaseTimeout);
+
 export async function convertApp(
   project: Project,
   effects: Parameters<typeof projectToObjects>[1],
@@ -32,12 +37,13 @@ export async function convertApp(
   const { variables = {}, probe, extendsDotEnv } = settings;
   const addedToDotEnv = extendsDotEnv && Object.keys(variables).length > 0 ? variables : undefined;
   const domainOptions = domainOptionsOf(settings, project);
-  const complete = { ...withSchedules(project, settings.schedules), addedToDotEnv };
+  const complete = { ...withServiceSettings(project, settings), addedToDotEnv };
   const convert = (domains: DomainOptions) => projectToObjects(complete, effects, { ...options, ...domains });
   // A template and a Dockerfile app take their domain from the settings alone.
   const mayHaveLabels = previewOf !== undefined && !project.mainDomain && !project.dockerfile;
   const onLabelDomain = mayHaveLabels ? await convertOnLabelDomain(convert, settings, previewOf) : undefined;
   const converted = onLabelDomain ?? (await convert(domainOptions));
+  checkScalable(converted, settings.scale);
   const idleHosts = hostsOf(settings).filter((host) => !hostsOf(domainOptions).includes(host));
   const objects = withDomainSettings(converted.objects, settings, {
     plainHttpHosts: options.earlier?.plainHttpHosts ?? [],

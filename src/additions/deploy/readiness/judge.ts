@@ -8,6 +8,7 @@ import { timeMs } from "../../../kinds/meta/timestamp.ts";
 import { fieldOf, listAt } from "../../../lib/record.ts";
 import { mustKeepRunning } from "../../../wherry_api/deploy/built_images.ts";
 import { hasCompleted } from "../../../wherry_api/deploy/compose_settings.ts";
+import { describeOverrun } from "../../diagnosis/causes/release_command.ts";
 import { hasProblem } from "../../diagnosis/diagnosis.ts";
 import {
   containerStatusesOf,
@@ -177,7 +178,7 @@ function lastFailedRun(job: LiveWorkload["object"], pods: readonly Observed<Pod>
   const last = exits
     .filter(({ exitCode }) => exitCode)
     .toSorted((a, b) => (timeMs(b.finishedAt) ?? 0) - (timeMs(a.finishedAt) ?? 0))[0];
-  if (last === undefined) return {};
+  if (last === undefined || describeOverrun(pods) !== undefined) return {};
   const { exitCode, reason } = last;
   const cause = reason === "OOMKilled" ? ", because it ran out of memory" : "";
   return { exitCode, message: `it failed with exit code ${exitCode}${cause}` };

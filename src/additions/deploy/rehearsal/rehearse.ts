@@ -181,7 +181,7 @@ async function deployAndJudge(context: DeployContext, subject: Subject, fork: st
   const isExcused = (object: ObjectRef) => includesRef(independent, object) && includesRef(failedBefore, object);
   await context.report({ type: "progress", text: "deploying the new version into the copy" });
   const { errors, isComplete, preview } = await applyBundle({ ...context, confirm, onInterrupt: undefined }, bundle, {
-    ...{ only, prunes, refreshesServices, readyTimeoutMs: timeoutMs },
+    ...{ only, prunes, refreshesServices, readyTimeoutMs: options.readyTimeoutMs },
     allow: hazards.map(({ id }) => id),
   });
   for (const { ingress } of isComplete ? standIns : [])

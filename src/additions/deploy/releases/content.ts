@@ -6,6 +6,7 @@ import { gunzipSync, gzipSync } from "node:zlib";
 import * as z from "zod/mini";
 import { type RestClient, resourcePath } from "../../../client/rest/api_connection.ts";
 import { findObject, readAnyList } from "../../../client/rest/object.ts";
+import { retryOnConflict } from "../../../client/retry_on_conflict.ts";
 import { resourceQuotaKind } from "../../../kinds/core/resource_quota.ts";
 import { secretKind } from "../../../kinds/core/secret.ts";
 import { integerValue, parseQuantity } from "../../../kinds/machinery/quantity.ts";
@@ -18,10 +19,13 @@ import type { DeploymentId } from "../record/record.ts";
 import { ignoreForbiddenOrNotFound, listRecords, recordName, recordPath } from "../record/store.ts";
 import { readReleases, updateReleases } from "./ledger.ts";
 import { appliedReleases } from "./release.ts";
+import { type ContainerLog, packLogs, unpackLogs } from "./saved_logs.ts";
 
 /** The label on a release's Secret. Its value is the app's name. */
 export const releaseLabel = "wherry.io/release-of";
 const [contentKey, logKey, buildLogKey, pendingKey] = ["content.json.gz", "log", "build.log.gz", "pending.json"];
+const containersKey = "containers.json.gz";
+const maxSecretBytes = 1024 * 1024;
 /** The maximum size of the compressed content. It leaves room for the log within a Secret's limit of 1 MiB. */
 const maxStoredBytes = 1_000_000;
 const maxBuildLogBytes = 100_000;
@@ -72,6 +76,8 @@ const decodeSecretValue = (secret: unknown, key: string) =>
 export interface ReleaseLogs {
   readonly log: string;
   readonly buildLog?: string | undefined;
+  /** Added to those that the release has already. */
+  readonly containerLogs?: readonly ContainerLog[];
   /** The settings of a deploy whose build failed. */
   readonly pendingSettings?: object | undefined;
 }
@@ -101,37 +107,56 @@ export async function writeContent(
   id: DeploymentId,
   number: number,
   content: ReleaseContent | undefined,
-  { log, buildLog, pendingSettings }: ReleaseLogs,
+  { log, buildLog, pendingSettings, containerLogs = [] }: ReleaseLogs,
 ): Promise<boolean> {
   const compressed = content && compressContent(content);
   const buildLogLimitBytes = Math.min(maxBuildLogBytes, maxStoredBytes - (compressed?.length ?? 0));
+  const data = {
+    [logKey]: Buffer.from(log).toString("base64"),
+    ...(buildLog ? { [buildLogKey]: compressBuildLog(buildLog, buildLogLimitBytes) } : {}),
+    ...(pendingSettings && { [pendingKey]: Buffer.from(JSON.stringify(pendingSettings)).toString("base64") }),
+    ...(compressed ? { [contentKey]: compressed.toString("base64") } : {}),
+  };
+  await retryOnConflict(() => writeSecret(api, id, number, { content, data, containerLogs }));
+  return compressed !== undefined;
+}
+
+/** A trial can fail before its deploy has stored the content, so either may create the Secret. */
+export const addContainerLogs = (api: RestClient, id: DeploymentId, number: number, logs: readonly ContainerLog[]) =>
+  retryOnConflict(() => writeSecret(api, id, number, { containerLogs: logs }));
+
+interface SecretChange {
+  readonly content?: ReleaseContent | undefined;
+  /** Replaces everything but the containers' logs. */
+  readonly data?: object;
+  readonly containerLogs: readonly ContainerLog[];
+}
+
+async function writeSecret(api: RestClient, id: DeploymentId, number: number, change: SecretChange): Promise<void> {
   const name = secretName(id, number);
   const existingSecret = await findObject(api, pathOf(id, number));
   if (existingSecret !== undefined && existingSecret.metadata?.labels?.[releaseLabel] === undefined)
     throw new Error(`the Secret ${name} exists and is used for something else`);
-  if (existingSecret === undefined) await freeSecretQuota(api, id, content);
+  if (existingSecret === undefined) await freeSecretQuota(api, id, change.content);
   // Make the app's record (a ConfigMap) the owner of the Secret. An older Wherry version deletes only the record when
   // it removes an app, and the garbage collector then deletes the Secret.
   const uid = (await findObject(api, recordPath(id)))?.metadata?.uid;
   if (uid === undefined) throw new Error("the app was removed in the meantime");
   const ownerReferences = [{ apiVersion: "v1", kind: "ConfigMap", name: recordName(id), uid }];
+  const otherData = Object.assign({}, change.data ?? existingSecret?.data, { [containersKey]: "" });
+  const usedBytes = Object.values(otherData).reduce((sum, value) => sum + Buffer.byteLength(value, "base64"), 0);
+  const logs = [...unpackLogs(decodeSecretValue(existingSecret, containersKey)), ...change.containerLogs];
   const body = {
     apiVersion: "v1",
     kind: "Secret",
     metadata: { name, labels: { [releaseLabel]: objectName(id.name) }, ...existingSecret?.metadata, ownerReferences },
-    data: {
-      [logKey]: Buffer.from(log).toString("base64"),
-      ...(buildLog ? { [buildLogKey]: compressBuildLog(buildLog, buildLogLimitBytes) } : {}),
-      ...(pendingSettings && { [pendingKey]: Buffer.from(JSON.stringify(pendingSettings)).toString("base64") }),
-      ...(compressed ? { [contentKey]: compressed.toString("base64") } : {}),
-    },
+    data: { ...otherData, [containersKey]: packLogs(logs, maxSecretBytes - usedBytes) },
   };
   await api.json(
     existingSecret === undefined
       ? { method: "POST", path: resourcePath(secretKind, id.namespace), body }
       : { method: "PUT", path: pathOf(id, number), body },
   );
-  return compressed !== undefined;
 }
 
 /**
@@ -202,13 +227,17 @@ export async function readPendingSettings(api: RestClient, id: DeploymentId, num
   }
 }
 
-export async function readDeployLog(api: RestClient, id: DeploymentId, number: number): Promise<string> {
-  return decodeSecretValue(await findObject(api, pathOf(id, number)), logKey).toString();
+export async function readLogs(api: RestClient, id: DeploymentId, number: number) {
+  const secret = await findObject(api, pathOf(id, number));
+  return {
+    log: decodeSecretValue(secret, logKey).toString(),
+    buildLog: buildLogIn(secret),
+    containerLogs: unpackLogs(decodeSecretValue(secret, containersKey)),
+  };
 }
 
 /** Returns "" if nothing was built, or if the log is missing or damaged. */
-export async function readBuildLog(api: RestClient, id: DeploymentId, number: number): Promise<string> {
-  const secret = await findObject(api, pathOf(id, number));
+function buildLogIn(secret: unknown): string {
   try {
     return gunzipSync(decodeSecretValue(secret, buildLogKey), { maxOutputLength: 2 * maxBuildLogBytes }).toString();
   } catch {

@@ -1,6 +1,7 @@
 /** Records one deploy as a release. If recording fails, the user gets a note and the deploy continues. */
 
 import type { RestClient } from "../../../client/rest/api_connection.ts";
+import type { AnyObject } from "../../../client/rest/object.ts";
 import { rfc3339 } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
 import { isForbidden } from "../../../kinds/meta/status_error.ts";
@@ -8,9 +9,10 @@ import { fieldOf } from "../../../lib/record.ts";
 import type { Bundle } from "../bundle.ts";
 import type { DeployContext, DeployEvent } from "../context.ts";
 import type { CheckedPlan } from "../dry_run.ts";
+import { liveObject } from "../dry_run.ts";
 import { formatEventLog } from "../event_log.ts";
 import { describeRbacDenial } from "../failure_text.ts";
-import { refOf } from "../manifest.ts";
+import { refOf, type Target } from "../manifest.ts";
 import { deploymentIdOf } from "../plan/comparison.ts";
 import type { PlanOptions } from "../plan/plan.ts";
 import { observe } from "../record/observe.ts";
@@ -19,18 +21,19 @@ import { ignoreForbiddenOrNotFound, readRecord, writeRecord } from "../record/st
 import { readDefinition } from "../settings/stored_definition.ts";
 import { interruptTrial, planTrial } from "../trial/open.ts";
 import type { Trial } from "../trial/rules.ts";
+import { keepFailedLogs, readContainerLogs } from "./container_logs.ts";
 import {
   deleteUnlistedContent,
   fitsInRelease,
   type ReleaseContent,
-  readBuildLog,
   readContent,
-  readDeployLog,
+  readLogs,
   writeContent,
 } from "./content.ts";
 import { lastWriteTime, readReleases, updateRelease, updateReleases } from "./ledger.ts";
-import { listWorkloads, withImageIds, withPodStates } from "./pods.ts";
+import { containerStatuses, listWorkloads, podsOf, withImageIds, withPodStates } from "./pods.ts";
 import { appliedReleases, maxTrialWorkloads, type Release, type StoredTrial, withCurrentRelease } from "./release.ts";
+import type { ContainerLog } from "./saved_logs.ts";
 import { findOutOfScope, kindAndName } from "./scope.ts";
 import { changeSummary, type Snapshot, snapshotOf } from "./snapshot.ts";
 
@@ -68,6 +71,7 @@ export class ReleaseRecorder {
   readonly #bundle: Bundle;
   readonly #origin: ReleaseOrigin;
   readonly #manifestFilter: PlanOptions["only"];
+  readonly #containerLogs: ContainerLog[] = [];
   #hasStarted = false;
   #currentRelease: { readonly id: DeploymentId; readonly number: number; readonly snapshot: Snapshot } | undefined;
 
@@ -87,6 +91,14 @@ export class ReleaseRecorder {
     return this.trial !== undefined;
   }
 
+  /** Keeps the logs of a workload's pods. Logs of other namespaces are never copied into a release. */
+  async keepLogsOf({ observed }: CheckedPlan, workload: Target): Promise<void> {
+    const object = liveObject(observed, workload);
+    if (!object || !this.#currentRelease || workload.namespace !== this.#currentRelease.id.namespace) return;
+    const pods = podsOf(observed.objects, { ...workload, object });
+    this.#containerLogs.push(...(await readContainerLogs(this.#context, pods, false)));
+  }
+
   /** Stores the outcome, the objects and the log. Returns the release's number, or undefined if there is no release. */
   async finish(outcome: Release["outcome"]): Promise<number | undefined> {
     if (this.#currentRelease === undefined) return undefined;
@@ -99,9 +111,15 @@ export class ReleaseRecorder {
       isSaved = await writeContent(api, id, number, content, {
         log: formatEventLog(this.events, maxLogLength),
         buildLog,
+        containerLogs: this.#containerLogs,
       });
       if (!isSaved) throw new Error("its objects are larger than 1 MB after compression");
     });
+    const hasCrashed = (pod: AnyObject) =>
+      containerStatuses(pod).some(
+        (one) => fieldOf(one, "restartCount") || fieldOf(one, "state", "terminated", "exitCode"),
+      );
+    if (outcome === "failed") await keepFailedLogs(this.#context, id, number, this.trial?.workloads ?? [], hasCrashed);
     await this.#runAndReportFailure(async () => {
       const { objects } = await listWorkloads(api, id.namespace);
       await updateReleases(api, id, (releases) =>
@@ -193,7 +211,7 @@ export class ReleaseRecorder {
     const stored = this.#bundle.definition && (await readContent(api, id, number));
     const content = stored && (await this.#withDefinition(stored));
     if (content === undefined || JSON.stringify(content.definition) === JSON.stringify(stored?.definition)) return;
-    const logs = { log: await readDeployLog(api, id, number), buildLog: await readBuildLog(api, id, number) };
+    const logs = await readLogs(api, id, number);
     await writeContent(api, id, number, content, logs);
   }
 

@@ -173,3 +173,12 @@ export function defaultRollbackTarget(releases: readonly Release[]): Release | u
   const running = newest.restores ?? newest.number;
   return deployed.find(({ number, restores = number }) => restores < running);
 }
+
+export const savedLogsHint = ({ name, namespace }: { name: string; namespace: string }, number: number): string =>
+  `For the logs of the failed release ${number}, run: wherry releases ${name} ${number} -n ${namespace}`;
+
+/** The newest release if it has failed, or the failed release that it has rolled back. */
+export function recentFailure(releases: readonly Release[]): Release | undefined {
+  const newest = appliedReleases(releases).find(({ restores, outcome }) => !restores || outcome === "failed");
+  return newest?.outcome === "failed" ? newest : undefined;
+}

@@ -10,6 +10,7 @@ import type { RemovalRequest } from "../plan/plan.ts";
 import type { Preview } from "../preview_types.ts";
 import type { Variable } from "../read/input.ts";
 import type { DeploymentId } from "../record/record.ts";
+import type { ContainerLog } from "../releases/saved_logs.ts";
 import type { AppSettings } from "../settings/schema.ts";
 import type { Conclusion } from "../trial/conclusion.ts";
 
@@ -123,6 +124,7 @@ export interface ReleaseLog {
   readonly log: string;
   /** Empty if the release built nothing. */
   readonly buildLog: string;
+  readonly containerLogs: readonly ContainerLog[];
 }
 
 /** The body of `preview-rollback` and `rollback`. `rollback` streams ApplyEvents. */

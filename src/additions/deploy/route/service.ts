@@ -6,6 +6,7 @@ import type { Clock } from "../../../env/clock.ts";
 import { describeError, type Log } from "../../../env/log.ts";
 import type { Random } from "../../../env/random.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
+import { parseGoDurationMs } from "../../../kinds/meta/timestamp.ts";
 import { readInThisProcess } from "../bundle.ts";
 import { fieldManagerForUser } from "../change_author.ts";
 import { type DeployContext, DeployError, HazardError } from "../context.ts";
@@ -16,7 +17,7 @@ import { type Preview, preview, withEdits } from "../preview.ts";
 import type { Reader, ReadResult } from "../read/input.ts";
 import { readMarks } from "../record/marks.ts";
 import { readRecord, recordPath } from "../record/store.ts";
-import { readBuildLog, readDeployLog } from "../releases/content.ts";
+import { readLogs } from "../releases/content.ts";
 import {
   type FindOwningSource,
   planManualRollback,
@@ -142,7 +143,7 @@ export class DeployService {
 
   apply(caller: Caller, request: DeployRequest): Run {
     this.#trials.requireRoom(caller.name);
-    return this.#runInBackground(caller, async (context, send) => {
+    const work = async (context: DeployContext, send: (event: ApplyEvent) => void) => {
       const { digest, seed } = splitDigest(request.digest, this.#options.random);
       const loaded = await this.#load(context, request, { seed });
       const user = caller.name;
@@ -159,7 +160,8 @@ export class DeployService {
       };
       this.#options.log.info("applied a user's files", fields);
       return isOk;
-    });
+    };
+    return this.#runInBackground(caller, work, Math.max(0, parseGoDurationMs(request.releaseTimeout ?? "") ?? 0));
   }
 
   /** The stream ends without a conclusion if the server stops, and the client then repeats the request. */
@@ -204,8 +206,8 @@ export class DeployService {
     return this.#runInBackground(caller, (context) => startProject(context, request));
   }
 
-  async releaseLog({ api }: Caller, { id, number }: ReleaseRequest): Promise<ReleaseLog> {
-    return { log: await readDeployLog(api, id, number), buildLog: await readBuildLog(api, id, number) };
+  releaseLog({ api }: Caller, { id, number }: ReleaseRequest): Promise<ReleaseLog> {
+    return readLogs(api, id, number);
   }
 
   previewRollback(caller: Caller, request: ReleaseRollbackRequest): Promise<RollbackPreview> {
@@ -256,8 +258,9 @@ export class DeployService {
   #runInBackground(
     caller: Caller,
     work: (context: DeployContext, send: (event: ApplyEvent) => void) => Promise<boolean>,
+    extraMs = 0,
   ): Run {
-    const runInSlot = this.#reserveSlot(caller, applyTimeoutMs);
+    const runInSlot = this.#reserveSlot(caller, applyTimeoutMs + extraMs);
     return new Run(this.#options.clock, async (send) => {
       const manager = fieldManagerForUser(caller.name, "console");
       const isOk = await runInSlot((context) => work({ ...context, manager, report: send }, send)).catch(

@@ -2,8 +2,12 @@
 import { parseCommand, parseScheduledCommand } from "../../compose/command_line.ts";
 import { databaseNames, databasesOf, databaseVolume } from "../../compose/databases.ts";
 import type { DockerfileApp } from "../../compose/dockerfile_app.ts";
+import { releaseTimeoutProblem } from "../../compose/service_settings.ts";
 
-type Settings = Pick<DockerfileApp, "databases" | "variables" | "volumes" | "releaseCommand" | "schedules">;
+type Settings = Pick<
+  DockerfileApp,
+  "databases" | "variables" | "volumes" | "releaseCommand" | "releaseTimeout" | "schedules"
+>;
 
 export function databasesProblem({ databases = {}, variables = {}, volumes = {} }: Settings): string | undefined {
   for (const [name, version] of Object.entries(databases)) {
@@ -28,11 +32,13 @@ export function databasesProblem({ databases = {}, variables = {}, volumes = {} 
 }
 
 export function commandsProblem(
-  { releaseCommand, schedules = {} }: Settings,
+  { releaseCommand, releaseTimeout, schedules = {} }: Settings,
   hasServices: boolean,
 ): string | undefined {
   const release = releaseCommand ? parseCommand(releaseCommand) : undefined;
   if (typeof release === "string") return `--release-command ${release}`;
+  const timeoutProblem = releaseTimeout && releaseTimeoutProblem(releaseTimeout);
+  if (timeoutProblem) return `--release-timeout ${timeoutProblem}`;
   for (const [key, line] of Object.entries(schedules)) {
     const parsed = parseScheduledCommand(hasServices ? key.slice(key.indexOf("/") + 1) : key, line);
     if (typeof parsed === "string") return `--schedule ${JSON.stringify(key)} ${parsed}`;

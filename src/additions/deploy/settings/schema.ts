@@ -8,6 +8,7 @@ import { checkValueProblem } from "../../../kinds/networking/check_annotation.ts
 import { equalJson } from "../../../lib/json/fields.ts";
 import { tlsModes } from "../../../wherry_api/networking/tls_annotation.ts";
 import { parseDomainText } from "../../compose/domain_text.ts";
+import { scaleProblem } from "../../compose/service_settings.ts";
 import { DeployError } from "../context.ts";
 import { commandsProblem, databasesProblem } from "./added_services.ts";
 import { domainSettingsProblem, withDomainEdits } from "./domains.ts";
@@ -46,6 +47,10 @@ export const AppSettings = z
     releaseCommand: Text,
     /** Lines of a crontab, by "NAME" in a Dockerfile app and by "SERVICE/NAME" in a Compose project. */
     schedules: Values,
+    /** How long the release command may run, as a duration such as "1h". */
+    releaseTimeout: Text,
+    /** The number of replicas, by service. */
+    scale: Values,
   })
   .partial();
 export type AppSettings = z.infer<typeof AppSettings>;
@@ -152,6 +157,12 @@ export const settingRules: Readonly<Record<SettingName, Rule>> = {
   volumes: { flag: "--volume", whyIneffective: needsDockerfile("volumes") },
   databases: { flag: "--with", whyIneffective: needsDockerfile("a service for the database") },
   releaseCommand: { flag: "--release-command", whyIneffective: needsDockerfile("a one-shot service") },
+  releaseTimeout: {
+    flag: "--release-timeout",
+    whyIneffective: ({ releaseCommand }, kind) =>
+      kind === "dockerfile" && !releaseCommand && "applies only to a release command: add one with --release-command",
+  },
+  scale: { flag: "--scale" },
   schedules: {
     flag: "--schedule",
     whyIneffective: ({ schedules = {} }, kind) =>
@@ -237,5 +248,10 @@ function settingsProblem(settings: Settings, kind: AppKind): string | undefined 
     return `--port ${port} contradicts the variable PORT, which is ${JSON.stringify(givenPort)}. Give both the same value, or remove the variable with -e PORT-`;
   if (Buffer.byteLength(JSON.stringify([variables, buildArgs])) > maxVariableBytes)
     return `the variables are larger than ${maxVariableBytes / 1024} KiB. Put large values in a file or a Secret`;
-  return domainSettingsProblem(settings) ?? databasesProblem(settings) ?? commandsProblem(settings, kind === "compose");
+  return (
+    domainSettingsProblem(settings) ??
+    databasesProblem(settings) ??
+    scaleProblem(settings.scale) ??
+    commandsProblem(settings, kind === "compose")
+  );
 }

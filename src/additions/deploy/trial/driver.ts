@@ -12,6 +12,7 @@ import { noSite, readSite } from "../readiness/site.ts";
 import { type LiveWorkload, readWorkloads, workloadKindOf } from "../readiness/workloads.ts";
 import type { DeploymentId } from "../record/record.ts";
 import { ignoreForbiddenOrNotFound, readRecord } from "../record/store.ts";
+import { keepFailedLogs } from "../releases/container_logs.ts";
 import { readReleases, updateReleases } from "../releases/ledger.ts";
 import { appliedReleases, isOnTrial, maxFailureLength, type Release } from "../releases/release.ts";
 import {
@@ -63,6 +64,11 @@ export async function advanceTrial(
   const judgement = judgeTrial(trial, { ...site, workloads, issues }, { ...step, nowMs: clock.now() });
   if (id !== undefined && trial !== undefined && (judgement.state === "failed" || judgement.state === "passed")) {
     const [issue] = judgement.own;
+    if (issue !== undefined && trial.release !== undefined) {
+      const failed = judgement.own.map(({ object }) => object).filter(workloadKindOf);
+      const changed = trial.workloads.filter(({ kind }) => kind !== "Job");
+      await keepFailedLogs({ api, clock }, id, trial.release, failed.length > 0 ? failed : changed);
+    }
     const isActive = (ref: ObjectRef) =>
       !/^(Deployment|StatefulSet|DaemonSet|Job|Pod)$/.test(ref.kind) ||
       workloads.some((one) => includesRef([ref], one.ref) && one.health?.state !== "stopped");

@@ -1,17 +1,9 @@
-/** Reads the end of a failing workload's log, to explain a failed release. */
-import { query, resourcePath } from "../../../client/rest/api_connection.ts";
-import { readAnyList } from "../../../client/rest/object.ts";
-import { readLines } from "../../../client/rest/watch.ts";
 import { abortAfter } from "../../../env/clock.ts";
-import { podKind } from "../../../kinds/core/pod.ts";
-import { secretKind } from "../../../kinds/core/secret.ts";
 import { fieldOf } from "../../../lib/record.ts";
-import { SecretMasker } from "../../../lib/secret_masker.ts";
 import type { DeployContext } from "../context.ts";
 import type { ObjectRef } from "../manifest.ts";
-import { referencesObject } from "../plan/usage.ts";
-import { decodedDataOf } from "../record/variables.ts";
 import { findByKindAndName } from "../record/workloads.ts";
+import { maskedLog } from "../releases/pod_logs.ts";
 import { containerStatuses, currentPodsOf, listWorkloads } from "../releases/pods.ts";
 
 const [maxLineLength, timeoutMs] = [300, 5000];
@@ -38,26 +30,9 @@ export async function lastLogLines(
     if (worstContainer === undefined) return [];
     const { pod, status } = worstContainer;
     const isRestarted = fieldOf(status, "state", "running") !== undefined && restartsOf(status) > 0;
-    const parameters = { container: String(fieldOf(status, "name")), tailLines: maxLines, limitBytes: 65_536 };
-    const request = {
-      method: "GET",
-      path: `${resourcePath(podKind, namespace, pod.metadata?.name ?? "")}/log`,
-      query: query({ ...parameters, previous: isRestarted ? "true" : undefined }),
-    } as const;
-    const lines = await Array.fromAsync(readLines(await api.stream(request, timeout.signal)));
-    const secrets = (await readAnyList(api, secretKind, namespace, {})).items.filter((secret) =>
-      referencesObject(pod, secret),
-    );
-    // Mask the variables' values as well as the Secrets' values. A variable may be used in the pod's command and not be
-    // in any Secret. It may also be only one part of a Secret's value, such as the password in a URL.
-    const values = [...Object.values(variables), ...secrets.flatMap((secret) => [...decodedDataOf(secret).values()])];
-    const masker = SecretMasker.forLogs(values);
-    return lines.map((line) =>
-      masker
-        .mask(line)
-        .replace(/\p{Cc}/gu, " ")
-        .slice(0, maxLineLength),
-    );
+    const options = { container: String(fieldOf(status, "name")), tailLines: maxLines, variables };
+    const lines = maskedLog(api, pod, { ...options, previous: isRestarted ? "true" : undefined }, timeout.signal);
+    return await Array.fromAsync(lines, (line) => line.slice(0, maxLineLength));
   } catch {
     return [];
   } finally {

@@ -4,6 +4,7 @@ import { cronJobKind } from "../../../kinds/batch/cron_job.ts";
 import { jobKind } from "../../../kinds/batch/job.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
 import type { AnyKind } from "../../../kinds/kind.ts";
+import { dependsOnAnnotation } from "../../compose/context.ts";
 import { refOf } from "../manifest.ts";
 import { withLastApplied } from "../patch/last_applied.ts";
 import type { LiveObject } from "../plan/plan.ts";
@@ -121,4 +122,29 @@ test.each([
   ["a service whose pod is pending", deployment({ phase: "Pending" }), undefined],
 ])("a step that may still run is found for %s", (_, objects, expected) => {
   expect(findPendingOneShotStep(trialOf(objects), fallback(), objects)).toBe(expected);
+});
+
+test.each([
+  ["the same image and command", {}, undefined],
+  ["a new command", { args: ["up"] }, hasRun],
+  ["a new image", { image: "app:2" }, hasRun],
+  ["a new image, beside the serving version", { image: "app:2", waitsFor: "postgres" }, undefined],
+  ["a new image and a new database", { image: "app:2", waitsFor: "mariadb" }, hasRun],
+  ["a new image and only a cache", { image: "app:2", waitsFor: "redis" }, hasRun],
+])("a release command with %s", (_, change, expected) => {
+  const after = (name: string) => ({ annotations: { [dependsOnAnnotation]: `{"${name}":"service_healthy"}` } });
+  const job = ({ image = "app:1", args = [] as readonly string[], waitsFor = "none" }) => {
+    const metadata = { annotations: { "wherry.io/release-command": "true" } };
+    const template = { metadata, spec: { containers: [{ name: "app", image, args }] } };
+    return live(jobKind, "app", { spec: { template } }, after(waitsFor));
+  };
+  const options = { ...change, hasVolume: true };
+  const web = live(deploymentKind, "web", { spec: { template: { spec: podSpec(options) } } }, after("app"));
+  const { spec, status } = pod(options).object;
+  const webPod = live(podKind, "web-1", { spec, status }, { ownerReferences: [{ uid: "web" }] });
+  const objects = [job(change), web, pod(options), webPod];
+  const titles = ["Job/app", "Deployment/web", "Deployment/postgres", "Deployment/redis"];
+  const earlier = fallback({ images: titles.map((workload) => ({ workload, container: "app", image: "app:1" })) });
+  const trial = { startedAt, workloads: objects.slice(0, 2).map(refOf), servers: ["Deployment/web"] };
+  expect(describeMigrationRisk(trial, earlier, [job({}).object], objects)).toBe(expected);
 });

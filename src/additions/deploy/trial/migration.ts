@@ -3,10 +3,14 @@
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
 import { fieldOf, listAt } from "../../../lib/record.ts";
+import { filesAnnotation } from "../../compose/context.ts";
+import { isFinished } from "../execute/stopped.ts";
 import { type ObjectRef, refOf } from "../manifest.ts";
 import { lastApplied } from "../patch/last_applied.ts";
+import { rerunOf } from "../plan/exited.ts";
 import type { LiveObject } from "../plan/plan.ts";
-import { podTemplateOf, referencesObject, writableVolumeKeys } from "../plan/usage.ts";
+import { databaseServiceOf, isReleaseCommand, podAnnotationOf } from "../plan/release_command.ts";
+import { dependenciesOf, podTemplateOf, referencesObject, writableVolumeKeys } from "../plan/usage.ts";
 import { imageVolumeClaims } from "../record/services.ts";
 import { containersOf, findByKindAndName, isKind, projectOf } from "../record/workloads.ts";
 import { containerStatuses, imageIdOf, isOneShotWorkload, podsOf } from "../releases/pods.ts";
@@ -34,7 +38,9 @@ export function describeMigrationRisk(
   fallbackObjects: readonly AnyObject[],
   objects: readonly LiveObject[],
 ): string | undefined {
-  for (const { kind, namespace, name } of trial.workloads) {
+  const harmless = servedBesideCommand(trial, fallback, objects);
+  const suspects = trial.workloads.filter((one) => !harmless.includes(kindAndName(one)));
+  for (const { kind, namespace, name } of suspects) {
     const workload = findByKindAndName(objects, kind, namespace, name);
     const isSinceTrialStart = (time: unknown) => typeof time === "string" && time >= trial.startedAt;
     const allPods = workload === undefined ? [] : podsOf(objects, workload);
@@ -43,7 +49,8 @@ export function describeMigrationRisk(
       startedContainerNames(pod).map((container) => ({ pod, container })),
     );
     const isOnlyRerun =
-      trial.reruns?.includes(kindAndName({ kind, name })) &&
+      (trial.reruns?.includes(kindAndName({ kind, name })) ||
+        (workload && repeatsCommand(fallbackObjects, objects, workload))) &&
       !startedContainers.some(({ pod, container }) => workload && hasNewImage(fallback, workload, pod, container));
     if (isOnlyRerun) continue;
     if (kind === "Job") {
@@ -70,7 +77,34 @@ export function describeMigrationRisk(
         return `${step} with a new command, variable or file`;
     }
   }
-  return describeNewImageWithVolume(trial.workloads, fallback, objects);
+  return describeNewImageWithVolume(suspects, fallback, objects);
+}
+
+/**
+ * Lists a release command beside which the previous version has kept serving, and the services that run its image. That
+ * version has run on the migrated database already, and their volumes hold no database.
+ */
+function servedBesideCommand({ servers = [] }: Trial, fallback: Release, objects: readonly LiveObject[]): string[] {
+  const titleOf = (one: LiveObject) => kindAndName(refOf(one));
+  const imageOf = ({ object }: LiveObject) => containersOf(object)[0]?.image;
+  return objects.flatMap((job) => {
+    const database = databaseServiceOf(job.object);
+    if (!database || !fallback.images.some(({ workload }) => workload === `Deployment/${database}`)) return [];
+    const services = objects.filter((one) => job.name in dependenciesOf(one.object) && imageOf(one) === imageOf(job));
+    const hasServed = objects.some((one) => job.name in dependenciesOf(one.object) && servers.includes(titleOf(one)));
+    return hasServed ? [job, ...services].map(titleOf) : [];
+  });
+}
+
+/** Whether a release command has the image name, command and files that it had in the fallback. */
+function repeatsCommand(fallbackObjects: readonly AnyObject[], objects: readonly LiveObject[], job: LiveObject) {
+  const before = fallbackObjects.find((one) => one.kind === "Job" && one.metadata?.name === job.name);
+  if (before === undefined || !isReleaseCommand(job.object)) return false;
+  const inputsOf = (one: AnyObject) => [
+    podAnnotationOf(one, filesAnnotation) ?? "",
+    ...containersOf(one).map((container) => [container.image, listAt(container, "command"), listAt(container, "args")]),
+  ];
+  return equalJson(inputsOf(before), inputsOf(job.object)) && rerunOf({ objects }, job) === "sameInputs";
 }
 
 /**
@@ -84,10 +118,9 @@ export function findPendingOneShotStep(
 ): string | undefined {
   return trial.workloads.find(({ kind, namespace, name }) => {
     const workload = findByKindAndName(objects, kind, namespace, name);
-    if (workload === undefined || !isOneShotWorkload(workload, fallback)) return false;
-    const hasFinished = (pod: AnyObject) => ["Succeeded", "Failed"].includes(String(fieldOf(pod, "status", "phase")));
+    if (workload === undefined || !isOneShotWorkload(workload, fallback) || isFinished(workload.object)) return false;
     const pods = podsOf(objects, workload);
-    return pods.length === 0 || !pods.every(hasFinished);
+    return pods.length === 0 || !pods.every(isFinished);
   })?.name;
 }
 

@@ -16,6 +16,7 @@ import { containerCauses } from "./container_causes.ts";
 import { containerLines, podLine } from "./containers.ts";
 import { pastLogLines } from "./event_history.ts";
 import { nodeCauses } from "./node_causes.ts";
+import { releaseCommandCauses } from "./release_command.ts";
 import { podCreationCauses, schedulingCauses } from "./scheduling_causes.ts";
 import { timelineOf } from "./timeline.ts";
 
@@ -48,6 +49,7 @@ export function diagnose(fullObservation: Observation): Diagnosis {
   const isReplacementBlocked = activePods.length < Math.max(1, desiredCount);
   const isVolumeUnavailable = volumeProblems.some(({ id }) => id !== "VolumeDirectoryMissing");
   const creationProblems = podCreationCauses(observation);
+  const commandProblems = releaseCommandCauses(observation);
   const causes =
     subject.kind === "Node"
       ? // If the node has a problem, its pods' failures are only consequences.
@@ -63,12 +65,14 @@ export function diagnose(fullObservation: Observation): Diagnosis {
           // Skip scheduling causes if a volume is unavailable, for example on a lost node. The scheduler would only
           // report a node affinity conflict, which no change to the workload can fix.
           ...(isVolumeUnavailable ? [] : schedulingCauses(observation)),
-          ...containerCauses(observation),
+          ...firstNonEmpty(commandProblems, containerCauses(observation)),
           ...(isReplacementBlocked ? [] : stuckPodProblems),
           ...(creationProblems.length > 0 ? [] : rolloutCauses(health?.rollout, workload)),
           ...(health?.reachabilityCauses ?? []),
         ];
   const currentLogLines = lastLogLines.filter(({ pod }) => pod === worstPod?.metadata.name);
+  // An earlier run of a release command belongs to another release.
+  const earlierLogLines = commandProblems.length > 0 ? [] : pastLogLines(observation, currentLogLines);
   const isHealthy =
     health === undefined ? readyCount >= desiredCount : !hasProblem(health.state) && health.state !== "starting";
   const hasNoProblem = causes.length === 0 && worstPod === undefined && isHealthy;
@@ -88,7 +92,7 @@ export function diagnose(fullObservation: Observation): Diagnosis {
       worstPod === undefined || subject.kind === "Node" || isOnUnreachableNode(observation, worstPod)
         ? []
         : [podLine(worstPod), ...containerLines(observation, worstPod)],
-    lastLogLines: subject.kind === "Node" ? [] : [...currentLogLines, ...pastLogLines(observation, currentLogLines)],
+    lastLogLines: subject.kind === "Node" ? [] : [...currentLogLines, ...earlierLogLines],
   };
 }
 

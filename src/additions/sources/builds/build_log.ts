@@ -15,6 +15,9 @@ export const BuildLog = z.object({
 });
 export type BuildLog = z.infer<typeof BuildLog>;
 
+/** The ID of the log of a source that builds nothing, but has a release command. */
+export const withoutBuild = "none";
+
 export interface LogPosition {
   readonly build: string;
   readonly offset: number;

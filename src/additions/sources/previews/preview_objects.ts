@@ -47,7 +47,7 @@ export function rightsOf({ name: namespace }: Preview): { role: Role; bindings: 
 export function definitionOf({ parent, settings, name, branch }: Preview): Definition {
   const { spec, credentials, isDockerfileApp } = parent.definition;
   const { url, path, profiles, intervalSeconds, buildsNamedImages, port, tls, probe, httpsRedirect } = spec;
-  const { buildContext, target, databases, releaseCommand, setsPortVariable } = spec;
+  const { buildContext, target, databases, releaseCommand, releaseTimeout, setsPortVariable } = spec;
   const main = parseDomainText(spec.host ?? "");
   const onEveryDomain = (value: string | undefined) => (value === undefined ? undefined : { [everyDomain]: value });
   // If only labels name the domains, any of them may be the main one.
@@ -63,7 +63,7 @@ export function definitionOf({ parent, settings, name, branch }: Preview): Defin
     user: { name: userOf(name), groups: ["system:authenticated"] },
     spec: {
       ...{ url, path, profiles, intervalSeconds, buildsNamedImages, port, tls, probe, httpsRedirect },
-      ...{ buildContext, target, databases, releaseCommand, setsPortVariable },
+      ...{ buildContext, target, databases, releaseCommand, releaseTimeout, setsPortVariable },
       ref: refOfBranch(branch),
       prune: true,
       autoRollback: false,

@@ -2,7 +2,7 @@
 
 import { rfc3339 } from "../../../env/clock.ts";
 import { SecretMasker } from "../../../lib/secret_masker.ts";
-import { DeployError, HazardError } from "../../deploy/context.ts";
+import { type DeployContext, DeployError, HazardError } from "../../deploy/context.ts";
 import { deployApp } from "../../deploy/deploy_app.ts";
 import { gitSyncHolderIdentity, LockLostError } from "../../deploy/execute/lock.ts";
 import { deploymentIdOf } from "../../deploy/plan/comparison.ts";
@@ -13,7 +13,7 @@ import { RehearsalError } from "../../deploy/rehearsal/rehearse.ts";
 import { noUndoHazardId } from "../../deploy/rehearsal/undo.ts";
 import { listStopIds, requireNoNewStop, StoppedError } from "../../deploy/releases/stops.ts";
 import { urlsOf } from "../../deploy/urls.ts";
-import { logPage } from "../builds/build_log.ts";
+import { finishLog, logPage, withoutBuild } from "../builds/build_log.ts";
 import { markImagesApplied } from "../builds/stored_builds.ts";
 import { projectSwitchHazards, requireConfirmed, requireNoProblems } from "../commit_check.ts";
 import { driftOf } from "../drift.ts";
@@ -111,27 +111,29 @@ export async function applyCommit(
   // The images were built in the background, and the polls follow the trial, so that both survive a leader change.
   const policy = { rehearse: definition.spec.rehearse };
   const app = { bundle, policy, options: { ...options, onChecked, release } };
-  const result = await deployApp({ ...attempt, holder }, app).catch((cause) => {
-    const lacksUndo = cause instanceof HazardError && cause.hazards.some(({ id }) => id === noUndoHazardId);
-    if (cause instanceof HazardError && !lacksUndo) requireConfirmed(cause.hazards, [], nextStep);
-    if (cause instanceof RehearsalError || lacksUndo) {
-      // Otherwise every poll would take a backup.
-      const error = new SourceError(
-        "RehearsalFailed",
-        `${withoutMiddle(cause.message)}\nTo try again, run: wherry source sync ${name}`,
-      );
-      state.newestCommit = { revision, loaded: { commit, error } };
-      throw error;
-    }
-    // A DeployError here means that the apply created the namespace, and admission then rejected the objects in it.
-    // Each retry would create and delete that namespace again, so cache the commit as invalid.
-    if (cause instanceof DeployError && createsNamespace(previewResult))
-      state.newestCommit = { revision, loaded: { commit, error: new SourceError("Invalid", cause.message) } };
-    // After any other DeployError, drop the cached commit so that the next poll reloads it. The cached commit may be
-    // stale, because a concurrent deploy may have stored other values for generated variables, such as passwords.
-    else if (cause instanceof DeployError) state.newestCommit = undefined;
-    throw cause;
-  });
+  const result = await deployApp({ ...attempt, holder, report: outputLogger(state, source, commit) }, app).catch(
+    (cause) => {
+      const lacksUndo = cause instanceof HazardError && cause.hazards.some(({ id }) => id === noUndoHazardId);
+      if (cause instanceof HazardError && !lacksUndo) requireConfirmed(cause.hazards, [], nextStep);
+      if (cause instanceof RehearsalError || lacksUndo) {
+        // Otherwise every poll would take a backup.
+        const error = new SourceError(
+          "RehearsalFailed",
+          `${withoutMiddle(cause.message)}\nTo try again, run: wherry source sync ${name}`,
+        );
+        state.newestCommit = { revision, loaded: { commit, error } };
+        throw error;
+      }
+      // A DeployError here means that the apply created the namespace, and admission then rejected the objects in it.
+      // Each retry would create and delete that namespace again, so cache the commit as invalid.
+      if (cause instanceof DeployError && createsNamespace(previewResult))
+        state.newestCommit = { revision, loaded: { commit, error: new SourceError("Invalid", cause.message) } };
+      // After any other DeployError, drop the cached commit so that the next poll reloads it. The cached commit may be
+      // stale, because a concurrent deploy may have stored other values for generated variables, such as passwords.
+      else if (cause instanceof DeployError) state.newestCommit = undefined;
+      throw cause;
+    },
+  );
   attempt.signal.throwIfAborted();
   const { changes, notes } = result.preview;
   const secrets = state.valuesToMask(source);
@@ -165,6 +167,18 @@ export async function applyCommit(
     },
   });
   log.info("applied a commit", { source: name, commit: commit.id, user: definition.user.name });
+}
+
+/** Appends the release command's output to the log of the last build, which is stored with the next status. */
+function outputLogger(state: SyncState, source: StoredSource, commit: Commit): DeployContext["report"] {
+  const masker = SecretMasker.forLogs(Object.values(state.valuesToMask(source).variables));
+  let heading = `running the release command of ${shortCommit(commit)}\n`;
+  return (event) => {
+    if (event.type === "object" || !event.isOutput) return;
+    const log = state.builds.log ?? { build: withoutBuild, start: 0, text: "", isRunning: false };
+    state.builds = { ...state.builds, log: finishLog(log, `${heading}${masker.mask(event.text)}\n`) };
+    heading = "";
+  };
 }
 
 /** Records an apply as failed if a user interrupted it, so that it is not retried. Rethrows any other error. */

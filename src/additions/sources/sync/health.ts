@@ -10,6 +10,7 @@ import { readStoredValues } from "../../deploy/generated_values.ts";
 import { keyOf, pickObjectRefFields } from "../../deploy/manifest.ts";
 import { preview } from "../../deploy/preview.ts";
 import type { LiveWorkload } from "../../deploy/readiness/workloads.ts";
+import { savedLogsHint } from "../../deploy/releases/release.ts";
 import { advanceTrial, unattendedTimeoutMs } from "../../deploy/trial/driver.ts";
 import { lastLogLines } from "../../deploy/trial/last_log_lines.ts";
 import { rollBackTrial } from "../../deploy/trial/rollback.ts";
@@ -116,6 +117,7 @@ async function rollBack(
       ? `it was rolled back to release ${release}, because ${failure.message}`
       : `${failure.message}, and the rollback to release ${release} failed too:`,
     ...result.errors,
+    ...(trial.release === undefined ? [] : [savedLogsHint(id, trial.release)]),
     `Data was left as it is. Push a fix, or try the commit again with: wherry source sync ${name}`,
   ].join("\n");
   const error = {

@@ -17,7 +17,6 @@ import {
   composeContext,
   deployServices,
   planDeployment,
-  withReplicas,
 } from "../../compose/deployment.ts";
 import { allowOption } from "../../compose/hazards.ts";
 import { warnOfDockerProject } from "../../compose/import/docker_project.ts";
@@ -120,10 +119,10 @@ export function define(cli: Cli) {
     const unloggedServices = z.array(z.string()).default([]).parse(command.getOptionValue("noAttach"));
     if (flags.waitTimeout !== undefined && !flags.wait) throw new UsageError("--wait-timeout needs --wait");
     const target = await findTargetFromFiles(cli, flags);
-    const enabledProject = await target.definition.enabledProject(serviceArguments);
-    const allServices = Object.keys(enabledProject.services);
+    const project = await target.definition.enabledProject(serviceArguments);
+    const allServices = Object.keys(project.services);
     const requestedServices = serviceArguments.length > 0 ? serviceArguments : allServices;
-    const services = flags.deps ? withDependencies(enabledProject, requestedServices) : requestedServices;
+    const services = flags.deps ? withDependencies(project, requestedServices) : requestedServices;
     const loggedServices = Array.isArray(flags.attach)
       ? flags.attach
       : flags.attachDependencies
@@ -134,8 +133,7 @@ export function define(cli: Cli) {
       [...loggedServices, ...(flags.exitCodeFrom === undefined ? [] : [flags.exitCodeFrom])],
       services,
     );
-    const project = withReplicas(enabledProject, flags.scale ?? new Map());
-    const plan = await planDeployment(cli, target, project, services);
+    const plan = await planDeployment(cli, { ...target, replicas: flags.scale }, project, services);
     const existingWorkloads = await listObjects(cli, target, workloadKinds);
     const workloadNames = plan.workloads.map(({ name }) => name);
     const isSkippedByNoRecreate = (name: string) =>

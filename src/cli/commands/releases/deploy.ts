@@ -33,7 +33,11 @@ export function define(cli: Cli) {
     .option("--no-rehearse", "Stop rehearsing the app's deploys")
     .option("--skip-rehearsal", "Deploy without a rehearsal this once")
     .option("--no-auto-rollback", "Leave a release that fails in place")
-    .option("--timeout <duration>", "How long the app may take to serve (default: 5m)", parseDurationMs)
+    .option(
+      "--timeout <duration>",
+      "How long the app may take to serve (default: 5m). If given, it also limits a release command without --release-timeout",
+      parseDurationMs,
+    )
     .option("--dry-run", "Print what would change, and build and change nothing")
     .option("--print-compose", "Print the Compose file that a deployed Dockerfile app stands for, and change nothing")
     .addHelpText(

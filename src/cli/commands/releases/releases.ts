@@ -1,6 +1,7 @@
 import { Command } from "@commander-js/extra-typings";
-import { readBuildLog, readDeployLog } from "../../../additions/deploy/releases/content.ts";
+import { readLogs } from "../../../additions/deploy/releases/content.ts";
 import { readReleases } from "../../../additions/deploy/releases/ledger.ts";
+import { recentFailure, savedLogsHint } from "../../../additions/deploy/releases/release.ts";
 import { isForbidden } from "../../../kinds/meta/status_error.ts";
 import type { Cli } from "../../cli.ts";
 import { appArgumentHelp, findApp } from "../../releases/find_app.ts";
@@ -10,7 +11,7 @@ import { jsonOption, printJson } from "../../sources/source_api.ts";
 
 export function define(cli: Cli) {
   return new Command()
-    .description("List an app's releases, newest first, or show one release with its images, changes and log")
+    .description("List an app's releases, newest first, or show one release with its images, changes and logs")
     .argument("<app>", appArgumentHelp)
     .argument("[number]", "Release to show", parseReleaseNumber)
     .addOption(jsonOption)
@@ -22,19 +23,18 @@ export function define(cli: Cli) {
       if (number === undefined) {
         if (output === "json") return printJson(cli, { items });
         if (items.length === 0) return cli.warn(`${app} has no releases yet. Its next deploy becomes release 1.`);
-        return cli.print(releaseTable(items, cli.env.clock.now()));
+        await cli.print(releaseTable(items, cli.env.clock.now()));
+        const failed = recentFailure(items);
+        return failed && cli.warn(savedLogsHint({ name: app, namespace: id.namespace }, failed.number));
       }
       const release = items.find((one) => one.number === number);
       if (release === undefined)
         throw new Error(`${app} has no release ${number}. To list the releases, run: wherry releases ${app}`);
-      const logs = Promise.all([readDeployLog(api, id, number), readBuildLog(api, id, number)]);
-      const [log, buildLog] = await logs.catch(async (error: unknown) => {
+      const logs = await readLogs(api, id, number).catch(async (error: unknown) => {
         if (!isForbidden(error)) throw error;
         await cli.warn(`note: the log is not shown, because you may not read Secrets in the namespace ${id.namespace}`);
-        return ["", ""] as const;
+        return { log: "", buildLog: "", containerLogs: [] };
       });
-      await (output === "json"
-        ? printJson(cli, { ...release, log, buildLog })
-        : cli.print(releaseDetails(release, log, buildLog)));
+      await (output === "json" ? printJson(cli, { ...release, ...logs }) : cli.print(releaseDetails(release, logs)));
     });
 }

@@ -1,10 +1,14 @@
 import { Command, Option } from "@commander-js/extra-typings";
+import { readReleases } from "../../../additions/deploy/releases/ledger.ts";
+import { recentFailure, savedLogsHint } from "../../../additions/deploy/releases/release.ts";
 import { diagnoseDeleted } from "../../../additions/diagnosis/causes/deleted_object.ts";
 import { diagnose } from "../../../additions/diagnosis/causes/diagnose.ts";
+import type { WorkloadView } from "../../../additions/diagnosis/observation.ts";
 import { diagnosePodDeletedByHold } from "../../../additions/diagnosis/storage/held_volumes.ts";
 import { readList } from "../../../client/rest/object.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
+import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { textWidth } from "../../output/word_wrap.ts";
@@ -20,8 +24,13 @@ export function define(cli: Cli) {
     .addHelpText("after", "\nExamples:\n  wherry why web\n  wherry why pod/web-0 -n shop\n  wherry why node/n1")
     .action(async (args, { output }) => {
       if (args.length === 0) throw new UsageError("specify what to diagnose: wherry why APP, POD or NODE");
+      let workload: WorkloadView | undefined;
       const diagnosis = await findTarget(cli, args).then(
-        async (subject) => diagnose(await readDiagnosisInput(cli, subject)),
+        async (subject) => {
+          const observation = await readDiagnosisInput(cli, subject);
+          workload = observation.workload;
+          return diagnose(observation);
+        },
         async (error: unknown) => {
           if (error instanceof UsageError || error instanceof StatusError) throw error;
           const { api, namespace } = await cli.session();
@@ -42,5 +51,15 @@ export function define(cli: Cli) {
       const legacyFields = { story: diagnosis.timeline, lastWords: diagnosis.lastLogLines };
       if (output === "json") return cli.print(JSON.stringify({ ...diagnosis, ...legacyFields }, null, 4));
       await cli.print(whyText(diagnosis, cli.env.clock.now(), textWidth(cli.env.terminal)));
+      if (workload !== undefined) await pointToSavedLogs(cli, workload);
     });
+}
+
+/** After a rollback the workload is healthy, and only its release has the error. */
+async function pointToSavedLogs(cli: Cli, { labels, namespace }: WorkloadView): Promise<void> {
+  const name = labels[composeProjectLabel];
+  if (name === undefined || namespace === undefined) return;
+  const id = { type: "compose", name, namespace } as const;
+  const failed = recentFailure(await readReleases((await cli.session()).api, id).catch(() => []));
+  if (failed !== undefined) await cli.print(`\n${savedLogsHint(id, failed.number)}`);
 }

@@ -1,11 +1,12 @@
 import { objectName } from "../../../additions/compose/names.ts";
 import { withDependencies } from "../../../additions/compose/selection.ts";
+import { withReplicas } from "../../../additions/compose/service_settings.ts";
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { formatBytes } from "../../../lib/byte_size.ts";
 import type { Cli } from "../../cli.ts";
 import { acceptsHazards } from "../../hazard_prompt.ts";
 import { serviceSpec } from "../canonical_form.ts";
-import { type ComposeDeployment, checkDeployment, planDeployment, withReplicas } from "../deployment.ts";
+import { type ComposeDeployment, checkDeployment, planDeployment } from "../deployment.ts";
 import { allowHint, unconfirmedHazards } from "../hazards.ts";
 import type { TargetWithFiles } from "../target.ts";
 import { serviceNamesIn } from "../workload_fields.ts";

@@ -100,6 +100,7 @@ const mapSettings = [
   "volumes",
   "databases",
   "schedules",
+  "scale",
   "domains",
   "redirects",
   "passwords",
@@ -130,6 +131,7 @@ export function changedFieldsOf(form: SourceForm, initial: SourceForm): SourceCh
       buildContext: null,
       target: null,
       releaseCommand: null,
+      releaseTimeout: null,
     };
     return { ...removed, ...settings, ...Object.fromEntries(mapSettings.map((key) => [key, entries(key)])) };
   };

@@ -8,7 +8,12 @@ import {
   parseDomainText,
   perDomainText,
 } from "../../../../compose/domain_text.ts";
-import { databaseText, parseDatabaseText, parseScheduleText } from "../../../../deploy/settings/added_service_text.ts";
+import {
+  databaseText,
+  parseDatabaseText,
+  parseScheduleText,
+  scaleText,
+} from "../../../../deploy/settings/added_service_text.ts";
 import type { AppSettings } from "../../../../deploy/settings/schema.ts";
 import { parseVolumeText, volumeText } from "../../../../deploy/settings/volume_text.ts";
 
@@ -42,6 +47,9 @@ export interface DomainForm {
   /** NAME or NAME:VERSION, separated by commas or spaces. */
   readonly databases: string;
   readonly releaseCommand: string;
+  readonly releaseTimeout: string;
+  /** SERVICE=NUMBER, separated by commas or spaces. */
+  readonly scale: string;
   /** Lines of NAME=SCHEDULE COMMAND. */
   readonly schedules: string;
 }
@@ -86,6 +94,8 @@ export function domainFormOf(settings: FormSettings): DomainForm {
       .map(databaseText)
       .join(", "),
     releaseCommand: settings.releaseCommand ?? "",
+    releaseTimeout: settings.releaseTimeout ?? "",
+    scale: scaleText(settings.scale),
     schedules: Object.entries(settings.schedules ?? {})
       .map((entry) => entry.join("="))
       .join("\n"),
@@ -138,10 +148,13 @@ function addedServicesOf(form: DomainForm): FormSettings {
   const databases = (form.databases.match(/[^\s,]+/g) ?? [])
     .map(parseDatabaseText)
     .flatMap(([name, version]) => (version === null ? [] : [[name, version]]));
+  const scale = [...form.scale.matchAll(/([^\s,=]+)=?([^\s,]*)/g)].map(([, service, count]) => [service, count]);
   const schedules = linesOf(form.schedules).map(parseSchedule);
   return {
     ...(databases.length > 0 ? { databases: Object.fromEntries(databases) } : {}),
     ...(form.releaseCommand.trim() ? { releaseCommand: form.releaseCommand } : {}),
+    ...(form.releaseTimeout.trim() ? { releaseTimeout: form.releaseTimeout.trim() } : {}),
+    ...(scale.length > 0 ? { scale: Object.fromEntries(scale) } : {}),
     ...(schedules.length > 0 ? { schedules: Object.fromEntries(schedules) } : {}),
   };
 }

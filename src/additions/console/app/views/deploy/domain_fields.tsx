@@ -16,9 +16,7 @@ const { domain: texts } = strings;
 
 const textPropsOf =
   ({ values, onChange }: DomainFieldsProps) =>
-  (
-    key: "probe" | "buildArgs" | "buildContext" | "target" | "volumes" | "databases" | "releaseCommand" | "schedules",
-  ) => ({
+  (key: Exclude<keyof DomainForm, "passwords" | "tls" | "httpsRedirect">) => ({
     ...plainTextInputProps,
     value: values[key],
     onInput: ({ currentTarget }: { readonly currentTarget: { readonly value: string } }) =>
@@ -93,6 +91,14 @@ export function ServiceFields({ values, onChange, isDockerfileApp }: DomainField
           </Field>
         </>
       )}
+      {Boolean(values.releaseCommand || values.releaseTimeout) && (
+        <Field label={texts.releaseTimeout}>
+          <input {...textProps("releaseTimeout")} placeholder="25m" />
+        </Field>
+      )}
+      <Field label={texts.scale}>
+        <input {...textProps("scale")} placeholder="web=2" />
+      </Field>
       <Field label={texts.schedules} hint={texts.schedulesHint}>
         <textarea
           {...textProps("schedules")}

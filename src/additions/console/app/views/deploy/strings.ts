@@ -47,6 +47,8 @@ export const strings = {
     databasesHint: "postgres, mariadb or redis. The app gets DATABASE_URL or REDIS_URL.",
     releaseCommand: "Release command",
     releaseCommandHint: "Runs before each new version starts, for example to migrate.",
+    releaseTimeout: "Release timeout",
+    scale: "Scale",
     schedules: "Scheduled commands",
     schedulesHint: "One per line, as in a crontab, in UTC. A failure raises an alert.",
     host: "Domain",

@@ -114,6 +114,12 @@ function ReleaseDetails({ id, release: { number, images, changes } }: Omit<Relea
       <Failure failure={failure} />
       {logs?.buildLog && <LogText label={strings.buildLog} text={logs.buildLog} />}
       {logs?.log && <LogText label={strings.log} text={logs.log} />}
+      {logs?.containerLogs?.map(({ pod, container, hasFailed, lines }) => (
+        <div key={pod + container}>
+          <p class="quiet">{strings.containerLog(container, hasFailed)}</p>
+          <LogText label={pod} text={lines.join("\n") || strings.noOutput} />
+        </div>
+      ))}
       {logs?.log === "" && logs.buildLog === "" && <p class="quiet">{strings.noLog}</p>}
     </>
   );

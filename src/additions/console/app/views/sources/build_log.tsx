@@ -16,16 +16,18 @@ interface BuildCardProps {
   readonly source: string;
   readonly build: SourceBuild;
   readonly nowMs: number;
+  /** A release command adds to the log during an apply. */
+  readonly isApplying: boolean;
 }
 
 /**
  * Shows the latest build of a Git source, which may still be running. Pass the build's ID as `key`, so that a new build
  * resets the log.
  */
-export function BuildCard({ source, build, nowMs }: BuildCardProps) {
+export function BuildCard({ source, build, nowMs, isApplying }: BuildCardProps) {
   const { build: texts } = strings;
   const { state, commit, services, startedAt, retryAt } = build;
-  const { text, failure } = useBuildLog(source, build);
+  const { text, failure } = useBuildLog(source, build, isApplying);
   return (
     <Card title={texts.title} actions={<Badge tone={tones[state]}>{texts.states[state]}</Badge>}>
       <p class="release-title">
@@ -42,7 +44,7 @@ export function BuildCard({ source, build, nowMs }: BuildCardProps) {
 }
 
 /** Follows the build's log until the build has ended. */
-function useBuildLog(source: string, { id, state }: SourceBuild) {
+function useBuildLog(source: string, { id, state }: SourceBuild, isApplying: boolean) {
   const [log, setLog] = useState({ text: "", offset: 0 });
   const [failure, setFailure] = useState<ApiFailure>();
   useEffect(() => {
@@ -71,6 +73,6 @@ function useBuildLog(source: string, { id, state }: SourceBuild) {
     return () => {
       isStopped = true;
     };
-  }, [state]);
+  }, [state, isApplying]);
   return { text: log.text, failure };
 }

@@ -111,7 +111,15 @@ export function SourcePage({ routeParams: [name = "", subpage], cluster, nowMs }
         </button>
       </StateNotice>
       <SourceApps source={source} cluster={cluster} />
-      {build && <BuildCard key={build.id} source={name} build={build} nowMs={nowMs} />}
+      {build && (
+        <BuildCard
+          key={build.id}
+          source={name}
+          build={build}
+          nowMs={nowMs}
+          isApplying={Boolean(source.status.applying)}
+        />
+      )}
       <Summary source={source} nowMs={nowMs} />
       <History source={source} nowMs={nowMs} />
       <Differences source={source} />

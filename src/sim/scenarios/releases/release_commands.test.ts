@@ -1,0 +1,55 @@
+/** Tests the output, time limit and rollback rules of release commands, and the logs that a release keeps. */
+import { expect } from "bun:test";
+import { composeFile, projectDir, scenario, service } from "../shop.test_support.ts";
+
+const dockerfile = (level = 1) => ({
+  Dockerfile: `FROM base\nENV PROJECT=shop SERVICE=web LEVEL=${level}\nEXPOSE 80`,
+});
+const runs = (script: string) => `--release-command ${JSON.stringify(["sim", ...script.split(" ")])}`;
+
+scenario("a release command that hangs is ended at its limit, and the old version returns", async (shop, cluster) => {
+  await cluster.writeProjectFiles(projectDir, dockerfile());
+  const first = await shop.mustRun(`deploy -v data:/data ${runs("print migrating sleep 100000 exit 0")}`);
+  expect(first.match(/release \| migrating/g)).toHaveLength(1);
+  const deploy = shop.run("deploy -e LEVEL=2 --timeout 40s");
+  await cluster.sleep(25_000);
+  expect(await shop.levelEnvByService()).toEqual({ web: "2" });
+  expect(await shop.mustRun("why release -n shop")).toContain("still running");
+  const { stderr } = await deploy;
+  expect(stderr).toMatch(/has failed: .*time limit of 40s[\s\S]*Rolled back/);
+  expect(await shop.levelEnvByService()).toEqual({ web: "1" });
+  expect(await shop.mustRun("why release -n shop")).toContain("time limit of 40s");
+  expect(await shop.mustRun("releases shop 2")).toMatch(/failed release \(.*\n {2}migrating/);
+  expect((await shop.run("deploy --release-timeout soon")).stderr).toContain("not a duration");
+  await shop.mustRun("deploy -e LEVEL=2 --timeout 40s --release-timeout 3m");
+  expect(await shop.mustRun("deploy --timeout 50s")).toContain("up to date");
+});
+
+scenario("with a database service, the app serves during the command, which a source logs", async (shop, cluster) => {
+  cluster.node.docker.addRegistryImage("postgres:17");
+  cluster.node.docker.programs.set("pg_isready", () => ["sim", "exit", "0"]);
+  const flags = `--with postgres -v data:/data ${runs("print migrating sleep 40000 exit 0")}`;
+  const repository = await cluster.push("shop", dockerfile());
+  expect(await shop.mustRun(`source add ${repository} ${flags}`)).toContain("release | migrating");
+  const before = await shop.containerIds();
+  const change = shop.mustRun("source set shop -e LEVEL=2");
+  await cluster.sleep(25_000);
+  expect(await shop.containerIds()).toEqual(expect.arrayContaining(before));
+  expect(await shop.mustRun("source logs shop")).toEndWith("release | migrating\n");
+  expect((await change).match(/release \| migrating/g)).toHaveLength(1);
+});
+
+scenario("a release keeps the masked logs of what it has replaced and of what has failed", async (shop, cluster) => {
+  const deploy = async (script: string) => {
+    const web = service("web", { command: `sim ${script}`, environment: { URL: "db://app:$PASSWORD@db" } });
+    await cluster.writeProjectFiles(projectDir, composeFile(web));
+    return (await shop.run("deploy -e PASSWORD=swordfish")).stderr;
+  };
+  await deploy(`${Array.from({ length: 210 }, (_, at) => `print ${at}`).join(" ")} sleep 9999000`);
+  const hint = "wherry releases shop 2 -n shop";
+  expect(await deploy("print denied print swordfish exit 1")).toContain(hint);
+  for (const line of ["why web -n shop", "releases shop"]) expect(await shop.mustRun(line)).toContain(hint);
+  const [previous, failed] = JSON.parse(await shop.mustRun("releases shop 2 -o json")).containerLogs;
+  expect([previous.hasFailed, previous.lines.length, previous.lines[0]]).toEqual([false, 200, "10"]);
+  expect([failed.hasFailed, ...failed.lines.slice(-2)]).toEqual([true, "denied", "***"]);
+});
