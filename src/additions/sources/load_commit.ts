@@ -29,6 +29,7 @@ import type { SourceContext } from "./context.ts";
 import { CommitFiles } from "./git/commit_files.ts";
 import { CommitTree } from "./git/commit_tree.ts";
 import type { Commit, FetchedCommit, RemoteRef } from "./git/git.ts";
+import { dotEnvIn } from "./saved_variables.ts";
 import type { Failure } from "./source.ts";
 import { SourceError } from "./source_error.ts";
 import type { Definition } from "./stored_source.ts";
@@ -196,11 +197,14 @@ function definitionOf(read: ReadResult, files: CommitFiles, settings: Settings, 
   const used = Object.entries(settings.variables ?? {}).filter(([name]) => isUsedByServices(services, name));
   const isBuildOnly = ([name]: readonly [string, string]) =>
     read.variables.some((one) => one.name === name && one.isBuildOnly);
+  const fromDotEnv = Object.entries(readsDotEnv ? {} : dotEnvIn(files.usedBy(read))).filter(([name]) =>
+    isUsedByServices(services, name),
+  );
   return {
     files: files.usedBy(read).filter(({ path }) => readsDotEnv || !/(^|\/)\.env$/.test(path)),
     paths,
     settings: { ...settings, isDockerfileApp, variables: Object.fromEntries(used.filter((one) => !isBuildOnly(one))) },
-    environment: withoutBuildValues(Object.fromEntries(used.filter(isBuildOnly)), read.variables),
+    environment: withoutBuildValues(Object.fromEntries([...fromDotEnv, ...used.filter(isBuildOnly)]), read.variables),
     keptImages: read.type === "compose" ? images : undefined,
   };
 }

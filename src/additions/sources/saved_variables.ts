@@ -13,7 +13,7 @@ export interface NewSourceFiles {
   readonly files: readonly StoredFile[];
 }
 
-function dotEnvIn(files: readonly StoredFile[]): Record<string, string> {
+export function dotEnvIn(files: readonly StoredFile[]): Record<string, string> {
   const { path = ".env", text = "" } = files.find((file) => /(^|\/)\.env$/.test(file.path)) ?? {};
   try {
     return parseEnvFile(text, path, {});

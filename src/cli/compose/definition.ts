@@ -6,13 +6,29 @@ import { parseEnvFile } from "../../additions/compose/env_file.ts";
 import { composeFileNames, overrideFileNames } from "../../additions/compose/file_names.ts";
 import { normalisedProjectName } from "../../additions/compose/namespace.ts";
 import { type Project, type ProjectOptions, readProject, type Source } from "../../additions/compose/project.ts";
+import type { TreeFiles } from "../../additions/deploy/read/tree_files.ts";
+import type { Owner } from "../../additions/deploy/record/record.ts";
+import type { AppDefinition } from "../../additions/deploy/settings/definition.ts";
 import type { SavedSettings } from "../../additions/deploy/settings/schema.ts";
 import type { Cli } from "../cli.ts";
 import { absolutePath, directoryOf } from "../path.ts";
 import { projectFiles } from "./files.ts";
 import type { ProjectFlags } from "./project_flags.ts";
 
+export interface SavedFiles {
+  readonly stored: AppDefinition;
+  /** Stands in for the disk. */
+  readonly files: TreeFiles;
+  /** The images that were built for the release. */
+  readonly images: BuiltImages;
+  /** The content of the settings Secret, which has more than the release's settings. */
+  readonly settings: SavedSettings | undefined;
+  readonly owner: Owner;
+}
+
 export interface ProjectDefinition {
+  /** Set if the files come from the newest release instead of this host. */
+  readonly saved?: SavedFiles;
   readonly name: string;
   /**
    * The project name before Compose normalises it, such as "My.App" instead of "myapp". `wherry apply` uses this name
@@ -65,9 +81,9 @@ export function checkedProjectName(name: string): string {
   );
 }
 
-export const noFileError = () =>
+export const noFileError = (cause?: string) =>
   new Error(
-    "no configuration file provided: not found. Run the command in the project's directory, or name the file with -f",
+    `no configuration file provided: not found. ${cause ? `${cause}. ` : ""}Run the command in the project's directory, name the file with -f, or name a deployed app with -p`,
   );
 
 /** Finds and reads the project's files. Returns undefined if no file is named and none is found. */

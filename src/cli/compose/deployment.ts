@@ -20,6 +20,7 @@ import { belongsToAny } from "../../additions/deploy/plan/usage.ts";
 import { type Preview, preview } from "../../additions/deploy/preview.ts";
 import { type ConvertedApp, convertApp } from "../../additions/deploy/read/convert.ts";
 import { isComposeWorkloadKind } from "../../additions/deploy/record/workloads.ts";
+import { requireEditorsScope } from "../../additions/deploy/releases/scope.ts";
 import { settingsSecret } from "../../additions/deploy/settings/saved.ts";
 import { resourcePath } from "../../client/rest/api_connection.ts";
 import { readList } from "../../client/rest/object.ts";
@@ -78,10 +79,11 @@ export async function planDeployment(
   const runningServiceNames = hasInactiveGuests ? await deployedServiceNames(api, target.name, target.namespace) : [];
   const projectWithGuests = withRunningGuests(project, runningServiceNames);
   const builds = buildsOf(projectWithGuests);
+  const { settings, projectForImages, saved } = target.definition;
   const images =
-    options.images ?? (builds.length > 0 ? currentImages(await readBuildHistory(api, target), builds) : {});
-  const { settings, projectForImages } = target.definition;
-  const collector = new DefinitionCollector(projectFiles(cli), localDirectories(cli));
+    options.images ??
+    (builds.length > 0 ? { ...currentImages(await readBuildHistory(api, target), builds), ...saved?.images } : {});
+  const collector = new DefinitionCollector(saved?.files ?? projectFiles(cli), saved?.files ?? localDirectories(cli));
   const { replicas = new Map<string, number>() } = target;
   const scale = Object.fromEntries(Object.entries(settings?.scale ?? {}).filter(([service]) => !replicas.has(service)));
   const projectWith = async (earlier?: EarlierChoices) =>
@@ -92,18 +94,19 @@ export async function planDeployment(
   const earlier = await findEarlierChoices(api, async () => target, guessed);
   const converted = earlier === undefined ? guessed : await convert(earlier);
   const hostService = converted.domain?.service ?? settings?.hostService;
-  const objects = [
-    ...(settings ? [settingsSecret(target.name, { ...settings, hostService })] : []),
-    ...converted.objects,
-  ];
+  const settingsToSave = saved ? saved.settings : settings && { ...settings, hostService };
+  const objects = [...(settingsToSave ? [settingsSecret(target.name, settingsToSave)] : []), ...converted.objects];
   const source = target.definition.paths.join(", ");
   const bundle = {
     ...composeBundle({ ...converted, objects }, target.namespace, source),
     projectName: target.name,
     generated: target.definition.generated,
-    definition: await collector.definitionOf(target.definition, await projectWith(earlier), converted, images),
+    ...(saved && { owner: saved.owner }),
+    definition:
+      saved?.stored ?? (await collector.definitionOf(target.definition, await projectWith(earlier), converted, images)),
     requestedSettings: target.hasNewSettings ? settings : undefined,
   };
+  if (saved) requireEditorsScope(bundle);
   const names = services.map(objectName);
   const workloads = bundle.manifests.filter(
     ({ object }) => isComposeWorkloadKind(object) && serviceNamesIn(object).some((name) => names.includes(name)),

@@ -10,10 +10,11 @@ import {
 import { DeployError } from "../../additions/deploy/context.ts";
 import { loadOrGenerateValues } from "../../additions/deploy/generated_values.ts";
 import { databaseVariables } from "../../additions/deploy/read/generated.ts";
-import { readSettings } from "../../additions/deploy/settings/saved.ts";
+import { appsDeployedFrom, readSettings } from "../../additions/deploy/settings/saved.ts";
 import type { SavedSettings } from "../../additions/deploy/settings/schema.ts";
 import { resourcePath } from "../../client/rest/api_connection.ts";
 import { type AnyObject, findObject, readAnyList } from "../../client/rest/object.ts";
+import { describeError } from "../../env/log.ts";
 import { daemonSetKind } from "../../kinds/apps/daemon_set.ts";
 import { deploymentKind } from "../../kinds/apps/deployment.ts";
 import { jobKind } from "../../kinds/batch/job.ts";
@@ -24,9 +25,11 @@ import { isForbidden } from "../../kinds/meta/status_error.ts";
 import { composeProjectLabel } from "../../wherry_api/storage/image_volumes.ts";
 import type { Cli } from "../cli.ts";
 import { rejectEmptyNamespace } from "../global_flags.ts";
+import { absolutePath } from "../path.ts";
 import { printableLines } from "../sources/source_details.ts";
 import {
   checkedProjectName,
+  findDefinition,
   findSources,
   noFileError,
   type ProjectDefinition,
@@ -89,10 +92,14 @@ export async function projectExists(cli: Cli, project: Parameters<typeof listObj
   return (await listObjects(cli, project, [...workloadKinds, persistentVolumeClaimKind])).length > 0;
 }
 
-/** Finds the project for a command that requires its Compose files. */
+/** Finds the project for a command that requires its Compose files. Without local ones, uses the saved files. */
 export async function findTargetFromFiles(cli: Cli, flags: ProjectFlags): Promise<TargetWithFiles> {
   const files = await findSources(cli, flags);
-  if (files === undefined) throw noFileError();
+  if (files === undefined) {
+    const app = await findTarget(cli, flags);
+    const { readSavedProject } = await import("./saved_files.ts");
+    return withGeneratedValues(cli, { ...app, definition: await readSavedProject(cli, app, flags) });
+  }
   const target = await resolveTargetWithSettings(cli, files);
   await warnAboutOverriddenVariables(cli, files, target.definition.settings);
   return withGeneratedValues(cli, target);
@@ -162,7 +169,7 @@ export async function findTarget(cli: Cli, flags: ProjectFlags): Promise<TargetP
   const files = hasNameButNoFile ? undefined : await findSources(cli, flags);
   if (files !== undefined) return resolveTargetWithSettings(cli, files);
   const name = flags.projectName ?? cli.env.environment.COMPOSE_PROJECT_NAME;
-  if (name === undefined) throw noFileError();
+  if (name === undefined) return findAppOfDirectory(cli, flags);
   // Normally the project must have exactly the given name. The exception is a project whose name is not normalised,
   // such as My.App. The user cannot pass that name, because -p accepts only normalised names, so a matching project
   // label is enough.
@@ -175,6 +182,29 @@ export async function findTarget(cli: Cli, flags: ProjectFlags): Promise<TargetP
     definition: undefined,
   };
 }
+
+/** Finds the app that was deployed from a directory without a Compose file, such as a Dockerfile app. */
+async function findAppOfDirectory(cli: Cli, { projectDirectory = "." }: ProjectFlags): Promise<TargetProject> {
+  const directory = absolutePath(cli.env.workingDirectory, projectDirectory);
+  const apps = await cli
+    .session()
+    .then(({ api }) => appsDeployedFrom(api, directory, cli.flags.namespace))
+    .catch((error: unknown) =>
+      Promise.reject(noFileError(`Deployed apps cannot be searched (${describeError(error)})`)),
+    );
+  const [app] = apps;
+  if (app === undefined) throw noFileError();
+  if (apps.length > 1)
+    throw new Error(
+      `this directory was deployed as several apps. Choose one: ${apps.map((one) => `-p ${one.name} -n ${one.namespace}`).join(", ")}`,
+    );
+  const exactName = await projectNameIn((await cli.session()).api, app.namespace, app.name);
+  return { ...app, name: exactName ?? app.name, definition: undefined };
+}
+
+/** Reads the local files, which needs no cluster, or else the saved ones. */
+export const findLocalOrSavedDefinition = async (cli: Cli, flags: ProjectFlags): Promise<ProjectDefinition> =>
+  (await findDefinition(cli, flags)) ?? (await findTargetFromFiles(cli, flags)).definition;
 
 /**
  * Finds the namespaces in which the project has workloads, volumes or a deploy record, and returns the project's exact

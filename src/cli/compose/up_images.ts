@@ -67,7 +67,9 @@ export async function planImages(
     const build = converted.builds.find((candidate) => candidate.service === service);
     if (
       build &&
-      (flags.build ?? (policyOf(service) === "build" || (await isBuiltImageMissing(cli, hosts, deployment, build))))
+      (flags.build ??
+        ((policyOf(service) === "build" && !target.definition.saved) ||
+          (await isBuiltImageMissing(cli, hosts, deployment, build))))
     )
       servicesToBuild.push(service);
   }

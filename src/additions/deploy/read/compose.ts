@@ -57,19 +57,23 @@ export async function readDockerfileApp(input: DeployInput, path: string): Promi
   const files = new TreeFiles(input.files, input.origin);
   const variables = databaseVariables(input.databases);
   try {
-    const project = await dockerfileProject({
-      ...input,
-      name: input.project || input.defaultProject || "",
-      root: files.root,
-      dockerfile: { path: posix.join(files.root, path), text: new TextDecoder().decode(input.files.get(path)?.bytes) },
-      hasEnvFile: input.files.has(path.replace(/[^/]*$/, ".env")),
-    });
+    const project = await readDockerfileProject(input, path, files);
     return { ...(await convert(input, project, path, files)), variables, requestedPaths: files.requestedPaths };
   } catch (error) {
     if (error instanceof ComposeError || error instanceof DeployError)
       return { ...failedRead(error.message), variables };
     throw error;
   }
+}
+
+export function readDockerfileProject(input: DeployInput, path: string, files: TreeFiles): Promise<Project> {
+  return dockerfileProject({
+    ...input,
+    name: input.project || input.defaultProject || "",
+    root: files.root,
+    dockerfile: { path: posix.join(files.root, path), text: new TextDecoder().decode(input.files.get(path)?.bytes) },
+    hasEnvFile: input.files.has(path.replace(/[^/]*$/, ".env")),
+  });
 }
 
 async function convert(input: DeployInput, project: Project, source: string, files: TreeFiles): Promise<ReadResult> {
@@ -105,7 +109,7 @@ async function convert(input: DeployInput, project: Project, source: string, fil
   };
 }
 
-async function readNamedProject(
+export async function readNamedProject(
   input: DeployInput,
   texts: ReadonlyMap<string, string>,
   files: TreeFiles,

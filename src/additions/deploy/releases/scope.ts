@@ -3,7 +3,10 @@
  * stored release, and a rollback then applies it. To prevent privilege escalation, a release may contain only objects
  * that the `edit` role can write.
  */
+
+import { DeployError } from "../context.ts";
 import type { ObjectRef } from "../manifest.ts";
+import { type Manifest, refOf } from "../manifest.ts";
 
 /** The kinds that a release may contain, by API version. The `edit` role can write all of them. */
 const editableKinds: ReadonlyMap<string, readonly string[]> = new Map([
@@ -25,3 +28,11 @@ export const kindAndName = ({ kind, name }: Pick<ObjectRef, "kind" | "name">): s
 /** Returns an object that saved files may not define. The app's own Namespace is allowed, but never applied. */
 export const findOutOfScope = (namespace: string, objects: readonly ObjectRef[]): ObjectRef | undefined =>
   objects.find((one) => !isAllowedInRelease(namespace, one) && !(one.kind === "Namespace" && one.name === namespace));
+
+export function requireEditorsScope({ namespace, manifests }: { namespace: string; manifests: readonly Manifest[] }) {
+  const outOfScope = findOutOfScope(namespace, manifests.map(refOf));
+  if (outOfScope !== undefined)
+    throw new DeployError(
+      `${kindAndName(outOfScope)} cannot be deployed from saved files, because editors of the namespace ${namespace} can change those files. Review the files, and deploy them as new files`,
+    );
+}

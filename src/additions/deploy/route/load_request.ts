@@ -16,7 +16,7 @@ import type { PreviewOptions } from "../preview.ts";
 import { unusedVariablesNotes } from "../read/convert.ts";
 import type { DeployInput, Reader, ReadResult } from "../read/input.ts";
 import { ignoreForbiddenOrNotFound, readRecord } from "../record/store.ts";
-import { findOutOfScope, isAllowedInRelease, kindAndName } from "../releases/scope.ts";
+import { isAllowedInRelease, requireEditorsScope } from "../releases/scope.ts";
 import { type AppDefinition, toFileTree } from "../settings/definition.ts";
 import { parseSettingsSecret, settingsPath } from "../settings/saved.ts";
 import { AppSettings, type Settings, withOptIns } from "../settings/schema.ts";
@@ -186,11 +186,7 @@ function requireSameBuilds(before: ReadResult, { keptBuilds = {} }: ReadResult, 
 
 /** Limits a deploy of saved files to what an editor may write, because any editor may have written those files. */
 function editorsScope({ namespace, manifests }: Bundle): Pick<PreviewOptions, "only" | "scope"> {
-  const outOfScope = findOutOfScope(namespace, manifests.map(refOf));
-  if (outOfScope !== undefined)
-    throw new DeployError(
-      `${kindAndName(outOfScope)} cannot be deployed from saved files, because editors of the namespace ${namespace} can change those files. Review the files, and deploy them as new files`,
-    );
+  requireEditorsScope({ namespace, manifests });
   const isAllowed = (one: Parameters<typeof refOf>[0]) => isAllowedInRelease(namespace, refOf(one));
   return { scope: isAllowed, ...(!manifests.every(isAllowed) && { only: isAllowed }) };
 }

@@ -3,11 +3,13 @@ import { imageOf } from "../../../additions/compose/container.ts";
 import type { LocalDirectories } from "../../../additions/compose/context.ts";
 import { projectToObjects } from "../../../additions/compose/objects.ts";
 import { withDependencies } from "../../../additions/compose/selection.ts";
+import { withServiceSettings } from "../../../additions/deploy/read/convert.ts";
 import type { Cli } from "../../cli.ts";
 import { canonicalForm, serviceSpec } from "../../compose/canonical_form.ts";
-import { profilesOf, requireDefinition } from "../../compose/definition.ts";
+import { profilesOf } from "../../compose/definition.ts";
 import { projectFiles } from "../../compose/files.ts";
 import { composeCommand } from "../../compose/project_flags.ts";
+import { findLocalOrSavedDefinition } from "../../compose/target.ts";
 import { absolutePath } from "../../path.ts";
 
 const unresolvedOutputMessage = "Wherry prints only the resolved project";
@@ -48,9 +50,9 @@ export function define(cli: Cli) {
     .option("--environment", "Print the variables that are used for interpolation")
     .addHelpText("after", "\nExample:\n  wherry compose --env-file prod.env config")
     .action(async (serviceArguments, flags) => {
-      const definition = await requireDefinition(cli, flags);
-      const project = await definition.enabledProject(serviceArguments);
-      const files = projectFiles(cli);
+      const definition = await findLocalOrSavedDefinition(cli, flags);
+      const project = withServiceSettings(await definition.enabledProject(serviceArguments), definition.settings ?? {});
+      const files = definition.saved?.files ?? projectFiles(cli);
       const names = withDependencies(
         project,
         serviceArguments.length > 0 ? serviceArguments : Object.keys(project.services),

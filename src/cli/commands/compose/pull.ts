@@ -4,12 +4,11 @@ import type { Cli } from "../../cli.ts";
 import { recordBuilds } from "../../compose/builds/history.ts";
 import { buildsOf } from "../../compose/builds/selection.ts";
 import { serviceSpec } from "../../compose/canonical_form.ts";
-import { requireDefinition } from "../../compose/definition.ts";
 import { isInFork, movedTagError, newVersionAdvice } from "../../compose/fork_images.ts";
 import { reportStep } from "../../compose/lifecycle.ts";
 import { pullImages } from "../../compose/node_images.ts";
 import { composeCommand } from "../../compose/project_flags.ts";
-import { resolveTarget } from "../../compose/target.ts";
+import { findLocalOrSavedDefinition, resolveTarget } from "../../compose/target.ts";
 import { ExitError } from "../../errors.ts";
 import { collect } from "../../flags.ts";
 import { nodeDockerHosts } from "../../images/docker_hosts.ts";
@@ -34,15 +33,19 @@ export function define(cli: Cli) {
       const { namespace } = cli.flags;
       if (namespace && flags.policy !== "missing" && (await isInFork(cli, namespace)))
         throw movedTagError(namespace, "a pull", newVersionAdvice);
-      const definition = await requireDefinition(cli, flags);
+      const definition = await findLocalOrSavedDefinition(cli, flags);
       const project = await definition.enabledProject(serviceArguments);
       const serviceNames = serviceArguments.length > 0 ? serviceArguments : Object.keys(project.services);
+      // A registry's image of the same name would be a stranger's. A release command runs such an image.
+      const builtOnly = buildsOf(project).flatMap(({ service, image }) =>
+        definition.saved?.images[service] || !project.services[service]?.image ? image : [],
+      );
       const images: string[] = [];
       const pullOnlyImages = new Set<string>();
       for (const name of flags.includeDeps ? withDependencies(project, serviceNames) : serviceNames) {
         const { image, build, pull_policy: policy } = serviceSpec(project, name);
         const skipsPull = policy === "never" || policy === "build" || (build !== undefined && flags.ignoreBuildable);
-        if (image !== undefined && !skipsPull) images.push(image);
+        if (image !== undefined && !skipsPull && !builtOnly.includes(image)) images.push(image);
         else if (!flags.quiet) await reportStep(cli, "Service", name, "Skipped: no image to be pulled");
         if (image !== undefined && build === undefined) pullOnlyImages.add(image);
       }

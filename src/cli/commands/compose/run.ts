@@ -101,7 +101,7 @@ export function define(cli: Cli) {
     }
     // For `-e NAME` without a value, take the value from the user's environment.
     for (const [name, flagValue] of Object.entries(serviceFlags.environment ?? {})) {
-      const value = flagValue ?? project.environment[name];
+      const value = flagValue ?? project.environment[name] ?? environment[name];
       if (value !== undefined) variables[name] = value;
     }
     if (serviceFlags.ports?.some(({ published }) => !published))

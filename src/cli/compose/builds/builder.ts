@@ -32,7 +32,15 @@ export async function buildAndRecord(
   builds: readonly ServiceBuild[],
   flags: BuilderFlags,
 ): Promise<string | undefined> {
-  const { namespace } = deployment.target;
+  const { name, namespace, definition } = deployment.target;
+  if (definition.saved !== undefined) {
+    const { owner, stored } = definition.saved;
+    const ofUser = stored.keptImages
+      ? "wherry deploy in its directory"
+      : `wherry deploy --name ${name} -n ${namespace} --saved-files --no-cache`;
+    const command = owner.type === "source" ? `wherry source sync ${owner.name} --no-cache` : ofUser;
+    throw new Error(`nothing was built, because that needs a local Compose file. To build ${name}, run ${command}`);
+  }
   const keepsTags = await isInFork(cli, namespace);
   if (keepsTags && flags.builder === "local") throw movedTagError(namespace, "--builder local", "Omit that flag");
   const builder = keepsTags ? "cluster" : flags.builder;

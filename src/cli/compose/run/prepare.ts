@@ -5,10 +5,13 @@ import { hasSpecificHostIp } from "../../../additions/compose/ports.ts";
 import type { Project } from "../../../additions/compose/project.ts";
 import { withDependencies } from "../../../additions/compose/selection.ts";
 import type { PortSpec, VolumeSpec } from "../../../additions/compose/service_spec.ts";
+import { liveObject } from "../../../additions/deploy/dry_run.ts";
+import { isStopped } from "../../../additions/deploy/execute/stopped.ts";
 import { fitToFork } from "../../../additions/deploy/fork/fit_bundle.ts";
 import type { Manifest } from "../../../additions/deploy/manifest.ts";
 import { planDeploy } from "../../../additions/deploy/plan/deploy.ts";
 import { type Hazard, hazardText } from "../../../additions/deploy/plan/hazard.ts";
+import { isReleaseCommand } from "../../../additions/deploy/plan/release_command.ts";
 import { reuseExistingVolumes } from "../../../additions/deploy/plan/reuse_volumes.ts";
 import { dependenciesOf, referencesObject, selects } from "../../../additions/deploy/plan/usage.ts";
 import { isolatesDirection } from "../../../additions/deploy/record/exposure.ts";
@@ -32,6 +35,7 @@ import { localNodeName } from "../files.ts";
 import { allowHint, unconfirmedHazards } from "../hazards.ts";
 import { dockerHostsIfAllReachable } from "../node_images.ts";
 import { awaitWorkloads, stateForCondition } from "../readiness.ts";
+import { stopOrStartServices } from "../stop_start.ts";
 import type { TargetWithFiles } from "../target.ts";
 import { type ImageFlags, planImages, prepareImages } from "../up_images.ts";
 import type { ExtraMount } from "./pod.ts";
@@ -66,13 +70,14 @@ export async function prepareRun(cli: Cli, target: TargetWithFiles, project: Pro
     await checkDeployment(cli, runPlan.deployment, options);
     runPlan = await planRun(cli, await prepareImages(cli, planned, imagePlan, request), request);
   }
-  const { deployment, dependencies, ...podInputs } = runPlan;
+  const { deployment, dependencies, stopped, isDeployed, ...podInputs } = runPlan;
   if (podInputs.ports.length < request.ports.length)
     await cli.warn(
       `note: no ports are published, as in Docker, because ${service} has no network that is not internal`,
     );
-  const { isOk } = await deployServices(cli, deployment, { ...options, isQuiet: true });
-  if (!isOk) throw new ExitError(1);
+  await stopOrStartServices(cli, target, { action: "start", workloads: stopped, allow });
+  if (!isDeployed && !(await deployServices(cli, deployment, { ...options, isQuiet: true })).isOk)
+    throw new ExitError(1);
   for (const [dependency, condition] of Object.entries(dependencies)) {
     const state = stateForCondition[condition] ?? "started";
     await awaitWorkloads(cli, target, [dependency], { state, timeoutMs: dependencyTimeoutMs });
@@ -141,7 +146,19 @@ async function planRun(cli: Cli, fullDeployment: ComposeDeployment, request: Run
   const declaredMounts = fullDeployment.converted.services.flatMap((item) => item.mounts);
   const extraClaims = request.volumes.flatMap((volume) => claimNameOf(project, declaredMounts, volume) ?? []);
 
-  const workloads = fullDeployment.workloads.filter((item) => item !== serviceWorkload);
+  // Saved files are no request for a change: what is deployed stays as it is, and the release command does not run.
+  const isSaved = target.definition.saved !== undefined;
+  const liveOf = (item: Manifest) => (isSaved ? liveObject(observed, item) : undefined);
+  const others = fullDeployment.workloads.filter((item) => item !== serviceWorkload);
+  const skipped = others.filter((item) => isSaved && isReleaseCommand(item.object)).map((item) => item.name);
+  const needed = others.filter((item) => !skipped.includes(item.name));
+  const workloads = needed.filter((item) => liveOf(item) === undefined);
+  const stopped = needed
+    .map((item) => ({ ...item, namespace: target.namespace, object: liveOf(item) ?? {} }))
+    .filter(({ object }) => isStopped(object));
+  // A live Job's template has the labels and deadlines of one run.
+  const deployed = serviceWorkload.kind.kind === "Deployment" ? liveOf(serviceWorkload) : undefined;
+  const dependencies = Object.entries(request.startsDependencies ? dependenciesOf(serviceWorkload.object) : {});
   const anonymousClaimNames = mounts.flatMap(({ path, backing }) =>
     backing.type === "claim" && emptyDirMounts.some((item) => item.path === path) ? backing.name : [],
   );
@@ -155,8 +172,10 @@ async function planRun(cli: Cli, fullDeployment: ComposeDeployment, request: Run
   );
   return {
     deployment: { ...fullDeployment, workloads, alsoApplies: isNeeded },
-    dependencies: request.startsDependencies ? dependenciesOf(serviceWorkload.object) : {},
-    workload: plannedWorkload.object,
+    dependencies: Object.fromEntries(dependencies.filter(([dependency]) => !skipped.includes(dependency))),
+    stopped,
+    isDeployed: deployed !== undefined && workloads.length + extraClaims.length === 0 && !request.prunes,
+    workload: deployed ?? plannedWorkload.object,
     policy: networkPolicy?.object,
     mounts: [...remainingEmptyDirMounts, ...requestedMounts],
     node,
