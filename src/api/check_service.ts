@@ -8,6 +8,8 @@ export interface CheckQuery {
   readonly skipsApps: boolean;
   /** A pod of `namespace` that gets the requests for its Services' domains, even if it is not ready. */
   readonly pod?: string | undefined;
+  /** If true, the checks of ports include a "nodeLost" for each pod whose node does not respond. */
+  readonly namesLostPods?: boolean;
 }
 
 /** Checks whether domains reach their apps, and whether pods listen on their ports. */

@@ -14,7 +14,7 @@ import { requireNoDataRollback } from "./record/marks.ts";
 import { RehearsalError, rehearse } from "./rehearsal/rehearse.ts";
 import { type ReleaseOrigin, recordFailedBuild } from "./releases/recorder.ts";
 import type { PolicyChange } from "./route/protocol.ts";
-import type { Conclusion, TrialRequest } from "./trial/conclusion.ts";
+import { type Conclusion, failedApplyText, type TrialRequest } from "./trial/conclusion.ts";
 import { type Policy, resolvePolicy } from "./updates/policy.ts";
 
 export interface BuiltBundle {
@@ -169,11 +169,15 @@ function prepareTrial({ trial, options }: App, bundle: Bundle) {
     // `conclude` reports the error, unless the apply has thrown one first.
     following.catch(() => undefined);
   };
-  const conclude = async ({ isComplete }: ApplyResult): Promise<Conclusion | undefined> => {
+  const conclude = async ({ isComplete, errors, release }: ApplyResult): Promise<Conclusion | undefined> => {
     if (following === undefined && isComplete) start(undefined);
+    const first = await following;
+    if (first?.outcome === "failed" && first.cause === "stalled") start(release);
     const conclusion = await following;
-    const isIncomplete = trial !== undefined && !isComplete && conclusion?.outcome !== "failed";
-    return isIncomplete ? { outcome: "failed", message: "it was not applied completely", logLines: [] } : conclusion;
+    if (trial === undefined || isComplete) return conclusion;
+    const message = errors[0] ?? failedApplyText;
+    if (conclusion?.outcome !== "failed") return { outcome: "failed", message, logLines: [] };
+    return conclusion.cause === "incomplete" ? { ...conclusion, message } : conclusion;
   };
   return { start, conclude, detach: () => detached.abort() };
 }

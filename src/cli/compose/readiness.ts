@@ -3,6 +3,7 @@
 import { objectName } from "../../additions/compose/names.ts";
 import { durationSeconds } from "../../additions/compose/units.ts";
 import { refOf } from "../../additions/deploy/manifest.ts";
+import { comparePorts, noBaseline } from "../../additions/deploy/readiness/baseline.ts";
 import { readinessOf } from "../../additions/deploy/readiness/judge.ts";
 import { readSite } from "../../additions/deploy/readiness/site.ts";
 import { type LiveWorkload, readWorkloads } from "../../additions/deploy/readiness/workloads.ts";
@@ -86,7 +87,7 @@ export async function awaitWorkloads(
   const selected = (await listObjects(cli, target, workloadKinds)).filter(({ name }) => names.includes(name));
   const refs = selected.map((one) => refOf({ ...one, namespace }));
   const id = { type: "compose", name: target.name, namespace } as const;
-  const earlierDomains = goal.needsDomains ? (await readAppliedReleases({ api }, id))[0]?.trial?.domains : undefined;
+  const trial = goal.needsDomains ? (await readAppliedReleases({ api }, id))[0]?.trial : undefined;
   const reported = new Set<string>();
   for (let round = 1; names.length > 0; round++) {
     goal.signal?.throwIfAborted();
@@ -99,16 +100,17 @@ export async function awaitWorkloads(
     });
     if (goal.needsDomains) {
       // Compose does not check published ports, so a closed port counts only if it keeps a pod from becoming ready.
-      const { domains, closedPorts } = await readSite(api, refs, workloads);
-      const hasClosedPort = (name: string) => closedPorts.some(({ workload }) => workload.name === name);
+      const site = await readSite(api, refs, workloads);
+      const hasClosedPort = (name: string) =>
+        site.ports.some((pod) => pod.workload.name === name && comparePorts(noBaseline, pod));
       // A service without replicas is included, because it explains why its domain does not answer.
       const isIdle = (workload: LiveWorkload) => readinessOf(workload, clock.now()).stage === "idle";
       const judged = workloads.filter(
         (one) => isIdle(one) || (pending.includes(one.ref.name) && hasClosedPort(one.ref.name)),
       );
       const { own, others, warnings } = judgeTrial(
-        { startedAt: "", workloads: refs, domains: earlierDomains },
-        { workloads: judged, closedPorts, issues: [], domains: pending.length === 0 ? domains : [] },
+        { startedAt: "", ...trial, workloads: refs },
+        { ...site, workloads: judged, issues: [], domains: pending.length === 0 ? site.domains : [] },
         {
           nowMs: clock.now(),
           appliedAtMs: startedAtMs,

@@ -20,6 +20,8 @@ export interface CheckOptions {
   readonly skipsApps?: boolean;
   /** Checks only the routes whose Service selects this pod, and sends their requests to it, even if it is not ready. */
   readonly pod?: string;
+  /** If true, the checks of ports include a "nodeLost" for each pod whose node does not respond. */
+  readonly namesLostPods?: boolean;
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -72,14 +74,20 @@ async function readChecks<T>(
   path: string,
   schema: z.ZodType<T>,
   namespace: string | undefined,
-  { isFresh, skipsApps, pod, signal }: CheckOptions,
+  { isFresh, skipsApps, pod, namesLostPods, signal }: CheckOptions,
 ): Promise<T[]> {
   const response = await api
     .json(
       {
         method: "GET",
         path,
-        query: query({ namespace, pod, fresh: isFresh || undefined, skipApps: skipsApps || undefined }),
+        query: query({
+          namespace,
+          pod,
+          lostPods: namesLostPods,
+          fresh: isFresh || undefined,
+          skipApps: skipsApps || undefined,
+        }),
       },
       signal,
     )

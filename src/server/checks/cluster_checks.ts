@@ -1,4 +1,5 @@
 /** Asks the nodes to check domains and ports. A node that cannot answer, such as an older one, gives no checks. */
+
 import { serviceSelects } from "../../additions/diagnosis/routing.ts";
 import type { NodeRpcClient } from "../../additions/rpc/operation.ts";
 import type { CheckService } from "../../api/check_service.ts";
@@ -8,6 +9,7 @@ import { type Pod, podKind } from "../../kinds/core/pod.ts";
 import { type Service, serviceKind } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { domainChecksTimeoutMs } from "../../proxy/domain_checker.ts";
+import { imagePortsOf } from "../../wherry_api/deploy/image_ports.ts";
 import type { DomainCheck } from "../../wherry_api/networking/checks.ts";
 import { checkDomainsOperation, checkPortsOperation } from "./operations.ts";
 
@@ -44,10 +46,10 @@ export function clusterChecks({ client, nodeRpc, nodeName }: ClusterCheckOptions
       return checks ?? [];
     },
 
-    async ports({ namespace, isFresh }) {
+    async ports({ namespace, isFresh, namesLostPods }) {
       const selection = { ...cachedRead, ...(namespace === undefined ? {} : { namespace }) };
-      const [nodeNames, pods, services] = await Promise.all([
-        readyNodeNames(),
+      const [nodes, pods, services] = await Promise.all([
+        client.list(nodeKind, cachedRead),
         client.list(podKind, selection),
         client.list(serviceKind, selection),
       ]);
@@ -56,6 +58,7 @@ export function clusterChecks({ client, nodeRpc, nodeName }: ClusterCheckOptions
         ({ status, metadata }) => status.phase === "Running" && !metadata.deletionTimestamp,
       );
       const podsByNode = Map.groupBy(running, ({ spec }) => spec.nodeName);
+      const lostNodes = nodes.items.flatMap((node) => (isReady(node) ? [] : node.metadata.name));
       const checkNode = async (node: string) => {
         const wanted = (podsByNode.get(node) ?? [])
           .map((pod) => ({
@@ -63,13 +66,25 @@ export function clusterChecks({ client, nodeRpc, nodeName }: ClusterCheckOptions
             ports: portsOf(pod, servicesByNamespace.get(pod.metadata.namespace) ?? []),
           }))
           .filter(({ ports }) => ports.length > 0);
-        if (wanted.length === 0) return [];
-        return nodeRpc.call(node, checkPortsOperation, { pods: wanted, isFresh }, { timeoutMs: portsTimeoutMs }).then(
-          ({ items }) => items,
-          () => [],
-        );
+        // A node is marked as not ready only some time after its last heartbeat, so it is asked even without a port.
+        const isAsked = wanted.length > 0 || (namesLostPods && pods.items.some(({ spec }) => spec.nodeName === node));
+        if (!isAsked || lostNodes.includes(node)) return [];
+        const reply = await nodeRpc
+          .call(node, checkPortsOperation, { pods: wanted, isFresh }, { timeoutMs: portsTimeoutMs })
+          .catch(() => void lostNodes.push(node));
+        return reply?.items ?? [];
       };
-      return (await Promise.all(nodeNames.map(checkNode))).flat();
+      const checks = (await Promise.all(nodes.items.map(({ metadata }) => checkNode(metadata.name)))).flat();
+      const lost = namesLostPods ? pods.items.filter((pod) => lostNodes.some((node) => mayNeedNode(pod, node))) : [];
+      return checks.concat(
+        lost.map(({ metadata: { namespace = "", name } }) => ({
+          namespace,
+          pod: name,
+          port: 0,
+          result: "nodeLost",
+          listening: [],
+        })),
+      );
     },
   };
 }
@@ -82,7 +97,7 @@ async function readCandidate(client: Client, namespace: string | undefined, name
   const services = items.filter((service) => pod && serviceSelects(service, pod.metadata.labels));
   const address = pod?.status.phase === "Running" ? pod.status.podIP : undefined;
   const containers = [...(pod?.spec.containers ?? []), ...(pod?.spec.initContainers ?? [])];
-  const declared = containers.flatMap(({ ports = [] }) => ports).filter(isTcp);
+  const declared = [...containers.flatMap(({ ports = [] }) => ports), ...(pod ? imagePortsOf(pod) : [])].filter(isTcp);
   const endpoints = services.flatMap(({ metadata, spec: { ports = [] } }) =>
     ports.filter(isTcp).flatMap(({ name: portName, port: servicePort, targetPort: target = servicePort }) => {
       const port = typeof target === "number" ? target : declared.find((one) => one.name === target)?.containerPort;
@@ -94,6 +109,13 @@ async function readCandidate(client: Client, namespace: string | undefined, name
   );
   return { pod: name, services: services.map(({ metadata }) => metadata.name), endpoints };
 }
+
+/** A pod that is not scheduled may be waiting for the node that has its data. */
+const mayNeedNode = ({ spec }: Observed<Pod>, node: string) =>
+  spec.nodeName
+    ? spec.nodeName === node
+    : (spec.nodeSelector ?? spec.affinity?.nodeAffinity ?? spec.volumes?.find((one) => one.persistentVolumeClaim)) !==
+      undefined;
 
 const isReady = ({ status }: Observed<Node>) =>
   status.conditions?.some(({ type, status }) => type === "Ready" && status === "True");

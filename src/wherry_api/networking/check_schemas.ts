@@ -59,8 +59,8 @@ export const PortCheckSchema = z.object({
   namespace: z.string(),
   pod: z.string(),
   port: z.number(),
-  /** "loopback" means that only processes in the pod can connect. */
-  result: z.enum(["open", "loopback", "closed"]),
+  /** "loopback" means that only processes in the pod can connect. "nodeLost" has the port 0. */
+  result: z.enum(["open", "loopback", "closed", "nodeLost"]),
   /** What the pod listens on instead. Empty if the port is open. */
   listening: z.array(z.object({ address: z.string(), port: z.number() })),
 });

@@ -4,7 +4,7 @@ import type { DomainCheckSchema, PortCheckSchema } from "./check_schemas.ts";
 
 /** GET returns `{ items: DomainCheck[] }`. Parameters: `namespace` (default: all), `fresh`, `skipApps` and `pod`. */
 export const domainChecksPath = "/wherry/v1/domain-checks";
-/** GET returns `{ items: PortCheck[] }`. The parameters are those of `domainChecksPath`. */
+/** GET returns `{ items: PortCheck[] }`. Parameters: `namespace`, `fresh` and `lostPods`. */
 export const portChecksPath = "/wherry/v1/port-checks";
 
 /** The User-Agent of the requests that check a domain. */

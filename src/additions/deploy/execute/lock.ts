@@ -86,20 +86,20 @@ export async function withLock<T>(
 const leaseNameOf = ({ name }: LockId) => `wherry-deploy-${objectName(name)}`;
 
 /**
- * Waits until the lock is free, or has expired because its holder was killed. A holder's waits are limited, so this
- * ends with its deploy.
+ * Waits until the lock is free, or has expired because its holder was killed or has stalled. A holder's waits are
+ * limited, so this ends with its deploy. Polls are counted instead of time, because a slow server delays renewals too.
  */
 export async function waitUntilUnlocked(
   { api, clock, signal }: DeployContext,
   id: LockId,
 ): Promise<"free" | "expired"> {
   const path = resourcePath(leaseKind, id.namespace, leaseNameOf(id));
-  for (let last = { version: "", atMs: 0 }; ; await sleep(clock, pollMs, signal)) {
+  for (let last = { version: "", polls: 0 }; ; await sleep(clock, pollMs, signal)) {
     signal?.throwIfAborted();
     const version = (await findObject(api, path).catch(ignoreForbiddenOrNotFound))?.metadata?.resourceVersion;
-    if (version !== last.version) last = { version: version ?? "", atMs: clock.monotonicMs() };
+    if (version !== last.version) last = { version: version ?? "", polls: 0 };
     if (version === undefined) return "free";
-    if (clock.monotonicMs() - last.atMs >= expiryMs) return "expired";
+    if (last.polls++ * pollMs >= expiryMs) return "expired";
   }
 }
 

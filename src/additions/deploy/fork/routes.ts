@@ -33,7 +33,10 @@ export function ingressInFork(ingress: AnyObject, fork: ForkRecord): AnyObject |
   const kept = Object.entries(ingress.metadata?.annotations ?? {}).filter(
     ([key]) => !ofOriginal.test(key) && !isOutboundAnnotation(key) && (isPublic || !ofOtherLogin.test(key)),
   );
+  // A drill is compared with the original, and many apps reject a host that they do not know.
+  const original = given.map(({ host }) => String(host)).find((host) => host in domains && !host.startsWith("*"));
   const annotations = {
+    ...(fork.purpose === "drill" && original && { "nginx.ingress.kubernetes.io/upstream-vhost": original }),
     ...Object.fromEntries(kept),
     ...routersInFork(ingress, fork),
     [tlsAnnotation]: fork.tls ?? ingress.metadata?.annotations?.[tlsAnnotation] ?? "auto",

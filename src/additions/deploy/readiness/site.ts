@@ -6,46 +6,38 @@ import { type AnyObject, readList } from "../../../client/rest/object.ts";
 import type { Pod } from "../../../kinds/core/pod.ts";
 import { type Service, serviceKind } from "../../../kinds/core/service.ts";
 import type { Observed } from "../../../kinds/kind.ts";
-import { ingressKind } from "../../../kinds/networking/ingress.ts";
 import { fieldOf } from "../../../lib/record.ts";
-import {
-  type DomainCheck,
-  type PortCheck,
-  portProblemText,
-  routeApiVersion,
-} from "../../../wherry_api/networking/checks.ts";
+import { type DomainCheck, type PortCheck, routeApiVersion } from "../../../wherry_api/networking/checks.ts";
 import { isReady } from "../../diagnosis/pod_view.ts";
 import { serviceSelects } from "../../diagnosis/routing.ts";
 import { keyOf, type ObjectRef } from "../manifest.ts";
-import { isClosedByLabels } from "../record/exposure.ts";
 import { ignoreForbiddenOrNotFound } from "../record/store.ts";
 import type { LiveWorkload } from "./workloads.ts";
 
 export interface AppDomain {
-  /** The host and the path. */
-  readonly name: string;
   readonly check: DomainCheck;
   readonly route: ObjectRef;
   /** The app's workload behind the route, if there is one. */
   readonly workload: ObjectRef | undefined;
 }
 
-/** A workload that accepts no connections where it should. */
-export interface ClosedPort {
+/** The declared ports of one current pod. */
+export interface PodPorts {
   readonly workload: ObjectRef;
-  readonly message: string;
-  /** True if it listens, but only inside its container. */
-  readonly isLoopback: boolean;
+  readonly isReady: boolean;
+  readonly checks: readonly PortCheck[];
+  /** The published ports of a ready pod. For another pod, the ports of its probes, which explain why it is not ready. */
+  readonly expected: readonly unknown[];
 }
 
 export interface Site {
   readonly domains: readonly AppDomain[];
-  readonly closedPorts: readonly ClosedPort[];
-  /** The workloads that are known to accept connections. */
-  readonly listening?: readonly ObjectRef[] | undefined;
+  readonly ports: readonly PodPorts[];
+  /** The workloads that need a node that does not respond. */
+  readonly onLostNodes: readonly ObjectRef[];
 }
 
-export const noSite: Site = { domains: [], closedPorts: [] };
+export const noSite: Site = { domains: [], ports: [], onLostNodes: [] };
 
 /**
  * Checks the routes among `objects`, any other route that leads to one of `workloads`, and the workloads' ports. The
@@ -63,8 +55,8 @@ export async function readSite(
     [...routes, ...workloads.map(({ ref }) => ref)].flatMap((one) => one.namespace ?? []),
   )) {
     const [checks, ports, services] = await Promise.all([
-      readChecksOfOpenRoutes(api, namespace),
-      readPortChecks(api, namespace, { isFresh: true }),
+      readDomainChecks(api, namespace, { isFresh: true }),
+      readPortChecks(api, namespace, { isFresh: true, namesLostPods: true }),
       readList(api, serviceKind, namespace).catch(ignoreForbiddenOrNotFound),
     ]);
     const local = workloads.filter(({ ref }) => ref.namespace === namespace);
@@ -74,28 +66,22 @@ export async function readSite(
     );
     sites.push({
       domains: checks.flatMap((check) => domainOfApp(check, objects, local, services ?? []) ?? []),
-      closedPorts: local.flatMap((workload) => closedPortOf(workload, ports, published) ?? []),
-      listening: local.flatMap(({ ref, currentPods = [] }) =>
-        ports.some(({ pod, result }) => result === "open" && currentPods.some(({ metadata }) => metadata.name === pod))
-          ? ref
-          : [],
+      ports: local.flatMap(({ ref, currentPods = [] }) =>
+        currentPods.map((pod) => ({
+          workload: ref,
+          isReady: isReady(pod),
+          checks: ports.filter((one) => one.pod === pod.metadata.name && one.result !== "nodeLost"),
+          expected: isReady(pod) ? publishedPorts(pod, published) : probedPorts(pod),
+        })),
       ),
+      onLostNodes: local.flatMap((workload) => (needsLostNode(workload, ports) ? workload.ref : [])),
     });
   }
   return {
     domains: sites.flatMap((one) => one.domains),
-    closedPorts: sites.flatMap((one) => one.closedPorts),
-    listening: sites.flatMap((one) => one.listening ?? []),
+    ports: sites.flatMap((one) => one.ports),
+    onLostNodes: sites.flatMap((one) => one.onLostNodes),
   };
-}
-
-/** A route that its labels close must not fail a release, because a rollback would open it without its restriction. */
-async function readChecksOfOpenRoutes(api: RestClient, namespace: string): Promise<readonly DomainCheck[]> {
-  const checks = await readDomainChecks(api, namespace, { isFresh: true });
-  if (!checks.some(({ result }) => result === "notServed")) return checks;
-  const ingresses = (await readList(api, ingressKind, namespace).catch(ignoreForbiddenOrNotFound)) ?? [];
-  const closed = ingresses.filter(isClosedByLabels).map(({ metadata }) => metadata.name);
-  return checks.filter(({ route }) => route.kind !== ingressKind.kind || !closed.includes(route.name));
 }
 
 // Safe cast: the server has validated the labels.
@@ -115,26 +101,14 @@ function domainOfApp(
   );
   const workload = workloads.find(({ object }) => service && serviceSelects(service, labelsOf(object)))?.ref;
   const isOfApp = workload !== undefined || objects.some((one) => keyOf(one) === keyOf(route));
-  return isOfApp ? { name: `${check.host}${check.path}`, check, route, workload } : undefined;
+  return isOfApp ? { check, route, workload } : undefined;
 }
 
-/**
- * A ready pod must listen on one of its published ports; others may be for a debugger, or optional. For a pod that is
- * not ready, a closed port is the explanation.
- */
-function closedPortOf(
-  { ref, currentPods = [] }: LiveWorkload,
-  ports: readonly PortCheck[],
-  publishedServices: readonly Observed<Service>[],
-): ClosedPort | undefined {
-  for (const pod of currentPods) {
-    const expected = isReady(pod) ? publishedPorts(pod, publishedServices) : probedPorts(pod);
-    const checks = ports.filter((one) => one.pod === pod.metadata.name && expected.includes(one.port));
-    const worst = checks.find(({ result }) => result === "loopback") ?? checks[0];
-    const message = checks.some(({ result }) => result === "open") ? undefined : worst && portProblemText(worst, "it");
-    if (message !== undefined) return { workload: ref, message, isLoopback: worst?.result === "loopback" };
-  }
-  return undefined;
+/** An old pod counts while there is no new one, because the new one may have to wait for its end. */
+function needsLostNode({ currentPods = [], health }: LiveWorkload, ports: readonly PortCheck[]): boolean {
+  return (currentPods.length > 0 ? currentPods : (health?.pods ?? [])).some(({ metadata }) =>
+    ports.some(({ pod, result }) => result === "nodeLost" && pod === metadata.name),
+  );
 }
 
 const containerPortsOf = ({ spec }: Observed<Pod>) => spec.containers.flatMap(({ ports }) => ports ?? []);

@@ -21,12 +21,13 @@ import { kindAndName } from "../releases/scope.ts";
 import { snapshotOf } from "../releases/snapshot.ts";
 import { settingsLabel } from "../settings/saved.ts";
 import { failureDetails } from "../trial/conclusion.ts";
+import { judgeCopy } from "../trial/copy.ts";
 import { lastLogLines } from "../trial/last_log_lines.ts";
 import { readAppliedReleases } from "../trial/rollback.ts";
 import { failureText, includesRef, watchedObjects } from "../trial/rules.ts";
 import { defaultTrialTimeoutMs } from "../trial/run.ts";
 import { forkNameFor, withFork } from "./fork.ts";
-import { findFailing, judgeFork } from "./judge.ts";
+import { baselineForFork, findFailing } from "./judge.ts";
 import {
   bundleForFork,
   hasData,
@@ -190,15 +191,18 @@ async function deployAndJudge(context: DeployContext, subject: Subject, fork: st
   const routes = standIns.map(({ ingress }) =>
     refOf({ kind: ingressKind, namespace: fork, name: ingress.metadata?.name ?? "" }),
   );
-  const { own, others } = await judgeFork(context, {
+  const { own, others, lostNode } = await judgeCopy(context, {
+    baseline: await baselineForFork(context, subject.id, subject.bundle.manifests.map(refOf), standIns),
     objects: [...applied, ...routes],
     // If only a tag or a ConfigMap has changed, any service may be affected.
     changed: changed.length > 0 ? changed : applied,
     published: bundle.manifests.flatMap(({ name, object }) =>
       /^(LoadBalancer|NodePort)$/.test(String(fieldOf(object, "spec", "type"))) ? name : [],
     ),
-    timeoutMs: isComplete ? timeoutMs : 0,
+    ...(isComplete ? { timeoutMs } : { timeoutMs: 0, servesForMs: 0 }),
   });
+  // This is no verdict on the new version.
+  if (lostNode !== undefined) throw new Error(failureText(lostNode));
   const issues = [...own, ...others.filter(({ object }) => !isComplete || !isExcused(object))];
   const issue = issues.find(({ isFinal }) => isFinal) ?? issues[0];
   if (isComplete && issue === undefined) {

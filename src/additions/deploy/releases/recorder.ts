@@ -161,6 +161,7 @@ export class ReleaseRecorder {
       await this.#noteReplacedFiles(id, latest);
     const { trial, workloads } = await planTrial(this.#context, id, checked, {
       objects: this.#bundle.manifests.filter((one) => !isRollback || this.#manifestFilter?.(one) !== false).map(refOf),
+      restores: restoredReleaseNumber,
       resumes: resumes ?? (isRollback || followsUnrecordedDeploy ? null : undefined),
     });
     const onTrial = workloads

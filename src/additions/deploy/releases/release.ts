@@ -30,6 +30,18 @@ const TrialWorkload = z.object({
 
 const TrialWorkloads = z.array(TrialWorkload).check(z.maxLength(maxTrialWorkloads));
 
+/** How a domain responds, from worst to best. "error" is a 5xx, "success" a 2xx, and "other" any other status. */
+export const answers = ["down", "error", "notHttp", "other", "success"] as const;
+
+/** What is normal for an app. See ../readiness/baseline.ts. */
+export const Baseline = z.object({
+  /** By host and path. */
+  domains: z.record(z.string(), z.enum(answers)),
+  /** Whether each declared port listens, by KIND/NAME:PORT. */
+  ports: z.record(z.string(), z.boolean()),
+});
+export type Baseline = z.infer<typeof Baseline>;
+
 /** What a trial needs to know about the time before its deploy. See ../trial/DESIGN.md. */
 export const StoredTrial = z.object({
   /** By the server's clock, as RFC 3339. */
@@ -42,7 +54,9 @@ export const StoredTrial = z.object({
   servers: z.optional(z.array(boundedString(400)).check(z.maxLength(maxTrialWorkloads))),
   /** The one-shot steps that only run again with the same inputs, as KIND/NAME. */
   reruns: z.optional(z.array(boundedString(400)).check(z.maxLength(maxTrialWorkloads))),
-  /** Whether each of the app's domains answered. */
+  /** The app before the first change. Read it with `baselineOfTrial`. */
+  baseline: z.optional(Baseline),
+  /** Whether each of the app's domains answered. Earlier releases of Wherry use this in place of `baseline`. */
   domains: z.optional(z.record(z.string(), z.boolean())),
 });
 export type StoredTrial = z.infer<typeof StoredTrial>;
@@ -76,6 +90,10 @@ export const Release = z.object({
   onTrial: z.optional(TrialWorkloads),
   /** Kept until this release or a later one passes, because a rollback to this release resumes its trial. */
   trial: z.optional(StoredTrial),
+  /** The app while this release served. A drill, a fork and a rollback to this release are compared with it. */
+  baseline: z.optional(Baseline),
+  /** When a lost node last held up the trial, as RFC 3339. The trial's time limits start again from then. */
+  nodeLostAt: z.optional(boundedString(40)),
   /**
    * Why a workload in `onTrial` failed. Set only if the release was applied completely. The text never contains log
    * output.

@@ -13,7 +13,7 @@ const keepAliveMs = 15_000;
 const maxFinishedRuns = 50;
 
 /** The function that performs a run. `send` never blocks on a client, and the last event must be "done". */
-export type Work = (send: (event: ApplyEvent) => void) => Promise<void>;
+export type Work = (send: (event: ApplyEvent) => void, hasClient: () => boolean) => Promise<void>;
 
 export class Run {
   readonly #clock: Clock;
@@ -30,10 +30,11 @@ export class Run {
       this.#isFinished = true;
       notify();
     };
-    work((event) => {
+    const send = (event: ApplyEvent) => {
       this.#lines.push(`${JSON.stringify(event)}\n`);
       notify();
-    }).then(finish, finish);
+    };
+    work(send, () => this.#listeners.size > 0).then(finish, finish);
   }
 
   get isFinished(): boolean {

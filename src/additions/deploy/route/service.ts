@@ -167,8 +167,8 @@ export class DeployService {
   /** The stream ends without a conclusion if the server stops, and the client then repeats the request. */
   trial({ name: user, api }: Caller, request: TrialRequest): Run {
     this.#trials.requireRoom(user);
-    return new Run(this.#options.clock, (send) =>
-      this.#trials.start({ api, report: send }, request, { via: "cli", user }).then(
+    return new Run(this.#options.clock, (send, isClientConnected) =>
+      this.#trials.start({ api, report: send }, request, { via: "cli", user, isClientConnected }).then(
         (conclusion) => send({ type: "conclusion", conclusion }),
         (error: unknown) => {
           if (!this.#options.signal.aborted)

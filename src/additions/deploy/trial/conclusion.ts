@@ -33,6 +33,8 @@ export type Conclusion =
       readonly message: string;
       /** True if a newer deploy came first, so that the release was never judged. */
       readonly isReplaced?: boolean | undefined;
+      /** Set if the trial found no fault in the app: its client has stalled, or has the errors of an incomplete apply. */
+      readonly cause?: "stalled" | "incomplete" | undefined;
       readonly logLines: readonly string[];
       /** The number of the restored release. Set only if it serves. */
       readonly rolledBackTo?: number | undefined;
@@ -45,6 +47,9 @@ export type Conclusion =
       /** Those of them that are not ready yet, as after a stop for a one-shot step. */
       readonly starting?: readonly string[] | undefined;
     };
+
+export const interruptedApplyText = "the deploy was interrupted before it had made all of its changes";
+export const failedApplyText = "one of the deploy's changes has failed";
 
 /** The lines that explain a failed deploy, after its message. */
 export function failureDetails(failure: Extract<Conclusion, { outcome: "failed" }>): string[] {

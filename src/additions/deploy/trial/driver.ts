@@ -3,17 +3,21 @@
  * so the deploy route, a Git source and the leader can each take a step at any time.
  */
 
+import { rfc3339 } from "../../../env/clock.ts";
+import { timeMs } from "../../../kinds/meta/timestamp.ts";
+import { equalJson } from "../../../lib/json/fields.ts";
 import { isAboutHostRelease } from "../../../wherry_api/networking/host_record.ts";
 import type { DeployContext } from "../context.ts";
 import { ingressOrServiceOutcome } from "../execute/ingress_service_outcome.ts";
 import { transientProblemGraceMs } from "../execute/outcome.ts";
 import { type ObjectRef, pickObjectRefFields } from "../manifest.ts";
+import { baselineOf } from "../readiness/baseline.ts";
 import { noSite, readSite } from "../readiness/site.ts";
 import { type LiveWorkload, readWorkloads, workloadKindOf } from "../readiness/workloads.ts";
 import type { DeploymentId } from "../record/record.ts";
 import { ignoreForbiddenOrNotFound, readRecord } from "../record/store.ts";
 import { keepFailedLogs } from "../releases/container_logs.ts";
-import { readReleases, updateReleases } from "../releases/ledger.ts";
+import { readReleases, updateRelease, updateReleases } from "../releases/ledger.ts";
 import { appliedReleases, isOnTrial, maxFailureLength, type Release } from "../releases/release.ts";
 import {
   failureText,
@@ -29,6 +33,8 @@ type Context = Pick<DeployContext, "api" | "clock">;
 
 /** The time limit if no user has set one. It equals a Deployment's default progress deadline. */
 export const unattendedTimeoutMs = 600_000;
+/** How often to store that a node is still lost. */
+const nodeLostIntervalMs = 15_000;
 
 export interface TrialStep {
   /** Undefined if the deploy has no record. */
@@ -39,6 +45,10 @@ export interface TrialStep {
   readonly objects: readonly ObjectRef[];
   readonly appliedAtMs: number;
   readonly timeoutMs: number;
+  /** Returns the time that does not count, because the server has stalled. It is read after the observation. */
+  readonly stalledMs?: () => number;
+  /** The Services that count as published, although a fork does not publish them. */
+  readonly published?: readonly string[] | undefined;
   readonly findMoreIssues?: (workloads: readonly LiveWorkload[]) => Promise<RolloutIssue[]>;
   /** Whether a release that has failed still runs, so that its healthy pods show that it has recovered. */
   readonly runsAsReleased?: (workloads: readonly LiveWorkload[]) => Promise<boolean>;
@@ -60,8 +70,20 @@ export async function advanceTrial(
   }
   // A route can outlive its app's removal, and that is no failure.
   const isRemoved = workloads.length === 0 && objects.some(workloadKindOf);
-  const site = trial === undefined || isRemoved ? noSite : await readSite(api, objects, workloads);
-  const judgement = judgeTrial(trial, { ...site, workloads, issues }, { ...step, nowMs: clock.now() });
+  const site = trial === undefined || isRemoved ? noSite : await readSite(api, objects, workloads, step.published);
+  const releases = id && trial && (await readReleases(api, id).catch(ignoreForbiddenOrNotFound));
+  const release = releases?.find(({ number }) => number === trial?.release);
+  const [nowMs, nodeLostMs] = [clock.now(), timeMs(release?.nodeLostAt) ?? 0];
+  const appliedAtMs = Math.max(step.appliedAtMs + (step.stalledMs?.() ?? 0), nodeLostMs);
+  const judgement = judgeTrial(trial, { ...site, workloads, issues }, { ...step, appliedAtMs, nowMs });
+  if (id !== undefined && release?.onTrial !== undefined) {
+    const store = (change: Partial<Release>) =>
+      updateRelease(api, id, release.number, change).catch(ignoreForbiddenOrNotFound);
+    const baseline = baselineOf(site, release.baseline);
+    const isServing = judgement.own.length === 0 && release.outcome !== "unfinished";
+    if (isServing && !equalJson(baseline, release.baseline)) await store({ baseline });
+    if (judgement.lostNode && nowMs - nodeLostMs >= nodeLostIntervalMs) await store({ nodeLostAt: rfc3339(nowMs) });
+  }
   if (id !== undefined && trial !== undefined && (judgement.state === "failed" || judgement.state === "passed")) {
     const [issue] = judgement.own;
     if (issue !== undefined && trial.release !== undefined) {

@@ -1,4 +1,5 @@
 /** Tells the owner about failed trials and unfinished rollbacks, which no command may have reported. */
+
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import { wherryCommand } from "../../diagnosis/command_text.ts";
@@ -8,6 +9,7 @@ import { releasesKey } from "../record/keys.ts";
 import { parseMarks } from "../record/marks.ts";
 import { parseRecord } from "../record/store.ts";
 import { appliedReleases, parseReleases } from "../releases/release.ts";
+import { failedApplyText, interruptedApplyText } from "./conclusion.ts";
 
 const reportedForMs = 24 * 3_600_000;
 
@@ -23,7 +25,8 @@ export function rollbackFindings(records: readonly AnyObject[], nowMs: number): 
     const result = isRolledBack
       ? `release ${current.restores} runs again`
       : `was not rolled back, because ${failed.notRolledBack}`;
-    const cause = failed.failure ?? "it was not applied completely";
+    // A deploy that reaches its end saves its log, which has the error.
+    const cause = failed.failure ?? (failed.isSaved === undefined ? interruptedApplyText : failedApplyText);
     return [
       {
         id: isRolledBack ? "ReleaseRolledBack" : "ReleaseFailed",

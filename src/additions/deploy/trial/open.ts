@@ -1,12 +1,14 @@
 /** Opens the trial of a new release, and ends that of the release whose pods are about to go. */
+
 import type { DeployContext } from "../context.ts";
 import type { CheckedPlan } from "../dry_run.ts";
 import { type ObjectRef, refOf } from "../manifest.ts";
+import { baselineOf, isAnswer, keptBaseline, noBaseline } from "../readiness/baseline.ts";
 import { readSite } from "../readiness/site.ts";
 import { readWorkloads } from "../readiness/workloads.ts";
 import type { DeploymentId } from "../record/record.ts";
 import { readReleases, updateRelease } from "../releases/ledger.ts";
-import { appliedReleases, maxTrialWorkloads, type StoredTrial } from "../releases/release.ts";
+import { appliedReleases, maxTrialWorkloads, type Release, type StoredTrial } from "../releases/release.ts";
 import { kindAndName } from "../releases/scope.ts";
 import { advanceCurrentTrial } from "./driver.ts";
 import { describePossibleMigration } from "./evidence.ts";
@@ -30,11 +32,23 @@ export async function interruptTrial(context: Context, id: DeploymentId): Promis
   return judgement === undefined || judgement.own.length === 0;
 }
 
+/** Observes the running app. Its releases stand in for the services that do not run. */
+export async function observeBaseline(
+  { api, clock }: Context,
+  objects: readonly ObjectRef[],
+  releases: readonly Release[],
+) {
+  const site = await readSite(api, objects, await readWorkloads(api, objects, clock.now()));
+  return baselineOf(site, keptBaseline(releases));
+}
+
 export interface OpeningOptions {
   /** The objects that the deploy applies. */
   readonly objects: readonly ObjectRef[];
   /** For a rollback: the trial that it resumes, or null if nothing may follow it. */
   readonly resumes: StoredTrial | null | undefined;
+  /** For a rollback: the number of the restored release. */
+  readonly restores: number | undefined;
 }
 
 /** Returns the new release's trial, without its start time if it does not continue an earlier one. */
@@ -42,9 +56,9 @@ export async function planTrial(
   context: Context,
   id: DeploymentId,
   { observed, preview, decisions }: CheckedPlan,
-  { objects, resumes }: OpeningOptions,
+  { objects, resumes, restores }: OpeningOptions,
 ): Promise<{ readonly trial: StoredTrial; readonly workloads: ObjectRef[] }> {
-  const { api, clock } = context;
+  const { api } = context;
   const isPreviousServing = await interruptTrial(context, id);
   const releases = appliedReleases(await readReleases(api, id));
   const [previous] = releases;
@@ -59,17 +73,17 @@ export async function planTrial(
   const unproven = previous && !isSettled ? trialOfRelease(id.namespace, previous).workloads : [];
   const workloads = [...changed, ...unproven.filter((one) => includesRef(objects, one) && !includesRef(changed, one))];
   if (resumes) return { trial: resumes, workloads };
-  const isNeeded = previous !== undefined && workloads.length > 0;
-  const site = isNeeded && (await readSite(api, objects, await readWorkloads(api, objects, clock.now())));
-  const checked = (site ? site.domains : []).filter(({ check }) => check.result !== "notChecked");
-  // A domain that is down only while its service is stopped or failing must answer after this deploy.
-  const known = checked.filter(({ check }) => check.cause !== "noPods").slice(0, maxTrialWorkloads);
+  // A rollback is compared with the release that it restores, because the current one may be broken.
+  const baseline =
+    releases.find(({ number }) => number === restores)?.baseline ??
+    (previous !== undefined && workloads.length > 0 ? await observeBaseline(context, objects, releases) : noBaseline);
   const names = (refs: readonly ObjectRef[]) => refs.slice(0, maxTrialWorkloads).map(kindAndName);
   const fresh = {
     startedAt: "",
     servers: names(servingWorkloads(workloads, observed.objects)),
     reruns: names(preview.changes.flatMap(({ object, rerun }) => (rerun === "sameInputs" ? object : []))),
-    domains: Object.fromEntries(known.map(({ name, check }) => [name, check.result === "answered"])),
+    baseline,
+    domains: Object.fromEntries(Object.entries(baseline.domains).map(([key, answer]) => [key, isAnswer(answer)])),
   };
   if (resumes === null) return { trial: fresh, workloads };
   const trial = openTrial(previous, fresh, { isPreviousServing, changesPods: changed.length > 0 });

@@ -1,6 +1,8 @@
 import { expect, test } from "bun:test";
-import type { DomainCheck } from "../../../wherry_api/networking/checks.ts";
+import type { DomainCheck, PortCheck } from "../../../wherry_api/networking/checks.ts";
 import { withLastApplied } from "../patch/last_applied.ts";
+import type { Answer } from "../readiness/baseline.ts";
+import { noSite } from "../readiness/site.ts";
 import { deploymentWith, nowMs, type PodState, webRef } from "../readiness/workloads.test_support.ts";
 import type { Release } from "../releases/release.ts";
 import { withVerdict } from "./driver.ts";
@@ -10,28 +12,50 @@ const route = { apiVersion: "networking.k8s.io/v1", kind: "Ingress", namespace: 
 
 function domain(result: DomainCheck["result"], more: Partial<DomainCheck> = {}): Partial<Observation> {
   const check = { route: { ...route, createdAt: "" }, host: "shop.test", path: "/", reason: result, result, ...more };
-  return { domains: [{ name: "shop.test/", check, route, workload: webRef }] };
+  return { domains: [{ check, route, workload: webRef }] };
 }
 
-const closedPort = (isLoopback = false) => ({ closedPorts: [{ workload: webRef, message: "closed", isLoopback }] });
+function ports(results: Record<number, PortCheck["result"]>, expected: number[] = [], workload = webRef) {
+  const checks = Object.entries(results).map(([port, result]) => ({
+    namespace: "shop",
+    pod: "web-1",
+    port: Number(port),
+    result,
+    listening: [],
+  }));
+  return { ports: [{ workload, isReady: true, checks, expected }] };
+}
+
+const closedPort = (isLoopback = false) => ports({ 80: isLoopback ? "loopback" : "closed" }, [80]);
+const answer = (status: number) => domain("answered", { status });
+const notHttp = domain("unreachable", { cause: "notHttp" });
 const error = (status: number) => domain("serverError", { status });
 const ready = (seconds: number): PodState => ({ readyFor: seconds });
 
 interface Row {
   pod?: PodState;
   site?: Partial<Observation>;
-  /** Whether the domain answered before the deploy. Undefined if it is new. */
-  before?: boolean;
+  /** The domain before the deploy. Undefined if it is new. An earlier Wherry stored only whether it answered. */
+  before?: boolean | Answer;
+  /** Whether port 80 listened. */
+  listened?: boolean;
   isUnchanged?: boolean;
 }
 
-function judge(seconds: number, { pod = ready(seconds), site, before, isUnchanged }: Row) {
+function judge(seconds: number, { pod = ready(seconds), site, before, listened, isUnchanged }: Row) {
   const trial = {
     startedAt: "",
     workloads: isUnchanged ? [] : [webRef],
-    domains: before === undefined ? undefined : { "shop.test/": before },
+    ...(typeof before === "boolean"
+      ? { domains: { "shop.test/": before } }
+      : {
+          baseline: {
+            domains: { ...(before && { "shop.test/": before }) },
+            ports: { ...(listened !== undefined && { "Deployment/web:80": listened }) },
+          },
+        }),
   };
-  const observation = { workloads: [deploymentWith([pod])], issues: [], domains: [], closedPorts: [], ...site };
+  const observation = { workloads: [deploymentWith([pod])], issues: [], ...noSite, ...site };
   const timing = { nowMs, appliedAtMs: nowMs - seconds * 1000, timeoutMs: 300_000 };
   const { state, others, warnings } = judgeTrial(trial, observation, timing);
   const blame = others.map(({ isFailing }) => (isFailing ? "another failure" : "another issue"));
@@ -80,7 +104,38 @@ test.each<[string, number, Row, string]>([
   ["500 on a new domain", 60, { site: error(500) }, "passed, a warning"],
   ["503 on a new domain", 120, { site: error(503) }, "starting"],
   ["503 on a new domain", 300, { site: error(503) }, "passed, a warning"],
-  ["500 as before", 60, { site: error(500), before: false }, "passed, a warning"],
+  ["500 as before", 60, { site: error(500), before: "error" }, "passed, another failure"],
+  ["404 after 200", 45, { site: answer(404), before: "success" }, "failed"],
+  ["400 after 200", 45, { site: answer(400), before: "success" }, "failed"],
+  [
+    "404 from a pod that has only just started",
+    90,
+    { pod: ready(5), site: answer(404), before: "success" },
+    "starting",
+  ],
+  ["404 as before", 60, { site: answer(404), before: "other" }, "passed"],
+  ["404 on a new domain", 60, { site: answer(404) }, "passed"],
+  ["401 after 200", 60, { site: answer(401), before: "success" }, "passed, a warning"],
+  ["a redirect elsewhere after 200", 60, { site: answer(302), before: "success" }, "passed, a warning"],
+  ["a loop after 200", 45, { site: domain("notServed", { isLoop: true }), before: "success" }, "failed"],
+  ["500 after 404", 45, { site: error(500), before: "other" }, "failed"],
+  ["500 at a new path", 45, { site: domain("serverError", { status: 500, path: "/up" }), before: "success" }, "failed"],
+  ["another protocol as before", 60, { site: notHttp, before: "notHttp" }, "passed, a warning"],
+  ["another protocol after 200", 45, { site: notHttp, before: "success" }, "failed"],
+  ["a host that is being released", 60, { site: domain("notServed", { isBeingReleased: true }) }, "starting"],
+  ["an exposed port that listened", 290, { site: ports({ 80: "closed", 81: "open" }), listened: true }, "starting"],
+  [
+    "a port that listened, beside a domain",
+    300,
+    { site: { ...closedPort(), ...answer(200) }, listened: true },
+    "failed",
+  ],
+  ["a port that has moved and is closed", 300, { site: ports({ 81: "closed" }), listened: true }, "failed"],
+  ["a port that has moved", 60, { site: ports({ 81: "open" }), listened: true }, "passed"],
+  ["a port that never listened", 60, { site: closedPort(), listened: false }, "passed"],
+  ["a new unused port beside a domain", 60, { site: { ...closedPort(), ...answer(200) } }, "passed, a warning"],
+  ["a changed service on a lost node", 900, { pod: { isNodeLost: true } }, "starting"],
+  ["a pod that was starting on a lost node", 900, { pod: {}, site: { onLostNodes: [webRef] } }, "starting"],
   ["a published port that is closed", 290, { site: closedPort() }, "starting"],
   ["a published port that is closed", 300, { site: closedPort() }, "failed"],
   ["a port on 127.0.0.1", 45, { pod: {}, site: closedPort(true) }, "failed"],
@@ -94,7 +149,8 @@ test.each<[string, number, PodState, object, string]>([
   ["has just started, and does not listen yet", 120, ready(110), {}, "starting"],
   ["has not listened for three minutes", 200, ready(190), {}, "failed"],
   ["has run since before the deploy", 45, ready(60), {}, "failed"],
-  ["listens", 45, ready(40), { listening: [{ ...webRef, name: "db" }] }, "failed"],
+  ["listens", 45, ready(40), ports({ 5432: "open" }, [], { ...webRef, name: "db" }), "failed"],
+  ["is on a lost node", 900, ready(2000), { onLostNodes: [{ ...webRef, name: "db" }] }, "starting"],
   ["was scaled to zero", 60, {}, { replicas: 0 }, "passed"],
 ])("500 while the database %s is judged after %d s", (_, seconds, pod, more, expected) => {
   const { object, ...db } = deploymentWith([pod]);
@@ -104,7 +160,7 @@ test.each<[string, number, PodState, object, string]>([
     { ...db, ref: { ...webRef, name: "db" }, object: { ...withLastApplied(object), spec } },
   ];
   const trial = { startedAt: "", workloads: [webRef], domains: { "shop.test/": true } };
-  const observation = { workloads, issues: [], domains: [], closedPorts: [], ...error(500), ...more };
+  const observation = { workloads, issues: [], ...noSite, ...error(500), ...more };
   const timing = { nowMs, appliedAtMs: nowMs - seconds * 1000, timeoutMs: 300_000 };
   expect<string>(judgeTrial(trial, observation, timing).state).toBe(expected);
 });

@@ -1,14 +1,14 @@
 /** How a trial opens, and how it is decided. See DESIGN.md. */
 
 import { humanDuration } from "../../../lib/duration.ts";
-import { isAboutHostRelease } from "../../../wherry_api/networking/host_record.ts";
 import { hasProblem } from "../../diagnosis/diagnosis.ts";
 import { isStopped } from "../execute/stopped.ts";
 import { keyOf, type ObjectRef } from "../manifest.ts";
 import { lastApplied } from "../patch/last_applied.ts";
 import type { Change } from "../preview.ts";
+import { baselineOfTrial, compareDomain, comparePorts, noBaseline } from "../readiness/baseline.ts";
 import { hasFailed, readinessOf, startupGraceMs } from "../readiness/judge.ts";
-import type { AppDomain, ClosedPort, Site } from "../readiness/site.ts";
+import type { Site } from "../readiness/site.ts";
 import { type LiveWorkload, workloadKindOf } from "../readiness/workloads.ts";
 import type { Release, StoredTrial } from "../releases/release.ts";
 
@@ -50,6 +50,8 @@ export interface Judgement {
   /** The issues that are only a closed port of a ready pod. */
   readonly closedPorts: readonly RolloutIssue[];
   readonly warnings: readonly string[];
+  /** Set if a node that does not respond may be the cause of `own`. The release can then neither pass nor fail. */
+  readonly lostNode?: RolloutIssue | undefined;
   /** How long the pods on trial have been ready without a restart. */
   readonly stableMs: number;
 }
@@ -59,6 +61,9 @@ export const minTrialMs = 60_000;
 
 /** How long a service that does not listen yet may be the reason for another service's errors. */
 const slowStartMs = 180_000;
+
+/** How long a service that has become ready may respond wrongly. It matters if the start has used up the grace period. */
+const warmUpMs = 15_000;
 
 export const failureText = ({ object, message }: RolloutIssue): string => `${object.kind} ${object.name}: ${message}`;
 
@@ -100,93 +105,131 @@ export function openTrial(
 
 /** Without a trial, no issue is the release's own, and `state` means nothing. */
 export function judgeTrial(trial: Trial | undefined, observation: Observation, timing: Timing): Judgement {
-  const { nowMs, appliedAtMs, timeoutMs } = timing;
-  const isWatched = (ref: ObjectRef | undefined) => ref !== undefined && includesRef(trial?.workloads, ref);
+  const rules = rulesOf(trial, timing);
+  const workloads = judgeWorkloads(rules, observation);
+  const domains = judgeDomains(rules, observation, workloads);
+  const { closedPorts, lost } = workloads;
+  const found = worstFirst([...workloads.own, ...domains.own, ...closedPorts]);
+  // Any service can fail because another one, such as its database, is on the lost node.
+  const lostNode = lost.find(({ object }) => found.length > 0 || rules.isWatched(object));
+  const own = lostNode ? [lostNode] : found;
+  const stableMs = timing.nowMs - workloads.stableSinceMs;
+  const hasPassed = Math.min(stableMs, timing.nowMs - timing.appliedAtMs) >= minTrialMs;
+  const state = own[0]?.isFailing ? "failed" : own.length > 0 ? "starting" : hasPassed ? "passed" : "serving";
+  const others = worstFirst([...workloads.others, ...domains.others]);
+  const warnings = [...new Set([...domains.warnings, ...workloads.warnings])];
+  return { state, own, others, closedPorts, warnings, lostNode, stableMs };
+}
+
+type Rules = ReturnType<typeof rulesOf>;
+
+function rulesOf(trial: Trial | undefined, { nowMs, appliedAtMs, timeoutMs }: Timing) {
   const isLate = nowMs >= appliedAtMs + timeoutMs;
-  const isPastGrace = nowMs >= appliedAtMs + startupGraceMs;
-  const failIfLate = (issue: RolloutIssue): RolloutIssue =>
-    issue.isFailing || !isLate
-      ? issue
-      : { ...issue, isFailing: true, message: `not ready after ${humanDuration(timeoutMs)} (${issue.message})` };
-  const portIssue = ({ workload, message, isLoopback }: ClosedPort) =>
-    failIfLate({ object: workload, message, isFailing: isLoopback && isPastGrace });
-  const [own, others, closedPorts]: [RolloutIssue[], RolloutIssue[], RolloutIssue[]] = [[], [], []];
-  const warnings: string[] = [];
-  const [notServing, idle]: [ObjectRef[], ObjectRef[]] = [[], []];
-  const starting: ObjectRef[] = [];
-  let stableSinceMs = 0;
-  for (const issue of observation.issues) (isWatched(issue.object) ? own : others).push(issue);
+  return {
+    ...{ nowMs, appliedAtMs, isLate },
+    baseline: baselineOfTrial(trial),
+    isPastGrace: nowMs >= appliedAtMs + startupGraceMs,
+    isWatched: (ref: ObjectRef | undefined) => ref !== undefined && includesRef(trial?.workloads, ref),
+    failIfLate: (issue: RolloutIssue): RolloutIssue =>
+      issue.isFailing || !isLate
+        ? issue
+        : { ...issue, isFailing: true, message: `not ready after ${humanDuration(timeoutMs)} (${issue.message})` },
+  };
+}
+
+interface Findings extends Record<"own" | "others", RolloutIssue[]> {
+  readonly warnings: string[];
+}
+
+/** The findings, and the states of the workloads that can explain a domain's failure. */
+interface WorkloadFindings extends Findings, Record<"notServing" | "idle" | "starting" | "warmingUp", ObjectRef[]> {
+  readonly closedPorts: RolloutIssue[];
+  readonly lost: RolloutIssue[];
+  stableSinceMs: number;
+}
+
+function judgeWorkloads(rules: Rules, observation: Observation): WorkloadFindings {
+  const { nowMs, appliedAtMs, isWatched, failIfLate } = rules;
+  const found: WorkloadFindings = {
+    ...{ own: [], others: [], warnings: [], closedPorts: [], lost: [], stableSinceMs: 0 },
+    ...{ notServing: [], idle: [], starting: [], warmingUp: [] },
+  };
+  for (const issue of observation.issues) (isWatched(issue.object) ? found.own : found.others).push(issue);
   for (const workload of observation.workloads) {
     const { ref: object, health, rollout } = workload;
     const { stage, failure, obstacle, stableSinceMs: sinceMs } = readinessOf(workload, nowMs);
-    const closedPort = observation.closedPorts.find((one) => keyOf(one.workload) === keyOf(object));
-    const issues = isWatched(object) ? own : others;
-    if (stage !== "ready" || failure !== undefined) notServing.push(object);
-    if (stage === "idle") idle.push(object);
+    const isOfWorkload = (one: { workload: ObjectRef | undefined }) =>
+      one.workload && includesRef([object], one.workload);
+    const pods = observation.ports.filter(isOfWorkload);
+    const [port] = pods.flatMap((pod) => comparePorts(pod.isReady ? rules.baseline : noBaseline, pod) ?? []);
+    const portIssue =
+      port && failIfLate({ object, message: port.message, isFailing: port.isLoopback && rules.isPastGrace });
+    const isStarting = stage === "pending" || stage === "started";
     const isNew = (isWatched(object) || sinceMs > appliedAtMs) && nowMs - sinceMs < slowStartMs;
-    const isSilent = stage === "ready" && isNew && !includesRef(observation.listening, object);
-    if (stage === "pending" || stage === "started" || isSilent) starting.push(object);
-    if (isWatched(object) && stage !== "completed") stableSinceMs = Math.max(stableSinceMs, sinceMs);
+    const isListening = pods.some(({ checks }) => checks.some(({ result }) => result === "open"));
+    if (stage !== "ready" || failure !== undefined) found.notServing.push(object);
+    if (stage === "idle") found.idle.push(object);
+    if (isStarting || (stage === "ready" && isNew && !isListening)) found.starting.push(object);
+    if (nowMs - sinceMs < warmUpMs) found.warmingUp.push(object);
+    if (isWatched(object) && stage !== "completed") found.stableSinceMs = Math.max(found.stableSinceMs, sinceMs);
+    if (obstacle?.isNodeLost) found.lost.push({ object, isFailing: false, message: obstacle.problem });
+    else if ((isStarting || stage === "ready") && includesRef(observation.onLostNodes, object))
+      found.lost.push({ object, isFailing: false, message: "its node is not responding" });
+
+    const issues = isWatched(object) ? found.own : found.others;
     if (failure !== undefined) {
       const issue = { object, message: failure.message, isFailing: hasFailed(failure, appliedAtMs) };
       issues.push(
         failure.type === "final" ? { ...issue, isFinal: true } : isWatched(object) ? failIfLate(issue) : issue,
       );
-    } else if (obstacle?.isNodeLost && !isWatched(object))
-      issues.push({ object, isFailing: true, message: obstacle.problem });
-    else if (stage === "pending" || stage === "started") {
+    } else if (obstacle?.isNodeLost) issues.push({ object, isFailing: true, message: obstacle.problem });
+    else if (isStarting) {
       const isOverdue = isWatched(object) || (health !== undefined && hasProblem(health.state));
       const issue = { object, isFailing: false, message: health?.reason ?? rollout?.reason ?? "its pods are starting" };
-      issues.push(closedPort ? portIssue(closedPort) : isOverdue ? failIfLate(issue) : issue);
-    } else if (closedPort !== undefined && isWatched(object)) closedPorts.push(portIssue(closedPort));
+      issues.push(portIssue ?? (isOverdue ? failIfLate(issue) : issue));
+    } else if (port && portIssue && isWatched(object)) {
+      const hasWorkingDomain = observation.domains.some((one) => isOfWorkload(one) && one.check.result === "answered");
+      if (port.isNew && hasWorkingDomain) found.warnings.push(`${object.name} has an unused port: ${port.message}`);
+      else found.closedPorts.push(portIssue);
+    }
   }
-  const domainIssues: RolloutIssue[] = [];
+  return found;
+}
+
+function judgeDomains(rules: Rules, observation: Observation, workloads: WorkloadFindings): Findings {
+  const { isWatched, failIfLate } = rules;
+  const found: Findings = { own: [], others: [], warnings: [] };
   const hasUserStop = observation.workloads.some(
     ({ ref, object }) => ref.kind !== "CronJob" && isStopped(object) && !isStopped(lastApplied(object) ?? object),
   );
-  for (const domain of observation.domains) {
-    const { result, reason, warning } = domain.check;
-    const hadAnswered = trial?.domains?.[domain.name];
-    if (warning !== undefined) warnings.push(warning);
-    if (result === "answered" || result === "notChecked") continue;
-    // The workload is stopped on purpose, or its own issue explains this and is counted against the same party.
-    const explainers = hadAnswered && !isWatched(domain.workload) ? idle : notServing;
-    if (result !== "notServed" && domain.workload !== undefined && includesRef(explainers, domain.workload)) continue;
-    // An app responds with errors while its database starts, or is stopped.
-    const awaited =
-      result === "serverError" ? starting.find((one) => keyOf(one) !== keyOf(domain.workload ?? one)) : undefined;
-    const isLasting = isPastGrace && (hadAnswered === false || isDefinitive(domain));
-    if (result === "serverError" && (hasUserStop || (!hadAnswered && isLasting))) warnings.push(reason);
-    else if (awaited !== undefined && hadAnswered)
-      domainIssues.push(failIfLate({ object: awaited, isFailing: false, message: `it is starting, and ${reason}` }));
-    else if (hadAnswered === false) others.push(failIfLate(domainIssue(domain, isPastGrace && result === "notServed")));
-    else {
-      const isFailing = isPastGrace && (result === "notServed" || isDefinitive(domain));
-      const issue = domainIssue(domain, isFailing);
-      if (result === "serverError" && !hadAnswered && isLate) warnings.push(reason);
-      // A deploy can break a domain through any service, such as the database.
-      else
-        (hadAnswered || isWatched(domain.route) || isWatched(domain.workload) ? domainIssues : others).push(
-          failIfLate(issue),
-        );
+  for (const { check, route, workload } of observation.domains) {
+    const comparison = compareDomain(rules.baseline, check);
+    if (check.warning !== undefined) found.warnings.push(check.warning);
+    if (comparison.verdict === "passes") {
+      if (comparison.note !== undefined) found.warnings.push(comparison.note);
+      continue;
     }
+    const { verdict, message, isDefinitive } = comparison;
+    const object = check.result === "notServed" && !check.isLoop ? route : (workload ?? route);
+    // The workload is stopped on purpose, or its own issue explains this and is counted against the same party.
+    if (includesRef(verdict === "worse" && !isWatched(object) ? workloads.idle : workloads.notServing, object))
+      continue;
+    // An app responds with errors while its database starts, or is stopped.
+    const isError = check.result === "serverError";
+    const awaited = isError && verdict !== "new" && workloads.starting.find((one) => keyOf(one) !== keyOf(object));
+    const isFailing = isDefinitive && rules.isPastGrace && !includesRef(workloads.warmingUp, object);
+    const issue = failIfLate(
+      awaited
+        ? { object: awaited, isFailing: false, message: `it is starting, and ${message}` }
+        : { object, isFailing, message },
+    );
+    // A deploy can break a domain through any service, such as the database.
+    const isOwn = verdict === "worse" || (verdict === "new" && (isWatched(route) || isWatched(workload)));
+    if (isError && (hasUserStop || (verdict === "new" && issue.isFailing))) found.warnings.push(check.reason);
+    else (isOwn ? found.own : found.others).push(issue);
   }
-  const all = worstFirst([...own, ...domainIssues, ...closedPorts]);
-  const stableMs = nowMs - stableSinceMs;
-  const hasPassed = Math.min(stableMs, nowMs - appliedAtMs) >= minTrialMs;
-  const state = all[0]?.isFailing ? "failed" : all.length > 0 ? "starting" : hasPassed ? "passed" : "serving";
-  return { state, own: all, others: worstFirst(others), closedPorts, warnings, stableMs };
+  return found;
 }
 
 const worstFirst = (issues: readonly RolloutIssue[]) =>
   issues.toSorted((a, b) => Number(b.isFailing) - Number(a.isFailing));
-
-const domainIssue = ({ workload, route, check }: AppDomain, isFailing: boolean): RolloutIssue => ({
-  object: check.result === "notServed" ? route : (workload ?? route),
-  message: check.reason,
-  isFailing: isFailing && !isAboutHostRelease(check.reason),
-});
-
-/** Whether waiting cannot help. Apps that start slowly refuse connections, or respond with 502, 503 or 504. */
-const isDefinitive = ({ check: { cause, status = 0 } }: AppDomain) =>
-  cause === "notHttp" || (status >= 500 && ![502, 503, 504].includes(status));

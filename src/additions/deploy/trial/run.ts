@@ -1,7 +1,5 @@
 /** Follows a user's deploy through its trial, and rolls it back if it fails. */
 
-import { sleep } from "../../../env/clock.ts";
-import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { humanDuration } from "../../../lib/duration.ts";
 import type { DeployContext } from "../context.ts";
 import { waitUntilUnlocked } from "../execute/lock.ts";
@@ -10,21 +8,32 @@ import { isFinished } from "../execute/stopped.ts";
 import { type ObjectRef, refOf, type Target } from "../manifest.ts";
 import { startupGraceMs } from "../readiness/judge.ts";
 import type { LiveWorkload } from "../readiness/workloads.ts";
+import type { Owner } from "../record/record.ts";
 import { ignoreForbiddenOrNotFound } from "../record/store.ts";
 import { updateRelease } from "../releases/ledger.ts";
 import type { ReleaseOrigin } from "../releases/recorder.ts";
 import { maxFailureLength, type Release } from "../releases/release.ts";
 import { kindAndName } from "../releases/scope.ts";
-import type { Conclusion, Continuation, TrialRequest } from "./conclusion.ts";
-import { advanceTrial } from "./driver.ts";
+import {
+  type Conclusion,
+  type Continuation,
+  failedApplyText,
+  interruptedApplyText,
+  type TrialRequest,
+} from "./conclusion.ts";
 import { describePossibleMigration } from "./evidence.ts";
 import { lastLogLines } from "./last_log_lines.ts";
+import { TrialLoop, withRetries } from "./loop.ts";
 import { noFallback, readAppliedReleases, rollBackTrial } from "./rollback.ts";
 import { failureText, includesRef, minTrialMs, type RolloutIssue, type Trial, trialOfRelease } from "./rules.ts";
 
 export interface TrialOptions extends Pick<ReleaseOrigin, "via" | "user"> {
   /** Values to mask in log lines, besides those of the pod's Secrets. */
   readonly variables?: Readonly<Record<string, string>> | undefined;
+  /** The app's owner, for a rollback (default: a user). */
+  readonly owner?: Owner | undefined;
+  /** Whether the client that applies the release is still connected (default: true). */
+  readonly isClientConnected?: (() => boolean) | undefined;
 }
 
 export interface TrialResult {
@@ -36,8 +45,8 @@ export interface TrialResult {
 export const defaultTrialTimeoutMs = 300_000;
 /** How long new pods must be ready, because a container without a probe is briefly ready between crashes. */
 const minReadyMs = 5000;
-/** How long the API may be unavailable, for example during a leader change. */
-const maxOutageMs = 30_000;
+/** How long to wait for a client that has stalled with the deploy lock. It starts another trial if it continues. */
+const maxStallMs = 30 * 60_000;
 /** How long a deploy may take to record its outcome after its last write. After that it counts as interrupted. */
 const maxUnfinishedMs = 90_000;
 
@@ -47,9 +56,23 @@ export async function runTrial(
   request: TrialRequest,
   options: TrialOptions,
 ): Promise<TrialResult> {
-  const { id, release } = request;
-  const lock = id && release !== undefined && (await withRetries(context, () => waitUntilUnlocked(context, id)));
-  return new TrialRun(context, request, options, lock === "expired").until("serving");
+  const apply = await withRetries(context, () => waitForApply(context, request, options));
+  if (apply !== "stalled") return new TrialRun(context, request, options, apply === "killed").until("serving");
+  const message = `the command that deploys the release has not responded for ${humanDuration(maxStallMs)}`;
+  return { conclusion: { outcome: "failed", message, logLines: [], cause: "stalled" } };
+}
+
+/** An expired lock shows only that the client is slow. It was killed if its connection has ended too. */
+async function waitForApply(context: DeployContext, { id, release }: TrialRequest, options: TrialOptions) {
+  if (id === undefined || release === undefined) return "ended";
+  for (let untilMs: number | undefined; (await waitUntilUnlocked(context, id)) === "expired"; ) {
+    const [current] = await readAppliedReleases(context, id);
+    if (current?.number !== release || current.outcome !== "unfinished") break;
+    if (options.isClientConnected?.() === false) return "killed";
+    untilMs ??= context.clock.monotonicMs() + maxStallMs;
+    if (context.clock.monotonicMs() >= untilMs) return "stalled";
+  }
+  return "ended";
 }
 
 class TrialRun {
@@ -58,8 +81,7 @@ class TrialRun {
   readonly #options: TrialOptions;
   /** Whether the deploy ended between its first write and its last. */
   readonly #wasKilled: boolean;
-  readonly #appliedAtMs: number;
-  readonly #reported = new Set<string>();
+  readonly #loop: TrialLoop;
   #number: number | undefined;
 
   constructor(context: DeployContext, request: TrialRequest, options: TrialOptions, wasKilled = false) {
@@ -67,19 +89,12 @@ class TrialRun {
     this.#context = context;
     this.#request = request;
     this.#options = options;
-    this.#appliedAtMs = context.clock.now();
+    this.#loop = new TrialLoop(context);
     this.#number = request.release;
   }
 
-  async until(goal: "serving" | "passed"): Promise<TrialResult> {
-    const { clock, signal } = this.#context;
-    for (;;) {
-      signal?.throwIfAborted();
-      const result = await withRetries(this.#context, () => this.#step(goal));
-      if (result !== undefined) return result;
-      const isEarly = goal === "serving" && clock.now() - this.#appliedAtMs < 15_000;
-      await sleep(clock, isEarly ? 500 : goal === "serving" ? 2000 : 5000, signal);
-    }
+  until(goal: "serving" | "passed"): Promise<TrialResult> {
+    return this.#loop.until(() => this.#step(goal), goal === "passed" ? 5000 : 0);
   }
 
   async #step(goal: "serving" | "passed"): Promise<TrialResult | undefined> {
@@ -89,18 +104,27 @@ class TrialRun {
     const [current] = releases;
     this.#number ??= current?.number;
     if (current !== undefined && current.number !== this.#number) return this.#replacedBy(current, releases);
+    // A client that had only lost its connection is back, or has finished the apply.
+    if (this.#wasKilled && (this.#options.isClientConnected?.() || current?.outcome === "deployed"))
+      return runTrial(context, this.#request, this.#options);
     const trial: Trial =
       id && current ? trialOfRelease(id.namespace, current) : { startedAt: "", workloads: [...objects] };
     const isIncomplete = current?.outcome === "failed" && current.failure === undefined;
     // An incomplete apply may have waited for a long time already, and the app may be down until it is rolled back.
-    const spentMs = isIncomplete ? Math.min(this.#appliedAtMs - Date.parse(current.at), timeoutMs - minReadyMs) : 0;
-    const timing = { appliedAtMs: this.#appliedAtMs, timeoutMs: timeoutMs - Math.max(0, spentMs) };
-    const judgement = await advanceTrial(context, { id, trial, objects, ...timing });
-    const { state, own, others, warnings, stableMs, workloads } = judgement;
-    const elapsedMs = context.clock.now() - this.#appliedAtMs;
+    const spentMs = isIncomplete
+      ? Math.min(this.#loop.startedAtMs - Date.parse(current.at), timeoutMs - minReadyMs)
+      : 0;
+    const judgement = await this.#loop.advance({ id, trial, objects, timeoutMs: timeoutMs - Math.max(0, spentMs) });
+    const { state, own, others, warnings, stableMs, workloads, lostNode } = judgement;
+    const { elapsedMs } = this.#loop;
     const isApplying = current?.outcome === "unfinished" && elapsedMs < maxUnfinishedMs;
     const inactive = current?.outcome === "unfinished" || isIncomplete ? undefined : findInactive(trial, workloads);
     if (inactive !== undefined) return failed(`${inactive.name} was stopped or removed in the meantime`);
+    if (lostNode !== undefined) {
+      if (!isIncomplete && elapsedMs < timeoutMs) return this.#loop.reportWait(lostNode);
+      const noRollbackReason = "a lost node says nothing about the release";
+      return { conclusion: { outcome: "failed", message: failureText(lostNode), logLines: [], noRollbackReason } };
+    }
     if (state === "failed") return this.#fail(trial, releases, own[0]);
     // The grace period gives the user time to repeat the command.
     const isAbandoned = this.#wasKilled && current?.outcome === "unfinished" && elapsedMs >= startupGraceMs;
@@ -127,7 +151,7 @@ class TrialRun {
       return { conclusion: { ...(await this.#describe({ ...other, message })), noRollbackReason }, finish };
     }
     const waitsFor = own[0] ?? other;
-    if (waitsFor !== undefined) return elapsedMs < minReadyMs ? undefined : this.#reportWait(waitsFor);
+    if (waitsFor !== undefined) return this.#loop.reportWait(waitsFor);
     // The proxy may take a moment to get a changed route, and until then the check has the previous result.
     const isSettled = stableMs >= minReadyMs && (this.#request.release === undefined || elapsedMs >= 1000);
     if (isApplying || (!isSettled && elapsedMs < timeoutMs)) return undefined;
@@ -143,12 +167,6 @@ class TrialRun {
     return { fallback: fallback.restores ?? fallback.number, migration };
   }
 
-  async #reportWait(issue: RolloutIssue): Promise<undefined> {
-    const text = `waiting for ${failureText(issue)}`;
-    if (!this.#reported.has(text)) await this.#context.report({ type: "progress", text });
-    this.#reported.add(text);
-  }
-
   #replacedBy(current: Release, releases: readonly Release[]): TrialResult {
     const failure = releases.find(({ number }) => number === this.#number)?.failure;
     const replacement = `release ${current.number} has replaced release ${this.#number} in the meantime`;
@@ -158,9 +176,12 @@ class TrialRun {
 
   /** Reads the log before any rollback deletes the pod. */
   async #describe(issue: RolloutIssue | undefined) {
-    const logLines = issue ? await lastLogLines(this.#context, issue.object, this.#options.variables ?? {}) : [];
-    const message = issue ? failureText(issue) : "the release was not applied completely";
-    return { outcome: "failed", message, logLines } as const;
+    if (issue === undefined) {
+      const message = this.#wasKilled ? interruptedApplyText : failedApplyText;
+      return { outcome: "failed", message, logLines: [], cause: "incomplete" } as const;
+    }
+    const logLines = await lastLogLines(this.#context, issue.object, this.#options.variables ?? {});
+    return { outcome: "failed", message: failureText(issue), logLines } as const;
   }
 
   /** An incomplete apply is rolled back even if its pods run, because it may have left a port or a domain closed. */
@@ -174,9 +195,9 @@ class TrialRun {
       .flatMap(({ number, changes }) => (number > (trial.fallback ?? number) ? changes : []))
       .flatMap(({ object, action }) => (action === "create" ? object : []));
     const scope = (target: Target) => added.includes(kindAndName(refOf(target)));
-    const { via, user } = this.#options;
+    const { via, user, owner = { type: "user" } } = this.#options;
     const outcome = await rollBackTrial(this.#context, {
-      ...{ id, trial, owner: { type: "user" }, origin: { via, user }, options: { prunes: true, scope } },
+      ...{ id, trial, owner, origin: { via, user }, options: { prunes: true, scope } },
       belongsToTrial: ({ number }) => number === trial.release,
     });
     if (trial.release !== undefined && releases[0]?.number === trial.release) {
@@ -197,7 +218,7 @@ class TrialRun {
       return { conclusion: { ...failure, rolledBackTo }, finish };
     }
     const message = `${failure.message}. Release ${release} was applied again, and failed too: ${conclusion.message}`;
-    return { conclusion: { ...failure, message } };
+    return { conclusion: { ...failure, message, cause: undefined } };
   }
 }
 
@@ -209,20 +230,4 @@ function findInactive(trial: Trial, live: readonly LiveWorkload[]): ObjectRef | 
   return trial.workloads.find(
     (one) => one.apiVersion === "apps/v1" && one.kind !== "ReplicaSet" && !includesRef(active, one),
   );
-}
-
-/** Retries `work` while the API is unavailable. */
-export async function withRetries<T>(
-  { clock, signal }: Pick<DeployContext, "clock" | "signal">,
-  work: () => Promise<T>,
-): Promise<T> {
-  for (let untilMs: number | undefined; ; )
-    try {
-      return await work();
-    } catch (error) {
-      untilMs ??= clock.monotonicMs() + maxOutageMs;
-      const isPermanent = error instanceof StatusError && error.code < 429;
-      if (isPermanent || signal?.aborted || clock.monotonicMs() >= untilMs) throw error;
-      await sleep(clock, 1000, signal);
-    }
 }

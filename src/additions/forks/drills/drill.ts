@@ -1,4 +1,5 @@
 /** Runs one restore drill, and records its result. */
+
 import { readDomainChecks } from "../../../client/rest/checks.ts";
 import { retryOnConflict } from "../../../client/retry_on_conflict.ts";
 import { rfc3339 } from "../../../env/clock.ts";
@@ -15,6 +16,7 @@ import type { BackedUpObject } from "../../backup/objects.ts";
 import { objectName } from "../../compose/names.ts";
 import { waitUntilUnlocked, withLock } from "../../deploy/execute/lock.ts";
 import { listRecords } from "../../deploy/record/store.ts";
+import type { Baseline } from "../../deploy/releases/release.ts";
 import { type Workload, workloadsOf } from "../../inventory/workloads.ts";
 import { readInventoryInput } from "../../volumes/groups/read_inventory.ts";
 import { inventoryInputOf } from "../../volumes/restore/saved_inventory.ts";
@@ -70,7 +72,7 @@ async function forkAndJudge(context: DrillContext, { namespace, app }: DrillTarg
     // The name resolves nowhere, and nobody learns the password. It lets the proxy ask the app for an answer.
     const host = `${name}.invalid`;
     const backup = await chooseEarlierBackup(guarded, await requireDestination(guarded), "newest-backup");
-    const paths = await answeringPaths(context, namespace, objects, backup);
+    const paths = await routedPaths(context, namespace, objects, backup);
     fork = await createFork(
       guarded,
       {
@@ -83,7 +85,7 @@ async function forkAndJudge(context: DrillContext, { namespace, app }: DrillTarg
     for (const warning of fork.warnings) print(`note: ${warning}`);
     const lost = await findLostData(guarded, fork, itemsOf(objects, live.volumes));
     const originals = workloadsOf(inventoryInputOf(objects));
-    const domains = Object.fromEntries(paths.map((path) => [host + path, true]));
+    const domains = Object.fromEntries(paths.map(({ path, answer }) => [host + path, answer]));
     const outcome: Outcome =
       lost.length > 0 ? { result: "failed", reason: lost.join("; ") } : await judge(guarded, name, originals, domains);
     return { ...outcome, backup: fork.backup, usesLiveObjects: fork.usesLiveObjects || undefined };
@@ -96,8 +98,8 @@ async function forkAndJudge(context: DrillContext, { namespace, app }: DrillTarg
   }
 }
 
-/** Returns the paths at which all of the app's domains answer, if they are old enough to be in the backup. */
-async function answeringPaths(
+/** Returns the checked paths of the domains that are old enough to be in the backup, and whether they answer now. */
+async function routedPaths(
   { api }: DrillContext,
   namespace: string,
   objects: readonly BackedUpObject[],
@@ -112,7 +114,9 @@ async function answeringPaths(
     .map(({ object }) => fieldOf(object, "metadata", "name"));
   const checks = (await readDomainChecks(api, namespace)).filter(({ route }) => routes.includes(route.name));
   return [...Map.groupBy(checks, ({ path }) => path)].flatMap(([path, all]) =>
-    all.every(({ result }) => result === "answered") ? path : [],
+    all.some(({ result }) => result === "notServed" || result === "notChecked")
+      ? []
+      : ({ path, answer: all.every(({ result }) => result === "answered") ? "other" : "down" } as const),
   );
 }
 
@@ -120,7 +124,7 @@ async function judge(
   context: DrillContext,
   fork: string,
   originals: readonly Workload[],
-  domains: Record<string, boolean>,
+  domains: Baseline["domains"],
 ): Promise<Outcome> {
   context.print("waiting until it has served for a minute");
   const { notStarted = [], ...outcome } = await waitForVerdict(context, fork, originals, domains);

@@ -1,16 +1,13 @@
 /** Waits for the verdict on a fork, and tells a bad backup from a lack of room or of the outside world. */
-import { rfc3339, sleep } from "../../../env/clock.ts";
+
 import { podKind } from "../../../kinds/core/pod.ts";
 import { serviceKind } from "../../../kinds/core/service.ts";
 import type { Drill } from "../../../wherry_api/storage/drills.ts";
-import { refOf } from "../../deploy/manifest.ts";
-import { readinessOf } from "../../deploy/readiness/judge.ts";
 import type { LiveWorkload } from "../../deploy/readiness/workloads.ts";
-import { isTopLevelWorkload } from "../../deploy/record/workloads.ts";
-import { listWorkloads } from "../../deploy/releases/pods.ts";
-import { advanceTrial } from "../../deploy/trial/driver.ts";
+import type { Baseline } from "../../deploy/releases/release.ts";
+import { judgeCopy, readCopy } from "../../deploy/trial/copy.ts";
 import { lastLogLines } from "../../deploy/trial/last_log_lines.ts";
-import { includesRef } from "../../deploy/trial/rules.ts";
+import { failureText, includesRef } from "../../deploy/trial/rules.ts";
 import { type Workload, workloadOfPod } from "../../inventory/workloads.ts";
 import type { DrillContext } from "./context.ts";
 
@@ -21,60 +18,41 @@ export interface Verdict extends Outcome {
   readonly notStarted?: readonly string[];
 }
 
-const pollMs = 3000;
-/** All services of a fork start at once, so one may crash for this long while another, its database, is starting. */
-const dependencyWaitMs = 180_000;
-
-/** `domains` are those of the fork that must answer, because the original's do. */
+/** `domains` says how the original responds now, which counts if the backup has no baseline. */
 export async function waitForVerdict(
   context: DrillContext,
   fork: string,
   originals: readonly Workload[],
-  domains: Record<string, boolean>,
+  domains: Baseline["domains"],
 ): Promise<Verdict> {
   const { api, clock, signal, print } = context;
-  const objects = (await listWorkloads(api, fork)).objects.filter(isTopLevelWorkload).map(refOf);
-  const startMs = clock.now();
-  const trial = { startedAt: rfc3339(startMs), workloads: objects, domains };
-  for (let appliedAtMs = startMs; ; await sleep(clock, pollMs, signal)) {
-    signal.throwIfAborted();
-    const timeoutMs = startMs + context.timeoutMs - appliedAtMs;
-    const { state, own, workloads } = await advanceTrial(context, {
-      id: undefined,
-      trial,
-      objects,
-      appliedAtMs,
-      timeoutMs,
+  const copy = await readCopy(api, fork, domains);
+  const loopContext = { api, clock, signal, report: () => undefined };
+  const { own, workloads, isIdle, lostNode } = await judgeCopy(loopContext, { ...copy, timeoutMs: context.timeoutMs });
+  if (isIdle)
+    return { result: "skipped", reason: "its data was restored, but none of its services runs in the backup" };
+  if (lostNode !== undefined) return { result: "skipped", reason: failureText(lostNode) };
+  if (own.length === 0) return { result: "passed" };
+  const failures: Failure[] = [];
+  const notStarted: string[] = [];
+  for (const workload of workloads) {
+    const issue = own.find(({ object }) => includesRef([object], workload.ref));
+    if (issue === undefined) continue;
+    notStarted.push(...(workload.currentPods ?? []).map((pod) => workloadOfPod(pod).name));
+    const log = await lastLogLines(loopContext, workload.ref, {});
+    for (const line of log) print(`  ${workload.ref.name} | ${line}`);
+    const outside = await outsideNeedOf(context, workload, originals);
+    failures.push({
+      name: workload.ref.name,
+      message: issue.message,
+      log,
+      outside,
+      lacksRoom: lacksRoom(workload),
     });
-    const readiness = workloads.map((workload) => readinessOf(workload, clock.now()));
-    if (readiness.every(({ stage }) => stage === "idle"))
-      return { result: "skipped", reason: "its data was restored, but none of its services runs in the backup" };
-    if (state === "passed") return { result: "passed" };
-    const isStarting = readiness.some(({ stage, failure }) => /^(pending|started)$/.test(stage) && !failure);
-    if (isStarting && clock.now() - startMs < Math.min(dependencyWaitMs, context.timeoutMs)) appliedAtMs = clock.now();
-    else if (state === "failed") {
-      const failures: Failure[] = [];
-      const notStarted: string[] = [];
-      for (const workload of workloads) {
-        const issue = own.find(({ object }) => includesRef([object], workload.ref));
-        if (issue === undefined) continue;
-        notStarted.push(...(workload.currentPods ?? []).map((pod) => workloadOfPod(pod).name));
-        const log = await lastLogLines({ api, clock, report: () => undefined }, workload.ref, {});
-        for (const line of log) print(`  ${workload.ref.name} | ${line}`);
-        const outside = await outsideNeedOf(context, workload, originals);
-        failures.push({
-          name: workload.ref.name,
-          message: issue.message,
-          log,
-          outside,
-          lacksRoom: lacksRoom(workload),
-        });
-      }
-      if (failures.length === 0) return { result: "skipped", reason: `the fork is not served: ${own[0]?.message}` };
-      const services = objects.map(({ name }) => name);
-      return { ...outcomeOfFailures(failures, services), notStarted };
-    }
   }
+  if (failures.length === 0) return { result: "skipped", reason: `the fork is not served: ${own[0]?.message}` };
+  const services = copy.objects.map(({ name }) => name);
+  return { ...outcomeOfFailures(failures, services), notStarted };
 }
 
 async function outsideNeedOf(

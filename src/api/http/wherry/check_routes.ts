@@ -9,6 +9,7 @@ const queryOf = ({ searchParams }: URL): CheckQuery => ({
   namespace: searchParams.get("namespace") || undefined,
   isFresh: searchParams.get("fresh") === "true",
   skipsApps: searchParams.get("skipApps") === "true",
+  namesLostPods: searchParams.get("lostPods") === "true",
   pod: searchParams.get("pod") || undefined,
 });
 

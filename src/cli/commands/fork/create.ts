@@ -1,13 +1,10 @@
 import { Command, InvalidArgumentError, Option } from "@commander-js/extra-typings";
 import { deleteFork, ForkFailed, requestFork } from "../../../additions/deploy/fork/client.ts";
-import { readinessOf } from "../../../additions/deploy/readiness/judge.ts";
-import { readWorkloads } from "../../../additions/deploy/readiness/workloads.ts";
+import { noBaseline } from "../../../additions/deploy/readiness/baseline.ts";
+import { judgeCopy, readCopy } from "../../../additions/deploy/trial/copy.ts";
+import { failureText } from "../../../additions/deploy/trial/rules.ts";
 import { findOriginal } from "../../../additions/forks/original.ts";
-import { readAnyList } from "../../../client/rest/object.ts";
-import { rfc3339, sleep } from "../../../env/clock.ts";
-import { daemonSetKind } from "../../../kinds/apps/daemon_set.ts";
-import { deploymentKind } from "../../../kinds/apps/deployment.ts";
-import { statefulSetKind } from "../../../kinds/apps/stateful_set.ts";
+import { rfc3339 } from "../../../env/clock.ts";
 import { tlsModes } from "../../../wherry_api/networking/tls_annotation.ts";
 import { type CreatedFork, type ForkEvent, type ForkRequest, forkUser } from "../../../wherry_api/storage/fork_api.ts";
 import { parsePointInTime } from "../../backup/restore_source.ts";
@@ -92,7 +89,7 @@ export function define(cli: Cli) {
       await cli.print(`Forked ${app} as ${name}. To work in it, add -n ${name} to a command`);
       for (const url of fork.urls) await cli.print(url);
       if (fork.password !== undefined) await cli.print(`User: ${forkUser}\nPassword: ${fork.password}`);
-      if (timeout > 0) await waitUntilStarted(cli, name, timeout);
+      if (timeout > 0) await waitUntilStarted(cli, name, timeout, data);
     });
 }
 
@@ -135,21 +132,17 @@ async function create(cli: Cli, request: ForkRequest): Promise<CreatedFork> {
 }
 
 /** A fork that does not start is still a success, because it can be inspected and deployed to. */
-async function waitUntilStarted(cli: Cli, namespace: string, timeoutMs: number): Promise<void> {
+async function waitUntilStarted(cli: Cli, namespace: string, timeoutMs: number, hasData: boolean): Promise<void> {
   const { api } = await cli.session();
-  const { clock } = cli.env;
-  const refs = [];
-  for (const each of [deploymentKind, statefulSetKind, daemonSetKind])
-    for (const { metadata } of (await readAnyList(api, each, namespace, {})).items)
-      refs.push({ apiVersion: each.apiVersion, kind: each.kind, namespace, name: metadata?.name ?? "" });
-  for (const endMs = clock.monotonicMs() + timeoutMs; ; await sleep(clock, 500)) {
-    const waiting = (await readWorkloads(api, refs, clock.now()))
-      .filter((workload) => /^(pending|started)$/.test(readinessOf(workload, clock.now()).stage))
-      .map(({ ref }) => ref.name);
-    if (waiting.length === 0) return;
-    if (clock.monotonicMs() < endMs) continue;
-    return cli.warn(
+  const { objects, baseline } = await readCopy(api, namespace);
+  const { own, warnings } = await judgeCopy(
+    { api, clock: cli.env.clock, report: () => undefined },
+    { objects, baseline: hasData ? baseline : noBaseline, timeoutMs, servesForMs: 0 },
+  );
+  for (const text of [...warnings, ...own.map(failureText)]) await cli.warn(`warning: ${printable(text)}`);
+  const waiting = [...new Set(own.map(({ object }) => object.name))];
+  if (waiting.length > 0)
+    await cli.warn(
       `warning: not ready in the fork: ${waiting.join(", ")}. A service that needs the outside world needs --allow-egress. To see why: wherry why ${waiting[0]} -n ${namespace}`,
     );
-  }
 }

@@ -34,8 +34,9 @@ import {
  * - Version 7 added TLSRoutes and deduplicated CA bundles (`sharedPems`).
  * - Version 8 added the probes that check domains.
  * - Version 9 added Traefik's middlewares.
+ * - Version 10 added probes that follow redirects, or go to a single pod.
  */
-export const protocolVersion = 9;
+export const protocolVersion = 10;
 export const maxLineBytes = 48 * 1024 * 1024;
 
 /** The first message from the proxy. */
