@@ -22,6 +22,10 @@ async function run(): Promise<number> {
       return 0;
     case "thaw-containers":
       return runThawCommand(args);
+    case "file-helper":
+      // Hidden: `wherry up` runs this command to access a file system that may hang.
+      await (await import("./server/process/file_helper.ts")).serveFileCalls();
+      return 0;
     case "inner-door":
       return runNetnsHelperCommand(args);
     case "read-deploy-input":

@@ -8,6 +8,8 @@ import { textResponse } from "./respond.ts";
 export interface HealthCheck {
   readonly name: string;
   readonly affectsLiveness: boolean;
+  /** True for a check that is too costly for anonymous clients. Only /readyz/NAME runs it. */
+  readonly isOnRequest?: boolean;
   /** Returns undefined if healthy, otherwise a description of the problem. */
   check(): string | undefined | Promise<string | undefined>;
 }
@@ -24,7 +26,7 @@ export async function healthResponse(path: HealthPath, url: URL, checks: readonl
   const excluded = new Set(url.searchParams.getAll("exclude"));
   let text = "";
   let failed = false;
-  for (const healthCheck of checksOf(path, checks)) {
+  for (const healthCheck of checksOf(path, checks).filter(({ isOnRequest }) => !isOnRequest)) {
     if (excluded.delete(healthCheck.name)) {
       text += `[+]${healthCheck.name} excluded: ok\n`;
       continue;

@@ -133,6 +133,7 @@ export async function serveApi(
     routes: withCallerClient([...createCallerRoutes(env, lifecycle), ...options.routes], clientAs),
     checks: healthChecks({
       store: datastore.store,
+      clock,
       externalEtcdProblem: datastore.problem,
       isLoadingRoles: () => core.authorizer.loading !== undefined,
       isCreatingDefaultRoles: () => isCreatingDefaultRoles,

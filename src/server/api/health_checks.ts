@@ -1,8 +1,11 @@
 import type { HealthCheck } from "../../api/http/health.ts";
+import { type Clock, sleep } from "../../env/clock.ts";
+import { describeError } from "../../env/log.ts";
 import type { Store } from "../../store/store.ts";
 
 export interface HealthState {
-  readonly store: Pick<Store, "status">;
+  readonly store: Pick<Store, "status" | "txn">;
+  readonly clock: Clock;
   /**
    * Returns why the external etcd is unhealthy, or undefined if it is healthy. The function itself is undefined if the
    * embedded store is used.
@@ -16,9 +19,26 @@ export interface HealthState {
   readonly stopSignal: AbortSignal;
 }
 
+const writeTimeoutMs = 10_000;
+
+/** Deletes a key that never exists. That takes a write's way through the log and the disks, and changes nothing. */
+async function whyWritesFail(store: HealthState["store"], clock: Clock): Promise<string | undefined> {
+  const key = new TextEncoder().encode("/wherry/write-check");
+  const done = new AbortController();
+  const problem = await Promise.race([
+    store
+      .txn({ compare: [], success: [{ type: "deleteRange", key }], failure: [] })
+      .then(() => undefined, describeError),
+    sleep(clock, writeTimeoutMs, done.signal).then(() => `no result within ${writeTimeoutMs / 1000} s`),
+  ]);
+  done.abort();
+  return problem && `the cluster cannot write (${problem}): check the servers' disks and logs`;
+}
+
 /** The checks of /readyz and /livez. They have Kubernetes' names, so that `?exclude=` works as usual. */
 export function healthChecks({
   store,
+  clock,
   externalEtcdProblem,
   isLoadingRoles,
   isCreatingDefaultRoles,
@@ -44,6 +64,7 @@ export function healthChecks({
           : undefined;
       },
     },
+    { name: "write", affectsLiveness: false, isOnRequest: true, check: () => whyWritesFail(store, clock) },
     {
       name: "informer-sync",
       affectsLiveness: false,

@@ -184,13 +184,12 @@ describe("a hung destination", () => {
     });
   });
 
-  test("is reported, and the backup is not retried while the first attempt is still blocked", async () => {
+  test("is reported, and the backup is abandoned and retried", async () => {
     await withStuckDestination(async (cluster, attempts) => {
-      await cluster.clock.advance(60 * minuteMs);
-      expect(attempts).toHaveLength(1);
+      await cluster.clock.advance(30 * minuteMs);
+      expect(attempts.map(({ signal }) => signal.aborted)).toEqual([true, false]);
       expect(cluster.api.stored(eventKind).map(({ message }) => message)).toEqual([
         "on n1: /stuck did not respond for 20 minutes",
-        "on n1: an earlier backup to /stuck is still blocked: check that it responds",
       ]);
     });
   });

@@ -102,11 +102,6 @@ class Scheduler {
   readonly #options: ScheduledBackupsOptions;
   readonly #signal: AbortSignal;
   readonly #events: EventRecorder;
-  /**
-   * The destination directories in which an attempt is still running. No second attempt is started there, because each
-   * call into a hung file system blocks a thread and cannot be cancelled.
-   */
-  readonly #busyDirectories = new Set<string>();
   #databaseDeadlineMs: number | undefined;
 
   constructor(options: ScheduledBackupsOptions, signal: AbortSignal) {
@@ -173,8 +168,6 @@ class Scheduler {
     const options = this.#options;
     const { clock, save = (attempt: BackupAttempt) => runScheduledBackup(options, attempt) } = options;
     const { to } = schedule;
-    if (this.#busyDirectories.has(to))
-      return { error: new BackupError(`an earlier backup to ${to} is still blocked: check that it responds`) };
     // Recording the outcome replaces the whole state, which removes these keys.
     const recordActivity = (data: Readonly<Record<string, string | null>>) =>
       options.client
@@ -191,7 +184,6 @@ class Scheduler {
     };
     let outcome: ResultOrError | undefined;
     let lastHeartbeatMs = lastProgressMs;
-    if (schedule.s3 === undefined) this.#busyDirectories.add(to);
     void save({ schedule, previousState, signal, reportProgress, rereadSchedule: () => this.#rereadSchedule(schedule) })
       .then(
         (result): ResultOrError => ({ result }),
@@ -199,7 +191,6 @@ class Scheduler {
       )
       .then((settled) => {
         outcome = settled;
-        this.#busyDirectories.delete(to);
         attemptAbort.abort();
       });
     try {

@@ -102,6 +102,20 @@ test("status reports the cause of a failed readiness check", async () => {
   expect((await wherry(["status"], { respond })).out).toMatch(/^API: +not ready: no space left$/m);
 });
 
+test.each([
+  [500, "not ready: the cluster cannot write"],
+  [403, "ready"],
+  [404, "ready"],
+])("if the write check responds with %d, the API is %s", async (status, expected) => {
+  const respond: Responder = ({ path }) => {
+    if (path === "/version") return { gitVersion: "v1.35.0" };
+    if (path === "/readyz") return new Response("ok");
+    if (path === "/readyz/write") return new Response("internal server error: the cluster cannot write\n", { status });
+    return path.startsWith("/api") ? { items: [] } : undefined;
+  };
+  expect((await wherry(["status"], { respond })).out).toMatch(new RegExp(`^API: +${expected}$`, "m"));
+});
+
 test("member list rejects an unsupported output format", async () => {
   const { code, err } = await wherry(["member", "list", "-o", "yaml"]);
   expect(code).toBe(2);

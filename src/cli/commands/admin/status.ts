@@ -55,7 +55,7 @@ function statusCommand(cli: Cli, checkOptions: { readonly isFresh: boolean }) {
     .addOption(new Option("-o, --output <format>", "Output format").choices(["json"]).conflicts("watch"))
     .addHelpText(
       "after",
-      "\nThe Cluster line shows how many more server failures the cluster tolerates. Writes require a quorum: a majority of the voting members (servers and witnesses).\n\nExits with 1 if the API, a member, a node, the backups, a restore drill, a volume, a file in the manifests directory or the alert configuration has a problem, if an app is down, or if a disk is about to be full. Warnings do not affect the exit code, and neither do apps that are starting, completed, scaled to zero or in a fork.\n\nExamples:\n  wherry status\n  wherry status --watch",
+      "\nThe Cluster line shows how many more server failures the cluster tolerates. Writes require a quorum: a majority of the voting members (servers and witnesses).\n\nExits with 1 if the cluster cannot write, if the API, a member, a node, the backups, a restore drill, a volume, a file in the manifests directory or the alert configuration has a problem, if an app is down, or if a disk is about to be full. Warnings do not affect the exit code, and neither do apps that are starting, completed, scaled to zero or in a fork.\n\nExamples:\n  wherry status\n  wherry status --watch",
     )
     .action(async ({ watch, output }) => {
       if (watch === true) {
@@ -318,6 +318,8 @@ function statusCommand(cli: Cli, checkOptions: { readonly isFresh: boolean }) {
 
 const pluralize = (count: number, noun: string) => `${count} ${noun}${count === 1 ? "" : "s"}`;
 
+const writeCheckPath = "/readyz/write";
+
 /** Returns the reason for each failed /readyz check. Returns an empty list if the API is ready. */
 async function readinessProblems(cli: Cli): Promise<string[]> {
   const { api } = await cli.session();
@@ -327,15 +329,17 @@ async function readinessProblems(cli: Cli): Promise<string[]> {
       return undefined;
     } catch (error) {
       if (!(error instanceof StatusError)) throw error;
-      return error.message;
+      // Only administrators may run the write check, and an earlier release lacks it.
+      return path === writeCheckPath && error.code < 500 ? undefined : error.message;
     }
   };
   const failure = await failureOf("/readyz");
-  if (failure === undefined) return [];
+  const reasonIn = (text: string | undefined) => text?.replace(/^.*internal server error: /, "").trim();
+  if (failure === undefined) return [reasonIn(await failureOf(writeCheckPath)) ?? []].flat();
   const failedChecks = [...failure.matchAll(/^\[-\]([\w./-]+)/gm)].map((match) => match[1] ?? "");
   if (failedChecks.length === 0) return [failure];
   const texts = await Promise.all(
     failedChecks.map(async (name) => [name, await failureOf(`/readyz/${name}`)] as const),
   );
-  return texts.map(([name, cause]) => cause?.replace(/^.*internal server error: /, "").trim() || name);
+  return texts.map(([name, cause]) => reasonIn(cause) || name);
 }

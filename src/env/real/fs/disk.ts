@@ -1,6 +1,7 @@
 import * as fs from "node:fs";
 import { dirname } from "node:path";
 import { type Disk, DiskError, type DiskFile } from "../../disk.ts";
+import { isolate } from "./isolation/isolate.ts";
 
 /**
  * Writes up to this size run on the main thread. They only copy to the page cache, which takes a few microseconds,
@@ -124,8 +125,7 @@ async function openFile(path: string, flags: number, mode: number): Promise<Real
   return new RealFile(path, fd);
 }
 
-/** The host's disk, through node:fs (Bun and Deno). */
-export const realDisk: Disk = {
+const disk: Disk = {
   open: (path, options) => {
     const { O_RDONLY, O_NONBLOCK, O_RDWR, O_CREAT, O_EXCL } = fs.constants;
     // Without O_NONBLOCK, opening a FIFO would wait for a writer.
@@ -154,8 +154,8 @@ export const realDisk: Disk = {
     // Set the mode explicitly, because the mode passed to open() is masked by the umask, and is ignored if the
     // temporary file already exists.
     await callFs<void>("chmod", temporary, (done) => fs.chmod(temporary, mode, done));
-    await realDisk.rename(temporary, path);
-    await realDisk.syncDirectory(dirname(path));
+    await disk.rename(temporary, path);
+    await disk.syncDirectory(dirname(path));
   },
 
   list: async (directory) => {
@@ -201,3 +201,6 @@ export const realDisk: Disk = {
     }
   },
 };
+
+/** The host's disk, through node:fs (Bun and Deno). */
+export const realDisk = isolate("disk", disk, { lookups: ["open", "readFile", "list", "exists"] });

@@ -1,6 +1,8 @@
 /** Disk usage statistics. Implements the interface in node/metrics/disk_stats.ts. */
+
 import { spawn } from "node:child_process";
 import { statfs } from "node:fs/promises";
+import { isolate } from "./isolation/isolate.ts";
 
 interface FileSystemStats {
   readonly sizeBytes: number;
@@ -10,31 +12,22 @@ interface FileSystemStats {
   readonly freeInodes: number;
 }
 
-/**
- * The pending statfs call for each path. Only one runs per path, so that a hung network file system blocks only one
- * thread.
- */
-const inFlight = new Map<string, Promise<FileSystemStats | undefined>>();
 const statfsTimeoutMs = 1000;
 
-function fileSystem(path: string): Promise<FileSystemStats | undefined> {
-  const pending = inFlight.get(path);
-  if (pending) return withTimeout(pending);
-  const statfsCall = statfs(path)
-    .then(
-      ({ bsize, blocks, bfree, bavail, files, ffree }) => ({
-        sizeBytes: blocks * bsize,
-        freeBytes: bfree * bsize,
-        availableBytes: bavail * bsize,
-        inodes: files,
-        freeInodes: ffree,
-      }),
-      () => undefined,
-    )
-    .finally(() => inFlight.delete(path));
-  inFlight.set(path, statfsCall);
-  return withTimeout(statfsCall);
+async function read(path: string): Promise<FileSystemStats> {
+  const { bsize, blocks, bfree, bavail, files, ffree } = await statfs(path);
+  return {
+    sizeBytes: blocks * bsize,
+    freeBytes: bfree * bsize,
+    availableBytes: bavail * bsize,
+    inodes: files,
+    freeInodes: ffree,
+  };
 }
+
+const isolated = isolate("diskStats", { read }, { lookups: ["read"], statistics: ["read"] });
+
+const fileSystem = (path: string) => withTimeout(isolated.read(path).catch(() => undefined));
 
 function withTimeout<T>(result: Promise<T>): Promise<T | undefined> {
   let timer: NodeJS.Timeout | undefined;

@@ -120,14 +120,29 @@ async function hasPropagation(rawPath: string, pattern: RegExp): Promise<boolean
   return hasTag;
 }
 
+export interface MountInfo {
+  readonly device: string;
+  readonly point: string;
+  readonly type: string;
+}
+
+/** Parses proc_pid_mountinfo(5). */
+export const parseMountInfo = (text: string): MountInfo[] =>
+  Array.from(
+    text.matchAll(/^\d+ \d+ ([^ ]+) [^ ]+ ([^ ]+) .*? - ([^ ]+)/gm),
+    ([, device = "", point = "", type = ""]) => ({
+      device,
+      point: unescapePath(point),
+      type,
+    }),
+  );
+
 /** The device numbers of the file system that contains the path, and of those that are mounted below it. */
 export async function fileSystemsOf(rawPath: string): Promise<{ containing: string; below: string[] }> {
   const withSlash = (directory: string) => directory.replace(/\/?$/, "/");
   const path = withSlash(await canonicalPath(rawPath));
-  const lines = (await readFile("/proc/self/mountinfo", "utf8")).trimEnd().split("\n");
-  const mounts = lines
-    .map((line) => line.split(" "))
-    .map(([, , device = "", , point = ""]) => ({ device, point: withSlash(unescapePath(point)) }));
+  const table = parseMountInfo(await readFile("/proc/self/mountinfo", "utf8"));
+  const mounts = table.map(({ device, point }) => ({ device, point: withSlash(point) }));
   const above = mounts.filter(({ point }) => path.startsWith(point)).sort((a, b) => a.point.length - b.point.length);
   const below = mounts.filter(({ point }) => point !== path && point.startsWith(path));
   return { containing: above.at(-1)?.device ?? "", below: below.map(({ device }) => device) };

@@ -1,6 +1,7 @@
 /**
  * Creates, mounts and removes the host files and directories that pods mount. Implements the interface in node/host.ts.
  */
+
 import {
   chmod,
   chown,
@@ -18,6 +19,7 @@ import {
 import { dirname, join } from "node:path";
 import { type DirectoryFile, writeDirectory } from "./atomic_directory.ts";
 import { applyFsGroup } from "./group_ownership.ts";
+import { isolate, onlyParent } from "./isolation/isolate.ts";
 import { removeUnlessMounted } from "./mount_safe_remove.ts";
 import {
   fileSystemsOf,
@@ -49,7 +51,7 @@ async function makeDirectory(path: string): Promise<void> {
   await mkdir(path, { recursive: true, mode: 0o755 });
 }
 
-export const realPodFiles = {
+const podFiles = {
   async writeFile(path: string, content: Uint8Array, mode: number, group?: number): Promise<void> {
     const temporary = join(dirname(path), `.new.${process.pid}.${path.slice(path.lastIndexOf("/") + 1)}`);
     const write = async () => {
@@ -271,3 +273,25 @@ export const realPodFiles = {
     await removeUnlessMounted(path);
   },
 };
+
+export const realPodFiles = isolate("podFiles", podFiles, {
+  lookups: [
+    "readFile",
+    "readInside",
+    "list",
+    "resolve",
+    "kindOf",
+    "isMounted",
+    "fileSystemsOf",
+    "receivesMountPropagation",
+  ],
+  paths: {
+    link: onlyParent,
+    isMounted: onlyParent,
+    unmount: onlyParent,
+    receivesMountPropagation: onlyParent,
+    mountNetwork: (_type, _source, target) => dirname(target),
+    readInside: (base, path) => `${base}/${path}`,
+    mountSubPath: (base, path) => `${base}/${path}`,
+  },
+});

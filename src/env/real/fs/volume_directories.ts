@@ -2,12 +2,13 @@
 
 import { chmod, mkdir, readdir, rename, rmdir, stat, statfs } from "node:fs/promises";
 import { dirname } from "node:path";
+import { isolate } from "./isolation/isolate.ts";
 import { mountPoints, mountsBelow, runCommand } from "./mounts.ts";
 import { syncPath } from "./sync_path.ts";
 
 const codeOf = (error: unknown) => (error instanceof Error && "code" in error ? error.code : undefined);
 
-export const realVolumeDirectories = {
+const directories = {
   async create(path: string): Promise<void> {
     const parent = dirname(path);
     const firstCreated = await mkdir(parent, { recursive: true, mode: 0o700 });
@@ -92,3 +93,8 @@ export const realVolumeDirectories = {
       }
   },
 };
+
+export const realVolumeDirectories = isolate("volumeDirectories", directories, {
+  lookups: ["list", "freeBytes"],
+  statistics: ["freeBytes"],
+});

@@ -14,12 +14,6 @@ const defaultTimeoutMs = 20_000;
 
 export class Destinations {
   readonly #env: Pick<Env, "clock" | "disk" | "httpClient">;
-  /**
-   * For each destination, the number of calls that have timed out but are still running. While there is such a call,
-   * new calls are rejected. Otherwise, calls into a hung file system could use up the I/O threads, which the cluster's
-   * store also needs.
-   */
-  readonly #overdueCalls = new Map<string, number>();
 
   constructor(env: Pick<Env, "clock" | "disk" | "httpClient">) {
     this.#env = env;
@@ -38,18 +32,12 @@ export class Destinations {
   ) {
     const { to } = target;
     const advice = "check that it is reachable from the servers";
-    if (this.#overdueCalls.get(to)) throw new BackupError(`${to} is still not responding: ${advice}`);
-    const addOverdueCalls = (delta: number) =>
-      void this.#overdueCalls.set(to, (this.#overdueCalls.get(to) ?? 0) + delta);
     const abortController = new AbortController();
     const result = work(this.open(target, abortController.signal));
     const { promise: timeout, reject } = Promise.withResolvers<never>();
     const timer = this.#env.clock.schedule(timeoutMs, () => {
       reject(new BackupError(`${to} did not respond within ${timeoutMs / 1000} s: ${advice}`));
       abortController.abort();
-      addOverdueCalls(1);
-      const release = () => addOverdueCalls(-1);
-      result.then(release, release);
     });
     return Promise.race([result, timeout]).finally(() => timer.cancel());
   }

@@ -79,7 +79,7 @@ test("a job is reported as interrupted if its server stops", async () => {
   });
 });
 
-test("a hung destination times out, and gets no new calls until it responds", async () => {
+test("a hung destination times out", async () => {
   await simulate(1, async ({ clock }) => {
     const destinations = new Destinations({ clock } as never);
     const callDestination = (work: () => Promise<unknown>) =>
@@ -87,7 +87,6 @@ test("a hung destination times out, and gets no new calls until it responds", as
     const hungCall = callDestination(() => sleep(clock, 60_000));
     await clock.advance(21_000);
     expect(await hungCall).toContain("did not respond within 20 s");
-    expect(await callDestination(async () => "called")).toContain("still not responding");
     await clock.advance(40_000);
     expect(await callDestination(async () => "called")).toBe("called");
   });

@@ -1,11 +1,12 @@
 /** Implements the `Restic` interface by running the restic binary, version 0.14 or later. */
+
 import { execFile } from "node:child_process";
-import { realpath } from "node:fs/promises";
 import { basename, dirname } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 import { z } from "zod";
 import { realDisk } from "../../../../env/real/fs/disk.ts";
+import { realPodFiles } from "../../../../env/real/fs/pod_files.ts";
 import { realHttpClient } from "../../../../env/real/http/client.ts";
 import { destinationAt } from "../../../backup/schedule.ts";
 import { repositoryLocation, writeSmallFile } from "../repository.ts";
@@ -254,15 +255,16 @@ class RealResticRepository implements ResticRepository {
   }
 
   async backUpDirectory(requestedPath: string, options: BackupOptions): Promise<BackupSummary> {
-    const directory = await realpath(requestedPath).catch(() => undefined);
-    if (directory === undefined || directory === "/")
+    const directory = await realPodFiles.resolve(requestedPath);
+    if (directory === "/" || !(await realDisk.exists(directory)))
       throw new ResticError("NotFound", `${requestedPath} does not exist, or is /`);
     // Anchor each pattern to the directory. restic matches patterns against absolute paths, so an unanchored pattern
     // could match a parent of the volume.
     const excludes = (options.excludes ?? []).map(
       (pattern) => `--exclude=${escapePattern(directory)}${pattern.startsWith("/") ? "" : "/**/"}${pattern}`,
     );
-    const repository = await realpath(repositoryLocation(this.#context.repository)).catch(() => "");
+    const location = repositoryLocation(this.#context.repository);
+    const repository = location.startsWith("/") ? await realPodFiles.resolve(location) : "";
     if (repository.startsWith(`${directory}/`)) excludes.push(`--exclude=${escapePattern(repository)}`);
     // Pass the directory by name instead of as ".". restic then saves the directory's own owner and mode, and accepts
     // an empty directory.

@@ -1,8 +1,10 @@
 /** Runs one restic command under a memory limit, and stops it if it stalls or if Wherry exits. */
+
 import { type ChildProcess, spawn } from "node:child_process";
 import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { inDirectory } from "../../../../env/real/fs/isolation/isolate.ts";
 import { wholeMebibytes } from "../../../../lib/byte_size.ts";
 import { bucketUrl } from "../../../backup/s3_client.ts";
 import { defaultMemoryLimitBytes, type Repository, repositoryLocation } from "../repository.ts";
@@ -82,10 +84,11 @@ class ResticProcess {
       RESTIC_PROGRESS_FPS: "1",
       GOMEMLIMIT: String(Math.floor(limitBytes * 0.7)),
     };
+    const restic = [executable, ...cacheFlags, ...backend.flags, ...caFlags, ...args];
     // Have the kernel kill restic if Wherry exits, because the pods that were paused for the backup then resume. If
     // restic kept running, it would read files while they change, but still tag the snapshot as consistent.
-    const argv = ["--pdeathsig", "KILL", "--", executable, ...cacheFlags, ...backend.flags, ...caFlags, ...args];
-    const child = spawn("setpriv", argv, { cwd, env, stdio: [input ? "pipe" : "ignore", "pipe", "pipe"] });
+    const argv = ["--pdeathsig", "KILL", "--", ...inDirectory(cwd, restic).flat()];
+    const child = spawn("setpriv", argv, { cwd: "/", env, stdio: [input ? "pipe" : "ignore", "pipe", "pipe"] });
     this.#command = command;
     this.#child = child;
     child.stderr?.on("data", (chunk: Buffer) => {

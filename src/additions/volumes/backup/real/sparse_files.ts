@@ -3,16 +3,22 @@
  * repeated references to one all-zero blob. Counting those references shows which files have holes, and how large the
  * holes are.
  */
+
 import { createHash } from "node:crypto";
-import { chmod, chown, link, lstat, mkdir, open } from "node:fs/promises";
+import { chmod, chown, link, lstat } from "node:fs/promises";
 import { basename, dirname } from "node:path";
 import { z } from "zod";
+import { realDisk } from "../../../../env/real/fs/disk.ts";
+import { isolate } from "../../../../env/real/fs/isolation/isolate.ts";
 import { runCommand } from "../../../../env/real/fs/mounts.ts";
 import { ResticError } from "../restic.ts";
 
 const zeroBlobBytes = 512 * 1024;
 const blockBytes = 4096;
 const zeroBlock = Buffer.alloc(blockBytes);
+
+const files = isolate("sparseFiles", { chown, chmod, link, digHoles });
+export const punchHoles = files.digHoles;
 
 export const zeroBlobId = (): string => createHash("sha256").update(Buffer.alloc(zeroBlobBytes)).digest("hex");
 
@@ -112,13 +118,13 @@ export async function writeStreamedFile(
   content: AsyncIterable<Uint8Array>,
 ): Promise<void> {
   const [path = "", ...links] = paths.map((each) => target + each);
-  for (const each of [path, ...links]) await mkdir(dirname(each), { recursive: true, mode: 0o700 });
-  const file = await open(path, "wx", 0o600);
+  for (const each of [path, ...links]) await realDisk.makeDirectory(dirname(each));
+  const file = await realDisk.open(path, { create: "new" });
   try {
     let position = 0;
     for await (const chunk of content) {
       for (const [start, end] of dataRanges(chunk, position))
-        for (let at = start; at < end; ) at += (await file.write(chunk, at, end - at, position + at)).bytesWritten;
+        await file.write(position + start, chunk.subarray(start, end));
       position += chunk.length;
     }
     if (position !== node.size)
@@ -129,13 +135,13 @@ export async function writeStreamedFile(
   }
   // Go's FileMode stores the setuid, setgid and sticky flags in bits 23, 22 and 20.
   const modeIfBitSet = (bit: number, mode: number) => ((node.mode >>> bit) & 1) * mode;
-  await chown(path, node.uid, node.gid);
-  await chmod(
+  await files.chown(path, node.uid, node.gid);
+  await files.chmod(
     path,
     (node.mode & 0o777) | modeIfBitSet(23, 0o4000) | modeIfBitSet(22, 0o2000) | modeIfBitSet(20, 0o1000),
   );
   await runCommand("touch", [`--date=${node.mtime}`, "--", path]);
-  for (const other of links) await link(path, other);
+  for (const other of links) await files.link(path, other);
 }
 
 /**
@@ -157,7 +163,7 @@ function dataRanges(chunk: Uint8Array, position: number): [start: number, end: n
 /**
  * Punches holes where restic has written blocks of zeros. Does nothing on a file system without sparse file support.
  */
-export async function punchHoles(path: string): Promise<void> {
+async function digHoles(path: string): Promise<void> {
   // Ignore a missing file. If a file name is not valid UTF-8, restic prints an altered name, so `path` does not exist.
   const originalStats = await lstat(path, { bigint: true }).catch(() => undefined);
   if (originalStats === undefined || !originalStats.isFile()) return;

@@ -2,11 +2,18 @@
  * Copies a volume's directory in two passes with GNU tar and find: first everything, while the pods run, and then only
  * what has changed. ../DESIGN.md explains how changes are detected.
  */
-import { open, rename, rmdir, unlink } from "node:fs/promises";
+
+import { rename, rmdir, unlink } from "node:fs/promises";
 import { dirname } from "node:path";
+import { isolate } from "../../../../env/real/fs/isolation/isolate.ts";
+import { syncPath } from "../../../../env/real/fs/sync_path.ts";
 import type { Baseline, DirectoryCopier } from "../directory_copier.ts";
 import { digestBytes, digestOf, type Entry, listEntries } from "./directory_entries.ts";
 import { runTool, streamToolOutput } from "./tool_stream.ts";
+
+const removeEntry = (directory: string, path: string, isDirectory: boolean) =>
+  (isDirectory ? rmdir : unlink)(Buffer.concat([Buffer.from(`${directory}/`), bytesOf([path])]));
+const files = isolate("directoryCopier", { removeEntry, rename, syncPath });
 
 /**
  * Options for both creating and extracting archives. `--xattrs` also preserves ACLs and file capabilities. The large
@@ -121,13 +128,12 @@ export const realDirectoryCopier: DirectoryCopier = {
           outdated.push({ path: entry.path, isDirectory: entry.isDirectory });
     for (const { path, isDirectory } of outdated.reverse()) {
       signal.throwIfAborted();
-      await (isDirectory ? rmdir : unlink)(Buffer.concat([Buffer.from(`${directory}/`), bytesOf([path])]));
+      await files.removeEntry(directory, path, isDirectory);
     }
   },
 
   async rename(from, to) {
-    await rename(from, to);
-    const parent = await open(dirname(to), "r");
-    await parent.sync().finally(() => parent.close());
+    await files.rename(from, to);
+    await files.syncPath(dirname(to));
   },
 };

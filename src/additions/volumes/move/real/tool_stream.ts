@@ -1,5 +1,7 @@
 /** Runs a program with streams as its input and output. */
+
 import { spawn } from "node:child_process";
+import { inDirectory } from "../../../../env/real/fs/isolation/isolate.ts";
 import { toolEnvironment } from "../../../../env/real/host/run_tool.ts";
 import type { ByteStream } from "../directory_copier.ts";
 
@@ -25,7 +27,7 @@ export async function* streamToolOutput(
   signal.throwIfAborted();
   // Clear TAR_OPTIONS, so that the environment cannot add options to tar.
   const env = { ...toolEnvironment(), TAR_OPTIONS: "" };
-  const child = spawn(program, args, { cwd: directory, env, stdio: ["pipe", "pipe", "pipe"] });
+  const child = spawn(...inDirectory(directory, [program, ...args]), { env, stdio: ["pipe", "pipe", "pipe"] });
   const kill = () => void child.kill("SIGKILL");
   signal.addEventListener("abort", kill, { once: true });
   let stderrText = "";

@@ -1,6 +1,7 @@
 import { isUtf8 } from "node:buffer";
 import { chmod, chown, link, lstat, mkdir, readdir, rename, rmdir, utimes, writeFile } from "node:fs/promises";
 import { dirname } from "node:path";
+import { isolate } from "../../../../env/real/fs/isolation/isolate.ts";
 import { isMountPoint, mountsBelow, runCommand } from "../../../../env/real/fs/mounts.ts";
 import { resolvePath } from "../../../../env/real/fs/resolve_path.ts";
 import { syncPath } from "../../../../env/real/fs/sync_path.ts";
@@ -41,7 +42,7 @@ async function copyAttributes(from: string, to: string): Promise<void> {
  * The real file operations. Slow operations run in child processes, so that they do not occupy the I/O threads that the
  * cluster's data store needs.
  */
-export const realRestoreFiles: RestoreFiles = {
+const files: RestoreFiles = {
   async kindOf(path) {
     const stats = await lstat(encodePath(path)).catch(ifMissing(undefined));
     if (stats === undefined) return undefined;
@@ -98,7 +99,7 @@ export const realRestoreFiles: RestoreFiles = {
       // Hard-link a regular file directly. Starting cp for each file would be slow, because the caller may pass
       // thousands of files, one at a time.
       if ((await lstat(encodePath(from))).isFile()) await link(encodePath(from), encodePath(to));
-      else await realRestoreFiles.linkTree(from, to);
+      else await files.linkTree(from, to);
     } catch {
       await realVolumeDirectories.remove(to);
       await runCommand("cp", ["--archive", "--reflink=auto", "--no-target-directory", "--", from, to]);
@@ -110,3 +111,7 @@ export const realRestoreFiles: RestoreFiles = {
   sync: (path) => runCommand("sync", ["--file-system", "--", path]),
   freeBytes: (path) => realVolumeDirectories.freeBytes(path),
 };
+
+export const realRestoreFiles = isolate("restoreFiles", files, {
+  lookups: ["kindOf", "list", "resolve", "isMountPoint", "mountsBelow", "freeBytes"],
+});
