@@ -9,6 +9,7 @@ import { availableParallelism, loadavg } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { DockerInNamespace } from "../e2e/support/docker_in_namespace.ts";
+import { executable } from "../e2e/support/node_under_test.ts";
 import { wherry } from "../e2e/support/volume_cluster.ts";
 import { loadImages } from "./load_images.ts";
 
@@ -52,9 +53,10 @@ try {
   while (!values["no-load"] && burners.length < availableParallelism())
     burners.push(Bun.spawn(["sh", "-c", "while :; do :; done"]));
   for (let count = 1; count <= Number(values.count); count++) {
-    const output = await run("backup", "now", "--to", backups, "--recipient", recipient);
+    const args = ["backup", "now", "--to", backups, "--recipient", recipient];
+    const { code, stderr: output } = await host.client(executable, args, { timeoutMs: 600_000 });
     const freeze = /frozen for [\d.]+ ?m?s/.exec(output)?.[0];
-    assert(freeze, `the backup froze nothing:\n${output}`);
+    assert(code === 0 && freeze, `the backup failed, or froze nothing:\n${output}`);
     // This fails if Docker has the container as paused, or if its cgroup is frozen.
     await sql(`insert into orders values (${count})`);
     console.log(`ok ${count}: ${freeze}, load ${loadavg()[0]?.toFixed(1)}`);
