@@ -8,7 +8,6 @@ import { projectOfNamespace } from "../../additions/compose/namespace.ts";
 import { type ConversionOptions, projectToObjects } from "../../additions/compose/objects.ts";
 import type { Project } from "../../additions/compose/project.ts";
 import { inactiveGuests, withRunningGuests } from "../../additions/compose/selection.ts";
-import { withReplicas } from "../../additions/compose/service_settings.ts";
 import type { ApplyBundleOptions } from "../../additions/deploy/apply.ts";
 import { type Bundle, composeBundle, implicitNamespace } from "../../additions/deploy/bundle.ts";
 import { findEarlierChoices } from "../../additions/deploy/compose/earlier_choices.ts";
@@ -22,6 +21,7 @@ import { type ConvertedApp, convertApp } from "../../additions/deploy/read/conve
 import { isComposeWorkloadKind } from "../../additions/deploy/record/workloads.ts";
 import { requireEditorsScope } from "../../additions/deploy/releases/scope.ts";
 import { settingsSecret } from "../../additions/deploy/settings/saved.ts";
+import { withReplicas } from "../../additions/deploy/settings/service_settings.ts";
 import { resourcePath } from "../../client/rest/api_connection.ts";
 import { readList } from "../../client/rest/object.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";

@@ -20,8 +20,8 @@ export const databaseServiceOf = (workload: AnyObject): string | undefined =>
   ["postgres", "mariadb"].find((name) => isReleaseCommand(workload) && name in dependenciesOf(workload));
 
 /**
- * Adds the deadlines to a release command. The pod's deadline ends the command and keeps its log. The Job's covers a pod
- * that never gets a node, and comes later because it deletes the pod.
+ * Adds the deadlines to a release command. The pod's deadline ends the command and keeps its log. The Job's covers a
+ * pod that never gets a node, and comes later because it deletes the pod.
  */
 export function withTimeLimit(workload: AnyObject, timeoutMs = defaultStepTimeoutMs): AnyObject {
   if (!isReleaseCommand(workload)) return workload;

@@ -9,10 +9,10 @@ import { entryText, parseDomainText, withService } from "../../compose/domain_te
 import { type ConversionOptions, type ConvertedProject, projectToObjects } from "../../compose/objects.ts";
 import type { Project } from "../../compose/project.ts";
 import { withSchedules } from "../../compose/schedules.ts";
-import { checkScalable, withReleaseTimeout, withScale } from "../../compose/service_settings.ts";
 import { externalPortsOf } from "../record/exposure.ts";
 import { hostsOf } from "../settings/domains.ts";
 import { type ConversionSettings, isSet, settingRules } from "../settings/schema.ts";
+import { checkScalable, withReleaseTimeout, withScale } from "../settings/service_settings.ts";
 import { withDomainSettings } from "./domain_ingresses.ts";
 import { convertOnLabelDomain, type PreviewOf } from "./preview_domain.ts";
 

@@ -2,7 +2,7 @@
 import { parseCommand, parseScheduledCommand } from "../../compose/command_line.ts";
 import { databaseNames, databasesOf, databaseVolume } from "../../compose/databases.ts";
 import type { DockerfileApp } from "../../compose/dockerfile_app.ts";
-import { releaseTimeoutProblem } from "../../compose/service_settings.ts";
+import { releaseTimeoutProblem } from "./service_settings.ts";
 
 type Settings = Pick<
   DockerfileApp,

@@ -8,10 +8,10 @@ import { checkValueProblem } from "../../../kinds/networking/check_annotation.ts
 import { equalJson } from "../../../lib/json/fields.ts";
 import { tlsModes } from "../../../wherry_api/networking/tls_annotation.ts";
 import { parseDomainText } from "../../compose/domain_text.ts";
-import { scaleProblem } from "../../compose/service_settings.ts";
 import { DeployError } from "../context.ts";
 import { commandsProblem, databasesProblem } from "./added_services.ts";
 import { domainSettingsProblem, withDomainEdits } from "./domains.ts";
+import { scaleProblem } from "./service_settings.ts";
 import { volumeText } from "./volume_text.ts";
 
 const Text = z.string().max(1024);

@@ -1,12 +1,12 @@
 /** Applies the settings `scale` and `releaseTimeout` to a project's services. They override the files. */
-import { parseGoDurationMs } from "../../kinds/meta/timestamp.ts";
-import { fieldOf, isRecord, listAt } from "../../lib/record.ts";
-import { releaseCommandAnnotation, releaseTimeoutAnnotation } from "../../wherry_api/deploy/compose_label.ts";
-import { ComposeError } from "./compose_error.ts";
-import { isAddedDatabase } from "./databases.ts";
-import { objectName } from "./names.ts";
-import type { ConvertedProject } from "./objects.ts";
-import type { Project } from "./project.ts";
+import { parseGoDurationMs } from "../../../kinds/meta/timestamp.ts";
+import { fieldOf, isRecord, listAt } from "../../../lib/record.ts";
+import { releaseCommandAnnotation, releaseTimeoutAnnotation } from "../../../wherry_api/deploy/compose_label.ts";
+import { ComposeError } from "../../compose/compose_error.ts";
+import { isAddedDatabase } from "../../compose/databases.ts";
+import { objectName } from "../../compose/names.ts";
+import type { ConvertedProject } from "../../compose/objects.ts";
+import type { Project } from "../../compose/project.ts";
 
 const maxReplicas = 1000;
 
