@@ -8,6 +8,7 @@ import { type Pod, podKind } from "../kinds/core/pod.ts";
 import { mutableCopy } from "../kinds/kind.ts";
 import { isNotFound, StatusError } from "../kinds/meta/status_error.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
+import { annotatedImages, exactImagesAnnotation, exactImagesOf } from "../wherry_api/deploy/exact_images.ts";
 import type { ControlContext } from "./context.ts";
 import type { Expectations } from "./expectations.ts";
 import { controllerReference } from "./ownership.ts";
@@ -122,6 +123,8 @@ export class PodControl {
 /** Builds a pod from the owner's template. The pod's name starts with the owner's name. */
 export function podFromTemplate(owner: AnyObserved, template: DeepReadonly<PodTemplateSpec> | undefined): Pod {
   const { metadata, spec } = mutableCopy(template ?? {});
+  if (metadata !== undefined && annotatedImages(owner).length > 0)
+    metadata.annotations = { ...metadata.annotations, [exactImagesAnnotation]: JSON.stringify(exactImagesOf(owner)) };
   return {
     metadata: {
       generateName: `${owner.metadata.name}-`,

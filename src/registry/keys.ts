@@ -100,6 +100,9 @@ export const registeredKeys: readonly Key[] = [
     ["compose.wherry.io/stopped", "object", "Holds the replicas of a stopped workload", "1"],
     ["compose.wherry.io/last-images", "object", "Holds the images that a stopped workload ran", "{}"],
   ]),
+  ...group("annotation", `${workloads}, Pod`, "editor", [
+    ["wherry.io/images", "object", "Holds the exact images that a Compose service's tags stand for", "[]"],
+  ]),
   ...group("annotation", `${workloads}, CronJob`, "editor", [
     ["compose.wherry.io/stopped-for", "object", "Names the one-shot services that a deploy has stopped the workload for", "Job/migrate"],
   ]),

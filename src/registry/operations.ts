@@ -45,6 +45,8 @@ export const operations: readonly NodeOperation[] = [
     "replica-delete": "Deletes a kept snapshot or an unused standby copy",
     "images-fetch": "Fetches the images of a replicated volume's workloads in advance",
     "image-replace": "Replaces a tag's image with the one that another server has just built",
+    "image-pin": "Gives the image of a running service a name that refers to its content",
+    "images-find": "Lists which of the apps' images the node has",
     "image-describe": "Identifies the image that has a name on the node",
     "trash-list": "Lists the node's trash",
     "trash-recover": "Moves data out of the trash",

@@ -28,6 +28,7 @@ import { runBackupSchedule } from "./datastore/backup_schedule.ts";
 import type { BackupDependencies } from "./datastore/scheduled_backup.ts";
 import { reportUnsupportedSchedule } from "./datastore/unsupported_schedule.ts";
 import type { DrillStarter } from "./drills/open_drills.ts";
+import { keepImages } from "./images/keep_images.ts";
 import { runWhileLeader } from "./leadership.ts";
 import type { Lifecycle } from "./lifecycle.ts";
 import { isHostUnreachable } from "./members/host_probe.ts";
@@ -133,13 +134,14 @@ export function startAlerts(
 /**
  * Runs the tasks for releases, which are the deployed versions of an app. One task publishes the list of images that
  * nodes must keep for recent releases. Another watches each new release during its trial period, and records whether
- * its pods fail. The third removes the built images that no release needs.
+ * its pods fail. The others keep their images on all servers, and remove the built images that no release needs.
  */
 export function startReleaseTasks(
   { core }: ApiServer,
-  { store }: Datastore,
+  { store, servers }: Datastore,
   clientAs: IdentityClientFactory,
   nodeRpc: NodeRpcClient,
+  { nodeName }: Config,
   { clock, random, log }: ServerEnv,
   lifecycle: Lifecycle,
 ): void {
@@ -148,8 +150,10 @@ export function startReleaseTasks(
     const client = new Client(inProcessTransport(core, identity, "wherry", term));
     const options = { client, clock, random, log: log.with({ area: "releases" }) };
     const records = createRecordInformer(options);
+    const serverNames = () => [nodeName, ...servers.otherNames()];
     await Promise.all([
       monitorTrials({ ...options, records, api: clientAs(identity, { signal }) }, signal),
+      keepImages({ ...options, nodeRpc, serverNames, api: clientAs(identity, { signal }) }, records, signal),
       publishKeptImages(options, records, signal),
       runBuildCleanUp({ ...options, nodeRpc, log: log.with({ area: "builds" }) }, records, signal),
     ]);

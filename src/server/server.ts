@@ -167,7 +167,7 @@ async function startComponents(config: Config, env: ServerEnv, lifecycle: Lifecy
   // On a new cluster, wait for the default RBAC roles: the components started below get their permissions from them.
   await api.defaultRolesReady;
   startControlLoops(api, requestFilters, datastore, agents, controllerMetrics, config, env, lifecycle);
-  startReleaseTasks(api, datastore, clientAs, rpc.nodeRpc, env, lifecycle);
+  startReleaseTasks(api, datastore, clientAs, rpc.nodeRpc, config, env, lifecycle);
   startForkExpiry(api, datastore, rpc.nodeRpc, env, lifecycle);
   gitSources.start(clientAs);
   startManifests(api, clientAs, config, env, lifecycle, backupsUnblocked);

@@ -150,7 +150,7 @@ function pullPolicy(
 ): string {
   if (policy === "never") return "Never";
   if (!/^(always|daily|weekly|every_.*)$/.test(policy)) return "IfNotPresent";
-  note(`services.${service}.pull_policy: the image is pulled whenever a container starts, also after a crash`);
+  if (policy !== "always") note(`services.${service}.pull_policy: the image is pulled at every deploy`);
   return "Always";
 }
 

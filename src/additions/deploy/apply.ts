@@ -9,7 +9,6 @@ import { type Bundle, implicitNamespace } from "./bundle.ts";
 import { type DeployContext, DeployError, HazardError } from "./context.ts";
 import type { CheckedPlan } from "./dry_run.ts";
 import { type ExecuteOptions, execute } from "./execute/execute.ts";
-import { withImageFacts } from "./execute/image_facts.ts";
 import { withLock } from "./execute/lock.ts";
 import { isLoadBalancerService, reportHostAndPortConflicts, reportOutcomes } from "./execute/outcome.ts";
 import { waitForOldPodsToStop } from "./execute/rollout.ts";
@@ -98,13 +97,12 @@ export async function applyBundle(
 async function checkAndExecute(
   baseContext: DeployContext,
   bundle: Bundle,
-  givenOptions: ApplyBundleOptions,
+  options: ApplyBundleOptions,
   recorder: ReleaseRecorder | undefined,
 ): Promise<ApplyResult> {
   const { context, errors } = withErrorCollection(baseContext);
-  const firstCheck = requireApproved(await checkBundle(context, bundle, givenOptions), givenOptions.digest);
-  await givenOptions.onPreviewed?.(firstCheck.preview);
-  const options = await withImageFacts(context, firstCheck, givenOptions);
+  const firstCheck = requireApproved(await checkBundle(context, bundle, options), options.digest);
+  await options.onPreviewed?.(firstCheck.preview);
   const executePlan = async (
     lockedContext: DeployContext,
     checked: CheckedPlan,

@@ -25,6 +25,8 @@ import type { AppDefinition } from "./settings/definition.ts";
 import type { SavedSettings } from "./settings/schema.ts";
 
 export interface Bundle {
+  /** True if `resolveImages` has given a service another image. */
+  readonly hasNewImages?: boolean | undefined;
   /** The namespace of the objects that do not specify one. */
   readonly namespace: string;
   /** The objects, in the order in which they are applied. */

@@ -5,6 +5,7 @@ import type { Bundle } from "./bundle.ts";
 import type { DeployContext, DeployEvent } from "./context.ts";
 import { isStopped } from "./execute/stopped.ts";
 import { fitToFork } from "./fork/fit_bundle.ts";
+import { type ImageOptions, resolveImages } from "./images/resolve.ts";
 import { keyOf, type ObjectRef, refOf } from "./manifest.ts";
 import { deploymentIdOf } from "./plan/comparison.ts";
 import { checkBundle, type Preview, preview } from "./preview.ts";
@@ -33,6 +34,7 @@ export interface App {
   /** Pulls and builds the images. Undefined if there is nothing to do. */
   readonly build?: (() => Promise<BuiltBundle>) | undefined;
   readonly policy?: PolicyChange | undefined;
+  readonly images?: ImageOptions | undefined;
   /** Runs the apply, for a command that follows the logs meanwhile. */
   readonly attach?: ((apply: (signal?: AbortSignal) => Promise<ApplyResult>) => Promise<ApplyResult>) | undefined;
   /** Undefined if the caller does not wait. The leader, or the Git source, then follows the trial. */
@@ -123,24 +125,30 @@ async function plan(context: DeployContext, { bundle, options, review }: App): P
   await review?.(checked.preview);
 }
 
-async function build(
-  context: DeployContext,
-  { bundle, options, build }: App,
-): Promise<Pick<App, "bundle" | "options">> {
-  if (build === undefined) return { bundle, options };
-  const built = await build().catch(async (error: unknown) => {
+/** Builds the images, and resolves the tags. */
+async function build(context: DeployContext, app: App): Promise<Pick<App, "bundle" | "options">> {
+  const { bundle, options } = app;
+  const built = await app.build?.().catch(async (error: unknown) => {
     // A mistyped path has built nothing, and must not be kept as a pending setting.
     if (error instanceof ServiceBuildFailed && !["Superseded", "InvalidContext"].includes(error.failure.reason))
       await recordFailedBuild(context, bundle, { ...options.release, buildLog: error.log });
     throw error;
   });
-  const release = { ...options.release, buildLog: built.buildLog };
-  if (options.digest === undefined) return { bundle: built.bundle, options: { ...options, release } };
-  // The user has approved a plan with placeholders. A change in the cluster before the second line fails that check,
-  // and a later one makes the new digest stale, so none goes unnoticed.
-  const { digest } = await preview(context, built.bundle, options);
+  const release = built ? { ...options.release, buildLog: built.buildLog } : options.release;
+  let planned = (app.review ?? app.build) && Promise.resolve();
+  const beforePull = () => (planned ??= plan(context, app));
+  const ready = await resolveImages(
+    context,
+    built?.bundle ?? bundle,
+    { ...options, release },
+    { ...app.images, beforePull },
+  );
+  if (options.digest === undefined) return ready;
+  // The user has approved a plan with placeholders and tags. A change in the cluster before the second line fails that
+  // check, and a later one makes the new digest stale, so none goes unnoticed.
+  const { digest } = await preview(context, ready.bundle, ready.options);
   requireApproved(await checkBundle(context, bundle, options), options.digest);
-  return { bundle: built.bundle, options: { ...options, release, digest } };
+  return { bundle: ready.bundle, options: { ...ready.options, digest } };
 }
 
 async function rehearseIfOn(

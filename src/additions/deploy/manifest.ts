@@ -2,6 +2,7 @@ import type { AnyObject } from "../../client/rest/object.ts";
 import type { PodSpec } from "../../kinds/core/pod/spec.ts";
 import type { AnyKind } from "../../kinds/kind.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
+import type { ExactImage } from "../../wherry_api/deploy/exact_images.ts";
 
 /** Identifies one Kubernetes object. */
 export interface Target {
@@ -19,6 +20,10 @@ export interface Manifest extends Target {
   readonly originalObject: AnyObject;
   /** Annotations to write outside the last applied configuration, so that later applies keep them. */
   readonly addedAnnotations?: Readonly<Record<string, string>> | undefined;
+  /** What the workload's tags stand for (images/DESIGN.md). If undefined, an apply keeps the live workload's. */
+  readonly exactImages?: readonly ExactImage[] | undefined;
+  /** True if this deploy has pulled the new ones already. */
+  readonly hasPulledImages?: boolean | undefined;
   /** The line in `source` of each field path, such as "spec.replicas". The path "" is the object itself. */
   readonly lines?: Readonly<Record<string, number>> | undefined;
 }

@@ -4,7 +4,9 @@ import { query, type RestClient, resourcePath } from "../../client/rest/api_conn
 import { type AnyObject, anyObject, findObject } from "../../client/rest/object.ts";
 import { retryOnConflict } from "../../client/retry_on_conflict.ts";
 import { isRecord } from "../../lib/record.ts";
+import { annotatedImages, templateOf } from "../../wherry_api/deploy/exact_images.ts";
 import type { DeployContext } from "./context.ts";
+import { withExactImages } from "./images/annotation.ts";
 import type { Manifest, Target } from "./manifest.ts";
 import { lastApplied, lastAppliedAnnotation, withLastApplied } from "./patch/last_applied.ts";
 import { withLiveEnvSources } from "./patch/live_env_sources.ts";
@@ -61,7 +63,7 @@ export async function applyObject(
   applyOptions: ApplyOptions = {},
 ): Promise<ApplyObjectResult> {
   const options = { ...applyOptions, manager: applyOptions.manager ?? context.manager };
-  const { kind, name, namespace, object, source } = manifest;
+  const { kind, name, namespace, object, source, exactImages } = manifest;
   const { dryRun = "none", warn } = options;
   if (name === "") throw new Error(`error when applying "${source}": cannot use generate name with apply`);
   const { api } = context;
@@ -86,7 +88,9 @@ export async function applyObject(
         text: `Warning: resource ${kind.plural}/${name} is missing the ${lastAppliedAnnotation} annotation which is required by wherry apply. wherry apply should only be used on resources created declaratively by wherry apply or kubectl apply. The missing annotation will be patched automatically.`,
       });
     const base = options.resetsEnvSources ? withLiveEnvSources(original, before) : original;
-    const patch = threeWayPatch(base, modified, before, kind.schema);
+    // The exact images are not in the last applied configuration, so that an apply without any keeps them.
+    const from = withExactImages(base, exactImages && annotatedImages(templateOf(before)));
+    const patch = threeWayPatch(from, withExactImages(modified, exactImages, before), before, kind.schema);
     const body = options.prunesStringData ? withRemovedStringData(patch, original, modified, before) : patch;
     if (body === undefined) return { object: before, before, operation: "unchanged" };
     if (dryRun === "client") return { object: before, before, operation: "configured" };
@@ -104,7 +108,7 @@ export async function applyObject(
 /** Creates the object with the last-applied annotation, so that it can be applied later. */
 export async function createObject(
   api: RestClient,
-  { kind, namespace, object }: Manifest,
+  { kind, namespace, object, exactImages }: Manifest,
   options: ApplyOptions = {},
   /** Adds fields that stay out of the last applied configuration, so that later applies see no change in them. */
   complete = (body: AnyObject) => body,
@@ -114,7 +118,7 @@ export async function createObject(
     await api.json({
       method: "POST",
       path,
-      body: complete(buildRequestBody(object, options)),
+      body: complete(withExactImages(buildRequestBody(object, options), exactImages)),
       ...writeOptions(options),
     }),
   );

@@ -3,6 +3,7 @@ import { type PodReferences, podReferences } from "../../kinds/core/pod/referenc
 import { Pod } from "../../kinds/core/pod.ts";
 import { checkMessage } from "../../kinds/machinery/check.ts";
 import { isRecord } from "../../lib/record.ts";
+import { exactImagesOf, exactNameOf } from "../../wherry_api/deploy/exact_images.ts";
 import { composeServiceOf } from "../../wherry_api/storage/image_volumes.ts";
 import type { Fields, StoredObject } from "../registry/object.ts";
 import { type FollowOptions, ObjectFollower, type ObjectView } from "../registry/watch/object_follower.ts";
@@ -109,6 +110,7 @@ export class NodeIndex implements ObjectView {
     ];
     const images = [
       ...containers.map(({ image }) => image),
+      ...exactImagesOf(object).map(exactNameOf),
       ...(podSpec.volumes ?? []).map(({ image }) => image?.reference),
     ];
     const entry = {

@@ -2,24 +2,21 @@
 
 import type { DeployEvent } from "../../additions/deploy/context.ts";
 import { deployApp } from "../../additions/deploy/deploy_app.ts";
-import { keyOf, type Manifest, podSpecOf, refOf } from "../../additions/deploy/manifest.ts";
+import { keyOf, type Manifest, refOf } from "../../additions/deploy/manifest.ts";
 import type { ApplyObjectResult } from "../../additions/deploy/objects.ts";
 import { type Preview, preview } from "../../additions/deploy/preview.ts";
-import { isComposeWorkloadKind } from "../../additions/deploy/record/workloads.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
+import { imageNamesOf } from "../../wherry_api/deploy/exact_images.ts";
 import type { Cli } from "../cli.ts";
 import { deployContext } from "../deploy_context.ts";
 import type { PushResult } from "../images/push_image.ts";
 import { markDeployedBuilds, recordBuilds } from "./builds/history.ts";
 import { buildWithLocalDocker } from "./builds/local_docker.ts";
 import { withBaseBuilds } from "./builds/selection.ts";
-import { listContainers, specOf } from "./containers.ts";
 import { type ComposeDeployment, checkDataNotInUseOnHost, manifestFilter, replanDeployment } from "./deployment.ts";
 import { noteFirewallGaps } from "./firewall_notes.ts";
 import { isInFork, movedTagError } from "./fork_images.ts";
 import { checkPreview, reportAllowedHazards, unconfirmedHazards, withAllowFlagHints } from "./hazards.ts";
-import { workloadNameOf } from "./lifecycle.ts";
-import { dockerHostsIfAllReachable, outdatedContainers } from "./node_images.ts";
 import { releasePortReservations } from "./port_reservations.ts";
 import { readNamespace } from "./target.ts";
 
@@ -77,33 +74,19 @@ export async function applyProject(
     return true;
   }
   let builtImages: ReadonlyMap<string, PushResult> = new Map();
-  const outdatedWorkloads = new Set<string | undefined>();
+  const build = async () => {
+    if (converted.builds.length > 0 && (await isInFork(cli, target.namespace)))
+      throw movedTagError(target.namespace, "--build", "Use wherry deploy, which builds in the cluster");
+    builtImages = await buildWithLocalDocker(cli, withBaseBuilds(converted.builds, deployment.services));
+    await recordBuilds(context.api, target, converted.builds, {});
+    return { bundle };
+  };
   const onPreviewed = async (result: Preview) => {
-    if (options.shouldBuild) {
-      if (converted.builds.length > 0 && (await isInFork(cli, target.namespace)))
-        throw movedTagError(target.namespace, "--build", "Use wherry deploy, which builds in the cluster");
-      builtImages = await buildWithLocalDocker(cli, withBaseBuilds(converted.builds, deployment.services));
-      await recordBuilds(context.api, target, converted.builds, {});
-    } else
-      for (const { image } of converted.builds.filter(({ service }) => deployment.images[service] === undefined))
+    for (const { service, image } of options.shouldBuild ? [] : converted.builds)
+      if (deployment.images[service] === undefined)
         await cli.warn(
           `note: ${image} is not built, so the nodes use the image they already have. Use --build to build it and push it to the nodes`,
         );
-    // Starting a pod may pull a newer image for a tag that other services also use. So if any workload
-    // changes, check the images of all containers and re-create the outdated services, as `compose up` does.
-    const startsPods = result.changes.some(
-      ({ object, action }) => isComposeWorkloadKind(object) && action !== "unchanged",
-    );
-    const shouldCheckAllImages = startsPods && (await cli.env.runningNodeDataDir()) !== undefined;
-    // After a build, find the outdated containers by comparing their images with the nodes' images. The push result is
-    // not enough: an image built by the node's own Docker is never pushed.
-    const hosts = shouldCheckAllImages || builtImages.size > 0 ? await dockerHostsIfAllReachable(cli) : [];
-    const containers = hosts.length === 0 ? [] : await listContainers(cli, target);
-    const containersToCheck = containers.filter(
-      (container) => shouldCheckAllImages || builtImages.has(specOf(container)?.image ?? ""),
-    );
-    for (const container of await outdatedContainers(cli, hosts, containersToCheck))
-      outdatedWorkloads.add(workloadNameOf(container));
     await releasePortReservations(cli, bundle.manifests.filter(isSelected));
     await noteFirewallGaps(cli, bundle.manifests, result);
   };
@@ -120,12 +103,12 @@ export async function applyProject(
     const applied = appliedByKey.get(keyOf(event.object));
     return applied && event.action !== "deleted" ? options.show({ ...applied, operation: event.action }) : undefined;
   };
-  const mustRecreate = (manifest: Manifest) => outdatedWorkloads.has(manifest.name) || isRebuilt(builtImages, manifest);
   const result = await withAllowFlagHints(
     deployApp(
       { ...context, report },
       {
         bundle,
+        build: options.shouldBuild ? build : undefined,
         options: {
           waitsForOldPodsToStop: true,
           refreshesServices: true,
@@ -134,7 +117,7 @@ export async function applyProject(
           allow,
           onPreviewed,
           write,
-          mustRecreate,
+          mustRecreate: ({ object }) => imageNamesOf(object).some((image) => builtImages.get(image)?.hasImageChanged),
           release: { via: "cli" },
         },
       },
@@ -151,12 +134,6 @@ export async function applyProject(
       `some objects are no longer in the Compose file but still exist. To delete them, run: wherry delete ${names.join(" ")} -n ${target.namespace}`,
     );
   return result.isOk;
-}
-
-/** Returns true if any of the workload's images was rebuilt, which means that its pods must be re-created. */
-function isRebuilt(built: ReadonlyMap<string, PushResult>, manifest: Manifest): boolean {
-  const { containers = [], initContainers = [] } = podSpecOf(manifest.object) ?? {};
-  return [...initContainers, ...containers].some(({ image = "" }) => built.get(image)?.hasImageChanged);
 }
 
 /**

@@ -14,6 +14,7 @@ import { findEarlierChoices } from "../../additions/deploy/compose/earlier_choic
 import { deployedServiceNames } from "../../additions/deploy/compose/running_services.ts";
 import type { DeployContext } from "../../additions/deploy/context.ts";
 import { type App, type DeployResult, deployApp } from "../../additions/deploy/deploy_app.ts";
+import { resolveImages } from "../../additions/deploy/images/resolve.ts";
 import type { Manifest } from "../../additions/deploy/manifest.ts";
 import { belongsToAny } from "../../additions/deploy/plan/usage.ts";
 import { type Preview, preview } from "../../additions/deploy/preview.ts";
@@ -26,6 +27,7 @@ import { resourcePath } from "../../client/rest/api_connection.ts";
 import { readList } from "../../client/rest/object.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { podKind } from "../../kinds/core/pod.ts";
+import { exactImagesAnnotation } from "../../wherry_api/deploy/exact_images.ts";
 import type { Cli } from "../cli.ts";
 import { deployContext } from "../deploy_context.ts";
 import { currentImages, markDeployedBuilds, readBuildHistory } from "./builds/history.ts";
@@ -185,7 +187,9 @@ export async function checkDeployment(
   await checkNamespaceIsFree(cli, deployment.target);
   const context = await deployContext(cli);
   const check = async () => {
-    const result = await preview(context, deployment.bundle, { ...options, only: manifestFilter(deployment) });
+    const only = manifestFilter(deployment);
+    const resolved = await resolveImages(context, deployment.bundle, { ...options, only }, { isDryRun: true });
+    const result = await preview(context, resolved.bundle, resolved.options);
     checkPreview(result, options.allow);
     return result;
   };
@@ -261,12 +265,15 @@ export async function deployServices(
       ? undefined
       : context.report(event);
   const mustRecreate = async (manifest: Manifest) => {
-    if (await options.mustRecreate?.(manifest)) recreated.add(manifest.name);
-    return recreated.has(manifest.name);
+    const isForced = (await options.mustRecreate?.(manifest)) === true;
+    if (isForced) recreated.add(manifest.name);
+    return isForced;
   };
   const onChecked = async (result: Preview) => (isQuiet ? undefined : reportAllowedHazards(cli, result, options.allow));
   const onPreviewed = async (result: Preview) => {
     await options.onPreviewed?.(result);
+    for (const { object, fields } of result.changes)
+      if (fields.length === 1 && fields[0]?.path.endsWith(exactImagesAnnotation)) recreated.add(object.name);
     await releasePortReservations(cli, deployment.bundle.manifests.filter(only));
     await noteFirewallGaps(cli, deployment.bundle.manifests, result);
   };

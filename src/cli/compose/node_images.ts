@@ -1,14 +1,10 @@
-/** Pulls images into the nodes' Docker daemons, and detects when a tag refers to a new image. */
-import { inspectThroughApi } from "../../additions/deploy/execute/pinned_images.ts";
 import type { RunningCommand } from "../../env/command_runner.ts";
 import { describeError } from "../../env/log.ts";
 import type { Cli } from "../cli.ts";
-import { deployContext } from "../deploy_context.ts";
 import { type DockerHost, inspectImage, localDockerHost, nodeDockerHosts } from "../images/docker_hosts.ts";
 import { recordPull } from "../images/node_api.ts";
-import { haveSameContent } from "../images/push_image.ts";
 import { readOutput } from "../ssh.ts";
-import { type Container, specOf } from "./containers.ts";
+import type { Container } from "./containers.ts";
 import { localNodeName } from "./files.ts";
 import { reportStep } from "./lifecycle.ts";
 
@@ -53,33 +49,6 @@ export async function localImageId(host: DockerHost, { id, imageId }: Container)
   const inspection = host.docker(["container", "inspect", "--format", "{{.Image}}", "--", id]);
   const text = await readOutput(inspection, "find the container").catch(() => "");
   return text.trim() || (await inspectImage(host, imageId))?.Id;
-}
-
-/** Finds the containers that run an outdated image, because their tag now refers to a different image. */
-export async function outdatedContainers(cli: Cli, hosts: readonly DockerHost[], containers: readonly Container[]) {
-  const outdated: Container[] = [];
-  // On a server, only its own Docker is within reach. The other nodes are asked through the API.
-  for (const container of hosts[0]?.isLocal ? containers : []) {
-    const { pod, imageId } = container;
-    if (pod.spec.nodeName === hosts[0]?.name || imageId === "" || imageId.includes("@")) continue;
-    const inspect = inspectThroughApi(await deployContext(cli));
-    const tagged = await inspect(pod.spec.nodeName ?? "", specOf(container)?.image ?? "");
-    if (typeof tagged === "object" && tagged.id !== imageId) outdated.push(container);
-  }
-  for (const host of hosts) {
-    const nodeContainers = containers.filter(({ pod, imageId }) => pod.spec.nodeName === host.name && imageId !== "");
-    for (const [image, imageContainers] of Map.groupBy(nodeContainers, (container) => specOf(container)?.image ?? "")) {
-      const taggedImage = await inspectImage(host, image);
-      if (taggedImage === undefined) continue;
-      for (const container of imageContainers) {
-        const id = await localImageId(host, container);
-        if (id === undefined || id === taggedImage.Id) continue;
-        const runningImage = await inspectImage(host, id);
-        if (!runningImage || !haveSameContent(runningImage, taggedImage)) outdated.push(container);
-      }
-    }
-  }
-  return outdated;
 }
 
 async function recordPulledImage(cli: Cli, host: DockerHost, image: string): Promise<void> {

@@ -15,7 +15,6 @@ import { ingressKind } from "../../kinds/networking/ingress.ts";
 import type { Cli } from "../cli.ts";
 import { buildInCluster } from "../compose/builds/cluster.ts";
 import { recordBuilds } from "../compose/builds/history.ts";
-import { listContainers } from "../compose/containers.ts";
 import {
   type ComposeDeployment,
   checkDataNotInUseOnHost,
@@ -24,8 +23,7 @@ import {
   planDeployment,
 } from "../compose/deployment.ts";
 import { warnOfDockerProject } from "../compose/import/docker_project.ts";
-import { workloadNameOf } from "../compose/lifecycle.ts";
-import { dockerHostsIfAllReachable, outdatedContainers } from "../compose/node_images.ts";
+import { dockerHostsIfAllReachable } from "../compose/node_images.ts";
 import { projectExists, type TargetWithFiles } from "../compose/target.ts";
 import { planImages, prepareImages } from "../compose/up_images.ts";
 import { deployContext } from "../deploy_context.ts";
@@ -74,37 +72,30 @@ export async function deployProject(
     return undefined;
   }
   let images: BuiltServices["images"] = {};
-  let outdatedWorkloads: readonly string[] = [];
   const build = async () => {
     if (!(await projectExists(cli, target))) await warnOfDockerProject(cli, target.name);
     const built = await buildInCluster(cli, preBuildPlan, builds, { noCache: request.noCache });
     images = built.images;
     const deployment = { ...(await planWithImages(cli, target, images)), buildLog: built.log || undefined };
-    outdatedWorkloads = await pullAndFindOutdated(cli, deployment);
+    await pullWithDocker(cli, deployment);
     return deployment;
   };
   const result = await deployServices(cli, preBuildPlan, {
     ...{ ...options, review, build, trial: trialOnServer(cli, request), readyTimeoutMs: request.timeoutMs },
     policy: request.policy,
     onPreviewed: () => recordBuilds(api, target, builds, images),
-    mustRecreate: ({ name }) => outdatedWorkloads.includes(name),
   });
   return { name: target.name, result, variables: target.definition.settings?.variables };
 }
 
-/**
- * Pulls images as `compose up` does, and returns the outdated workloads. A workload is outdated if its image tag no
- * longer points to the image that it is running.
- */
-async function pullAndFindOutdated(cli: Cli, deployment: ComposeDeployment): Promise<string[]> {
-  const { target, services, images } = deployment;
+/** Pulls images as `compose up` does, so that the user's `docker login` applies. */
+async function pullWithDocker(cli: Cli, deployment: ComposeDeployment): Promise<void> {
+  const { services, images } = deployment;
   const pulledServices = services.filter((service) => images[service] === undefined);
   const hosts = pulledServices.length > 0 ? await dockerHostsIfAllReachable(cli) : [];
-  if (hosts.length === 0) return [];
+  if (hosts.length === 0) return;
   const { pulls } = await planImages(cli, hosts, deployment, { build: true });
   await prepareImages(cli, deployment, { pulls, builds: [] }, {});
-  const outdated = await outdatedContainers(cli, hosts, await listContainers(cli, target));
-  return outdated.flatMap((container) => workloadNameOf(container) ?? []);
 }
 
 async function planWithImages(

@@ -88,6 +88,8 @@ export interface ContainerRuntime {
   loadImage(archive: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<void>;
   /** Like `loadImage`, but requests only the layers that the node lacks. The archive can set no other name. */
   loadMissingLayers(image: LayeredImage, signal: AbortSignal): Promise<void>;
+  /** Points `tag`, which has the form NAME:TAG or NAME, at the image. */
+  tagImage(imageId: string, tag: string): Promise<void>;
   listImages(): Promise<readonly ObservedImage[]>;
   /**
    * Removes an image by tag or by ID. With a tag, the image itself is removed only if it has no other tags. With an ID,
@@ -173,6 +175,8 @@ export interface ContainerConfig {
   /** The number of earlier starts of this container in this pod. */
   readonly attempt: number;
   readonly image: string;
+  /** The image to run, if `image` now refers to another one. The container is still reported with `image`. */
+  readonly imageId?: string | undefined;
   /** Defaults to the image's ENTRYPOINT. An empty list clears the ENTRYPOINT. */
   readonly command?: readonly string[];
   /** Defaults to the image's CMD. */

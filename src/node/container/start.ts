@@ -5,7 +5,8 @@ import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { platformProblem } from "../../lib/images/platform.ts";
 import { imagePulledReason, imagePullLabel } from "../../wherry_api/deploy/compose_label.ts";
-import { pulledImageMessage } from "../../wherry_api/deploy/pulled_image.ts";
+import { exactImageOf } from "../../wherry_api/deploy/exact_images.ts";
+import { pulledImageMessage, registryUnavailableReason, strictPull } from "../../wherry_api/deploy/pulled_image.ts";
 import { withDevices } from "../devices/choice.ts";
 import type { ImageEventRecorder } from "../images/puller.ts";
 import { type ContainerStart, instancesOf } from "../pod/actions.ts";
@@ -113,18 +114,24 @@ export class ContainerStarter {
     const startedMs = clock.monotonicMs();
     // An unresponsive storage server may block the pod's start, but must not block its termination.
     const volumes = Promise.race([this.#directory.prepare(pod, podIp), this.#podContext.terminationRejection]);
+    const exact = exactImageOf(pod, container.image);
+    const credentials = (image: string) => readPullCredentials(client, pod, image);
+    const pull = [identity.uid, container, recordEvent, terminationSignal, credentials] as const;
     const [pullResult, { volumeStorage: storage, sources: preparedSources, readAtMs }] = await Promise.all([
-      puller.ensure(identity.uid, container, recordEvent, terminationSignal, (image) =>
-        readPullCredentials(client, pod, image),
-      ),
+      exact === undefined ? puller.ensure(...pull) : puller.ensureExact(exact, ...pull),
       volumes,
     ]);
+    if (pullResult.outage !== undefined && pod.metadata.labels?.[imagePullLabel] === strictPull)
+      return this.#setWaiting(name, { reason: registryUnavailableReason, message: pullResult.outage }, undefined);
     if (!("image" in pullResult)) return this.#setWaiting(name, pullResult.waiting, pullResult.retryMs);
     // A deploy creates pods with this label only to pull images. Their containers must not start.
     if (pod.metadata.labels?.[imagePullLabel] !== undefined)
       return this.#setWaiting(
         name,
-        { reason: imagePulledReason, message: pulledImageMessage(pullResult.image) },
+        {
+          reason: imagePulledReason,
+          message: pulledImageMessage(await puller.describe(container.image ?? "", pullResult.image)),
+        },
         undefined,
       );
     // An image for another architecture only produces a warning, because the host may emulate that architecture through
@@ -198,9 +205,12 @@ export class ContainerStarter {
     const isEmptyVolume = (volume: string) => emptyVolumes.has(volume);
     const config = withComposeSettings(baseConfig, { pod, container, image: pullResult.image, isEmptyVolume });
     if (start.previousExitMs !== undefined) this.#backOff.recordRetry(name, start.previousExitMs, clock.now());
-    const id = await this.#podContext.runInStartQueue(() =>
-      runtime.createContainer(sandboxId, withDevices(config, devices)),
-    );
+    const id = await this.#podContext.runInStartQueue(async () => {
+      // The tag is used while it is right, so that `docker ps` shows it.
+      const hasMoved = exact !== undefined && (await runtime.imageStatus(exact.image))?.id !== pullResult.image.id;
+      const imageId = hasMoved ? pullResult.image.id : undefined;
+      return runtime.createContainer(sandboxId, { ...withDevices(config, devices), imageId });
+    });
     this.#waitingStates.delete(name);
     recordEvent("Normal", "Created", "Container created");
     return { start, id };

@@ -217,7 +217,7 @@ export function containerBody(
       : `${security.runAsUser}${security.runAsGroup === undefined ? "" : `:${security.runAsGroup}`}`;
   const tmpfs = config.mounts.flatMap((mount) => (mount.tmpfs ? [[mount.containerPath, mount.tmpfs.join(",")]] : []));
   return {
-    Image: config.image,
+    Image: config.imageId ?? config.image,
     ...(config.noNetwork ? { Hostname: config.noNetwork.hostname } : {}),
     ...(config.command ? { Entrypoint: config.command } : {}),
     ...(config.args ? { Cmd: config.args } : {}),

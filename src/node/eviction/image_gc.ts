@@ -5,6 +5,7 @@
 
 import type { Clock } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
+import { isExactName, redactedName } from "../../wherry_api/deploy/exact_images.ts";
 import { type ContainerRuntime, type ObservedImage, RuntimeError } from "../container/runtime.ts";
 import type { ImageOrigins } from "../images/origins.ts";
 import { normalizedName } from "../images/reference.ts";
@@ -113,8 +114,8 @@ export class ImageGc {
     }
     const references = await listNeededImages([...new Set([...namesById.values()].flat())]);
     if (references === undefined) return [];
-    const kept = new Set(references.map(normalizedName));
-    return images.filter(({ id }) => !namesById.get(id)?.some((name) => kept.has(normalizedName(name))));
+    const kept = new Set(references.map(redactedName).map(normalizedName));
+    return images.filter(({ id }) => !namesById.get(id)?.some((name) => kept.has(normalizedName(redactedName(name)))));
   }
 
   async #listUnused(): Promise<UnusedImage[]> {
@@ -133,8 +134,12 @@ export class ImageGc {
     for (const image of images) {
       const times = this.#timesById.get(image.id) ?? { firstSeenAtMs: nowMs, lastUsedAtMs: nowMs };
       this.#timesById.set(image.id, times);
+      const isOnlyOfRelease = image.tags.length > 0 && image.tags.every(isExactName);
       if (isUsed(image)) times.lastUsedAtMs = nowMs;
-      else if ((await origins.wasAddedByPull(image.id)) && (await origins.policy(image)).isRemovable)
+      else if (
+        isOnlyOfRelease ||
+        ((await origins.wasAddedByPull(image.id)) && (await origins.policy(image)).isRemovable)
+      )
         found.push({ id: image.id, sizeBytes: image.sizeBytes, ...times });
     }
     return found;

@@ -211,7 +211,7 @@ export class ImageVolumes {
     if (pod === undefined || service === undefined) return [];
     const runsInOtherServicePod = service.service !== config.name;
     if (runsInOtherServicePod && composeSettingsOf(pod)?.containers[config.name] === undefined) return [];
-    const declared = await docker.declaredVolumePaths(config.image);
+    const declared = await docker.declaredVolumePaths(config.imageId ?? config.image);
     const mounted = new Set(config.mounts.map(({ containerPath }) => cleanPath(containerPath)));
     const paths = [...new Set(declared.map(cleanPath))].filter((path) => !mounted.has(path));
     if (paths.length === 0) return [];

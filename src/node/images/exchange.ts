@@ -7,6 +7,7 @@ import type { Clock } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import { canRunImage, type Platform } from "../../lib/images/platform.ts";
 import { builtImagePrefix } from "../../wherry_api/deploy/built_images.ts";
+import { isExactName } from "../../wherry_api/deploy/exact_images.ts";
 import type { ContainerRuntime, ObservedImage } from "../container/runtime.ts";
 import { isSameImage } from "./image_policy.ts";
 import type { ImageOrigins } from "./origins.ts";
@@ -59,7 +60,9 @@ export class ImageExchange {
     const found = await this.#options.runtime.imageStatus(image);
     const tag = found?.tags.find((one) => normalizedTag(one) === name);
     if (found === undefined || tag === undefined) return undefined;
-    const { isShareable, isPublic, digest } = await this.#options.origins.policyWithSourceLookup(found, name);
+    const { isShareable, isPublic, digest } = isExactName(name)
+      ? { isShareable: true, isPublic: false, digest: undefined }
+      : await this.#options.origins.policyWithSourceLookup(found, name);
     if (!isShareable) return undefined;
     const { id, content, architecture = this.#options.architecture } = found;
     // Loading only some layers writes a new manifest, which would change the ID of an image from a registry.

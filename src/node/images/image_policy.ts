@@ -2,6 +2,8 @@
  * Decides whether an image may be garbage-collected, shared with other nodes or left out of backups, based on the
  * node's record of pulls. The rules are in DESIGN.md. This module does no I/O.
  */
+
+import { isExactName } from "../../wherry_api/deploy/exact_images.ts";
 import type { ObservedImage } from "../container/runtime.ts";
 import { repositoryOf } from "./pull_secrets.ts";
 import { normalizedName } from "./reference.ts";
@@ -32,7 +34,7 @@ export type ImageForPolicy = Pick<ObservedImage, "id" | "content" | "tags" | "di
 
 /** What may be done with an image. Below, "this name" is the reference by which a pod uses the image. */
 export interface ImagePolicy {
-  /** True if the image can be pulled again under this name, so backups omit it. */
+  /** True if the image can be pulled again under this name. */
   readonly isPullable: boolean;
   /** True if the image can be pulled again under each of its tags, so it may be removed. */
   readonly isRemovable: boolean;
@@ -81,7 +83,8 @@ export function imagePolicy(pulls: readonly PullRecord[], image: ImageForPolicy,
   const isInRegistry = imagePulls.length > 0 || (sources ?? []).length > 0;
   return {
     isPullable: pull !== undefined || (isFromRepository && name.includes("@")),
-    isRemovable: isInRegistry && tags.every((tag) => pullOf(tag) !== undefined),
+    isRemovable:
+      (isInRegistry || tags.some(isExactName)) && tags.every((tag) => isExactName(tag) || pullOf(tag) !== undefined),
     followsRegistry: pull !== undefined || isFromRepository,
     isShareable: imagePulls.length > 0 ? imagePulls.some(({ isPublic }) => isPublic) : sources?.length === 0,
     isPublic: pull?.isPublic === true,

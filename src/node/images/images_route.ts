@@ -1,5 +1,6 @@
 /** The kubelet's route /wherry/v1/images. The CLI and Wherry's deploy code use it to look up the node's images. */
 import type { ContainerRuntime, ObservedImage } from "../container/runtime.ts";
+import { describeTag } from "./exact_images.ts";
 import { digestsInRepositoryOf } from "./image_policy.ts";
 import type { ImageOrigins } from "./origins.ts";
 import { imageNameProblem } from "./reference.ts";
@@ -23,11 +24,12 @@ export async function handleImagesRequest(
   const image =
     (await inspect(name, runtime)) ?? (await inspect((await origins.imageIdForDigest(name)) ?? "", runtime));
   if (image === undefined) return Response.json([]);
-  const { tags, sizeBytes, id } = image;
+  const { tags, sizeBytes } = image;
   const digests: string[] = [];
   for (const digest of image.digests ?? []) if ((await origins.policy(image, digest)).isPullable) digests.push(digest);
+  const described = await describeTag(origins, name, image);
   // `pulledAs` is the REPOSITORY@DIGEST of the image's last recorded pull.
-  return Response.json([{ names: tags, sizeBytes, id, digests, pulledAs: await origins.digestOf(image) }]);
+  return Response.json([{ ...described, names: tags, sizeBytes, digests, pulledAs: await origins.digestOf(image) }]);
 }
 
 async function inspect(name: string, runtime: Runtime): Promise<ObservedImage | undefined> {
@@ -56,5 +58,6 @@ async function recordPull(name: string, id: string | null, runtime: Runtime, ori
     digest: digestsInRepositoryOf(name, image)[0],
     isNewToNode: false,
   });
+  await origins.settle(name, undefined);
   return Response.json({});
 }

@@ -6,6 +6,7 @@ import { z } from "zod";
 import type { ContainerRuntime, ObservedImage } from "../container/runtime.ts";
 import type { PodFiles } from "../host.ts";
 import { type ImageForPolicy, type ImagePolicy, imagePolicy, isSameImage, type PullRecord } from "./image_policy.ts";
+import { repositoryOf } from "./pull_secrets.ts";
 import { normalizedName } from "./reference.ts";
 
 const optionalString = z.string().optional();
@@ -26,6 +27,7 @@ const PulledImagesFile = z.object({
       }),
     )
     .optional(),
+  settled: z.record(z.string(), z.string()).optional(),
 });
 /** The format of public-images.json, in which earlier releases mapped the name of each public image to its ID. */
 const LegacyPublicImagesFile = z.object({ version: z.literal(1), images: z.record(z.string(), z.string()) });
@@ -38,6 +40,8 @@ interface State {
   pulls: readonly PullRecord[];
   /** The IDs of the images that a pull added to the node. Garbage collection considers only these images. */
   readonly addedImageIds: Set<string>;
+  /** The image ID of each settled tag. See "Exact images" in DESIGN.md. */
+  readonly settled: Map<string, string>;
 }
 
 export interface NewPull {
@@ -100,6 +104,30 @@ export class ImageOrigins {
     return (await this.#load()).pulls.findLast((pull) => pull.digest !== undefined && isSameImage(pull, image))?.digest;
   }
 
+  /** Returns where the image came from in the repository of `name`, even if that tag has moved since. */
+  async originOf(image: ObservedImage, name: string): Promise<Pick<ImagePolicy, "digest" | "isPublic">> {
+    const pull = (await this.#load()).pulls.findLast(
+      (one) => isSameImage(one, image) && one.digest !== undefined && repositoryOf(one.digest) === repositoryOf(name),
+    );
+    return pull ? { digest: pull.digest, isPublic: pull.isPublic } : this.policy(image, name);
+  }
+
+  /** Records that the tag asks for no update while it refers to `id`. Without an ID, that ends. */
+  async settle(tag: string, id: string | undefined): Promise<void> {
+    const name = normalizedName(tag);
+    // On a full disk, the record lasts until a restart.
+    await this.#updateAndSave(({ settled }) => void (id ? settled.set(name, id) : settled.delete(name))).catch(
+      () => {},
+    );
+  }
+
+  /** `id` is the tag's current image. Once the tag has moved, a move back counts as the owner's too. */
+  async isSettled(tag: string, id: string): Promise<boolean> {
+    const settledId = (await this.#load()).settled.get(normalizedName(tag));
+    if (settledId !== undefined && settledId !== id) await this.settle(tag, undefined);
+    return settledId === id;
+  }
+
   async wasAddedByPull(id: string): Promise<boolean> {
     return (await this.#load()).addedImageIds.has(id);
   }
@@ -142,12 +170,19 @@ export class ImageOrigins {
     return this.#updateAndSave((state) => {
       state.pulls = state.pulls.filter((pull) => pull.id !== id);
       state.addedImageIds.delete(id);
+      for (const [name, settledId] of state.settled) if (settledId === id) state.settled.delete(name);
     });
   }
 
   async #updateAndSave(change: (state: State) => void): Promise<void> {
     const state = await this.#load();
-    const serialize = () => JSON.stringify({ version: 1, images: [...state.addedImageIds], pulls: state.pulls });
+    const serialize = () =>
+      JSON.stringify({
+        version: 1,
+        images: [...state.addedImageIds],
+        pulls: state.pulls,
+        settled: Object.fromEntries(state.settled),
+      });
     const before = serialize();
     change(state);
     const write = this.#lastWrite.then(
@@ -170,13 +205,14 @@ export class ImageOrigins {
   async #read(): Promise<State> {
     const stored = await this.#parse("pulled-images.json", PulledImagesFile);
     const addedImageIds = new Set(stored?.images);
-    if (stored?.pulls !== undefined) return { pulls: stored.pulls, addedImageIds };
+    const settled = new Map(Object.entries(stored?.settled ?? {}));
+    if (stored?.pulls !== undefined) return { pulls: stored.pulls, addedImageIds, settled };
     const legacyFile = await this.#parse("public-images.json", LegacyPublicImagesFile);
     const publicPulls = Object.entries(legacyFile?.images ?? {}).map(
       ([name, id]): PullRecord => ({ id, name, isPublic: true }),
     );
     const otherIds = [...addedImageIds].filter((id) => !publicPulls.some((pull) => pull.id === id));
-    return { pulls: [...otherIds.map((id) => ({ id, isPublic: false })), ...publicPulls], addedImageIds };
+    return { pulls: [...otherIds.map((id) => ({ id, isPublic: false })), ...publicPulls], addedImageIds, settled };
   }
 
   async #parse<T>(file: string, schema: z.ZodType<T>): Promise<T | undefined> {

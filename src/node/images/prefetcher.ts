@@ -2,7 +2,9 @@
 import { abortAfter, type Clock, sleep } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import { builtImagePrefix } from "../../wherry_api/deploy/built_images.ts";
+import type { ExactImage } from "../../wherry_api/deploy/exact_images.ts";
 import type { ContainerRuntime, RegistryCredentials } from "../container/runtime.ts";
+import { findExactImage } from "./exact_images.ts";
 import type { ImageExchange } from "./exchange.ts";
 import { isSameImage } from "./image_policy.ts";
 import type { ImageOrigins } from "./origins.ts";
@@ -22,6 +24,8 @@ export interface PrefetcherOptions {
 
 export interface WantedImage {
   readonly image: string;
+  /** If set, the tag is neither compared nor moved. */
+  readonly exact?: ExactImage | undefined;
   /** Namespaces have their own credentials, so they do not share failures. */
   readonly namespace: string;
   /** The node that runs the image now. Its content is the one that counts. */
@@ -125,7 +129,7 @@ export class ImagePrefetcher {
     const { clock } = this.#options;
     const nowMs = clock.monotonicMs();
     for (const [key, { askedAtMs }] of this.#entries) if (nowMs - askedAtMs > forgetAfterMs) this.#entries.delete(key);
-    const key = `${wanted.namespace} ${wanted.from} ${wanted.image}`;
+    const key = `${wanted.namespace} ${wanted.from} ${wanted.image} ${wanted.exact?.content}`;
     const entry = this.#entries.get(key) ?? { askedAtMs: nowMs, failures: 0, retryAtMs: 0 };
     this.#entries.set(key, entry);
     entry.askedAtMs = nowMs;
@@ -175,12 +179,13 @@ export class ImagePrefetcher {
 
   async #check(wanted: WantedImage, entry: Entry): Promise<string | undefined> {
     const { runtime, peers, clock } = this.#options;
-    const { image, from } = wanted;
+    const { image, from, exact } = wanted;
+    if (exact !== undefined && (await findExactImage(runtime, exact)) !== undefined) return undefined;
     // Such an image is named after its content.
     const isImmutable = image.startsWith(builtImagePrefix) || image.includes("@");
-    if (isImmutable && (await runtime.imageStatus(image)) !== undefined) return undefined;
-    const local = await this.describe(image);
-    const remote = isImmutable ? undefined : await this.#remoteImage(wanted, local, entry.seenPair);
+    if (isImmutable && !exact && (await runtime.imageStatus(image)) !== undefined) return undefined;
+    const local = exact ? undefined : await this.describe(image);
+    const remote = isImmutable || exact ? undefined : await this.#remoteImage(wanted, local, entry.seenPair);
     const pair = local && remote && { local, remote };
     entry.seenPair = pair;
     if (local !== undefined) {
@@ -197,7 +202,7 @@ export class ImagePrefetcher {
       }
     }
     if (clock.monotonicMs() < entry.retryAtMs) return entry.problem;
-    const [offer] = from === undefined || wanted.isFromDown ? [] : await peers.offers(image, from);
+    const [offer] = from === undefined || wanted.isFromDown || exact ? [] : await peers.offers(image, from);
     let failure = offer === undefined ? `node ${from} does not offer it` : await this.#transfer(image, from);
     // The registry may have other content under the name of an image that was built.
     const mayPull = offer?.isPublic ?? (local === undefined || remote?.isPulled);
@@ -241,11 +246,12 @@ export class ImagePrefetcher {
   }
 
   /** Returns the cause of a failure. */
-  #pull({ image, neverPulls, credentials }: WantedImage, isPresent: boolean): Promise<string | undefined> {
+  #pull({ image, exact, neverPulls, credentials }: WantedImage, isPresent: boolean): Promise<string | undefined> {
     return this.#withTimeLimit(async (signal) => {
       const policy = isPresent ? "Always" : "IfNotPresent";
       const container = { name: "prefetch", image, imagePullPolicy: neverPulls ? "Never" : policy };
-      const outcome = await this.#puller.ensure(container.name, container, () => undefined, signal, credentials);
+      const pull = [container.name, container, () => undefined, signal, credentials] as const;
+      const outcome = await (exact ? this.#puller.ensureExact(exact, ...pull) : this.#puller.ensure(...pull));
       this.#puller.forget(container.name);
       return "image" in outcome ? undefined : (outcome.waiting.message ?? outcome.waiting.reason);
     });

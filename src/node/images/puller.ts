@@ -4,6 +4,9 @@
  */
 import type { Clock } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
+import { builtImagePrefix } from "../../wherry_api/deploy/built_images.ts";
+import { type ExactImage, exactNameOf } from "../../wherry_api/deploy/exact_images.ts";
+import type { PulledImage } from "../../wherry_api/deploy/pulled_image.ts";
 import { BackOff } from "../container/back_off.ts";
 import type { AnyContainer } from "../container/environment.ts";
 import {
@@ -14,6 +17,7 @@ import {
 } from "../container/runtime.ts";
 import { isRateLimited } from "../docker/errors.ts";
 import type { WaitingState } from "../pod/status.ts";
+import { describeTag, findExactImage } from "./exact_images.ts";
 import type { ImageExchange } from "./exchange.ts";
 import { digestsInRepositoryOf } from "./image_policy.ts";
 import type { ImageOrigins } from "./origins.ts";
@@ -21,14 +25,27 @@ import { imageNameProblem, normalizedName } from "./reference.ts";
 
 export type ImageEventRecorder = (type: "Normal" | "Warning", reason: string, message: string) => void;
 
-export type ImageOutcome =
+export type ImageOutcome = (
   | { readonly image: ObservedImage }
   /**
    * The container must wait. Retry after `retryMs`; if that is absent, a retry cannot succeed until the pod changes.
    */
-  | { readonly waiting: WaitingState; readonly retryMs?: number };
+  | { readonly waiting: WaitingState; readonly retryMs?: number }
+) & {
+  /** The error, if the registry was unreachable or has limited the rate. */
+  readonly outage?: string | undefined;
+};
 
 const errorRetryMs = 2000;
+
+function reportPresent(name: string, image: ObservedImage, recordEvent: ImageEventRecorder): ImageOutcome {
+  recordEvent(
+    "Normal",
+    "Pulled",
+    `Container image "${name}" already present on machine and can be accessed by the pod`,
+  );
+  return { image };
+}
 
 export class ImagePuller {
   readonly #runtime: ContainerRuntime;
@@ -73,14 +90,8 @@ export class ImagePuller {
     if (
       localImage &&
       (policy !== "Always" || !(await this.#origins.policyWithSourceLookup(localImage, image)).followsRegistry)
-    ) {
-      recordEvent(
-        "Normal",
-        "Pulled",
-        `Container image "${image}" already present on machine and can be accessed by the pod`,
-      );
-      return { image: localImage };
-    }
+    )
+      return reportPresent(image, localImage, recordEvent);
     if (policy === "Never") {
       const message = `Container image "${image}" is not present with pull policy of Never`;
       recordEvent("Warning", "ErrImageNeverPull", message);
@@ -102,6 +113,37 @@ export class ImagePuller {
     return fetched ?? this.#pull(backOffKey, image, localImage, recordEvent, signal, getCredentials);
   }
 
+  /** Like `ensure`, but for the image that the container's tag stood for when it was deployed. It moves no tag. */
+  async ensureExact(exact: ExactImage, ...request: Parameters<ImagePuller["ensure"]>): Promise<ImageOutcome> {
+    const [podUid, container, recordEvent, signal, getCredentials] = request;
+    const { image, digest, architecture } = exact;
+    const present = await findExactImage(this.#runtime, exact);
+    if (present !== undefined) return reportPresent(image, present, recordEvent);
+    const tagged = imageNameProblem(image) === undefined ? await this.#runtime.imageStatus(image) : undefined;
+    const imagePullPolicy = container.imagePullPolicy === "Never" ? "Never" : "IfNotPresent";
+    const fallback = { ...container, image: digest ?? image, imagePullPolicy };
+    const outcome =
+      (await this.#fetchFromPeer(`${podUid} ${fallback.image}`, image, recordEvent, signal, exactNameOf(exact))) ??
+      (await this.ensure(podUid, fallback, recordEvent, signal, getCredentials));
+    if (!("image" in outcome)) return outcome;
+    const found = await findExactImage(this.#runtime, exact, [outcome.image.id]);
+    // A node of another architecture needs other content.
+    if (found === undefined && digest === undefined && outcome.image.architecture === architecture) {
+      const message = `no server has the image that "${image}" was when the app was deployed. To run the current one, deploy the app again`;
+      recordEvent("Warning", "Failed", message);
+      return { waiting: { reason: "ErrImagePull", message }, retryMs: 10_000 };
+    }
+    if (found !== undefined) await this.#origins.settle(image, tagged?.id);
+    return outcome;
+  }
+
+  /** Describes an image for a deploy, and gives it its exact name. */
+  async describe(name: string, image: ObservedImage): Promise<PulledImage> {
+    const described = await describeTag(this.#origins, name, image);
+    if (described.exact && !name.startsWith(builtImagePrefix)) await findExactImage(this.#runtime, described.exact);
+    return described;
+  }
+
   /**
    * Returns the image's reference as REPOSITORY@DIGEST, or undefined if the image did not come from a registry. Pass
    * the image name from the container's spec, and the image that `ensure` returned for it.
@@ -116,6 +158,7 @@ export class ImagePuller {
     image: string,
     recordEvent: ImageEventRecorder,
     signal: AbortSignal,
+    nameOnPeers = image,
   ): Promise<ImageOutcome | undefined> {
     const startedMs = this.#clock.monotonicMs();
     const reportFailure = (reason: string) =>
@@ -124,7 +167,7 @@ export class ImagePuller {
         "NotFromNodes",
         `Pulling image "${image}" from the registry instead of another node: ${reason}`,
       );
-    const fetched = await this.#exchange.fetch(image, signal, reportFailure);
+    const fetched = await this.#exchange.fetch(nameOnPeers, signal, reportFailure);
     if (fetched === undefined) return undefined;
     return this.#reportPulled(
       backOffKey,
@@ -181,6 +224,7 @@ export class ImagePuller {
       await this.#origins
         .recordPull(image, pulledImage, { isPublic: credentials.length === 0, digest, isNewToNode })
         .catch(() => {});
+      if (pulledImage.id !== localImage?.id) await this.#origins.settle(image, pulledImage.id);
       return this.#reportPulled(backOffKey, `"${image}"`, pulledImage, startedMs, recordEvent);
     } catch (error) {
       const code = error instanceof RuntimeError ? error.code : "Unknown";
@@ -190,20 +234,21 @@ export class ImagePuller {
           ? `Error response from daemon: ${error.message.replace(/^Cannot pull the image "[^"]*": /, "")}`
           : describeError(error);
       recordEvent("Warning", "Failed", `Failed to pull image "${image}": ${reason}`);
-      if (localImage && code === "RegistryUnavailable") {
+      const outage = code === "RegistryUnavailable" ? reason : undefined;
+      if (localImage && outage !== undefined) {
         recordEvent(
           "Normal",
           "Pulled",
           `The registry is unreachable, so the container image "${image}" already present on machine is used`,
         );
-        return { image: localImage };
+        return { image: localImage, outage };
       }
       recordEvent("Warning", "Failed", "Error: ErrImagePull");
       const nowMs = this.#clock.monotonicMs();
       this.#backOff.recordRetry(backOffKey, this.#failedAtMs.get(backOffKey) ?? nowMs, nowMs);
       this.#failedAtMs.set(backOffKey, nowMs);
       this.#lastError.set(backOffKey, reason);
-      return { waiting: { reason: "ErrImagePull", message: reason }, retryMs: errorRetryMs };
+      return { waiting: { reason: "ErrImagePull", message: reason }, retryMs: errorRetryMs, outage };
     }
   }
 

@@ -10,6 +10,7 @@ import type { PodSpec } from "../../kinds/core/pod/spec.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import { replicationControllerKind } from "../../kinds/core/replication_controller.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
+import { exactImagesOf, exactNameOf } from "../../wherry_api/deploy/exact_images.ts";
 import { normalizedName } from "./reference.ts";
 
 const imagesOf = (spec: DeepReadonly<PodSpec> | undefined): string[] => [
@@ -38,12 +39,15 @@ async function listWorkloadImages(client: Client): Promise<string[]> {
         !status.conditions?.some((one) => (one.type === "Complete" || one.type === "Failed") && one.status === "True"),
     ),
   ];
+  const cronJobs = (await client.listAll(cronJobKind)).items;
+  const pods = (await client.listAll(podKind)).items.filter(
+    ({ status }) => status.phase !== "Succeeded" && status.phase !== "Failed",
+  );
   const specs = [
     ...workloads.map(({ spec }) => spec.template?.spec),
-    ...(await client.listAll(cronJobKind)).items.map(({ spec }) => spec.jobTemplate.spec?.template.spec),
-    ...(await client.listAll(podKind)).items
-      .filter(({ status }) => status.phase !== "Succeeded" && status.phase !== "Failed")
-      .map(({ spec }) => spec),
+    ...cronJobs.map(({ spec }) => spec.jobTemplate.spec?.template.spec),
+    ...pods.map(({ spec }) => spec),
   ];
-  return [...new Set(specs.flatMap(imagesOf))];
+  const exactImages = [...workloads, ...cronJobs, ...pods].flatMap(exactImagesOf);
+  return [...new Set([...specs.flatMap(imagesOf), ...exactImages.map(exactNameOf)])];
 }

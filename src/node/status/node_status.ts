@@ -4,6 +4,7 @@ import { rfc3339 } from "../../env/clock.ts";
 import type { NodeCondition, NodeStatus } from "../../kinds/core/node.ts";
 import { canonicalQuantity } from "../../kinds/machinery/quantity.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
+import { isExactName } from "../../wherry_api/deploy/exact_images.ts";
 import { admitsPodsSuffix } from "../../wherry_api/node/pressure.ts";
 import type { ObservedImage, RuntimeVersion } from "../container/runtime.ts";
 import { blocksNewPods, type PressureCondition } from "../eviction/pressure.ts";
@@ -177,6 +178,7 @@ export function nodeStatus(input: NodeStatusInput, old: DeepReadonly<NodeStatus>
     features: { supplementalGroupsPolicy: true },
     ...(handlers === undefined ? {} : { runtimeHandlers: handlers }),
     images: [...input.images]
+      .map((image) => ({ ...image, tags: image.tags.filter((tag) => !isExactName(tag)) }))
       .filter(({ tags }) => tags.length > 0)
       .sort((a, b) => b.sizeBytes - a.sizeBytes)
       .slice(0, maxImages)

@@ -24,6 +24,7 @@ import { startBuilds } from "../builds/start_builds.ts";
 import { checkDomainsOperation, checkPortsOperation } from "../checks/operations.ts";
 import type { Config } from "../config/config.ts";
 import { refusedOperation } from "../drills/refused_operation.ts";
+import { serveAppImages } from "../images/operations.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { Rpc } from "../rpc/open_rpc.ts";
 import type { ServerEnv } from "../server_env.ts";
@@ -109,6 +110,7 @@ export async function startNode(
     return { items };
   });
   handlers.handle(refusedOperation, ({ podIp, withinMs }) => env.forkFirewall.refused(podIp, withinMs));
+  serveAppImages(handlers, runtime, imageOrigins);
   const prefetcher = Promise.withResolvers<ImagePrefetcher>();
   servePrefetch(handlers, client, prefetcher.promise);
   handlers.start();

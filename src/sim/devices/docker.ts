@@ -23,6 +23,8 @@ import {
   type RuntimeEvent,
   type RuntimeHandler,
 } from "../../node/container/runtime.ts";
+import { repositoryOf } from "../../node/images/pull_secrets.ts";
+import { isExactName } from "../../wherry_api/deploy/exact_images.ts";
 import { idOfImage, type SimImage } from "./built_image.ts";
 import { SimProcess } from "./container_process.ts";
 import { type RuntimeOperation, type SimContainer, type SimDaemon, SimRuntime, type SimSandbox } from "./runtime.ts";
@@ -86,20 +88,17 @@ export class SimDocker implements SimDaemon {
       isPulled = false,
       user = "",
       architecture,
-    }: { isPulled?: boolean; user?: string | undefined; architecture?: string } = {},
+      id: givenId,
+    }: { id?: string | undefined; isPulled?: boolean; user?: string | undefined; architecture?: string } = {},
   ): void {
     const tag = name.includes(":") ? name : `${name}:latest`;
-    const id = `sha256:${Buffer.from(tag).toString("hex").padEnd(64, "0").slice(0, 64)}`;
+    const id = givenId ?? `sha256:${Buffer.from(tag).toString("hex").padEnd(64, "0").slice(0, 64)}`;
     const repository = tag.replace(/@.*|:[^:/]*$/, "");
     const origin = isPulled ? { sources: [repository], digests: [`${repository}@${id}`] } : { sources: [] };
-    this.#images.set(tag, {
-      id,
-      tags: [tag],
-      sizeBytes: 1_000_000,
-      ...origin,
-      user,
-      ...(architecture && { architecture }),
-    });
+    const tags = this.image(id)?.tags.filter(isExactName) ?? [];
+    this.#setTags({ id, tags, sizeBytes: 1_000_000, ...origin, user, ...(architecture && { architecture }) }, [
+      ...new Set([tag, ...tags]),
+    ]);
   }
 
   /** The image IDs that tags of the registry have been moved to. */
@@ -122,12 +121,20 @@ export class SimDocker implements SimDaemon {
   tagImage(name: string, tag: string): void {
     const image = this.image(name);
     if (image === undefined) throw new Error(`there is no image ${name}`);
-    this.#setTags(image, [...image.tags, tag]);
+    this.#setTags(image, [...new Set([...image.tags, tag])]);
   }
 
   #setTags(image: ObservedImage, tags: readonly string[]): void {
     for (const key of [image.id, ...image.tags]) this.#images.delete(key);
-    for (const tag of tags) this.#images.set(tag, { ...image, tags });
+    for (const tag of tags) {
+      const previous = this.#images.get(tag);
+      if (previous !== undefined)
+        this.#setTags(
+          previous,
+          previous.tags.filter((one) => !tags.includes(one)),
+        );
+      this.#images.set(tag, { ...image, tags });
+    }
   }
 
   /** Points the tag at a new image. The previous image remains available by its ID. */
@@ -256,18 +263,23 @@ export class SimDocker implements SimDaemon {
     const image = this.image(reference);
     if (image === undefined) return true;
     const remainingTags = reference === image.id ? [] : image.tags.filter((tag) => tag !== reference);
-    const usesImage = ({ config }: SimContainer) => this.image(config.image)?.id === image.id;
+    const usesImage = ({ config }: SimContainer) => config.imageId === image.id;
     if (remainingTags.length === 0 && [...this.containers.values()].some(usesImage)) return false;
     this.#setTags(image, remainingTags);
     return true;
   }
 
   pull(name: string): void {
+    const [repository = "", digest] = name.split("@");
+    if (
+      digest &&
+      !this.#registry.has(name) &&
+      [...this.#registry].some((one) => repositoryOf(one) === repositoryOf(repository))
+    )
+      return void this.addImage(name, { isPulled: true, id: digest });
     if (!this.#registry.has(name))
       throw new RuntimeError("ImageNotFound", `Cannot pull the image "${name}": manifest unknown`);
-    this.addImage(name, { isPulled: true });
-    const [image, id] = [this.image(name), this.movedTags.get(name)];
-    if (image !== undefined && id !== undefined) this.#setTags({ ...image, id }, image.tags);
+    this.addImage(name, { isPulled: true, id: this.movedTags.get(name) });
   }
 
   run(container: SimContainer): void {

@@ -1,7 +1,6 @@
 /** Implements ContainerRuntime on the simulated Docker daemon. It passes the same contract suite as real Docker. */
 
 import { type Clock, sleep } from "../../env/clock.ts";
-import { copyAndVerifyArchive } from "../../lib/images/archive.ts";
 import {
   type ContainerConfig,
   type ContainerResources,
@@ -92,7 +91,8 @@ export interface SimDaemon {
   forceRemove(id: string): void;
   image(name: string): ObservedImage | undefined;
   images(): ObservedImage[];
-  addImage(name: string): void;
+  addImage(name: string, options?: { readonly id?: string | undefined }): void;
+  tagImage(name: string, tag: string): void;
   addBuiltImage(tag: string, image: SimImage): void;
   /** Undefined unless the image is present and came from a build. */
   builtImage(name: string): SimImage | undefined;
@@ -189,10 +189,11 @@ export class SimRuntime implements ContainerRuntime {
     this.#docker.emit({ type: "removed", podUid: sandbox.config.pod.uid });
   }
 
-  async createContainer(sandboxId: string, config: ContainerConfig): Promise<string> {
+  async createContainer(sandboxId: string, requested: ContainerConfig): Promise<string> {
     await this.#docker.simulateCall("create", 9, 25);
     const sandbox = this.#sandbox(sandboxId);
-    if (this.#docker.image(config.image) === undefined)
+    const config = { ...requested, imageId: this.#docker.image(requested.imageId ?? requested.image)?.id };
+    if (config.imageId === undefined)
       throw new RuntimeError("ImageNotFound", `Cannot create the container ${config.name}: no image ${config.image}`);
     for (const existing of this.#docker.containers.values()) {
       const { pod, name, attempt } = existing.config;
@@ -293,7 +294,7 @@ export class SimRuntime implements ContainerRuntime {
           attempt: config.attempt,
           state,
           image: config.image,
-          imageId: this.#docker.image(config.image)?.id ?? "sha256:unknown",
+          imageId: config.imageId ?? "sha256:unknown",
           createdAtMs,
           labels: config.labels,
           ...(startedAtMs === undefined ? {} : { startedAtMs }),
@@ -366,23 +367,36 @@ export class SimRuntime implements ContainerRuntime {
     if (this.#docker.image(tag) === undefined) throw new RuntimeError("NotFound", `Cannot save the image ${tag}`);
     const built = this.#docker.builtImage(tag);
     if (built !== undefined) return imageArchive(tag, built);
-    // Only images from a simulated build have a tar archive. For any other image, the archive is just the image's name.
+    // Only images from a simulated build have a tar archive. For any other image, the archive is its name and ID.
+    const id = this.#docker.image(tag)?.id;
     return (async function* () {
-      yield new TextEncoder().encode(tag);
+      yield new TextEncoder().encode(`${tag} ${id}`);
     })();
   }
 
-  async loadImage(archive: AsyncIterable<Uint8Array>): Promise<void> {
-    await this.#docker.simulateCall("image", 100, 500);
-    const bytes = Buffer.concat(await Array.fromAsync(archive));
-    const isTar = bytes.includes(0);
-    if (!isTar) return this.#docker.addImage(bytes.toString());
-    const { name, image } = await parseImageArchive(bytes);
-    this.#docker.addBuiltImage(name, image);
+  loadImage(archive: AsyncIterable<Uint8Array>): Promise<void> {
+    return this.#load(archive, undefined);
   }
 
   async loadMissingLayers({ name, archive }: LayeredImage): Promise<void> {
-    await this.loadImage(copyAndVerifyArchive(await archive(0), { renameTo: name }));
+    await this.#load(await archive(0), name);
+  }
+
+  async #load(archive: AsyncIterable<Uint8Array>, renameTo: string | undefined): Promise<void> {
+    await this.#docker.simulateCall("image", 100, 500);
+    const bytes = Buffer.concat(await Array.fromAsync(archive));
+    const isTar = bytes.includes(0);
+    if (isTar) {
+      const { name, image } = await parseImageArchive(bytes);
+      return this.#docker.addBuiltImage(renameTo ?? name, image);
+    }
+    const [name = "", id] = bytes.toString().split(" ");
+    this.#docker.addImage(renameTo ?? name, { id });
+  }
+
+  async tagImage(imageId: string, tag: string): Promise<void> {
+    await this.#docker.simulateCall("image", 1, 2);
+    this.#docker.tagImage(imageId, tag);
   }
 
   async listImages(): Promise<readonly ObservedImage[]> {

@@ -128,11 +128,10 @@ scenario(
     const start = (extraFields: object = {}) => cluster.post(`${deployPath}/start`, { ...project, ...extraFields });
     for (const command of ["up -d", "stop", "run -d db"]) await shop.mustRun(`compose ${command}`);
     expect(await start()).toContain('"hazards":[{"id":"writer:db:run"');
-    const previousDigest = cluster.node.docker.image(image)?.digests?.[0] ?? "";
+    const previousId = cluster.node.docker.image(image)?.id;
     cluster.node.docker.moveTag(image);
-    expect(await start({ allow: ["writer:db:run"] })).toMatch(/db keeps its image.*"isOk":true/s);
-    expect(await shop.mustRun("get deployment db -n shop -o jsonpath={.spec.template.spec.containers[0].image}")).toBe(
-      previousDigest,
-    );
+    expect(await start({ allow: ["writer:db:run"] })).toContain('"isOk":true');
+    const ids = await shop.mustRun("get pods -n shop -o jsonpath={..containerStatuses[*].imageID}");
+    expect(ids.split(" ")).toEqual([`docker://${previousId}`, `docker://${previousId}`]);
   },
 );

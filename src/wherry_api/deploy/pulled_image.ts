@@ -1,13 +1,24 @@
 /** What a node reports about an image in the `state.waiting.message` of a pod that only pulls it. */
 import * as z from "zod/mini";
+import { ExactImage } from "./exact_images.ts";
 
-const PulledImage = z.object({ id: z.string(), volumes: z.array(z.string()) });
+export const PulledImage = z.object({
+  id: z.string(),
+  volumes: z.optional(z.array(z.string())),
+  /** Nodes of an earlier release do not report it. */
+  exact: z.optional(ExactImage),
+  /** True if the tag is not where the owner has put it, so that it asks for no update. */
+  isSettled: z.optional(z.boolean()),
+});
 export type PulledImage = z.infer<typeof PulledImage>;
 
 const prefix = "this pod only pulls images: ";
 
-export const pulledImageMessage = ({ id, volumes = [] }: { id: string; volumes?: readonly string[] }): string =>
-  prefix + JSON.stringify({ id, volumes });
+/** With this value of the pull label, an unreachable registry fails the pull, with `registryUnavailableReason`. */
+export const strictPull = "strict";
+export const registryUnavailableReason = "RegistryUnavailable";
+
+export const pulledImageMessage = (image: PulledImage): string => prefix + JSON.stringify(image);
 
 /** Returns undefined for the message of an earlier release, which does not describe the image. */
 export function parsePulledImage(message: string): PulledImage | undefined {

@@ -96,7 +96,7 @@ export async function coordinateBuild(options: CoordinatorOptions, run: BuildRun
       startedAtMs,
     };
     const earlier = await findEarlierImage(options, run, build, nodes);
-    if (earlier === undefined) await copyToServers(options, run, nodeBuild, node, nodes);
+    if (earlier === undefined) await handToServer(options, run, nodeBuild, node, nodes);
     const built = earlier ?? nodeBuild.built;
     await updateImageList(client, namespace, (current) => withBuild(current, build, built)).catch((error: unknown) =>
       run.send({ type: "warning", message: `cannot record the image for reuse and removal: ${describeError(error)}` }),
@@ -231,8 +231,8 @@ async function buildOnNode(
   throw buildFailedError("BuilderFailed", `the node ${node} returned an invalid image name`);
 }
 
-/** Copies the image to the servers, because nodes fetch missing images from the servers. */
-async function copyToServers(
+/** Gives an agent's image to one server, because nodes fetch only from servers. The leader copies it to the others. */
+async function handToServer(
   { nodeRpc, serverNames }: CoordinatorOptions,
   { signal, send }: BuildRun,
   { built: { image }, layers }: NodeBuild,
@@ -240,26 +240,17 @@ async function copyToServers(
   nodes: readonly Observed<Node>[],
 ): Promise<void> {
   const sourceName = source.metadata.name;
+  if (serverNames().includes(sourceName)) return;
   const servers = nodes.filter(
     (node) => serverNames().includes(node.metadata.name) && architectureOf(node) === architectureOf(source),
   );
-  const targets = namesOf(servers.filter(isReady)).filter((name) => name !== sourceName);
-  let isOnServer = serverNames().includes(sourceName);
-  for await (const response of callAll(
-    nodeRpc,
-    targets,
-    copyImage,
-    { image, from: sourceName, layers },
-    { timeoutMs: copyTimeoutMs, signal },
-  )) {
-    if (response.ok) isOnServer = true;
-    else
-      send({
-        type: "warning",
-        message: `cannot copy the image to ${response.nodeName}: ${describeError(response.error)}`,
-      });
-  }
-  if (isOnServer) return;
+  for (const server of namesOf(servers.filter(isReady)))
+    try {
+      await nodeRpc.call(server, copyImage, { image, from: sourceName, layers }, { timeoutMs: copyTimeoutMs, signal });
+      return;
+    } catch (error) {
+      send({ type: "warning", message: `cannot copy the image to ${server}: ${describeError(error)}` });
+    }
   if (servers.length > 0)
     throw buildFailedError(
       "NodeLost",

@@ -1,8 +1,10 @@
-/** Serves, copies and removes Wherry-built images on this node. Requests for any other image are rejected. */
+/** Serves, copies and removes built and exact images on this node. Requests for any other image are rejected. */
 import type { Clock } from "../../../env/clock.ts";
 import { badRequest } from "../../../kinds/meta/status_error.ts";
 import type { ContainerRuntime } from "../../../node/container/runtime.ts";
+import { contentOf } from "../../../node/images/exact_images.ts";
 import { repositoryOf } from "../../../node/images/pull_secrets.ts";
+import { isExactName } from "../../../wherry_api/deploy/exact_images.ts";
 import type { NodeRpcClient } from "../../rpc/operation.ts";
 import { builtImagesIn } from "../image_name.ts";
 import { downloadBuiltImage } from "../operations.ts";
@@ -36,7 +38,8 @@ async function* withDiskSpaceChecks(archive: AsyncIterable<Uint8Array>, check: D
 }
 
 function requireBuiltImageName(name: string): string {
-  if (builtImagesIn(name)[0] !== name) throw badRequest(`"${name}" is not the name of a built image`);
+  if (builtImagesIn(name)[0] !== name && !isExactName(name))
+    throw badRequest(`"${name}" is not the name of a built image`);
   return name;
 }
 
@@ -103,6 +106,10 @@ export class BuiltImages {
       return withDiskSpaceChecks(chunks, this.#checkDisk);
     };
     await this.#runtime.loadMissingLayers({ name: image, layers, archive }, signal);
+    const loaded = isExactName(image) ? await this.#runtime.imageStatus(image) : undefined;
+    if (loaded === undefined || image.endsWith(`:${contentOf(loaded)}`)) return;
+    await this.#runtime.removeImage(image);
+    throw badRequest(`the node ${from} has sent another image than ${image}`);
   }
 
   /**

@@ -1,4 +1,5 @@
 import { expect, test } from "bun:test";
+import { resolveImages } from "../images/resolve.ts";
 import "yaml";
 import "../read/read.ts";
 import type { ApiRequest, RestClient } from "../../../client/rest/api_connection.ts";
@@ -48,8 +49,13 @@ async function startCluster(sim: Simulation) {
     const files = new Map([["app.yaml", { bytes: Buffer.from(text) }]]);
     return resolveBundle(api, await readInThisProcess({ files, namespace: "shop" }), "shop");
   };
-  const startDeploy = async (text: string, options: ApplyBundleOptions = {}, client = api) =>
-    applyBundle(contextOf(client), { ...(await load(text)), name: "shop" }, options);
+  const startDeploy = async (text: string, options: ApplyBundleOptions = {}, client = api) => {
+    const bundle = { ...(await load(text)), name: "shop" };
+    const ready = options?.refreshesServices
+      ? await resolveImages(contextOf(client), bundle, options)
+      : { bundle, options };
+    return applyBundle(contextOf(client), ready.bundle, ready.options);
+  };
   const list = async (path: string) => listItems(await runToCompletion(api.json({ method: "GET", path })));
   const containers = () => [...node.docker.containers.values()].filter(({ config }) => config.pod.namespace === "shop");
   /** The maximum number of containers with a mount at /data that have run at once. */

@@ -1,12 +1,13 @@
 /**
- * Pins a restarted Compose project to the exact images that it last ran. Otherwise, a new pod would use whichever image
- * the tag points to now.
+ * Finds the image that a container last ran, for workloads without exact images (../images/DESIGN.md): plain manifests,
+ * and services on nodes of an earlier release.
  */
 import { z } from "zod";
 import { query } from "../../../client/rest/api_connection.ts";
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { abortAfter } from "../../../env/clock.ts";
 import { lastImagesAnnotation } from "../../../wherry_api/deploy/compose_label.ts";
+import { ExactImage, exactImageOf } from "../../../wherry_api/deploy/exact_images.ts";
 import { type DeployContext, DeployError } from "../context.ts";
 import type { LiveObject } from "../plan/plan.ts";
 import { containersOf } from "../record/workloads.ts";
@@ -18,7 +19,14 @@ const LastImages = z.object({
 });
 type LastImages = z.infer<typeof LastImages>;
 
-const NodeImages = z.array(z.object({ id: z.string(), digests: z.array(z.string()), pulledAs: z.string().optional() }));
+const NodeImages = z.array(
+  z.object({
+    id: z.string(),
+    digests: z.array(z.string()),
+    pulledAs: z.string().optional(),
+    exact: z.optional(ExactImage),
+  }),
+);
 type NodeImage = z.infer<typeof NodeImages>[number];
 
 /** Resolves to undefined if the node does not have the image, and to "unknown" if the node cannot be queried. */
@@ -62,7 +70,7 @@ export function stopRecordOf(workload: AnyObject): LastImages | undefined {
  * stops the workload can itself increment the generation, so one generation more than the recorded value still counts
  * as unchanged.
  */
-function recordedImagesIfUnchanged({ object }: LiveObject): LastImages["containers"] {
+export function recordedImagesIfUnchanged({ object }: LiveObject): LastImages["containers"] {
   const recorded = stopRecordOf(object);
   return recorded !== undefined && Number(object.metadata?.generation ?? 0) <= recorded.generation + 1
     ? recorded.containers
@@ -119,7 +127,7 @@ export async function pinnedImages(
     const podImages = imagesOfPods(workload);
     for (const { name, node, id } of podImages.length > 0 ? podImages : recordedImagesIfUnchanged(workload)) {
       const { image, imagePullPolicy } = containersOf(workload.object).find((one) => one.name === name) ?? {};
-      if (image === undefined || images.has(name)) continue;
+      if (image === undefined || images.has(name) || exactImageOf(workload.object, image)) continue;
       const previousImage = await findLastRunImage(inspect, { image, imagePullPolicy }, { node, id });
       if (previousImage === "tagUnchanged" || previousImage === "unknown") continue;
       if (previousImage === "missing")

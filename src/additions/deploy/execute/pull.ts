@@ -13,23 +13,29 @@ import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { canonicalJson } from "../../../lib/json/fields.ts";
 import { fieldOf, listAt } from "../../../lib/record.ts";
 import { imagePulledReason, imagePullLabel } from "../../../wherry_api/deploy/compose_label.ts";
-import { type PulledImage, parsePulledImage } from "../../../wherry_api/deploy/pulled_image.ts";
+import {
+  type PulledImage,
+  parsePulledImage,
+  registryUnavailableReason,
+  strictPull,
+} from "../../../wherry_api/deploy/pulled_image.ts";
 import { builtImagePrefix } from "../../builds/image_name.ts";
-import type { DeployContext } from "../context.ts";
+import { type DeployContext, DeployError } from "../context.ts";
 import { liveObject } from "../dry_run.ts";
 import { describeRbacDenial } from "../failure_text.ts";
+import { withExactImages } from "../images/annotation.ts";
 import type { Manifest } from "../manifest.ts";
 import { deleteObject } from "../objects.ts";
-import type { ClusterSnapshot } from "../plan/plan.ts";
+import type { ClusterSnapshot, LiveObject } from "../plan/plan.ts";
 import { isOwnedBy, type PodTemplate, podTemplateOf, writableVolumeKeys } from "../plan/usage.ts";
-import { type Container, containersOf } from "../record/workloads.ts";
+import { type Container, containersOf, findByKindAndName } from "../record/workloads.ts";
 import { isPodReady } from "../workload_status.ts";
 
 type Spec = PodTemplate["spec"];
 
 const [pollMs, startTimeoutMs, pullTimeoutMs] = [250, 30_000, 15 * 60_000];
 const maxNodes = 10;
-const pullFailureReasons = /^(ErrImagePull|ImagePullBackOff|ErrImageNeverPull|InvalidImageName)$/;
+const pullFailureReasons = /^(ErrImagePull|ImagePullBackOff|ErrImageNeverPull|InvalidImageName|RegistryUnavailable)$/;
 /**
  * Matches a container's `state.waiting.reason` once its image has been pulled. CreateContainer and RunContainer errors
  * count too, because nodes of older Wherry releases try to start the container after the pull.
@@ -42,6 +48,18 @@ const pullFinishedReasons = new RegExp(`^(${imagePulledReason}|CreateContainer|R
 const resourceChoices = [{ requests: { cpu: "1m", memory: "8Mi" }, limits: { cpu: "250m", memory: "32Mi" } }, {}];
 
 const placementOf = (spec: Spec | undefined) => canonicalJson([spec?.nodeSelector, spec?.affinity?.nodeAffinity]);
+
+/** An image could not be pulled. "unavailable" includes a rate limit, and "rejected" a wrong login or an unknown tag. */
+export class RegistryError extends DeployError {
+  readonly image: string;
+  readonly reason: "unavailable" | "rejected" | "notAsked";
+
+  constructor(message: string, { image, reason }: Pick<RegistryError, "image" | "reason">) {
+    super(message);
+    this.image = image;
+    this.reason = reason;
+  }
+}
 
 /** The images that one node has pulled, by container. Nodes of an earlier release do not describe them. */
 export interface NodePull {
@@ -56,8 +74,9 @@ export interface NodePull {
 export async function pullImages(context: DeployContext, manifest: Manifest, observed: ClusterSnapshot): Promise<void> {
   const live = liveObject(observed, manifest);
   const oldImages = containersOf(live ?? {}).map(({ image }) => image);
-  const containers = containersOf(manifest.object).filter(({ image }) => !oldImages.includes(image));
-  const results = await pullContainerImages(context, manifest, containers, observed);
+  const pulled = (manifest.hasPulledImages && manifest.exactImages?.map(({ image }) => image)) || [];
+  const containers = containersOf(manifest.object).filter(({ image }) => ![...oldImages, ...pulled].includes(image));
+  const results = await pullContainerImages(context, manifest, containers, observed.objects);
   const skipReason = results.find((result) => typeof result === "string");
   if (skipReason === undefined || live === undefined || live.kind === "Job") return;
   const text = `${imageList(containers)} is pulled only when ${manifest.name} is replaced: ${skipReason}`;
@@ -71,19 +90,24 @@ export async function pullContainerImages(
   context: DeployContext,
   manifest: Manifest,
   containers: readonly Container[],
-  observed: ClusterSnapshot,
+  objects: readonly LiveObject[],
+  isStrict = false,
 ): Promise<(NodePull | string)[]> {
-  const live = liveObject(observed, manifest);
+  const live = findByKindAndName(objects, manifest.kind.kind, manifest.namespace, manifest.name)?.object;
   const [spec, oldSpec] = [manifest.object, live ?? {}].map((object) => podTemplateOf(object)?.spec);
   if (spec === undefined || containers.length === 0) return [];
-  if (!containers.every(({ image }) => image?.startsWith(builtImagePrefix)))
+  if (
+    !containers.every(
+      ({ image, imagePullPolicy }) => image?.startsWith(builtImagePrefix) || imagePullPolicy === "Never",
+    )
+  )
     await context.report({ type: "progress", text: `pulling ${imageList(containers)} for ${manifest.name}` });
   const nodes =
     live === undefined || placementOf(spec) === placementOf(oldSpec)
-      ? nodesWithReadyOldPods(spec, manifest, live, observed)
+      ? nodesWithReadyOldPods(spec, manifest, live, objects)
       : [];
   const pulls = (nodes.length === 0 ? [undefined] : nodes).map((node) =>
-    pullOnNode(context, manifest, { ...spec, containers }, node),
+    pullOnNode(context, manifest, { ...spec, containers }, node, isStrict),
   );
   await Promise.allSettled(pulls);
   return Promise.all(pulls);
@@ -98,7 +122,7 @@ function nodesWithReadyOldPods(
   spec: Spec,
   { namespace }: Manifest,
   live: AnyObject | undefined,
-  { objects }: ClusterSnapshot,
+  objects: readonly LiveObject[],
 ): string[] {
   const isOld = (pod: AnyObject) =>
     live === undefined
@@ -114,14 +138,15 @@ function nodesWithReadyOldPods(
 /** Runs a pull pod on `node`. Returns its result, or the reason why the pull could not be attempted. */
 async function pullOnNode(
   context: DeployContext,
-  { namespace, name }: Manifest,
+  { namespace, name, exactImages }: Manifest,
   spec: Spec,
   node: string | undefined,
+  isStrict: boolean,
 ): Promise<NodePull | string> {
   const { api } = context;
   let skipReason = "";
   for (const resources of resourceChoices) {
-    const body = pullPodManifest(name, spec, node, resources);
+    const body = withExactImages(pullPodManifest(name, spec, node, resources, isStrict), exactImages);
     let pod: AnyObject;
     try {
       pod = anyObject(await api.json({ method: "POST", path: resourcePath(podKind, namespace), body, warn: () => {} }));
@@ -142,12 +167,21 @@ async function pullOnNode(
 }
 
 /** The pod that pulls the images. It meets the restricted level of Pod Security. */
-function pullPodManifest(workload: string, spec: Spec, nodeName: string | undefined, resources: object): AnyObject {
+function pullPodManifest(
+  workload: string,
+  spec: Spec,
+  nodeName: string | undefined,
+  resources: object,
+  isStrict: boolean,
+): AnyObject {
   const { serviceAccountName, imagePullSecrets, tolerations, nodeSelector, affinity } = spec;
   return {
     apiVersion: "v1",
     kind: "Pod",
-    metadata: { generateName: `pull-${workload.slice(0, 40)}-`, labels: { [imagePullLabel]: "true" } },
+    metadata: {
+      generateName: `pull-${workload.slice(0, 40)}-`,
+      labels: { [imagePullLabel]: isStrict ? strictPull : "true" },
+    },
     spec: {
       ...(nodeName === undefined ? { nodeSelector, affinity: { nodeAffinity: affinity?.nodeAffinity } } : { nodeName }),
       serviceAccountName,
@@ -180,8 +214,11 @@ async function awaitPull({ api, clock, signal }: DeployContext, path: string): P
     const statuses = listAt(pod, "status", "containerStatuses");
     const waitingField = (status: unknown, key: string) => String(fieldOf(status, "state", "waiting", key) ?? "");
     const failed = statuses.find((status) => pullFailureReasons.test(waitingField(status, "reason")));
-    if (failed !== undefined)
-      throw new Error(`${fieldOf(failed, "image")} cannot be pulled: ${waitingField(failed, "message")}`);
+    if (failed !== undefined) {
+      const image = String(fieldOf(failed, "image"));
+      const reason = waitingField(failed, "reason") === registryUnavailableReason ? "unavailable" : "rejected";
+      throw new RegistryError(`${image} cannot be pulled: ${waitingField(failed, "message")}`, { image, reason });
+    }
     const elapsedMs = clock.monotonicMs() - startMs;
     if (elapsedMs >= pullTimeoutMs)
       throw new Error(`its image was not pulled within ${pullTimeoutMs / 60_000} minutes`);

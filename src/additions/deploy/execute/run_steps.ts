@@ -4,7 +4,9 @@ import { type AnyObject, anyObject, findObject, readAnyList } from "../../../cli
 import { type Clock, sleep } from "../../../env/clock.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
 import { lastImagesAnnotation, stoppedByDeploy } from "../../../wherry_api/deploy/compose_label.ts";
+import { exactImagesOf } from "../../../wherry_api/deploy/exact_images.ts";
 import type { DeployContext } from "../context.ts";
+import { withExactImages } from "../images/annotation.ts";
 import type { Target } from "../manifest.ts";
 import { lastApplied, lastAppliedAnnotation } from "../patch/last_applied.ts";
 import type { LiveObject } from "../plan/plan.ts";
@@ -132,6 +134,9 @@ async function recreateJob(
     Object.assign(container, { image: imagesByContainer.get(container.name) ?? container.image });
   await deleteAndWait(context, job);
   await waitForOldVolumeWriters(context, job, undefined);
-  const body = withTimeLimit({ ...applied, metadata: { ...applied.metadata, annotations } });
+  const body = withExactImages(
+    withTimeLimit({ ...applied, metadata: { ...applied.metadata, annotations } }),
+    exactImagesOf(job.object),
+  );
   await context.api.json({ method: "POST", path: resourcePath(job.kind, job.namespace), body });
 }

@@ -1,5 +1,6 @@
 import { query, type RestClient, resourcePath } from "../../../client/rest/api_connection.ts";
-import { type AnyObject, anyObject } from "../../../client/rest/object.ts";
+import { type AnyObject, anyObject, findObject } from "../../../client/rest/object.ts";
+import { withExactImages } from "../images/annotation.ts";
 import type { Manifest } from "../manifest.ts";
 
 interface ServerSideOptions {
@@ -14,17 +15,18 @@ interface ServerSideOptions {
 /** Server-side apply (KEP-555): the server merges the object and records which manager owns each field. */
 export async function serverSideApply(
   api: RestClient,
-  { kind, namespace, name, object }: Manifest,
+  { kind, namespace, name, object, exactImages }: Manifest,
   { manager = "kubectl", fieldValidation, force, isDryRun }: ServerSideOptions,
 ): Promise<AnyObject> {
   const queryParameters = { fieldManager: manager, fieldValidation, force, dryRun: isDryRun ? "All" : undefined };
+  const live = exactImages && (await findObject(api, resourcePath(kind, namespace, name)));
   return anyObject(
     await api.json({
       method: "PATCH",
       path: resourcePath(kind, namespace, name),
       query: query(queryParameters),
       contentType: "application/apply-patch+yaml",
-      body: object,
+      body: withExactImages(object, exactImages, live),
     }),
   );
 }

@@ -10,7 +10,6 @@ import { type ApplyBundleOptions, applyBundle, requireApproved } from "../apply.
 import type { Bundle } from "../bundle.ts";
 import { type DeployContext, DeployError, HazardError } from "../context.ts";
 import type { CheckedPlan } from "../dry_run.ts";
-import { withImageFacts } from "../execute/image_facts.ts";
 import { type Manifest, type ObjectRef, refOf } from "../manifest.ts";
 import { checkBundle } from "../preview.ts";
 import type { DeploymentId } from "../record/record.ts";
@@ -113,7 +112,7 @@ export async function rehearse(
 /** Whether the deploy at most starts the current release again, as after `compose stop` or `compose down`. */
 async function isSameVersion(context: DeployContext, subject: Subject, current: Release | undefined): Promise<boolean> {
   const { id, bundle, options, checked } = subject;
-  if (checked.preview.changes.some(({ rerun }) => rerun === "hostFiles")) return false;
+  if (bundle.hasNewImages || checked.preview.changes.some(({ rerun }) => rerun === "hostFiles")) return false;
   const comparable = ({ objects }: ReleaseContent): unknown =>
     JSON.parse(JSON.stringify(objects.filter((one) => !fieldOf(one, "metadata", "labels", settingsLabel))));
   if (!checked.changesNothing) {
@@ -121,10 +120,8 @@ async function isSameVersion(context: DeployContext, subject: Subject, current: 
     const next = snapshotOf(bundle, checked.observed, options.only).content;
     if (!stored || !equalJson(comparable(stored), comparable(next))) return false;
   }
-  // A tag may have moved.
-  const { mustRecreate } = await withImageFacts(context, checked, options);
   for (const one of bundle.manifests.filter(isTopLevelWorkload))
-    if (options.only?.(one) !== false && (await mustRecreate?.(one))) return false;
+    if (options.only?.(one) !== false && (await options.mustRecreate?.(one))) return false;
   return true;
 }
 

@@ -6,7 +6,7 @@ import { fieldOf } from "../../../lib/record.ts";
 import { buildTagsKey, buildTagsPrefix } from "../../../wherry_api/deploy/built_images.ts";
 import { builtImagesIn } from "../../builds/image_name.ts";
 import { recordKey, recordLabel, releasesKey } from "../record/keys.ts";
-import { neededImages, parseReleases } from "./release.ts";
+import { neededImages, parseReleases, type ReleaseImage } from "./release.ts";
 
 /**
  * Returns the built images of an app's recent releases. The result is empty unless `object` is the ConfigMap that lists
@@ -15,6 +15,14 @@ import { neededImages, parseReleases } from "./release.ts";
 export function builtImagesOfReleases(object: unknown): string[] {
   if (fieldOf(object, "metadata", "labels", recordLabel) === undefined) return [];
   return neededImages(parseReleases(fieldOf(object, "data", releasesKey))).flatMap(({ image }) => builtImagesIn(image));
+}
+
+/** Returns the built and exact images of an app's recent releases, if `object` is the ConfigMap that lists those. */
+export function imagesOfReleases(object: unknown): ReleaseImage[] {
+  if (fieldOf(object, "metadata", "labels", recordLabel) === undefined) return [];
+  return neededImages(parseReleases(fieldOf(object, "data", releasesKey))).filter(
+    ({ image, exact }) => exact !== undefined || builtImagesIn(image)[0] === image,
+  );
 }
 
 /**

@@ -1,6 +1,7 @@
 /** Pins the workloads of a stored release to the exact images that they ran, because the tags may have moved since. */
 import { equalJson } from "../../../lib/json/fields.ts";
 import { fieldOf } from "../../../lib/record.ts";
+import { type ExactImage, exactNameOf } from "../../../wherry_api/deploy/exact_images.ts";
 import { builtImagePrefix } from "../../builds/image_name.ts";
 import { DeployError } from "../context.ts";
 import { findLastRunImage, type InspectImage } from "../execute/pinned_images.ts";
@@ -8,7 +9,7 @@ import { type Manifest, refOf } from "../manifest.ts";
 import { lastApplied } from "../patch/last_applied.ts";
 import type { LiveObject } from "../plan/plan.ts";
 import { podTemplateOf } from "../plan/usage.ts";
-import { containersOf, isKind } from "../record/workloads.ts";
+import { containersOf, isKind, isTopLevelWorkload, projectOf } from "../record/workloads.ts";
 import { currentPodsOf, findWorkload, imageIdOf } from "./pods.ts";
 import type { Release, ReleaseImage } from "./release.ts";
 import { kindAndName } from "./scope.ts";
@@ -33,6 +34,11 @@ export async function withReleaseImages(
 ): Promise<PinnedManifest> {
   const workloadKey = kindAndName(refOf(manifest));
   const entries = release.images.filter(({ workload }) => workload === workloadKey);
+  if (projectOf(manifest) !== undefined) {
+    const exactImages = await exactImagesIn(release, entries, inspect);
+    if (exactImages !== undefined) return { manifest: { ...manifest, exactImages }, notes: [] };
+  }
+  if (!isTopLevelWorkload(manifest)) return { manifest, notes: [] };
   const unchangedManifest = withLiveImagesIfUnchanged(manifest, entries, liveObjects);
   if (unchangedManifest !== undefined) return { manifest: unchangedManifest, notes: [] };
   const references = new Map<string, string>();
@@ -48,10 +54,7 @@ export async function withReleaseImages(
       continue;
     }
     const lastImage = await findLastRunImage(inspect, { image, imagePullPolicy }, { node, id });
-    if (lastImage === "missing")
-      throw new DeployError(
-        `nothing was changed, because ${name} ran an image that ${node} no longer has. To use the current ${image} instead, add --by-tag`,
-      );
+    if (lastImage === "missing") throw missingImageError(name, node, image);
     // If the node could not provide a reference ("unknown"), fall back to the image ID that the release recorded.
     const reference = lastImage === "tagUnchanged" ? image : lastImage === "unknown" ? id : lastImage.reference;
     if (reference.startsWith("sha256:")) preferredNode = node;
@@ -61,6 +64,37 @@ export async function withReleaseImages(
   }
   const pinned = withImages(manifest, references);
   return { manifest: preferredNode === undefined ? pinned : withPreferredNode(pinned, preferredNode), notes };
+}
+
+const missingImageError = (container: string, node: string, image: string) =>
+  new DeployError(
+    `nothing was changed, because ${container} ran an image that ${node} no longer has. To use the current ${image} instead, add --by-tag`,
+  );
+
+/** Returns undefined if one of them is unknown. A release of an earlier version has only IDs, which its nodes look up. */
+async function exactImagesIn(release: Release, entries: readonly ReleaseImage[], inspect: InspectImage) {
+  const images = new Map<string, ExactImage>();
+  for (const entry of entries.filter(({ image }) => !image.startsWith(builtImagePrefix))) {
+    const { image, container } = entry;
+    // A scheduled command has the image of its service.
+    const { exact, id, node } =
+      [entry, ...release.images].find((one) => one.image === image && (one.exact ?? one.id)) ?? entry;
+    const found = node && id && !exact?.digest ? await inspect(node, id) : "unknown";
+    if (exact && node && found === undefined && (await inspect(node, exactNameOf(exact))) === undefined)
+      throw missingImageError(container, node, image);
+    const known =
+      exact ?? (typeof found === "object" && found.exact && { ...found.exact, image, digest: found.pulledAs });
+    // Without its exact name, the node cannot find an image that has lost its tag.
+    if (!known || (!exact && typeof found === "object" && !(await isFoundByName(inspect, node ?? "", known))))
+      return undefined;
+    images.set(image, known);
+  }
+  return [...images.values()];
+}
+
+async function isFoundByName(inspect: InspectImage, node: string, exact: ExactImage): Promise<boolean> {
+  const found = (await inspect(node, exactNameOf(exact))) ?? (await inspect(node, exact.image));
+  return typeof found === "object" && found.exact?.content === exact.content;
 }
 
 /**

@@ -12,6 +12,7 @@ import { podKind } from "../../../kinds/core/pod.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
 import { fieldOf, listAt } from "../../../lib/record.ts";
 import { hasCompleted } from "../../../wherry_api/deploy/compose_settings.ts";
+import { exactImageOf } from "../../../wherry_api/deploy/exact_images.ts";
 import { refOf } from "../manifest.ts";
 import type { LiveObject } from "../plan/plan.ts";
 import { isOwnedBy, podTemplateOf } from "../plan/usage.ts";
@@ -77,9 +78,11 @@ export function imageIdOf(pod: AnyObject, container: string): string | undefined
   return String(fieldOf(status, "imageID") ?? "").replace("docker://", "") || undefined;
 }
 
-/** Fills in missing image IDs. Each ID is taken from a current pod that runs the same image name and tag. */
+/** Fills in the exact images, and the IDs from current pods that run the same image name and tag. */
 export function withImageIds(images: readonly ReleaseImage[], objects: readonly LiveObject[]): ReleaseImage[] {
-  return images.map((entry) => {
+  return images.map((recorded) => {
+    const exact = recorded.exact ?? exactImageOf(findWorkload(objects, recorded.workload)?.object, recorded.image);
+    const entry = { ...recorded, exact };
     const workload = entry.id === undefined ? findWorkload(objects, entry.workload) : undefined;
     const hasSameImage = (pod: AnyObject) =>
       containersOf(pod).some(({ name, image }) => name === entry.container && image === entry.image);

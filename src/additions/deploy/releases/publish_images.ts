@@ -10,6 +10,7 @@ import type { Random } from "../../../env/random.ts";
 import { type ConfigMap, configMapKind } from "../../../kinds/core/config_map.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { isNotFound } from "../../../kinds/meta/status_error.ts";
+import { redactedName } from "../../../wherry_api/deploy/exact_images.ts";
 import { keptImagesConfigMap, keptImagesKey } from "../../../wherry_api/deploy/kept_images.ts";
 import { recordLabel, releasesKey } from "../record/keys.ts";
 import { keptImages, parseReleases } from "./release.ts";
@@ -33,6 +34,7 @@ export function imageList(records: readonly Pick<Observed<ConfigMap>, "metadata"
   const ranked = [...Map.groupBy(records, ({ metadata }) => metadata.namespace).values()].flatMap((group) =>
     group
       .flatMap(({ data }) => keptImages(parseReleases(data?.[releasesKey])))
+      .map(redactedName)
       .filter((image) => /^[!-~]+$/.test(image))
       .map((image, rank) => ({ image, rank })),
   );

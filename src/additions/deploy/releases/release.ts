@@ -3,6 +3,7 @@
  * This module does no I/O.
  */
 import * as z from "zod/mini";
+import { ExactImage, exactNameOf } from "../../../wherry_api/deploy/exact_images.ts";
 
 const boundedString = (maxLength: number) => z.string().check(z.maxLength(maxLength));
 
@@ -14,6 +15,8 @@ export const ReleaseImage = z.object({
   image: boundedString(600),
   /** Docker's ID, or REPOSITORY@DIGEST. Undefined until a container has started. */
   id: z.optional(boundedString(400).check(z.regex(/^([\w.:/-]+@)?sha256:[0-9a-f]{64}$/))),
+  /** What the reference stood for in this release. Only Compose services have it. */
+  exact: z.optional(ExactImage),
   /** A node that has run the image. */
   node: z.optional(boundedString(253).check(z.regex(/^[a-z0-9][a-z0-9.-]*$/))),
 });
@@ -169,14 +172,20 @@ export function withoutOldReleases(releases: readonly Release[]): Release[] {
  */
 export function neededImages(releases: readonly Release[]): ReleaseImage[] {
   const deployed = releases.filter(({ outcome }) => outcome === "deployed");
-  const versions = Map.groupBy(deployed, ({ images }) => images.map(({ image, id }) => id ?? image).join());
+  const versions = Map.groupBy(deployed, ({ images }) =>
+    images.map(({ image, id, exact }) => exact?.content ?? id ?? image).join(),
+  );
   const kept = [...versions.values()].slice(0, maxRestorable).flat();
   return [...appliedReleases(releases).slice(0, 1), ...kept].flatMap((release) => release.images);
 }
 
 /** The images that must not be garbage-collected, by ID. An image whose ID is not known yet is listed by its name. */
 export function keptImages(releases: readonly Release[]): string[] {
-  return [...new Set(neededImages(releases).map(({ id, image }) => id ?? image))];
+  return [
+    ...new Set(
+      neededImages(releases).flatMap(({ id, image, exact }) => [id ?? image, ...(exact ? [exactNameOf(exact)] : [])]),
+    ),
+  ];
 }
 
 /**

@@ -9,6 +9,7 @@ import { type Bundle, resolveBundle } from "../bundle.ts";
 import { fieldManagerForUser } from "../change_author.ts";
 import { type DeployContext, DeployError } from "../context.ts";
 import { type InspectImage, inspectThroughApi } from "../execute/pinned_images.ts";
+import { resolveImages } from "../images/resolve.ts";
 import { keyOf, type Manifest, refOf } from "../manifest.ts";
 import type { LiveObject, PlanOptions } from "../plan/plan.ts";
 import { belongsToAny, podTemplateOf } from "../plan/usage.ts";
@@ -105,7 +106,8 @@ export async function prepareRollback(
   const rank = (one: Manifest) => Number(configs.length > 0 && isTopLevelWorkload(one));
   const manifests: Manifest[] = [];
   for (const manifest of storedBundle.manifests.toSorted((a, b) => rank(a) - rank(b))) {
-    const shouldPinImages = isTopLevelWorkload(manifest) && !skippedJobs.includes(manifest) && !request.usesTags;
+    const shouldPinImages =
+      podTemplateOf(manifest.object) !== undefined && !skippedJobs.includes(manifest) && !request.usesTags;
     const pinned =
       shouldPinImages && request.shouldPinAndRestart?.(manifest) !== false
         ? await withReleaseImages(manifest, release, mustRecreate(manifest) ? [] : live.objects, inspect)
@@ -135,7 +137,7 @@ export async function prepareRollback(
     id,
     release,
     content,
-    bundle,
+    bundle: request.usesTags ? (await resolveImages(context, bundle, {}, { isDryRun: true })).bundle : bundle,
     undoesFailedRelease:
       appliedReleases(releases)[0]?.failure !== undefined && release === defaultRollbackTarget(releases),
     options: { only: shouldRestore, mustRecreate, scope: (target) => isAllowedInRelease(namespace, refOf(target)) },

@@ -101,11 +101,12 @@ function serviceInfoOf(service: RecordedService): ServiceInfo {
   };
 }
 
-const imagesOf = (workload: LiveObject): ReleaseImage[] =>
+const imagesOf = (workload: LiveObject & Pick<Manifest, "exactImages">): ReleaseImage[] =>
   containersOf(workload.object).map(({ name = "", image = "" }) => ({
     workload: kindAndName(refOf(workload)),
     container: name,
     image: image.slice(0, 600),
+    exact: workload.exactImages?.find((one) => one.image === image),
   }));
 
 /** The names of the changed objects and fields, without their values. */

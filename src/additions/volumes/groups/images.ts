@@ -1,6 +1,7 @@
 /** Asks a node to have the images of a group's workloads ready. */
 import { z } from "zod";
 import { isForbidden, StatusError } from "../../../kinds/meta/status_error.ts";
+import { ExactImage, exactImageOf } from "../../../wherry_api/deploy/exact_images.ts";
 import type { Workload } from "../../inventory/workloads.ts";
 import type { NodeRpcClient, Operation } from "../../rpc/operation.ts";
 
@@ -8,6 +9,7 @@ const FetchImagesRequest = z.object({
   images: z.array(
     z.object({
       image: z.string(),
+      exact: z.optional(ExactImage),
       namespace: z.string(),
       pullSecrets: z.array(z.string()),
       neverPulls: z.boolean().optional(),
@@ -69,7 +71,7 @@ export const describeImageOperation: Operation<{ image: string }, z.infer<typeof
 };
 
 export function imagesOf(workloads: readonly Workload[]): FetchImagesRequest["images"] {
-  const images = workloads.flatMap(({ namespace, spec, isIdle, pod }) =>
+  const images = workloads.flatMap(({ namespace, spec, isIdle, pod, annotations }) =>
     [
       ...[...(spec.initContainers ?? []), ...spec.containers].map((one) => [one.image, one.imagePullPolicy]),
       ...(spec.volumes ?? []).map(({ image }) => [image?.reference, image?.pullPolicy]),
@@ -78,6 +80,7 @@ export function imagesOf(workloads: readonly Workload[]): FetchImagesRequest["im
         ? []
         : {
             image,
+            exact: exactImageOf({ metadata: { annotations } }, image),
             namespace,
             pullSecrets: (spec.imagePullSecrets ?? []).flatMap(({ name }) => name ?? []),
             neverPulls: policy === "Never",

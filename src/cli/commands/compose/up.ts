@@ -8,7 +8,6 @@ import type { Cli } from "../../cli.ts";
 import { planAnonymousVolumeRenewal } from "../../compose/anonymous_volumes.ts";
 import { type AttachOptions, runAttached } from "../../compose/attached.ts";
 import { builderOption } from "../../compose/builds/builder.ts";
-import { listContainers } from "../../compose/containers.ts";
 import { checkServicesExist } from "../../compose/definition.ts";
 import {
   type ComposeDeployment,
@@ -20,8 +19,7 @@ import {
 } from "../../compose/deployment.ts";
 import { allowOption } from "../../compose/hazards.ts";
 import { warnOfDockerProject } from "../../compose/import/docker_project.ts";
-import { workloadNameOf } from "../../compose/lifecycle.ts";
-import { dockerHostsIfAllReachable, outdatedContainers } from "../../compose/node_images.ts";
+import { dockerHostsIfAllReachable } from "../../compose/node_images.ts";
 import { composeCommand, parseCount } from "../../compose/project_flags.ts";
 import { awaitWorkloads } from "../../compose/readiness.ts";
 import { checkCanStopOrStart, stopOrStartServices } from "../../compose/stop_start.ts";
@@ -211,8 +209,6 @@ export function define(cli: Cli) {
     if (!hasImageWork) await printNotes();
     let signal: AbortSignal | undefined;
     const onPreviewed = async () => {
-      for (const container of await outdatedContainers(cli, hosts, await listContainers(cli, target)))
-        workloadsToRecreate.add(workloadNameOf(container) ?? "");
       await stopOrStartServices(cli, target, resumeRequest, signal);
     };
     const start = async (apply: (signal?: AbortSignal) => Promise<ApplyResult>) => {

@@ -3,6 +3,7 @@ import { readList } from "../../../client/rest/object.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
 import { formatMegabytes } from "../../../lib/byte_size.ts";
+import { isExactName } from "../../../wherry_api/deploy/exact_images.ts";
 import type { Cli } from "../../cli.ts";
 import { listNodeImages } from "../../images/node_api.ts";
 import { isSameImage } from "../../images/references.ts";
@@ -42,7 +43,7 @@ export function define(cli: Cli) {
       for (const [index, { metadata, status }] of nodes.entries())
         for (const { names = [], sizeBytes = 0 } of liveImages[index] ?? status.images ?? []) {
           // Prefer a tag, which is more readable than a digest.
-          const image = names.find((name) => !name.includes("@")) ?? names[0];
+          const image = names.find((name) => !name.includes("@") && !isExactName(name)) ?? names[0];
           if (image === undefined) continue;
           const nodesSoFar = rows.get(image)?.nodes ?? [];
           const containerCount = usedImages.filter(

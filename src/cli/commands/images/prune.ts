@@ -13,6 +13,7 @@ import { nodeKind } from "../../../kinds/core/node.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
 import { formatMegabytes } from "../../../lib/byte_size.ts";
 import { isRecord } from "../../../lib/record.ts";
+import { exactImagesOf, exactNameOf, isExactName } from "../../../wherry_api/deploy/exact_images.ts";
 import type { Cli } from "../../cli.ts";
 import { ExitError, UsageError } from "../../errors.ts";
 import { collect } from "../../flags.ts";
@@ -37,7 +38,9 @@ export function define(cli: Cli) {
         try {
           const images = await findUnusedImages(cli, host, referencedNames);
           for (const image of images)
-            await cli.print(`${host.name}: ${image.names[0] ?? image.id}, ${formatMegabytes(image.sizeBytes)} MB`);
+            await cli.print(
+              `${host.name}: ${image.names.find((name) => !isExactName(name)) ?? image.id}, ${formatMegabytes(image.sizeBytes)} MB`,
+            );
           if (images.length > 0) unusedByHost.push({ host, ids: new Set(images.map(({ id }) => id)) });
         } catch (error) {
           hasFailed = true;
@@ -134,5 +137,5 @@ async function referencedImages(cli: Cli): Promise<string[]> {
       }
   };
   for (const { items } of lists) visit(items.map(({ spec }) => spec));
-  return [...names];
+  return [...names, ...lists.flatMap(({ items }) => items.flatMap(exactImagesOf).map(exactNameOf))];
 }

@@ -8,6 +8,8 @@ import type { PortSpec, VolumeSpec } from "../../../additions/compose/service_sp
 import { liveObject } from "../../../additions/deploy/dry_run.ts";
 import { isStopped } from "../../../additions/deploy/execute/stopped.ts";
 import { fitToFork } from "../../../additions/deploy/fork/fit_bundle.ts";
+import { withExactImages } from "../../../additions/deploy/images/annotation.ts";
+import { resolveImages } from "../../../additions/deploy/images/resolve.ts";
 import type { Manifest } from "../../../additions/deploy/manifest.ts";
 import { planDeploy } from "../../../additions/deploy/plan/deploy.ts";
 import { type Hazard, hazardText } from "../../../additions/deploy/plan/hazard.ts";
@@ -18,7 +20,7 @@ import { isolatesDirection } from "../../../additions/deploy/record/exposure.ts"
 import { observe } from "../../../additions/deploy/record/observe.ts";
 import type { RecordedMount } from "../../../additions/deploy/record/record.ts";
 import type { Cli } from "../../cli.ts";
-import { questionOf } from "../../deploy_context.ts";
+import { deployContext, questionOf } from "../../deploy_context.ts";
 import { ExitError, UsageError } from "../../errors.ts";
 import { acceptsHazards } from "../../hazard_prompt.ts";
 import { dockerName, serviceSpec } from "../canonical_form.ts";
@@ -82,7 +84,10 @@ export async function prepareRun(cli: Cli, target: TargetWithFiles, project: Pro
     const state = stateForCondition[condition] ?? "started";
     await awaitWorkloads(cli, target, [dependency], { state, timeoutMs: dependencyTimeoutMs });
   }
-  return podInputs;
+  const only = ({ name }: Manifest) => name === objectName(service);
+  const { bundle } = await resolveImages(await deployContext(cli), deployment.bundle, { only });
+  const images = bundle.manifests.find((one) => only(one) && one.exactImages)?.exactImages;
+  return { ...podInputs, workload: withExactImages(podInputs.workload, images) };
 }
 
 /**

@@ -206,6 +206,15 @@ export class DockerImages {
     }
   }
 
+  async tag(imageId: string, name: string): Promise<void> {
+    const [, repo = name, tag = "latest"] = /^(.*):([^:/]+)$/.exec(name) ?? [];
+    try {
+      await this.#connection.request("POST", `/images/${imageId}/tag`, { query: { repo, tag } });
+    } catch (error) {
+      throw dockerError(`tag the image ${imageId}`, error);
+    }
+  }
+
   async list(): Promise<readonly ObservedImage[]> {
     try {
       const images = ImageSummaries.parse(await this.#connection.request("GET", "/images/json"));

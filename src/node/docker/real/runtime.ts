@@ -363,7 +363,7 @@ class DockerRuntime implements ContainerRuntime {
     await this.#requireCdi(config.cdiDevices ?? []);
     const sandboxSettings = await this.#sandboxSettingsOf(sandboxId);
     for (const mount of config.mounts)
-      if (mount.fillFromImage) await this.#imageFiles.copyIntoVolume(config.image, mount);
+      if (mount.fillFromImage) await this.#imageFiles.copyIntoVolume(config.imageId ?? config.image, mount);
     const profile = config.security.seccompProfile;
     const seccomp =
       profile === "default"
@@ -549,6 +549,10 @@ class DockerRuntime implements ContainerRuntime {
 
   loadImage(archive: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<void> {
     return this.#images.load(archive, signal);
+  }
+
+  tagImage(imageId: string, tag: string): Promise<void> {
+    return this.#images.tag(imageId, tag);
   }
 
   listImages(): Promise<readonly ObservedImage[]> {

@@ -88,9 +88,9 @@ scenario(
     await cluster.sleep(15_000);
     expect(await shop.mustRun("get configmap wherry-kept-images -n kube-system -o yaml")).toContain(firstId);
     await shop.mustRun("rollback shop");
-    expect((await cluster.containers("shop")).map((one) => cluster.node.docker.image(one.image)?.id)).toEqual([
-      firstId,
-    ]);
+    expect(await shop.mustRun("get pods -n shop -o jsonpath={..containerStatuses[*].imageID}")).toBe(
+      `docker://${firstId}`,
+    );
   },
 );
 

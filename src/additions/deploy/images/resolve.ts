@@ -1,0 +1,174 @@
+/** Resolves the tags of a Compose project, once for each deploy. See DESIGN.md. */
+import { query } from "../../../client/rest/api_connection.ts";
+import { abortAfter } from "../../../env/clock.ts";
+import { describeError } from "../../../env/log.ts";
+import { isForbidden } from "../../../kinds/meta/status_error.ts";
+import type { ExactImage } from "../../../wherry_api/deploy/exact_images.ts";
+import { PulledImage } from "../../../wherry_api/deploy/pulled_image.ts";
+import { cleanPath } from "../../compose/volumes/identity.ts";
+import type { Bundle } from "../bundle.ts";
+import type { DeployContext } from "../context.ts";
+import { pullContainerImages, RegistryError } from "../execute/pull.ts";
+import type { Manifest } from "../manifest.ts";
+import type { LiveObject } from "../plan/plan.ts";
+import type { PreviewOptions } from "../preview_types.ts";
+import { ignoreForbiddenOrNotFound } from "../record/store.ts";
+import { projectOf } from "../record/workloads.ts";
+import { readReleases } from "../releases/ledger.ts";
+import { listWorkloads } from "../releases/pods.ts";
+import { appliedReleases } from "../releases/release.ts";
+import { isNewFor, type NodeImage, type TagUse, tagUsesOf } from "./tag_uses.ts";
+
+export interface ImageChange {
+  readonly service: string;
+  /** The reference in the files. */
+  readonly image: string;
+  /** Undefined if the service had another reference, or no exact image. */
+  readonly current: ExactImage | undefined;
+  readonly next: ExactImage;
+}
+
+export interface ImageOptions {
+  /** Asks the registries for every tag, and throws RegistryError if one gives no image. */
+  readonly pulls?: boolean | undefined;
+  /** Returns the changes to accept. The other services keep their images. */
+  readonly review?: ((changes: readonly ImageChange[]) => Promise<readonly ImageChange[]>) | undefined;
+}
+
+interface ResolveOptions extends ImageOptions {
+  /** Creates no pod, and so finds only the tags that have moved on the nodes. */
+  readonly isDryRun?: boolean | undefined;
+  /** Runs before each pull, and throws to prevent it. */
+  readonly beforePull?: (() => Promise<void>) | undefined;
+}
+
+const lookUpTimeoutMs = 5000;
+
+/** Returns the bundle with its exact images, and the options with what the plan must know about them. */
+export async function resolveImages<Options extends PreviewOptions>(
+  context: DeployContext,
+  bundle: Bundle,
+  options: Options,
+  request: ResolveOptions = {},
+): Promise<{ bundle: Bundle; options: Options; changes: readonly ImageChange[] }> {
+  const { uses, objects } = await readUses(context, bundle, options, request);
+  const found = new Map<TagUse, NodeImage>();
+  for (const group of Map.groupBy(uses, ({ image }) => image).values()) {
+    const answers = await askNodes(context, group, objects, request);
+    const answer = answers.find((one) => group.some((use) => isNewFor(use, one)));
+    for (const use of group) if (answer !== undefined && isNewFor(use, answer)) found.set(use, answer);
+  }
+  const isOf =
+    ({ container, image }: TagUse) =>
+    (change: ImageChange) =>
+      change.service === container.name && change.image === image;
+  const proposed: ImageChange[] = [];
+  // A scheduled command has the container of its service.
+  for (const [use, { exact: next }] of found)
+    if (next && !proposed.some(isOf(use)))
+      proposed.push({ service: use.container.name, image: use.image, current: use.current, next });
+  const changes = (await request.review?.(proposed)) ?? proposed;
+  const accepted = [...found].filter(([use, { exact }]) => exact === undefined || changes.some(isOf(use)));
+  const manifests = bundle.manifests.map((manifest): Manifest => {
+    const own = uses.filter((use) => use.manifest === manifest);
+    const images = new Map(own.map((use) => [use.image, changes.find(isOf(use))?.next ?? use.current]));
+    const exactImages = [...images.values()].flatMap((one) => one ?? []);
+    return own.length === 0 ? manifest : { ...manifest, exactImages, hasPulledImages: true };
+  });
+  const imageVolumes = new Map(
+    accepted.flatMap(([{ container }, { volumes }]) =>
+      volumes ? [[container.name, volumes.map(cleanPath)] as const] : [],
+    ),
+  );
+  // A node of an earlier release starts whatever its tag refers to.
+  const restarted = accepted.flatMap(([use, { exact }]) => (use.isDeployed && !exact ? use.manifest.name : []));
+  const mustRecreate = async (one: Manifest) => (await options.mustRecreate?.(one)) || restarted.includes(one.name);
+  return {
+    bundle: { ...bundle, manifests, hasNewImages: accepted.length > 0 },
+    options: { ...options, imageVolumes, mustRecreate },
+    changes,
+  };
+}
+
+/** A new app has none, unless it asks the registries: its pods pull its images, and the leader adopts those. */
+async function readUses({ api }: DeployContext, bundle: Bundle, { only }: PreviewOptions, { pulls }: ImageOptions) {
+  const { namespace, project: name } = bundle;
+  if (name === undefined) return { uses: [], objects: [] };
+  const { objects } = await listWorkloads(api, namespace);
+  const releases = await readReleases(api, { type: "compose", namespace, name }).catch(ignoreForbiddenOrNotFound);
+  const [current] = appliedReleases(releases ?? []);
+  const isNew = current === undefined && !objects.some((one) => projectOf(one) === name);
+  const workloads = isNew && !pulls ? [] : bundle.manifests.filter((one) => only?.(one) !== false);
+  return { objects, uses: workloads.flatMap((one) => tagUsesOf(one, objects, current?.images ?? [])) };
+}
+
+/** Returns the images that the nodes offer for one tag. If there is none, its containers keep theirs. */
+async function askNodes(
+  context: DeployContext,
+  uses: readonly TagUse[],
+  objects: readonly LiveObject[],
+  { pulls = false, isDryRun, beforePull }: ResolveOptions,
+): Promise<NodeImage[]> {
+  const use = uses.find(({ running }) => running.length > 0) ?? uses[0];
+  if (use === undefined) return [];
+  const { image, manifest, container } = use;
+  const isKnown = uses.some(({ isDeployed, current }) => isDeployed || current !== undefined);
+  const pull = async (imagePullPolicy: string | undefined, mustSucceed = false) => {
+    if (isDryRun) return [];
+    await beforePull?.();
+    const containers = [{ ...container, ...(imagePullPolicy && { imagePullPolicy }) }];
+    const fail = (cause: string, reason: RegistryError["reason"]) =>
+      new RegistryError(`nothing was changed, because ${cause}`, { image, reason });
+    const results = await pullContainerImages(
+      context,
+      { ...manifest, exactImages: [] },
+      containers,
+      objects,
+      true,
+    ).catch((error: unknown) => {
+      context.signal?.throwIfAborted();
+      // A new tag may need a login that this deploy has yet to apply. The plan's own pull reports a failure.
+      if (!mustSucceed) return [];
+      const reason = error instanceof RegistryError ? error.reason : "unavailable";
+      if (reason === "unavailable" && !pulls) return [describeError(error)];
+      throw fail(describeError(error), reason);
+    });
+    const answers = results.flatMap((result) => {
+      const pulled = typeof result === "string" ? undefined : result.images.get(container.name);
+      return typeof result === "string" || pulled === undefined ? [] : { ...pulled, node: String(result.node) };
+    });
+    if (!mustSucceed || answers.some(({ exact }) => exact || !pulls)) return answers;
+    const cause = results.find((one) => typeof one === "string") ?? "its node runs an earlier release of Wherry";
+    const text = `${container.name} is not checked for a newer ${image}: ${cause}`;
+    if (pulls) throw fail(text, "notAsked");
+    await context.report({ type: "note", text });
+    return [];
+  };
+  const policies = uses.map((one) => one.container.imagePullPolicy);
+  const asksRegistry = policies.includes("Always") || (pulls && !policies.includes("Never"));
+  if (!isKnown) return pull(asksRegistry ? "Always" : container.imagePullPolicy, pulls && objects.length > 0);
+  if (image.includes("@")) return [];
+  // Only a node that has the tag can tell that no registry has such an image.
+  const mayBeLocal = use.current !== undefined && use.current.digest === undefined;
+  if (asksRegistry && !policies.includes("Always") && mayBeLocal && (await pull("Never")).length === 0) return [];
+  if (asksRegistry && !isDryRun)
+    return pull("Always", pulls || uses.some(({ current, running }) => current ?? running[0]));
+  const nodes = [...new Set(uses.flatMap((one) => one.nodes))];
+  const lookedUp = nodes.length > 0 ? await lookUp(context, nodes, image) : undefined;
+  return (lookedUp ?? (await pull("Never"))).filter(({ isSettled }) => !isSettled);
+}
+
+/** Reads the tag on each node that answers. Returns undefined if the caller may not ask nodes. */
+async function lookUp({ api, clock }: DeployContext, nodes: readonly string[], name: string) {
+  const timeout = abortAfter(clock, lookUpTimeoutMs);
+  const results = await Promise.allSettled(
+    nodes.map(async (node): Promise<NodeImage[]> => {
+      const path = `/api/v1/nodes/${encodeURIComponent(node)}/proxy/wherry/v1/images`;
+      const images = await api.json({ method: "GET", path, query: query({ name }) }, timeout.signal);
+      return [images].flat().map((one) => ({ ...PulledImage.parse(one), node }));
+    }),
+  );
+  timeout.cancel();
+  if (results.some((one) => one.status === "rejected" && isForbidden(one.reason))) return undefined;
+  return results.flatMap((one) => (one.status === "fulfilled" ? one.value : []));
+}

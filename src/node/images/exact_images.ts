@@ -1,0 +1,40 @@
+/** Names this node's images by their content. See "Exact images" in DESIGN.md. */
+import { type ExactImage, exactNameOf } from "../../wherry_api/deploy/exact_images.ts";
+import type { PulledImage } from "../../wherry_api/deploy/pulled_image.ts";
+import type { ContainerRuntime, ObservedImage } from "../container/runtime.ts";
+import type { ImageOrigins } from "./origins.ts";
+import { imageNameProblem } from "./reference.ts";
+
+type Runtime = Pick<ContainerRuntime, "imageStatus" | "tagImage">;
+
+/** An image without layers has only its ID. */
+export const contentOf = ({ content, id }: ObservedImage): string => content ?? id.replace("sha256:", "");
+
+/** Describes `found`, which the reference `image` refers to or once did. */
+export async function identifyImage(origins: ImageOrigins, image: string, found: ObservedImage): Promise<ExactImage> {
+  const { digest, isPublic } = await origins.originOf(found, image);
+  return { image, content: contentOf(found), digest, isPublic, architecture: found.architecture };
+}
+
+export async function describeTag(origins: ImageOrigins, image: string, found: ObservedImage): Promise<PulledImage> {
+  const { id, volumes = [] } = found;
+  const [exact, isSettled] = [await identifyImage(origins, image, found), await origins.isSettled(image, id)];
+  return { id, volumes: [...volumes], exact, isSettled };
+}
+
+/** Finds the image under its exact name, or else under one of the `others`, and then gives it that name. */
+export async function findExactImage(
+  runtime: Runtime,
+  exact: ExactImage,
+  others = [exact.image, exact.digest],
+): Promise<ObservedImage | undefined> {
+  const named = await runtime.imageStatus(exactNameOf(exact));
+  if (named !== undefined) return named;
+  for (const other of others) {
+    const found = other && imageNameProblem(other) === undefined ? await runtime.imageStatus(other) : undefined;
+    if (found === undefined || contentOf(found) !== exact.content) continue;
+    await runtime.tagImage(found.id, exactNameOf(exact));
+    return found;
+  }
+  return undefined;
+}

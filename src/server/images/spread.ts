@@ -1,0 +1,63 @@
+/** Copies the apps' images to every server that can run them. */
+
+import { isReady } from "../../additions/builds/cluster/placement.ts";
+import { builtImagesIn } from "../../additions/builds/image_name.ts";
+import { copyImage } from "../../additions/builds/operations.ts";
+import { callAll } from "../../additions/rpc/call_all.ts";
+import type { NodeRpcClient } from "../../additions/rpc/operation.ts";
+import { readImagesInUse } from "../../additions/volumes/backup/images_in_use.ts";
+import { readInventoryInput } from "../../additions/volumes/groups/read_inventory.ts";
+import type { Client } from "../../client/client.ts";
+import { describeError, type Log } from "../../env/log.ts";
+import { nodeKind } from "../../kinds/core/node.ts";
+import { findImages } from "./operations.ts";
+
+export interface SpreadOptions {
+  readonly client: Client;
+  readonly nodeRpc: NodeRpcClient;
+  readonly log: Log;
+  serverNames(): readonly string[];
+}
+
+const [findTimeoutMs, copyTimeoutMs] = [30_000, 30 * 60_000];
+
+/** Returns false if a server may still lack an image that another node has. */
+export async function spreadImages({ client, nodeRpc, log, serverNames }: SpreadOptions, signal: AbortSignal) {
+  const { items: nodes } = await client.listAll(nodeKind);
+  const architectures = new Map(nodes.map(({ metadata, status }) => [metadata.name, status.nodeInfo?.architecture]));
+  const images = (await readImagesInUse(client, await readInventoryInput(client))).filter(
+    ({ name, exact }) => exact !== undefined || builtImagesIn(name)[0] === name,
+  );
+  if (images.length === 0) return true;
+  const names = nodes.filter(isReady).map(({ metadata }) => metadata.name);
+  const answers = await Array.fromAsync(
+    callAll(nodeRpc, names, findImages, { images }, { timeoutMs: findTimeoutMs, signal }),
+  );
+  const isServer = (node: string) => serverNames().includes(node);
+  // Agents come last, because they are trusted less.
+  const copies = answers
+    .flatMap((answer) => (answer.ok ? answer.result.map((one) => ({ ...one, node: answer.nodeName })) : []))
+    .sort((a, b) => Number(isServer(b.node)) - Number(isServer(a.node)));
+  let isDone = answers.every(({ ok }) => ok);
+  const fill = async (server: string) => {
+    for (const { name: image, exact } of images) {
+      const holders = copies.filter(
+        ({ name, node }) => name === image && architectures.get(node) === architectures.get(server),
+      );
+      const [source] = holders;
+      if (source === undefined || holders.some(({ node }) => node === server) || signal.aborted) continue;
+      const request = { image, from: source.node, layers: source.layers };
+      const copy = async (limits = { timeoutMs: copyTimeoutMs, signal }) => {
+        if (exact) await nodeRpc.call(server, findImages, { images: [{ name: image, exact }], settles: true }, limits);
+        await nodeRpc.call(server, copyImage, request, limits);
+      };
+      await copy().catch((error: unknown) => {
+        isDone = false;
+        if (!signal.aborted)
+          log.warn("cannot copy an image to a server; retrying", { image, server, error: describeError(error) });
+      });
+    }
+  };
+  await Promise.all(names.filter(isServer).map(fill));
+  return isDone;
+}
