@@ -58,6 +58,16 @@ packages() {
 
 script() { install -D /dev/stdin "$ROOT$1"; }
 
+apache_foreground() {
+  script /usr/local/bin/apache2-foreground <<'END'
+#!/bin/bash
+. /etc/apache2/envvars
+mkdir -p "$APACHE_RUN_DIR" "$APACHE_LOCK_DIR"
+rm -f "$APACHE_PID_FILE"
+exec apache2 -DFOREGROUND
+END
+}
+
 finish() {
   unmount
   rm -rf "$WORK"/upper/var/{cache,log}/apt "$WORK/context"
@@ -70,7 +80,7 @@ finish() {
   echo "built $PREFIX/$1"
 }
 
-all=(postgres mariadb wordpress gitea node-red python)
+all=(postgres mariadb wordpress gitea node-red python mediawiki mosquitto redis fastapi)
 [ $# -gt 0 ] || set -- "${all[@]}"
 for name; do
   [[ " ${all[*]} " == *" $name "* ]] || { echo "unknown image \"$name\": choose from ${all[*]}" >&2; exit 2; }

@@ -32,13 +32,7 @@ eval(getenv('WORDPRESS_CONFIG_EXTRA') ?: '');
 if (!defined('ABSPATH')) define('ABSPATH', __DIR__ . '/');
 require_once ABSPATH . 'wp-settings.php';
 END
-script /usr/local/bin/apache2-foreground <<'END'
-#!/bin/bash
-. /etc/apache2/envvars
-mkdir -p "$APACHE_RUN_DIR" "$APACHE_LOCK_DIR"
-rm -f "$APACHE_PID_FILE"
-exec apache2 -DFOREGROUND
-END
+apache_foreground
 script /usr/local/bin/docker-entrypoint.sh <<'END'
 #!/bin/bash
 set -e
