@@ -20,6 +20,8 @@ export interface HttpState {
    * `withSharedCas`.
    */
   readonly sharedPems?: Readonly<Record<string, string>>;
+  /** The Services, as "namespace/name", whose new requests wait. */
+  readonly heldServices?: readonly string[];
   /** Overrides for the default settings. */
   readonly settings?: Partial<HttpSettings>;
   /**

@@ -72,6 +72,7 @@ export function createWorkerContext(options: KubeletOptions, components: Kubelet
     probeEffects: { runtime, http: options.http, dialer: options.dialer, clock, paused: options.paused },
     lastFrozenMs: options.lastFrozenMs,
     endpointGate: options.endpointGate,
+    kernelFiles: options.kernelFiles,
     objectCache: new ObjectCache(client, clock),
     startQueue: new StartQueue(clock, maxConcurrentSteps(hostInfo.cpus)),
     attachGate: new AttachGate(clock),

@@ -82,6 +82,10 @@ export interface ProxyController {
    * Sets the IPs of all pods whose ingress is restricted by NetworkPolicies, and the clients that those policies allow.
    */
   setRestrictedPods(addresses: ReadonlySet<string>, admitted: AdmittedClients): void;
+  /** Returns the addresses of the namespace's endpoints, if another pod has taken over this pod's traffic. */
+  peersOfReplaced(namespace: string, address: string): ReadonlySet<string> | undefined;
+  /** Sets the Services, as "namespace/name", whose new HTTP requests wait. */
+  setHeldServices(services: readonly string[]): void;
   /** Returns a description of the failure if the proxy has been rejecting its state for several seconds. */
   problem(): string | undefined;
   /** The routes that the proxy has now. Undefined if it serves no HTTP, or has not been configured yet. */
@@ -154,6 +158,8 @@ class Controller implements ProxyController {
   #restrictedAddresses: ReadonlySet<string> = new Set();
   #admittedClients: AdmittedClients = () => undefined;
   readonly #policiesKnown = Promise.withResolvers<void>();
+  #heldServices: readonly string[] = [];
+  #appliedRoutes: AppliedRoutes | undefined;
   #pollTimer: Timer | undefined;
   /** The last state that was sent, whether or not it was acknowledged. */
   #lastSentState: ProxyState | undefined;
@@ -289,7 +295,8 @@ class Controller implements ProxyController {
   appliedRoutes(): AppliedRoutes | undefined {
     const [state, translation] = [this.#appliedState, this.#appliedTranslation];
     if (state?.http === undefined || translation === undefined) return undefined;
-    return { state, targets: this.#routes?.checkTargets(translation, state.http) ?? [] };
+    this.#appliedRoutes ??= { state, targets: this.#routes?.checkTargets(translation, state.http) ?? [] };
+    return this.#appliedRoutes;
   }
 
   async waitUntilDrained(address: string, signal: AbortSignal, podUid?: string): Promise<void> {
@@ -329,6 +336,18 @@ class Controller implements ProxyController {
     if (hasChanged || addresses.size > 0) this.#onChange();
   }
 
+  peersOfReplaced(namespace: string, address: string): ReadonlySet<string> | undefined {
+    const lists = this.#slices.list(namespace).map(({ endpoints }) => endpoints);
+    const own = lists.filter((list) => list.some(({ addresses }) => addresses.includes(address))).flat();
+    const isReplaced = own.some(({ conditions }) => conditions?.ready && !conditions.terminating);
+    return isReplaced ? new Set(lists.flat().flatMap(({ addresses }) => addresses)) : undefined;
+  }
+
+  setHeldServices(services: readonly string[]): void {
+    this.#heldServices = services;
+    this.#onChange();
+  }
+
   #onChange(): void {
     this.#changeCount++;
     for (const waiter of this.#waiters) this.#resolveIfDrained(waiter);
@@ -360,7 +379,10 @@ class Controller implements ProxyController {
     const keptPorts = hostPorts.exemptPorts;
     this.#reportServiceProblems(services.problems);
     const dnsState = this.#dns?.current(services.dnsRecords, this.#ownDnsAddresses());
-    const http = routes && withSharedCas(this.#httpState(routes, services.listeners, hostPorts.listeners));
+    const http = routes && {
+      ...withSharedCas(this.#httpState(routes, services.listeners, hostPorts.listeners)),
+      ...(this.#heldServices.length > 0 && { heldServices: this.#heldServices }),
+    };
     const otherClusterIps = [...this.#extraClusterIps.values()].sort();
     const ipv6Ports = await this.#syncIpv6Ports(services.listeners, hostPorts.listeners);
     const extrasJson = JSON.stringify([hostPorts.listeners, keptPorts, http, otherClusterIps, ipv6Ports]);
@@ -395,6 +417,7 @@ class Controller implements ProxyController {
       this.#appliedExtrasJson = extrasJson;
     }
     this.#appliedTranslation = routes?.translation;
+    this.#appliedRoutes = undefined;
     this.#acknowledgedChangeCount = changeCount;
     for (const waiter of this.#waiters) this.#resolveIfDrained(waiter);
   }

@@ -121,10 +121,11 @@ export class DomainChecker {
 
   async #request(
     domain: CheckTarget["domain"],
-    { listener, host, route, backend }: ServedRoute,
+    served: ServedRoute,
     siblings: readonly ServedRoute[],
     query: DomainQuery,
   ) {
+    const { backend } = served;
     const [name, service] = [domainText(domain), `the service ${domain.service?.name}`];
     const candidate = query.candidate?.endpoints;
     const port = (candidate?.filter(({ backendKey }) => backendKey === backend.key) ?? backend.endpoints)[0]?.port;
@@ -134,13 +135,7 @@ export class DomainChecker {
     }
     const { outcome, status, traffic, lastBackendKey, redirectsTo, isOfCandidate } = await this.#probe(
       {
-        type: "route",
-        port: listener.port,
-        host,
-        routeKey: route.key,
-        backendKey: backend.key,
-        path: domain.path,
-        address: this.#options.nodeIp,
+        ...routeProbe(domain, served, this.#options.nodeIp),
         siblings: siblings.map((one) => ({ host: one.host, backendKey: one.backend.key })),
         ...(candidate && { candidate }),
       },
@@ -189,6 +184,11 @@ export class DomainChecker {
     });
     return entry.result;
   }
+}
+
+export function routeProbe({ path }: CheckTarget["domain"], served: ServedRoute, address: string): RouteProbe {
+  const { listener, host, route, backend } = served;
+  return { type: "route", port: listener.port, host, routeKey: route.key, backendKey: backend.key, path, address };
 }
 
 /** The checked routes of the same app: those of its Compose project, or else of its host, Service or route object. */

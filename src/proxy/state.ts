@@ -153,7 +153,10 @@ export interface ProxyLink {
    * method, all ports count as open.
    */
   status?(): Promise<{
-    readonly http?: { readonly listeners: readonly { readonly port: number; readonly problem?: string }[] };
+    readonly http?: {
+      readonly listeners: readonly { readonly port: number; readonly problem?: string }[];
+      readonly busyServices?: readonly string[];
+    };
   }>;
   /** The HTTP metrics, by route key. */
   httpMetrics?(): Promise<Readonly<Record<string, HttpMetrics>>>;

@@ -64,6 +64,7 @@ export const operations: readonly NodeOperation[] = [
     history: "Returns a server's own history of events, with containers' last log lines",
     "check-domains": "Sends a GET to the pods behind each domain",
     "check-ports": "Reports whether the node's pods listen on their ports",
+    "hold-requests": "Starts or ends the wait of a Service's HTTP requests during a deploy",
     "fork-refused": "Lists the destinations that were recently denied to a fork's pod",
     "image-offer": "Reports whether a server offers an image",
     "image-archive": "Streams an image",

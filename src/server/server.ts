@@ -26,6 +26,7 @@ import { forkRoute, startForkExpiry } from "./forks/open_forks.ts";
 import { recordAgentCrashLogs } from "./history/agent_crash_logs.ts";
 import { recordCrashLogs } from "./history/crash_logs.ts";
 import { runHistory } from "./history/run_history.ts";
+import { holdRoute } from "./holds/hold_route.ts";
 import {
   startAlerts,
   startControlLoops,
@@ -127,6 +128,13 @@ async function startComponents(config: Config, env: ServerEnv, lifecycle: Lifecy
         ...imageBuildRoutes(api, datastore, rpc, agents, config, env, lifecycle),
         forkRoute(api, env, lifecycle),
         drills.route,
+        holdRoute({
+          client: api.admin,
+          authorizer: api.core.authorizer,
+          nodeRpc: rpc.nodeRpc,
+          clock: env.clock,
+          signal: lifecycle.stopSignal,
+        }),
         dataRoute(api, datastore, rpc.nodeRpc, config, env, lifecycle),
       ],
       receiveWebhook: gitSources.receiveWebhook,

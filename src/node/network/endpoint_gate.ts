@@ -9,6 +9,8 @@ export interface EndpointGate {
    * host-network pods, which share the node's IP. Never throws.
    */
   waitUntilDrained(address: string, signal: AbortSignal, podUid?: string): Promise<void>;
+  /** Returns the addresses of the namespace's endpoints, if another pod has taken over this pod's traffic. */
+  peersOfReplaced?(namespace: string, address: string): ReadonlySet<string> | undefined;
   /** Describes a current problem with Service forwarding, if there is one. */
   problem?(): string | undefined;
 }

@@ -1,25 +1,47 @@
+import { sleep } from "../../env/clock.ts";
+import { connectedClients } from "../../lib/socket_table.ts";
+import { runningSandbox } from "../pod/actions.ts";
 import type { PodContext } from "../pod/worker_context.ts";
 
 const maxWaitMs = 10_000;
+const connectionPollMs = 200;
 
 /**
  * Delays SIGTERM while the proxy may still send new connections to the pod. The wait is bounded, so a pod can always
  * terminate.
  */
 export async function waitForEndpointRemoval(
-  { context, identity }: PodContext,
+  podContext: PodContext,
   address: string,
-  graceSeconds: number,
+  { graceSeconds, isComposeService }: { readonly graceSeconds: number; readonly isComposeService: boolean },
   signal: AbortSignal,
 ): Promise<void> {
+  const { context, identity } = podContext;
   const timeout = new AbortController();
   const stop = () => timeout.abort();
   signal.addEventListener("abort", stop, { once: true });
   const timer = context.clock.schedule(Math.max(1000, Math.min(graceSeconds * 1000, maxWaitMs)), stop);
   try {
     await context.endpointGate.waitUntilDrained(address, timeout.signal, identity.uid);
+    if (isComposeService) await waitForVisitors(podContext, address, timeout.signal);
   } finally {
     timer.cancel();
     signal.removeEventListener("abort", stop);
   }
+}
+
+/**
+ * Lets a replaced pod finish its requests, because many apps exit at once on SIGTERM. Every node's proxy closes each
+ * connection to a removed endpoint after its response. Other pods do not, so their connections are ignored.
+ */
+async function waitForVisitors(podContext: PodContext, address: string, signal: AbortSignal): Promise<void> {
+  const { clock, endpointGate, kernelFiles } = podContext.context;
+  const peers = endpointGate.peersOfReplaced?.(podContext.identity.namespace, address);
+  const pid = runningSandbox(podContext.observation())?.pid;
+  if (peers === undefined || !pid) return;
+  const hasVisitors = (table: string) =>
+    connectedClients(kernelFiles.read(`/proc/${pid}/net/${table}`) ?? "").some(
+      (client) => !peers.has(client) && !/^(127\.|::1$)/.test(client),
+    );
+  while (!signal.aborted && ["tcp", "tcp6"].some(hasVisitors)) await sleep(clock, connectionPollMs, signal);
 }

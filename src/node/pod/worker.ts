@@ -9,6 +9,7 @@ import type { PodStatus } from "../../kinds/core/pod/status.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { backoffDelayMs } from "../../lib/backoff.ts";
+import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
 import { composeSettingsOf } from "../../wherry_api/deploy/compose_settings.ts";
 import { BackOff, dockerBackOff } from "../container/back_off.ts";
 import type { PodIdentity } from "../container/names.ts";
@@ -114,6 +115,7 @@ export class PodWorker {
     );
     this.#prober = new Prober({
       effects: context.probeEffects,
+      isEager: () => this.#isComposeService,
       lastFrozenMs: () => context.lastFrozenMs?.(identity.uid),
       onAttempt: (container, probe, passed) => context.metrics.recordProbe(identity, container, probe, passed),
       onStateChanged: () => {
@@ -560,6 +562,10 @@ export class PodWorker {
     await this.#relist();
   }
 
+  get #isComposeService(): boolean {
+    return this.pod?.metadata.labels?.[composeProjectLabel] !== undefined;
+  }
+
   async #terminate(signal: AbortSignal): Promise<void> {
     const { runtime, ipAllocator, puller } = this.#context;
     const { uid } = this.#podContext.identity;
@@ -570,8 +576,9 @@ export class PodWorker {
     const address = pod && !pod.spec.hostNetwork ? this.#podContext.podIp(pod) : undefined;
     const currentGraceSeconds = (currentPod = this.pod) =>
       currentPod?.metadata.deletionGracePeriodSeconds ?? currentPod?.spec.terminationGracePeriodSeconds;
+    const drain = { graceSeconds: Number(currentGraceSeconds() ?? 30), isComposeService: this.#isComposeService };
     if (address !== undefined && this.#podContext.observation().containers.some(({ state }) => state === "running"))
-      await waitForEndpointRemoval(this.#podContext, address, Number(currentGraceSeconds() ?? 30), signal);
+      await waitForEndpointRemoval(this.#podContext, address, drain, signal);
     if (signal.aborted) return;
     const graceSeconds = this.#isDeletedFromApi && pod !== undefined ? forcedGraceSeconds : currentGraceSeconds();
     await this.#stopEverything(pod, signal, graceSeconds);

@@ -19,6 +19,7 @@ import type { NodeDevices } from "../devices/node_devices.ts";
 import type { HostInfo, PodFiles } from "../host.ts";
 import type { ImagePuller } from "../images/puller.ts";
 import type { KubeletRoot } from "../kubelet_root.ts";
+import type { KernelFiles } from "../metrics/kernel_files.ts";
 import type { KubeletOperationMetrics } from "../metrics/operation_metrics.ts";
 import type { EndpointGate } from "../network/endpoint_gate.ts";
 import type { IpAllocator } from "../network/ip_allocator.ts";
@@ -61,6 +62,7 @@ export interface WorkerContext extends SourcesOptions {
   readonly lastFrozenMs?: ((podUid: string) => number | undefined) | undefined;
   /** Delays a pod's termination until Services have stopped sending it new connections. */
   readonly endpointGate: EndpointGate;
+  readonly kernelFiles: KernelFiles;
   /** Delays a pod's network setup until its NetworkPolicies are enforced. */
   readonly policies: PolicyGate;
   readonly events: EventRecorder;

@@ -21,6 +21,8 @@ export interface ProberOptions {
    * freezes (pauses) a pod if this node's lease on one of the pod's volumes expires.
    */
   lastFrozenMs?(): number | undefined;
+  /** Whether a starting container is also probed between the periods, because visitors may be waiting for it. */
+  isEager?(): boolean;
   /** Called after every probe attempt. */
   onAttempt(container: string, probe: string, passed: boolean): void;
   /** Called when a container's probe state has changed. */
@@ -44,6 +46,9 @@ interface ProbedContainer {
 }
 
 const stateWithoutProbes: ProbeState = { started: true, ready: true };
+
+/** The extra attempts take at most a fifth of the time, so that an expensive check does not slow the start. */
+const eagerProbing = { durationMs: 30_000, tcpPauseMs: 100, execPauseMs: 300, pauseFactor: 4 };
 
 type ProbeName = "startup" | "readiness" | "liveness";
 
@@ -156,6 +161,10 @@ export class Prober {
     const handler = expandProbeCommand(probe, target.container);
     let lastResult: boolean | undefined;
     let consecutiveCount = 0;
+    const periodMs = (probe.periodSeconds ?? 10) * 1000;
+    const isEager = name !== "liveness" && this.#options.isEager?.();
+    let eagerUntilMs = isEager ? clock.monotonicMs() + eagerProbing.durationMs : Number.NEGATIVE_INFINITY;
+    let dueMs = Number.NEGATIVE_INFINITY;
     while (!signal.aborted) {
       const beganMs = clock.monotonicMs();
       const wasFrozen = () => (this.#options.lastFrozenMs?.() ?? Number.NEGATIVE_INFINITY) >= beganMs;
@@ -165,9 +174,20 @@ export class Prober {
       if (signal.aborted) return;
       // Ignore liveness and startup failures while the pod is frozen, because a restart would not help.
       if (!ok && name !== "readiness" && wasFrozen()) {
-        await sleep(clock, (probe.periodSeconds ?? 10) * 1000, signal);
+        await sleep(clock, periodMs, signal);
         continue;
       }
+      const nowMs = clock.monotonicMs();
+      if (ok) eagerUntilMs = Number.NEGATIVE_INFINITY;
+      const { tcpPauseMs, execPauseMs, pauseFactor } = eagerProbing;
+      const eagerPauseMs = Math.max(probe.exec ? execPauseMs : tcpPauseMs, pauseFactor * (nowMs - beganMs));
+      const pauseMs = nowMs < eagerUntilMs ? Math.min(eagerPauseMs, periodMs) : periodMs;
+      // An extra attempt counts only if it passes.
+      if (beganMs < Math.min(dueMs, eagerUntilMs)) {
+        await sleep(clock, Math.max(0, Math.min(pauseMs, dueMs - nowMs)), signal);
+        continue;
+      }
+      dueMs = nowMs + periodMs;
       this.#options.onAttempt(target.container.name, title, ok);
       consecutiveCount = ok === lastResult ? consecutiveCount + 1 : 1;
       lastResult = ok;
@@ -179,7 +199,7 @@ export class Prober {
         onStateChanged();
         if (next === "stop") return;
       }
-      await sleep(clock, (probe.periodSeconds ?? 10) * 1000, signal);
+      await sleep(clock, pauseMs, signal);
     }
   }
 }

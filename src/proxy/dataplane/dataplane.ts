@@ -45,6 +45,8 @@ export interface HttpServer {
  * The status of each HTTP port. A `problem` means that the port could not be opened. The ingress proxy keeps retrying.
  */
 export interface HttpStatus {
+  /** The held Services that still have requests in flight. */
+  readonly busyServices?: readonly string[];
   readonly listeners: readonly { readonly port: number; readonly address?: string; readonly problem?: string }[];
 }
 

@@ -26,15 +26,13 @@ const maxPortsPerPod = 100;
 const maxNodesAsked = 3;
 
 export function clusterChecks({ client, nodeRpc, nodeName }: ClusterCheckOptions): CheckService {
-  const readyNodeNames = async () =>
-    (await client.list(nodeKind, cachedRead)).items.filter(isReady).map(({ metadata }) => metadata.name);
   return {
     /** One node sends the requests. Another is asked only if a port is taken, because it may be free there. */
     async domains({ pod, ...given }) {
       const query = { ...given, candidate: pod ? await readCandidate(client, given.namespace, pod) : undefined };
       let checks: DomainCheck[] | undefined;
       let answers = 0;
-      for (const node of new Set([nodeName, ...(await readyNodeNames())])) {
+      for (const node of new Set([nodeName, ...(await readyNodeNames(client))])) {
         const { items } = await nodeRpc
           .call(node, checkDomainsOperation, query, { timeoutMs: domainChecksTimeoutMs })
           .catch(() => ({ items: undefined }));
@@ -116,6 +114,9 @@ const mayNeedNode = ({ spec }: Observed<Pod>, node: string) =>
     ? spec.nodeName === node
     : (spec.nodeSelector ?? spec.affinity?.nodeAffinity ?? spec.volumes?.find((one) => one.persistentVolumeClaim)) !==
       undefined;
+
+export const readyNodeNames = async (client: Client): Promise<string[]> =>
+  (await client.list(nodeKind, cachedRead)).items.filter(isReady).map(({ metadata }) => metadata.name);
 
 const isReady = ({ status }: Observed<Node>) =>
   status.conditions?.some(({ type, status }) => type === "Ready" && status === "True");

@@ -15,6 +15,7 @@ import { ImagePrefetcher } from "../../node/images/prefetcher.ts";
 import type { Kubelet } from "../../node/kubelet.ts";
 import type { ProxyController } from "../../proxy/controller.ts";
 import { DomainChecker } from "../../proxy/domain_checker.ts";
+import { Holds } from "../../proxy/holds.ts";
 import { excludingProxyHttpPorts } from "../../proxy/http_ports.ts";
 import type { ProxyLink } from "../../proxy/state.ts";
 import { withHttpObserver } from "../../proxy/traffic/http_requests.ts";
@@ -24,6 +25,7 @@ import { startBuilds } from "../builds/start_builds.ts";
 import { checkDomainsOperation, checkPortsOperation } from "../checks/operations.ts";
 import type { Config } from "../config/config.ts";
 import { refusedOperation } from "../drills/refused_operation.ts";
+import { holdOperation } from "../holds/operation.ts";
 import { serveAppImages } from "../images/operations.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { Rpc } from "../rpc/open_rpc.ts";
@@ -76,6 +78,14 @@ export async function startNode(
       const routes = proxy?.appliedRoutes();
       return { items: routes && (await checker.check(routes, query)) };
     });
+    const holds = new Holds({
+      controller: proxy,
+      link: proxyConnection,
+      nodeIp: config.nodeIp,
+      clock: env.clock,
+      signal: lifecycle.stopSignal,
+    });
+    handlers.handle(holdOperation, async ({ step, ...hold }) => ({ state: (await holds[step](hold)) ?? undefined }));
     if (!config.disable.includes("load-balancer")) announceAddresses(access, config, proxyEnv, lifecycle);
   }
   if (pods === undefined) return undefined;

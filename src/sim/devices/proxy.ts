@@ -20,14 +20,16 @@ export class SimulatedProxy implements ProxyLink {
   readonly hostProcesses = new Map<number, string>();
   /** Fault injection: the HTTP ports that another program's firewall rules intercept. */
   readonly interceptedPorts = new Set<number>();
+  /** The held Services that have requests in flight. */
+  busyServices: readonly string[] = [];
   /** The route probes so far. */
   readonly probes: RouteProbe[] = [];
   /** What every route reports about its visitors' recent requests. */
   traffic = { requests: 0, failures: 0 };
-  readonly #statusAt: PodStatusAt;
+  readonly statusAt: PodStatusAt;
 
   constructor(clock: Clock, random: Random, statusAt: PodStatusAt = () => 200) {
-    this.#statusAt = statusAt;
+    this.statusAt = statusAt;
     this.#clock = clock;
     this.#random = random;
   }
@@ -44,7 +46,7 @@ export class SimulatedProxy implements ProxyLink {
       const holder = this.hostProcesses.get(port);
       return holder === undefined ? { port } : { port, problem: `port ${port} is in use by ${holder}` };
     });
-    return { http: { listeners } };
+    return { http: { listeners, busyServices: this.busyServices } };
   }
 
   async probe(probe: Probe): Promise<ProbeResult> {
@@ -59,7 +61,7 @@ export class SimulatedProxy implements ProxyLink {
       ?.backends.find(({ key }) => key === probe.backendKey);
     if (backend === undefined) return { outcome: "unknown" };
     const endpoints = probe.candidate?.filter(({ backendKey }) => backendKey === backend.key) ?? backend.endpoints;
-    const [status] = endpoints.flatMap(({ address, port }) => this.#statusAt(address, port) ?? []);
+    const [status] = endpoints.flatMap(({ address, port }) => this.statusAt(address, port) ?? []);
     const source = probe.candidate ? ({ isOfCandidate: true } as const) : { traffic: this.traffic };
     if (status === undefined) return { outcome: "connectionFailed", ...source };
     return status === 0 ? { outcome: "notHttp", ...source } : { outcome: "response", status, ...source };

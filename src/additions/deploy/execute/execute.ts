@@ -16,6 +16,7 @@ import { keyOf, type Manifest, refOf, type Target } from "../manifest.ts";
 import { type ApplyObjectResult, applyObject, createObject } from "../objects.ts";
 import { exitedPodsOf } from "../plan/exited.ts";
 import { isStepRunning } from "../plan/hazards/writer_step.ts";
+import { stopsFirst } from "../plan/held_services.ts";
 import type { Step } from "../plan/plan.ts";
 import { isReleaseCommand, withTimeLimit } from "../plan/release_command.ts";
 import { podTemplateOf, referencesObject, selects } from "../plan/usage.ts";
@@ -25,6 +26,7 @@ import type { DeploymentRecord } from "../record/record.ts";
 import { deleteRecord, writeRecord } from "../record/store.ts";
 import { deleteAndWait, objectsWithUids, releaseClaim } from "./deletion.ts";
 import { type UnmetDependency, waitForDependencies } from "./dependencies.ts";
+import { holdRequests } from "./hold.ts";
 import { OldWriters } from "./one_shots.ts";
 import { pullImages } from "./pull.ts";
 import { recordForProgress } from "./record_state.ts";
@@ -253,6 +255,8 @@ class Execution {
       await deleteAndWait(context, old, this.#options.graceSeconds);
     }
     if (hasPods && action !== "unchanged") await waitForOldVolumeWriters(context, manifest, live);
+    if (decisions.get(step)?.replacesPods && stopsFirst(manifest))
+      await holdRequests(context, this.#checkedPlan, manifest);
     const applied =
       action === "unchanged" && live !== undefined && this.#options.write === undefined
         ? ({ object: live, before: live, operation: "unchanged" } as const)

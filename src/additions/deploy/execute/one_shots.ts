@@ -20,6 +20,7 @@ import { isOwnedBy } from "../plan/usage.ts";
 import { mountsOfWorkload, overlapsData } from "../record/services.ts";
 import { findByKindAndName, isActive, isKind } from "../record/workloads.ts";
 import { waitForObject } from "../wait.ts";
+import { holdRequests } from "./hold.ts";
 import { resumeAfterSteps } from "./resume.ts";
 import { patchWorkload } from "./run_steps.ts";
 import { isFinished, stepsThatStopped, stopPatch } from "./stopped.ts";
@@ -120,6 +121,7 @@ export class OldWriters {
     const marks = { [lastImagesAnnotation]: stoppedByDeploy, [stoppedForAnnotation]: steps.join() };
     const annotations = { ...patch?.metadata?.annotations, ...marks };
     await this.#beforeStop?.(writer);
+    await holdRequests(this.#context, this.#checked, writer);
     await patchWorkload(this.#context, old, { ...patch, metadata: { annotations } });
     this.#stopped.set(writer, steps);
   }

@@ -14,7 +14,8 @@ import {
 
 /** Validates the required fields of the ingress proxy's state. Other fields are passed on unchecked. */
 export function validateHttpState(value: unknown, at: string): HttpState {
-  const { listeners, certificates } = checkObject(value, at);
+  const { listeners, certificates, heldServices = [] } = checkObject(value, at);
+  checkEach(heldServices, `${at}.heldServices`, checkString);
   checkEach(listeners, `${at}.listeners`, checkListener);
   checkEach(certificates, `${at}.certificates`, (item, itemPath) => {
     const certificate = checkObject(item, itemPath);

@@ -34,7 +34,7 @@ import {
  * - Version 7 added TLSRoutes and deduplicated CA bundles (`sharedPems`).
  * - Version 8 added the probes that check domains.
  * - Version 9 added Traefik's middlewares.
- * - Version 10 added probes that follow redirects, or go to a single pod.
+ * - Version 10 added holds, and probes that follow redirects or check a single pod.
  */
 export const protocolVersion = 10;
 export const maxLineBytes = 48 * 1024 * 1024;
@@ -243,8 +243,9 @@ function checkMetrics(value: unknown): Readonly<Record<string, HttpMetrics>> {
 }
 
 function checkHttpStatus(value: unknown): HttpStatus {
-  const { listeners } = checkObject(value, "status.http");
+  const { listeners, busyServices } = checkObject(value, "status.http");
   return {
+    ...(busyServices !== undefined && { busyServices: checkListOf(busyServices, "busyServices", checkString) }),
     listeners: checkArray(listeners, "status.http.listeners").map((item, n) => {
       const at = `status.http.listeners[${n}]`;
       const { port: portValue, address, problem } = checkObject(item, at);

@@ -33,6 +33,10 @@ export class Deadlines {
     if (item.deadlineMs + precisionMs < this.#nextSweepAtMs) this.#schedule(item.deadlineMs);
   }
 
+  get items(): readonly DeadlineItem[] {
+    return this.#watched;
+  }
+
   unwatch(item: DeadlineItem): void {
     if (item.deadlineIndex < 0) return;
     const last = this.#watched.pop();

@@ -51,16 +51,17 @@ const statusWithoutRoute: Readonly<Record<NoMatch, number>> = { badPath: 400, no
 
 /**
  * Routes a request and applies the route's filters. Returns a promise only if an access filter is asynchronous or the
- * regular expression engine is still loading.
+ * regular expression engine is still loading. `isCounted` is true if the rate limits have already admitted the request.
  */
 export function routeRequest(
   client: Client,
   request: ClientRequest,
   table: RouteTable<LiveRoute>,
   dependencies: DecisionDependencies,
+  isCounted = false,
 ): RoutingDecision | Promise<RoutingDecision> {
   const loading = pendingRe2Load();
-  if (loading !== undefined) return loading.then(() => routeRequest(client, request, table, dependencies));
+  if (loading !== undefined) return loading.then(() => routeRequest(client, request, table, dependencies, isCounted));
   const match = table.find(request);
   if (typeof match === "string") return errorDecision(statusWithoutRoute[match]);
   const { route, data: liveRoute } = match;
@@ -107,6 +108,7 @@ export function routeRequest(
   const applyFiltersFrom = (startIndex: number): RoutingDecision | Promise<RoutingDecision> => {
     const pendingCheck = plan.applyFilters(filters, startIndex);
     if (pendingCheck === undefined) return buildDecision();
+    if (isCounted && pendingCheck.accessFilter.type === "rateLimit") return applyFiltersFrom(pendingCheck.nextIndex);
     // If the pending access filter is inherited, find the route that it came from.
     const inheritedMatch =
       pendingCheck.nextIndex > ownFilters.length

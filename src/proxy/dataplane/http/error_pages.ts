@@ -46,3 +46,8 @@ export function errorPage(status: number): LocalResponse {
   pages.set(status, page);
   return page;
 }
+
+export const retryLaterPage: LocalResponse = {
+  ...errorPage(503),
+  headers: [...errorPage(503).headers, "retry-after", "5"],
+};

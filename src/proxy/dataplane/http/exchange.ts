@@ -1,16 +1,18 @@
 import { Buffer } from "node:buffer";
 import type { HttpHeaderChange, HttpRoute } from "../../../ingress/http_state.ts";
 import type { Compress } from "../../../ingress/http_traefik.ts";
+import { maxDrainMs, maxHoldMs } from "../../../wherry_api/networking/holds.ts";
 import type { AccessLog } from "./access_log.ts";
 import type { DeadlineItem, Deadlines } from "./deadlines.ts";
 import { type DecisionDependencies, type RoutingDecision, routeRequest } from "./decision.ts";
 import type { SharedListenerState } from "./edge/edge.ts";
-import { errorPage, type LocalResponse } from "./error_pages.ts";
+import { errorPage, type LocalResponse, retryLaterPage } from "./error_pages.ts";
 import { timeoutOf, type WaitState } from "./exchange_timeouts.ts";
 import { type GzipEncoder, planCompression } from "./filters/compression.ts";
 import { validatedHead } from "./filters/filtered_head.ts";
 import { changeHeaders } from "./filters/header_change.ts";
 import { Mirror } from "./filters/mirror.ts";
+import { type HoldQueues, serviceOf } from "./hold_queues.ts";
 import type {
   Client,
   ClientEvents,
@@ -36,6 +38,11 @@ export interface ExchangeDependencies extends DecisionDependencies {
   readonly sharedState: Pick<SharedListenerState, "settings" | "warnRateLimited" | "clock">;
   readonly deadlines: Deadlines;
   readonly accessLog: AccessLog;
+  readonly holds: HoldQueues;
+}
+
+export interface RouteSource {
+  tableFor(client: Client, request: ClientRequest): RouteTable<LiveRoute>;
 }
 
 /** Idempotent methods, which are safe to retry (RFC 9110, 9.2.2). */
@@ -59,10 +66,12 @@ export class Exchange implements ClientEvents, UpstreamEvents, ConnectCallbacks,
   /** This exchange's index in the `Deadlines` array, or -1 if no timeout is running. */
   deadlineIndex = -1;
   isGrpc = false;
+  isHeld = false;
+  #wasHeld = false;
   readonly #dependencies: ExchangeDependencies;
   readonly #client: Client;
   readonly #request: ClientRequest;
-  readonly #table: RouteTable<LiveRoute>;
+  readonly #routes: RouteSource;
   readonly #startedMs: number;
   #liveRoute: LiveRoute | undefined;
   #route: HttpRoute | undefined;
@@ -103,15 +112,10 @@ export class Exchange implements ClientEvents, UpstreamEvents, ConnectCallbacks,
   #isFinished = false;
   #releaseCallbacks: RoutingDecision["releaseCallbacks"];
 
-  constructor(
-    client: Client,
-    request: ClientRequest,
-    table: RouteTable<LiveRoute>,
-    dependencies: ExchangeDependencies,
-  ) {
+  constructor(client: Client, request: ClientRequest, routes: RouteSource, dependencies: ExchangeDependencies) {
     this.#client = client;
     this.#request = request;
-    this.#table = table;
+    this.#routes = routes;
     this.#dependencies = dependencies;
     this.#startedMs = dependencies.monotonicMs();
   }
@@ -121,8 +125,18 @@ export class Exchange implements ClientEvents, UpstreamEvents, ConnectCallbacks,
     return Math.max(unwrittenBytes, this.#replayBody === undefined ? 0 : this.#replayBytes);
   }
 
+  /** The held Service that is still working on this request. Streams do not count, because they may never end. */
+  get drainingService(): string | undefined {
+    const { holds, monotonicMs } = this.#dependencies;
+    const config = this.#backend?.config;
+    if (config === undefined || !holds.isHeld(config) || monotonicMs() - this.#startedMs > maxDrainMs) return undefined;
+    const isStream = this.#tunnel !== undefined || headerValue(this.#request.headers, "accept") === "text/event-stream";
+    return isStream ? undefined : serviceOf(config);
+  }
+
   begin(): void {
-    const decision = routeRequest(this.#client, this.#request, this.#table, this.#dependencies);
+    const table = this.#routes.tableFor(this.#client, this.#request);
+    const decision = routeRequest(this.#client, this.#request, table, this.#dependencies, this.#wasHeld);
     if (!(decision instanceof Promise)) {
       this.#execute(decision);
       return;
@@ -136,7 +150,7 @@ export class Exchange implements ClientEvents, UpstreamEvents, ConnectCallbacks,
       for (const release of releaseCallbacks ?? []) release();
       return;
     }
-    this.#releaseCallbacks = releaseCallbacks;
+    this.#releaseCallbacks = this.#releaseCallbacks?.concat(releaseCallbacks ?? []) ?? releaseCallbacks;
     this.#liveRoute = liveRoute;
     this.#route = route;
     this.#responseChanges = responseChanges;
@@ -157,6 +171,10 @@ export class Exchange implements ClientEvents, UpstreamEvents, ConnectCallbacks,
       return;
     }
     if (route?.requestTimeoutMs !== undefined) this.#requestDeadlineMs = this.#startedMs + route.requestTimeoutMs;
+    if (this.#dependencies.holds.isHeld(backend.config)) {
+      this.#hold(backend);
+      return;
+    }
     this.#backend = backend;
     this.#affinity = upstream.affinity;
     this.#compression = upstream.compression;
@@ -167,6 +185,30 @@ export class Exchange implements ClientEvents, UpstreamEvents, ConnectCallbacks,
     if (upstream.mirrors.length > 0)
       this.#mirrors = upstream.mirrors.map((mirrorBackend) => this.#startMirror(mirrorBackend, head));
     this.#attempt();
+  }
+
+  /** The request is routed again afterwards, because the new version may have another port or other access rules. */
+  #hold({ config }: LiveBackend): void {
+    const leave = this.#dependencies.holds.add(config, this.#request, () => {
+      this.isHeld = false;
+      try {
+        this.begin();
+      } catch (error) {
+        this.#internalError(error);
+      }
+    });
+    if (leave === undefined) {
+      // Idle connections of rejected clients would use up the connections that other sites need.
+      this.#client.closeAfterResponse?.();
+      this.#respondLocally(retryLaterPage);
+      return;
+    }
+    this.isHeld = true;
+    this.#wasHeld = true;
+    this.#releaseCallbacks = [...(this.#releaseCallbacks ?? []), leave];
+    // A request can meet a second hold, which must not extend its wait.
+    this.deadlineMs = Math.min(this.#requestDeadlineMs, this.#startedMs + maxHoldMs);
+    this.#dependencies.deadlines.watch(this);
   }
 
   #invalidMessageResponse(messageKind: "request" | "response"): LocalResponse {
@@ -199,7 +241,9 @@ export class Exchange implements ClientEvents, UpstreamEvents, ConnectCallbacks,
   #attempt(): void {
     const endpoint = this.#mayAttempt() ? this.#pickEndpoint() : undefined;
     if (endpoint === undefined) {
-      this.#respondLocally(errorPage(this.#endpoint === undefined ? 503 : this.#hasConnectTimedOut ? 504 : 502));
+      this.#respondLocally(
+        this.#endpoint === undefined ? retryLaterPage : errorPage(this.#hasConnectTimedOut ? 504 : 502),
+      );
       return;
     }
     this.#endpoint = endpoint;
@@ -340,7 +384,7 @@ export class Exchange implements ClientEvents, UpstreamEvents, ConnectCallbacks,
       this.#waitState,
       this.#route,
       sharedState.settings,
-      this.#backend?.config.dnsName !== undefined,
+      this.#wasHeld || this.#backend?.config.dnsName !== undefined,
     );
     this.deadlineMs = Math.min(this.#requestDeadlineMs, this.#responseDeadlineMs, monotonicMs() + timeoutMs);
     deadlines.watch(this);
@@ -348,6 +392,10 @@ export class Exchange implements ClientEvents, UpstreamEvents, ConnectCallbacks,
 
   onExpired(): void {
     if (this.#isFinished) return;
+    if (this.isHeld) {
+      this.#respondLocally(retryLaterPage);
+      return;
+    }
     const isRouteTimeout = this.deadlineMs === this.#requestDeadlineMs || this.deadlineMs === this.#responseDeadlineMs;
     const waitState = this.#waitState;
     const isAttemptTimeout =

@@ -26,20 +26,20 @@ export type WaitState =
   | "clientRead";
 
 const podConnectTimeoutMs = 2000;
-/** The connect timeout for backends outside the cluster. It allows for the DNS lookup and internet latency. */
-const externalConnectTimeoutMs = 10_000;
+/** Allows for the DNS lookup and latency of a backend outside the cluster, and for a full backlog after a hold. */
+const slowConnectTimeoutMs = 10_000;
 
 export function timeoutOf(
   waitState: WaitState,
   route: HttpRoute | undefined,
   settings: HttpSettings,
-  isExternal: boolean,
+  mayConnectSlowly: boolean,
 ): number {
   switch (waitState) {
     case "decision":
       return settings.backendTimeoutMs;
     case "connection":
-      return route?.connectTimeoutMs ?? (isExternal ? externalConnectTimeoutMs : podConnectTimeoutMs);
+      return route?.connectTimeoutMs ?? (mayConnectSlowly ? slowConnectTimeoutMs : podConnectTimeoutMs);
     case "requestBody":
       return settings.bodyTimeoutMs;
     case "backendRead":

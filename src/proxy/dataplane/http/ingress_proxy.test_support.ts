@@ -85,7 +85,10 @@ export class HttpFixture {
   async apply(
     hosts: Readonly<Record<string, readonly TestRoute[]>>,
     certificates: readonly HttpCertificate[] = [],
-    { tlsRoutes, ...rest }: Pick<HttpState, "restrictedFrontends"> & Pick<HttpListener, "tlsRoutes"> = {},
+    {
+      tlsRoutes,
+      ...rest
+    }: Pick<HttpState, "restrictedFrontends" | "heldServices"> & Pick<HttpListener, "tlsRoutes"> = {},
   ): Promise<void> {
     const state: HttpState = {
       listeners: [false, true].map((tls) => ({

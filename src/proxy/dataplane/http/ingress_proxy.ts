@@ -10,8 +10,9 @@ import { AccessLog } from "./access_log.ts";
 import { Deadlines } from "./deadlines.ts";
 import { routeRequest } from "./decision.ts";
 import { SharedListenerState } from "./edge/edge.ts";
-import type { ExchangeDependencies } from "./exchange.ts";
+import { Exchange, type ExchangeDependencies } from "./exchange.ts";
 import { createRequestIdGenerator } from "./filters/forwarded.ts";
+import { HoldQueues } from "./hold_queues.ts";
 import { Listener, type ListenerOptions } from "./listener.ts";
 import { RouteMetrics } from "./metrics.ts";
 import { probePort } from "./probe.ts";
@@ -91,6 +92,7 @@ export class IngressProxy implements HttpServer {
           return table && routeRequest(client, request, table, dependencies);
         },
       }),
+      holds: new HoldQueues(sharedState),
       accessLog: new AccessLog(options.accessLogPath, clock),
     };
     const backendResolver = new BackendResolver({
@@ -119,7 +121,11 @@ export class IngressProxy implements HttpServer {
   }
 
   get status(): HttpStatus {
+    // Every request in flight has a deadline, so requests need no counter of their own.
+    const { items } = this.#listenerOptions.dependencies.deadlines;
+    const busy = new Set(items.flatMap((item) => (item instanceof Exchange && item.drainingService) || []));
     return {
+      ...(busy.size > 0 && { busyServices: [...busy] }),
       listeners: [...this.#listeners.values()].map(({ port, address, problem }) => ({
         port,
         ...(address === undefined ? {} : { address }),
@@ -190,6 +196,7 @@ export class IngressProxy implements HttpServer {
     for (const [key] of obsoleteListeners) this.#listeners.delete(key);
     for (const [key, listener] of desiredListeners) this.#listeners.set(key, listener);
     this.#updateMetrics(state);
+    this.#listenerOptions.dependencies.holds.configure(state.heldServices ?? []);
     // Open new listeners before closing old ones, so that no client is refused while a port's socket is replaced. A
     // socket is replaced, for example, when its port gets its first TLSRoute.
     const opened = this.#openListeners().finally(() => {
@@ -212,6 +219,7 @@ export class IngressProxy implements HttpServer {
     this.#retryTimer?.cancel();
     for (const listener of this.#listeners.values()) this.#stopAndDrain(listener);
     this.#listeners.clear();
+    this.#listenerOptions.dependencies.holds.configure([]);
     this.#endpoints.close();
   }
 

@@ -64,6 +64,8 @@ export interface Client {
    * signal this (HTTP/1.1).
    */
   tryRefuseStream(): boolean;
+  /** Gives up the connection as soon as its requests have their responses. */
+  closeAfterResponse?(): void;
   /** Pauses or resumes reading the request body. Resuming sends 100 Continue if the client is waiting for it. */
   setReadingBody(shouldRead: boolean): void;
   /** Sends 101 and hands over the connection, with the bytes that followed the request. */
@@ -85,6 +87,8 @@ export interface ClientEvents {
   readonly bufferedBytes: number;
   /** Whether this is a gRPC call, whose client may stop reading for a long time. */
   readonly isGrpc: boolean;
+  /** Whether the request waits for a deploy, and has not been sent to a backend. */
+  readonly isHeld?: boolean;
   /**
    * Starts the exchange. This is normally the first event. The exception is a request without a body, for which
    * `requestEnded` is called before `begin`.

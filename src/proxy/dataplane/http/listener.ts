@@ -218,9 +218,12 @@ export class Listener implements HttpConnectionOwner, LinkOwner {
 
   createExchange(client: Client, request: ClientRequest): ClientEvents {
     if (request.host === tokenHost) return tokenExchange(client, request);
+    return new Exchange(client, request, this, this.#options.dependencies);
+  }
+
+  tableFor(client: Client, request: ClientRequest): RouteTable<LiveRoute> {
     const { isSecure } = client.publicListener;
-    const table = isSecure === this.publicListener.isSecure ? this.table : this.#tableForScheme(isSecure, request);
-    return new Exchange(client, request, table, this.#options.dependencies);
+    return isSecure === this.publicListener.isSecure ? this.table : this.#tableForScheme(isSecure, request);
   }
 
   /**

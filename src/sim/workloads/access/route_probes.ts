@@ -133,6 +133,11 @@ function variantsOf({ server }: AccessCluster, { method, path, listener }: Route
         setup: projectSetupRequests(namespace, name === "deploy/start"),
         body: { namespace, project: "project" },
       }));
+    case "holds":
+      return perNamespace((namespace) => ({
+        setup: projectSetupRequests(namespace, true),
+        body: { namespace, deployment: "project", services: [] },
+      }));
     case "deploy/saved":
       return perNamespace((namespace) => ({
         setup: [{ method: "POST", path: "/wherry/v1/deploy/apply", body: { files, namespace, name: "released" } }],

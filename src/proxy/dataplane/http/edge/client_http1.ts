@@ -66,6 +66,7 @@ export class Http1ClientConnection implements StreamEvents, Client, ClientConnec
   /** True once the socket has closed, or another protocol has taken it over. */
   #isDetached = false;
   #discardedBytes = 0;
+  #skipsLinger = false;
   /** Caches the last request head, because the next one is often identical. */
   #lastHeadText = "";
   #lastRequest: RequestHead | undefined;
@@ -137,12 +138,12 @@ export class Http1ClientConnection implements StreamEvents, Client, ClientConnec
   }
 
   #afterHalfClose(): void {
-    if (this.#isRequestComplete) {
+    // A visitor who gives up on a held POST may submit it again, so it must not be delivered later.
+    if (this.#isRequestComplete && !this.#exchange?.isHeld) {
       this.#socket.keepAlive();
       if (!this.#hasResponseStarted) this.#setTimeout(halfCloseTimeoutMs);
       return;
     }
-    // The rest of the request will not come.
     this.#abandonExchange();
     this.#close();
   }
@@ -334,6 +335,11 @@ export class Http1ClientConnection implements StreamEvents, Client, ClientConnec
     this.#socket.reset();
   }
 
+  closeAfterResponse(): void {
+    this.#isKeepAlive = false;
+    this.#skipsLinger = this.#isRequestComplete;
+  }
+
   /** Always returns false, because HTTP/1.1 has no equivalent of HTTP/2's REFUSED_STREAM. */
   tryRefuseStream(): boolean {
     return false;
@@ -374,7 +380,7 @@ export class Http1ClientConnection implements StreamEvents, Client, ClientConnec
     this.#isClosing = true;
     this.#input = undefined;
     this.#setPaused(false);
-    if (this.#hasClientHalfClosed) {
+    if (this.#hasClientHalfClosed || this.#skipsLinger) {
       this.#socket.close();
       return;
     }

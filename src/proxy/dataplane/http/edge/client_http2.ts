@@ -274,6 +274,10 @@ class Http2Request implements StreamOwner, Client {
     this.#exchange.clientDisconnected();
   }
 
+  closeAfterResponse(): void {
+    this.#connection.drain("too many requests are waiting");
+  }
+
   setReadingBody(shouldRead: boolean): void {
     if (shouldRead && this.#mustSendContinue) {
       this.#mustSendContinue = false;

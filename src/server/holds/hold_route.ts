@@ -1,0 +1,132 @@
+/** Starts a hold on every node, and follows the swap, so that its end does not depend on the deploying client. */
+import type { NodeRpcClient } from "../../additions/rpc/operation.ts";
+import { type Authorizer, authorize } from "../../api/authorization.ts";
+import { readJson } from "../../api/http/wherry/json_body.ts";
+import type { Client } from "../../client/client.ts";
+import { type Clock, sleep } from "../../env/clock.ts";
+import { deploymentKind } from "../../kinds/apps/deployment.ts";
+import { type Pod, podKind } from "../../kinds/core/pod.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { isNotFound, StatusError } from "../../kinds/meta/status_error.ts";
+import { type HoldRequest, holdsPath, maxDrainMs, maxHoldMs } from "../../wherry_api/networking/holds.ts";
+import type { CallerRoute } from "../api/caller_routes.ts";
+import { readyNodeNames } from "../checks/cluster_checks.ts";
+import { checkPortsOperation } from "../checks/operations.ts";
+import { HoldRequestSchema, holdOperation } from "./operation.ts";
+import { readyPodOf, type SwappedService, swapState } from "./swap_state.ts";
+
+export interface HoldRouteOptions {
+  readonly client: Client;
+  readonly authorizer: Authorizer;
+  readonly nodeRpc: NodeRpcClient;
+  readonly clock: Clock;
+  readonly signal: AbortSignal;
+}
+
+const pollMs = { drain: 20, swap: 100, released: 1000 };
+/** Short, because visitors wait meanwhile on the other nodes. */
+const callOptions = { timeoutMs: 3000 };
+/** A caller that has not changed the Deployment after this time has failed, or was killed. */
+const abandonedMs = 5000;
+
+export function holdRoute(options: HoldRouteOptions): CallerRoute {
+  /** The latest swap of each Deployment. An earlier one must not end its hold. */
+  const latest = new Map<string, HoldRequest>();
+  return {
+    path: holdsPath,
+    async handle(request, { identity }) {
+      if (request.method !== "POST") throw new StatusError(405, "MethodNotAllowed", `${holdsPath} takes only POST`);
+      const hold = await readJson(request, HoldRequestSchema);
+      const patch = { identity, verb: "patch", namespace: hold.namespace };
+      authorize(options.authorizer, { ...patch, group: "apps", resource: "deployments" });
+      authorize(options.authorizer, { ...patch, group: "", resource: "services" });
+      const key = `${hold.namespace}/${hold.deployment}`;
+      const isLatest = () => latest.get(key) === hold;
+      const before = await readService(options.client, hold);
+      const oldPod = before.deployment.spec.replicas === 0 ? undefined : readyPodOf(before.pods);
+      if (oldPod === undefined) return Response.json({ isHeld: false });
+      const swap = new Swap(options, hold, before);
+      latest.set(key, hold);
+      try {
+        return Response.json({ isHeld: await swap.begin(oldPod) });
+      } finally {
+        void swap.follow(isLatest).finally(() => isLatest() && latest.delete(key));
+      }
+    },
+  };
+}
+
+async function readService(client: Client, { namespace, deployment: name }: HoldRequest): Promise<SwappedService> {
+  const deployment = await client.get(deploymentKind, { namespace, name });
+  const labels = Object.entries(deployment.spec.selector?.matchLabels ?? {}).map((label) => label.join("="));
+  return { deployment, pods: (await client.list(podKind, { namespace, labelSelector: labels.join() })).items };
+}
+
+class Swap {
+  readonly #options: HoldRouteOptions;
+  readonly #hold: HoldRequest;
+  readonly #before: SwappedService;
+  readonly #nodes: string[] = [];
+  #didListen = false;
+
+  constructor(options: HoldRouteOptions, hold: HoldRequest, before: SwappedService) {
+    this.#options = options;
+    this.#hold = hold;
+    this.#before = before;
+  }
+
+  /** Resolves when the old pods may stop, to whether anything is held. */
+  async begin(oldPod: Observed<Pod>): Promise<boolean> {
+    const { client, clock, signal } = this.#options;
+    this.#didListen = (await this.#listens(oldPod)) === true;
+    const deadlineMs = clock.monotonicMs() + maxDrainMs;
+    const drain = async (node: string) => {
+      let state = await this.#call(node, "begin");
+      if (state !== "unused") this.#nodes.push(node);
+      while (state === "draining" && clock.monotonicMs() < deadlineMs && !signal.aborted) {
+        await sleep(clock, pollMs.drain, signal);
+        state = await this.#call(node, "begin");
+      }
+    };
+    await Promise.all((await readyNodeNames(client)).map(drain));
+    return this.#nodes.length > 0;
+  }
+
+  /** Goes on after the new pod is ready, because it may still crash while the nodes wait for its first answer. */
+  async follow(isLatest: () => boolean): Promise<void> {
+    const { client, clock, signal } = this.#options;
+    const startMs = clock.monotonicMs();
+    const tellNodes = (step: "finish" | "cancel") =>
+      isLatest() && Promise.all(this.#nodes.map((node) => this.#call(node, step)));
+    let isFinished = false;
+    while (this.#nodes.length > 0 && isLatest() && !signal.aborted && clock.monotonicMs() - startMs < maxHoldMs) {
+      await sleep(clock, isFinished ? pollMs.released : pollMs.swap, signal);
+      const state = await readService(client, this.#hold).then(
+        (now) => swapState(this.#before, now),
+        (error: unknown) => (isNotFound(error) ? "down" : "swapping"),
+      );
+      if (state === "down" || (state === "unchanged" && clock.monotonicMs() - startMs > abandonedMs))
+        return void (await tellNodes("cancel"));
+      // A database without a health check is ready before it listens.
+      if (typeof state === "string" || isFinished || (this.#didListen && (await this.#listens(state)) === false))
+        continue;
+      isFinished = true;
+      await tellNodes("finish");
+    }
+  }
+
+  /** Whether other pods can connect to any port. The check of a closed port, such as 0, lists the open ones. */
+  async #listens({ metadata, spec }: Observed<Pod>): Promise<boolean | undefined> {
+    const request = { pods: [{ uid: metadata.uid, ports: [0] }], isFresh: true };
+    const result = await this.#options.nodeRpc
+      .call(spec.nodeName ?? "", checkPortsOperation, request, callOptions)
+      .catch(() => undefined);
+    return result?.items[0]?.listening.some(({ address }) => !/^(127\.|::1$)/.test(address));
+  }
+
+  /** A node that is unreachable, or has an earlier release, does not stop the deploy. */
+  async #call(node: string, step: "begin" | "finish" | "cancel") {
+    const call = this.#options.nodeRpc.call(node, holdOperation, { ...this.#hold, step }, callOptions);
+    return (await call.catch(() => undefined))?.state;
+  }
+}
