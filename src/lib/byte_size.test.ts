@@ -6,8 +6,8 @@ test("formatBytes chooses a decimal unit, up to terabytes", () => {
   expect(sizes.map(formatBytes)).toEqual(["0 B", "999 B", "1.0 kB", "1.5 kB", "37 MB", "2.0 GB", "5000 TB"]);
 });
 
-test("formatFileSize() shows at least 0.1 MB, while formatMegabytes() can round to 0.0", () => {
-  expect([1, 12.34e6, 2e9].map(formatFileSize)).toEqual(["0.1 MB", "12.3 MB", "2000.0 MB"]);
+test("formatFileSize() shows at least 0.1 MB for any content, while formatMegabytes() can round to 0.0", () => {
+  expect([0, 1, 12.34e6, 2e9].map(formatFileSize)).toEqual(["0.0 MB", "0.1 MB", "12.3 MB", "2000.0 MB"]);
   expect([1, 12.34e6].map(formatMegabytes)).toEqual(["0.0", "12.3"]);
 });
 

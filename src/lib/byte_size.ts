@@ -17,9 +17,9 @@ export function formatMegabytes(bytes: number): string {
   return (bytes / 1e6).toFixed(1);
 }
 
-/** A file's size: "12.3 MB". It is at least "0.1 MB", so that a small file does not look empty. */
+/** A file's size: "12.3 MB". Only an empty file has less than "0.1 MB". */
 export function formatFileSize(bytes: number): string {
-  return `${formatMegabytes(Math.max(1e5, bytes))} MB`;
+  return `${formatMegabytes(bytes && Math.max(1e5, bytes))} MB`;
 }
 
 /** An amount of disk space or memory: whole megabytes below 100 MB, and otherwise gigabytes with one decimal. */

@@ -24,6 +24,7 @@ import {
 } from "../backup/objects.ts";
 import type { RestorableObject } from "../backup/restored_objects.ts";
 import type { BackupSchedule } from "../backup/schedule.ts";
+import { usesAddressVariables } from "../deploy/fork/addresses.ts";
 import { deleteFork } from "../deploy/fork/client.ts";
 import { ingressInFork } from "../deploy/fork/routes.ts";
 import { forkClaim } from "../deploy/fork/storage.ts";
@@ -42,6 +43,7 @@ import { checkDiskSpace, checkMemory, measure } from "./room.ts";
 import { checkHostsAreFree, passwordSecret, planRoutes, type Routes } from "./routes.ts";
 import { chooseEarlierBackup, type ForkSource, openForkSource, requireDestination, takeBackup } from "./source.ts";
 import { saveSourceVariables } from "./source_variables.ts";
+import { inStartOrder } from "./start_order.ts";
 import { entryIn, itemsOf, type OriginalItem, planVolumes } from "./volumes.ts";
 
 const deleteAttempts = 15;
@@ -68,6 +70,9 @@ export async function createFork(context: ForkContext, request: ForkRequest, out
   const { hosts, domains } = prepared.routes;
   const expiresAt = rfc3339(clock.now() + leaseMs);
   const record: ForkRecord = { purpose, app, isComplete: false, expiresAt, allowEgress, hosts, domains, tls, isPublic };
+  // Drills and rehearsals are checked under the original's hostnames.
+  if (purpose === "fork" && prepared.objects.some(({ object }) => usesAddressVariables(anyObject(object))))
+    record.movesAddresses = true;
   const labels = anyObject(prepared.all[0]?.object).metadata?.labels ?? {};
   context.signal.throwIfAborted();
   const { metadata: fork } = await client
@@ -281,11 +286,9 @@ async function fill(
   const movedNodes = Object.fromEntries(
     items.flatMap((item) => (item.node && item.node !== nodeOf(item) ? [[item.node, nodeOf(item)]] : [])),
   );
-  for (const { plural, object } of [
-    ...(password === undefined ? [] : [passwordSecret(name, password)]),
-    ...objects,
-    ...ownRoutes,
-  ])
+  const all = [...(password === undefined ? [] : [passwordSecret(name, password)]), ...objects, ...ownRoutes];
+  // Nobody looks at the restarts in a drill or a rehearsal, whose verdict allows for them.
+  for await (const { plural, object } of request.purpose === "fork" ? inStartOrder(context, all) : all)
     await createObject(context, { plural, object: withNodeNames(object, () => movedNodes) });
   if (request.purpose === "fork") await saveSourceVariables(context, name, prepared.objects);
   const urls = routes.hosts.map((host) => `https://${host}`);

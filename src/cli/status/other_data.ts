@@ -3,6 +3,7 @@
  * volume: bind mounts, host paths, dumps and images.
  */
 import type { Finding } from "../../additions/diagnosis/finding.ts";
+import { outsideForks } from "../../additions/diagnosis/outside_forks.ts";
 import {
   isNotBackedUpFinding,
   volumeBackupFindings,
@@ -22,7 +23,7 @@ export interface OtherDataReport {
 }
 
 export function otherDataReport(input: ProtectionInput & { readonly nowMs: number }): OtherDataReport {
-  const otherData = listItemProtections(input)
+  const otherData = outsideForks(listItemProtections(input), input.backupObjects?.namespaces)
     .filter(({ claim }) => claim === undefined)
     .map((row) => {
       const { id, kind, title, namespace, node } = row;

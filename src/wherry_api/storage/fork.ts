@@ -42,6 +42,8 @@ export const forkRecordSchema = z.object({
   hosts: z.optional(z.array(z.string())),
   /** The fork's hostname for each domain of the original that it serves. */
   domains: z.optional(z.record(z.string(), z.string())),
+  /** Whether `domains` also applies to the services' variables and commands. */
+  movesAddresses: z.optional(z.boolean()),
   /** The CA for its domains (default: the original's). */
   tls: z.optional(z.enum(tlsModes)),
   mounts: z.optional(z.array(ForkMount)),

@@ -89,3 +89,11 @@ test("a route gets the fork's domain, and the fork's login unless the fork is pu
   const { object } = rewrite(ingressFor(["shop.example.com"]), { ...record, isPublic: true });
   expect(object?.metadata?.annotations?.[secret]).toBeUndefined();
 });
+
+test("an app's address moves to the fork, but not its mail addresses or other hosts", () => {
+  const data = (host: string) => ({ A: btoa(`'https://${host}/a' me@shop.example.com smtp.shop.example.com`) });
+  const metadata = { name: "web-env", labels: { "compose.wherry.io/environment": "web" } };
+  const secret = { apiVersion: "v1", kind: "Secret", metadata, data: data("shop.example.com") };
+  expect(rewrite(secret, { ...record, movesAddresses: true }).object?.data).toEqual(data("copy.example.com"));
+  expect(rewrite(secret).object).toEqual(secret);
+});

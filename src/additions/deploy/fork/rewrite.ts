@@ -15,6 +15,7 @@ import { forbiddenInFork, isHostCapability } from "../../../wherry_api/storage/f
 import { imageVolumeOf } from "../../../wherry_api/storage/image_volumes.ts";
 import type { ServiceInfo } from "../../compose/mounts.ts";
 import { routesOf } from "../record/exposure.ts";
+import { moveAddresses } from "./addresses.ts";
 import { ingressInFork } from "./routes.ts";
 import {
   allContainersOf,
@@ -68,6 +69,7 @@ export function rewriteForFork(original: AnyObject, input: RewriteInput): Rewrit
     const domains = new Set(routesOf(original).map((route) => route.replace(/\/.*/, "")));
     return leftOut(`the fork does not serve ${[...domains].join(", ")}`);
   }
+  if (input.fork.movesAddresses) moveAddresses(object, input.fork);
   if (object.kind === "Service" && isRecord(object.spec)) unpublish(object.spec);
   if (object.kind === "PersistentVolumeClaim" && imageVolumeOf(object) === undefined) makeLocal(object);
   for (const claim of recordsAt(object, "spec", "volumeClaimTemplates")) makeLocal(claim);

@@ -1,10 +1,15 @@
 import { Command, InvalidArgumentError, Option } from "@commander-js/extra-typings";
 import { deleteFork, ForkFailed, requestFork } from "../../../additions/deploy/fork/client.ts";
+import { findFork } from "../../../additions/deploy/fork/find.ts";
 import { noBaseline } from "../../../additions/deploy/readiness/baseline.ts";
+import { domainsOf } from "../../../additions/deploy/record/exposure.ts";
 import { judgeCopy, readCopy } from "../../../additions/deploy/trial/copy.ts";
 import { failureText } from "../../../additions/deploy/trial/rules.ts";
 import { findOriginal } from "../../../additions/forks/original.ts";
+import { readDomainChecks } from "../../../client/rest/checks.ts";
+import { readAnyList } from "../../../client/rest/object.ts";
 import { rfc3339 } from "../../../env/clock.ts";
+import { ingressKind } from "../../../kinds/networking/ingress.ts";
 import { tlsModes } from "../../../wherry_api/networking/tls_annotation.ts";
 import { type CreatedFork, type ForkEvent, type ForkRequest, forkUser } from "../../../wherry_api/storage/fork_api.ts";
 import { parsePointInTime } from "../../backup/restore_source.ts";
@@ -140,9 +145,23 @@ async function waitUntilStarted(cli: Cli, namespace: string, timeoutMs: number, 
     { objects, baseline: hasData ? baseline : noBaseline, timeoutMs, servesForMs: 0 },
   );
   for (const text of [...warnings, ...own.map(failureText)]) await cli.warn(`warning: ${printable(text)}`);
+  await warnOfRedirectsToOriginal(cli, namespace);
   const waiting = [...new Set(own.map(({ object }) => object.name))];
   if (waiting.length > 0)
     await cli.warn(
       `warning: not ready in the fork: ${waiting.join(", ")}. A service that needs the outside world needs --allow-egress. To see why: wherry why ${waiting[0]} -n ${namespace}`,
     );
+}
+
+async function warnOfRedirectsToOriginal(cli: Cli, namespace: string): Promise<void> {
+  const { api } = await cli.session();
+  const fork = await findFork(api, namespace);
+  if (!fork?.hosts?.length) return;
+  const { items } = await readAnyList(api, ingressKind, fork.origin, {});
+  const originals = items.flatMap((ingress) => domainsOf({ ...ingress, kind: "Ingress" }));
+  for (const { host, redirectsTo = "" } of await readDomainChecks(api, namespace, { isFresh: true }))
+    if (originals.includes(redirectsTo))
+      await cli.warn(
+        `warning: ${host} sends its visitors to production, at ${redirectsTo}. Before you use the fork, change the app's own address in its variables or data`,
+      );
 }

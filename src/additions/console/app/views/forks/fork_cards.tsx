@@ -10,6 +10,7 @@ import {
 } from "../../../../../wherry_api/storage/drills.ts";
 import { forkOf } from "../../../../../wherry_api/storage/fork.ts";
 import { wherryCommand } from "../../../../diagnosis/command_text.ts";
+import type { Source } from "../../../../sources/source.ts";
 import { fetchApi } from "../../api.ts";
 import { Card, Command, Failure } from "../../components.tsx";
 import { useNamespaces } from "../../fork_badge.tsx";
@@ -117,7 +118,7 @@ export function AllDrillsCard({ nowMs }: { readonly nowMs: number }) {
 }
 
 /** `source` is the app's Git source, without which it cannot have previews. */
-export function ForkCards({ source, ...props }: AppProps & { readonly source: string | undefined }) {
+export function ForkCards({ source, ...props }: AppProps & { readonly source: Source | undefined }) {
   const { run, isBusy, failure } = useAction();
   const all = useForksOf(props);
   const [forks, previews] = ["fork", "preview"].map((purpose) => all.filter(({ fork }) => fork.purpose === purpose));
@@ -130,6 +131,7 @@ export function ForkCards({ source, ...props }: AppProps & { readonly source: st
             {fork.hosts?.map((text) => (
               <AddressLink key={text} address={{ text, url: `https://${text}` }} />
             ))}
+            {fork.preview && <small>{source?.previews?.items.find(({ name }) => name === metadata.name)?.state}</small>}
             <small>{metadata.deletionTimestamp ? strings.deleting : expiryText(fork, props.nowMs)}</small>
           </span>
           <button
@@ -152,7 +154,7 @@ export function ForkCards({ source, ...props }: AppProps & { readonly source: st
       {!previews?.[0] && source && (
         <Card title={strings.previews}>
           <p>{strings.noPreviews}</p>
-          <Command line={wherryCommand(["source", "set", source, ...flags])} />
+          <Command line={wherryCommand(["source", "set", source.name, ...flags])} />
         </Card>
       )}
       <Failure failure={failure} />

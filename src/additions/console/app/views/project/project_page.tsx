@@ -159,7 +159,7 @@ function ProjectView({ project, cluster, nowMs }: ProjectProps & Pick<ViewProps,
         <>
           <BackupsCard project={project} overview={backups} />
           <DrillsCard {...forkProps} canRun={backups.value?.schedule !== undefined} />
-          <ForkCards {...forkProps} source={sources[0]?.name} />
+          <ForkCards {...forkProps} source={sources[0]} />
         </>
       )}
       <Card title={strings.source}>
