@@ -32,6 +32,7 @@ import {
   withoutDeployHistory,
   withoutSharedWrites,
 } from "./copy.ts";
+import { findRemovedObjects, removedWarnings, withoutObjects } from "./existing_apps.ts";
 import { isHostPath, isRestorableItem } from "./members.ts";
 import { type BackedUpStorage, NamespaceVolumeRestorer, readVolumeState } from "./namespace_volumes.ts";
 import { newerDataInTrash } from "./newer_in_trash.ts";
@@ -80,9 +81,11 @@ export async function planNamespaceRestore(
   const { data, newName: namespace = sourceNamespace } = options;
   const isCopy = namespace !== sourceNamespace;
   const { objects: originals, volumes } = readNamespaceFromBackup(backup, sourceNamespace, revision, random);
-  const restorableInTarget = restorableObjects(originals).map((each) =>
-    movedToNamespace(each, sourceNamespace, namespace),
-  );
+  const restorable = restorableObjects(originals);
+  const removed = options.inPlace && !isCopy ? await findRemovedObjects(client, namespace, restorable) : [];
+  const restorableInTarget = restorable
+    .filter((each) => !removed.includes(each))
+    .map((each) => movedToNamespace(each, sourceNamespace, namespace));
   const claimNames = new Set(restorableInTarget.filter(isClaim).map(nameOf));
   const storage = {
     clusterUid: isCopy ? undefined : backup.manifest.clusterUid,
@@ -98,7 +101,8 @@ export async function planNamespaceRestore(
     throw new BackupError(
       `nothing was restored: ${otherUsersProblem}. To restore beside it, use --new-name with an unused name`,
     );
-  if (!isCopy && !options.allowSecondWriter) await checkNoSecondWriter(context, backup, revision, namespace, originals);
+  if (!isCopy && !options.allowSecondWriter)
+    await checkNoSecondWriter(context, backup, revision, namespace, withoutObjects(originals, removed));
   const needsCopyMark = isCopy && (await checkCopyMark(client, namespace, restorableInTarget));
   const origin = await readBackupOrigin(client, backup);
   const request = { ...options, namespace: sourceNamespace, revision, newName: isCopy ? namespace : undefined };
@@ -137,6 +141,7 @@ export async function planNamespaceRestore(
     },
     images: data?.contents.images(isImageUsed).filter(({ image }) => isImageUsed(image)) ?? [],
     warnings: [
+      ...removedWarnings(removed),
       ...preparedObjects.flatMap(({ label, warning }) => (warning === undefined ? [] : [`${label} ${warning}`])),
       ...hostPathWarnings(skippedItems.filter(isRestorableItem).flatMap(({ path }) => path ?? [])),
       ...(isCopy ? unpublishedWarnings(restorableInTarget, namespace) : []),

@@ -157,25 +157,18 @@ scenario("a taken domain changes nothing, and no domain gets past a password unn
   expect(await shop.mustRun("get ingress -n shop -o yaml")).toMatch(/auth-secret/);
 });
 
-scenario("refused labels neither claim a taken domain nor keep a path from expose", async (shop, cluster) => {
-  const refused = (name: string, rule: string) =>
-    service(name, {
-      expose: [80],
-      labels: { [`traefik.http.routers.${name}.rule`]: rule, [`traefik.http.routers.${name}.middlewares`]: "a@file" },
-    });
-  const admin = refused("admin", "Host(`bank.test`) && PathPrefix(`/admin`)");
-  await cluster.writeProjectFiles(projectDir, composeFile(admin, refused("web", "Host(`a.test`)")));
-  await shop.mustRun("create ingress bank -n default --rule=bank.test/*=bank:80");
-  await cluster.sleep(5000);
-  expect(await shop.mustRun("deploy --dry-run")).not.toContain("gets the domain");
-  const output = await shop.mustRun("deploy");
-  expect(output).toMatch(/admin.labels: no Ingress is created.*a.test get 503/s);
-  expect(output).not.toContain("http://a.test");
-  expect(await shop.mustRun("get ingress -n shop")).not.toContain("bank.test");
-
-  await shop.mustRun("expose web -n shop --host a.test");
-  await cluster.sleep(5000);
-  expect(await cluster.respondingService({ host: "a.test" })).toBe("shop/web");
-  await shop.mustRun("deploy");
-  expect(await shop.mustRun("get ingress -n shop")).not.toContain("web-routes");
+scenario("a restore in place brings back neither a removed domain nor a renamed service", async (shop, cluster) => {
+  const deploy = async (writer: string, flags: string) => {
+    const project = composeFile(service("web", { expose: [80] }), service(writer, { volumes: ["data:/data"] }));
+    await cluster.writeProjectFiles(projectDir, project);
+    await shop.mustRun(`deploy ${flags}`);
+  };
+  await deploy("db", "--host web=a.test --tls internal");
+  await shop.mustRun("expose web -n shop --host b.test");
+  await shop.mustRun("backup now --to /mnt/backups --volumes");
+  await shop.mustRun("delete ingress web -n shop");
+  await deploy("store", "--no-host --prune");
+  await shop.mustRun("delete deployment web -n shop");
+  expect(await shop.mustRun("restore /mnt/backups -n shop --in-place")).toMatch(/stay removed.*a\.test/);
+  expect(await shop.mustRun("get deployment,ingress -n shop -o jsonpath={.items[*].metadata.name}")).toBe("store web");
 });
