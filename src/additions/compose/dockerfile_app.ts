@@ -88,7 +88,8 @@ export function dockerfileComposeFile(app: DockerfileApp) {
     ...(schedules && { [schedulesKey]: escaped(schedules) }),
   };
   const release = releaseCommand && {
-    image: `${name}-web`,
+    // The printed file can be deployed under another name.
+    image: "$COMPOSE_PROJECT_NAME-web",
     entrypoint: escaped(parseCommand(releaseCommand)),
     restart: "no",
     labels: {

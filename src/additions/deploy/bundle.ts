@@ -21,7 +21,9 @@ import { keyOf, type Manifest, refOf } from "./manifest.ts";
 import type { ParsedObject, Reader, ReadResult } from "./read/input.ts";
 import { withoutAppliedByAnnotation } from "./record/membership.ts";
 import type { Owner } from "./record/record.ts";
+import { readRecord } from "./record/store.ts";
 import type { AppDefinition } from "./settings/definition.ts";
+import { readSettings } from "./settings/saved.ts";
 import type { SavedSettings } from "./settings/schema.ts";
 
 export interface Bundle {
@@ -100,7 +102,7 @@ export async function resolveBundle(
   requestedNamespace: string | undefined,
   defaultNamespace = "default",
 ): Promise<Bundle> {
-  const { problem, objects, project } = readResult;
+  const { problem, objects, project, ambiguity } = readResult;
   if (problem !== undefined) throw new DeployError(problem);
   if (requestedNamespace && !/^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$/.test(requestedNamespace))
     throw new DeployError(
@@ -108,6 +110,11 @@ export async function resolveBundle(
     );
   const namespace =
     requestedNamespace || (project === undefined ? defaultNamespace : await findProjectNamespace(api, project));
+  if (ambiguity !== undefined && project !== undefined) {
+    const record = await readRecord(api, { type: "compose", name: project, namespace });
+    const isDeployed = record?.services.length && !(await readSettings(api, record.id))?.isDockerfileApp;
+    if (!isDeployed) throw new DeployError(`${ambiguity}: give it as the path, or leave the other out`);
+  }
   const kinds = new KindRegistry(allKinds);
   if (objects.some(({ object }) => kinds.byKind(object.apiVersion ?? "", object.kind ?? "") === undefined)) {
     const groups: DiscoveredGroup[] = [...(await discover(api, "/apis")), ...objects.flatMap(apiGroupsDefinedBy)];

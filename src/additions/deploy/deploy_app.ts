@@ -1,4 +1,5 @@
 /** The one deploy sequence. `wherry deploy`, the Compose commands, the console and Git sources all run it. */
+import { ComposeError } from "../compose/compose_error.ts";
 import { type ApplyBundleOptions, type ApplyResult, applyBundle, requireApproved } from "./apply.ts";
 import { ServiceBuildFailed } from "./builds/build_services.ts";
 import type { Bundle } from "./bundle.ts";
@@ -132,6 +133,9 @@ async function build(context: DeployContext, app: App): Promise<Pick<App, "bundl
     // A mistyped path has built nothing, and must not be kept as a pending setting.
     if (error instanceof ServiceBuildFailed && !["Superseded", "InvalidContext"].includes(error.failure.reason))
       await recordFailedBuild(context, bundle, { ...options.release, buildLog: error.log });
+    // The built image may lack something, such as a port. The corrected command then needs the other settings too.
+    else if (error instanceof ComposeError)
+      await recordFailedBuild(context, bundle, { ...options.release, buildLog: `${error.message}\n` });
     throw error;
   });
   const release = built ? { ...options.release, buildLog: built.buildLog } : options.release;

@@ -27,7 +27,7 @@ export function driftOf(
       if (object.kind === "Job" && expires) return [];
       const isLongLivedWorkload = /^(Deployment|StatefulSet|DaemonSet|CronJob)$/.test(object.kind);
       const override = isLongLivedWorkload
-        ? { message: "it was deleted", command: wherryCommand(["source", "sync", sourceName]) }
+        ? { message: "it does not exist", command: wherryCommand(["source", "sync", sourceName]) }
         : undefined;
       return [{ object: pickObjectRefFields(object), isMissing: true, fields: [], override }];
     }

@@ -20,6 +20,7 @@ export interface DetectionHints {
    * undefined, any kind is accepted, including manifests.
    */
   readonly isDockerfileApp?: boolean | undefined;
+  readonly host?: string | undefined;
 }
 
 const projectFilePattern = /^([Dd]ockerfile|(docker-)?compose(\.override)?\.ya?ml)$/;
@@ -32,13 +33,16 @@ const projectFilePattern = /^([Dd]ockerfile|(docker-)?compose(\.override)?\.ya?m
 export async function detectAppType(
   cli: Cli,
   directory: string,
-  { files = [], isDockerfileApp }: DetectionHints,
+  { files = [], isDockerfileApp, host }: DetectionHints,
 ): Promise<DetectedFiles> {
   const paths = files.length > 0 ? files : [""];
   // Either value of the hint implies the type "compose", because a Dockerfile app is deployed as a Compose project with
   // one service.
   const type = isDockerfileApp === undefined ? undefined : "compose";
-  const select = (tree: FileTree) => ({ ...selectInput({ files: tree, paths: files, type, isDockerfileApp }), tree });
+  const select = (tree: FileTree) => ({
+    ...selectInput({ files: tree, paths: files, type, isDockerfileApp, host }),
+    tree,
+  });
   const projectFiles = await readCandidates(cli, directory, paths, /* isRecursive */ false);
   if ([...projectFiles.keys()].some((path) => projectFilePattern.test(posix.basename(path))))
     return select(projectFiles);

@@ -60,7 +60,10 @@ export async function findProject(
   const saved = pending ?? (await readSettings(api, target));
   if (request.name === undefined && !saved?.directories.includes(request.directory))
     await checkNameIsUnambiguous(cli, target, request.directory, saved, fork !== undefined);
-  const detected = await detectAppType(cli, request.directory, filesToDeploy(saved, request));
+  const hints = { ...filesToDeploy(saved, request), host: request.change.host ?? undefined };
+  const detected = await detectAppType(cli, request.directory, hints);
+  if (detected.ambiguity !== undefined && !(await projectExists(cli, target)))
+    throw new Error(printableLines(`${detected.ambiguity} with -f, as in: wherry deploy -f Dockerfile`));
   const settings = withFlags(saved, request, detected.isDockerfileApp === true);
   checkSettings(settings, appKindOf(detected));
   const domainNotes = reviewDomainChange(target.namespace, fork, saved ?? {}, settings, request.change);

@@ -96,6 +96,8 @@ export interface ReadResult {
   readonly type?: InputType | undefined;
   /** True if the project was derived from a Dockerfile. Its `type` is "compose". */
   readonly isDockerfileApp?: boolean | undefined;
+  /** See `Selection.ambiguity`. */
+  readonly ambiguity?: string | undefined;
   /** The images to build. These build descriptions can contain secret values. Undefined for manifests. */
   readonly builds?: readonly ServiceBuild[] | undefined;
   /** The service that receives the requests for `DeployInput.host`. */

@@ -14,13 +14,20 @@ export async function readInput(input: DeployInput): Promise<ReadResult> {
   try {
     const problem = fileTreeProblem(input.files);
     if (problem !== undefined) return failedRead(problem);
-    const { type, paths, notes, isDockerfileApp } = selectInput(input);
+    const { type, paths, notes, isDockerfileApp, ambiguity } = selectInput(input);
     checkSettings(input, appKindOf({ type, isDockerfileApp }));
     const result = isDockerfileApp
       ? await readDockerfileApp(input, paths[0] ?? "")
       : await (type === "compose" ? readCompose : readAllManifests)(input, paths);
     checkSize(result.objects);
-    return { ...result, type, paths, isDockerfileApp, notes: [...notes, ...result.notes].slice(0, limits.objects) };
+    return {
+      ...result,
+      type,
+      paths,
+      isDockerfileApp,
+      ambiguity,
+      notes: [...notes, ...result.notes].slice(0, limits.objects),
+    };
   } catch (error) {
     if (error instanceof DeployError) return failedRead(error.message);
     if (error instanceof RangeError)

@@ -2,6 +2,7 @@
 import { posix } from "node:path";
 import { composeFileNames, overrideFileNames } from "../../compose/file_names.ts";
 import { DeployError } from "../context.ts";
+import { developmentSignOf } from "./development_file.ts";
 import type { DeployInput, FileTree, InputType } from "./input.ts";
 import { looksLikeComposeFile } from "./text.ts";
 
@@ -13,6 +14,8 @@ export interface Selection {
   readonly isDockerfileApp?: boolean;
   /** True if the Compose file was recognized by its content, because its name or location is not a default one. */
   readonly isGuessed?: boolean;
+  /** Set if the Dockerfile may be meant instead. It refuses the first deploy of the Compose file. */
+  readonly ambiguity?: string;
 }
 
 /** The directory has no Compose file, and no manifests that can be applied as they are. */
@@ -55,14 +58,23 @@ export function selectInput({ files, paths = [], type, isDockerfileApp, host }: 
     const [first = ""] = selection.paths;
     // The user gave a domain (`host`), which manifests do not support. Assume that they want to deploy the Dockerfile.
     if (selection.type === "manifests" && host) return selectDockerfile(first);
-    if (!selection.isGuessed) return selection;
+    const texts = selection.type === "compose" ? selection.paths.map((one) => decodeLeniently(files, one)) : [];
+    const sign = developmentSignOf(texts, Boolean(host));
+    const doubt = sign && {
+      ambiguity: `${first} may be only for development, because ${sign}. Choose between ${dockerfile} and ${first}`,
+    };
+    if (!selection.isGuessed) return { ...selection, ...doubt };
     // The file was taken for a Compose file only because it has a `services` key. Unrelated files, such as Symfony's
     // config/services.yaml, have that key too. A real Compose file also has `image`, `build`, `extends` or `include`.
     // If this file has none of them, deploy the Dockerfile instead.
     if (!/\b(image|build|extends|include)["']?\s*:/.test(decodeLeniently(files, first))) return selectDockerfile();
     // Do not publish a guessed Compose file on a domain, because the file may describe a test or development setup.
     if (host) throw new DeployError(`both ${dockerfile} and ${first} could be deployed: give one of them as the path`);
-    return { ...selection, notes: [`${first} is deployed. To deploy ${dockerfile} instead, give it as the path`] };
+    return {
+      ...selection,
+      ...doubt,
+      notes: [`${first} is deployed. To deploy ${dockerfile} instead, give it as the path`],
+    };
   } catch (error) {
     if (error instanceof NothingToApplyError) return selectDockerfile();
     throw error;

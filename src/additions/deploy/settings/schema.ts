@@ -130,7 +130,8 @@ interface Rule {
 
 const needsDomain = "applies only to a domain: add one with --host";
 const needsDockerfile = (key: string) => (_: AppSettings, kind: AppKind) =>
-  kind !== "dockerfile" && `applies only to an app without a Compose file: set ${key} in that file instead`;
+  kind !== "dockerfile" &&
+  `applies only to an app without a Compose file: set ${key} in that file instead, or deploy only the Dockerfile (-f Dockerfile)`;
 
 export const settingRules: Readonly<Record<SettingName, Rule>> = {
   host: { flag: "--host" },
