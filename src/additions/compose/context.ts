@@ -68,8 +68,6 @@ export interface EarlierChoices {
   readonly otherRoutes?: readonly { readonly namespace: string; readonly ingress: string; readonly route: string }[];
   /** The routes that the project's own Ingresses have. */
   readonly ownRoutes?: readonly string[];
-  /** The routes of refused labels whose domain belongs to another namespace. */
-  readonly takenRoutes?: readonly string[];
 }
 
 /** The state shared by all steps that convert a Compose project to Kubernetes objects. */
@@ -81,8 +79,6 @@ export interface ConversionContext {
   readonly builtImages: ReadonlyMap<string, ServiceImage>;
   readonly domains: readonly Domain[];
   readonly earlier: EarlierChoices;
-  /** See `ServiceInfo.blockedRouteReason`. The keys are the services' object names. */
-  readonly blockedRoutes: Map<string, string>;
   /** See `ServiceInfo.labelError`. The keys are the services' object names. */
   readonly labelErrors: Map<string, string>;
   /** The text of the copied files that are not private. It is searched for ports, such as "app:9000". */

@@ -4,6 +4,7 @@
  */
 import { isRecord } from "../../lib/record.ts";
 import type { YamlMapping } from "./short_syntax.ts";
+import { templateNameOf } from "./template/header.ts";
 
 type Values = Readonly<Record<string, string | undefined>>;
 
@@ -42,11 +43,12 @@ const serviceVariablesIn = (text: string) => text.match(/\bSERVICE_\w+/g) ?? [];
 export const canonicalVariableName = (variable: string) => variable.replace(domainVariablePattern, "domain $2");
 
 /**
- * Whether a Compose file was written for Coolify: it uses a generated secret, or lists a domain variable without a
- * value.
+ * Whether a Compose file follows Coolify's rules: it is from a template, uses a generated secret, or lists a domain
+ * variable without a value.
  */
 export function isCoolifyTemplate(text: string): boolean {
   return (
+    templateNameOf(text) !== undefined ||
     serviceVariablesIn(text).some((name) => coolifyGeneratorOf(name)?.type === "secret") ||
     /[-[,]\s*["']?SERVICE_(FQDN_\w+|URL_\w+_[1-9]\d{1,4})["']?\s*([,\]#]|$)/m.test(text)
   );
@@ -124,6 +126,20 @@ export function derivedDomainVariables(text: string, values: Values): Record<str
       return [[name, `${scheme}${hosts[0]}${path}`]];
     }),
   );
+}
+
+/**
+ * In Coolify, the entry NAME=$SERVICE_PASSWORD_X also defines $NAME. Returns the source of each such variable that the
+ * file refers to, and gives no default.
+ */
+export function variableAliasesIn(text: string): ReadonlyMap<string, string> {
+  if (!isCoolifyTemplate(text)) return new Map();
+  const code = text.replace(/^[ \t]*#.*/gm, "");
+  const references = Map.groupBy(code.matchAll(/\$\$|\$\{?(\w+)(:?-[^}])?/g), ([, name]) => name);
+  const entries = code.matchAll(/\b(\w+)(?:=|["']?: *["']?)\$\{?(SERVICE_\w+)\}?["']?[ \t]*(?=[,\]}#]|$)/gm);
+  const aliases = [...entries].map(([, name = "", source = ""]) => [name, source] as const);
+  const isBare = (name: string) => references.get(name)?.every(([, , fallback]) => fallback === undefined);
+  return new Map(aliases.filter(([name]) => !name.startsWith("SERVICE_") && isBare(name)).reverse());
 }
 
 interface Template {

@@ -143,11 +143,16 @@ function resolveNumber(
   return number.text;
 }
 
+/** Coolify writes a mount's content as it is. Generated variables get values, since every container has them there. */
+export const escapeContent = (text: string): string =>
+  text.replaceAll(/\$(?!\{?SERVICE_(PASSWORD|(LOWERCASE)?USER_|(REAL)?BASE64_|HEX_|URL_|FQDN_))/g, () => "$$");
+
 /** Substitutes variables in every string of a YAML tree, and resolves its numbers. Keys stay as they are. */
 export function interpolateAll(value: unknown, context: InterpolationContext, where: string): unknown {
   if (typeof value === "string") {
-    const text = interpolate(value, context, where);
-    const referencedNames = [...value.matchAll(/\$\$|\$\{?([A-Za-z_]\w*)/g)].flatMap(([, variable]) => variable ?? []);
+    const source = /(^|\.)volumes\[\d+\]\.content$/.test(where) ? escapeContent(value) : value;
+    const text = interpolate(source, context, where);
+    const referencedNames = [...source.matchAll(/\$\$|\$\{?([A-Za-z_]\w*)/g)].flatMap(([, variable]) => variable ?? []);
     const substitutedNames = referencedNames.filter(
       (variable) => variable !== "COMPOSE_PROJECT_NAME" && lookUp(context.values, variable),
     );

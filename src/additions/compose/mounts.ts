@@ -83,9 +83,7 @@ export interface ServiceInfo {
   readonly fromEnvFiles?: readonly string[] | undefined;
   /** The VOLUME paths of the image. They are known only if the cluster has built the image. */
   readonly imageVolumes?: readonly string[] | undefined;
-  /** Why the service's routes are not served, if the reason is known not to be a restriction of access. */
-  readonly blockedRouteReason?: string | undefined;
-  /** A malformed middleware. Only the plan rejects it, because the earlier choices may show that it is not used. */
+  /** Why its labels cannot be served. Only the plan rejects that, because the earlier choices may excuse it. */
   readonly labelError?: string | undefined;
   /** The paths of volumes into which a Dockerfile app's image has files copied. */
   readonly volumesOverCode?: readonly string[] | undefined;

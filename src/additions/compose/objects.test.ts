@@ -35,7 +35,7 @@ async function convertFile(text: string, { files = {}, node, mode = 0o644 }: Con
     const found = entriesInDirectory.map(([name, content]) => localFile(name.slice(path.length + 1), content));
     return found.length === 0 ? undefined : { kind: "directory" as const, files: found };
   };
-  const { objects, notes } = await projectToObjects(project, {
+  const { objects, notes, services } = await projectToObjects(project, {
     files: reader,
     directories: { nodeName: async () => node, read },
   });
@@ -57,7 +57,7 @@ async function convertFile(text: string, { files = {}, node, mode = 0o644 }: Con
     const { template } = find("Deployment", name).spec as { readonly template: object };
     return composeSettingsOf(template)?.containers[name];
   };
-  return { objects, notes, find, pod, container, settings };
+  return { objects, notes, services, find, pod, container, settings };
 }
 
 const errorOf = (text: string) =>
@@ -240,7 +240,6 @@ services:
   expect(notes).toEqual([
     "services.my_web.logging is not supported and is ignored: the node stores container logs; read them with wherry logs",
     "services.my_web.cpuset is not supported and is ignored: containers cannot be pinned to CPUs",
-    expect.stringContaining("services.my_web.restart is not set"),
     expect.stringContaining("files outside volumes are also lost"),
     expect.stringContaining("a port with a host IP is published on the node that runs the pod"),
   ]);
@@ -321,8 +320,8 @@ networks: {back: {internal: true}}
   expect(objects.filter(({ kind }) => kind === "Service").map(({ metadata }) => metadata.name)).toEqual(["db"]);
 });
 
-test("routing labels become an Ingress, which is closed if they use an unsupported access restriction", async () => {
-  const { find, objects, notes } = await convertFile(`
+test("routing labels become an Ingress, unless they use an unsupported access restriction", async () => {
+  const { find, objects, services } = await convertFile(`
 services:
   page:
     image: a
@@ -344,8 +343,8 @@ services:
   });
   expect(find("Service", "page").spec).toMatchObject({ ports: [{ port: 3000 }] });
   expect(find("Ingress", "blog-routes").spec).toMatchObject({ rules: [{ http: { paths: paths("/", "blog", 8000) } }] });
-  expect(objects.filter(({ kind }) => kind === "Ingress")).toHaveLength(3);
-  expect(notes.join("\n")).toMatch(/admin.example.com get 503, because the middleware auth@file/);
+  expect(objects.filter(({ kind }) => kind === "Ingress")).toHaveLength(2);
+  expect(services.at(-1)?.labelError).toMatch(/admin.example.com cannot be served, because the middleware auth@file/);
 });
 
 test("unsupported nested and top-level keys are reported too", async () => {

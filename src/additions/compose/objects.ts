@@ -96,7 +96,6 @@ export async function projectToObjects(
     builtImages,
     domains: resolveDomains({ project, specs, builtImages, objectNames: names, earlier, note }, domainOptions),
     earlier,
-    blockedRoutes: new Map(),
     labelErrors: new Map(),
     fileTexts: [],
     objectNames: names,
@@ -128,9 +127,8 @@ export async function projectToObjects(
     services: workloads
       .flatMap(([, , { services }]) => services)
       .map((one) => {
-        const blockedRouteReason = context.blockedRoutes.get(one.name);
         const labelError = context.labelErrors.get(one.name);
-        return { ...one, ...(blockedRouteReason ? { blockedRouteReason } : {}), ...(labelError ? { labelError } : {}) };
+        return labelError ? { ...one, labelError } : one;
       }),
     declared: [...names.values(), ...Object.keys(project.inactiveServices ?? {}).map(objectName)],
     notes: mergeSimilarNotes([...notes]),

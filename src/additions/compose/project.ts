@@ -1,6 +1,6 @@
 import { isRecord } from "../../lib/record.ts";
 import { ComposeError } from "./compose_error.ts";
-import { derivedDomainVariables, isCoolifyTemplate } from "./coolify.ts";
+import { derivedDomainVariables, isCoolifyTemplate, variableAliasesIn } from "./coolify.ts";
 import { parseEnvFile } from "./env_file.ts";
 import { type InterpolationContext, interpolate, interpolateAll, VariableResolutions } from "./interpolation.ts";
 import { type Directive, mergeMappings } from "./merge.ts";
@@ -93,8 +93,8 @@ export async function readProject(sources: readonly Source[], options: ProjectOp
   if (first === undefined) throw new ComposeError("no Compose file was given");
   const directory = options.directory ?? directoryOf(first.path);
   const notes = new Set<string>();
-  const onUnset = (variable: string) =>
-    void notes.add(`the variable ${variable} is not set, so an empty string is used`);
+  const unset = new Set<string>();
+  const onUnset = (variable: string) => void unset.add(variable);
   const onNumberRewritten = (where: string, { source, text }: YamlNumber) =>
     void notes.add(`${where}: YAML reads ${source} as the number ${text}; quote it to keep it as written`);
   const shellVariables = withoutUndefined(options.environment);
@@ -112,11 +112,13 @@ export async function readProject(sources: readonly Source[], options: ProjectOp
   const mainDomain = mainDomainOf(first.text);
   const fromHost = mainDomainVariables(mainDomain, options.host, inputVariables);
   const domainVariables = { ...fromHost, ...derivedDomainVariables(allText, { ...inputVariables, ...fromHost }) };
-  const environment: Readonly<Record<string, string>> = {
+  const environment: Record<string, string> = {
     ...inputVariables,
     ...domainVariables,
     COMPOSE_PROJECT_NAME: name,
   };
+  for (const [alias, source] of variableAliasesIn(allText))
+    if (environment[source] !== undefined) environment[alias] ||= environment[source];
   const substitutedTexts = new Set<string>();
   const credentials = new Set<string>();
   const onSubstituted = (text: string, variables: readonly string[]) => {
@@ -171,9 +173,14 @@ export async function readProject(sources: readonly Source[], options: ProjectOp
     referencedVariables,
     substitutedTexts,
     credentials: [...credentials],
-    notes: [...notes],
+    notes: [...(unset.size > 0 ? [unsetVariablesNote([...unset])] : []), ...notes],
   };
 }
+
+const unsetVariablesNote = (names: readonly string[]) =>
+  names.length === 1
+    ? `the variable ${names[0]} is not set, so an empty string is used`
+    : `the variables ${names.join(", ")} are not set, so empty strings are used`;
 
 /**
  * Returns the top-level `name` from the last file that has one. The name is read before everything else, because the

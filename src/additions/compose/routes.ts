@@ -6,6 +6,7 @@ import { ComposeError } from "./compose_error.ts";
 import type { ComposedObject, ConversionContext } from "./context.ts";
 import { declaredRoute, domainOf, noDomain } from "./coolify.ts";
 import { isHostname, type Route, wordsOf } from "./labels/route.ts";
+import { withServiceMiddlewares } from "./labels/service_middlewares.ts";
 import type { Labels } from "./labels/traefik_middlewares.ts";
 import { bypassReason, hasStreamRouter, labelsOf, routerAnnotations, traefikRoutes } from "./labels/traefik_routes.ts";
 import { objectName } from "./names.ts";
@@ -106,10 +107,7 @@ export function namedDomainPort(context: ConversionContext, service: string, spe
 export const targetsPortByName = ({ port, isPortNamed }: Pick<Route, "port" | "isPortNamed">): boolean =>
   port === undefined || isPortNamed === true;
 
-/**
- * Returns the service's routes that become Ingresses. If any route is unsupported, adds a note about it, and returns
- * only closed routes.
- */
+/** Returns the service's routes that become Ingresses. There are none if any is unsupported: see `refuseLabels`. */
 export function routesOf(context: ConversionContext, service: string, spec: ServiceSpec): Route[] {
   const { specs, objectNames, note } = context;
   const domains = context.domains.filter((one) => one.service === service);
@@ -137,7 +135,10 @@ export function routesOf(context: ConversionContext, service: string, spec: Serv
   // (Compose services that share a network namespace run in one pod.) The node does not report the exposed ports of the
   // other services' images.
   const canUseImagePort = mainServiceOf(specs, service) === service;
-  const routes = parsedRoutes.map((route) => {
+  if (parsedRoutes.length === 0 && labelsOf(spec).get("traefik.enable") === "true" && !hasStreamRouter(labelsOf(spec)))
+    note(`services.${service}.labels: no router has a rule, so the service gets no domain. Add a rule, or use --host`);
+  const isCoolify = context.project.mainDomain !== undefined || coolifyRoutes(context, service, spec).length > 0;
+  const routes = withServiceMiddlewares(context, { service, spec, isCoolify }, parsedRoutes).map((route) => {
     const deployed = context.earlier.routes.find(
       (one) => one.workload === name && route.hosts.some((host) => one.route === host + route.path),
     );
@@ -162,64 +163,31 @@ export function routesOf(context: ConversionContext, service: string, spec: Serv
     throw new ComposeError(
       `services.${service}: the domain ${domain.host} cannot be added, because ${unsupportedRoutes[0]?.unsupportedReason}`,
     );
-  if (unsupportedRoutes.every(({ isHarmless }) => isHarmless))
-    context.blockedRoutes.set(objectNames.get(service) ?? service, unsupportedRoutes[0]?.unsupportedReason ?? "");
-  const closed = proxyService === undefined ? closedRoutesOf(context, service, routes) : undefined;
-  if (closed !== undefined) return closed;
-  const portFlag = (port: number | undefined) =>
-    port === undefined && canUseImagePort ? "" : ` --port ${port ?? "PORT"}`;
-  for (const { hosts, port, tls, unsupportedReason } of unsupportedRoutes)
-    note(
-      `services.${service}.labels: no Ingress is created, because ${unsupportedReason}. To publish the service without these labels' options, run: wherry expose deployment ${name} --name ${name}-http${portFlag(port)} --host ${hosts[0] ?? "HOSTNAME"}${tls ? ` --tls ${tls}` : ""}`,
-    );
+  const reason = [...new Set(unsupportedRoutes.map(({ unsupportedReason }) => unsupportedReason))].join("; ");
+  // A project with its own proxy gets no domain from Wherry, whatever its labels say.
+  if (proxyService !== undefined) note(`services.${service}.labels: no Ingress is created, because ${reason}`);
+  else refuseLabels(context, service, routes, reason);
   return [];
 }
 
-/**
- * Returns the Traefik routes of a refused service as routes that return 503, so that no broader route answers for them.
- * Omits those that something else serves on purpose. Returns undefined, and adds no note, if none is the project's.
- */
-function closedRoutesOf(context: ConversionContext, service: string, routes: readonly Route[]): Route[] | undefined {
-  const { specs, domains, earlier, objectNames, note } = context;
-  const name = objectNames.get(service) ?? service;
-  const isServedElsewhere = (route: string) =>
-    earlier.takenRoutes?.includes(route) ||
-    earlier.otherRoutes?.some(
-      (other) =>
-        other.route === route ||
-        (!earlier.ownRoutes?.includes(route) &&
-          (other.ingress === `${name}-http` || `${route}/`.startsWith(other.route.replace(/\/?$/, "/")))),
+/** Fails the plan, unless the owner serves all these routes with `expose`, as earlier releases advised. */
+function refuseLabels(context: ConversionContext, service: string, routes: readonly Route[], reason: string): void {
+  const { otherRoutes = [], ownRoutes = [] } = context.earlier;
+  const name = context.objectNames.get(service) ?? service;
+  const addresses = [...new Set(routes.flatMap(({ hosts, path }) => hosts.map((host) => host + path)))];
+  const isExposed = (address = "") =>
+    otherRoutes.some(
+      ({ route, ingress }) => route === address || (ingress === `${name}-http` && !ownRoutes.includes(address)),
     );
-  const own = routes
-    .flatMap((route) => route.hosts.filter(isHostname).map((host): Route => ({ ...route, hosts: [host] })))
-    .filter(({ router, hosts, path }) => router !== undefined && !isServedElsewhere(`${hosts[0]}${path}`));
-  if (own.length === 0) return undefined;
-  const malformed = own.flatMap(({ router }) => router?.middlewares ?? []).find(({ isMalformed }) => isMalformed);
-  const error = malformed
-    ? `${malformed.problem}. Correct its labels`
-    : routes.find((one) => one.labelError)?.labelError;
-  if (error !== undefined) context.labelErrors.set(name, `services.${service}.labels: ${error}`);
-  // Only one Ingress can have a path. A service that can serve it comes first, and then the first in the file.
-  const services = [...specs.keys()];
-  const others = [...specs].flatMap(([other, spec], at) => {
-    const theirs = other === service ? [] : routesInFile(context, other, spec);
-    const serves = !theirs.some((one) => one.unsupportedReason);
-    if (!serves && at > services.indexOf(service)) return [];
-    return theirs.flatMap(({ hosts, path }) => hosts.map((host) => ({ route: host + path, other, serves })));
-  });
-  others.push(...domains.map(({ host, service: other }) => ({ route: `${host}/`, other, serves: true })));
-  const othersAt = ({ hosts, path }: Route) => others.filter(({ route }) => route === `${hosts[0]}${path}`);
-  const closed = own.filter((route) => othersAt(route).length === 0);
-  const reason = [...new Set(routes.flatMap(({ unsupportedReason }) => unsupportedReason ?? []))].join("; ");
-  const remedy = `Change the labels of ${service}, and deploy again`;
-  for (const [other, same] of Map.groupBy(own, (route) => othersAt(route).find(({ serves }) => serves)?.other)) {
-    const addresses = new Set(same.map(({ hosts, path }) => `${hosts[0]}${path === "/" ? "" : path}`));
-    const outcome = other === undefined ? "get 503" : `are all answered by the service ${other}, without these labels`;
-    note(
-      `services.${service}.labels: requests for ${[...addresses].join(", ")} ${outcome}, because ${reason}. ${remedy}`,
+  const where = `services.${service}.labels`;
+  const subject = addresses.map((address) => address.replace(/\/$/, "")).join(", ") || service;
+  if (addresses.length === 0 ? isExposed() : addresses.every(isExposed))
+    context.note(`${where}: another Ingress serves ${subject} without these labels, because ${reason}`);
+  else
+    context.labelErrors.set(
+      name,
+      `${where}: ${subject} cannot be served, because ${reason}. Correct or remove these labels`,
     );
-  }
-  return closed.map((route) => ({ ...route, tlsNote: undefined, unsupportedReason: `${reason}. ${remedy}` }));
 }
 
 /**

@@ -220,6 +220,8 @@ function dependenciesOf(
 
 /** Warns about a service that has nowhere to keep files. One that has a volume is assumed to keep its data there. */
 function noteLostFiles({ note, project }: ConversionContext, service: string, spec: ServiceSpec, info: ServiceInfo) {
+  // A template's author has chosen its volumes.
+  if (project.isCoolify) return;
   if (spec.read_only === true || info.imageVolumes?.length || info.mounts.some(({ isWritable }) => isWritable)) return;
   note(
     project.dockerfile === undefined
@@ -243,10 +245,7 @@ function exitPolicy(
     context.note(`${where}: a global service is restarted whenever it exits`);
     return {};
   }
-  if (!policy)
-    context.note(`${where} is not set: unlike with Compose, the service is restarted if it fails or the node reboots`);
-  else if (policy.includes(":"))
-    context.note(`${where}: the service is restarted after every failure, without a limit`);
+  if (policy?.includes(":")) context.note(`${where}: the service is restarted after every failure, without a limit`);
   return { staysExited: "on-success" };
 }
 

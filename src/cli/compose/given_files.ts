@@ -53,8 +53,9 @@ export async function readComposeObjects(
     if (isOffline || namespace === undefined) {
       const definition = await readDefinition(cli, sources, options);
       const project = await (await definition.withName(definition.givenName)).enabledProject();
-      const { objects, notes } = await convertProject(cli, project, { isLenient });
-      for (const note of isOffline ? notes : []) await cli.warn(`note: ${note}`);
+      const { objects, notes, services } = await convertProject(cli, project, { isLenient });
+      const labelErrors = services.flatMap(({ labelError }) => labelError ?? []);
+      for (const note of isOffline ? [...notes, ...labelErrors] : []) await cli.warn(`note: ${note}`);
       for (const object of objects) onConverted?.(object);
       return { objects, namespace };
     }

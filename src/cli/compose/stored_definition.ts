@@ -1,6 +1,8 @@
 /** Collects the files and values that a project's conversion has used on this host, for the release to store. */
+
 import { posix } from "node:path";
 import type { BuiltImages, LocalDirectories } from "../../additions/compose/context.ts";
+import { variableAliasesIn } from "../../additions/compose/coolify.ts";
 import { parseEnvFile } from "../../additions/compose/env_file.ts";
 import type { Project, ProjectFiles } from "../../additions/compose/project.ts";
 import type { ConvertedApp } from "../../additions/deploy/read/convert.ts";
@@ -124,8 +126,12 @@ async function usedEnvironment(
   const usesHome = [...texts.values()].some((text) => text.includes("~"));
   const isUsed = (name: string) =>
     project.referencedVariables?.has(name) || isUsedByServices(services, name) || (name === "HOME" && usesHome);
+  const aliases = variableAliasesIn([...texts.values()].join("\n"));
   const isStoredElsewhere = (name: string, value: string) =>
-    name === "COMPOSE_PROJECT_NAME" || name in { ...settings?.variables, ...generated } || inDotEnv[name] === value;
+    name === "COMPOSE_PROJECT_NAME" ||
+    name in { ...settings?.variables, ...generated } ||
+    inDotEnv[name] === value ||
+    project.environment[aliases.get(name) ?? ""] === value;
   const used = Object.entries(project.environment).flatMap(([name, value]) =>
     value !== undefined && isUsed(name) && !isStoredElsewhere(name, value) ? [[name, value] as const] : [],
   );

@@ -202,7 +202,8 @@ function forwardAuth(options: OptionsOf<"forwardAuth">, { ingress, objects }: An
   if (objects.isFork?.(namespace) && (parsed.type !== "service" || parsed.namespace !== namespace))
     refuse(`a fork may not send requests to ${url.hostname}`);
   const found = findBackendForHost(objects, host, port);
-  if ("problem" in found) refuse(found.problem);
+  const hint = host === url.hostname ? "" : `. For a service of another project, write ${url.hostname}.PROJECT.svc`;
+  if ("problem" in found) refuse(found.problem + hint);
   const { authResponseHeadersRegex: pattern, authSigninURL: signInUrl, maxResponseBodySize = -1 } = options;
   if (pattern) groupNamesOf(pattern);
   const name = url.hostname.replace(/^\[|[\].]$/g, "");

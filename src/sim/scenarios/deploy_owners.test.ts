@@ -91,7 +91,7 @@ scenario(
   },
 );
 
-scenario("a malformed middleware changes nothing, and an unsupported one closes the route", async (shop, cluster) => {
+scenario("a malformed or unsupported middleware changes nothing", async (shop, cluster) => {
   const up = async (middleware: Record<string, string>) => {
     const entries = Object.entries(middleware).flatMap(([key, value]) => [
       ["traefik.http.routers.web.middlewares", "m"],
@@ -107,10 +107,8 @@ scenario("a malformed middleware changes nothing, and an unsupported one closes 
   expect(await up(malformed)).toMatchObject({ code: 1, stderr: expect.stringContaining("10.9.0.0/33") });
   expect(isServed()).toBe(true);
 
-  expect(await up({ "digestauth.users": "a:b:c" })).toMatchObject({ code: 0 });
-  await cluster.sleep(120_000);
-  expect(isServed()).toBe(false);
-  expect((await shop.run("status")).stdout).toContain("digestauth");
+  expect(await up({ "digestauth.users": "a:b:c" })).toMatchObject({ code: 1 });
+  expect(isServed()).toBe(true);
 
   // An earlier release created no Ingress for refused labels, and advised this command.
   await shop.mustRun("delete ingress web-routes -n shop");

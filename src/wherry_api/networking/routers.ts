@@ -5,7 +5,7 @@ import * as z from "zod/mini";
 export const routersAnnotation = "wherry.io/routers";
 /** Traefik's own annotation. An earlier release and Traefik itself close a route whose middlewares they lack. */
 export const middlewaresAnnotation = "traefik.ingress.kubernetes.io/router.middlewares";
-/** The only middleware of a placeholder: the Ingress that returns 503 for a Compose service with refused labels. */
+/** The only middleware of a placeholder: the Ingress, returning 503, that earlier releases gave refused labels. */
 export const placeholderMiddleware = "closed@docker";
 
 export const isPlaceholder = (annotations: Readonly<Record<string, string>> | null | undefined): boolean =>

@@ -13,10 +13,6 @@ export interface Route {
   readonly tlsNote?: string | undefined;
   /** Why the route cannot be served. */
   readonly unsupportedReason: string | undefined;
-  /** True if the route is unsupported only because of middlewares that are known not to restrict access. */
-  readonly isHarmless?: boolean;
-  /** Set if a label is mistyped. It fails the deploy, and says what to do. */
-  readonly labelError?: string | undefined;
   /** True if the Service targets `port` by name instead of by number. See `namedDomainPort`. */
   readonly isPortNamed?: boolean;
   readonly router?: LabelRouter;
@@ -29,13 +25,22 @@ export interface LabelRouter {
   /** True if an earlier release refused the labels, and advised an Ingress from `expose` instead. */
   readonly wasRefused: boolean;
   readonly isExact: boolean;
-  readonly scheme: "http" | "https" | undefined;
-  readonly priority: number | undefined;
+  readonly scheme?: "http" | "https" | undefined;
+  readonly priority?: number | undefined;
   /** The router's list, in order. */
   readonly names: readonly string[];
   /** Includes the middlewares of chains. */
   readonly middlewares: readonly LabelMiddleware[];
 }
+
+/** Stands for labels that cannot be served, and that belong to no one route. */
+export const refusedRoute = (unsupportedReason: string): Route => ({
+  hosts: [],
+  path: "/",
+  port: undefined,
+  tls: undefined,
+  unsupportedReason,
+});
 
 export const isHostname = (host: string): boolean =>
   /^(\*\.)?[a-z0-9]([a-z0-9-]*[a-z0-9])?(\.[a-z0-9]([a-z0-9-]*[a-z0-9])?)*$/.test(host) && !/^[\d.]+$/.test(host);

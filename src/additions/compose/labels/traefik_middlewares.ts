@@ -16,8 +16,6 @@ export interface LabelMiddleware {
   readonly secret?: { readonly name: string; readonly users: string };
   /** Why a route with this middleware cannot be served. */
   readonly problem?: string | undefined;
-  /** True if the problem is a mistake in its labels, and not a feature that Wherry lacks. */
-  readonly isMalformed?: boolean;
 }
 
 const unrestrictingTypes =
@@ -39,8 +37,7 @@ export function labelMiddlewares(
   const visit = (name: string, chains: readonly string[]) => {
     const known = found.get(name);
     if (known !== undefined) {
-      if (chains.includes(name))
-        found.set(name, { ...known, problem: `the chain ${shortName(name)} contains itself`, isMalformed: true });
+      if (chains.includes(name)) found.set(name, { ...known, problem: `the chain ${shortName(name)} contains itself` });
       return;
     }
     const middleware = labelMiddleware(name, labelsOfAllServices, secretPrefix);
@@ -52,7 +49,7 @@ export function labelMiddlewares(
   return [...found.values()];
 }
 
-const shortName = (name: string) => name.replace(/@docker$/, "");
+export const shortName = (name: string) => name.replace(/@docker$/, "");
 
 function labelMiddleware(name: string, labelsOfAllServices: readonly Labels[], secretPrefix: string): LabelMiddleware {
   const prefix = `traefik.http.middlewares.${shortName(name)}.`;
@@ -61,15 +58,15 @@ function labelMiddleware(name: string, labelsOfAllServices: readonly Labels[], s
       [...labels].flatMap(([key, value]) => (key.startsWith(prefix) ? [[key.slice(prefix.length), value]] : [])),
     )
     .filter((entries) => entries.length > 0);
-  const refused = (why: string, type = "", isMalformed = false) => ({
-    isMalformed,
+  const refused = (why: string, type = "") => ({
     name,
     type,
     spec: {},
     problem: `the middleware ${shortName(name)} ${why}`,
   });
   const [entries] = definitions;
-  if (entries === undefined) return refused("is not defined in this project's labels, and it may restrict access");
+  if (entries === undefined)
+    return refused("is not defined in this project's labels (copy its definition there), and it may restrict access");
   if (new Set(definitions.map((one) => JSON.stringify(one.toSorted()))).size > 1)
     return refused("is defined differently by two services");
   const spec: Record<string, Record<string, unknown>> = Object.create(null);
@@ -99,9 +96,9 @@ function labelMiddleware(name: string, labelsOfAllServices: readonly Labels[], s
   const secret = spec.basicAuth && { name: `${secretPrefix}-${digest}-users`, users: `${lines.join("\n")}\n` };
   if (secret) spec.basicAuth = { ...login, secret: secret.name };
   const read = readMiddleware(spec);
-  if ("problem" in read) return refused(`cannot be used: ${read.problem}`, type, read.isMalformed);
+  if ("problem" in read) return refused(`cannot be used: ${read.problem}`, type);
   if (secret && (lines.length === 0 || !lines.every((line) => /^[^:\s]+:[^:\s]+$/.test(line))))
-    return refused("cannot be used: basicAuth.users is not a list of USER:HASH", type, true);
+    return refused("cannot be used: basicAuth.users is not a list of USER:HASH", type);
   return { name, type, spec, ...(secret && { secret }) };
 }
 

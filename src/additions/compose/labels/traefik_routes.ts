@@ -4,7 +4,6 @@ import { parseRule } from "../../../kinds/traefik/rule.ts";
 import { fieldOf, isRecord } from "../../../lib/record.ts";
 import {
   middlewaresAnnotation,
-  placeholderMiddleware,
   type Router,
   type Routers,
   routersAnnotation,
@@ -13,7 +12,7 @@ import type { ConversionContext } from "../context.ts";
 import { objectName } from "../names.ts";
 import { mainServiceOf } from "../pod_groups.ts";
 import type { ServiceSpec } from "../service_spec.ts";
-import { isHostname, type Route, wordsOf } from "./route.ts";
+import { isHostname, type Route, refusedRoute, wordsOf } from "./route.ts";
 import {
   type LabelMiddleware,
   type Labels,
@@ -35,7 +34,7 @@ const plainRule = /^\s*Host\([^()]*\)(?:(?:\s*\|\|\s*Host\([^()]*\))*|\s*&&\s*Pa
 const knownHttpKey =
   /^traefik\.http\.((services|middlewares|serverstransports)\.|routers\.[^.]+\.(rule|rulesyntax|entrypoints|middlewares|service|priority|observability\..+|tls(\.(certresolver|options|domains\[\d+\]\.(main|sans)))?)$)/;
 
-const redirectsToHttps = ({ spec }: LabelMiddleware) =>
+export const redirectsToHttps = ({ spec }: LabelMiddleware) =>
   fieldOf(spec, "redirectScheme", "scheme") === "https" &&
   ["", "443"].includes(`${fieldOf(spec, "redirectScheme", "port") ?? ""}`);
 
@@ -70,11 +69,10 @@ export function traefikRoutes(service: string, labels: Labels, labelsOfAllServic
     const entryPoints = wordsOf(option("entrypoints"));
     const hasEntryPoint = (pattern: RegExp) => entryPoints.some((entryPoint) => pattern.test(entryPoint));
     const customEntryPoint = entryPoints.find((entryPoint) => !/^(web|websecure|https?)$/.test(entryPoint));
-    const refused = middlewares.filter(({ problem }) => problem !== undefined);
     const unsupportedReason = [
       (ruleProblem !== undefined || matches.length === 0 || !matches.every(({ host }) => isHostname(host))) &&
         `the rule of the router ${name} is not supported (${ruleProblem ?? "it needs a hostname in Host()"})`,
-      refused.find(mayRestrictAccess)?.problem,
+      middlewares.find(({ problem }) => problem)?.problem,
       !/^-?\d{1,15}$/.test(option("priority") ?? "0") && `the priority of the router ${name} is not a number`,
       customEntryPoint !== undefined && `the entry point ${customEntryPoint} may not be public`,
       !defaultTlsOptions.test(option("tls.options") ?? "default") &&
@@ -101,9 +99,10 @@ export function traefikRoutes(service: string, labels: Labels, labelsOfAllServic
       tlsNote:
         redirects && tls === undefined
           ? `${isStrict ? "has no certificate for its redirect" : "is not redirected"} to HTTPS, because no router of the service enables TLS for it. Add a router with tls.certresolver`
-          : undefined,
-      unsupportedReason: unsupportedReason ?? refused[0]?.problem,
-      isHarmless: unsupportedReason === undefined,
+          : tls === "internal"
+            ? "gets a certificate from the cluster's own CA, which browsers do not trust. For a public one, add tls.certresolver to its router"
+            : undefined,
+      unsupportedReason,
     } as const;
     const byPath = [...Map.groupBy(matches, ({ path, isExact }) => `${isExact} ${path}`).values()];
     return (byPath.length > 0 ? byPath : [[]]).map((same) => ({
@@ -122,21 +121,17 @@ export function traefikRoutes(service: string, labels: Labels, labelsOfAllServic
     }));
   });
   const unsupportedKey = keys.find((key) => /^traefik\.(.+\.)?frontend\./.test(key));
-  const usesDefaultRouter = routes.length === 0 && labels.get("traefik.enable") === "true" && !hasStreamRouter(labels);
   const unknownKey = keys.find((key) => key.startsWith("traefik.http") && !knownHttpKey.test(key));
   const unsupportedReason =
     [
       unknownKey !== undefined && `the label ${unknownKey} is unknown, and it may be meant to restrict access`,
       unsupportedKey !== undefined && `${unsupportedKey} is not supported`,
-      usesDefaultRouter && "no router has a rule",
     ].find((text): text is string => typeof text === "string") ?? portConflict(routes);
-  if (unsupportedReason === undefined) return routes;
-  const labelError = unknownKey && `${unsupportedReason}. Correct or remove it`;
-  return [...routes, { hosts: [], path: "/", port: undefined, tls: undefined, unsupportedReason, labelError }];
+  return unsupportedReason === undefined ? routes : [...routes, refusedRoute(unsupportedReason)];
 }
 
 /** Whether both have the same path, and a host in common. */
-const sharePath = (a: Route, b: Route) =>
+export const sharePath = (a: Route, b: Route) =>
   a.path === b.path && !a.router?.isExact === !b.router?.isExact && a.hosts.some((host) => b.hosts.includes(host));
 
 /** An Ingress has one backend for a path, so one router's middlewares would protect the other's port. */
@@ -183,7 +178,6 @@ export function routerAnnotations(
   const routes = allRoutes.flatMap((route) =>
     route.hosts.filter((host) => hosts.includes(host)).map((host) => ({ ...route, hosts: [host] })),
   );
-  if (routes.some(({ unsupportedReason }) => unsupportedReason !== undefined)) return closingAnnotations(routes);
   if (!routes.some(({ router }) => router !== undefined && (router.priority !== undefined || router.names.length > 0)))
     return {};
   const routers = routes.flatMap((route): Router[] => {
@@ -215,24 +209,6 @@ export function routerAnnotations(
   return {
     [routersAnnotation]: JSON.stringify({ routers: merged, middlewares } satisfies Routers),
     ...(needed.length > 0 && { [middlewaresAnnotation]: needed.join() }),
-  };
-}
-
-/** A node of an earlier release ignores the routers, and closes the Ingress because it names a middleware. */
-function closingAnnotations(routes: readonly Route[]): Record<string, string> {
-  const routers = routes.map(
-    ({ hosts, path, router, unsupportedReason }): Router => ({
-      hosts: [...hosts],
-      path,
-      isExact: router?.isExact,
-      priority: router?.priority,
-      middlewares: [],
-      problem: unsupportedReason,
-    }),
-  );
-  return {
-    [routersAnnotation]: JSON.stringify({ routers, middlewares: { [placeholderMiddleware]: {} } } satisfies Routers),
-    [middlewaresAnnotation]: placeholderMiddleware,
   };
 }
 

@@ -15,12 +15,11 @@ import { isAddedDatabase } from "../../compose/databases.ts";
 import type { ServiceInfo } from "../../compose/mounts.ts";
 import { objectName } from "../../compose/names.ts";
 import type { ProjectRef } from "../generated_values.ts";
-import { isClosedByLabels, openRoutesOf, routesOf } from "../record/exposure.ts";
+import { openRoutesOf, routesOf } from "../record/exposure.ts";
 import { LiveObjects } from "../record/live_objects.ts";
 import type { DeploymentRecord } from "../record/record.ts";
 import { mergeRoutePorts, routePortsOf } from "../record/route_ports.ts";
 import { readRecord } from "../record/store.ts";
-import { readTakenRoutes } from "../record/taken_routes.ts";
 import { containersOf, projectOf } from "../record/workloads.ts";
 import { readSettings } from "../settings/saved.ts";
 
@@ -45,7 +44,8 @@ export async function findEarlierChoices(
         : [],
     ),
   );
-  const hasRoutes = objects.some(({ kind }) => kind === "Ingress");
+  const hasRefusedLabels = services.some(({ labelError }) => labelError);
+  const hasRoutes = hasRefusedLabels || objects.some(({ kind }) => kind === "Ingress");
   const hasDatabase = services.some(({ name, variables }) => isAddedDatabase(name, Object.keys(variables)));
   if (!hasRoutes && binds.length === 0 && !hasDatabase) return undefined;
   const { name, namespace } = await findProject();
@@ -84,16 +84,14 @@ export async function findEarlierChoices(
   const ownRoutes = live.objects.flatMap(({ object }) => routesOf(object));
   const openRoutes = live.objects.flatMap(({ object }) => openRoutesOf(object));
   const addsRoute = objects.flatMap(routesOf).some((route) => !openRoutes.includes(route));
-  const otherRoutes = hasRouters || addsRoute ? await readOtherRoutes(api, namespace, openRoutes) : [];
-  const manifests = objects.filter(isClosedByLabels).map((object) => ({ object }));
-  const taken = await readTakenRoutes(api, { project: objectName(name), namespace, manifests }, live.objects);
-  if (!changesPort && !changesKind && !changesVersion && plainHttpHosts.length + otherRoutes.length + taken.size === 0)
+  const otherRoutes =
+    hasRouters || hasRefusedLabels || addsRoute ? await readOtherRoutes(api, namespace, openRoutes) : [];
+  if (!changesPort && !changesKind && !changesVersion && plainHttpHosts.length + otherRoutes.length === 0)
     return undefined;
   // A port from --port was no guess, and --no-port asks for one.
   const settings = changesPort ? await readSettings(api, { name, namespace }) : undefined;
   const routes = deployedRoutes.filter(({ isDomain, port }) => !isDomain || port !== settings?.port);
-  const takenRoutes = [...taken.keys()];
-  return { routes, dataSources, copiedMounts, databaseImages, plainHttpHosts, otherRoutes, ownRoutes, takenRoutes };
+  return { routes, dataSources, copiedMounts, databaseImages, plainHttpHosts, otherRoutes, ownRoutes };
 }
 
 async function readOtherRoutes(api: RestClient, namespace: string, ownRoutes: readonly string[]) {

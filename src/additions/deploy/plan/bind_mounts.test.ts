@@ -45,13 +45,10 @@ test.each<[string, ScenarioStep[]]>([
   expect([problems, hazards]).toEqual([[expect.stringMatching(/FROM app:1\n +COPY \.\/d \/d$/)], []]);
 });
 
-test.each([
-  ["a copy", mounting(html, small)],
-  ["a volume that starts empty", mounting(data)],
-  ["mounted in place on n1", mounting(data, small, "n1")],
-])("the plan says once that a mount is %s", async (kind, version) => {
-  expect((await planAfter([version])).notes.join()).toContain(kind);
-  expect((await planAfter([version, version])).notes).toEqual([]);
+test("the plan says once that a mount starts empty, and nothing about one that behaves as in Compose", async () => {
+  expect((await planAfter([mounting(data)])).notes.join()).toContain("a volume that starts empty");
+  for (const history of [[mounting(data), mounting(data)], [mounting(html, small)], [mounting(data, small, "n1")]])
+    expect((await planAfter(history)).notes.join()).not.toContain("volumes: ./");
 });
 
 test("a directory that an earlier release replaced with a volume still deploys", async () => {

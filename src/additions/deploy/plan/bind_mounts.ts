@@ -40,11 +40,11 @@ function describeKind({ backing }: RecordedMount): string | undefined {
   return `is mounted in place on ${backing.node ?? "its server"}, and a rollback leaves it as it is`;
 }
 
-/** Names the kind of each mount that is new or changes its kind. An absolute path on a server is no surprise. */
+/** Names each mount that changes its kind or becomes an empty volume. The others behave as in Compose. */
 export function bindMountNotes(comparison: Comparison): string[] {
   const shown = bindMountsOf(comparison).filter(
-    ({ source, mount, old, isNew }) =>
-      isNew && (mount.backing.type === "hostPath" ? old !== undefined || source.startsWith(".") : !mount.omitsFiles),
+    ({ mount: { backing, omitsFiles }, old, isNew }) =>
+      isNew && (old !== undefined || backing.type === "claim") && (backing.type === "hostPath" || !omitsFiles),
   );
   return shown
     .filter(({ source }, at) => shown.findIndex((one) => one.source === source) === at)

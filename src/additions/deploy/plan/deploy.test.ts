@@ -83,7 +83,12 @@ const cases: [string, ScenarioStep[], string[]][] = [
     "a route that gets a middleware",
     [
       composeFile(serviceWithRoute("web")),
-      composeFile(serviceWithRoute("web", "traefik.http.routers.a.middlewares: x")),
+      composeFile(
+        serviceWithRoute(
+          "web",
+          "traefik.http.routers.a.middlewares: x, traefik.http.middlewares.x.basicauth.users: 'a:b'",
+        ),
+      ),
     ],
     ["apply web-routes", "apply web"],
   ],

@@ -21,7 +21,7 @@ import { firewallHazards } from "./hazards/firewall.ts";
 import { hostAccessHazards } from "./hazards/host_access.ts";
 import { missingConfigHazards, routedServiceHazards } from "./hazards/in_use.ts";
 import { ownerHazards } from "./hazards/owner.ts";
-import { blockedRouteHazards, removedRestrictionNotes, restrictionHazards } from "./hazards/restriction.ts";
+import { removedRestrictionNotes, restrictionHazards } from "./hazards/restriction.ts";
 import { templateDomainHazards } from "./hazards/template_domains.ts";
 import { planDataHandover } from "./hazards/writer.ts";
 import { oneOffHazardsForDeploy } from "./hazards/writer_one_off.ts";
@@ -85,7 +85,6 @@ export function planDeploy(observed: ClusterSnapshot, originalBundle: Bundle, op
     ...firewallHazards(comparison),
     ...hostAccessHazards(comparison),
     ...templateDomainHazards(comparison),
-    ...blockedRouteHazards(comparison, deleted),
     ...missingConfigHazards(comparison, deleted),
     ...routedServiceHazards(comparison, deleted),
   ];
@@ -96,7 +95,11 @@ export function planDeploy(observed: ClusterSnapshot, originalBundle: Bundle, op
       const keptReason = removalPlan.kept.find((other) => keyOf(other.object) === keyOf(object))?.reason;
       return { object, reason: whyNotPruned(comparison, one) ?? keptReason ?? "orphans are removed only on request" };
     });
-  const problems = [...tooLargeProblems(comparison), ...takenRouteProblems(comparison), ...labelProblems(comparison)];
+  const problems = [
+    ...tooLargeProblems(comparison),
+    ...takenRouteProblems(comparison),
+    ...labelProblems(comparison, deleted),
+  ];
   const lasting = newNotes(observed, bundle, [...notes, ...dnsNameConflictNotes(comparison)]);
   const record = nextRecord(comparison, orphans, deleted);
   return {
@@ -162,10 +165,12 @@ function compare(
   };
 }
 
-const labelProblems = ({ bundle, changes }: Comparison): string[] =>
-  bundle.services.flatMap(({ name, labelError }) =>
-    labelError !== undefined && changes.some(({ next }) => next.name === name) ? [labelError] : [],
-  );
+function labelProblems({ bundle, changes }: Comparison, deleted: readonly LiveObject[]): string[] {
+  const isAffected = (service: string) =>
+    changes.some(({ next }) => next.name === service) ||
+    deleted.some(({ name }) => name.startsWith(`${service}-routes`));
+  return bundle.services.flatMap(({ name, labelError }) => (labelError && isAffected(name) ? labelError : []));
+}
 
 function takenRouteProblems({ observed, manifestsToApply }: Comparison): string[] {
   // A copy gets a hazard for a domain of its original instead, with advice that fits a copy.

@@ -37,9 +37,8 @@ test.each([`${router}.entrypoint`, `${router}.tls.option`, "traefik.http.router.
   },
 );
 
-test("a note names the service that answers for a refused rule", async () => {
+test("a refused rule fails the plan, also if another service would answer for it", async () => {
   const admin = app({ [`${router}.rule`]: "Host(`a.test`) && PathRegexp(`^/admin`)" });
-  const { notes } = await convert({ admin, web: app({}) });
-  expect(notes).toContain("a.test are all answered by the service web");
-  expect(notes).not.toContain("wherry expose");
+  const plan = await planAfter([{ services: JSON.stringify({ admin, web: app({}) }).slice(1, -1) }]);
+  expect(plan.problems).toEqual([expect.stringContaining("services.admin.labels")]);
 });

@@ -113,17 +113,13 @@ test.each<[string, ScenarioStep[], string[]]>([
 const withMiddleware = (option: string, value = "x") =>
   routed("web", `traefik.http.routers.a.middlewares: m, traefik.http.middlewares.m.${option}: "${value}"`);
 
-test.each([
-  ["buffering.maxrequestbodybytes", ["in-use:route:web"]],
-  ["digestauth.users", []],
-])("a route that the middleware %s would close has the hazards %j", async (option, expected) => {
-  const { hazards, steps } = await planAfter([routed(), withMiddleware(option)]);
-  expect(hazards.map(({ id }) => id)).toEqual(expected);
-  expect(steps[0]).toMatchObject({ type: "apply", manifest: { name: "web-routes" } });
+test.each(["buffering.maxrequestbodybytes", "digestauth.users"])("the middleware %s fails the plan", async (option) => {
+  const { problems } = await planAfter([routed(), withMiddleware(option)]);
+  expect(problems).toEqual([expect.stringContaining("cannot be served, because the middleware m")]);
 });
 
-test("a login may give way to a closed route, and opening that route needs a confirmation", async () => {
-  const history = [withMiddleware("basicauth.users", "a:b"), withMiddleware("digestauth.users")];
-  expect((await planAfter(history)).hazards).toEqual([]);
-  expect((await planAfter([...history, routed()])).hazards).toMatchObject([{ id: "restriction:ingress:web-routes" }]);
+test("removing the login of a label needs a confirmation", async () => {
+  expect((await planAfter([withMiddleware("basicauth.users", "a:b"), routed()])).hazards).toMatchObject([
+    { id: "restriction:ingress:web-routes" },
+  ]);
 });

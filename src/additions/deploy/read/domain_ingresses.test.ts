@@ -129,7 +129,8 @@ test.each<[object, string | undefined, string, string | undefined]>([
   async (labels, tls, ingress, note) => {
     const { routes, notes } = await convert({ earlier }, labels);
     expect(routes["a.test"]).toMatchObject({ tls, certificate: `${ingress}-tls` });
-    expect(notes.filter((text) => text.includes("a.test"))).toEqual(
+    expect(notes.some((text) => text.includes("own CA"))).toBe(tls === "internal");
+    expect(notes.filter((text) => text.includes("a.test") && !text.includes("own CA"))).toEqual(
       note ? [expect.stringContaining(`a.test ${note}`)] : [],
     );
   },

@@ -77,3 +77,15 @@ test("a SERVICE_URL variable for an external service does not create an Ingress"
   expect(generatedValues((await read({}, text)).variables, random, { address })).toEqual({});
   expect(await readIngresses({ SERVICE_URL_PAYMENTS: "https://pay.example.com" }, text)).toEqual([]);
 });
+
+test("an entry with a generated value defines its own name, and a mount's content keeps other variables", async () => {
+  const volumes = [{ type: "bind", source: "./a", target: "/a", content: `$X $$ $\{env:Y} $SERVICE_PASSWORD_A` }];
+  const web = { image: "a", environment: ["WORD=$SERVICE_PASSWORD_A"], command: ["--login=$WORD"], volumes };
+  const { objects, variables, notes } = await read(
+    { SERVICE_PASSWORD_A: "sesame" },
+    JSON.stringify({ services: { web } }),
+  );
+  const values = objects.flatMap(({ object }) => Object.values(object.data ?? {}).map((one) => atob(`${one}`)));
+  expect(values).toEqual(expect.arrayContaining(["--login=sesame", `$X $$ $\{env:Y} sesame`]));
+  expect([variables.filter(({ isNeeded }) => isNeeded), notes]).toEqual([[], []]);
+});

@@ -7,15 +7,19 @@ import { ingressInFork, passwordSecretName } from "../fork/routes.ts";
 import { accessRestrictionTypes } from "../record/exposure.ts";
 import type { DeployInput } from "./input.ts";
 
-/** The keys of `labels` lack "traefik.http.". */
-async function convert(labels: Record<string, string>, settings: Partial<DeployInput> = {}) {
-  const entries = Object.entries(labels).map(([key, value]) => [`traefik.http.${key}`, value]);
+/** Traefik's keys in `labels` lack "traefik.http.". */
+async function convert(labels: Record<string, string>, settings: Partial<DeployInput> = {}, more = {}) {
+  const entries = Object.entries(labels).map(([key, value]) => [
+    /^(coolify|caddy)/.test(key) ? key : `traefik.http.${key}`,
+    value,
+  ]);
   const services = {
-    web: { image: "a", expose: [80], labels: Object.fromEntries(entries) },
+    web: { image: "a", expose: [80], labels: Object.fromEntries(entries), ...more },
     Single_Sign: { image: "a" },
   };
   const files = new Map([["compose.yaml", { bytes: Buffer.from(JSON.stringify({ services })) }]]);
-  const { objects, problem, notes } = await readInThisProcess({ files, project: "shop", ...settings });
+  const { objects, notes, ...read } = await readInThisProcess({ files, project: "shop", ...settings });
+  const problem = read.problem ?? read.services?.[0]?.labelError;
   const all = objects.map(({ object }) => object);
   const { httpHosts, httpsHosts } = ingressRoutes(clusterWith(all), 0);
   const filtersAt = (path: string, host = "a.test") =>
@@ -37,7 +41,14 @@ const defined = {
   "middlewares.frame.headers.framedeny": "true",
 };
 const router = (name: string, rule: string, middlewares: string, entrypoints = "") => ({
-  ...defined,
+  ...Object.fromEntries(
+    Object.entries(defined).filter(([key]) =>
+      middlewares
+        .replace("both", "both,lan,login")
+        .split(",")
+        .includes(key.split(".")[1] ?? ""),
+    ),
+  ),
   [`routers.${name}.rule`]: rule,
   [`routers.${name}.middlewares`]: middlewares,
   [`routers.${name}.entrypoints`]: entrypoints,
@@ -88,38 +99,43 @@ test.each<[Record<string, string>, string]>([
   [{ "middlewares.m.chain.middlewares": "m" }, "contains itself"],
   [{ "middlewares.m.__proto__.x": "y" }, "is not supported"],
   [{ "routers.a.middlewares": "", "routers.a.tls.options": "mtls@file" }, "tls.options is not supported"],
-])("%j closes the route, and a note says why", async (labels, message) => {
-  const { filtersAt, notes } = await convert({ ...router("a", host, "m"), ...labels });
-  expect([filtersAt("/"), notes]).toEqual([["answer", "answer"], expect.stringContaining(message)]);
-  expect(notes).not.toContain("wherry expose");
+])("%j is refused with the cause", async (labels, message) => {
+  const { annotations, problem } = await convert({ ...router("a", host, "m"), ...labels });
+  expect([annotations, problem]).toEqual([undefined, expect.stringContaining(message)]);
 });
 
 test.each(["ruleSyntax", "tls.domains[0].main", "tls.domains[1].sans", "observability.accessLogs"])(
   "the router option %s is accepted",
   async (option) => {
-    expect((await convert({ ...router("a", host, ""), [`routers.a.${option}`]: "x" })).notes).not.toContain("503");
+    expect((await convert({ ...router("a", host, ""), [`routers.a.${option}`]: "x" })).problem).toBeUndefined();
   },
 );
 
 test.each<[string, string, string[], boolean]>([
   ["web-http", "b.test/", [], false],
-  ["by-hand", "a.test/", [], false],
+  ["by-hand", "a.test/", [], true],
+  ["web-http", "a.test/", ["a.test/admin"], true],
   ["by-hand", "a.test/", ["a.test/admin"], true],
   ["by-hand", "a.test/admin", ["a.test/admin"], false],
   ["by-hand", "b.test/", [], true],
-])("beside the Ingress %s for %s, with %j deployed, labels close a route: %p", async (ingress, route, own, closes) => {
+])("beside the Ingress %s for %s, with %j deployed, labels are refused: %p", async (ingress, route, own, fails) => {
   const otherRoutes = [{ namespace: "shop", ingress, route }];
   const earlier = { routes: [], dataSources: [], copiedMounts: [], otherRoutes, ownRoutes: own };
-  const { annotations } = await convert(router("a", `${host} && PathPrefix(\`/admin\`)`, "m@file"), { earlier });
-  expect(annotations !== undefined).toBe(closes);
+  const { problem } = await convert(router("a", `${host} && PathPrefix(\`/admin\`)`, "m@file"), { earlier });
+  expect(problem !== undefined).toBe(fails);
 });
 
 test.each([
   ["shop", "/", []],
   ["shop", "/other", ["NotServed"]],
   ["blog", "/", ["NotServed"]],
-])("beside a newer Ingress in %s for %s, a closed route has the events %j", async (namespace, path, reasons) => {
-  const { all } = await convert(router("a", host, "m@file"));
+])("beside a newer Ingress in %s for %s, a stored closed route has the events %j", async (namespace, path, reasons) => {
+  const { all, annotations } = await convert(router("a", host, "zip"));
+  const routers = [{ hosts: ["a.test"], path: "/", middlewares: [], problem: "m@file is not defined" }];
+  Object.assign(annotations ?? {}, {
+    "wherry.io/routers": JSON.stringify({ routers, middlewares: { "closed@docker": {} } }),
+    "traefik.ingress.kubernetes.io/router.middlewares": "closed@docker",
+  });
   const paths = [{ path, pathType: "Prefix", backend: { service: { name: "web", port: { number: 80 } } } }];
   const metadata = { name: "z", namespace, creationTimestamp: "2099-01-01T00:00:00Z" };
   const exposed = { kind: "Ingress", metadata, spec: { rules: [{ host: "a.test", http: { paths } }] } };
@@ -182,4 +198,26 @@ test("forwardAuth finds a service of the project, whose Service lists that port"
   expect(annotations?.["wherry.io/routers"]).toContain("http://single-sign:9091/verify");
   const service = all.find(({ kind, metadata }) => kind === "Service" && metadata?.name === "single-sign");
   expect(service).toMatchObject({ spec: { ports: [{ port: 9091 }] } });
+});
+
+const login = { "middlewares.login.basicauth.users": defined["middlewares.login.basicauth.users"] };
+
+test.each<[Record<string, string>, RegExp]>([
+  [login, /^basicAuth$/],
+  [{ ...login, "middlewares.all.chain.middlewares": "login" }, /^basicAuth$/],
+  [{ ...login, "coolify.traefik.middlewares": "login" }, /^basicAuth$/],
+  [{ ...login, "routers.https-0-x.middlewares": "login" }, /^basicAuth$/],
+  [{ "middlewares.sso.forwardauth.address": "http://web/verify" }, /^$/],
+  [{ "coolify.traefik.middlewares": "sso@file" }, /sso@file is not defined/],
+  [{ "routers.https-0-x.middlewares": "sso@file" }, /sso@file is not defined/],
+  [{ "routers.x.entrypoints": "vpn" }, /entrypoints is not supported/],
+  [{ "middlewares.m.digestauth.users": "a:b:c" }, /digestauth is not supported/],
+  [{ "caddy_0.basicauth.ann": "x" }, /basicauth.ann is not supported/],
+  [{ ...login, "routers.a.rule": host }, /no router uses the middleware login/],
+])("%j is applied to a domain from a variable or --host, or is refused", async (labels, expected) => {
+  const results = [
+    await convert(labels, { host: "web=a.test" }),
+    await convert(labels, { variables: { SERVICE_FQDN_WEB: "a.test" } }, { environment: ["SERVICE_FQDN_WEB_80"] }),
+  ];
+  for (const { problem, filtersAt } of results) expect(problem ?? filtersAt("/")[1]).toMatch(expected);
 });

@@ -1,6 +1,13 @@
 import { isMap, isPair, isScalar, isSeq, parseDocument, visit } from "yaml";
 import { normalizeLineEndings } from "../../../lib/yaml/text.ts";
-import { canonicalVariableName, coolifyGeneratorOf, declaredRoute, isCoolifyTemplate } from "../../compose/coolify.ts";
+import {
+  canonicalVariableName,
+  coolifyGeneratorOf,
+  declaredRoute,
+  isCoolifyTemplate,
+  variableAliasesIn,
+} from "../../compose/coolify.ts";
+import { escapeContent } from "../../compose/interpolation.ts";
 import { templateNameOf } from "../../compose/template/header.ts";
 import { mainDomainOf } from "../../compose/template/main_domain.ts";
 import type { Variable } from "./input.ts";
@@ -47,7 +54,8 @@ export function variablesIn(texts: readonly string[], envFile: string): Variable
       Scalar: (position, { value }, ancestors) => {
         if (position === "key" || typeof value !== "string") return;
         const keys = ancestors.filter(isPair).map(({ key }) => String(key));
-        for (const [, braced, operator, operand, name = braced] of value.matchAll(variableReferencePattern))
+        const source = keys.slice(-2).join() === "volumes,content" ? escapeContent(value) : value;
+        for (const [, braced, operator, operand, name = braced] of source.matchAll(variableReferencePattern))
           if (name !== undefined) {
             if (operator === "?") demanded.add(name);
             if (operator === "-" && !withDefault.get(name)) withDefault.set(name, operand ?? "");
@@ -59,6 +67,10 @@ export function variablesIn(texts: readonly string[], envFile: string): Variable
   for (const [name, fallback] of templateNameOf(texts[0] ?? "") ? withDefault : []) {
     const variable = found.get(name);
     if (variable?.isNeeded && !demanded.has(name)) found.set(name, { ...variable, isNeeded: false, fallback });
+  }
+  for (const name of variableAliasesIn(texts.join("\n")).keys()) {
+    const variable = found.get(name);
+    if (variable !== undefined) found.set(name, { ...variable, isNeeded: false });
   }
   // Variables for the same domain, such as SERVICE_URL_APP and SERVICE_FQDN_APP, share one domain ID.
   const domainIds = new Set([...domainVariables].map(canonicalVariableName));

@@ -28,7 +28,10 @@ export interface Container {
  * Where to send a request. This is either a port on the node's IP or loopback address, or a hostname that the node
  * serves on port 80.
  */
-export type Endpoint = { readonly port: number; readonly address: "node" | "loopback" } | { readonly host: string };
+/** With `lacksPassword`, a domain that has a login does not respond. */
+export type Endpoint =
+  | { readonly port: number; readonly address: "node" | "loopback" }
+  | { readonly host: string; readonly lacksPassword?: boolean };
 
 export interface DeployCluster {
   /** How long a change may take to become visible after the command has reported it. */

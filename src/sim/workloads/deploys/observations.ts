@@ -45,7 +45,10 @@ export async function probeEndpoints(
       recordIfReachable(`loopback port ${number}`, await cluster.respondingService({ port, address: "loopback" }));
   }
   for (const host of hosts)
-    recordIfReachable(`route ${host}`, await cluster.respondingService({ host: hostName(settings, host) }));
+    recordIfReachable(
+      `route ${host}`,
+      await cluster.respondingService({ host: hostName(settings, host), lacksPassword: true }),
+    );
   return found;
 }
 

@@ -34,8 +34,8 @@ export interface Service {
   mounts: Record<string, MountSource>;
   ports: Port[];
   /**
-   * A route, declared with Traefik labels. `hasLogin` adds an authentication middleware. Wherry cannot enforce that
-   * middleware, so it must not publish such a route.
+   * A route, declared with Traefik labels. `hasLogin` adds an authentication middleware. Such a route must not
+   * be open to everyone.
    */
   route?: { readonly host: string; hasLogin: boolean } | undefined;
   /**
@@ -146,7 +146,12 @@ function serviceFields(project: Project, settings: ProjectSettings, service: Ser
     `${isLoopback ? "127.0.0.1:" : ""}${settings.firstPort + offset}:80`;
   const labels = route && {
     [`traefik.http.routers.${name}.rule`]: `Host(\`${hostName(settings, route.host)}\`)`,
-    ...(route.hasLogin ? { [`traefik.http.routers.${name}.middlewares`]: "login" } : {}),
+    ...(route.hasLogin
+      ? {
+          [`traefik.http.routers.${name}.middlewares`]: "login",
+          "traefik.http.middlewares.login.basicauth.users": "ann:{SHA}5en6G6MezRroT3XKqkdPOmY/BfQ=",
+        }
+      : {}),
   };
   const dependsOn = { [migrationService + settings.suffix]: { condition: "service_completed_successfully" } };
   return {

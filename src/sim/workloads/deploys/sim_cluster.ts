@@ -143,6 +143,7 @@ export class SimCluster implements DeployCluster {
     if ("host" in endpoint) {
       const hosts = (http?.listeners ?? []).flatMap((listener) => listener.hosts);
       const route = hosts.find(({ name }) => name === endpoint.host)?.routes[0];
+      if (endpoint.lacksPassword && route?.filters?.some(({ type }) => type === "basicAuth")) return [];
       return route?.backends.flatMap(({ endpoints }) => endpoints) ?? [];
     }
     const address = endpoint.address === "node" ? this.node.address : "127.0.0.1";

@@ -246,24 +246,6 @@ function returningRouteHazards({ observed, bundle, manifestsToApply, liveOf }: C
     });
 }
 
-/**
- * Reports a working route that an unsupported but harmless option would close. If the option may restrict access, the
- * route closes without a question, because it must not stay public.
- */
-export function blockedRouteHazards(
-  { bundle, manifestsToApply, liveOf }: Comparison,
-  deleted: readonly LiveObject[],
-): Hazard[] {
-  const closing = manifestsToApply.filter(({ object }) => isClosedByLabels(object)).flatMap((one) => liveOf(one) ?? []);
-  const lost = [...deleted, ...closing].filter(({ object }) => openRoutesOf(object).length > 0);
-  return bundle.services.flatMap(({ name, blockedRouteReason }) => {
-    const ingress = lost.find((one) => one.name.startsWith(`${name}-routes`));
-    if (blockedRouteReason === undefined || ingress === undefined) return [];
-    const message = `${routesOf(ingress.object).join(", ")} would no longer be served, because ${blockedRouteReason}`;
-    return [hazard("in-use", ["route", name], message, `Remove it from the labels of ${name}`)];
-  });
-}
-
 function serviceHazards({ manifestsToApply, liveOf }: Comparison): Hazard[] {
   const restrictsSourceRanges = (object: unknown) => {
     const ranges = listAt(object, "spec", "loadBalancerSourceRanges").join();

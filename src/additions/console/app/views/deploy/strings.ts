@@ -143,7 +143,7 @@ export const strings = {
     revertWarning:
       "The saved files or variables differ from what runs. If the app was changed in another way, for example with wherry compose up, this deployment reverts that change.",
     hazardsTitle: "Deploy anyway?",
-    hazardsWarning: "This would lose something. Confirm each item to continue.",
+    hazardsWarning: "This would lose or expose something. Confirm each item to continue.",
     keptBecause: ({ kind, name }: { readonly kind: string; readonly name: string }, reason: string) =>
       `${kind} ${name} is kept, because ${reason}.`,
     actions: {
