@@ -159,7 +159,8 @@ scenario("a taken domain changes nothing, and no domain gets past a password unn
 
 scenario("a restore in place brings back neither a removed domain nor a renamed service", async (shop, cluster) => {
   const deploy = async (writer: string, flags: string) => {
-    const project = composeFile(service("web", { expose: [80] }), service(writer, { volumes: ["data:/data"] }));
+    const services = { ...service("web", { expose: [80] }), ...service(writer, { volumes: ["data:/data"] }) };
+    const project = { "compose.yaml": JSON.stringify({ services, volumes: { data: {} } }) };
     await cluster.writeProjectFiles(projectDir, project);
     await shop.mustRun(`deploy ${flags}`);
   };

@@ -14,9 +14,10 @@ import type { Source } from "../../../../sources/source.ts";
 import { fetchApi } from "../../api.ts";
 import { Card, Command, Failure } from "../../components.tsx";
 import { useNamespaces } from "../../fork_badge.tsx";
-import { linkTo } from "../../hooks.ts";
+import { linkTo, usePolled } from "../../hooks.ts";
 import { Badge, useAction } from "../../ui/index.ts";
 import { AddressLink } from "../apps.tsx";
+import { sourcePath } from "../sources/source_api.ts";
 import { deleteFork, expiryText, useNamespace } from "./fork_banner.tsx";
 import { strings } from "./strings.ts";
 
@@ -122,6 +123,8 @@ export function ForkCards({ source, ...props }: AppProps & { readonly source: So
   const { run, isBusy, failure } = useAction();
   const all = useForksOf(props);
   const [forks, previews] = ["fork", "preview"].map((purpose) => all.filter(({ fork }) => fork.purpose === purpose));
+  // The list of sources lacks the states of their previews.
+  const states = usePolled<Source>(source?.previews && sourcePath(source.name), 5000).value?.previews?.items;
   const list = (entries: typeof all = []) => (
     <ul class="entries">
       {entries.map(({ object, object: { metadata }, fork }) => (
@@ -131,7 +134,7 @@ export function ForkCards({ source, ...props }: AppProps & { readonly source: So
             {fork.hosts?.map((text) => (
               <AddressLink key={text} address={{ text, url: `https://${text}` }} />
             ))}
-            {fork.preview && <small>{source?.previews?.items.find(({ name }) => name === metadata.name)?.state}</small>}
+            {fork.preview && <small>{states?.find(({ name }) => name === metadata.name)?.state}</small>}
             <small>{metadata.deletionTimestamp ? strings.deleting : expiryText(fork, props.nowMs)}</small>
           </span>
           <button
