@@ -86,5 +86,6 @@ export function reportReservedHosts(
       report(
         "HostReserved",
         `${host} is the web console's hostname, so this Ingress does not serve it. Use another host`,
+        { host: host.toLowerCase() },
       );
 }

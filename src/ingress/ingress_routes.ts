@@ -27,7 +27,7 @@ import { ingressClaims } from "./owners/host_claims.ts";
 import { HostOwners } from "./owners/host_owners.ts";
 import { ingressesOverRouteLimit, ingressKeyOf, routeLimitMessage } from "./owners/namespace_limits.ts";
 import type { OfferedCertificate } from "./owners/owned_certificates.ts";
-import type { Report } from "./report.ts";
+import type { RefusedRule, Report } from "./report.ts";
 import { Canaries } from "./rules/canaries.ts";
 import { buildListenerHosts } from "./rules/listener_table.ts";
 import { type ParsedIngress, parseIngress } from "./rules/parsed_ingress.ts";
@@ -51,6 +51,7 @@ export interface IngressFinding {
   readonly type: "Normal" | "Warning";
   readonly reason: string;
   readonly message: string;
+  readonly refused?: RefusedRule | undefined;
 }
 
 export interface IngressRoutes {
@@ -88,7 +89,8 @@ export function ingressRoutes(
   const findings = new Map<string, IngressFinding>();
   const reporterFor = (ingress: Observed<Ingress>, type: IngressFinding["type"] = "Warning"): Report => {
     const key = ingressKeyOf(ingress);
-    return (reason, message) => findings.set(`${key} ${reason} ${message}`, { ingress, type, reason, message });
+    return (reason, message, refused) =>
+      findings.set(`${key} ${reason} ${message}`, { ingress, type, reason, message, refused });
   };
   const certificates = new HostCertificates(nowMs, owners);
   const consoleIngresses = served.filter((ingress) => consoleHosts(ingress).length > 0);
@@ -178,7 +180,11 @@ function withoutDisallowedHosts(
     http?.paths.every(({ path = "" }) => isChallengePath(path)),
   );
   for (const host of hostsToReport(rejectedRuleHosts))
-    report(hostTakenReason, owners.rejectionMessage(namespace, host) + (isAcmeSolver ? solverAdvice : ""));
+    report(
+      hostTakenReason,
+      owners.rejectionMessage(namespace, host) + (isAcmeSolver ? solverAdvice : ""),
+      owners.refusedRule(host),
+    );
   const internalTlsHosts =
     tlsModeOf(ingress) === "internal" ? effectiveTlsOf(ingress).flatMap(({ hosts = [] }) => hosts) : [];
   for (const wildcard of hostsToReport(internalTlsHosts.filter((host) => host.startsWith("*.")))) {

@@ -1,7 +1,15 @@
 import { routeKindOf } from "../wherry_api/networking/ingress_route.ts";
 
 /** Reports an event about a setting that cannot be applied. */
-export type Report = (reason: string, message: string) => void;
+export type Report = (reason: string, message: string, refused?: RefusedRule) => void;
+
+/** The rules that an event rejects: those of a host ("" for rules without one), or only those of one path. */
+export interface RefusedRule {
+  readonly host: string;
+  readonly path?: string | undefined;
+  /** True if the host's owner has stopped using it. */
+  readonly isBeingReleased?: boolean | undefined;
+}
 
 /**
  * Describes an Ingress for an event in the namespace `eventNamespace`. If the Ingress is in another namespace, only

@@ -133,7 +133,7 @@ export class DomainChecker {
       const reason = `${name} does not reach the app: ${service} has no ready container`;
       return { result: "unreachable", cause: "noPods", reason } as const;
     }
-    const { outcome, status, traffic, lastBackendKey, redirectsTo, isOfCandidate } = await this.#probe(
+    const { outcome, status, traffic, redirects, lastBackendKey, redirectsTo, isOfCandidate } = await this.#probe(
       {
         ...routeProbe(domain, served, this.#options.nodeIp),
         siblings: siblings.map((one) => ({ host: one.host, backendKey: one.backend.key })),
@@ -154,8 +154,8 @@ export class DomainChecker {
     }
     if (outcome === "response") {
       const result = (status ?? 0) >= 500 ? "serverError" : "answered";
-      const reason = `${name} answers with status ${status}${lastBackendKey ? " after a redirect" : ""}`;
-      return { result, status, port, traffic, redirectsTo, reason } as const;
+      const reason = `${name} answers with status ${status}${redirects ? " after a redirect" : ""}`;
+      return { result, status, port, traffic, redirects, redirectsTo, reason } as const;
     }
     const why = {
       connectionFailed: "accepts no connection",

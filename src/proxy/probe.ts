@@ -44,6 +44,8 @@ export interface ProbeResult {
    */
   readonly outcome: (typeof probeOutcomes)[number];
   readonly status?: number;
+  /** The number of redirects that were followed. */
+  readonly redirects?: number;
   /** The backend that got the last request. Set only if a redirect was followed. */
   readonly lastBackendKey?: string;
   /** The hostname of a redirect that was not followed. */

@@ -37,6 +37,8 @@ export interface WorkingDirectory {
 }
 
 interface HostOptions {
+  /** Fault injection: no new timer of the command fires before this monotonic time. */
+  readonly stalledUntilMs?: () => number;
   readonly directory?: WorkingDirectory;
   /** How far the command's wall clock is ahead of the node's. */
   readonly clockOffsetMs?: number;
@@ -76,14 +78,22 @@ export async function runWherry(
   sim: Simulation,
   node: SimulatedNode,
   argv: readonly string[],
-  { environment = {}, directory, clockOffsetMs = 0, httpRelay, ...options }: CommandOptions & HostOptions = {},
+  {
+    environment = {},
+    directory,
+    clockOffsetMs = 0,
+    stalledUntilMs,
+    httpRelay,
+    ...options
+  }: CommandOptions & HostOptions = {},
 ): Promise<CommandResult> {
   const disk = withKubeconfig(node);
   const io: HostIo = {
     clock: {
       now: () => sim.clock.now() + clockOffsetMs,
       monotonicMs: () => sim.clock.monotonicMs(),
-      schedule: (...args) => sim.clock.schedule(...args),
+      schedule: (delayMs, ...rest) =>
+        sim.clock.schedule(Math.max(delayMs, (stalledUntilMs?.() ?? 0) - sim.clock.monotonicMs()), ...rest),
     },
     disk,
     random: sim.random.fork(),

@@ -4,6 +4,7 @@ import { type ApplyBundleOptions, type ApplyResult, applyBundle, requireApproved
 import { ServiceBuildFailed } from "./builds/build_services.ts";
 import type { Bundle } from "./bundle.ts";
 import type { DeployContext, DeployEvent } from "./context.ts";
+import { LockExpiredError } from "./execute/lock.ts";
 import { isStopped } from "./execute/stopped.ts";
 import { fitToFork } from "./fork/fit_bundle.ts";
 import { type ImageOptions, resolveImages } from "./images/resolve.ts";
@@ -80,8 +81,15 @@ export async function deployApp(context: DeployContext, app: App): Promise<Deplo
     return context.report(isRepeated ? { type: "progress", text: event.text } : event);
   };
   try {
-    const apply = (signal = context.signal) =>
-      applyBundle({ ...context, report, signal }, bundle, { ...options, onRelease: trial.start });
+    const apply = (signal = context.signal, given = options): Promise<ApplyResult> =>
+      applyBundle({ ...context, report, signal }, bundle, { ...given, onRelease: trial.start }).catch(
+        async (error: unknown) => {
+          if (!(error instanceof LockExpiredError)) throw error;
+          await context.report({ type: "progress", text: `${error.message}. Repeating the deploy` });
+          // The first attempt has passed these checks, and they would reject its own changes.
+          return apply(signal, { ...options, digest: undefined, onChecked: undefined });
+        },
+      );
     const result = await (app.attach?.(apply) ?? apply());
     await policy.save();
     const conclusion = await withUnreplaced(context, await trial.conclude(result), result, applied);

@@ -1,11 +1,7 @@
 /** Tells the owner what the certificates of an app's domains wait for. */
 import { X509Certificate } from "node:crypto";
 import { ignoreForbiddenOrNotFound } from "../../additions/deploy/record/store.ts";
-import {
-  certificateStatus,
-  tlsSecretName,
-  waitsForDnsRecord,
-} from "../../additions/diagnosis/app_settings/certificate_status.ts";
+import { certificateStatus, tlsSecretName } from "../../additions/diagnosis/app_settings/certificate_status.ts";
 import { tlsSecretSelector } from "../../additions/diagnosis/causes/ingress_causes.ts";
 import type { RestClient } from "../../client/rest/api_connection.ts";
 import { readList } from "../../client/rest/object.ts";
@@ -48,7 +44,8 @@ export async function reportPendingCertificates(cli: Cli, namespace: string, url
     ];
     const lines = [
       `note: the certificate of ${host} is pending: ${reason ?? "it is being ordered"}`,
-      ...(waitsForDnsRecord(reason) ? record : []),
+      // A wildcard is validated through a TXT record, so its address does not matter.
+      ...(reason !== undefined && !host.startsWith("*") ? record : []),
       `  Wherry keeps trying. To follow it, run: wherry describe ingress ${ingress} -n ${namespace}`,
     ];
     await cli.warn(printableLines(lines.join("\n")));

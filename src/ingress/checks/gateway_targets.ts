@@ -3,7 +3,6 @@
 import type { BackendRef, ParentRef } from "../../kinds/gateway/route.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { listAt } from "../../lib/record.ts";
-import { hostTakenReason } from "../../wherry_api/networking/host_record.ts";
 import { coversHost } from "../gateway/attachment.ts";
 import type { GatewayObjects } from "../gateway/gateway_objects.ts";
 import type { RouteReport } from "../gateway/route_assignments.ts";
@@ -17,6 +16,7 @@ import {
   notChecked,
   notServed,
   type PlacedRoute,
+  refusedFinding,
   routeRefOf,
   routesTo,
   type ServiceLookup,
@@ -59,12 +59,15 @@ function routeTarget(
   input: GatewayCheckInput,
 ): CheckTarget {
   const withoutRequest = (outcome: Finding): CheckTarget => ({ domain, listeners: [], outcome });
+  const refusalText = (why: string) => `the ${report.kind} ${domain.route.name} is refused: ${why}`;
   const refuse = (why: string, cause: Finding["cause"] = "refused") =>
-    withoutRequest(notServed(domain, cause, `the ${report.kind} ${domain.route.name} is refused: ${why}`));
+    withoutRequest(notServed(domain, cause, refusalText(why)));
+  const taken = report.takenHosts?.find(({ host }) => coversHost(domain.host, host));
+  const takenTarget = taken && withoutRequest(refusedFinding(domain, refusalText(taken.message), taken));
   if (report.parents.length === 0) return withoutRequest(whyWithoutParent(report, domain, input));
   const conditions = report.parents.flatMap((parent) => parent.conditions);
   const accepted = conditions.filter(({ type }) => type === "Accepted");
-  if (accepted.every(({ status }) => status === "False")) return refuse(accepted[0]?.message ?? "");
+  if (accepted.every(({ status }) => status === "False")) return takenTarget ?? refuse(accepted[0]?.message ?? "");
   const isLocal = domain.service?.namespace === domain.route.namespace;
   const problem = isLocal ? backendProblem(domain, backend.port, input.service) : undefined;
   if (problem !== undefined) return withoutRequest(problem);
@@ -88,12 +91,10 @@ function routeTarget(
       return { domain: named, listeners, outcome: notServed(named, shadow ? "refused" : "incomplete", why) };
     return targetFor(named, report.route, served, listeners, input.service);
   }
-  const takenHost = accepted.find(
-    ({ reason, message }) => reason === hostTakenReason && message.startsWith(`${domain.host} `),
-  );
+  if (takenTarget !== undefined) return takenTarget;
   const unresolved = conditions.find(({ type, status }) => type === "ResolvedRefs" && status === "False");
-  const why = (takenHost ?? unresolved)?.message ?? gatewayProblem;
-  if (why !== undefined) return refuse(why, takenHost ? "refused" : "incomplete");
+  const why = unresolved?.message ?? gatewayProblem;
+  if (why !== undefined) return refuse(why, "incomplete");
   const isHttp = report.kind === "HTTPRoute" || report.kind === "GRPCRoute";
   if (isHttp && !input.routes.has(sourceKeyOf(report.kind, report.route)))
     return refuse("none of its listeners is served: see the status of its Gateway", "incomplete");

@@ -3,7 +3,7 @@
 import type { Observed } from "../../kinds/kind.ts";
 import type { Ingress } from "../../kinds/networking/ingress.ts";
 import type { IngressClass } from "../../kinds/networking/ingress_class.ts";
-import { hostTakenReason, tooManyRoutesReason } from "../../wherry_api/networking/host_record.ts";
+import { tooManyRoutesReason } from "../../wherry_api/networking/host_record.ts";
 import { routeKindOf } from "../../wherry_api/networking/ingress_route.ts";
 import { closedRouteEventReason } from "../annotations/closing.ts";
 import { unknownClassProblem } from "../ingress_classes.ts";
@@ -11,7 +11,6 @@ import type { IngressFinding, IngressRoutes } from "../ingress_routes.ts";
 import { effectiveTlsOf, isChallengePath } from "../managed_tls.ts";
 import { namespaceOfRoute } from "../owners/host_owners.ts";
 import { ingressKeyOf } from "../owners/namespace_limits.ts";
-import { hiddenRuleReason } from "../traefik/priorities.ts";
 import {
   backendProblem,
   type CheckTarget,
@@ -21,6 +20,7 @@ import {
   notChecked,
   notServed,
   type PlacedRoute,
+  refusedFinding,
   routeRefOf,
   routesTo,
   type ServiceLookup,
@@ -122,16 +122,13 @@ function whyNotForwarded(
   findings: readonly IngressFinding[],
 ): Finding {
   const { host, path } = domain;
-  const subjects = host === "" ? ["the path ", "every host,", "the default backend"] : [`${host} `];
   const refusal = findings.find(
-    ({ reason, message }) =>
+    ({ reason, refused }) =>
       reason === tooManyRoutesReason ||
-      ([hostTakenReason, "HostReserved"].includes(reason) && subjects.some((subject) => message.startsWith(subject))) ||
-      (["PathTaken", hiddenRuleReason].includes(reason) &&
-        message.startsWith(`${host || "every host"}, path ${path}:`)) ||
+      (refused?.host === host && (refused.path ?? path) === path) ||
       (reason === "DefaultBackendTaken" && host === ""),
   );
-  if (refusal !== undefined) return notServed(domain, "refused", refusal.message);
+  if (refusal !== undefined) return refusedFinding(domain, refusal.message, refusal.refused);
   if (!ownRoutes.some(isClosed)) return notChecked(domain, "it is a redirect or a canary");
   const closing = findings.find(({ reason }) => reason === closedRouteEventReason);
   return notServed(

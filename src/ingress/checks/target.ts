@@ -5,12 +5,13 @@ import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
 import { type DomainCheck, domainText } from "../../wherry_api/networking/checks.ts";
 import type { HttpBackend, HttpListener, HttpRoute, HttpState } from "../http_state.ts";
 import { literalPrefix } from "../regex/regex_plan.ts";
+import type { RefusedRule } from "../report.ts";
 
 /** Limits the work for one object, which may have thousands of hosts. Its other domains get no check. */
 export const maxTargetsPerRoute = 100;
 
 export type Domain = Pick<DomainCheck, "route" | "host" | "path" | "service">;
-export type Finding = Pick<DomainCheck, "result" | "cause" | "reason">;
+export type Finding = Pick<DomainCheck, "result" | "cause" | "reason" | "isBeingReleased">;
 
 /** What to check for one host and backend of an Ingress or a Gateway route. */
 export interface CheckTarget {
@@ -67,6 +68,11 @@ export const notServed = (domain: Domain, cause: Finding["cause"], why: string):
   result: "notServed",
   cause,
   reason: `${domainText(domain)} is not served: ${why}`,
+});
+
+export const refusedFinding = (domain: Domain, why: string, rule: RefusedRule | undefined): Finding => ({
+  ...notServed(domain, "refused", why),
+  ...(rule?.isBeingReleased && { isBeingReleased: true }),
 });
 
 export const notChecked = (domain: Domain, why: string): Finding => ({

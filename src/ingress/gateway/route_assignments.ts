@@ -10,6 +10,7 @@ import { isChallengePath } from "../managed_tls.ts";
 import type { HostOwners } from "../owners/host_owners.ts";
 import { hasLiteralFirstSegment, pseudoHostForPath } from "../owners/hostless_paths.ts";
 import { sourceKeyOf } from "../owners/namespace_limits.ts";
+import type { RefusedRule } from "../report.ts";
 import { type AttachedRoute, coversHost } from "./attachment.ts";
 import { BackendTlsPolicies, type PolicyTarget } from "./backend_tls.ts";
 import {
@@ -31,7 +32,11 @@ export interface RouteReport {
     readonly parentRef: DeepReadonly<ParentRef>;
     readonly conditions: readonly GatewayCondition[];
   }[];
+  readonly takenHosts?: readonly TakenHost[];
 }
+
+/** A host or a path that belongs to another namespace. */
+type TakenHost = RefusedRule & { readonly message: string };
 
 type Parent = AttachedRoute["parents"][number];
 
@@ -68,19 +73,26 @@ export class RouteAssignments {
   }
 
   add(attached: AttachedRoute): RouteReport {
+    const takenHosts: TakenHost[] = [];
     const parents = attached.parents.map((parent) => ({
       parentRef: parent.parentRef,
-      conditions: this.#assignToParent(attached, parent),
+      conditions: this.#assignToParent(attached, parent, takenHosts),
     }));
     // Safe cast: the type of the rules does not matter for the status.
-    return { kind: attached.kind, route: attached.route as Observed<Route<unknown>>, parents };
+    return { kind: attached.kind, route: attached.route as Observed<Route<unknown>>, parents, takenHosts };
   }
 
-  #assignToParent(attached: AttachedRoute, { listeners, accepted }: Parent): GatewayCondition[] {
+  #assignToParent(
+    attached: AttachedRoute,
+    { listeners, accepted }: Parent,
+    takenHosts: TakenHost[],
+  ): GatewayCondition[] {
     const { namespace = "", uid } = attached.route.metadata;
     const declaredHosts = (attached.route.spec.hostnames ?? []).map((host) => host.toLowerCase()).sort(bySpecificity);
     const problems = listeners.length === 0 ? [...this.#parseRules(attached).problems] : [];
     let rejection: { readonly reason: string; readonly message: string } | undefined;
+    const noteTaken = (claim: string) =>
+      takenHosts.push({ ...this.#owners.refusedRule(claim), message: this.#owners.rejectionMessage(namespace, claim) });
     let [isAssigned, isShadowed] = [false, false];
     for (const { listener, hosts } of listeners) {
       const parsedRules = this.#parseRules(attached, listener);
@@ -88,10 +100,12 @@ export class RouteAssignments {
       for (const host of hosts) {
         const hostRejection = this.#hostRejection(attached, listener, host);
         rejection ??= hostRejection;
+        if (hostRejection?.reason === hostTakenReason) noteTaken(host);
         if (hostRejection !== undefined) continue;
         const routes = parsedRules.routes.filter((route) => {
           const conflictingClaim = host === "" ? this.#conflictingPathClaim(namespace, listener, route) : undefined;
           if (conflictingClaim === undefined) return true;
+          noteTaken(conflictingClaim);
           rejection ??= {
             reason: hostTakenReason,
             message: this.#owners.rejectionMessage(namespace, conflictingClaim),

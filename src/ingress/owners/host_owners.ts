@@ -11,6 +11,7 @@ import {
   recordedHostRoles,
   shareHostsAnnotation,
 } from "../../wherry_api/networking/host_record.ts";
+import type { RefusedRule } from "../report.ts";
 import { describePathClaim, isPathClaim, isPathClaimOnPort, rootPathClaim } from "./hostless_paths.ts";
 
 /** An object's use of a hostname. */
@@ -197,11 +198,20 @@ export class HostOwners {
     return settingNamespace === routeNamespace || this.ownerOf(host) === settingNamespace;
   }
 
+  #reservingClaim(host: string): string {
+    return this.#byHost.has(host) ? host : (this.#owningWildcard(host) ?? defaultBackendPseudoHost);
+  }
+
+  /** The rules that are rejected if `allows` is false for a host or a pseudo-host. */
+  refusedRule(host: string): RefusedRule {
+    const isPseudoHost = isPathClaim(host) || host === defaultBackendPseudoHost;
+    return { host: isPseudoHost ? "" : host, isBeingReleased: this.#unusedHosts.has(this.#reservingClaim(host)) };
+  }
+
   /** A user-facing message that explains why `allows` is false, and what to do. */
   rejectionMessage(namespace: string, host: string): string {
-    const wildcard = this.#byHost.has(host) ? undefined : this.#owningWildcard(host);
     const describe = (name: string) => (isPathClaim(name) ? describePathClaim(name) : name);
-    const reservingClaim = wildcard ?? (this.#byHost.has(host) ? host : defaultBackendPseudoHost);
+    const reservingClaim = this.#reservingClaim(host);
     const reasonClause =
       reservingClaim === host
         ? ""

@@ -130,6 +130,7 @@ class ListenerTable {
       parsed.report(
         "PathTaken",
         `${describeLocation(rule)}: ${describeWinner(earlierClaim.parsed, parsed)} has it. Remove it from one of the two`,
+        rule.type === "Default" ? undefined : { host: rule.host, path: rule.path },
       );
     // Keep an ImplementationSpecific rule even if an older Prefix rule has the same path. ImplementationSpecific paths
     // match by characters instead of by segments, so they cover more requests.

@@ -71,6 +71,7 @@ export function applyPriorities(claims: readonly Claim[], isSecure: boolean): re
       parsed.report(
         hiddenRuleReason,
         `${describeLocation(rule)}: it gets no request, because the path ${winner.rule.path} of ${describeIngress(winner.parsed.ingress, parsed.namespace)} has a higher priority (${priorityOf(winner)}, against ${priorityOf(claim)})`,
+        { host: rule.host, path: rule.path },
       );
     return winner === undefined;
   });

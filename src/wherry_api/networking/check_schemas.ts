@@ -19,6 +19,8 @@ export const DomainCheckSchema = z.object({
   result: z.enum(["answered", "serverError", "unreachable", "notServed", "notChecked"]),
   /** The status code of the app's last response, after the redirects among its own domains. */
   status: z.number().optional(),
+  /** The number of redirects that were followed. */
+  redirects: z.number().optional(),
   /** The hostname of a redirect that was not followed. */
   redirectsTo: z.string().optional(),
   /** With the cause "refused": the redirects do not end. */

@@ -27,9 +27,8 @@ export const rejectionRepeatMs = 600_000;
  * re-create the object.
  */
 export const hostReleaseDelayMinutes = 2;
-/** Ends the rejection of a host during that time. A deploy recognises it, and waits. */
+/** Ends the rejection of a host during that time. The CLI of an earlier release recognises this text, and waits. */
 export const hostReleaseNotice = `That namespace has stopped using it, so it is released within ${hostReleaseDelayMinutes} minutes`;
-export const isAboutHostRelease = (rejection: string): boolean => rejection.includes(hostReleaseNotice);
 
 /**
  * The roles that a namespace can have for a host, strongest first:

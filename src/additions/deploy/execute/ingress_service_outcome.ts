@@ -20,7 +20,10 @@ import { ignoreForbiddenOrNotFound } from "../record/store.ts";
  * The result of a check. "pending" means that the result is not known yet. `mayBeTransient` is true if the problem
  * often resolves itself.
  */
-export type Outcome = "ok" | "pending" | { readonly problem: string; readonly mayBeTransient?: boolean };
+export type Outcome =
+  | "ok"
+  | "pending"
+  | { readonly problem: string; readonly mayBeTransient?: boolean; readonly isBeingReleased?: boolean };
 
 /**
  * How long to wait for a result. This must exceed the 5 s that Wherry's ingress controller takes to report a rejected
@@ -56,10 +59,10 @@ async function routeOutcome(api: RestClient, ref: ObjectRef): Promise<Outcome> {
   const checks = (await readDomainChecks(api, ref.namespace, { isFresh: true, skipsApps: true })).filter(
     ({ route }) => route.kind === ref.kind && route.name === ref.name,
   );
-  const [problem] = checks.flatMap(({ cause, reason, warning }) =>
-    cause === "refused" || cause === "portTaken" ? reason : (warning ?? []),
-  );
-  if (problem !== undefined) return { problem, mayBeTransient: true };
+  for (const { cause, reason, warning, isBeingReleased } of checks) {
+    const problem = cause === "refused" || cause === "portTaken" ? reason : warning;
+    if (problem !== undefined) return { problem, mayBeTransient: true, ...(isBeingReleased && { isBeingReleased }) };
+  }
   if (checks.some(({ cause }) => cause === "unknownClass" || cause === "incomplete")) return "ok";
   // An IngressRoute has no status.
   if (ref.kind === ingressRouteKind.kind) return checks.length > 0 ? "ok" : "pending";
@@ -103,18 +106,13 @@ async function hostsOutcome(
   const hosts = listAt(ingress, "spec", "rules").map((rule) => String(fieldOf(rule, "host") ?? "").toLowerCase());
   // The "fallback" role is not a full grant: it covers only wildcards, hostless rules and default backends.
   const ungrantedHosts = hosts.filter((host) => host !== "" && (hostRoles?.get(host) ?? "fallback") === "fallback");
-  // A rejection Event's message starts with the host, or with "the path" for a rule that has no host.
-  const messagePrefixes = hosts.includes("") ? [...ungrantedHosts, "the path"] : ungrantedHosts;
   // An Ingress gets an address only if at least one of its rules is served.
   const hasAddress = listAt(ingress, "status", "loadBalancer", "ingress").length > 0;
-  if (messagePrefixes.length === 0) return hasAddress || isChecked || hosts.length === 0 ? "ok" : "pending";
+  if (ungrantedHosts.length === 0 && !hosts.includes(""))
+    return hasAddress || isChecked || hosts.length === 0 ? "ok" : "pending";
   const fieldSelector = `involvedObject.uid=${ingress?.metadata?.uid}`;
   const [latestEvent] = (await readList(api, eventKind, namespace, { fieldSelector }))
-    .filter(
-      ({ reason, message }) =>
-        reason === rulesAcceptedReason ||
-        (reason === hostTakenReason && messagePrefixes.some((subject) => message?.startsWith(`${subject} `))),
-    )
+    .filter(({ reason }) => reason === rulesAcceptedReason || reason === hostTakenReason)
     .sort((a, b) => Date.parse(b.lastTimestamp ?? "") - Date.parse(a.lastTimestamp ?? ""));
   if (latestEvent?.reason === hostTakenReason) return { problem: latestEvent.message ?? "", mayBeTransient: true };
   return ungrantedHosts.length === 0 && hasAddress ? "ok" : "pending";

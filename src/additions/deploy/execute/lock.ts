@@ -32,6 +32,12 @@ export class LockLostError extends Error {
   override readonly name = "LockLostError";
 }
 
+/** The holder has stalled, and since then only the leader has had the lock. The work can be repeated. */
+export class LockExpiredError extends LockLostError {}
+
+/** The leader, while it starts the services of a deploy whose lock has expired (resume.ts). */
+export const resumeHolderIdentity = "resume";
+
 /**
  * The Lease's `holderIdentity` while a stop command or a Git sync holds the lock. These values are used in messages
  * after a takeover:
@@ -204,13 +210,19 @@ class Lock {
   /** Deletes the Lease. A failure is ignored, because the Lease then expires. */
   async release(): Promise<void> {
     if (this.#lost.signal.aborted) return;
+    // The Lease stays, so that a stalled deploy can tell that no other command has run.
+    if (holderOf(this.#lease) === resumeHolderIdentity && transitionsOf(this.#lease) > 0) return;
     const { uid, resourceVersion } = this.#lease?.metadata ?? {};
     const body = { preconditions: { uid, resourceVersion } };
     await this.#context.api.json({ method: "DELETE", path: this.#path, body }).catch(() => undefined);
   }
 
   async #take(currentLease: AnyObject | undefined): Promise<true> {
-    await this.#write(currentLease, currentLease === undefined ? 0 : transitionsOf(currentLease) + 1);
+    const isResumedAgain = [holderOf(currentLease), this.#context.holder].every((one) => one === resumeHolderIdentity);
+    await this.#write(
+      currentLease,
+      transitionsOf(currentLease) + (currentLease === undefined || isResumedAgain ? 0 : 1),
+    );
     return true;
   }
 
@@ -220,6 +232,11 @@ class Lock {
       const isSameLease = currentLease !== undefined && currentLease.metadata?.uid === this.#lease?.metadata?.uid;
       if (isSameLease && transitionsOf(currentLease) === transitionsOf(this.#lease))
         return this.#write(currentLease, transitionsOf(currentLease));
+      const isNext = isSameLease && transitionsOf(currentLease) === transitionsOf(this.#lease) + 1;
+      if (isNext && holderOf(currentLease) === resumeHolderIdentity)
+        return this.#lost.abort(
+          new LockExpiredError("this command has stalled, so the server has started the previous version again"),
+        );
       const successor = holderOf(currentLease) === stopHolderIdentity ? "a stop" : "a newer deploy";
       this.#lost.abort(new LockLostError(`stopped, because ${successor} of ${this.#id.name} has taken over`));
     };

@@ -7,7 +7,7 @@ import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { isForbidden } from "../../../kinds/meta/status_error.ts";
 import { isRecord } from "../../../lib/record.ts";
-import { hostReleaseDelayMinutes, isAboutHostRelease } from "../../../wherry_api/networking/host_record.ts";
+import { hostReleaseDelayMinutes } from "../../../wherry_api/networking/host_record.ts";
 import type { DeployContext } from "../context.ts";
 import { type Manifest, podSpecOf, refOf } from "../manifest.ts";
 import { readinessOf } from "../readiness/judge.ts";
@@ -83,7 +83,7 @@ export const isLoadBalancerService = ({ object }: Workload): boolean =>
   isRecord(object.spec) && object.spec.type === "LoadBalancer";
 
 const isBeingReleased = (outcome: Outcome): outcome is Exclude<Outcome, string> =>
-  typeof outcome !== "string" && isAboutHostRelease(outcome.problem);
+  typeof outcome !== "string" && outcome.isBeingReleased === true;
 
 /**
  * Reports an error for each Ingress host or Service port that is already in use elsewhere. If `isChanged` returns true

@@ -11,7 +11,7 @@ import { readWorkloads } from "../readiness/workloads.ts";
 import type { DeploymentId } from "../record/record.ts";
 import { isKind, projectOf } from "../record/workloads.ts";
 import { listWorkloads } from "../releases/pods.ts";
-import { waitUntilUnlocked, withLock } from "./lock.ts";
+import { resumeHolderIdentity, waitUntilUnlocked, withLock } from "./lock.ts";
 import { patchWorkload } from "./run_steps.ts";
 import { startPatch, stepsThatStopped } from "./stopped.ts";
 import { waitForOldVolumeWriters } from "./writers.ts";
@@ -66,6 +66,6 @@ export async function resumeAbandoned(context: DeployContext, id: DeploymentId):
     const resume = async (locked: DeployContext) => {
       for (const one of stopped) await resumeAfterSteps(locked, one);
     };
-    await withLock(context, id, resume, { takesOver: false });
+    await withLock({ ...context, holder: resumeHolderIdentity }, id, resume, { takesOver: false });
   }
 }

@@ -6,7 +6,6 @@
 import { rfc3339 } from "../../../env/clock.ts";
 import { timeMs } from "../../../kinds/meta/timestamp.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
-import { isAboutHostRelease } from "../../../wherry_api/networking/host_record.ts";
 import type { DeployContext } from "../context.ts";
 import { ingressOrServiceOutcome } from "../execute/ingress_service_outcome.ts";
 import { transientProblemGraceMs } from "../execute/outcome.ts";
@@ -65,7 +64,7 @@ export async function advanceTrial(
   const isFailing = clock.now() >= step.appliedAtMs + transientProblemGraceMs;
   for (const object of objects) {
     const outcome = await ingressOrServiceOutcome(api, object);
-    if (typeof outcome !== "string" && !isAboutHostRelease(outcome.problem))
+    if (typeof outcome !== "string" && !outcome.isBeingReleased)
       issues.push({ object: pickObjectRefFields(object), isFailing, message: outcome.problem });
   }
   // A route can outlive its app's removal, and that is no failure.

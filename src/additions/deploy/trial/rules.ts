@@ -112,7 +112,7 @@ export function judgeTrial(trial: Trial | undefined, observation: Observation, t
   const found = worstFirst([...workloads.own, ...domains.own, ...closedPorts]);
   // Any service can fail because another one, such as its database, is on the lost node.
   const lostNode = lost.find(({ object }) => found.length > 0 || rules.isWatched(object));
-  const own = lostNode ? [lostNode] : found;
+  const own = lostNode ? [lostNode, ...found.map((one) => ({ ...one, isFailing: false }))] : found;
   const stableMs = timing.nowMs - workloads.stableSinceMs;
   const hasPassed = Math.min(stableMs, timing.nowMs - timing.appliedAtMs) >= minTrialMs;
   const state = own[0]?.isFailing ? "failed" : own.length > 0 ? "starting" : hasPassed ? "passed" : "serving";

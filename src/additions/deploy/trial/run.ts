@@ -123,7 +123,8 @@ class TrialRun {
     if (lostNode !== undefined) {
       if (!isIncomplete && elapsedMs < timeoutMs) return this.#loop.reportWait(lostNode);
       const noRollbackReason = "a lost node says nothing about the release";
-      return { conclusion: { outcome: "failed", message: failureText(lostNode), logLines: [], noRollbackReason } };
+      const message = [...new Set(own.slice(0, 2).map(failureText))].join(". ");
+      return { conclusion: { outcome: "failed", message, logLines: [], noRollbackReason } };
     }
     if (state === "failed") return this.#fail(trial, releases, own[0]);
     // The grace period gives the user time to repeat the command.

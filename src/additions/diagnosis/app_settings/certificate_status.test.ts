@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { ingressOf, stored } from "../../../ingress/objects.test_support.ts";
 import type { Event } from "../../../kinds/core/event_versions.ts";
-import { type CertificateInput, certificateStatus, waitsForDnsRecord } from "./certificate_status.ts";
+import { type CertificateInput, certificateStatus } from "./certificate_status.ts";
 
 const host = "shop.example.com";
 const paths = [host, `www.${host}`].map((one) => ({ host: one, to: "web" }));
@@ -59,14 +59,4 @@ test("a user-provided certificate is failing while its Secret is missing or unus
   expect(stateOrFailure(withUserSecret, {}, unusable)).toBe("wrong key");
   expect(stateOrFailure(withUserSecret, { managedFields: [{ time: atMinute(5) }] }, unusable)).toBe("ready");
   expect(stateOrFailure(ingressOf("plain", { paths }), null)).toBe("none");
-});
-
-test.each([
-  ["a.test has no address in DNS yet: create an A record that points to this cluster", true],
-  ["validation of a.test failed: timeout. If the internet cannot reach this cluster, the domain needs", true],
-  ['*.a.test is a wildcard, which needs the DNS challenge: the namespace "a" may not use its DNS zone', false],
-  ["the DNS challenge of a.test failed: a TXT record was refused", false],
-  [undefined, false],
-])("whether %j asks for a DNS record", (reason, expected) => {
-  expect(waitsForDnsRecord(reason)).toBe(expected);
 });

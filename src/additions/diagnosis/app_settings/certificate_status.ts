@@ -84,12 +84,5 @@ export function certificateStatus(input: CertificateInput): CertificateStatus {
   return { state: isReady ? "ready" : "pending" };
 }
 
-/**
- * Whether the reason of a failing certificate is, or may be, that the host's address does not lead to the cluster. The
- * phrases are those of `checkHost` and of the resolver.
- */
-export const waitsForDnsRecord = (reason: string | undefined): boolean =>
-  /\bA(AAA)? record|If the internet cannot reach|the DNS lookup of/.test(reason ?? "");
-
 const mentions = (message: string, host: string) =>
   message.split(/[^a-z0-9.*-]+/).some((word) => word.replace(/\.$/, "") === host);

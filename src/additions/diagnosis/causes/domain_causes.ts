@@ -38,9 +38,9 @@ export function domainProblems(input: ReachabilityInput): ReachabilityProblem[] 
     const isPartlyServed = checks.some((other) => isSameRoute(other) && !isFailedCheck(other));
     const found = failure(check, input);
     if (found === undefined) return [];
-    // Visitors who get answers show that only the checked path fails.
+    // Visitors who get answers show that only the checked path fails. The redirects that lead to it are no answers.
     const { requests = 0, failures = 0 } = check.traffic ?? {};
-    const isPartial = isPartlyServed || failures * 2 < requests;
+    const isPartial = isPartlyServed || failures * 2 * (1 + (check.redirects ?? 0)) < requests;
     return [{ cause: found.cause, check, impact: found.isStarting ? "starting" : isPartial ? "degraded" : "down" }];
   });
   return [...new Map(problems.map((problem) => [problem.cause.summary, problem])).values()];
@@ -58,9 +58,10 @@ const causeIds: Partial<Record<NonNullable<DomainCheck["cause"]>, CauseId>> = {
   notHttp: "WrongPort",
 };
 
-export function routeRemedy({ route, result, cause }: DomainCheck): Remedy {
+export function routeRemedy({ route, result, cause, isLoop }: DomainCheck): Remedy {
   if (result === "unreachable" && cause === "closed")
     return { text: "Start the login service. To see the state of all apps", command: wherryCommand(["status"]) };
+  const optOut = isLoop || cause === "notHttp" ? "If that is intended, deploy with --no-probe to stop the check. " : "";
   const verb = cause === "portTaken" || cause === "incomplete" ? "describe" : "edit";
   const text =
     cause === "portTaken"
@@ -70,7 +71,7 @@ export function routeRemedy({ route, result, cause }: DomainCheck): Remedy {
         : verb === "edit"
           ? "Change the route"
           : "Check the route's status";
-  return { text, command: wherryCommand([verb, route.kind.toLowerCase(), route.name], route.namespace) };
+  return { text: optOut + text, command: wherryCommand([verb, route.kind.toLowerCase(), route.name], route.namespace) };
 }
 
 function logsRemedy({ route }: DomainCheck, { pods }: ReachabilityInput): Remedy {

@@ -42,12 +42,16 @@ export function checkProbe(value: unknown): Probe {
 }
 
 export function checkProbeResult(value: unknown): ProbeResult {
-  const { outcome, status, traffic, lastBackendKey, redirectsTo, isOfCandidate } = checkObject(value, "probed");
+  const { outcome, status, traffic, redirects, lastBackendKey, redirectsTo, isOfCandidate } = checkObject(
+    value,
+    "probed",
+  );
   const count = (name: string) =>
     checkInteger(checkObject(traffic, "probed.traffic")[name], `probed.traffic.${name}`, 0);
   return {
     outcome: probeOutcomes.find((known) => known === outcome) ?? "unknown",
     ...(status === undefined ? {} : { status: checkInteger(status, "probed.status", 0) }),
+    ...(typeof redirects === "number" && { redirects }),
     ...(typeof lastBackendKey === "string" && { lastBackendKey }),
     ...(typeof redirectsTo === "string" && { redirectsTo }),
     ...(isOfCandidate === true && { isOfCandidate }),

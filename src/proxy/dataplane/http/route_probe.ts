@@ -142,7 +142,10 @@ class Visit {
       const base = `${hop.listener.publicListener.isSecure ? "https" : "http"}://${authority}${target}`;
       const location = /^30[12378]$/.test(`${sent.status}`) ? headerValue(headers, "location") : undefined;
       const url = location === undefined ? null : URL.parse(location, base);
-      result = { ...sent, ...(count > 0 && hop.backend && { lastBackendKey: hop.backend.config.key }) };
+      result = {
+        ...sent,
+        ...(count > 0 && hop.backend && { redirects: count, lastBackendKey: hop.backend.config.key }),
+      };
       if (url === null) break;
       result = { ...result, redirectsTo: url.hostname.slice(0, 253) };
       if (url.host === alias) url.host = authority;

@@ -35,6 +35,7 @@ export class SimCluster implements DeployCluster {
   clientClockOffsetMs = 0;
   /** Handles the HTTP requests that the CLI forwards, such as requests to a pod's proxy subresource. */
   clientRelay: HttpRelay | undefined;
+  #clientsStalledUntilMs = 0;
   readonly #sim: Simulation;
   readonly #laptopFiles = new SimPodFiles();
   readonly git: SimGit;
@@ -96,7 +97,13 @@ export class SimCluster implements DeployCluster {
       killAfterMs,
       clockOffsetMs: this.clientClockOffsetMs,
       httpRelay: this.clientRelay,
+      stalledUntilMs: () => this.#clientsStalledUntilMs,
     });
+  }
+
+  /** Fault injection: commands stall at their next timer, and keep their connections. */
+  stallClients(durationMs: number): void {
+    this.#clientsStalledUntilMs = this.#sim.clock.monotonicMs() + durationMs;
   }
 
   async post(path: string, body: object): Promise<string> {
