@@ -24,6 +24,8 @@ export interface ServiceOutcome {
   readonly action: Change["action"];
   /** Such as "restarts; keeps its data". */
   readonly text: string;
+  /** True if the service runs, and the deploy does not restart it. */
+  readonly keepsRunning?: true;
 }
 
 export interface Edit {

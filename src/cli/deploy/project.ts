@@ -63,9 +63,7 @@ export async function deployProject(
     // This plan has the current images.
     const isBuilt = (name: string) => builds.some(({ service }) => objectName(service) === name);
     const services = preview.services?.map((one) =>
-      isBuilt(one.name) && /^(unchanged|changes)/.test(one.text)
-        ? { ...one, text: `${one.text}, unless the build changes its image` }
-        : one,
+      isBuilt(one.name) && one.keepsRunning ? { ...one, text: `${one.text}, unless the build changes its image` } : one,
     );
     const { notes } = await resolvePolicy(await deployContext(cli), preBuildPlan.bundle, request.policy);
     await printChanges(cli, { ...preview, services, notes: [...preview.notes, ...buildNotes, ...notes] });

@@ -54,12 +54,8 @@ export function serviceOutcomes(
   const isSame = (a: LiveObject, b: LiveObject) =>
     project === undefined ? targetKey(a) === targetKey(b) : a.name === b.name;
 
-  const describe = ({
-    target,
-    change,
-    after = target.object,
-    replacesPods,
-  }: CheckedStep): [Change["action"], string] => {
+  type Description = [action: Change["action"], text: string, keepsRunning?: true | undefined];
+  const describe = ({ target, change, after = target.object, replacesPods }: CheckedStep): Description => {
     const live = objects.find((one) => isTopLevelWorkload(one) && isSame(one, target));
     const isJob = isKind(target, "Job");
     if (live === undefined) return ["create", isJob ? "new; runs once" : "new"];
@@ -72,8 +68,8 @@ export function serviceOutcomes(
     if (change.rerun !== undefined || (isJob && (isReplaced || replacesPods))) return ["change", `runs again${data}`];
     if (!isReplaced && !(replacesPods && rollsOut(after)))
       return change.action === "change" || hasChangedParts(target)
-        ? ["change", isKind(target, "Job", "CronJob") ? "changes" : "changes without a restart"]
-        : ["unchanged", "unchanged"];
+        ? ["change", isKind(target, "Job", "CronJob") ? "changes" : "changes without a restart", true]
+        : ["unchanged", "unchanged", true];
     if (isReplaced || !overlaps(live.object, after)) return ["change", `restarts${data}`];
     // Without a probe, the old version stops whether or not the new one listens.
     const isProbed = containersOf(after).some(({ readinessProbe, startupProbe }) => readinessProbe ?? startupProbe);
@@ -81,21 +77,22 @@ export function serviceOutcomes(
   };
 
   const written = steps.flatMap(({ target, change }) => (change.action === "delete" ? [] : target));
-  const describeWithDomains = (step: CheckedStep): [Change["action"], string] => {
-    const [action, text] = describe(step);
+  const describeWithDomains = (step: CheckedStep): Description => {
+    const [action, text, keepsRunning] = describe(step);
     const served = domainsRoutedTo(step.target, objects, objects);
     const added = domainsRoutedTo(step.target, written, [...written, ...objects]).filter(
       (one) => !served.includes(one),
     );
-    if (added.length === 0) return [action, text];
+    if (added.length === 0) return [action, text, keepsRunning];
     const clause = `gets the domain${added.length > 1 ? "s" : ""} ${added.join(", ")}`;
-    return action === "unchanged" ? ["change", clause] : [action, `${text}; ${clause}`];
+    return action === "unchanged" ? ["change", clause] : [action, `${text}; ${clause}`, keepsRunning];
   };
 
-  const outcome = (one: LiveObject, action: Change["action"], text: string): ServiceOutcome => ({
+  const outcome = (one: LiveObject, ...[action, text, keepsRunning]: Description): ServiceOutcome => ({
     name: namesOf(one).join(", ") || one.name,
     action,
     text,
+    ...(keepsRunning && { keepsRunning }),
   });
   const removed = workloadSteps.filter(({ target }) => !applied.some((other) => isSame(other.target, target)));
   const orphans = objects.filter(

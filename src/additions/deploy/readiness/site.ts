@@ -26,7 +26,7 @@ export interface PodPorts {
   readonly workload: ObjectRef;
   readonly isReady: boolean;
   readonly checks: readonly PortCheck[];
-  /** The published ports of a ready pod. For another pod, the ports of its probes, which explain why it is not ready. */
+  /** The published ports of a ready pod. For another pod, those of its probes, which explain its state. */
   readonly expected: readonly unknown[];
 }
 

@@ -33,7 +33,7 @@ export type Conclusion =
       readonly message: string;
       /** True if a newer deploy came first, so that the release was never judged. */
       readonly isReplaced?: boolean | undefined;
-      /** Set if the trial found no fault in the app: its client has stalled, or has the errors of an incomplete apply. */
+      /** Set if no fault was found in the app: the client has stalled, or has the errors of an incomplete apply. */
       readonly cause?: "stalled" | "incomplete" | undefined;
       readonly logLines: readonly string[];
       /** The number of the restored release. Set only if it serves. */

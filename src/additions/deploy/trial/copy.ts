@@ -31,7 +31,7 @@ export interface CopyTrial {
 /** All services of a copy start at once, so one may crash for this long while another, its database, is starting. */
 const dependencyWaitMs = 180_000;
 
-/** Returns when the copy has served for long enough, has failed, or runs no service. It has passed if `own` is empty. */
+/** Returns when the copy has served long enough, has failed, or runs no service. It has passed if `own` is empty. */
 export function judgeCopy(context: LoopContext, request: CopyTrial) {
   const { objects, changed = objects, baseline, published, timeoutMs, servesForMs = minTrialMs } = request;
   const trial = { startedAt: "", workloads: [...changed], baseline };

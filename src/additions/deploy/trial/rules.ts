@@ -62,7 +62,7 @@ export const minTrialMs = 60_000;
 /** How long a service that does not listen yet may be the reason for another service's errors. */
 const slowStartMs = 180_000;
 
-/** How long a service that has become ready may respond wrongly. It matters if the start has used up the grace period. */
+/** How long a service that has become ready may respond wrongly. A slow start uses up the grace period. */
 const warmUpMs = 15_000;
 
 export const failureText = ({ object, message }: RolloutIssue): string => `${object.kind} ${object.name}: ${message}`;
