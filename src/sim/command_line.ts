@@ -1,6 +1,8 @@
 /** Runs the real `wherry` CLI on a simulated host, as the cluster's administrator. */
+
 import type { CliEnv } from "../cli/cli.ts";
 import { runCommandLine } from "../cli/run.ts";
+import { sleep } from "../env/clock.ts";
 import type { Disk } from "../env/disk.ts";
 import type { HttpClient } from "../env/http.ts";
 import type { Terminal } from "../env/terminal.ts";
@@ -37,7 +39,7 @@ export interface WorkingDirectory {
 }
 
 interface HostOptions {
-  /** Fault injection: no new timer of the command fires before this monotonic time. */
+  /** Fault injection: new timers and requests of the command wait until this monotonic time. */
   readonly stalledUntilMs?: () => number;
   readonly directory?: WorkingDirectory;
   /** How far the command's wall clock is ahead of the node's. */
@@ -88,17 +90,21 @@ export async function runWherry(
   }: CommandOptions & HostOptions = {},
 ): Promise<CommandResult> {
   const disk = withKubeconfig(node);
+  const stallMs = () => (stalledUntilMs?.() ?? 0) - sim.clock.monotonicMs();
+  const client = node.http.client();
   const io: HostIo = {
     clock: {
       now: () => sim.clock.now() + clockOffsetMs,
       monotonicMs: () => sim.clock.monotonicMs(),
-      schedule: (delayMs, ...rest) =>
-        sim.clock.schedule(Math.max(delayMs, (stalledUntilMs?.() ?? 0) - sim.clock.monotonicMs()), ...rest),
+      schedule: (delayMs, ...rest) => sim.clock.schedule(Math.max(delayMs, stallMs()), ...rest),
     },
     disk,
     random: sim.random.fork(),
     pki: new SimulatedPki(sim.clock),
-    httpClient: node.http.client(),
+    httpClient: {
+      fetch: (...args) =>
+        stallMs() > 0 ? sleep(sim.clock, stallMs()).then(() => client.fetch(...args)) : client.fetch(...args),
+    },
     ...(httpRelay && { httpRelay }),
     hostRoutes: async () => node.routes,
     restic: node.restic,

@@ -21,7 +21,14 @@ export async function waitForObject(
   const controller = new AbortController();
   const signal =
     context.signal === undefined ? controller.signal : AbortSignal.any([controller.signal, context.signal]);
-  const timer = Number.isFinite(timeoutMs) ? context.clock.schedule(timeoutMs, () => controller.abort()) : undefined;
+  const { clock } = context;
+  const deadlineMs = clock.monotonicMs() + timeoutMs;
+  const expire = () => {
+    // An overdue timer means that this process has stalled, so the awaited event may still be unread.
+    if (clock.monotonicMs() - deadlineMs < 1000) controller.abort();
+    else timer = clock.schedule(catchUpMs, () => controller.abort());
+  };
+  let timer = Number.isFinite(timeoutMs) ? clock.schedule(timeoutMs, expire) : undefined;
   try {
     for await (const object of watchObjectStates(context, target, signal)) if (await isDone(object)) return true;
     context.signal?.throwIfAborted();
@@ -31,6 +38,9 @@ export async function waitForObject(
     controller.abort();
   }
 }
+
+/** How long a wait continues after a stall has outlasted its time limit. */
+const catchUpMs = 10_000;
 
 /**
  * Yields each state of the object until `signal` is aborted. Connection errors are retried every second, to survive a

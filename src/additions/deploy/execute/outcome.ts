@@ -68,8 +68,9 @@ export async function awaitOutcome(
   const { clock } = context;
   let problemSinceMs: number | undefined;
   for (let round = 1; ; round++) {
-    const outcome = await check();
+    // The time is read first, so that a stall cannot make an early result count as a late one.
     const nowMs = clock.monotonicMs();
+    const outcome = await check();
     problemSinceMs = typeof outcome === "string" ? undefined : (problemSinceMs ?? nowMs);
     const mustWait = typeof outcome === "string" ? outcome === "pending" : outcome.mayBeTransient === true;
     if (!mustWait || nowMs >= deadlineMs || nowMs - (problemSinceMs ?? nowMs) >= transientProblemGraceMs)

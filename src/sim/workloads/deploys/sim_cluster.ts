@@ -101,7 +101,7 @@ export class SimCluster implements DeployCluster {
     });
   }
 
-  /** Fault injection: commands stall at their next timer, and keep their connections. */
+  /** Fault injection: commands stall at their next timer or request, and keep their connections. */
   stallClients(durationMs: number): void {
     this.#clientsStalledUntilMs = this.#sim.clock.monotonicMs() + durationMs;
   }
