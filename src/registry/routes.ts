@@ -107,6 +107,7 @@ export const routes: readonly Route[] = [
     ["DELETE /wherry/v1/sources/:name", "users", callerRights, "Removes a source"],
     ["POST /wherry/v1/sources/:name/sync", "users", callerRights, "Polls a source now"],
     ["POST /wherry/v1/sources/:name/rebuild", "users", callerRights, "Polls a source now, and builds its images again"],
+    ["POST /wherry/v1/sources/:name/deploy", "users", callerRights, "Polls a source now, with newer images or without a rehearsal"],
     ["GET /wherry/v1/sources/:name/build-log", "users", "`get` on the source; also on Secrets, except for its user", "Returns the log of the running or last build"],
     ["POST /wherry/v1/sources/:name/pause", "users", callerRights, "Pauses a source"],
     ["POST /wherry/v1/sources/:name/resume", "users", callerRights, "Resumes a source"],

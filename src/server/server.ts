@@ -45,6 +45,7 @@ import { openRpc } from "./rpc/open_rpc.ts";
 import type { Server } from "./running_server.ts";
 import type { ServerEnv } from "./server_env.ts";
 import { openSources } from "./sources/open_sources.ts";
+import { startAutomaticUpdates } from "./updates/start_updates.ts";
 import { startUpgrades } from "./upgrade/start_upgrades.ts";
 import { startReplicaController } from "./volumes/start_replication.ts";
 import { resumeClusterRestore } from "./volumes/start_restore.ts";
@@ -177,6 +178,7 @@ async function startComponents(config: Config, env: ServerEnv, lifecycle: Lifecy
   startControlLoops(api, requestFilters, datastore, agents, controllerMetrics, config, env, lifecycle);
   startReleaseTasks(api, datastore, clientAs, rpc.nodeRpc, config, env, lifecycle);
   startForkExpiry(api, datastore, rpc.nodeRpc, env, lifecycle);
+  startAutomaticUpdates(api, datastore, clientAs, env, lifecycle, backupsUnblocked);
   gitSources.start(clientAs);
   startManifests(api, clientAs, config, env, lifecycle, backupsUnblocked);
   if (!config.disable.includes("controllers"))

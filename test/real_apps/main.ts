@@ -3,6 +3,7 @@
  * namespace), and then runs the journeys of journeys/ on hosts with systemd. It needs root, Debian, Docker and restic,
  * and is run by hand: `bun run real-apps [NAME...]`.
  */
+
 import { existsSync } from "node:fs";
 import { mkdir } from "node:fs/promises";
 import { pathForBuilds } from "../../scripts/docker_releases.ts";
@@ -16,6 +17,7 @@ import { wordpress } from "./apps/wordpress.ts";
 import { forks } from "./forks.ts";
 import { runJourney } from "./journeys/journey.ts";
 import { templatesJourney } from "./journeys/templates.ts";
+import { updatesJourney } from "./journeys/updates.ts";
 import { wagtailJourney } from "./journeys/wagtail.ts";
 import { wordpressJourney } from "./journeys/wordpress.ts";
 import { wordpressIpv6Journey } from "./journeys/wordpress_ipv6.ts";
@@ -27,7 +29,7 @@ import { type Journey, type Steps, steps } from "./steps.ts";
 import { Visitor } from "./visitor.ts";
 
 const apps = [wordpress, gitea, nodeRed, wagtail];
-const journeys = [wagtailJourney, wordpressJourney, wordpressIpv6Journey, templatesJourney];
+const journeys = [wagtailJourney, wordpressJourney, wordpressIpv6Journey, templatesJourney, updatesJourney];
 /** An app with steps of its own. */
 const rehearsals = { name: "rehearsals", app: wagtail, appSteps: rehearsalSteps };
 const all = [...apps, rehearsals, ...forks, ...journeys];

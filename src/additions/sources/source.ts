@@ -357,3 +357,9 @@ export const SourceInspection = z.object({
   notes: z.array(z.string()),
 });
 export type SourceInspection = z.infer<typeof SourceInspection>;
+
+/** What one sync does differently. */
+export const SyncRequest = z
+  .strictObject({ rebuild: z.boolean(), pull: z.boolean(), skipRehearsal: z.boolean() })
+  .partial();
+export type SyncRequest = z.infer<typeof SyncRequest>;

@@ -15,6 +15,7 @@ import { isFork } from "../../wherry_api/storage/fork.ts";
 import { withService } from "../compose/domain_text.ts";
 import { isAddedDatabaseHazard } from "../deploy/plan/hazards/added_services.ts";
 import { preview } from "../deploy/preview.ts";
+import { noPullForManifests } from "../deploy/route/protocol.ts";
 import { readSettings } from "../deploy/settings/saved.ts";
 import { withOptIns } from "../deploy/settings/schema.ts";
 import { resolvePolicy } from "../deploy/updates/policy.ts";
@@ -39,6 +40,7 @@ import {
   withCommit,
 } from "./load_commit.ts";
 import { type NewSourceFiles, savedVariables } from "./saved_variables.ts";
+import type { SyncRequest } from "./source.ts";
 import { type Approval, defaultSettings, type NewSource, type SourceChange, type SourceInspection } from "./source.ts";
 import { SourceError } from "./source_error.ts";
 import { secretOfSource, sourceSecretType } from "./source_secrets.ts";
@@ -249,11 +251,12 @@ export class SourceService {
     });
   }
 
-  /** Requests a sync. If `forceRebuild` is true, the images are built again even if their inputs are unchanged. */
-  sync(name: string, forceRebuild = false): Promise<StoredSource> {
-    return this.#modify(name, "patch", ({ pausedBy }) => {
+  /** Requests a sync. With `rebuild`, the images are built again even if their inputs are unchanged. */
+  sync(name: string, { rebuild = false, ...once }: SyncRequest = {}): Promise<StoredSource> {
+    return this.#modify(name, "patch", ({ pausedBy, status }) => {
+      if (once.pull && status.deployment?.type === "manifests") throw invalid(noPullForManifests);
       if (pausedBy !== undefined) throw conflict(`the source is paused. Run: wherry source resume ${name}`);
-      return { control: { revision: this.#newRevision() }, forceRebuild };
+      return { control: { revision: this.#newRevision(), once }, forceRebuild: rebuild };
     });
   }
 

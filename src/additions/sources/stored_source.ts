@@ -42,7 +42,12 @@ export type Definition = z.infer<typeof Definition>;
  * The state that is written by the pause, resume and sync operations. It is not signed. `revision` is a random token,
  * not a Git revision, and changing it triggers a sync.
  */
-const SyncControl = z.object({ revision: z.string(), pausedBy: z.string().optional() });
+const SyncControl = z.object({
+  revision: z.string(),
+  pausedBy: z.string().optional(),
+  /** They hold until this revision has been applied once. */
+  once: z.object({ pull: z.boolean(), skipRehearsal: z.boolean() }).partial().optional(),
+});
 export type SyncControl = z.infer<typeof SyncControl>;
 
 export interface StoredSource extends SyncControl {

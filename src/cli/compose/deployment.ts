@@ -217,7 +217,7 @@ export interface DeployOptions
       | "onPreviewed"
       | "readyTimeoutMs"
     >,
-    Pick<App, "review" | "attach" | "trial" | "policy"> {
+    Pick<App, "review" | "attach" | "trial" | "policy" | "images"> {
   /** Pulls and builds images, and returns the deployment with them. */
   readonly build?: (() => Promise<ComposeDeployment>) | undefined;
   readonly signal?: AbortSignal | undefined;
@@ -251,7 +251,7 @@ export async function composeContext(cli: Cli, recreated: ReadonlySet<string> = 
 export async function deployServices(
   cli: Cli,
   planned: ComposeDeployment,
-  { build, review, attach, trial, policy, signal, isQuiet, ...options }: DeployOptions = {},
+  { build, review, attach, trial, policy, images, signal, isQuiet, ...options }: DeployOptions = {},
 ): Promise<DeployResult> {
   const { target } = planned;
   await checkNamespaceIsFree(cli, target);
@@ -289,7 +289,7 @@ export async function deployServices(
     deployApp(
       { ...context, report, signal },
       {
-        ...{ bundle: bundleOf(planned), review, build: build && buildImages, attach, trial, policy },
+        ...{ bundle: bundleOf(planned), review, build: build && buildImages, attach, trial, policy, images },
         options: {
           ...options,
           waitsForOldPodsToStop: trial === undefined,

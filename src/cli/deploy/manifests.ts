@@ -5,6 +5,7 @@ import { fieldManagerForUser } from "../../additions/deploy/change_author.ts";
 import { deployApp } from "../../additions/deploy/deploy_app.ts";
 import { type Preview, preview, withEdits } from "../../additions/deploy/preview.ts";
 import { currentUser } from "../../additions/deploy/releases/recorder.ts";
+import { noPullForManifests } from "../../additions/deploy/route/protocol.ts";
 import { toStoredFiles } from "../../additions/deploy/settings/definition.ts";
 import { isSet, settingNames, settingRules } from "../../additions/deploy/settings/schema.ts";
 import type { Cli } from "../cli.ts";
@@ -23,6 +24,7 @@ export async function deployManifests(
   { tree, paths, notes }: DetectedFiles,
 ): Promise<DeployedApp | undefined> {
   const { name, allow, prunes, policy } = request;
+  if (request.pull) throw new UsageError(noPullForManifests);
   const setting = settingNames.find((one) => isSet(request.change[one]));
   if (setting !== undefined)
     throw new UsageError(

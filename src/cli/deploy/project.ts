@@ -72,7 +72,7 @@ export async function deployProject(
   let images: BuiltServices["images"] = {};
   const build = async () => {
     if (!(await projectExists(cli, target))) await warnOfDockerProject(cli, target.name);
-    const built = await buildInCluster(cli, preBuildPlan, builds, { noCache: request.noCache });
+    const built = await buildInCluster(cli, preBuildPlan, builds, { noCache: request.noCache, pull: request.pull });
     images = built.images;
     const deployment = { ...(await planWithImages(cli, target, images)), buildLog: built.log || undefined };
     await pullWithDocker(cli, deployment);
@@ -81,6 +81,7 @@ export async function deployProject(
   const result = await deployServices(cli, preBuildPlan, {
     ...{ ...options, review, build, trial: trialOnServer(cli, request), readyTimeoutMs: request.timeoutMs },
     policy: request.policy,
+    images: { pulls: request.pull },
     onPreviewed: () => recordBuilds(api, target, builds, images),
   });
   return { name: target.name, result, variables: target.definition.settings?.variables };

@@ -13,6 +13,8 @@ import { runBuilds } from "../../additions/deploy/route/uploaded_builds.ts";
 import { appsDeployedFrom, readSettings } from "../../additions/deploy/settings/saved.ts";
 import { appKindOf, mergeSettings } from "../../additions/deploy/settings/schema.ts";
 import { readDefinition } from "../../additions/deploy/settings/stored_definition.ts";
+import { changePolicy } from "../../additions/deploy/updates/policy.ts";
+import { findOwningSource } from "../../additions/sources/owning_source.ts";
 import type { Cli } from "../cli.ts";
 import { composeContext } from "../compose/deployment.ts";
 import { checkPreview, reportAllowedHazards } from "../compose/hazards.ts";
@@ -20,6 +22,8 @@ import { findTarget, type TargetProject } from "../compose/target.ts";
 import { UsageError } from "../errors.ts";
 import { acceptsHazards, canAskAboutHazards } from "../hazard_prompt.ts";
 import { baseName } from "../path.ts";
+import { hasPolicyFlags } from "../policy_flags.ts";
+import { callSourceApi, waitAndReportSync } from "../sources/source_api.ts";
 import { printableLines } from "../sources/source_details.ts";
 import { reviewDomainChange } from "./domain_change.ts";
 import { type DeployedApp, printChanges } from "./report.ts";
@@ -33,14 +37,14 @@ import { trialOnServer } from "./trial.ts";
  */
 export async function findAppToReconfigure(
   cli: Cli,
-  { name, directory, change, policy }: DeployRequest,
+  { name, directory, change, policy, pull }: DeployRequest,
   isForced: boolean,
 ): Promise<TargetProject | undefined> {
   if (isForced && name === undefined) throw new UsageError("--saved-files needs the app's name: add --name APP");
   if (
     !isForced &&
     (name !== normalisedProjectName(name ?? "") ||
-      Object.values({ ...change, ...policy }).every((one) => one === undefined))
+      Object.values({ ...change, ...policy, pull }).every((one) => one === undefined))
   )
     return undefined;
   const { api } = await cli.session();
@@ -72,17 +76,28 @@ export async function findAppToReconfigure(
   throw new Error(`nothing was changed. ${hint}`);
 }
 
-/** Returns undefined after a dry run. */
+/** Returns undefined if there is no deploy to report. */
 export async function deploySavedApp(
   cli: Cli,
   { name, namespace }: TargetProject,
   flags: DeployRequest,
 ): Promise<DeployedApp | undefined> {
-  const { change } = flags;
+  const { change, policy = {}, pull } = flags;
   const context = await composeContext(cli);
   const id = { type: "compose", name, namespace } as const;
-  const owner = (await readRecord(context.api, id))?.owner;
-  if (owner === undefined) throw new Error(`there is no app ${name} in the namespace ${namespace}`);
+  const record = await readRecord(context.api, id);
+  if (record === undefined) throw new Error(`there is no app ${name} in the namespace ${namespace}`);
+  const { owner } = record;
+  const keepsSettings = !flags.isDryRun && !flags.prunes && Object.values(change).every((one) => one === undefined);
+  const source = keepsSettings && pull ? await findOwningSource(context.api, record) : undefined;
+  // A schedule needs no deploy, so it can also be changed while the app is stopped or broken.
+  if (source !== undefined || (keepsSettings && hasPolicyFlags(policy) && !pull && !flags.noCache)) {
+    await changePolicy(context, record.id, policy);
+    if (source === undefined) return undefined;
+    const request = { pull, rebuild: flags.noCache, skipRehearsal: policy.skipRehearsal };
+    const syncing = await callSourceApi(cli, "POST", [source.name, "deploy"], request);
+    return void (await waitAndReportSync(cli, syncing, { timeout: flags.timeoutMs ?? 600_000 }));
+  }
   if (owner.type === "source")
     throw new Error(
       printableLines(
@@ -111,7 +126,7 @@ export async function deployFiles(
   { hasEnvFile, allow, prunes, noCache, ...flags }: DeployRequest,
 ): Promise<DeployedApp | undefined> {
   const context = await composeContext(cli);
-  const request = { ...files, allow, prune: prunes, noCache };
+  const request = { ...files, allow, prune: prunes, noCache, pull: flags.pull };
   const seed = cli.env.random.bytes(32).toHex();
   const loaded = await loadRequest(context, request, { read: readInThisProcess, seed, isCommand: true, hasEnvFile });
   const { bundle, buildPlan } = loaded;
@@ -136,6 +151,7 @@ export async function deployFiles(
     options: { ...options, onChecked, readyTimeoutMs: flags.timeoutMs, release: { via: "cli" } },
     build: buildPlan?.servicesToBuild.length ? build : undefined,
     policy: flags.policy,
+    images: { pulls: flags.pull },
     trial: trialOnServer(cli, flags),
   });
   return { name: files.name ?? "", result, variables: files.variables };

@@ -26,6 +26,8 @@ export interface DeployRequest {
   readonly hasEnvFile: boolean;
   /** True to run every build step again (--no-cache). */
   readonly noCache?: boolean | undefined;
+  /** True to ask the registries for newer images (--pull). */
+  readonly pull?: boolean | undefined;
   /** The IDs of the risky changes that the user accepted with --allow. */
   readonly allow?: readonly string[] | undefined;
   /** True to delete objects that are no longer in the files (--remove-orphans). */

@@ -1,11 +1,14 @@
 /** Deploys a template's files for `wherry deploy --template`. It reads nothing from the current directory. */
+
 import { templateFileOf } from "../../additions/compose/template/header.ts";
 import { HazardError } from "../../additions/deploy/context.ts";
 import { readRecord } from "../../additions/deploy/record/store.ts";
 import { savedRequestOf } from "../../additions/deploy/route/load_request.ts";
+import type { DeployRequest as FilesRequest } from "../../additions/deploy/route/protocol.ts";
 import type { AppDefinition } from "../../additions/deploy/settings/definition.ts";
 import { mergeSettings, type SettingsChange } from "../../additions/deploy/settings/schema.ts";
 import { readDefinition } from "../../additions/deploy/settings/stored_definition.ts";
+import { movedToTemplate } from "../../additions/templates/newer_version.ts";
 import { composePath, type Template } from "../../additions/templates/protocol.ts";
 import type { Cli } from "../cli.ts";
 import { withAllowFlagHints } from "../compose/hazards.ts";
@@ -39,13 +42,17 @@ async function deploy(cli: Cli, templateName: string, request: DeployRequest): P
   const earlier = await findEarlierDeploy(cli, app, template, request);
   const change = await withMissingValues(cli, template, earlier, request.change);
   const settings = mergeSettings(earlier?.settings, change, "compose");
-  const definition = { files: [...(template.files ?? [])], paths: [composePath], settings };
+  const moved = movedToTemplate(earlier?.files ?? [], template.files ?? []);
+  const definition = { files: moved.files, paths: [composePath], settings };
   const { saved, ...files } = savedRequestOf(app, definition);
   await cli.warn(`Deploying ${app.name} from the template ${template.name} to the namespace ${app.namespace}`);
   const before = earlier?.settings ?? {};
   for (const note of [...domainChangeNotes(before, settings, change), ...unsavedSettingNotes(before, change)])
     await cli.warn(note);
+  for (const note of moved.notes) await cli.warn(`note: ${note}`);
   const allow = request.allow?.filter((id) => id !== replacedFilesId);
+  if (moved.replacesFiles && !request.allow?.includes(replacedFilesId))
+    await confirmReplacedFiles(cli, { ...files, saved }, request);
   const deployed = await deployFiles(cli, { ...files, saved: earlier && saved }, { ...request, allow });
   if (deployed === undefined) return;
   await reportDeploy(cli, deployed);
@@ -55,9 +62,9 @@ async function deploy(cli: Cli, templateName: string, request: DeployRequest): P
     await cli.warn(`To see the login again, run: wherry template login ${app.name}${namespaceFlagOf(app)}`);
 }
 
-/** Throws if the name is another app's or site's, or if the owner has not agreed to replace files that differ. */
+/** Throws if the name is another app's or site's. */
 async function findEarlierDeploy(cli: Cli, app: TargetProject, template: Template, request: DeployRequest) {
-  const { allow, isDryRun, change } = request;
+  const { change } = request;
   const { api } = await cli.session();
   const id = { type: "compose", name: app.name, namespace: app.namespace } as const;
   const earlier = await readDefinition(api, id);
@@ -72,18 +79,22 @@ async function findEarlierDeploy(cli: Cli, app: TargetProject, template: Templat
     throw new Error(
       `nothing was changed, because the app ${app.name} exists and has the domain ${domain}. For a second site, add --name with a new name. To move ${app.name} instead, run: wherry deploy --name ${app.name}${namespaceFlagOf(app)} --saved-files --host ${change.host}`,
     );
-  const contentOf = ({ text, base64 }: NonNullable<Template["files"]>[number]) => text ?? base64;
-  const isKept = earlier.files.every((file) =>
-    template.files?.some((one) => one.path === file.path && contentOf(one) === contentOf(file)),
-  );
-  if (isKept || allow?.includes(replacedFilesId)) return earlier;
-  const message = `the files of ${app.name} would be replaced: they were edited, or the template has changed`;
-  const remedy = `To keep them, run wherry deploy --name ${app.name} --saved-files`;
-  const hazard = { id: replacedFilesId, kind: "data", message, remedy } as const;
-  if (isDryRun) await cli.warn(`warning: ${message}`);
-  else if (!(await acceptsHazards(cli, [{ id: hazard.id, text: `${message}. ${remedy}` }])))
-    throw new HazardError(`nothing was changed, because ${message}. ${remedy}`, [hazard]);
   return earlier;
+}
+
+/** Shows what the template's files would change, and throws unless the owner agrees. */
+async function confirmReplacedFiles(cli: Cli, files: FilesRequest, request: DeployRequest): Promise<void> {
+  const message = `the files of ${files.name} would be replaced: they were edited, or the template has changed`;
+  const remedy = `To keep them, run wherry deploy --name ${files.name} --saved-files`;
+  const hazard = { id: replacedFilesId, kind: "data", message, remedy } as const;
+  if (request.isDryRun) return cli.warn(`warning: ${message}`);
+  const others = await deployFiles(cli, files, { ...request, isDryRun: true }).then(
+    () => undefined,
+    (error: unknown) => (error instanceof HazardError ? error : Promise.reject(error)),
+  );
+  if (others === undefined && (await acceptsHazards(cli, [{ id: hazard.id, text: `${message}. ${remedy}` }]))) return;
+  const text = `${others ? `${others.message}\n ` : "nothing was changed, because"} ${message}. ${remedy}`;
+  throw new HazardError(text, [hazard, ...(others?.hazards ?? [])]);
 }
 
 /** Asks a person for the domain and the required variables that have no value. A script gets one error with all. */

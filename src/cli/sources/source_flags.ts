@@ -9,6 +9,7 @@ import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
 import { collect, parseDurationMs } from "../flags.ts";
 import { absolutePath } from "../path.ts";
+import { withPolicyFlags } from "../policy_flags.ts";
 import { readUserFile } from "../read_file.ts";
 import { settingsChangeOf, withSettingFlags } from "../setting_flags.ts";
 import { jsonOption, timeoutOption } from "./source_api.ts";
@@ -26,7 +27,7 @@ export function commandWithSettingFlags() {
     .option("--no-auto-rollback", "Leave a commit whose pods fail in place")
     .option("--rehearse", "Try each commit on a copy of the app's data first; for administrators")
     .option("--no-rehearse", "Stop rehearsing commits");
-  return withCredentialFlags(command)
+  return withCredentialFlags(withPolicyFlags(command))
     .option("--allow <hazard>", "Confirm a hazard of the newest commit by its ID; can be repeated", collect)
     .addOption(timeoutOption)
     .addOption(jsonOption);

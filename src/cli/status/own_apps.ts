@@ -1,9 +1,12 @@
 /** The part of `wherry status` that a user without rights on the nodes can see. */
+
 import { recordLabel } from "../../additions/deploy/record/keys.ts";
 import { rollbackFindings, unfinishedRollbackFindings } from "../../additions/deploy/trial/findings.ts";
+import { updateReports } from "../../additions/deploy/updates/report.ts";
 import { sourceFindings } from "../../additions/diagnosis/findings/source_findings.ts";
 import { outsideForks } from "../../additions/diagnosis/outside_forks.ts";
-import { readList } from "../../client/rest/object.ts";
+import { resourcePath } from "../../client/rest/api_connection.ts";
+import { findObject, readList } from "../../client/rest/object.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { podKind } from "../../kinds/core/pod.ts";
@@ -13,6 +16,7 @@ import type { Cli } from "../cli.ts";
 import { readClosedRoutes } from "../doctor/closed_routes.ts";
 import { listSourcesOrEmpty } from "../sources/source_api.ts";
 import { appToJson, findingLines, formatAppCounts, readApps } from "./apps.ts";
+import { updateLines } from "./updates.ts";
 
 /** Calls `read` for all namespaces, or for the session's namespace if that is forbidden. */
 export async function inReadableNamespaces<T>(cli: Cli, read: (namespace: string | undefined) => Promise<T>) {
@@ -47,21 +51,28 @@ async function reportOf(cli: Cli, namespace: string | undefined, checkOptions: {
     [...unfinishedRollbackFindings(records), ...rollbackFindings(records, cli.env.clock.now())],
     namespaces,
   );
+  const own =
+    namespace && (await findObject(api, resourcePath(namespaceKind, undefined, namespace)).catch(() => undefined));
+  const updates = updateReports(own ? [own] : namespaces, records, cli.env.clock.now());
+  const updateProblems = updates.flatMap(({ problems }) => problems);
   const sourceProblems = sourceFindings(await listSourcesOrEmpty(cli));
   return {
-    areAppsUp: ![...health.findings, ...releaseProblems].some(({ severity }) => severity === "high"),
+    areAppsUp: ![...health.findings, ...releaseProblems, ...updateProblems].some(({ severity }) => severity === "high"),
     report: {
       namespace,
       apps: health.apps.map(appToJson),
       appProblems: health.findings,
       releaseProblems,
       sourceProblems,
+      ...(updates.length > 0 && { updates }),
     },
     lines: [
       "Nodes and data:\tnot checked, because that needs rights in the whole cluster",
       ...(namespace === undefined ? [] : [`Namespace:\t${namespace}`]),
       `Apps:\t${formatAppCounts(health.apps)}`,
       ...findingLines([...health.findings, ...releaseProblems, ...sourceProblems]),
+      ...updateLines(updates),
+      ...findingLines(updateProblems),
     ],
   };
 }

@@ -47,6 +47,7 @@ import {
   manifestsReportNamespace,
   manifestsReportsIn,
 } from "../../wherry_api/cluster/manifests_report.ts";
+import { type UpdatedNamespace, updatesAnnotation } from "../../wherry_api/deploy/updates.ts";
 import type { KubeletLookup } from "../../wherry_api/node/kubelet_request_handler.ts";
 import { isFork } from "../../wherry_api/storage/fork.ts";
 import { collectAppFindings } from "./app_findings.ts";
@@ -124,6 +125,7 @@ export async function collectAlertFindings(sources: FindingSources): Promise<Fin
     ...(await manifestsDirectoryFindings(client, snapshot)),
     ...drillFindings(snapshot.backupObjects?.namespaces, pods.items),
     ...(await gitSourceFindings(client)),
+    ...(await updateFindings(client, namespaces, clock.now())),
     ...outsideForks(await releaseFindings(client, clock.now()), namespaces),
   ];
 }
@@ -143,6 +145,13 @@ async function gitSourceFindings(client: Client): Promise<Finding[]> {
   return sourceFindings(
     (await listStoredSources(client)).flatMap((source) => (isPreview(source) ? [] : publicSource(source))),
   );
+}
+
+async function updateFindings(client: Client, namespaces: readonly UpdatedNamespace[], nowMs: number) {
+  if (!namespaces.some(({ metadata }) => metadata?.annotations?.[updatesAnnotation])) return [];
+  const { updateReports } = await import("../../additions/deploy/updates/report.ts");
+  const { items } = await client.list(configMapKind, { labelSelector: recordLabel });
+  return updateReports(namespaces, items, nowMs).flatMap(({ problems }) => problems);
 }
 
 async function releaseFindings(client: Client, nowMs: number): Promise<Finding[]> {

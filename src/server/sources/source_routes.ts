@@ -11,7 +11,13 @@ import type { SourceContext } from "../../additions/sources/context.ts";
 import { withHistory } from "../../additions/sources/history.ts";
 import type { Poller } from "../../additions/sources/poller.ts";
 import { withPreviewStates } from "../../additions/sources/previews/preview_settings.ts";
-import { Approval, NewSource, SourceChange, sourceInspectionPath } from "../../additions/sources/source.ts";
+import {
+  Approval,
+  NewSource,
+  SourceChange,
+  SyncRequest,
+  sourceInspectionPath,
+} from "../../additions/sources/source.ts";
 import { SourceError } from "../../additions/sources/source_error.ts";
 import { SourceService } from "../../additions/sources/source_service.ts";
 import { type StoredSource, toApiSource } from "../../additions/sources/stored_source.ts";
@@ -111,7 +117,9 @@ async function handleSourceRequest(
   }
   if (method === "POST" && (action === "sync" || action === "pause" || action === "resume"))
     return service[action](name);
-  if (method === "POST" && action === "rebuild") return service.sync(name, true);
+  if (method === "POST" && action === "rebuild") return service.sync(name, { rebuild: true });
+  if (method === "POST" && action === "deploy")
+    return service.sync(name, await readJson(request, SyncRequest, bodyOptions));
   if (method === "POST" && action === "approve")
     return service.approve(name, await readJson(request, Approval, bodyOptions));
   throw methodNotAllowed();

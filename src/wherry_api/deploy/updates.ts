@@ -7,7 +7,7 @@ import * as z from "zod/mini";
 export const updatesAnnotation = "wherry.io/updates";
 
 /** An image that a service's tag has moved to. */
-const NewImage = z.object({ service: z.string(), tag: z.string(), exact: z.string() });
+const NewImage = z.object({ tag: z.string(), id: z.string() });
 export type NewImage = z.infer<typeof NewImage>;
 
 const AppUpdates = z.looseObject({
@@ -23,12 +23,19 @@ const AppUpdates = z.looseObject({
   /** When the registries last answered. */
   checkedAt: z.optional(z.string()),
   updatedAt: z.optional(z.string()),
-  /** The exact images that have failed or been rolled back, newest first. */
-  rejected: z.optional(z.array(z.string())),
+  /** The IDs of the images that have been deployed or have failed. */
+  tried: z.optional(z.array(z.string())),
   /** The update in progress, from the release `base`. */
   running: z.optional(z.object({ base: z.int(), images: z.array(NewImage), attempt: z.int() })),
   /** Why the last check could not update the app. */
-  obstacle: z.optional(z.object({ kind: z.enum(["registry", "skipped"]), since: z.string(), text: z.string() })),
+  obstacle: z.optional(
+    z.object({
+      kind: z.enum(["registry", "skipped"]),
+      since: z.string(),
+      text: z.string(),
+      release: z.optional(z.int()),
+    }),
+  ),
   /** The last update that failed. It quotes no log, because cluster-wide readers of Namespaces may not read logs. */
   failure: z.optional(
     z.object({
@@ -46,7 +53,7 @@ export type AppUpdates = z.infer<typeof AppUpdates>;
 
 export interface UpdatedNamespace {
   readonly metadata?:
-    | { readonly name?: string | undefined; readonly annotations?: Readonly<Record<string, string>> | undefined }
+    | { readonly name?: string | undefined; readonly annotations?: Readonly<Record<string, string>> | null | undefined }
     | undefined;
 }
 

@@ -80,7 +80,7 @@ finish() {
   echo "built $PREFIX/$1"
 }
 
-all=(postgres mariadb wordpress gitea node-red python mediawiki mosquitto redis fastapi)
+all=(postgres postgres-next mariadb wordpress gitea node-red python mediawiki mosquitto redis fastapi)
 [ $# -gt 0 ] || set -- "${all[@]}"
 for name; do
   [[ " ${all[*]} " == *" $name "* ]] || { echo "unknown image \"$name\": choose from ${all[*]}" >&2; exit 2; }

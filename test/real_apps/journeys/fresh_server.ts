@@ -2,6 +2,7 @@
  * A fresh Debian host with systemd that gets Wherry from its package, and is later replaced by a restore on another
  * one. The commands for both are those of the tutorial.
  */
+
 import assert from "node:assert/strict";
 import { cp, mkdir, mkdtemp, readFile, rename, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -9,6 +10,7 @@ import { join } from "node:path";
 import { writePackages } from "../../../packaging/packages.ts";
 import { installMissing } from "../../../scripts/docker.ts";
 import { debianDocker, pathForBuilds } from "../../../scripts/docker_releases.ts";
+import { ArchiveRegistry } from "../../e2e/support/archive_registry.ts";
 import { capture, eventually, must } from "../../e2e/support/command.ts";
 import { DocPage } from "../../e2e/support/doc_page.ts";
 import { TestNetwork } from "../../e2e/support/docker_in_namespace.ts";
@@ -29,6 +31,7 @@ export class FreshServer {
   readonly network: TestNetwork;
   /** Follows the site to the new host. */
   readonly visitor: Visitor;
+  readonly registry: ArchiveRegistry;
   readonly #directory: string;
   readonly #domain: string;
   readonly #internet: Ipv6Internet | undefined;
@@ -38,6 +41,7 @@ export class FreshServer {
     this.#directory = directory;
     this.#domain = domain;
     this.network = network;
+    this.registry = new ArchiveRegistry(network.name);
     this.#internet = hasOnlyIpv6 ? new Ipv6Internet(network, directory) : undefined;
     this.#host = this.#hostAt(10);
     this.visitor = this.visitorOf(domain);
@@ -115,19 +119,38 @@ export class FreshServer {
     await cp(join(pathForBuilds().split(":")[0] ?? "", "docker-buildx"), join(shared, "docker-buildx"));
     await cp(Bun.which("restic") ?? "restic", join(shared, "restic"), { dereference: true });
     writePackages(executable, shared, [], { compress: false });
-    const built = buildImages(images);
+    const hasImages = Object.keys(images).length > 0;
+    const built = hasImages ? buildImages(images) : {};
     if (this.#internet) await this.#internet.start(Object.values(built));
     else {
-      await must("docker", ["save", "-o", join(shared, "images.tar"), ...Object.values(built)], { timeoutMs });
+      if (hasImages)
+        await must("docker", ["save", "-o", join(shared, "images.tar"), ...Object.values(built)], { timeoutMs });
       await this.network.inside("ip", "address", "add", "192.0.2.1/24", "dev", "wharf0");
     }
     await this.#boot();
     // On the host's overlay file system, the builder would copy every layer in full.
     await this.run("mkdir data /var/lib/wherry; mount --bind data /var/lib/wherry");
     const tags = Object.entries(built).map(([usualName, image]) => `docker tag ${image} ${usualName}`);
-    if (!this.#internet) await this.run(["docker load -q -i /shared/images.tar", ...tags].join("; "));
+    if (!this.#internet && hasImages) await this.run(["docker load -q -i /shared/images.tar", ...tags].join("; "));
     await this.run(`cd /shared; ${this.tutorial.script("apt install")}`);
     await eventually("the server", () => this.#host.run("wherry get --raw /readyz"), 120_000);
+  }
+
+  /** Serves the images from the network's router, and resolves to the registry's address. */
+  async startRegistry(images: readonly string[]): Promise<string> {
+    const built = buildImages(Object.fromEntries(images.map((image) => [image, image])));
+    await this.network.inside("ip", "link", "set", "lo", "up");
+    await this.registry.start(join(this.#directory, "registry"), ["docker", "save", ...Object.values(built)]);
+    const address = "192.0.2.1:5000";
+    const settings = JSON.stringify({ "insecure-registries": [address] });
+    await this.run(`mkdir -p /etc/docker; echo '${settings}' >/etc/docker/daemon.json; systemctl reload docker`);
+    return address;
+  }
+
+  /** Reboots the first host. */
+  async reboot(): Promise<void> {
+    await this.run("printf '%s none bind\\n' '/srv/data /var/lib/wherry' '/srv/backups /mnt/backups' >>/etc/fstab");
+    await this.#host.reboot();
   }
 
   async #boot(): Promise<void> {
@@ -200,6 +223,7 @@ export class FreshServer {
   async destroy(): Promise<void> {
     await this.#host.destroy();
     this.#internet?.stop();
+    this.registry.stop();
     await this.network.destroy();
     await must("rm", ["-rf", this.#directory], { timeoutMs });
   }

@@ -50,7 +50,12 @@ export class Ipv6Internet {
     const dns = [`-dns01=[${address}]:53`, `-defaultIPv6=${address}`, "-management=[::1]:8055"];
     await this.#listen(8055, "pebble-challtestsrv", ...unused, ...dns);
     await this.#listen(14000, "pebble", "-config", file("pebble.json"), "-dnsserver", `[${address}]:53`);
-    await this.#listen(5000, process.execPath, join(import.meta.dirname, "archive_registry.ts"), file("images"));
+    await this.#listen(
+      5000,
+      process.execPath,
+      join(import.meta.dirname, "../../e2e/programs/archive_registry.ts"),
+      file("images"),
+    );
   }
 
   async #listen(port: number, ...command: string[]): Promise<void> {

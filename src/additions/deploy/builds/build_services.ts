@@ -31,6 +31,8 @@ export interface BuildServicesOptions {
   archiveOf?(build: PreparedService): AsyncIterable<Uint8Array>;
   /** Builds every service again, without the list of images and without BuildKit's cache. */
   readonly noCache?: boolean | undefined;
+  /** Builds every service again, with the base images that the registries have now. */
+  readonly pull?: boolean | undefined;
   /**
    * If set, a service is not built if the cluster has an image with the same inputs. Otherwise it is always built, so
    * that a moved base image is noticed.
@@ -75,7 +77,7 @@ const maxLogLength = 256 * 1024;
  * ServiceBuildFailed if a build fails, and StatusError if the server rejects the request.
  */
 export async function buildServices(context: DeployContext, options: BuildServicesOptions): Promise<BuiltServices> {
-  const { bundle, builds, files, noCache = false } = options;
+  const { bundle, builds, files, noCache, pull } = options;
   let log = "";
   const rethrowFor = (service: string) => (error: unknown) => {
     throw error instanceof BuildFailed ? new ServiceBuildFailed(service, error, log) : error;
@@ -91,7 +93,7 @@ export async function buildServices(context: DeployContext, options: BuildServic
     await onEvent({ type: "log", text: `Building ${build.spec.name}\n` });
     const archive = () => options.archiveOf?.(build) ?? build.context.archive();
     return buildInNamespace(context, bundle, {
-      spec: { ...build.spec, ...(noCache && { noCache }) },
+      spec: { ...build.spec, ...(noCache && { noCache }), ...(pull && { pull }) },
       archive,
       onEvent,
     });
@@ -125,13 +127,13 @@ export async function buildServices(context: DeployContext, options: BuildServic
 
 async function imageWithoutBuilding(
   { api, clock, signal }: DeployContext,
-  { bundle, noCache, reuse, beforeBuild }: BuildServicesOptions,
+  { bundle, noCache, pull, reuse, beforeBuild }: BuildServicesOptions,
   build: PreparedService,
 ): Promise<BuiltImage | undefined> {
   let digest: Promise<string> | undefined;
   // Yield to the event loop first, because hashing files that are in memory does no I/O.
   const inputsDigest = () => (digest ??= sleep(clock, 0).then(() => build.context.inputsDigest(build.spec)));
-  if (reuse !== undefined && !noCache) {
+  if (reuse !== undefined && !noCache && !pull) {
     const query = { name: build.spec.name, inputs: await inputsDigest(), running: [...(reuse.running ?? [])] };
     const found = (await reuse.findLegacy?.(build)) ?? (await findBuiltImage(api, bundle.namespace, query, signal));
     if (found !== undefined && (!reuse.onlyRunning || query.running.includes(found.image))) return found;

@@ -11,3 +11,5 @@ export const recordKey = "record.json";
 export const releasesKey = "releases.json";
 /** The data key for what neither a deploy nor a rollback replaces (see marks.ts). */
 export const marksKey = "marks.json";
+/** The last log lines of the automatic update that failed last, with secrets masked. */
+export const updateLogKey = "update.log";

@@ -13,19 +13,20 @@ export interface RequestToApply extends LoadedRequest {
   /** The digest of the preview that the user saw. */
   readonly digest: string | undefined;
   readonly policy: PolicyChange;
+  readonly pulls: boolean | undefined;
   readonly send: (event: ApplyEvent) => void;
   readonly follow: FollowTrial;
 }
 
 /** Returns whether the deploy succeeded. Throws if it is rejected, or if a build fails. */
 export async function applyRequest(context: DeployContext, loaded: RequestToApply): Promise<boolean> {
-  const { user, bundle, buildPlan, digest, follow, policy } = loaded;
+  const { user, bundle, buildPlan, digest, follow, policy, pulls } = loaded;
   const build = async (plan: BuildPlan) => {
     const { images, log } = await runBuilds(context, plan, loaded.send);
     return { bundle: await loaded.bundleWith(images), buildLog: log };
   };
   const { conclusion } = await deployApp(context, {
-    ...{ bundle, policy },
+    ...{ bundle, policy, images: { pulls } },
     options: { ...loaded.options, digest, release: { via: "console", user } },
     build: buildPlan?.servicesToBuild.length ? () => build(buildPlan) : undefined,
     trial: { timeoutMs: defaultTrialTimeoutMs, rollsBack: true, follow },

@@ -22,7 +22,7 @@ import { parseSettingsSecret, settingsPath } from "../settings/saved.ts";
 import { AppSettings, type Settings, withOptIns } from "../settings/schema.ts";
 import { readDefinition, readLegacyObjects, readLegacyRequest } from "../settings/stored_definition.ts";
 import { withSettingsSecret } from "../shared_settings.ts";
-import type { AppRequest, DeployRequest } from "./protocol.ts";
+import { type AppRequest, type DeployRequest, noPullForManifests } from "./protocol.ts";
 import { seededRandom } from "./seed.ts";
 import { type BuildPlan, planBuilds } from "./uploaded_builds.ts";
 
@@ -49,6 +49,9 @@ export interface LoadedRequest {
 }
 
 const howToPrune = "go back and select the option to delete what is no longer in the files";
+
+const keptBaseNote = (service: string) =>
+  `${service} keeps its base image, because its source code is not in the cluster. Run wherry deploy --pull in its directory`;
 
 /** Returns the request that deploys the definition again. */
 export function savedRequestOf({ namespace, name }: AppRequest, definition: AppDefinition): DeployRequest {
@@ -148,6 +151,7 @@ export async function loadRequest(
       notes: [
         ...bundle.notes,
         ...(skipsNamespace ? ["the Namespace stays as it is, because saved files cannot change it"] : []),
+        ...(request.pull ? Object.keys(definition.keptImages ?? {}).map(keptBaseNote) : []),
         ...unusedVariablesNotes(unusedVariables.filter(isNew)),
       ],
     };
@@ -156,6 +160,7 @@ export async function loadRequest(
   };
   const bundleWith = async (images: BuiltImages) => (await load(await read(definition, images))).bundle;
   const { bundle, previous } = await load(first);
+  if (request.pull && bundle.project === undefined) throw new DeployError(noPullForManifests);
   const options: PreviewOptions = {
     ...{ previous, allow, prunes, howToPrune, refreshesServices: true, mustRecreate: () => recreate },
     ...(request.saved && editorsScope(bundle)),
@@ -164,7 +169,13 @@ export async function loadRequest(
   if (builds.length === 0) return { bundle, options, bundleWith };
   const earlierBuilds = request.builds ?? (project && (await readLegacyRequest(api, project)))?.builds ?? [];
   const files = treeBuildFiles(toFileTree(request.files));
-  const buildPlan = await planBuilds(context, { bundle, builds, files }, earlierBuilds, recreate, noCache);
+  const buildPlan = await planBuilds(
+    context,
+    { bundle, builds, files, pull: request.pull },
+    earlierBuilds,
+    recreate,
+    noCache,
+  );
   return { bundle: await bundleWith(buildPlan.images), options, buildPlan, bundleWith };
 }
 

@@ -32,6 +32,9 @@ export const savedFilesSecretName = (name: string) => `wherry-deploy-${name}`;
 export const generatedValuesLabel = "wherry.io/generated-values";
 export const generatedValuesSecret = (project: string) => `wherry-generated-${project}`;
 
+export const noPullForManifests =
+  "--pull needs a Compose file or a Dockerfile. In manifests, change the tag, or use imagePullPolicy: Always and wherry rollout restart";
+
 export interface RequestFile {
   readonly path: string;
   /** Exactly one of `text` and `base64` is set. */
@@ -72,6 +75,8 @@ export interface DeployRequest extends AppSettings, PolicyChange {
   readonly builds?: readonly SavedBuild[] | undefined;
   /** The app whose saved files these are. They are limited to what its namespace's editors may write. */
   readonly saved?: AppRequest | undefined;
+  /** Asks the registries for the tags of the services and of their base images. */
+  readonly pull?: boolean | undefined;
   /** Runs every build step again. */
   readonly noCache?: boolean | undefined;
   /** The IDs of the confirmed hazards. This and the following fields are not saved. */

@@ -39,6 +39,7 @@ const Request = z.strictObject({
     .max(500)
     .optional(),
   saved: App.optional(),
+  pull: z.boolean().optional(),
   noCache: z.boolean().optional(),
   rehearse: z.boolean().optional(),
   skipRehearsal: z.boolean().optional(),

@@ -150,7 +150,15 @@ export class DeployService {
       const variables = { ...loaded.bundle.generated, ...request.variables };
       const follow: FollowTrial = (trial) =>
         this.#trials.start({ api: caller.api, report: send }, trial, { via: "console", user, variables });
-      const isOk = await applyRequest(context, { ...loaded, user, digest, send, follow, policy: request });
+      const isOk = await applyRequest(context, {
+        ...loaded,
+        user,
+        digest,
+        send,
+        follow,
+        policy: request,
+        pulls: request.pull,
+      });
       const fields = {
         area: "deploy",
         user,

@@ -14,7 +14,7 @@ import { containersOf, isTopLevelWorkload } from "../record/workloads.ts";
 import { listWorkloads } from "../releases/pods.ts";
 import type { ApplyEvent, SavedBuild } from "./protocol.ts";
 
-export type UploadedProject = Pick<BuildServicesOptions, "bundle" | "builds" | "files">;
+export type UploadedProject = Pick<BuildServicesOptions, "bundle" | "builds" | "files" | "pull">;
 
 export interface BuildPlan {
   readonly project: UploadedProject & Pick<BuildServicesOptions, "noCache" | "reuse">;

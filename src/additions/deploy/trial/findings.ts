@@ -13,13 +13,14 @@ import { failedApplyText, interruptedApplyText } from "./conclusion.ts";
 
 const reportedForMs = 24 * 3_600_000;
 
-/** `records` are the ConfigMaps of the deployment records. A Git source reports its own rollbacks. */
+/** `records` are the ConfigMaps of the deployment records. Git sources and automatic updates report their own. */
 export function rollbackFindings(records: readonly AnyObject[], nowMs: number): Finding[] {
   return records.flatMap((record): Finding[] => {
     const [current, previous] = appliedReleases(parseReleases(fieldOf(record, "data", releasesKey)));
     const isRolledBack = current?.isAutomatic === true && current.outcome === "deployed";
     const failed = isRolledBack ? previous : current?.notRolledBack === undefined ? undefined : current;
-    const isReported = failed !== undefined && !failed.source && isWithinGracePeriod(current?.at, nowMs, reportedForMs);
+    const hasOwnReport = failed?.source !== undefined || failed?.via === "auto-update";
+    const isReported = failed !== undefined && !hasOwnReport && isWithinGracePeriod(current?.at, nowMs, reportedForMs);
     const id = isReported ? parseRecord(record)?.id : undefined;
     if (id === undefined || failed === undefined) return [];
     const result = isRolledBack

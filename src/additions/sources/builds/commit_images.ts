@@ -19,6 +19,7 @@ export interface ImageRequest {
   readonly bundle: Bundle;
   /** `source sync --rebuild` changes it. */
   readonly rebuildId: string;
+  readonly pull?: boolean | undefined;
   readonly state: { builds: StoredBuilds };
   /** Whether the nodes seem to have lost an image that an earlier release has built. */
   mayImageBeMissing(image: string): boolean;
@@ -47,6 +48,7 @@ export async function ensureCommitImages(
     builds: openCommit.readResult.builds ?? [],
     files: new ContextFiles(openCommit.fetched, openCommit.tree, clock),
     noCache,
+    pull: request.pull,
     reuse: { findLegacy },
     onEvent: (event) => request.log(eventLines(event)),
     async beforeBuild(build) {

@@ -5,6 +5,7 @@ import { SecretMasker } from "../../../lib/secret_masker.ts";
 import { type DeployContext, DeployError, HazardError } from "../../deploy/context.ts";
 import { deployApp } from "../../deploy/deploy_app.ts";
 import { gitSyncHolderIdentity, LockLostError } from "../../deploy/execute/lock.ts";
+import { RegistryError } from "../../deploy/execute/pull.ts";
 import { deploymentIdOf } from "../../deploy/plan/comparison.ts";
 import { type Preview, preview } from "../../deploy/preview.ts";
 import { writeRecordFromBundle } from "../../deploy/record/adopt.ts";
@@ -109,17 +110,18 @@ export async function applyCommit(
     followsUnrecordedDeploy: previousApply !== undefined && !previousApply.hasRelease,
   };
   // The images were built in the background, and the polls follow the trial, so that both survive a leader change.
-  const policy = { rehearse: definition.spec.rehearse };
-  const app = { bundle, policy, options: { ...options, onChecked, release } };
+  const { pull, skipRehearsal } = state.pendingRequest(source);
+  const policy = { rehearse: definition.spec.rehearse, skipRehearsal };
+  const app = { bundle, policy, images: { pulls: pull }, options: { ...options, onChecked, release } };
   const result = await deployApp({ ...attempt, holder, report: outputLogger(state, source, commit) }, app).catch(
     (cause) => {
       const lacksUndo = cause instanceof HazardError && cause.hazards.some(({ id }) => id === noUndoHazardId);
       if (cause instanceof HazardError && !lacksUndo) requireConfirmed(cause.hazards, [], nextStep);
-      if (cause instanceof RehearsalError || lacksUndo) {
-        // Otherwise every poll would take a backup.
+      if (cause instanceof RehearsalError || lacksUndo || (pull && cause instanceof RegistryError)) {
+        // Otherwise every poll would take a backup, or build again.
         const error = new SourceError(
-          "RehearsalFailed",
-          `${withoutMiddle(cause.message)}\nTo try again, run: wherry source sync ${name}`,
+          cause instanceof RegistryError ? "ApplyFailed" : "RehearsalFailed",
+          `${withoutMiddle(cause.message)}\nTo try again, run: wherry source sync ${name}${pull ? " --pull" : ""}`,
         );
         state.newestCommit = { revision, loaded: { commit, error } };
         throw error;

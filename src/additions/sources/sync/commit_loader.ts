@@ -48,7 +48,11 @@ export class CommitLoader {
     attempt: AttemptContext,
   ): Promise<LoadedCommit | RejectedCommit | Failure | undefined> {
     const jobSource = this.#job?.source;
-    if (jobSource && (jobSource.rebuildId !== source.rebuildId || !equalJson(jobSource.definition, source.definition)))
+    const isNewPull = source.once?.pull && jobSource?.revision !== source.revision;
+    if (
+      jobSource &&
+      (isNewPull || jobSource.rebuildId !== source.rebuildId || !equalJson(jobSource.definition, source.definition))
+    )
       await this.cancel("the source was changed");
     await this.#updateStateFromJob(source, attempt);
     const ref = await resolveNewestCommit(this.#state.context, source.definition, attempt.signal);

@@ -116,6 +116,7 @@ export class LoadJob {
       openCommit,
       bundle,
       rebuildId: source.rebuildId,
+      pull: state.pendingRequest(source).pull,
       state,
       mayImageBeMissing: (image) => !isApplied && mayImageBeMissing(state.status, commit.id, image),
       beforeBuild: async (service) => {

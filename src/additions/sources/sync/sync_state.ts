@@ -71,6 +71,11 @@ export class SyncState {
     return { previous, prunes: source.definition.spec.prune };
   }
 
+  /** What the last sync has asked for, unless an apply has done that. */
+  pendingRequest({ once = {}, revision }: StoredSource) {
+    return this.#status.applied?.revision === revision ? {} : once;
+  }
+
   /**
    * Adds generated passwords and user names to the values that are masked. Generated domains are skipped, because they
    * are not secret.

@@ -2,6 +2,7 @@ import { Command, Option } from "@commander-js/extra-typings";
 import { backupProblem } from "../../../additions/backup/backup_problem.ts";
 import { recordLabel } from "../../../additions/deploy/record/keys.ts";
 import { rollbackFindings, unfinishedRollbackFindings } from "../../../additions/deploy/trial/findings.ts";
+import { updateReports } from "../../../additions/deploy/updates/report.ts";
 import { manifestFindings } from "../../../additions/diagnosis/findings/manifest_findings.ts";
 import { sourceFindings } from "../../../additions/diagnosis/findings/source_findings.ts";
 import { outsideForks } from "../../../additions/diagnosis/outside_forks.ts";
@@ -39,6 +40,7 @@ import { manifestCounts, readManifestsReports } from "../../status/manifests.ts"
 import { faultToleranceText, fullDisksText, readMembers, unreachableMembersText } from "../../status/members.ts";
 import { backupNoteLines, otherDataLines, otherDataReport } from "../../status/other_data.ts";
 import { readOwnApps } from "../../status/own_apps.ts";
+import { updateLines } from "../../status/updates.ts";
 import { readVolumesReport, volumeLines, volumeProblemsOf } from "../../status/volumes.ts";
 
 export function define(cli: Cli) {
@@ -247,7 +249,11 @@ function statusCommand(cli: Cli, checkOptions: { readonly isFresh: boolean }) {
         namespaces,
       );
       areAppsUp = areAppsUp && !rollbacks.some(({ severity }) => severity === "high");
-      lines.push(...findingLines(rollbacks));
+      const updates = updateReports(namespaces, records, now);
+      const updateProblems = updates.flatMap(({ problems }) => problems);
+      if (updates.length > 0) Object.assign(report, { updates });
+      areAppsUp = areAppsUp && !updateProblems.some(({ severity }) => severity === "high");
+      lines.push(...findingLines(rollbacks), ...updateLines(updates), ...findingLines(updateProblems));
       if (rollbacks.length > 0) report.releaseProblems = rollbacks;
       if (sources.length > 0) {
         const findings = sourceFindings(sources);

@@ -26,6 +26,7 @@ export function define(cli: Cli) {
     .option("-f, --file <path>", "Compose file, Dockerfile or manifests to use, relative to DIR; repeatable", collect)
     .option("--template <name>", "Deploy a template instead of a directory; wherry template list shows them")
     .option("--saved-files", "Deploy the files of the app's newest release instead of a directory; needs --name")
+    .option("--pull", "Ask the registries for the app's tags and base images, and deploy what has changed")
     .option("--no-cache", "Run every build step again")
     .option("--remove-orphans", "Remove what is no longer in the files, except volumes")
     .addOption(allowOption)
@@ -42,7 +43,7 @@ export function define(cli: Cli) {
     .option("--print-compose", "Print the Compose file that a deployed Dockerfile app stands for, and change nothing")
     .addHelpText(
       "after",
-      "\nLater deploys of a project keep its settings. With --name, they can be changed without the directory.\n\nExamples:\n  wherry deploy --host shop.example.com --env-file production.env\n  wherry deploy --with postgres --release-command './manage.py migrate'\n  wherry deploy --template wordpress --host blog.example.com\n  wherry deploy\n  wherry deploy --rehearse\n  wherry deploy --name shop -e LOG_LEVEL=debug\n  wherry deploy ./k8s --name shop",
+      "\nLater deploys of a project keep its settings. With --name, they can be changed without the directory.\n\nExamples:\n  wherry deploy --host shop.example.com --env-file production.env\n  wherry deploy --with postgres --release-command './manage.py migrate'\n  wherry deploy --template wordpress --host blog.example.com\n  wherry deploy\n  wherry deploy --rehearse\n  wherry deploy --name shop --pull\n  wherry deploy --name shop --auto-update '0 4 * * *'\n  wherry deploy --name shop -e LOG_LEVEL=debug\n  wherry deploy ./k8s --name shop",
     )
     .action(async (givenPath, flags) => {
       const path = givenPath ?? ".";
@@ -61,6 +62,7 @@ export function define(cli: Cli) {
         files: flags.file?.map((file) => posix.relative(directory, absolutePath(directory, file)) || "."),
         change: await settingsChangeOf(cli, flags),
         hasEnvFile: "envFile" in flags,
+        pull: flags.pull,
         noCache: !flags.cache,
         prunes: flags.removeOrphans,
         timeoutMs: flags.timeout,
@@ -68,6 +70,7 @@ export function define(cli: Cli) {
         policy: policyChangeOf(flags),
         isDryRun: flags.dryRun,
       };
+      if (flags.pull && flags.dryRun) await cli.warn("note: a dry run asks no registry, so it shows no newer images");
       if (template !== undefined) return deployTemplate(cli, template, request);
       if (flags.printCompose) return printComposeFile(cli, request);
       const namesFiles = givenPath !== undefined || flags.file !== undefined;
@@ -78,7 +81,9 @@ export function define(cli: Cli) {
         return deployed && reportDeploy(cli, deployed);
       }
       const detected = await detectAppType(cli, directory, { files: request.files }).catch((error: unknown) => {
-        const meansSavedApp = !namesFiles && Object.values(request.change).some((one) => one !== undefined);
+        const meansSavedApp =
+          !namesFiles &&
+          Object.values({ ...request.change, ...request.policy, pull: request.pull }).some((one) => one !== undefined);
         if (meansSavedApp && request.name !== undefined && error instanceof Error)
           error.message += `, and no app is named ${request.name}`;
         throw error;

@@ -2,6 +2,8 @@ import { Option } from "@commander-js/extra-typings";
 import { type NewSource, SourceType } from "../../../additions/sources/source.ts";
 import type { Cli } from "../../cli.ts";
 import { rejectEmptyNamespace } from "../../global_flags.ts";
+import { hasPolicyFlags, policyChangeOf } from "../../policy_flags.ts";
+import { changePolicyOfSource } from "../../sources/app_policy.ts";
 import { callSourceApiAndConfirm, waitAndReportSync } from "../../sources/source_api.ts";
 import { commandWithSettingFlags, settingsFromFlags } from "../../sources/source_flags.ts";
 
@@ -21,6 +23,7 @@ export function define(cli: Cli) {
     )
     .action(async (url, flags) => {
       rejectEmptyNamespace(cli.flags);
+      const policy = policyChangeOf(flags);
       const request: NewSource = {
         ...(await settingsFromFlags(cli, flags)),
         url,
@@ -31,6 +34,15 @@ export function define(cli: Cli) {
       };
       const source = await callSourceApiAndConfirm(cli, "POST", [], request);
       if (flags.output === undefined) await cli.print(`source/${source.name} added in namespace ${source.namespace}`);
-      await waitAndReportSync(cli, source, flags);
+      try {
+        await waitAndReportSync(cli, source, flags);
+        await changePolicyOfSource(cli, source.name, policy);
+      } catch (error) {
+        if (hasPolicyFlags(policy))
+          await cli.warn(
+            `warning: the source exists, but without --auto-update or --allow-egress. Add that with: wherry source set ${source.name}`,
+          );
+        throw error;
+      }
     });
 }

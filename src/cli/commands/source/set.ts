@@ -3,6 +3,8 @@ import type { Cli } from "../../cli.ts";
 import { unsavedSettingNotes } from "../../deploy/settings.ts";
 import { domainChangeNotes } from "../../domain_flags.ts";
 import { UsageError } from "../../errors.ts";
+import { hasPolicyFlags, policyChangeOf } from "../../policy_flags.ts";
+import { changePolicyOfSource } from "../../sources/app_policy.ts";
 import { previewChangeOf, withPreviewFlags } from "../../sources/preview_flags.ts";
 import {
   callSourceApi,
@@ -43,9 +45,14 @@ export function define(cli: Cli) {
       const { url, keepCredentials, takeOver } = flags;
       const change = { ...(await settingsFromFlags(cli, flags)), url, keepCredentials, takeOver };
       const previews = await previewChangeOf(cli, flags);
+      const policy = policyChangeOf(flags);
+      await changePolicyOfSource(cli, name, policy);
       if (Object.values(change).every((value) => value === undefined)) {
-        if (previews === undefined) throw new UsageError("nothing to change: give at least one setting, such as --ref");
-        const source = await setPreviews(cli, name, previews, flags);
+        if (previews === undefined && !hasPolicyFlags(policy))
+          throw new UsageError("nothing to change: give at least one setting, such as --ref");
+        const source = await (previews === undefined
+          ? callSourceApi(cli, "GET", [name])
+          : setPreviews(cli, name, previews, flags));
         if (flags.output === "json") await printJson(cli, source);
         return;
       }

@@ -8,14 +8,17 @@ export function define(cli: Cli) {
     .argument("<name>", "Name of the source")
     .option("--rebuild", "Build the images again, even if their files have not changed")
     .option("--no-cache", "The same as --rebuild")
+    .option("--pull", "Ask the registries for the app's tags and base images")
+    .option("--skip-rehearsal", "Apply the commit without a rehearsal this once")
     .addOption(timeoutOption)
     .addOption(jsonOption)
     .addHelpText("after", "\nExamples:\n  wherry source sync shop")
-    .action(async (name, flags) =>
-      waitAndReportSync(
-        cli,
-        await callSourceApi(cli, "POST", [name, flags.rebuild || !flags.cache ? "rebuild" : "sync"]),
-        flags,
-      ),
-    );
+    .action(async (name, flags) => {
+      const { pull, skipRehearsal, rebuild = !flags.cache } = flags;
+      // Servers of earlier releases have only the other two actions.
+      const source = await (pull || skipRehearsal
+        ? callSourceApi(cli, "POST", [name, "deploy"], { pull, skipRehearsal, rebuild })
+        : callSourceApi(cli, "POST", [name, rebuild ? "rebuild" : "sync"]));
+      await waitAndReportSync(cli, source, flags);
+    });
 }

@@ -1,6 +1,7 @@
 /** Builds a project's services in the cluster, from the user's disk. */
 import type { ServiceBuild } from "../../../additions/compose/service_builds.ts";
 import {
+  type BuildServicesOptions,
   type BuiltServices,
   buildServices,
   ServiceBuildFailed,
@@ -16,7 +17,11 @@ export async function buildInCluster(
   cli: Cli,
   { bundle, converted, images }: ComposeDeployment,
   builds: readonly ServiceBuild[],
-  { isQuiet, noCache }: { readonly isQuiet?: boolean | undefined; readonly noCache?: boolean | undefined } = {},
+  {
+    isQuiet,
+    noCache,
+    pull,
+  }: { readonly isQuiet?: boolean | undefined } & Pick<BuildServicesOptions, "noCache" | "pull"> = {},
 ): Promise<BuiltServices> {
   // Also pass the images that are not being rebuilt, because these builds may use them as base images.
   const existingImages = { ...images };
@@ -27,6 +32,7 @@ export async function buildInCluster(
       builds: [...builds, ...converted.builds.filter(({ service }) => Object.hasOwn(existingImages, service))],
       existingImages,
       noCache,
+      pull,
       files: diskBuildFiles(cli),
       archiveOf: ({ context }) => (isQuiet ? context.archive() : archiveWithProgress(cli, context)),
       onEvent: (event, { context }) => (isQuiet ? undefined : showBuildEvent(cli, event, context)),

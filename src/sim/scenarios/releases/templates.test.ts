@@ -60,6 +60,27 @@ scenario("an app from a template keeps its password, and outlives its repository
   expect(passwordIn(await shop.mustRun("template login shop"))).toBe(password);
 });
 
+scenario(
+  "a newer template is previewed, and never moves a database to another major version",
+  async (shop, cluster) => {
+    const publish = (name: string, database: string) => {
+      const db = `  db:\n    image: ${database}\n    restart: always\n    volumes: [db:/db]`;
+      cluster.node.docker.addRegistryImage(database);
+      return cluster.push("team", { "templates/compose/shop.yaml": `${template(`hostname: ${name}`)}\n${db}` });
+    };
+    await shop.mustRun(`template add ${await publish("old", "postgres:15")}`);
+    await shop.mustRun("deploy --template team/shop --host a.example.com --no-probe -e LEVEL=1");
+    await publish("new", "postgres:17");
+    await shop.mustRun("template refresh team");
+    expect(await errorOf(shop, "deploy --template team/shop")).toMatch(/stays at postgres:15.*^web: .*data:files/ms);
+    await shop.mustRun("deploy --template team/shop --allow data:files");
+    expect(await shop.mustRun("get deployment db -n shop -o jsonpath={..image}")).toBe("postgres:15");
+    await publish("new", "pgvector/pgvector:pg17");
+    await shop.mustRun("template refresh team");
+    expect(await errorOf(shop, "deploy --template team/shop --allow data:files")).toContain("--allow data:db:version");
+  },
+);
+
 scenario("a template gets access to the server only if the owner agrees", async (shop, cluster) => {
   const cases = {
     "privileged: true": "full control",

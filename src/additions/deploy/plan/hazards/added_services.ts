@@ -1,6 +1,10 @@
 /** Finds the changes to the services that a Dockerfile app's settings add: its databases and its release command. */
+
+import { equalJson } from "../../../../lib/json/fields.ts";
+import { databaseVersionOf } from "../../../compose/database_version.ts";
 import { databaseNames, isAddedDatabase } from "../../../compose/databases.ts";
 import { releaseService } from "../../../compose/dockerfile_app.ts";
+import { templateFileOf } from "../../../compose/template/header.ts";
 import type { RecordedService } from "../../record/record.ts";
 import { findByKindAndName } from "../../record/workloads.ts";
 import { type Comparison, hazard, isDeclaredInComposeFiles } from "../comparison.ts";
@@ -54,5 +58,16 @@ export function addedDatabaseHazards(comparison: Comparison): Hazard[] {
         )
       : [],
   );
-  return [...removals, ...upgrades];
+  return [...removals, ...upgrades, ...templateDatabaseHazards(comparison)];
+}
+
+/** The owner of an app from a template has not chosen its database's version either. */
+function templateDatabaseHazards({ bundle, options, changes }: Comparison): Hazard[] {
+  if (options.isAutomaticRollback || templateFileOf(bundle.definition?.files) === undefined) return [];
+  return changes.flatMap(({ before, next }) => {
+    const version = databaseVersionOf(before?.image);
+    if (!before?.mounts.length || version === undefined || equalJson(version, databaseVersionOf(next.image))) return [];
+    const message = `the data of ${next.name} was written by ${before.image}, and ${next.image} may refuse it or convert it permanently`;
+    return hazard("data", [next.name, "version"], message, "Keep that version, or take a backup first");
+  });
 }

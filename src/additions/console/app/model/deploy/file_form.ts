@@ -30,6 +30,8 @@ export interface FileForm extends DomainForm {
   readonly prune: boolean;
   /** Whether to run every build step again. It is not saved either. */
   readonly noCache: boolean;
+  readonly pull?: boolean | undefined;
+  readonly skipRehearsal?: boolean | undefined;
   /** Undefined keeps the setting that the app has. */
   readonly rehearse?: boolean | undefined;
   /** Set if the form edits an app's saved files. */
@@ -121,6 +123,8 @@ export function requestOf(
     ...domainOf(form),
     ...(form.buildsNamedImages ? { buildsNamedImages: true } : {}),
     ...(form.rehearse === undefined ? {} : { rehearse: form.rehearse }),
+    ...(form.pull ? { pull: true } : {}),
+    ...(form.skipRehearsal ? { skipRehearsal: true } : {}),
     ...(form.prune ? { prune: true } : {}),
   };
 }

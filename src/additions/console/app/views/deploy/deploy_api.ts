@@ -1,3 +1,4 @@
+import { templateFileOf } from "../../../../compose/template/header.ts";
 import type { RemovalRequest } from "../../../../deploy/plan/plan.ts";
 import type { Preview } from "../../../../deploy/preview.ts";
 import {
@@ -14,6 +15,8 @@ import {
   type RollbackPreview,
   type SavedApp,
 } from "../../../../deploy/route/protocol.ts";
+import { movedToTemplate } from "../../../../templates/newer_version.ts";
+import { type TemplateList, templatesPath } from "../../../../templates/protocol.ts";
 import { ApiFailure, fetchJson } from "../../api.ts";
 import { type ConfigObject, decodeValue } from "../../model/settings/entries.ts";
 import { startAndFollowRun } from "./run_stream.ts";
@@ -91,4 +94,14 @@ export async function readSavedRequest(namespace: string, name: string): Promise
   const { request } = await findSavedApp({ namespace, name });
   if (request === undefined) throw new Error(strings.file.savedFilesUnreadable(name));
   return request;
+}
+
+export const templatePath = (name: string) => `${templatesPath}?name=${encodeURIComponent(name)}`;
+
+/** Returns the files of the current version of the template that `files` came from. */
+export async function readNewerTemplate(files: DeployRequest["files"]): Promise<DeployRequest["files"]> {
+  const name = templateFileOf(files)?.name ?? "";
+  const template = (await fetchJson<TemplateList>(templatePath(name))).items.find((one) => one.name === name);
+  if (template?.files === undefined) throw new Error(strings.file.noTemplate);
+  return movedToTemplate(files, template.files).files;
 }

@@ -18,7 +18,7 @@ import { useRecordConfigMaps } from "../../origins.ts";
 import { strings as sharedStrings } from "../../strings.ts";
 import { Field, Icon, Notice, useAction } from "../../ui/index.ts";
 import type { ViewProps } from "../../view_props.ts";
-import { inspectFiles, previewFiles, readSavedRequest } from "./deploy_api.ts";
+import { inspectFiles, previewFiles, readNewerTemplate, readSavedRequest } from "./deploy_api.ts";
 import { AddressFields, ServiceFields } from "./domain_fields.tsx";
 import { FileEditor } from "./file_editor.tsx";
 import { PreviewButton, plainTextInputProps } from "./preview_button.tsx";
@@ -36,6 +36,7 @@ const Loading = () => <p class="loading">{sharedStrings.loading}</p>;
  * - #/deploy/file/NAMESPACE/NAME edits the files that an earlier deploy saved.
  * - #/deploy/file/NAMESPACE/NAME/redeploy opens the preview directly. That deploy replaces the pods even if nothing has
  *   changed.
+ * - With /pull or /template in its place, the preview is for newer images, or for the template's current files.
  * - With /domains or /variables in place of /redeploy, the form has only those fields. The project's page shows it so.
  */
 export function DeployFile({ routeParams: [, savedNamespace = "", savedName, step], namespace, nowMs }: ViewProps) {
@@ -80,12 +81,17 @@ function FileFormView({ initial, readSaved, step, nowMs, namespaceFilter }: File
   /** The saved version on which the user's edits are based. */
   const base = useRef(initial);
   const update = (fields: Partial<FileForm>) => setForm((before) => ({ ...before, ...fields }));
-  const showPreview = (recreate?: true) => {
+  const showPreview = (purpose?: string) => {
+    const recreate = purpose === "redeploy" || undefined;
     setProblems([]);
     void action.run(async () => {
       // Merge the edits into the latest saved files, because another user may have deployed while the form was open.
       const latest = (await readSaved?.()) ?? base.current;
-      const merged = rebaseForm(form, base.current, latest);
+      const merged = {
+        ...rebaseForm(form, base.current, latest),
+        ...(purpose === "pull" && { pull: true }),
+        ...(purpose === "template" && { files: await readNewerTemplate(latest.files) }),
+      };
       base.current = latest;
       setForm(merged);
       const request = requestOf(merged);
@@ -110,7 +116,7 @@ function FileFormView({ initial, readSaved, step, nowMs, namespaceFilter }: File
         });
     });
   };
-  useEffect(() => void (step === "redeploy" && showPreview(true)), []);
+  useEffect(() => void (["redeploy", "pull", "template"].includes(step ?? "") && showPreview(step)), []);
   if (plan !== undefined) {
     // Warn if the deploy would revert changes that were made directly in the cluster. There are two ways to detect
     // this:
@@ -153,6 +159,12 @@ function FileFormView({ initial, readSaved, step, nowMs, namespaceFilter }: File
     onInput: ({ currentTarget }: { readonly currentTarget: HTMLInputElement }) =>
       update({ [key]: currentTarget.value }),
   });
+  const checkbox = (key: "pull" | "skipRehearsal") => (
+    <label class="choice">
+      <input type="checkbox" checked={form[key] === true} onChange={() => update({ [key]: !form[key] })} />
+      {texts[key]}
+    </label>
+  );
   const driftNotice = hasClusterDrifted && <Notice tone="warning">{strings.review.revertWarning}</Notice>;
   const variablesCard = (
     <Variables
@@ -224,6 +236,8 @@ function FileFormView({ initial, readSaved, step, nowMs, namespaceFilter }: File
           />
           {texts.rehearse}
         </label>
+        {form.rehearse && checkbox("skipRehearsal")}
+        {readSaved && checkbox("pull")}
         {(inspection?.isDockerfileApp || form.files.some(({ text = "" }) => /\bbuild"?:/.test(text))) && (
           <label class="choice">
             <input type="checkbox" checked={form.noCache} onChange={() => update({ noCache: !form.noCache })} />

@@ -74,8 +74,8 @@ export function Review({ request, preview, servicesToBuild = [], revertsClusterC
     const hasStarted = await run(async () => {
       const confirmedRequest = { ...request, ...confirmationFieldsOf(preview) };
       let allEvents = await applyFiles(confirmedRequest, setEvents);
-      // Some hazards are found only after the images are built, so the preview did not list them. Confirm them now.
-      const hazards = servicesToBuild.length > 0 ? hazardsOf(allEvents) : [];
+      // Some hazards are found only by a build, a pull or a rehearsal, so the preview did not list them. Confirm them now.
+      const hazards = servicesToBuild.length > 0 || request.pull || request.rehearse ? hazardsOf(allEvents) : [];
       if (hazards.length > 0 && (await confirmHazards(hazards))) {
         const allow = [...confirmedRequest.allow, ...hazards.map(({ id }) => id)];
         allEvents = await applyFiles({ ...confirmedRequest, allow }, setEvents);
@@ -93,6 +93,7 @@ export function Review({ request, preview, servicesToBuild = [], revertsClusterC
         <form onSubmit={deploy}>
           <HazardCheckboxes hazards={preview.hazards} />
           {revertsClusterChanges && <Notice tone="warning">{texts.revertWarning}</Notice>}
+          {request.pull && <Notice tone="info">{texts.pullNotice}</Notice>}
           {request.recreate && <Notice tone="info">{texts.recreateNotice}</Notice>}
           {servicesToBuild.length > 0 && <Notice tone="info">{texts.buildNotice(servicesToBuild)}</Notice>}
           <Changes preview={preview} />

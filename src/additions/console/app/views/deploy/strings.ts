@@ -107,6 +107,9 @@ export const strings = {
     newVariable: "New variable",
     addVariable: "Add variable",
     rehearse: "Rehearse: try each update on a copy of the data first. Only administrators can.",
+    skipRehearsal: "Skip the rehearsal this once",
+    pull: "Ask the registries for newer images",
+    noTemplate: "The template of this app is no longer available.",
     noCache: "Build without the cache",
     buildsNamedImages: "Also build the services that have both image and build.",
     showPasswords: "Show passwords",
@@ -139,6 +142,7 @@ export const strings = {
     notes: "Notes",
     buildNotice: (services: readonly string[]) =>
       `The cluster first builds ${services.join(", ")}. If a build fails, the running app is not changed.`,
+    pullNotice: "The registries are asked when you deploy. Each service whose tag has a newer image is then replaced.",
     recreateNotice: "The services restart even if nothing has changed. Files outside volumes are lost.",
     revertWarning:
       "The saved files or variables differ from what runs. If the app was changed in another way, for example with wherry compose up, this deployment reverts that change.",

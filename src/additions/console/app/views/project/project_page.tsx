@@ -35,6 +35,7 @@ import { BackupsCard, NoBackupNotice } from "./backups.tsx";
 import { ProjectHeader } from "./project_header.tsx";
 import { settingsLinkOf, useLegacyFilesId, useSavedFiles } from "./saved_files.tsx";
 import { strings } from "./strings.ts";
+import { UpdatesCard } from "./updates.tsx";
 
 /**
  * The page #/project/NAMESPACE/NAME. The suffixes /domains and /variables edit those settings. Without a name,
@@ -153,6 +154,9 @@ function ProjectView({ project, cluster, nowMs }: ProjectProps & Pick<ViewProps,
           ))}
           <TabLinks title={strings.revisions} apps={apps} tab="history" />
         </Card>
+      )}
+      {!isInFork && soleRecordId?.type === "compose" && (
+        <UpdatesCard {...forkProps} app={soleRecordId.name} source={sources[0]?.name} savedFiles={savedFiles.files} />
       )}
       <Volumes {...data} nowMs={nowMs} />
       {!isInFork && (

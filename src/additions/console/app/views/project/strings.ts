@@ -4,6 +4,17 @@ export const strings = {
   subtitle: (namespace: string) => `Project in the namespace ${namespace}`,
   edit: "Edit",
   fork: "Fork",
+  updates: {
+    title: "Updates",
+    pull: "Update images",
+    pullSource: (source: string) =>
+      `The newest commit of ${source} is deployed with the newest images and base images.`,
+    automatic: (schedule: string, summary: string) => `Automatic, on the schedule "${schedule}": ${summary}.`,
+    manual: "This app keeps its images until you update them. An administrator can schedule rehearsed updates:",
+    templateDiffers: (name: string, notes: readonly string[]) =>
+      `The template ${name} has changed, or this app's files were edited. ${["Moving to the template replaces them", ...notes].join("; ")}.`,
+    previewTemplate: "Preview the template's version",
+  },
   redeploy: "Redeploy",
   restartText: (name: string) =>
     `The files of ${name} are not stored in the cluster, so its services restart with their current settings. Files outside volumes are lost.`,

@@ -1,6 +1,7 @@
 /**
- * A read-only registry on port 5000 of all IPv6 addresses: `bun archive_registry.ts DIRECTORY`. It serves an unpacked
- * archive of `docker save`, whose layers need no compression. An image is found by the last part of its name.
+ * A read-only registry on port 5000 of all addresses: `bun archive_registry.ts DIRECTORY`. It serves an unpacked
+ * archive of `docker save`. An image is found by the last part of its name.
+ * /NAME:TAG/move/IMAGE points a tag at an image, and /count/blobs returns the number of requests for blobs.
  */
 import { join } from "node:path";
 import { z } from "zod";
@@ -21,19 +22,27 @@ for (const image of Images.parse(await fileAt("manifest.json").json())) {
   const configText = await fileAt(image.Config).text();
   const { diff_ids: digests } = Config.parse(JSON.parse(configText)).rootfs;
   const config = describeBlob("config.v1+json", digestOf(configText), image.Config);
-  const layers = image.Layers.map((path, at) => describeBlob("layer.v1.tar", digests[at] ?? "", path));
+  const layers = image.Layers.map((path, at) => {
+    // The containerd image store saves compressed layers, under their own digests.
+    const digest = path.startsWith("blobs/") ? path.slice("blobs/".length).replace("/", ":") : (digests[at] ?? "");
+    return describeBlob(digest === digests[at] ? "layer.v1.tar" : "layer.v1.tar+gzip", digest, path);
+  });
   const manifest = JSON.stringify({ schemaVersion: 2, mediaType, config, layers });
   for (const tag of image.RepoTags) manifests.set(tag.replace(/.*\//, ""), manifest);
   manifests.set(digestOf(manifest), manifest);
 }
 
+let blobRequests = 0;
 Bun.serve({
   hostname: "::",
   port: 5000,
   idleTimeout: 0,
   fetch({ url }) {
-    const [name, type, reference = ""] = new URL(url).pathname.split("/").slice(-3);
+    const [name = "", type, reference = ""] = new URL(url).pathname.split("/").slice(-3);
     const [blob, manifest] = [blobs.get(reference), manifests.get(reference) ?? manifests.get(`${name}:${reference}`)];
+    if (type === "count") return Response.json(blobRequests);
+    if (type === "move" && manifest !== undefined) return Response.json(manifests.set(name, manifest).size);
+    if (type === "blobs") blobRequests++;
     if (type === "blobs" && blob !== undefined) return new Response(fileAt(blob));
     if (type === "manifests" && manifest !== undefined)
       return new Response(manifest, {

@@ -1,0 +1,15 @@
+/** Applies the flags of `cli/policy_flags.ts` to the app of a Git source. They belong to the app, and outlive the source. */
+import type { PolicyChange } from "../../additions/deploy/route/protocol.ts";
+import { changePolicy } from "../../additions/deploy/updates/policy.ts";
+import type { Cli } from "../cli.ts";
+import { deployContext } from "../deploy_context.ts";
+import { hasPolicyFlags } from "../policy_flags.ts";
+import { callSourceApi } from "./source_api.ts";
+
+export async function changePolicyOfSource(cli: Cli, name: string, policy: PolicyChange): Promise<void> {
+  if (!hasPolicyFlags(policy)) return;
+  const { deployment } = (await callSourceApi(cli, "GET", [name])).status;
+  if (deployment === undefined)
+    throw new Error(`--auto-update and --allow-egress need an app, and the source ${name} has not deployed one yet`);
+  await changePolicy(await deployContext(cli), deployment, policy);
+}

@@ -1,0 +1,7 @@
+import type { UpdateReport } from "../../additions/deploy/updates/report.ts";
+
+export const updateLines = (reports: readonly UpdateReport[]): string[] =>
+  reports.map(
+    ({ namespace, app, schedule, summary }, at) =>
+      `${at === 0 ? "Updates:" : ""}\t${app === namespace ? app : `${namespace}/${app}`} ("${schedule}"): ${summary}`,
+  );

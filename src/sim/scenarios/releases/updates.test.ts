@@ -1,0 +1,253 @@
+/** Tests `wherry deploy --pull` and `--auto-update`. */
+
+import { expect, test } from "bun:test";
+import { parseReleases } from "../../../additions/deploy/releases/release.ts";
+import { deployPath } from "../../../additions/deploy/route/protocol.ts";
+import { sleep } from "../../../env/clock.ts";
+import { configMapKind } from "../../../kinds/core/config_map.ts";
+import { namespaceKind } from "../../../kinds/core/namespace.ts";
+import { updatesOf } from "../../../wherry_api/deploy/updates.ts";
+import { runWherry } from "../../command_line.ts";
+import { SimPodFiles } from "../../devices/host.ts";
+import { startThreeServers } from "../../fleet.ts";
+import { loadLazyModules } from "../../lazy_modules.test_support.ts";
+import { simulationTimeoutMs } from "../../limits.test_support.ts";
+import { simulate } from "../../simulation.ts";
+import { image, projectDir, type Shop, savedRequest, scenario, service } from "../shop.test_support.ts";
+
+const webImage = "registry.example.com/web:1";
+const services = {
+  ...service("db", { volumes: ["data:/data"], command: "sim print opening-the-data listen 0.0.0.0:5432 200" }),
+  ...service("web", { image: webImage, depends_on: ["db"] }),
+};
+const files = { "compose.yaml": JSON.stringify({ name: "shop", services, volumes: { data: {} } }) };
+
+function publish({ cluster: { node } }: Shop, versions: { readonly db?: number; readonly web?: number }): void {
+  node.docker.addRegistryImage(webImage);
+  if (versions.db) node.docker.movedTags.set(image, `sha256:${`${versions.db}d`.repeat(32)}`);
+  if (versions.web) node.docker.movedTags.set(webImage, `sha256:${`${versions.web}e`.repeat(32)}`);
+}
+
+const versionOf = ({ cluster }: Shop, id: string) => cluster.node.docker.containers.get(id)?.config.imageId?.[7];
+
+/** What runs, in production and in any fork. */
+async function running(shop: Shop): Promise<string> {
+  const containers = await shop.cluster.containers("shop");
+  return containers
+    .map(({ id, environment }) => `${environment.SERVICE} ${versionOf(shop, id)}`)
+    .sort()
+    .join(", ");
+}
+
+async function install(shop: Shop): Promise<void> {
+  publish(shop, { db: 1, web: 1 });
+  await shop.cluster.writeProjectFiles(projectDir, files);
+  await shop.mustRun("backup schedule @yearly --to /mnt/backups");
+  await shop.mustRun("deploy --auto-update @daily");
+  await shop.cluster.writeProjectFiles(projectDir, { "notes.txt": "" });
+}
+
+const clientOf = ({ cluster }: Shop) => cluster.node.server.client;
+const entryOf = async (shop: Shop) => updatesOf(await clientOf(shop).get(namespaceKind, { name: "shop" }))[0];
+
+async function newestRelease(shop: Shop) {
+  const { data } = await clientOf(shop).get(configMapKind, { namespace: "shop", name: "wherry-project.shop" });
+  return parseReleases(data?.["releases.json"])[0];
+}
+
+async function until({ cluster }: Shop, condition: () => Promise<unknown>, stepMs = 2000): Promise<void> {
+  for (const endMs = cluster.nowMs() + 900_000; !(await condition()); await cluster.sleep(stepMs))
+    if (cluster.nowMs() > endMs) throw new Error(`timed out: ${condition}`);
+}
+
+/** Lets the next day's check run, and returns the status after it. */
+async function nextCheck(shop: Shop, meanwhile?: () => Promise<void>): Promise<string> {
+  const before = (await entryOf(shop))?.dueAfter;
+  shop.cluster.clock.jumpWallClock(86_400_000);
+  await meanwhile?.();
+  await until(shop, async () => (await entryOf(shop))?.dueAfter !== before);
+  return (await shop.run("status")).stdout;
+}
+
+/** Makes that version of the service crash, in the namespaces that match. */
+function crash(shop: Shop, name: string, version: number, namespaces = /shop/): void {
+  const { cluster } = shop;
+  const { docker } = cluster.node;
+  cluster.onStart(({ id, environment }) => {
+    const isThere = namespaces.test(docker.containers.get(id)?.config.pod.namespace ?? "");
+    if (isThere && environment.SERVICE === name && versionOf(shop, id) === `${version}`)
+      void cluster.sleep(200).then(() => docker.kill(id, 1));
+  });
+}
+
+const backupsOf = async ({ cluster }: Shop) => [...(await cluster.node.hostDisk.list("/mnt/backups"))];
+
+scenario("a bad image is tried once, and the other services are still updated", async (shop) => {
+  await install(shop);
+  const containers = await shop.containerIds();
+  expect(await nextCheck(shop)).toMatch(/Updates: +shop \("@daily"\): checked \w+ ago, never updated\n/);
+  expect((await backupsOf(shop)).join()).not.toContain("rehearsal");
+  publish(shop, { db: 2 });
+  crash(shop, "db", 2);
+  const failure = /failed its rehearsal, so production was not changed.*opening-the-data/;
+  expect(await nextCheck(shop)).toMatch(failure);
+  expect([await shop.containerIds(), await shop.releaseOutcomes()]).toEqual([containers, ["1 deployed"]]);
+  publish(shop, { web: 2 });
+  expect(await nextCheck(shop)).toMatch(failure);
+  expect(await running(shop)).toBe("db 1, web 2");
+  expect(await newestRelease(shop)).toMatchObject({ via: "auto-update", user: "system:wherry:auto-update:shop" });
+  await shop.mustRun("rollback shop");
+  expect(await nextCheck(shop)).not.toMatch(failure);
+  expect(await running(shop)).toBe("db 1, web 1");
+  expect(await shop.mustRun("get rolebindings -n shop")).not.toContain("auto-update");
+});
+
+scenario("an update that fails in production never rolls data back, and gives the command", async (shop) => {
+  await install(shop);
+  publish(shop, { db: 2 });
+  crash(shop, "db", 2, /^shop$/);
+  expect(await nextCheck(shop)).toMatch(/Problem:.*was not rolled back.*\n +wherry rollback shop --with-data -n shop/);
+  expect(await nextCheck(shop)).not.toContain("was skipped");
+  await shop.mustRun("rollback shop --with-data -n shop");
+  expect(await nextCheck(shop)).not.toContain("was not rolled back");
+  expect(await running(shop)).toBe("db 1, web 1");
+});
+
+scenario("an update undoes no manual change, and a registry raises an alert only if it stays down", async (shop) => {
+  await install(shop);
+  publish(shop, { web: 2 });
+  await shop.mustRun("compose -p shop stop web");
+  expect(await nextCheck(shop)).toContain("was skipped: it would undo a stop or a manual change of Deployment web");
+  expect(await running(shop)).toBe("db 1");
+  await shop.mustRun("compose -p shop start");
+  await shop.mustRun("backup schedule --off");
+  expect(await nextCheck(shop)).toMatch(/was skipped: .*no backup destination/);
+  shop.cluster.node.docker.pull = () => {
+    throw new Error("toomanyrequests");
+  };
+  expect(await nextCheck(shop)).not.toMatch(/could not be checked|was skipped/);
+  expect(await nextCheck(shop)).toMatch(/Warning: +shop could not be checked .*toomanyrequests/);
+  expect([await running(shop), await shop.releaseOutcomes()]).toEqual(["db 1, web 1", ["1 deployed"]]);
+});
+
+scenario("--pull needs no directory, and only an administrator sets a valid schedule", async (shop, cluster) => {
+  await install(shop);
+  expect(await shop.mustRun("deploy --name shop --pull")).toContain("shop is up to date");
+  await shop.mustRun("create rolebinding editor -n shop --clusterrole edit --user editor");
+  const asEditor = "deploy --name shop -n shop --as editor";
+  publish(shop, { db: 2 });
+  await shop.mustRun(`${asEditor} --pull`);
+  expect(await running(shop)).toBe("db 2, web 1");
+  publish(shop, { web: 2 });
+  await cluster.post(`${deployPath}/apply`, { ...(await savedRequest(cluster)), pull: true });
+  await until(shop, async () => (await running(shop)) === "db 2, web 2");
+  const refusal = async (line: string) => (await shop.run(line)).stderr;
+  for (const flag of ["--no-auto-update", "--auto-update @hourly", "--allow-egress example.com"])
+    expect(await refusal(`${asEditor} ${flag}`)).toContain("only administrators");
+  await shop.mustRun("create clusterrole labeller --verb get,patch --resource namespaces");
+  await shop.mustRun("create clusterrolebinding labeller --clusterrole labeller --user editor");
+  expect(await refusal("annotate ns shop wherry.io/updates=[] --overwrite --as editor")).toContain("administrator");
+  for (const schedule of ["nightly", "", "0\t0\t31\t2\t*"])
+    expect(await refusal(`deploy --name shop --auto-update=${schedule}`)).toContain("is not a valid schedule");
+  await shop.mustRun("deploy --name shop --no-auto-update");
+  await shop.mustRun("backup schedule --off");
+  expect(await refusal("deploy --name shop --auto-update @daily")).toContain("no backup destination");
+  expect(await entryOf(shop)).toBeUndefined();
+});
+
+scenario("an app from Git is updated without a build, and --pull refreshes its base images", async (shop, cluster) => {
+  publish(shop, { db: 1, web: 1 });
+  const built = { ...service("web", { image: webImage }), worker: { build: ".", restart: "always" } };
+  const texts = { "compose.yaml": JSON.stringify({ name: "shop", services: built }), Dockerfile: `FROM ${image}` };
+  const url = await cluster.push("shop", texts);
+  expect(await shop.mustRun(`source add ${url} --auto-update @daily`)).toContain("cannot update worker");
+  publish(shop, { web: 2 });
+  expect(await nextCheck(shop)).toMatch(/updated \w+ ago; built, and therefore not updated: worker/);
+  expect([await running(shop), cluster.buildCount()]).toEqual(["web 2", 1]);
+  expect(await shop.gitSource("shop")).toMatchObject({ state: "Synced" });
+  publish(shop, { web: 3 });
+  await cluster.writeProjectFiles(projectDir, { "notes.txt": "" });
+  await shop.mustRun("deploy --name shop --pull");
+  await until(shop, async () => (await running(shop)) === "web 3");
+  expect(JSON.stringify(cluster.node.builder.builds.slice(1))).toContain('"pull":true');
+});
+
+const hasFork = async (shop: Shop) => JSON.stringify(await clientOf(shop).list(namespaceKind)).includes("-rehearsal-");
+const steps = {
+  backup: hasFork,
+  rehearsal: async (shop: Shop) => (await running(shop)).includes("db 2"),
+  apply: async (shop: Shop) => (await newestRelease(shop))?.number === 2,
+  trial: async (shop: Shop) => (await running(shop)) === "db 2, web 2" && (await newestRelease(shop))?.isSaved,
+};
+
+for (const [first, second] of [
+  ["backup", "apply"],
+  ["rehearsal", "trial"],
+] as const)
+  scenario(`a restart in the ${first} and a reboot in the ${second} leave one version`, async (shop, cluster) => {
+    await install(shop);
+    publish(shop, { db: 2, web: 2 });
+    const status = await nextCheck(shop, async () => {
+      await until(shop, () => steps[first](shop), 100);
+      await cluster.restartServer();
+      await until(shop, () => steps[second](shop), 100);
+      cluster.node.cutPower();
+      cluster.node.docker.restart();
+      await cluster.start();
+    });
+    expect(status).toMatch(/updated \w+ ago\n/);
+    expect([await running(shop), await hasFork(shop)]).toEqual(["db 2, web 2", false]);
+    expect(await newestRelease(shop)).toMatchObject({ outcome: "deployed", backupOf: 1 });
+  });
+
+scenario("a restarted server rolls back an update that fails its trial", async (shop, cluster) => {
+  await install(shop);
+  publish(shop, { web: 2 });
+  crash(shop, "web", 2, /^shop$/);
+  const status = await nextCheck(shop, async () => {
+    await until(shop, async () => (await newestRelease(shop))?.via === "auto-update");
+    await cluster.restartServer();
+    await until(shop, async () => (await newestRelease(shop))?.isAutomatic, 50);
+    await cluster.restartServer();
+  });
+  expect(status).toContain("and the previous images run again");
+  expect(await running(shop)).toBe("db 1, web 1");
+});
+
+test(
+  "another server finishes the update of a leader that dies in the rehearsal",
+  async () => {
+    await loadLazyModules();
+    await simulate(1, async (sim) => {
+      const nodes = await startThreeServers(sim);
+      const [leader, second] = nodes;
+      if (!leader || !second) throw new Error("expected three nodes");
+      const directory = { path: "/shop", files: new SimPodFiles() };
+      const wherry = async (line: string) => (await runWherry(sim, second, line.split(" "), { directory })).stdout;
+      const newImage = `sha256:${"2".repeat(64)}`;
+      const containers = () =>
+        nodes
+          .flatMap(({ docker }) => [...docker.containers.values()])
+          .flatMap(({ state, config }) => (state === "running" ? `${config.pod.namespace} ${config.imageId}` : []));
+      const run = async () => {
+        await directory.files.writeFile(
+          "/shop/compose.yaml",
+          Buffer.from(JSON.stringify({ services: service("web") })),
+          0o644,
+        );
+        for (const { docker } of nodes) docker.addRegistryImage(image);
+        await wherry("cordon n1");
+        await wherry("deploy --auto-update @daily");
+        for (const { docker } of nodes) docker.movedTags.set(image, newImage);
+        await wherry("deploy --name shop --saved-files --auto-update *\t*\t*\t*\t*");
+        while (!containers().join().includes(newImage)) await sleep(sim.clock, 500);
+        leader.kill();
+        while (!(await wherry("get namespace shop -o json")).includes("updatedAt")) await sleep(sim.clock, 20_000);
+        expect(containers()).toEqual([`shop ${newImage}`]);
+        expect(await wherry("get namespaces")).not.toContain("rehearsal");
+      };
+      await sim.clock.complete(run(), 900_000);
+    });
+  },
+  simulationTimeoutMs,
+);
