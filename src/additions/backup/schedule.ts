@@ -24,6 +24,8 @@ export const VolumeSettings = z.object({
    * Wherry releases do not have this field.
    */
   bindMounts: z.boolean().optional(),
+  /** False leaves out the images that were pulled without credentials. */
+  publicImages: z.boolean().optional(),
   /** The maximum duration of a pod's backup command, such as pg_dump. A pod cannot raise this limit. */
   commandLimitMs: z.int().positive().optional(),
   /** The maximum size of a backup command's output. A pod cannot raise this limit. */

@@ -87,7 +87,9 @@ function volumeSettingsAfterChange(
   // allowed, because it only turns something off.
   const { bindMounts, ...limits } = volumeSettings ?? {};
   if (bindMounts === true || Object.values(limits).some((value) => value !== undefined))
-    throw new BackupError("bind mounts and limits have no effect on a schedule that saves no volumes: add --volumes");
+    throw new BackupError(
+      "images, bind mounts and limits have no effect on a schedule that saves no volumes: add --volumes",
+    );
   return {
     volumes: volumes === undefined ? current?.volumes : false,
     pausedVolumes: overlay(settings ?? {}, { bindMounts }),

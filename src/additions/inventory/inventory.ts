@@ -4,16 +4,18 @@ import type { Namespace } from "../../kinds/core/namespace.ts";
 import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { isFork } from "../../wherry_api/storage/fork_label.ts";
+import type { ImageDetails } from "../../wherry_api/storage/saved_image.ts";
 import { hostPathItems, isNestedIn, withoutIdleDuplicates } from "./host_path_items.ts";
 import { type BackupCoverage, dumpAnnotation, type Item, type UngroupedItem } from "./item.ts";
 import { volumeItems } from "./volume_items.ts";
 import { exitedServicesOf, type Workload, type WorkloadObjects, workloadsOf } from "./workloads.ts";
 
-/** An image that exists on a node but cannot be pulled from any registry. */
+/** An image that a node can save. */
 export interface LocalImageOnNode {
   readonly node: string;
   readonly image: string;
   readonly imageId: string;
+  readonly details?: ImageDetails | undefined;
 }
 
 /** The objects to take the inventory from, either live or from a backup. An absent list is treated as empty. */
@@ -149,16 +151,16 @@ function dumpCoverage({ pod, isIdle }: Workload): BackupCoverage {
  */
 function imageItems(images: readonly LocalImageOnNode[]): UngroupedItem[] {
   return [...Map.groupBy(images, ({ image }) => image)].flatMap(([name, copies]) =>
-    [...Map.groupBy(copies, ({ imageId }) => imageId)].map(
+    [...Map.groupBy(copies, ({ imageId, details }) => details?.content ?? imageId)].map(
       ([id, [first]], rank): UngroupedItem => ({
         id: `image/${name}${rank === 0 ? "" : `#${rank}`}`,
         kind: "image",
-        title: `image ${name}`,
+        title: `image ${name}${rank === 0 ? "" : ` (${id.replace("sha256:", "").slice(0, 12)})`}`,
         node: first?.node,
         coverage: { action: "save" },
         excludes: [],
         workloads: [],
-        image: { name, id },
+        image: { name, id: first?.imageId ?? id, details: first?.details },
       }),
     ),
   );

@@ -2,6 +2,7 @@
 import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
 import type { PersistentVolumeClaim } from "../../kinds/core/persistent_volume_claim.ts";
 import type { Observed } from "../../kinds/kind.ts";
+import type { ImageDetails } from "../../wherry_api/storage/saved_image.ts";
 import type { Workload } from "./workloads.ts";
 
 /**
@@ -12,7 +13,7 @@ import type { Workload } from "./workloads.ts";
  * - "bind-mount": a host path of a Compose service.
  * - "host-path": any other hostPath volume.
  * - "dump": the output of a command such as pg_dumpall.
- * - "image": a container image that cannot be pulled from a registry.
+ * - "image": a container image.
  */
 export const itemKinds = ["claim", "volume", "image-volume", "bind-mount", "host-path", "dump", "image"] as const;
 export type ItemKind = (typeof itemKinds)[number];
@@ -58,7 +59,9 @@ export interface Item {
   readonly claim?: Observed<PersistentVolumeClaim> | undefined;
   /** The directory or file on the node. Absent for replicated volumes, dumps and images. */
   readonly path?: string | undefined;
-  readonly image?: { readonly name: string; readonly id: string } | undefined;
+  readonly image?:
+    | { readonly name: string; readonly id: string; readonly details?: ImageDetails | undefined }
+    | undefined;
 }
 
 /** An item before its group is known. */

@@ -31,6 +31,7 @@ import type { RestoreSource } from "../../additions/volumes/restore/context.ts";
 import { mappedNode, parseNodeMap } from "../../additions/volumes/restore/node_map.ts";
 import { nonDataFileNames } from "../../additions/volumes/restore/paths/host_path_restorer.ts";
 import { displayName } from "../../additions/volumes/restore/placement.ts";
+import { imagesOfWorkloads } from "../../additions/volumes/restore/saved_images.ts";
 import { savedInventoryInput } from "../../additions/volumes/restore/saved_inventory.ts";
 import { spaceNeeded } from "../../additions/volumes/restore/space.ts";
 import { readLines } from "../../client/rest/watch.ts";
@@ -85,7 +86,8 @@ export async function restoreCluster(cli: Cli, source: RestoreSource, flags: Clu
     await withSizes(resticRepository, chosen.volumes),
     await withSizes(resticRepository, chosen.paths),
   ];
-  const images = contents.images(imageUsagePredicate(() => allObjects(cli, backup, revision)));
+  const savedObjects = allObjects(cli, backup, revision);
+  const images = contents.images(imageUsagePredicate(() => savedObjects));
   // A plan with host paths has version 2, so that an older release rejects it instead of ignoring the paths.
   const version = paths.length === 0 ? 1 : 2;
   // `begun` lists the volumes and paths whose restore has started. The server fills it in later.
@@ -95,6 +97,8 @@ export async function restoreCluster(cli: Cli, source: RestoreSource, flags: Clu
   for (const line of describeSourceBackups(plan)) await cli.print(line);
   for (const { image, time, backup } of images) await cli.print(`  image ${image}: from ${time} (${backup})`);
   await warnAboutMissingData(cli, plan);
+  for (const { text, isLeftOut } of imagesOfWorkloads(contents, savedObjects).missing)
+    await cli.warn(`${isLeftOut ? "note" : "warning"}: ${text}`);
   await warnAboutHostPaths(cli, plan, unsaved, dataDir);
   for (const { namespace, name, backup: earlier } of earlierPaths)
     await cli.warn(
@@ -161,8 +165,8 @@ function rethrowWithNoVolumesHint(error: unknown): never {
   );
 }
 
-function allObjects({ env }: Cli, backup: Backup, revision: number | undefined): unknown {
-  return objectNamesInBackup(backup, "namespaces", revision).map(
+function allObjects({ env }: Cli, backup: Backup, revision: number | undefined) {
+  return objectNamesInBackup(backup, "namespaces", revision).flatMap(
     (name) => readNamespaceFromBackup(backup, name, revision, env.random).objects,
   );
 }

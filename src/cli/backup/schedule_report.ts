@@ -17,6 +17,7 @@ export async function printSettings(cli: Cli, schedule: BackupSchedule): Promise
   const contents = !volumes ? "only objects" : `volume data, ${volumes.bindMounts ? "with" : "without"} bind mounts`;
   const encryptionText = "passphrase" in encryption ? "with a passphrase" : `to ${encryption.recipients.join(", ")}`;
   await cli.print(`saves ${contents}; encrypted ${encryptionText}`);
+  if (volumes && volumes.publicImages === false) await cli.print("public images are left out");
   if (schedule.drill !== undefined) await cli.print(`restore drills: "${schedule.drill}"`);
   const { memoryLimitBytes, commandLimitMs, dumpLimitBytes } = volumes || {};
   const limits = [

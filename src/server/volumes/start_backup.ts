@@ -37,7 +37,9 @@ export function registerBackupHandlers(context: VolumeContext): void {
     nodeBackup ??= createNodeBackup();
     return nodeBackup;
   };
-  handlers.handle(preflightOperation, async ({ images, file }) => (await loadNodeBackup()).preflight(images, file));
+  handlers.handle(preflightOperation, async ({ images, file, exactImages }) =>
+    (await loadNodeBackup()).preflight(images, file, exactImages),
+  );
   handlers.handle(saveOperation, async (request, context) => (await loadNodeBackup()).save(request, context));
   handlers.handle(legacyBackupOperation, async (request, context) =>
     (await loadNodeBackup()).saveLegacyRequest(request, context),

@@ -55,6 +55,7 @@ export function registerRestoreHandlers(context: VolumeContext, trash: Trash): v
   serveRestore(handlers, {
     ...{ restic, files, clock, random, pool, trash, runtime, docker, isInUse },
     ...{ nodeName, log, protectedDirectories },
+    imageOrigins: context.imageOrigins,
     baseDirectory: localStoragePath,
     directories: env.storageDirectories,
   });

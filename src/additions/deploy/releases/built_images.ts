@@ -1,21 +1,9 @@
-/**
- * Finds the images that were built in the cluster and are needed for rollbacks. Backups include these images, because
- * no registry has them.
- */
+/** Finds the images that rollbacks need. */
 import { fieldOf } from "../../../lib/record.ts";
 import { buildTagsKey, buildTagsPrefix } from "../../../wherry_api/deploy/built_images.ts";
 import { builtImagesIn } from "../../builds/image_name.ts";
 import { recordKey, recordLabel, releasesKey } from "../record/keys.ts";
 import { neededImages, parseReleases, type ReleaseImage } from "./release.ts";
-
-/**
- * Returns the built images of an app's recent releases. The result is empty unless `object` is the ConfigMap that lists
- * those releases.
- */
-export function builtImagesOfReleases(object: unknown): string[] {
-  if (fieldOf(object, "metadata", "labels", recordLabel) === undefined) return [];
-  return neededImages(parseReleases(fieldOf(object, "data", releasesKey))).flatMap(({ image }) => builtImagesIn(image));
-}
 
 /** Returns the built and exact images of an app's recent releases, if `object` is the ConfigMap that lists those. */
 export function imagesOfReleases(object: unknown): ReleaseImage[] {

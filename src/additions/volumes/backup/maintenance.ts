@@ -136,10 +136,11 @@ export async function maintainDestination(
         .map(({ label }) => label.backup)
         .filter((backup) => isExpiredForkBackup(backup, forkRule));
       const released = [...(retention.schedule.released ?? []), ...withEphemeralItems, ...new Set(ofForks)];
-      if (intactRepository !== undefined)
-        kept.push(
-          ...(await forgetExpiredSnapshots(cluster, intactRepository, { isExpired, released, pruneMode }, signal)),
-        );
+      if (intactRepository !== undefined) {
+        const shared = await sharedImages(destination, intactRepository, remainingFiles, contents.manifests, retention);
+        const rules = { isExpired, released, shared, pruneMode } as const;
+        kept.push(...(await forgetExpiredSnapshots(cluster, intactRepository, rules, signal)));
+      }
     }
   } catch (error) {
     recordProblem(error);
@@ -227,7 +228,30 @@ async function readContents(
   return { files, manifests, imagesInUse };
 }
 
+/** Returns the snapshots of images whose own backup is gone, but which a remaining one names, also a manual one. */
+async function sharedImages(
+  destination: Destination,
+  { repository, snapshots }: OpenedRepository,
+  files: ReadonlySet<string>,
+  known: ReadonlyMap<string, DataManifest>,
+  retention: PruneOptions,
+): Promise<string[]> {
+  const labelled = parseSnapshotLabels(snapshots);
+  const ids = labelled.flatMap(({ id, label }) => (label.kind === "image" && !files.has(label.backup) ? id : []));
+  const named: string[] = [];
+  for (const name of ids.length === 0 ? [] : [...files].filter((file) => files.has(manifestFileName(file)))) {
+    const manifest =
+      known.get(name) ?? (await readManifest(destination, name, repository.password).catch(() => undefined));
+    // Another cluster's manifest is never readable.
+    const isOwn = isManagedBySchedule(name, retention) || labelled.some(({ label }) => label.backup === name);
+    if (manifest === undefined && isOwn) return ids;
+    named.push(...(manifest?.items ?? []).flatMap(({ kind, snapshot }) => (kind === "image" && snapshot?.id) || []));
+  }
+  return ids.filter((id) => named.some((prefix) => id.startsWith(prefix)));
+}
+
 interface ForgetOptions {
+  readonly shared: string[];
   /** Whether the backup belongs to this schedule and its archive has been deleted. */
   isExpired(backup: string): boolean;
   /** Backups that the user allowed to be deleted, even if they hold the last copy of some data. */
@@ -243,14 +267,22 @@ interface ForgetOptions {
 async function forgetExpiredSnapshots(
   { nodeRpc }: VolumeCluster,
   { node, repository, snapshots }: OpenedRepository,
-  { isExpired, released, pruneMode }: ForgetOptions,
+  { isExpired, released, shared, pruneMode }: ForgetOptions,
   signal: AbortSignal,
 ): Promise<KeptBackup[]> {
-  const candidateSnapshots = parseSnapshotLabels(snapshots).filter(({ label }) => isExpired(label.backup));
+  const candidateSnapshots = parseSnapshotLabels(snapshots).filter(
+    ({ id, label }) => isExpired(label.backup) && !shared.includes(id),
+  );
   const expiredBackups = [...new Set(candidateSnapshots.map(({ label }) => label.backup))];
-  const idsToForget = new Set(expiredSnapshots(snapshots, expiredBackups, released));
+  const idsToForget = new Set(expiredSnapshots(snapshots, expiredBackups, released, shared));
   if (idsToForget.size > 0 || pruneMode === "always") {
-    const request = { repository, forget: expiredBackups, released: [...released], prune: pruneMode !== "never" };
+    const request = {
+      repository,
+      forget: expiredBackups,
+      released: [...released],
+      shared,
+      prune: pruneMode !== "never",
+    };
     await nodeRpc.call(node, maintenanceOperation, request, { signal });
   }
   const keptLabels = candidateSnapshots.filter(({ id }) => !idsToForget.has(id)).map(({ label }) => label);

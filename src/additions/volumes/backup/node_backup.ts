@@ -6,9 +6,8 @@
 import type { Disk } from "../../../env/disk.ts";
 import { describeError } from "../../../env/log.ts";
 import type { ContainerRuntime } from "../../../node/container/runtime.ts";
-import { normalizedTag } from "../../../node/images/exchange.ts";
 import type { ImageOrigins } from "../../../node/images/origins.ts";
-import { imageNameProblem } from "../../../node/images/reference.ts";
+import type { ExactImage } from "../../../wherry_api/deploy/exact_images.ts";
 import { BackupError } from "../../backup/backup_error.ts";
 import type { OperationContext } from "../../rpc/operation.ts";
 import { CommandBudget } from "./command_budget.ts";
@@ -20,11 +19,11 @@ import {
   type LegacyResult,
   legacyNamesByItem,
 } from "./legacy_rpc.ts";
+import { findImagesToSave } from "./node_images.ts";
 import type { JobContext, NodeBackupContext } from "./node_run.ts";
 import type {
   ForgetRequest,
   JobResult,
-  LocalImage,
   MaintenanceRequest,
   PreflightResult,
   SaveProgress,
@@ -40,7 +39,7 @@ import { saveDump, saveImage } from "./stream_backup.ts";
 import { formatTag, isConsistent, itemKeyOf, parseSnapshotLabels, tagsOf } from "./tags.ts";
 
 export interface NodeBackupEffects extends GroupEffects {
-  readonly runtime: Pick<ContainerRuntime, "list" | "exec" | "version" | "imageStatus" | "saveImage">;
+  readonly runtime: Pick<ContainerRuntime, "list" | "exec" | "version" | "imageStatus" | "tagImage" | "saveImage">;
   readonly imageOrigins: Pick<ImageOrigins, "policy" | "policyWithSourceLookup">;
   readonly disk: Pick<Disk, "exists">;
   readonly restic: Restic | undefined;
@@ -65,37 +64,15 @@ export class NodeBackup {
    * Runs the preflight check on this node: whether restic works, which images must be saved, and whether `file`
    * exists.
    */
-  async preflight(images: readonly string[], file: string | undefined): Promise<PreflightResult> {
+  async preflight(
+    images: readonly string[],
+    file: string | undefined,
+    exactImages?: readonly ExactImage[],
+  ): Promise<PreflightResult> {
     const { disk } = this.#effects;
-    const localImages: LocalImage[] = [];
-    const imageProblems: PreflightResult["imageProblems"] = [];
-    for (const name of images)
-      try {
-        const image = await this.#imageToSave(name);
-        if (image !== undefined) localImages.push(image);
-      } catch (error) {
-        const problem = describeError(error);
-        const isInvalidName = name.length > 255 || /invalid reference|repository name/i.test(problem);
-        imageProblems.push({ image: name, problem, isInvalidName });
-      }
+    const { localImages, imageProblems } = await findImagesToSave(this.#effects, images, exactImages);
     const resticProblem = await (async () => this.#restic().version())().then(() => undefined, describeError);
     return { resticProblem, localImages, imageProblems, hasFile: file !== undefined && (await disk.exists(file)) };
-  }
-
-  /**
-   * Returns the image if it must be backed up. Undefined if this node does not have the image, or if it can be pulled
-   * again under this name.
-   */
-  async #imageToSave(name: string): Promise<LocalImage | undefined> {
-    const { runtime, imageOrigins } = this.#effects;
-    const imageStatus = imageNameProblem(name) === undefined ? await runtime.imageStatus(name) : undefined;
-    if (imageStatus === undefined || (await imageOrigins.policy(imageStatus, name)).isPullable) return undefined;
-    const image = imageStatus.tags.find((tag) => normalizedTag(tag) === normalizedTag(name));
-    if (image !== undefined) return { image, imageId: imageStatus.id };
-    if ((await imageOrigins.policyWithSourceLookup(imageStatus, name)).isPullable) return undefined;
-    throw new Error(
-      "no registry is known to have it, and only tags can be saved. Tag it, and use the tag in the workload",
-    );
   }
 
   async save(
@@ -164,11 +141,14 @@ export class NodeBackup {
    * `forget` lists the expired backups. The last good snapshot of each volume, host path and dump is kept, unless its
    * backup is also in `released`, which lists the backups that the user has allowed to be deleted completely.
    */
-  maintain({ repository: repositoryConfig, check, forget, released, prune }: MaintenanceRequest, signal: AbortSignal) {
+  maintain(
+    { repository: repositoryConfig, check, forget, released, shared, prune }: MaintenanceRequest,
+    signal: AbortSignal,
+  ) {
     return this.#withRepository(repositoryConfig, signal, async (repository) => {
       if (check !== undefined) await repository.check(check);
       const expired =
-        forget.length === 0 ? [] : expiredSnapshots(await repository.snapshots([formatTag]), forget, released);
+        forget.length === 0 ? [] : expiredSnapshots(await repository.snapshots([formatTag]), forget, released, shared);
       await repository.forget(expired);
       if (prune) await repository.prune();
       return { forgotten: expired.length };
@@ -205,7 +185,7 @@ export class NodeBackup {
    * - Dumps and images are streamed to restic, so they cannot be retried if the repository has a stale lock. Once a
    *   group has been saved, no stale lock is left, so they need no extra `restic unlock`.
    *
-   * If a namespace's backup commands turn out to be slow, the images and the dumps of other namespaces stop waiting for
+   * If a namespace's backup commands turn out to be slow, the dumps of other namespaces stop waiting for
    * that namespace.
    */
   async #saveAll(
@@ -240,20 +220,17 @@ export class NodeBackup {
       return { namespace, runJob, savingGroups, groupsDoneOrSlow: Promise.race([savingGroups, becameSlow.promise]) };
     });
     const allGroupsDoneOrSlow = awaitAll(namespaceRuns.map(({ groupsDoneOrSlow }) => groupsDoneOrSlow));
-    const saveImages = async () => {
-      await allGroupsDoneOrSlow;
-      for (const image of images)
-        onFinished([await this.#resticLock.run(context.signal, () => saveImage(effects, context, image))]);
-    };
     const options = { limitBytes, assignedPods: new Set(dumps.map(({ pod }) => pod)) };
-    await awaitAll([
-      saveImages(),
-      ...namespaceRuns.map(async ({ namespace, runJob, savingGroups }) => {
+    await awaitAll(
+      namespaceRuns.map(async ({ namespace, runJob, savingGroups }) => {
         await awaitAll([savingGroups, allGroupsDoneOrSlow]);
         for (const dump of dumps.filter((job) => job.namespace === namespace))
           await runJob(async (jobContext) => [await saveDump(effects, jobContext, dump, options)]);
       }),
-    ]);
+    );
+    // Images come last, so that a slow export delays no data.
+    for (const image of images)
+      onFinished([await this.#resticLock.run(context.signal, () => saveImage(effects, context, image))]);
   }
 
   #withRepository<T>(

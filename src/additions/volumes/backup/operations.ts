@@ -5,22 +5,31 @@
  * at the same instant.
  */
 import { z } from "zod";
+import { ExactImage } from "../../../wherry_api/deploy/exact_images.ts";
+import { ImageDetails } from "../../../wherry_api/storage/saved_image.ts";
 import type { Operation } from "../../rpc/operation.ts";
 import { Repository } from "./repository.ts";
 import { Consistency } from "./tags.ts";
 
-export const LocalImage = z.object({ image: z.string(), imageId: z.string() });
+export const LocalImage = z.object({
+  image: z.string(),
+  imageId: z.string(),
+  /** Absent if the node or the coordinator runs an earlier release. The image is then exported every time. */
+  details: ImageDetails.optional(),
+});
 export type LocalImage = z.infer<typeof LocalImage>;
 
 const PreflightRequest = z.object({
   images: z.array(z.string()),
+  /** If absent, as from an earlier release, the node leaves out the images that it can pull again. */
+  exactImages: z.array(ExactImage).optional(),
   /** If set, the node checks whether this path exists, and reports the result in `hasFile`. */
   file: z.string().optional(),
 });
 const PreflightResult = z.object({
   /** Why the node cannot run restic. */
   resticProblem: z.string().optional(),
-  /** The requested images that exist on the node but did not come from a registry. */
+  /** The requested images that the node can save. */
   localImages: z.array(LocalImage),
   /** The requested images for which Docker returned an error. */
   imageProblems: z.array(z.object({ image: z.string(), problem: z.string(), isInvalidName: z.boolean() })).optional(),
@@ -86,7 +95,7 @@ export type GroupJob = z.infer<typeof GroupJob>;
 const DumpJob = z.object({ ...itemFields, namespace: z.string(), workload: z.string(), pod: z.string() });
 export type DumpJob = z.infer<typeof DumpJob>;
 
-const ImageJob = LocalImage.extend(itemFields);
+const ImageJob = LocalImage.extend({ ...itemFields, lastBytes: z.number().optional() });
 export type ImageJob = z.infer<typeof ImageJob>;
 
 const Jobs = z.object({ groups: z.array(GroupJob), dumps: z.array(DumpJob), images: z.array(ImageJob) });
@@ -184,6 +193,8 @@ const MaintenanceRequest = z.object({
    * they are the last good copy of an item.
    */
   released: z.array(z.string()).optional(),
+  /** The snapshots of images that later backups share. */
+  shared: z.array(z.string()).optional(),
   prune: z.boolean(),
 });
 export type MaintenanceRequest = z.infer<typeof MaintenanceRequest>;

@@ -17,12 +17,19 @@ export interface BackupSettings {
    * not back up bind mounts.
    */
   readonly bindMounts?: boolean | undefined;
+  /** False leaves out the images that were pulled without credentials. */
+  readonly publicImages?: boolean | undefined;
   readonly commandLimitMs?: number | undefined;
   readonly dumpLimitBytes?: number | undefined;
 }
 
 /** Returns why the backup will not contain the item, or undefined if a node should save it. */
-export function reasonToLeaveOut({ kind, coverage }: Item, { bindMounts }: BackupSettings): UnsavedReason | undefined {
+export function reasonToLeaveOut(
+  { kind, image, coverage }: Item,
+  { bindMounts, publicImages }: BackupSettings,
+): UnsavedReason | undefined {
+  if (image?.details?.origin === "public" && publicImages === false)
+    return { cause: "excluded", reason: "--no-public-images is set" };
   // `coverage.action` says how backups treat the item. "invalid" means that the item should be saved, but a problem
   // such as a bad annotation prevents that.
   if (coverage.action !== "save" && coverage.action !== "invalid")
@@ -55,7 +62,18 @@ export function jobsOf(items: readonly Item[], statuses: ItemStatuses): Jobs {
         : [],
     ),
     images: items.flatMap(({ id, title, image }) =>
-      image === undefined ? [] : [{ item: id, title, image: image.name, imageId: image.id }],
+      image === undefined
+        ? []
+        : [
+            {
+              item: id,
+              title,
+              image: image.name,
+              imageId: image.id,
+              details: image.details,
+              lastBytes: statuses[id]?.lastGood?.bytes,
+            },
+          ],
     ),
   };
 }

@@ -1,6 +1,5 @@
 /**
- * The preflight check of a backup: asks each node whether it can run the backup, and which of its images are not
- * available from a registry.
+ * The preflight check of a backup: asks each node whether it can run the backup, and which images it has.
  */
 
 import { abortAfter, sleep } from "../../../env/clock.ts";
@@ -9,6 +8,7 @@ import type { Random } from "../../../env/random.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { Destination } from "../../backup/destination.ts";
 import type { VolumeCluster } from "../cluster.ts";
+import type { UsedImage } from "./images_in_use.ts";
 import { type PreflightResult, preflightOperation } from "./operations.ts";
 import { writeSmallFile } from "./repository.ts";
 
@@ -39,7 +39,11 @@ export interface CheckedNode {
 /** The timeout for a node's response. Without it, a hung file system would also block the backup of the API objects. */
 const preflightTimeoutMs = 60_000;
 
-export async function checkNode(options: PreflightOptions, name: string, images: string[]): Promise<CheckedNode> {
+export async function checkNode(
+  options: PreflightOptions,
+  name: string,
+  images: readonly UsedImage[],
+): Promise<CheckedNode> {
   const { clock, signal, nodeWaitMs = 0 } = options;
   for (const deadlineMs = clock.monotonicMs() + nodeWaitMs; ; await sleep(clock, 5000, signal)) {
     const resultWithImages = await requestPreflight(options, name, images);
@@ -91,14 +95,18 @@ export function describeUnsharedDirectory(node: string, directory: string): stri
 async function requestPreflight(
   options: PreflightOptions,
   name: string,
-  images: string[],
+  used: readonly UsedImage[],
   file?: string,
 ): Promise<CheckedNode> {
   const { nodeRpc, clock, signal } = options;
   const timeout = abortAfter(clock, preflightTimeoutMs);
   try {
     const callOptions = { signal: AbortSignal.any([signal, timeout.signal]) };
-    const response = await nodeRpc.call(name, preflightOperation, { images, file }, callOptions);
+    const [images, exactImages] = [
+      used.flatMap((one) => (one.exact ? [] : one.name)),
+      used.flatMap(({ exact }) => exact ?? []),
+    ];
+    const response = await nodeRpc.call(name, preflightOperation, { images, exactImages, file }, callOptions);
     if (response.resticProblem === undefined) return { name, response };
     return { name, response, nodeProblem: { problem: `on node ${name}, ${response.resticProblem}`, needsSetup: true } };
   } catch (error) {

@@ -3,15 +3,11 @@
  * them. Used by the CLI, the web console and scheduled backups. The "archive" is the backup's file of API objects.
  */
 
-import type { AnyObserved } from "../../../client/object.ts";
-import { configMapKind } from "../../../kinds/core/config_map.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
 import { normalizedTag } from "../../../node/images/exchange.ts";
 import { isFork } from "../../../wherry_api/storage/fork.ts";
 import { isMarkedAsCopy } from "../../../wherry_api/storage/namespace_copy.ts";
 import type { Encryption } from "../../backup/encryption.ts";
-import { recordLabel } from "../../deploy/record/keys.ts";
-import { builtImagesOfReleases } from "../../deploy/releases/built_images.ts";
 import type { ItemStatuses } from "../../inventory/backup_status.ts";
 import { mountAnnotationProblems } from "../../inventory/host_path_items.ts";
 import { type InventoryInput, type LocalImageOnNode, takeInventory } from "../../inventory/inventory.ts";
@@ -19,6 +15,8 @@ import type { Item } from "../../inventory/item.ts";
 import { workloadsOf } from "../../inventory/workloads.ts";
 import { readInventoryInput } from "../groups/read_inventory.ts";
 import { hasRepository, lastIntegrityCheck } from "./destination_history.ts";
+import { readImagesInUse, type UsedImage } from "./images_in_use.ts";
+import type { LocalImage } from "./operations.ts";
 import { ensurePassword, findPassword } from "./password.ts";
 import { type BackupSettings, reasonToLeaveOut } from "./plan.ts";
 import { type CheckedNode, checkNode, checkSharedDirectory, type PreflightOptions } from "./preflight.ts";
@@ -63,11 +61,7 @@ export async function prepareVolumeBackup(options: VolumeBackupOptions): Promise
   const statuses = await readItemStatuses(client);
   const itemsToSave = (items: readonly Item[]) =>
     items.filter((item) => reasonToLeaveOut(item, settings) === undefined);
-  // These ConfigMaps hold the release history of each application that Wherry has deployed. The images of those
-  // releases are saved too, so that an application can still be rolled back after a restore.
-  const deploymentRecords = await client.listAll(configMapKind, { labelSelector: recordLabel });
-  const releasedImages = outsideForks(deploymentRecords.items, inventoryInput).flatMap(builtImagesOfReleases);
-  const images = only ? [] : [...new Set([...imagesInUse(inventoryInput), ...releasedImages])];
+  const images = only ? [] : await readImagesInUse(client, inventoryInput);
   const itemsOf = (input: InventoryInput) => takeInventory(input).filter(({ id }) => only?.has(id) ?? true);
   const nodes = await checkNodes(options, itemsToSave(itemsOf(inventoryInput)), images);
   const items = itemsOf({ ...inventoryInput, localImages: localImagesOf(nodes, images, statuses) });
@@ -84,7 +78,9 @@ export async function prepareVolumeBackup(options: VolumeBackupOptions): Promise
   );
   const areAllImagesKnown =
     nodes.every(({ response, imageProblem }) => response && !imageProblem) && perImageProblems.length === 0;
-  const currentItemIds = new Set(items.map(({ id }) => id));
+  const currentItemIds = new Set(
+    items.flatMap((item) => (item.image && reasonToLeaveOut(item, settings) ? [] : item.id)),
+  );
   const { checkProblem } = await lastIntegrityCheck(client, options.target.to);
   const forks = forksOf(inventoryInput);
   const workloadsOutsideForks = workloadsOf(only ? {} : inventoryInput).filter(
@@ -101,19 +97,16 @@ export async function prepareVolumeBackup(options: VolumeBackupOptions): Promise
     deletedItemIds: Object.keys(statuses).filter(
       (id) => !only && !currentItemIds.has(id) && (areAllImagesKnown || !id.startsWith("image/")),
     ),
-    problems: [
-      ...new Set(workloadsOutsideForks.flatMap(mountAnnotationProblems)),
-      ...perImageProblems.flatMap(({ name, image, problem, isInvalidName }) =>
-        isInvalidName ? [] : [`image ${image} on node ${name}: NOT SAVED: ${problem}`],
-      ),
-    ],
+    problems: [...new Set(workloadsOutsideForks.flatMap(mountAnnotationProblems))],
     warnings: [
       ...(checkProblem === undefined
         ? []
         : [`this backup shares its data with earlier ones, which cannot be read back: ${checkProblem}`]),
       ...new Set(
-        perImageProblems.flatMap(({ image, isInvalidName }) =>
-          isInvalidName ? [`image ${image.slice(0, 80)} is not saved, because Docker rejects its name`] : [],
+        perImageProblems.flatMap(({ name, image, problem, isInvalidName }) =>
+          isInvalidName
+            ? [`image ${image.slice(0, 80)} is not saved, because Docker rejects its name`]
+            : [`image ${image} on node ${name}: NOT SAVED: ${problem}`],
         ),
       ),
       ...nodes.flatMap(({ name, imageProblem }) =>
@@ -124,30 +117,10 @@ export async function prepareVolumeBackup(options: VolumeBackupOptions): Promise
   return { hasVolumeData, save: (backup) => new VolumeBackup(options, plan, backup).run() };
 }
 
-/**
- * Returns the images that the cluster's pods and workload templates use, including workloads that have no pod right
- * now.
- */
-function imagesInUse(input: InventoryInput) {
-  const { pods = [], deployments = [], statefulSets = [], daemonSets = [], cronJobs = [] } = input;
-  const specs = [
-    ...outsideForks(pods, input).map(({ spec }) => spec),
-    ...outsideForks([...deployments, ...statefulSets, ...daemonSets], input).map(({ spec }) => spec.template?.spec),
-    ...outsideForks(cronJobs, input).map(({ spec }) => spec.jobTemplate?.spec?.template?.spec),
-  ];
-  const containers = specs.flatMap((spec) => [...(spec?.containers ?? []), ...(spec?.initContainers ?? [])]);
-  return [...new Set(containers.flatMap(({ image }) => image ?? []))];
-}
-
 const forksOf = ({ namespaces = [] }: InventoryInput) =>
   new Set(namespaces.filter(isFork).map(({ metadata }) => metadata.name));
 
-function outsideForks<T extends AnyObserved>(objects: readonly T[], input: InventoryInput): T[] {
-  const forks = forksOf(input);
-  return objects.filter(({ metadata }) => !forks.has(metadata.namespace ?? ""));
-}
-
-async function checkNodes(options: VolumeBackupOptions, items: readonly Item[], images: string[]) {
+async function checkNodes(options: VolumeBackupOptions, items: readonly Item[], images: readonly UsedImage[]) {
   const allNodes = images.length === 0 ? [] : (await options.client.listAll(nodeKind)).items;
   const nodesWithItems = new Set(items.flatMap(({ node }) => node ?? []));
   const names = new Set([...allNodes.map(({ metadata }) => metadata.name), ...nodesWithItems]);
@@ -163,18 +136,21 @@ async function checkNodes(options: VolumeBackupOptions, items: readonly Item[], 
   );
 }
 
-function localImagesOf(nodes: readonly CheckedNode[], inUse: readonly string[], statuses: ItemStatuses) {
-  // If several nodes have an image, the first node in this list saves it. So put the nodes without problems first.
+function localImagesOf(nodes: readonly CheckedNode[], inUse: readonly UsedImage[], statuses: ItemStatuses) {
+  // If several nodes have an image, the first one saves it: one without problems, and with its tag.
+  const rank = (node: CheckedNode, { details }: LocalImage) => (node.nodeProblem ? 2 : 0) + (details?.tag ? 1 : 0);
   const localImages: LocalImageOnNode[] = nodes
-    .toSorted((a, b) => Number(a.nodeProblem !== undefined) - Number(b.nodeProblem !== undefined))
-    .flatMap(({ name: node, response }) => (response?.localImages ?? []).map((image) => ({ ...image, node })));
+    .flatMap((node) =>
+      (node.response?.localImages ?? []).map((image) => ({ ...image, node: node.name, rank: rank(node, image) })),
+    )
+    .sort((a, b) => a.rank - b.rank);
   const unreachableNode = nodes.find(
     ({ response, nodeProblem }) => response === undefined && nodeProblem?.needsSetup === false,
   );
   if (unreachableNode === undefined) return localImages;
   // The unreachable node cannot report its images. If a previously saved image is still in use but no other node has
   // it, assume that it is on the unreachable node. The image is then reported as failed instead of silently omitted.
-  const tagsNotFound = new Set(inUse.flatMap((image) => normalizedTag(image) ?? []));
+  const tagsNotFound = new Set(inUse.flatMap(({ name, exact }) => normalizedTag(exact?.image ?? name) ?? []));
   for (const { image } of localImages) tagsNotFound.delete(normalizedTag(image) ?? "");
   const previouslySavedImages = Object.keys(statuses).flatMap((id) => /^image\/([^#]+)$/.exec(id)?.[1] ?? []);
   const unavailableImages = previouslySavedImages.filter((image) => tagsNotFound.has(normalizedTag(image) ?? ""));

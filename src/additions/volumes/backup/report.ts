@@ -24,8 +24,11 @@ export interface VolumeBackupReport {
  */
 export type OverallResult = "saved" | "unavailable" | "failed";
 
+/** An image that is not saved is only a warning here. Its own status raises a finding. */
+const hasLostData = (outcome: ItemOutcome) => hasFailed(outcome) && outcome.item.kind !== "image";
+
 export function overallResultOf({ items, problems }: VolumeBackupReport): OverallResult {
-  const failed = items.filter(hasFailed);
+  const failed = items.filter(hasLostData);
   if (problems.length > 0 || failed.some(({ needsSetup }) => needsSetup !== true)) return "failed";
   return failed.length > 0 ? "unavailable" : "saved";
 }
@@ -87,9 +90,10 @@ export function describeSkippedItems(items: readonly ManifestItem[]): ReportLine
 
 /** Formats lines about everything that is missing from the backup, with failures last. */
 export function describeMissingData(report: VolumeBackupReport): ReportLine[] {
+  const images = report.items.filter((one) => hasFailed(one) && !hasLostData(one)).map(describeOutcome);
   return [
     ...describeSkippedItems(report.items.map(manifestItemOf)),
-    ...report.warnings.map((text) => ({ severity: "warning", text }) as const),
+    ...[...report.warnings, ...images].map((text) => ({ severity: "warning", text }) as const),
     ...failuresOf(report).map((text) => ({ severity: "error", text }) as const),
   ];
 }
@@ -105,6 +109,8 @@ export function summariseProblems(report: VolumeBackupReport): string | undefine
  * a pod's volumes is not saved, its other volumes are marked as failed too.
  */
 function failuresOf({ items, problems }: VolumeBackupReport): string[] {
-  const failed = items.filter(hasFailed).sort((a, b) => Number(a.saved !== undefined) - Number(b.saved !== undefined));
+  const failed = items
+    .filter(hasLostData)
+    .sort((a, b) => Number(a.saved !== undefined) - Number(b.saved !== undefined));
   return [...failed.map(describeOutcome), ...problems];
 }

@@ -132,6 +132,7 @@ function readBackups(names: readonly string[], contents: DestinationContents): B
   const resolveItemId = createItemIdResolver(snapshots, [...contents.manifests.values()]);
   const byBackup = Map.groupBy(snapshots, ({ label }) => label.backup);
   const images = new Set(contents.imagesInUse.map((image) => normalizedTag(image) ?? image));
+  const sharedImages = snapshots.filter(({ label }) => label.kind === "image");
   const newestManifest = names.map((name) => contents.manifests.get(name)).find((manifest) => manifest !== undefined);
   const currentKeys = new Set(newestManifest?.items.map(({ id, claim }) => claim?.uid ?? id));
   // An undeleted claim continues the history of the deleted one. The newest manifest takes precedence.
@@ -148,13 +149,17 @@ function readBackups(names: readonly string[], contents: DestinationContents): B
   // Never keep a backup for the sake of an image or ephemeral item that is no longer in use. Each rollout or drill
   // replaces these items, so every backup could hold the last copy of one, and none would ever expire.
   const isWorthKeeping = ({ item, isEphemeral, claimUid }: BackupEntry) => {
-    if (isEphemeral === true) return currentKeys.has(claimUid ?? item);
+    if (isEphemeral === true || /^image\/.*#/.test(item)) return currentKeys.has(claimUid ?? item);
     const image = /^image\/([^#]+)/.exec(item)?.[1];
     return image === undefined || images.has(normalizedTag(image) ?? image);
   };
   return names.map((name, index) => {
     const manifest = contents.manifests.get(name);
-    const entries = backupEntriesOf(byBackup.get(name) ?? [], manifest, resolveItemId)
+    const entries = backupEntriesOf(
+      [...(byBackup.get(name) ?? []), ...(manifest ? sharedImages : [])],
+      manifest,
+      resolveItemId,
+    )
       .map(asUndeleted)
       .filter(isWorthKeeping);
     // An interrupted backup can have both an inconsistent and a good snapshot of a volume. Sort the good snapshot last,
@@ -301,13 +306,16 @@ export function expiredSnapshots(
   snapshots: readonly Snapshot[],
   expired: readonly string[],
   released: readonly string[] = [],
+  /** The snapshots of images that other backups share. */
+  shared: readonly string[] = [],
 ): string[] {
   const labelled = parseSnapshotLabels(snapshots);
   const resolveItemId = createItemIdResolver(labelled);
   const seriesKeyOf = ({ label }: LabelledSnapshot) => (label.kind === "volume" ? label.volume : resolveItemId(label));
   return [...Map.groupBy(labelled, seriesKeyOf).values()].flatMap((series) => {
     const copies = series.map((snapshot, recency) => ({ snapshot, timeMs: recency, isGood: isConsistent(snapshot) }));
-    const isExpired = ({ snapshot }: { snapshot: LabelledSnapshot }) => expired.includes(snapshot.label.backup);
+    const isExpired = ({ snapshot }: { snapshot: LabelledSnapshot }) =>
+      expired.includes(snapshot.label.backup) && !shared.includes(snapshot.id);
     const remaining: DataCopy[] = copies.filter((copy) => !isExpired(copy));
     // Check good snapshots first, because keeping one makes every flawed snapshot redundant.
     const targets = copies.filter(isExpired).sort((a, b) => Number(b.isGood) - Number(a.isGood) || b.timeMs - a.timeMs);

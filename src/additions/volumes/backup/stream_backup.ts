@@ -3,6 +3,7 @@
  * pg_dump).
  */
 
+import { abortAfter } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
 import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
@@ -15,11 +16,11 @@ import { discardSnapshots, type JobContext, type NodeBackupContext } from "./nod
 import type { DumpJob, ImageJob, JobResult } from "./operations.ts";
 import { type CommandDependencies, commandOutput } from "./pod_commands.ts";
 import { canRunDumpCommand, namespacedPodName, parsePodSettings } from "./pod_settings.ts";
-import type { SnapshotLabel } from "./tags.ts";
+import { itemKeyOf, type SnapshotLabel } from "./tags.ts";
 
 export interface StreamDependencies extends CommandDependencies {
   readonly nodeName: string;
-  readonly runtime: Pick<ContainerRuntime, "list" | "exec" | "saveImage">;
+  readonly runtime: Pick<ContainerRuntime, "list" | "exec" | "imageStatus" | "saveImage">;
   readonly pods: () => readonly Observed<Pod>[];
 }
 
@@ -31,17 +32,35 @@ const defaultDumpLimitBytes = 1024 ** 4;
  */
 const headBytes = 1024 * 1024;
 
+const imageLimitMs = 6 * 3_600_000;
+
+/** Returns an earlier backup's snapshot if that has the same content. */
 export async function saveImage(
-  { nodeName: node, runtime }: StreamDependencies,
+  { nodeName: node, runtime, clock }: StreamDependencies,
   run: NodeBackupContext,
   job: ImageJob,
-) {
-  const { item, image, imageId } = job;
-  const label = { kind: "image", backup: run.backup, node, item, image, imageId } as const;
+): Promise<JobResult> {
+  const { item, image, imageId, details } = job;
+  const label = { kind: "image", backup: run.backup, node, item, image, imageId, ...details } as const;
+  const earlier = details && run.parentSnapshots.get(itemKeyOf(label));
+  if (earlier !== undefined)
+    return { item, saved: { snapshotId: earlier.id, bytes: job.lastBytes ?? 0, addedBytes: 0 } };
+  const timeout = abortAfter(clock, imageLimitMs);
   try {
-    return await saveStream(run, job, label, await runtime.saveImage(image, run.signal));
+    const isTagged =
+      details === undefined || (details.tag !== "none" && (await runtime.imageStatus(image))?.id === imageId);
+    const name = isTagged ? image : details.exact;
+    if (name === undefined) return { item, problem: "its tag has moved during the backup: back up again" };
+    return await saveStream(
+      run,
+      job,
+      label,
+      await runtime.saveImage(name, AbortSignal.any([run.signal, timeout.signal])),
+    );
   } catch (error) {
     return { item, problem: describeError(error) };
+  } finally {
+    timeout.cancel();
   }
 }
 

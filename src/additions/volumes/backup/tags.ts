@@ -1,5 +1,6 @@
 /** The `KEY=VALUE` tags that record what a restic snapshot contains and which backup it belongs to. */
 import { z } from "zod";
+import { ImageDetails } from "../../../wherry_api/storage/saved_image.ts";
 import type { Snapshot } from "./restic.ts";
 
 /**
@@ -50,7 +51,13 @@ export const SnapshotLabel = z.discriminatedUnion("kind", [
    * An image, as one file in the format of `docker save`. `image` is the name that the image gets when it is loaded
    * into Docker.
    */
-  z.object({ kind: z.literal("image"), ...commonFields, image: z.string(), imageId: z.string() }),
+  z.object({
+    kind: z.literal("image"),
+    ...commonFields,
+    image: z.string(),
+    imageId: z.string(),
+    ...ImageDetails.partial().shape,
+  }),
 ]);
 export type SnapshotLabel = z.infer<typeof SnapshotLabel>;
 
@@ -95,6 +102,8 @@ export const isConsistent = ({ label }: LabelledSnapshot): boolean =>
 export function itemKeyOf(label: SnapshotLabel): string {
   if (label.kind === "volume") return `volume/${label.volume}`;
   if (label.kind === "path") return label.item;
+  if (label.kind === "image" && label.content !== undefined)
+    return ["image", label.image, label.content, label.exact, label.tag].join("/");
   return label.kind === "dump" ? `dump/${label.pod}` : `image/${label.node}/${label.image}`;
 }
 

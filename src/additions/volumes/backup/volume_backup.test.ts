@@ -127,6 +127,7 @@ class TestCluster {
         version: async () => ({ dataDir: "/srv/docker" }) as never,
         imageStatus: async (name) =>
           name.length > 255 ? Promise.reject(new Error("invalid reference format")) : undefined,
+        tagImage: failIfCalled,
         saveImage: failIfCalled,
         // The command's text selects its behaviour: "silent" prints nothing, "large" prints 2 MiB, "hang" never
         // finishes, and "false" exits with 1.

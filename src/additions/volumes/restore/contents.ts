@@ -7,9 +7,9 @@
 import { repositoryOf } from "../../../node/images/pull_secrets.ts";
 import { BackupError } from "../../backup/backup_error.ts";
 import { keyFileName, parseBackupName } from "../../backup/names.ts";
-import { builtImagesOfReleases } from "../../deploy/releases/built_images.ts";
 import type { InventoryInput } from "../../inventory/inventory.ts";
 import type { Item } from "../../inventory/item.ts";
+import { imagesUsedBy } from "../backup/images_in_use.ts";
 import type { DataManifest, ManifestItem } from "../backup/manifest.ts";
 import type { Snapshot } from "../backup/restic.ts";
 import { isConsistent, type LabelledSnapshot, parseSnapshotLabels, snapshotsOfBackup } from "../backup/tags.ts";
@@ -70,6 +70,8 @@ export interface GroupChoice {
 export interface SavedImage {
   readonly snapshot: Snapshot;
   readonly image: string;
+  /** The names under which workloads find it once it is loaded: its tag, its exact name, or both. */
+  readonly names: readonly string[];
   /** The node that saved the image. */
   readonly node: string;
 }
@@ -131,6 +133,8 @@ export class BackupContents {
     this.#hasLiveObjects = source.hasLiveObjects === true;
     this.#manifests = source.manifests ?? new Map();
     this.#namespaces = namespaces;
+    // An unchanged image stays in the snapshot of the backup that saved it first.
+    const images = [...byBackup.values()].flat().filter(({ label }) => label.kind === "image");
     this.#snapshots = [requestedBackup, ...earlierBackups.sort().reverse()].flatMap((backup) => {
       const origin = { backup, time: timeOf(backup) };
       const all = byBackup.get(backup) ?? [];
@@ -140,7 +144,9 @@ export class BackupContents {
           (snapshot): SavedSnapshot => ({ ...origin, snapshot, entry: undefined }),
         );
       return entries.flatMap((entry): SavedSnapshot[] => {
-        const snapshot = all.find(({ id }) => entry.snapshot !== undefined && id.startsWith(entry.snapshot.id));
+        const snapshot = (entry.kind === "image" ? images : all).find(
+          ({ id }) => entry.snapshot !== undefined && id.startsWith(entry.snapshot.id),
+        );
         return snapshot === undefined ? [] : [{ ...origin, snapshot, entry }];
       });
     });
@@ -176,13 +182,23 @@ export class BackupContents {
    * copy from an earlier backup.
    */
   images(isUsed: (image: string) => boolean): (SavedImage & SourceBackup)[] {
-    const images = this.#snapshots.flatMap(({ snapshot: { label, ...snapshot }, backup, time }) =>
-      label.kind === "image" ? [{ snapshot, image: label.image, node: label.node, backup, time }] : [],
-    );
-    return [...Map.groupBy(images, ({ image }) => image)].flatMap(([image, copies]) => {
-      const newest = copies[0]?.backup ?? "";
-      return newest === this.#requestedBackup || isUsed(image) ? copies.filter(isFromBackup(newest)) : [];
+    const images = this.#snapshots.flatMap(({ snapshot: { label, ...snapshot }, entry, backup, time }) => {
+      if (label.kind !== "image") return [];
+      const names = [label.tag === "none" ? [] : label.image, label.exact ?? []].flat();
+      return { snapshot, image: label.image, names, node: entry?.node ?? label.node, backup, time };
     });
+    const newest = new Map(images.toReversed().flatMap(({ names, backup }) => names.map((name) => [name, backup])));
+    return images.filter(
+      ({ names, backup }) =>
+        backup === this.#requestedBackup || names.some((name) => newest.get(name) === backup && isUsed(name)),
+    );
+  }
+
+  /** Whether the owner has left the image out of this backup. */
+  leavesOutImage(image: string): boolean {
+    const isOfImage = (id: string) => repositoryAndTagOf(id.replace(/^image\/|#.*/g, "")) === repositoryAndTagOf(image);
+    const entries = this.#entriesOf(this.#requestedBackup) ?? [];
+    return entries.some(({ id, kind, gap }) => kind === "image" && gap?.cause === "excluded" && isOfImage(id));
   }
 
   /**
@@ -415,5 +431,5 @@ function imagesIn(value: unknown): string[] {
   const referencedImages = Object.entries(value).flatMap(([key, each]) =>
     key === "image" && typeof each === "string" ? [each] : imagesIn(each),
   );
-  return [...referencedImages, ...builtImagesOfReleases(value)];
+  return [...referencedImages, ...("metadata" in value ? imagesUsedBy([value]).map(({ name }) => name) : [])];
 }

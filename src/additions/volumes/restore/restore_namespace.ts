@@ -45,6 +45,7 @@ import type { BackupDataReader } from "./restore_data.ts";
 import { getIfExists } from "./restore_volume.ts";
 import { planRestoredClaim } from "./restored_claims.ts";
 import { type BackupOrigin, describePlan, readBackupOrigin, runPlan } from "./run_plan.ts";
+import { imagesOfWorkloads } from "./saved_images.ts";
 import { inventoryInputOf, objectsOfKind, savedInventoryInput } from "./saved_inventory.ts";
 
 export interface NamespaceRestoreOptions extends Omit<DataRestoreOptions, "path"> {
@@ -139,10 +140,11 @@ export async function planNamespaceRestore(
       ...storage,
       claims: storage.claims.filter(({ metadata }) => !supersededClaimNames.includes(metadata.name)),
     },
-    images: data?.contents.images(isImageUsed).filter(({ image }) => isImageUsed(image)) ?? [],
+    images: data?.contents.images(isImageUsed).filter(({ names }) => names.some(isImageUsed)) ?? [],
     warnings: [
       ...removedWarnings(removed),
       ...preparedObjects.flatMap(({ label, warning }) => (warning === undefined ? [] : [`${label} ${warning}`])),
+      ...imagesOfWorkloads(data?.contents, originals).missing.map(({ text }) => text),
       ...hostPathWarnings(skippedItems.filter(isRestorableItem).flatMap(({ path }) => path ?? [])),
       ...(isCopy ? unpublishedWarnings(restorableInTarget, namespace) : []),
       ...(isCopy ? scheduleWarnings(restorableInTarget) : []),

@@ -1,8 +1,8 @@
 /** Registers a node's handlers for the restore requests that operations.ts defines. */
 import { StatusError } from "../../../kinds/meta/status_error.ts";
-import type { ContainerRuntime } from "../../../node/container/runtime.ts";
 import type { DockerVolumes } from "../../../node/image_volumes/docker_volumes.ts";
 import type { OperationHandlers } from "../../rpc/operation.ts";
+import { type ImageLoader, loadSavedImage } from "./load_image.ts";
 import { NodeRestore, type NodeRestoreOptions } from "./node_restore.ts";
 import {
   commitData,
@@ -22,14 +22,13 @@ import {
   stageData,
 } from "./operations.ts";
 
-export interface ServeRestoreOptions extends NodeRestoreOptions {
+export interface ServeRestoreOptions extends NodeRestoreOptions, ImageLoader {
   readonly baseDirectory: string;
   readonly docker: Pick<DockerVolumes, "ensure"> | undefined;
-  readonly runtime: Pick<ContainerRuntime, "imageStatus" | "loadImage">;
 }
 
 export function serveRestore(handlers: OperationHandlers, options: ServeRestoreOptions): void {
-  const { restic, runtime, docker, files, baseDirectory } = options;
+  const { restic, docker, files, baseDirectory } = options;
   const nodeRestore = new NodeRestore(options);
   handlers.handle(listSnapshots, ({ repository }, { signal }) => restic.open(repository, signal).snapshots());
   handlers.handle(listFiles, async ({ repository, snapshot, path = "" }, { signal }) => {
@@ -75,10 +74,8 @@ export function serveRestore(handlers: OperationHandlers, options: ServeRestoreO
     return {};
   });
   handlers.handle(loadImage, async ({ repository, snapshot, image }, { signal }) => {
-    if ((await runtime.imageStatus(image)) !== undefined) return { isLoaded: false };
-    await runtime.loadImage(restic.open(repository, signal).dump(snapshot), signal);
-    if ((await runtime.imageStatus(image)) !== undefined) return { isLoaded: true };
-    throw new StatusError(409, "RestoreFailed", `snapshot ${snapshot.id} does not contain the image ${image}`);
+    const read = () => restic.open(repository, signal).dump(snapshot);
+    return { isLoaded: await loadSavedImage(options, { snapshot, image }, read, signal) };
   });
   handlers.serve(downloadDump, async ({ repository, snapshot }, signal) =>
     restic.open(repository, signal).dump(snapshot),

@@ -32,11 +32,13 @@ export function define(cli: Cli) {
     .option("--bind-mounts", "Save the writable bind mounts of Compose projects (default)")
     .option("--no-bind-mounts", "Leave out the bind mounts of Compose projects")
     .option("--accept-missing", "Back up although this cluster's earlier backups have vanished from the destination")
+    .option("--public-images", "Save the images that were pulled without a login (default)")
+    .option("--no-public-images", "Leave those images out. A restore pulls an app's images by their digests")
     .addOption(memoryLimitOption)
     .addOption(commandLimitOption)
     .addOption(dumpLimitOption)
     .addHelpText("after", `${bucketHelp}\n\nExample:\n  wherry backup now --to /mnt/backups`)
-    .action(async ({ to, volumes, bindMounts, acceptMissing, ...flags }) => {
+    .action(async ({ to, volumes, bindMounts, publicImages, acceptMissing, ...flags }) => {
       const { memoryLimit: memoryLimitBytes, commandLimit: commandLimitMs, dumpLimit: dumpLimitBytes } = flags;
       const [volumeOnlyFlag] =
         Object.entries({
@@ -44,6 +46,7 @@ export function define(cli: Cli) {
           "--command-limit": commandLimitMs,
           "--dump-limit": dumpLimitBytes,
           "--bind-mounts": bindMounts,
+          "--public-images": publicImages,
         }).find(([, value]) => value) ?? [];
       if (volumes === false && volumeOnlyFlag !== undefined)
         throw new UsageError(`${volumeOnlyFlag} has no effect with --no-volumes: remove one of them`);
@@ -57,7 +60,7 @@ export function define(cli: Cli) {
         cli.warn,
       );
       await checkDestination((await connectVolumeCluster(cli)).client, destination, { acceptMissing });
-      const settings = { bindMounts: bindMounts ?? true, commandLimitMs, dumpLimitBytes };
+      const settings = { bindMounts: bindMounts ?? true, publicImages, commandLimitMs, dumpLimitBytes };
       const target = {
         to: resolveLocation(cli, to),
         s3: isBucket(to) ? await s3AccessOf(cli) : undefined,

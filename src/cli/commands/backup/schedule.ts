@@ -57,6 +57,8 @@ export function define(cli: Cli) {
     .option("--no-bind-mounts", "Leave bind mounts out")
     .option("--drill <schedule>", "Run wherry backup drill on this schedule in cron format, such as @weekly")
     .option("--no-drill", "Run no scheduled drills (default)")
+    .option("--public-images", "Save the images that were pulled without a login (default)")
+    .option("--no-public-images", "Leave those images out. A restore pulls an app's images by their digests")
     .addOption(memoryLimitOption)
     .addOption(commandLimitOption)
     .addOption(dumpLimitOption)
@@ -79,6 +81,7 @@ export function define(cli: Cli) {
       };
       const volumeSettings = {
         bindMounts: flags.bindMounts,
+        publicImages: flags.publicImages,
         memoryLimitBytes: flags.memoryLimit,
         commandLimitMs: flags.commandLimit,
         dumpLimitBytes: flags.dumpLimit,

@@ -20,7 +20,8 @@ scenario("only a rehearsal pulls an image that the node has", async (shop, clust
   await write("1");
   await shop.mustRun("deploy");
   const before = docker.image(image)?.id;
-  docker.movedTags.set(image, "sha256:2");
+  const next = `sha256:${"2".repeat(64)}`;
+  docker.movedTags.set(image, next);
   await shop.mustRun("fork shop copy --no-data");
   await write("2");
   await shop.mustRun("deploy -n copy");
@@ -30,7 +31,7 @@ scenario("only a rehearsal pulls an image that the node has", async (shop, clust
   const tags: unknown[] = [];
   cluster.onStart(({ environment }) => void (environment.LEVEL === "2" && tags.push(docker.image(image)?.id)));
   await shop.mustRun("deploy --rehearse");
-  expect(tags).toEqual(["sha256:2", "sha256:2"]);
+  expect(tags).toEqual([next, next]);
 });
 
 scenario("a fork is not mistaken for its original, while it exists or afterwards", async (shop, cluster) => {

@@ -125,7 +125,7 @@ export const strings = {
       weekly: "Weekly backups to keep",
       monthly: "Monthly backups to keep",
     },
-    includeVolumes: "Save the data in volumes, and locally built images. This needs restic on the nodes.",
+    includeVolumes: "Save the data in volumes, and the images in use. This needs restic on the nodes.",
     bindMounts: "Also save the writable bind mounts of Compose projects.",
     acceptMissing: "I removed the earlier backups from this destination on purpose. Continue without them.",
     save: "Save schedule",
