@@ -14,10 +14,10 @@ import { findEarlierChoices } from "../../additions/deploy/compose/earlier_choic
 import { deployedServiceNames } from "../../additions/deploy/compose/running_services.ts";
 import type { DeployContext } from "../../additions/deploy/context.ts";
 import { type App, type DeployResult, deployApp } from "../../additions/deploy/deploy_app.ts";
-import { resolveImages } from "../../additions/deploy/images/resolve.ts";
+import { previewWithImages } from "../../additions/deploy/images/resolve.ts";
 import type { Manifest } from "../../additions/deploy/manifest.ts";
 import { belongsToAny } from "../../additions/deploy/plan/usage.ts";
-import { type Preview, preview } from "../../additions/deploy/preview.ts";
+import type { Preview } from "../../additions/deploy/preview.ts";
 import { type ConvertedApp, convertApp } from "../../additions/deploy/read/convert.ts";
 import { isComposeWorkloadKind } from "../../additions/deploy/record/workloads.ts";
 import { requireEditorsScope } from "../../additions/deploy/releases/scope.ts";
@@ -187,9 +187,10 @@ export async function checkDeployment(
   await checkNamespaceIsFree(cli, deployment.target);
   const context = await deployContext(cli);
   const check = async () => {
-    const only = manifestFilter(deployment);
-    const resolved = await resolveImages(context, deployment.bundle, { ...options, only }, { isDryRun: true });
-    const result = await preview(context, resolved.bundle, resolved.options);
+    const result = await previewWithImages(context, deployment.bundle, {
+      ...options,
+      only: manifestFilter(deployment),
+    });
     checkPreview(result, options.allow);
     return result;
   };

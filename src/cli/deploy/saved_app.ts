@@ -5,7 +5,8 @@ import { normalisedProjectName } from "../../additions/compose/namespace.ts";
 import { readInThisProcess } from "../../additions/deploy/bundle.ts";
 import { deployApp } from "../../additions/deploy/deploy_app.ts";
 import { findFork } from "../../additions/deploy/fork/find.ts";
-import { type Preview, preview, withEdits } from "../../additions/deploy/preview.ts";
+import { previewWithImages } from "../../additions/deploy/images/resolve.ts";
+import { type Preview, withEdits } from "../../additions/deploy/preview.ts";
 import { readRecord } from "../../additions/deploy/record/store.ts";
 import { loadRequest, savedRequestOf } from "../../additions/deploy/route/load_request.ts";
 import type { DeployRequest as FilesRequest } from "../../additions/deploy/route/protocol.ts";
@@ -132,7 +133,7 @@ export async function deployFiles(
   const { bundle, buildPlan } = loaded;
   const options = { ...loaded.options, howToPrune: "add --remove-orphans", settingsChange: flags.change };
   if (flags.isDryRun) {
-    const result = await preview(context, bundle, options);
+    const result = await previewWithImages(context, bundle, options);
     checkPreview(result, allow);
     await printChanges(cli, await withEdits(context.api, bundle, result));
     return undefined;

@@ -26,7 +26,7 @@ scenario("a build that fills the disk is stopped and cleaned up while the app ke
 });
 
 test(
-  "a build finishes although the leader dies meanwhile",
+  "a build finishes although the leader dies meanwhile, and the other servers get the images in use",
   async () => {
     await loadLazyModules();
     await simulate(1, async (sim) => {
@@ -42,8 +42,17 @@ test(
       await clock.runUntil(() => third.builder.builds.length > 0, 60_000);
       leader.kill();
       const { code, stdout, stderr } = await clock.complete(build, 120_000);
-      expect({ code, stderr }).toEqual({ code: 0, stderr: expect.stringContaining("cannot copy the image to n1") });
-      expect(second.docker.images().flatMap(({ tags }) => tags)).toContain(stdout.trim());
+      expect(code, stderr).toBe(0);
+      third.docker.addImage("private:1");
+      const onThird = { deploy: { placement: { constraints: ["node.hostname == n3"] } } };
+      const services = { web: { image: stdout.trim(), ...onThird }, db: { image: "private:1", ...onThird } };
+      await directory.files.writeFile("/shop/compose.yaml", Buffer.from(JSON.stringify({ services })), 0o644);
+      expect(await clock.complete(wherry("compose up -d"), 120_000)).toMatchObject({ code: 0 });
+      await clock.complete(leader.start(), 60_000);
+      const needed = [stdout.trim(), third.docker.image("private:1")?.id ?? ""];
+      const hasAll = () => [leader, second].every(({ docker }) => needed.every((name) => docker.image(name)));
+      await clock.runUntil(hasAll, 120_000);
+      expect([hasAll(), second.docker.image("private:1")]).toEqual([true, undefined]);
       expect(third.builder.hasBuilder).toBe(false);
     });
   },

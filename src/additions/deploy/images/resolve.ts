@@ -11,6 +11,7 @@ import type { DeployContext } from "../context.ts";
 import { pullContainerImages, RegistryError } from "../execute/pull.ts";
 import type { Manifest } from "../manifest.ts";
 import type { LiveObject } from "../plan/plan.ts";
+import { type Preview, preview } from "../preview.ts";
 import type { PreviewOptions } from "../preview_types.ts";
 import { ignoreForbiddenOrNotFound } from "../record/store.ts";
 import { projectOf } from "../record/workloads.ts";
@@ -88,6 +89,19 @@ export async function resolveImages<Options extends PreviewOptions>(
     options: { ...options, imageVolumes, mustRecreate },
     changes,
   };
+}
+
+/** A preview that shows the tags that the owner has moved. Its digest covers the files, as `deployApp` expects. */
+export async function previewWithImages(
+  context: DeployContext,
+  bundle: Bundle,
+  options: PreviewOptions,
+): Promise<Preview> {
+  const planned = await preview(context, bundle, options);
+  if (planned.problems.length > 0) return planned;
+  const resolved = await resolveImages(context, bundle, options, { isDryRun: true });
+  if (!resolved.bundle.hasNewImages) return planned;
+  return { ...(await preview(context, resolved.bundle, resolved.options)), digest: planned.digest };
 }
 
 /** A new app has none, unless it asks the registries: its pods pull its images, and the leader adopts those. */

@@ -13,7 +13,8 @@ import { type DeployContext, DeployError, HazardError } from "../context.ts";
 import type { FollowTrial } from "../deploy_app.ts";
 import { describeRbacDenial } from "../failure_text.ts";
 import { readWithPlaceholders } from "../generated_values.ts";
-import { type Preview, preview, withEdits } from "../preview.ts";
+import { previewWithImages } from "../images/resolve.ts";
+import { type Preview, withEdits } from "../preview.ts";
 import type { Reader, ReadResult } from "../read/input.ts";
 import { readMarks } from "../record/marks.ts";
 import { readRecord, recordPath } from "../record/store.ts";
@@ -126,7 +127,7 @@ export class DeployService {
         };
         const { bundle, options, buildPlan } = await this.#load(context, request, { seed, onRead });
         const { notes } = await resolvePolicy(context, bundle, request);
-        const planned = await preview(context, { ...bundle, notes: [...bundle.notes, ...notes] }, options);
+        const planned = await previewWithImages(context, { ...bundle, notes: [...bundle.notes, ...notes] }, options);
         const result = await withEdits(context.api, bundle, planned);
         const hasGenerated = Object.keys(bundle.generated ?? {}).length > 0;
         return {

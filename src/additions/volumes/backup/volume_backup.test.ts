@@ -16,7 +16,9 @@ import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume
 import { type Pod, podKind } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { firstReplicaRecord, replicaAnnotation, replicatedDriver } from "../../../kinds/storage/replicated.ts";
-import type { ObservedContainer } from "../../../node/container/runtime.ts";
+import type { ObservedContainer, ObservedImage } from "../../../node/container/runtime.ts";
+import { imagePolicy } from "../../../node/images/image_policy.ts";
+import { normalizedName } from "../../../node/images/reference.ts";
 import { SimulatedDisk } from "../../../sim/devices/disk.ts";
 import { SimPodFiles } from "../../../sim/devices/host.ts";
 import { FakeApi } from "../../../sim/fake_api.ts";
@@ -28,6 +30,7 @@ import { backupName } from "../../backup/names.ts";
 import { FakeNodes } from "../../rpc/nodes.test_support.ts";
 import { listSnapshots } from "../restore/operations.ts";
 import { legacyBackupOperation } from "./legacy_rpc.ts";
+import { maintainDestination } from "./maintenance.ts";
 import { readManifest } from "./manifest.ts";
 import { NodeBackup, type NodeBackupEffects } from "./node_backup.ts";
 import {
@@ -121,14 +124,22 @@ class TestCluster {
         version: async () => (this.hasRestic ? "0.14.0" : Promise.reject(new Error("restic is not installed"))),
         open: () => this.#repository,
       },
-      imageOrigins: { policy: failIfCalled, policyWithSourceLookup: failIfCalled },
+      imageOrigins: {
+        policy: async (image, name) =>
+          imagePolicy([{ id: image.id, name: normalizedName(name ?? ""), isPublic: true }], image, name),
+        policyWithSourceLookup: failIfCalled,
+      },
       runtime: {
         list: async () => ({ sandboxes: [], containers: [...this.containers] }),
         version: async () => ({ dataDir: "/srv/docker" }) as never,
         imageStatus: async (name) =>
-          name.length > 255 ? Promise.reject(new Error("invalid reference format")) : undefined,
+          name.length > 255 ? Promise.reject(new Error("invalid reference format")) : this.images.get(name),
         tagImage: failIfCalled,
-        saveImage: failIfCalled,
+        saveImage: async (name) => {
+          steps.push(`export ${name}`);
+          if (name.startsWith("broken")) throw new Error("Docker did not respond");
+          return new Blob([name]).stream();
+        },
         // The command's text selects its behaviour: "silent" prints nothing, "large" prints 2 MiB, "hang" never
         // finishes, and "false" exits with 1.
         exec: async (_, { command }) => {
@@ -166,7 +177,7 @@ class TestCluster {
       },
     });
     const handlers = this.nodes.node(nodeName);
-    handlers.handle(preflightOperation, ({ images, file }) => node.preflight(images, file));
+    handlers.handle(preflightOperation, ({ images, file, exactImages }) => node.preflight(images, file, exactImages));
     handlers.handle(legacyBackupOperation, (request, context) => node.saveLegacyRequest(request, context));
     handlers.handle(listSnapshots, async () => this.snapshots);
     if (!isOlderRelease) handlers.handle(saveOperation, (request, context) => node.save(request, context));
@@ -177,6 +188,11 @@ class TestCluster {
 
   unchangedDirectories: string[] = [];
   totalBytes = 10;
+  readonly images = new Map<string, ObservedImage>();
+
+  pull(tag: string, id: string): void {
+    this.images.set(tag, { id, tags: [tag], sizeBytes: 1, user: "" });
+  }
 
   readonly #repository: ResticRepository = {
     ...{ restore: failIfCalled, ls: failIfCalled, dump: failIfCalled, sizeBytes: failIfCalled, init: failIfCalled },
@@ -632,6 +648,57 @@ for (const [fault, settings, options, message] of [
     ]);
     expect(cluster.remainingSnapshots()).not.toContain("dump");
   });
+
+scenario("an image is exported once, and stays while a backup shares it", async (cluster) => {
+  const { client, clock, disk } = cluster;
+  await cluster.addPod([], {}, { image: "db:1" });
+  cluster.pull("db:1", "a");
+  const [first, second] = [await cluster.backUp(), await cluster.backUp()];
+  cluster.pull("db:1", "b");
+  const third = await cluster.backUp();
+  expect(cluster.steps).toEqual(["export db:1", "export db:1"]);
+  expect([first, second, third].map(({ items }) => items[0]?.saved?.snapshotId)).toEqual(["0", "0", "1"]);
+  const snapshotsAfterExpiring = async (...files: string[]) => {
+    const schedule = { keep: 1, adopted: { clusterId: "1", files } };
+    const retention = {
+      schedule,
+      owner: { cluster: "a", writer: "b" },
+      storeClusterId: "1",
+      latestBackup: third.backup,
+    };
+    const options = {
+      destination: directoryDestination(disk, "/backups"),
+      target: { to: "/backups" },
+      retention,
+      previousCheck: undefined,
+    };
+    const { kept, pruned } = await maintainDestination(
+      { client, clock, nodeRpc: cluster.nodes.adminRpc },
+      options,
+      signal,
+    );
+    expect([kept, pruned.problem]).toEqual([[], undefined]);
+    return cluster.snapshots.map(({ id }) => id);
+  };
+  expect(await snapshotsAfterExpiring(first.backup)).toEqual(["0", "1"]);
+  expect(await snapshotsAfterExpiring(first.backup, second.backup)).toEqual(["1"]);
+});
+
+scenario("an image that is left out or cannot be exported does not fail the backup", async (cluster) => {
+  await cluster.addVolume("data");
+  await cluster.addPod([], {}, { image: "broken:1" });
+  cluster.pull("broken:1", "a");
+  for (const [publicImages, severity] of [
+    [false, "note"],
+    [true, "warning"],
+  ] as const) {
+    const report = await cluster.backUp({ publicImages });
+    expect([overallResultOf(report), ...describeMissingData(report)]).toEqual([
+      "saved",
+      { severity, text: expect.stringContaining("image broken:1") },
+    ]);
+  }
+});
 
 scenario("reports an invalid image name as a warning", async (cluster) => {
   await cluster.addVolume("data");

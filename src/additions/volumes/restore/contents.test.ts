@@ -1,4 +1,5 @@
 import { expect, test } from "bun:test";
+import { exactImagesAnnotation } from "../../../wherry_api/deploy/exact_images.ts";
 import { imageVolumeKey } from "../../../wherry_api/storage/image_volumes.ts";
 import { BackupError } from "../../backup/backup_error.ts";
 import { takeInventory } from "../../inventory/inventory.ts";
@@ -7,6 +8,7 @@ import type { Snapshot } from "../backup/restic.ts";
 import { type Consistency, type SnapshotLabel, tagsOf } from "../backup/tags.ts";
 import { BackupContents, type DataManifests, imageUsagePredicate } from "./contents.ts";
 import { matchMembers, partitionIntoGroups, slotFor } from "./members.ts";
+import { imagesOfWorkloads } from "./saved_images.ts";
 
 const backupOnDay = (day: number) => `wherry-2026110${day}T030000Z.tar.gz.age`;
 const snapshot = (id: string, label: SnapshotLabel) => ({ id, time: "", root: "data", tags: tagsOf(label) });
@@ -145,4 +147,16 @@ test("matches a Dockerfile VOLUME's PVC by service and path, and gives an extra 
     ({ saved, claimName }) => `${saved?.claim?.metadata.name} ${claimName} ${saved && slotFor(saved, live)}`,
   );
   expect(targets.sort()).toEqual(["first fresh x", "second second x-001"]);
+});
+
+test("a restore names each image that the backup lacks, with the way to get it", () => {
+  const digest = `db@sha256:${"1".repeat(64)}`;
+  const annotations = { [exactImagesAnnotation]: JSON.stringify([{ image: "db:1", content: "2".repeat(64), digest }]) };
+  const containers = ["db:1", "wherry.invalid/shop/web:1", "cache:1"].map((image) => ({ image }));
+  const { missing } = imagesOfWorkloads(contentsOf(2, []), [
+    { object: { metadata: { annotations }, spec: { containers } } },
+  ]);
+  expect(missing.map(({ text }) => text)).toEqual(
+    [digest, "deploy the app again", "by its tag"].map((text) => expect.stringContaining(text)),
+  );
 });
