@@ -49,7 +49,9 @@ const resourceChoices = [{ requests: { cpu: "1m", memory: "8Mi" }, limits: { cpu
 
 const placementOf = (spec: Spec | undefined) => canonicalJson([spec?.nodeSelector, spec?.affinity?.nodeAffinity]);
 
-/** An image could not be pulled. "unavailable" includes a rate limit, and "rejected" a wrong login or an unknown tag. */
+/**
+ * An image could not be pulled. "unavailable" includes a rate limit, and "rejected" a wrong login or an unknown tag.
+ */
 export class RegistryError extends DeployError {
   readonly image: string;
   readonly reason: "unavailable" | "rejected" | "notAsked";
