@@ -9,7 +9,6 @@ import { commitInMemory } from "../sources/git/commit_in_memory.ts";
 import { builtInTemplates, describeTemplate, type StoredTemplate } from "./catalog.ts";
 import { loginOf } from "./login.ts";
 import { readTemplates } from "./repository_files.ts";
-import { unsupportedImageFindings } from "./unsupported_images.ts";
 
 const stored = (text: string): StoredTemplate => ({ name: "app", files: [{ path: "compose.yaml", text }] });
 const web = (...lines: string[]) =>
@@ -130,23 +129,4 @@ test.each([
 
 test("a template's name is in lower case", async () => {
   expect(await inCommit({ "templates/compose/denoKV.yaml": web() })).toMatchObject([{ name: "denokv", files: [{}] }]);
-});
-
-test("an app with an unsupported image gets a command that changes only that image", () => {
-  const commands = (edit: (text: string) => string, variables = {}) =>
-    builtInTemplates.flatMap((template) => {
-      const files = [{ path: "compose.yaml", text: edit(describeTemplate(template).files?.[0]?.text ?? "") }];
-      const findings = unsupportedImageFindings({ name: "a", namespace: "b" }, { files, settings: { variables } });
-      return findings.map(({ command }) => command.replace("wherry deploy --name a -n b ", ""));
-    });
-  const older = (text: string) =>
-    text.replace("press:7", "press:6").replace("-1.27}", "-1.25}").replace("-5}", "-4.1}");
-  expect(commands((text) => text)).toEqual([]);
-  expect(commands(older)).toEqual([
-    "--template wordpress --allow data:files",
-    "--saved-files -e GITEA_VERSION=1.27",
-    "--saved-files -e NODE_RED_VERSION=5",
-  ]);
-  const edited = (text: string) => older(text).replace("mariadb:10", "mariadb:11");
-  expect(commands(edited, { GITEA_VERSION: "1.27", NODE_RED_VERSION: "5" })).toEqual(["wherry console"]);
 });

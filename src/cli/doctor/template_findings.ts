@@ -1,9 +1,9 @@
 import { parseRecord } from "../../additions/deploy/record/store.ts";
 import { readDefinition } from "../../additions/deploy/settings/stored_definition.ts";
 import type { Finding } from "../../additions/diagnosis/finding.ts";
-import { unsupportedImageFindings } from "../../additions/templates/unsupported_images.ts";
 import type { AnyObject } from "../../client/rest/object.ts";
 import type { Cli } from "../cli.ts";
+import { unsupportedImageFindings } from "./unsupported_images.ts";
 
 /** `records` are the ConfigMaps of the deployment records. An app whose files cannot be read is left out. */
 export async function readTemplateFindings(cli: Cli, records: readonly AnyObject[]): Promise<Finding[]> {
