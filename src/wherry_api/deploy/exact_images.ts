@@ -22,7 +22,7 @@ export type ExactImage = z.infer<typeof ExactImage>;
 /** No build has this prefix, because a namespace has no dot. */
 const exactPrefix = `${builtImagePrefix}exact.images/`;
 
-/** The Docker tag under which nodes keep and exchange the image. Whoever knows it can run the image. */
+/** The Docker tag under which nodes keep and exchange the image. Anyone who knows it can run the image. */
 export function exactNameOf({ image, content }: Pick<ExactImage, "image" | "content">): string {
   const words = image
     .replace(/^.*\//, "")
