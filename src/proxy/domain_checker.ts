@@ -142,6 +142,8 @@ export class DomainChecker {
       query.candidate?.pod ?? JSON.stringify(backend.endpoints),
       query,
     );
+    if (outcome === "unknown" && candidate)
+      return { result: "unreachable", cause: "timeout", reason: `the proxy cannot check ${name} now` } as const;
     if (outcome === "unknown" || outcome === "foreign" || (candidate && !isOfCandidate))
       return notChecked(domain, "the proxy cannot check it now");
     if (outcome === "loginFailed") {

@@ -204,7 +204,10 @@ export const registeredKeys: readonly Key[] = [
 
   ...group("name", "A Service's loadBalancerClass", "editor", [["wherry.io/load-balancer", "shared", "Selects the built-in load balancer"]]),
   ...group("name", "A pod's nodeSelector", "editor", [["wherry.io/stopped-copy", "object", "Stops a restored copy of a DaemonSet, because no node has this label"]]),
-  ...group("name", "A pod's condition", "node", [["compose.wherry.io/ImagePorts", "object", "Reports the ports that the image exposes"]]),
+  ...group("name", "A pod's condition", "node", [
+    ["compose.wherry.io/ImagePorts", "object", "Reports the ports that the image exposes"],
+    ["compose.wherry.io/Passed", "object", "A readiness gate: the new pod of a service answers as the version that it replaces did"],
+  ]),
   ...group("name", "A PersistentVolume's finalizer", "node", [
     ["wherry.io/local-path", "object", "Keeps a local volume until its data is in the trash"],
     ["wherry.io/replicated", "object", "Keeps a replicated volume until its data is in the trash"],

@@ -1,5 +1,6 @@
 /** The tasks that run only on the leader. */
 
+import { keepGates } from "../additions/deploy/gate/keeper.ts";
 import { createRecordInformer, publishKeptImages } from "../additions/deploy/releases/publish_images.ts";
 import { monitorTrials } from "../additions/deploy/trial/monitor.ts";
 import type { NodeRpcClient } from "../additions/rpc/operation.ts";
@@ -154,6 +155,7 @@ export function startReleaseTasks(
     await Promise.all([
       monitorTrials({ ...options, records, api: clientAs(identity, { signal }) }, signal),
       keepImages({ ...options, nodeRpc, serverNames, api: clientAs(identity, { signal }) }, records, signal),
+      keepGates({ ...options, api: clientAs(identity, { signal }) }, signal),
       publishKeptImages(options, records, signal),
       runBuildCleanUp({ ...options, nodeRpc, log: log.with({ area: "builds" }) }, records, signal),
     ]);

@@ -17,6 +17,7 @@ export async function waitForObject(
   target: Target,
   timeoutMs: number,
   isDone: (object: AnyObject | undefined) => boolean | Promise<boolean>,
+  hasReachedServer = false,
 ): Promise<boolean> {
   const controller = new AbortController();
   const signal =
@@ -30,7 +31,8 @@ export async function waitForObject(
   };
   let timer = Number.isFinite(timeoutMs) ? clock.schedule(timeoutMs, expire) : undefined;
   try {
-    for await (const object of watchObjectStates(context, target, signal)) if (await isDone(object)) return true;
+    for await (const object of watchObjectStates(context, target, signal, hasReachedServer))
+      if (await isDone(object)) return true;
     context.signal?.throwIfAborted();
     return false;
   } finally {
@@ -50,9 +52,10 @@ async function* watchObjectStates(
   context: WaitContext,
   { kind, namespace, name }: Target,
   signal: AbortSignal,
+  hadReachedServer: boolean,
 ): AsyncGenerator<AnyObject | undefined> {
   const { api } = context;
-  let hasReachedServer = false;
+  let hasReachedServer = hadReachedServer;
   do {
     try {
       const object = await findObject(api, resourcePath(kind, namespace, name), signal);

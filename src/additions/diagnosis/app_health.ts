@@ -9,6 +9,7 @@ import type { Pod } from "../../kinds/core/pod.ts";
 import { servesUnready } from "../../kinds/core/service/annotations.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { timeMs } from "../../kinds/meta/timestamp.ts";
+import { gateRefusalOf, gateRefusalText } from "../../wherry_api/deploy/gate.ts";
 import { isFailedCheck } from "../../wherry_api/networking/checks.ts";
 import { checksOfApp, domainProblems } from "./causes/domain_causes.ts";
 import { ingressProblems } from "./causes/ingress_causes.ts";
@@ -259,6 +260,8 @@ function podProblem(pod: Observed<Pod>, { nowMs, portChecks }: HealthInput): str
     exitCode === undefined ? "" : ` (it ${exitCode === 0 ? "exited" : "crashed"} with exit code ${exitCode})`;
   if (status !== "Running") return `${status}${exit}`;
   if (isReady(pod)) return `a container restarted recently${exit}`;
+  const refusal = gateRefusalOf(pod);
+  if (refusal !== undefined) return gateRefusalText(refusal);
   if (isOnLostNode(pod)) return `its node ${pod.spec.nodeName} is not responding`;
   return (exit === "" ? awaitedPort(pod, portChecks)?.text : undefined) ?? `running, but not ready${exit}`;
 }

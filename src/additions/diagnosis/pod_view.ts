@@ -117,11 +117,12 @@ export function eventsOf(
 
 /**
  * When a node is lost, the node controller sets the pod's Ready condition to False, but leaves ContainersReady True.
- * The kubelet itself reports that combination only for pods with readiness gates.
+ * The kubelet itself reports that combination only while a readiness gate is closed, and then gives that reason.
  */
 export function isOnLostNode(pod: Observed<Pod>): boolean {
   const areContainersReady = pod.status.conditions?.some(
     ({ type, status }) => type === "ContainersReady" && status === "True",
   );
-  return areContainersReady === true && !isReady(pod) && !pod.spec.readinessGates?.length;
+  const awaitsGate = pod.status.conditions?.some(({ reason }) => reason === "ReadinessGatesNotReady");
+  return areContainersReady === true && !isReady(pod) && !awaitsGate;
 }

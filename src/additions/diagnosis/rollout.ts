@@ -7,6 +7,7 @@ import type { Deployment } from "../../kinds/apps/deployment.ts";
 import type { StatefulSet } from "../../kinds/apps/stateful_set.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
+import { gateRefusalOf, gateRefusalText } from "../../wherry_api/deploy/gate.ts";
 import { resourceArgument, wherryCommand } from "./command_text.ts";
 import type { Cause } from "./diagnosis.ts";
 import type { RolloutStatus, Subject } from "./observation.ts";
@@ -96,7 +97,18 @@ function statefulOrDaemonSetRollout(
     : { state: "stalled", reason: "its rollout has stopped, and old pods still run" };
 }
 
-export function rolloutCauses(rollout: RolloutStatus | undefined, workload: Subject | undefined): Cause[] {
+export function rolloutCauses(
+  rollout: RolloutStatus | undefined,
+  workload: Subject | undefined,
+  pods: readonly Observed<Pod>[],
+): Cause[] {
+  for (const pod of pods) {
+    const refusal = gateRefusalOf(pod);
+    if (refusal === undefined) continue;
+    const command = wherryCommand(["logs", pod.metadata.name], pod.metadata.namespace);
+    const remedy = { text: "The previous version still runs. Read the new one's log, and deploy a fix", command };
+    return [{ id: "RolloutStalled", summary: gateRefusalText(refusal), remedy }];
+  }
   if (rollout?.state !== "stalled" || workload === undefined) return [];
   const remedy = {
     text: "Check its settings and events",

@@ -92,7 +92,8 @@ async function readChecks<T>(
       signal,
     )
     .catch((error: unknown) => {
-      if (error instanceof StatusError) return undefined;
+      // A candidate must not pass for lack of a check.
+      if (error instanceof StatusError && pod === undefined) return undefined;
       throw error;
     });
   const items = z.object({ items: z.array(z.unknown()) }).safeParse(response).data?.items ?? [];

@@ -4,6 +4,7 @@ import type { Endpoint, EndpointPort, EndpointSlice } from "../../kinds/discover
 import { mutableCopy, type Observed } from "../../kinds/kind.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { ipFamily } from "../../lib/ip.ts";
+import { gateRefusalOf } from "../../wherry_api/deploy/gate.ts";
 import { jsonEqual } from "../json_equal.ts";
 import { controllerReference } from "../ownership.ts";
 import { isPodReady, isPodTerminal, type ObservedPod } from "../pod_state.ts";
@@ -162,7 +163,7 @@ function endpointOf(
   usesUnreadyPods: boolean,
 ): Endpoint {
   const { namespace, name, uid } = pod.metadata;
-  const serving = isPodReady(pod) || (usesUnreadyPods && isRunning(pod));
+  const serving = isPodReady(pod) || (usesUnreadyPods && isRunning(pod) && gateRefusalOf(pod) === undefined);
   const terminating = pod.metadata.deletionTimestamp !== undefined;
   const hostname = endpointHostnameOf(service, pod);
   const { nodeName } = pod.spec;

@@ -8,6 +8,7 @@ import { type Node, nodeKind } from "../../kinds/core/node.ts";
 import { type Pod, podKind } from "../../kinds/core/pod.ts";
 import { type Service, serviceKind } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
 import { domainChecksTimeoutMs } from "../../proxy/domain_checker.ts";
 import { imagePortsOf } from "../../wherry_api/deploy/image_ports.ts";
 import type { DomainCheck } from "../../wherry_api/networking/checks.ts";
@@ -41,6 +42,8 @@ export function clusterChecks({ client, nodeRpc, nodeName }: ClusterCheckOptions
         checks = checks?.map((check) => (hasTakenPort(check) && byKey.get(keyOf(check))) || check) ?? items;
         if (!checks.some(hasTakenPort) || ++answers === maxNodesAsked) break;
       }
+      if (pod && checks === undefined)
+        throw new StatusError(503, "ServiceUnavailable", `no node can check the pod ${pod} now`);
       return checks ?? [];
     },
 

@@ -1,3 +1,4 @@
+import type { AnyObject } from "../../../client/rest/object.ts";
 import { humanDuration } from "../../../lib/duration.ts";
 import { describeOverrun } from "../../diagnosis/causes/release_command.ts";
 import type { DeployContext } from "../context.ts";
@@ -23,6 +24,8 @@ export interface UnmetDependency {
 const startTimeoutMs = 5 * 60_000;
 /** How long to wait for a dependency before suggesting `wherry why`. */
 const hintDelayMs = 20_000;
+/** How often to look for a refused pod, which does not change its workload's status. */
+const gateIntervalMs = 15_000;
 
 /**
  * Waits for the `depends_on` conditions of a service, as `docker compose up` does. Dependencies that are not in
@@ -79,26 +82,26 @@ async function waitForCondition(
   if (condition === "service_started") return "met";
   const needsCompletion = condition === "service_completed_successfully";
   let [isFailed, hasReportedWait] = [false, false];
-  const isSettled = await waitForObject(
-    context,
-    dependency,
-    Math.max(1000, deadlineMs - clock.monotonicMs()),
-    async (live) => {
-      // The workload can be missing for two reasons:
-      // - It existed at an earlier check (`hasReportedWait` is true). Then it was deleted, which counts as a failure.
-      // - It was missing from the start. Then the dependency runs in another service's pod, which is applied later, so
-      //   there is nothing to wait for.
-      const readiness = live && readinessOf({ ref: refOf(dependency), object: live }, clock.now());
-      isFailed = readiness === undefined ? hasReportedWait : readiness.failure?.type === "final";
-      if (readiness === undefined || isFailed || readiness.stage === "completed") return true;
-      if (readiness.hasReadyPod && !(needsCompletion && dependency.kind.kind === "Job")) return true;
-      if (!hasReportedWait)
-        await context.report({ type: "progress", text: `waiting for ${name}, which ${dependent} depends on` });
-      hasReportedWait = true;
-      return false;
-    },
-  );
-  if (!isSettled) return timeoutResult(needsCompletion ? "complete" : "healthy");
+  const isSettled = async (live: AnyObject | undefined) => {
+    // The workload can be missing for two reasons:
+    // - It existed at an earlier check (`hasReportedWait` is true). Then it was deleted, which counts as a failure.
+    // - It was missing from the start. Then the dependency runs in another service's pod, which is applied later, so
+    //   there is nothing to wait for.
+    const readiness = live && readinessOf({ ref: refOf(dependency), object: live }, clock.now());
+    isFailed = readiness === undefined ? hasReportedWait : readiness.failure?.type === "final";
+    if (readiness === undefined || isFailed || readiness.stage === "completed") return true;
+    if (readiness.hasReadyPod && !(needsCompletion && dependency.kind.kind === "Job")) return true;
+    if (!hasReportedWait)
+      await context.report({ type: "progress", text: `waiting for ${name}, which ${dependent} depends on` });
+    hasReportedWait = true;
+    return false;
+  };
+  const nextWaitMs = () => Math.min(gateIntervalMs, Math.max(1000, deadlineMs - clock.monotonicMs()));
+  while (!(await waitForObject(context, dependency, nextWaitMs(), isSettled, hasReportedWait))) {
+    // A pod at the gate is healthy in Compose's sense, and may need the rest of the deploy to pass.
+    if ((await judgeWorkload(context, dependency).catch(() => undefined))?.refusal) return "met";
+    if (clock.monotonicMs() >= deadlineMs) return timeoutResult(needsCompletion ? "complete" : "healthy");
+  }
   if (!isFailed) return "met";
   const { failure, pods = [] } = (await judgeWorkload(context, dependency)) ?? {};
   const overrun = describeOverrun(pods);

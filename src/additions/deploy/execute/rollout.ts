@@ -49,8 +49,9 @@ export async function waitForRollout(
   if (await waitForObject(context, workload, progressMessageDelayMs, isDone)) return;
   await context.report({ type: "progress", text: `waiting for the new version of ${name} before it is published` });
   const check = async () => {
-    const { hasOldPods, failure, obstacle } = (await judgeWorkload(context, workload)) ?? {};
+    const { hasOldPods, failure, obstacle, refusal } = (await judgeWorkload(context, workload)) ?? {};
     if (!hasOldPods) return "ok";
+    if (refusal?.isLasting) return { problem: refusal.message };
     return failure && hasFailed(failure, appliedAtMs) ? { problem: failure.message } : (obstacle ?? "pending");
   };
   if ((await awaitOutcome(context, check, deadlineMs)) === "ok") return;
@@ -68,6 +69,9 @@ export async function waitForOldPodsToStop(context: DeployContext, workload: Man
   };
   const outcome = await awaitOutcome(context, check, context.clock.monotonicMs() + replacementTimeoutMs);
   if (outcome === "ok") return;
+  const { refusal } = (await judgeWorkload(context, workload)) ?? {};
+  if (refusal)
+    return context.report({ type: "note", text: `${name} still runs its previous version: ${refusal.message}` });
   const cause =
     outcome === "pending"
       ? "is not ready yet. If it does not listen on its declared port, give it a healthcheck"

@@ -8,6 +8,7 @@ import { timeMs } from "../../../kinds/meta/timestamp.ts";
 import { fieldOf, listAt } from "../../../lib/record.ts";
 import { mustKeepRunning } from "../../../wherry_api/deploy/built_images.ts";
 import { hasCompleted } from "../../../wherry_api/deploy/compose_settings.ts";
+import { gateRefusalOf, gateRefusalText } from "../../../wherry_api/deploy/gate.ts";
 import { describeOverrun } from "../../diagnosis/causes/release_command.ts";
 import { hasProblem } from "../../diagnosis/diagnosis.ts";
 import {
@@ -40,6 +41,8 @@ export interface Readiness {
     | { readonly problem: string; readonly mayBeTransient?: boolean; readonly isNodeLost?: true }
     | undefined;
   readonly failure?: Failure | undefined;
+  /** Why a new pod gets no traffic. It is lasting if the pod has had the grace period, and does not seem to start. */
+  readonly refusal?: { readonly message: string; readonly isLasting: boolean } | undefined;
   /** When a pod last became ready, or a crashed container was last restarted. 0 if that is not known. */
   readonly stableSinceMs: number;
 }
@@ -83,8 +86,16 @@ export function readinessOf(workload: LiveWorkload, nowMs: number): Readiness {
       : Number(fieldOf(object, "status", "ready")) > 0,
     obstacle: stage === "idle" || stage === "completed" ? undefined : obstacleOf(workload),
     failure: stage === "idle" ? undefined : failureOf(workload, nowMs),
+    refusal: currentPods.flatMap((pod) => refusalOf(pod, nowMs) ?? [])[0],
     stableSinceMs: Math.max(0, ...stableTimes.map((time) => pastTimeMs(time, nowMs))),
   };
+}
+
+function refusalOf(pod: Observed<Pod>, nowMs: number): Readiness["refusal"] {
+  const refusal = gateRefusalOf(pod);
+  const readyAt = pod.status.conditions?.find(({ type }) => type === "ContainersReady")?.lastTransitionTime;
+  const isLasting = refusal?.reason === "Failing" && nowMs - pastTimeMs(readyAt, nowMs) >= startupGraceMs;
+  return refusal && { message: gateRefusalText(refusal), isLasting };
 }
 
 /** Returns 0 for a time in the future, so that a node whose clock is ahead cannot prolong a wait. */

@@ -59,6 +59,8 @@ export const StoredTrial = z.object({
   reruns: z.optional(z.array(boundedString(400)).check(z.maxLength(maxTrialWorkloads))),
   /** The app before the first change. Read it with `baselineOfTrial`. */
   baseline: z.optional(Baseline),
+  /** The hosts and ports that the gate does not compare. See ../gate/DESIGN.md. */
+  outdated: z.optional(z.array(boundedString(253))),
   /** Whether each of the app's domains answered. Earlier releases of Wherry use this in place of `baseline`. */
   domains: z.optional(z.record(z.string(), z.boolean())),
 });

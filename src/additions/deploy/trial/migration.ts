@@ -3,6 +3,7 @@
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
 import { fieldOf, listAt } from "../../../lib/record.ts";
+import { isCandidate } from "../../../wherry_api/deploy/gate.ts";
 import { filesAnnotation } from "../../compose/context.ts";
 import { isFinished } from "../execute/stopped.ts";
 import { type ObjectRef, refOf } from "../manifest.ts";
@@ -13,7 +14,7 @@ import { databaseServiceOf, isReleaseCommand, podAnnotationOf } from "../plan/re
 import { dependenciesOf, podTemplateOf, referencesObject, writableVolumeKeys } from "../plan/usage.ts";
 import { imageVolumeClaims } from "../record/services.ts";
 import { containersOf, findByKindAndName, isKind, projectOf } from "../record/workloads.ts";
-import { containerStatuses, imageIdOf, isOneShotWorkload, podsOf } from "../releases/pods.ts";
+import { containerStatuses, currentPodsOf, imageIdOf, isOneShotWorkload, podsOf } from "../releases/pods.ts";
 import type { Release } from "../releases/release.ts";
 import { kindAndName } from "../releases/scope.ts";
 import { isPodReady } from "../workload_status.ts";
@@ -40,6 +41,7 @@ export function describeMigrationRisk(
 ): string | undefined {
   const harmless = servedBesideCommand(trial, fallback, objects);
   const suspects = trial.workloads.filter((one) => !harmless.includes(kindAndName(one)));
+  if (isHeldAtGate(trial, objects)) return describeNewImageWithVolume(suspects, fallback, objects);
   for (const { kind, namespace, name } of suspects) {
     const workload = findByKindAndName(objects, kind, namespace, name);
     const isSinceTrialStart = (time: unknown) => typeof time === "string" && time >= trial.startedAt;
@@ -93,6 +95,16 @@ function servedBesideCommand({ servers = [] }: Trial, fallback: Release, objects
     const services = objects.filter((one) => job.name in dependenciesOf(one.object) && imageOf(one) === imageOf(job));
     const hasServed = objects.some((one) => job.name in dependenciesOf(one.object) && servers.includes(titleOf(one)));
     return hasServed ? [job, ...services].map(titleOf) : [];
+  });
+}
+
+/** Whether a service's old pod still serves in place of a candidate. It then runs on any migrated data already. */
+function isHeldAtGate({ workloads }: Trial, objects: readonly LiveObject[]): boolean {
+  return workloads.some(({ kind, namespace, name }) => {
+    const workload = findByKindAndName(objects, kind, namespace, name);
+    if (workload === undefined) return false;
+    const current = currentPodsOf(objects, workload);
+    return current.length > 0 && current.every(isCandidate) && podsOf(objects, workload).some(isPodReady);
   });
 }
 

@@ -2,6 +2,7 @@
 
 import type { DeployContext } from "../context.ts";
 import type { CheckedPlan } from "../dry_run.ts";
+import { outdatedHostsAndPorts } from "../gate/outdated.ts";
 import { type ObjectRef, refOf } from "../manifest.ts";
 import { baselineOf, isAnswer, keptBaseline, noBaseline } from "../readiness/baseline.ts";
 import { readSite } from "../readiness/site.ts";
@@ -55,10 +56,12 @@ export interface OpeningOptions {
 export async function planTrial(
   context: Context,
   id: DeploymentId,
-  { observed, preview, decisions }: CheckedPlan,
+  checked: CheckedPlan,
   { objects, resumes, restores }: OpeningOptions,
 ): Promise<{ readonly trial: StoredTrial; readonly workloads: ObjectRef[] }> {
   const { api } = context;
+  const { observed, preview, decisions } = checked;
+  const outdated = outdatedHostsAndPorts(checked);
   const isPreviousServing = await interruptTrial(context, id);
   const releases = appliedReleases(await readReleases(api, id));
   const [previous] = releases;
@@ -72,7 +75,7 @@ export async function planTrial(
   const isSettled = previous?.outcome === "deployed" && isPreviousServing && changed.length > 0 && !canRollBack;
   const unproven = previous && !isSettled ? trialOfRelease(id.namespace, previous).workloads : [];
   const workloads = [...changed, ...unproven.filter((one) => includesRef(objects, one) && !includesRef(changed, one))];
-  if (resumes) return { trial: resumes, workloads };
+  if (resumes) return { trial: { ...resumes, outdated }, workloads };
   // A rollback is compared with the release that it restores, because the current one may be broken.
   const baseline =
     releases.find(({ number }) => number === restores)?.baseline ??
@@ -85,10 +88,10 @@ export async function planTrial(
     baseline,
     domains: Object.fromEntries(Object.entries(baseline.domains).map(([key, answer]) => [key, isAnswer(answer)])),
   };
-  if (resumes === null) return { trial: fresh, workloads };
+  if (resumes === null) return { trial: { ...fresh, outdated }, workloads };
   const trial = openTrial(previous, fresh, { isPreviousServing, changesPods: changed.length > 0 });
   // If a tag has moved, a pod may already run a newer image than the fallback did, and may have migrated its data.
   const fallback = releases.find(({ number }) => number === trial.fallback);
   const migration = trial.migration ?? (fallback && describeNewImageWithVolume(workloads, fallback, observed.objects));
-  return { trial: { ...trial, migration }, workloads };
+  return { trial: { ...trial, migration, outdated }, workloads };
 }

@@ -1,15 +1,17 @@
 /** How a trial opens, and how it is decided. See DESIGN.md. */
 
 import { humanDuration } from "../../../lib/duration.ts";
+import { builtImagePrefix } from "../../../wherry_api/deploy/built_images.ts";
 import { hasProblem } from "../../diagnosis/diagnosis.ts";
 import { isStopped } from "../execute/stopped.ts";
 import { keyOf, type ObjectRef } from "../manifest.ts";
 import { lastApplied } from "../patch/last_applied.ts";
 import type { Change } from "../preview.ts";
 import { baselineOfTrial, compareDomain, comparePorts, noBaseline } from "../readiness/baseline.ts";
-import { hasFailed, readinessOf, startupGraceMs } from "../readiness/judge.ts";
+import { hasFailed, type Readiness, readinessOf, startupGraceMs } from "../readiness/judge.ts";
 import type { Site } from "../readiness/site.ts";
 import { type LiveWorkload, workloadKindOf } from "../readiness/workloads.ts";
+import { containersOf } from "../record/workloads.ts";
 import type { Release, StoredTrial } from "../releases/release.ts";
 
 export interface Trial extends StoredTrial {
@@ -155,9 +157,10 @@ function judgeWorkloads(rules: Rules, observation: Observation): WorkloadFinding
     ...{ notServing: [], idle: [], starting: [], warmingUp: [] },
   };
   for (const issue of observation.issues) (isWatched(issue.object) ? found.own : found.others).push(issue);
+  const refused: (NonNullable<Readiness["refusal"]> & { readonly object: ObjectRef })[] = [];
   for (const workload of observation.workloads) {
     const { ref: object, health, rollout } = workload;
-    const { stage, failure, obstacle, stableSinceMs: sinceMs } = readinessOf(workload, nowMs);
+    const { stage, failure, obstacle, refusal, stableSinceMs: sinceMs } = readinessOf(workload, nowMs);
     const isOfWorkload = (one: { workload: ObjectRef | undefined }) =>
       one.workload && includesRef([object], one.workload);
     const pods = observation.ports.filter(isOfWorkload);
@@ -169,7 +172,9 @@ function judgeWorkloads(rules: Rules, observation: Observation): WorkloadFinding
     const isListening = pods.some(({ checks }) => checks.some(({ result }) => result === "open"));
     if (stage !== "ready" || failure !== undefined) found.notServing.push(object);
     if (stage === "idle") found.idle.push(object);
-    if (isStarting || (stage === "ready" && isNew && !isListening)) found.starting.push(object);
+    const hasPort = pods.some(({ checks }) => checks.length > 0);
+    const isSilent = stage === "ready" && isNew && !isListening && (hasPort || !runsAppCode(workload, observation));
+    if ((isStarting && !refusal?.isLasting) || isSilent) found.starting.push(object);
     if (nowMs - sinceMs < warmUpMs) found.warmingUp.push(object);
     if (isWatched(object) && stage !== "completed") found.stableSinceMs = Math.max(found.stableSinceMs, sinceMs);
     if (obstacle?.isNodeLost) found.lost.push({ object, isFailing: false, message: obstacle.problem });
@@ -177,7 +182,8 @@ function judgeWorkloads(rules: Rules, observation: Observation): WorkloadFinding
       found.lost.push({ object, isFailing: false, message: "its node is not responding" });
 
     const issues = isWatched(object) ? found.own : found.others;
-    if (failure !== undefined) {
+    if (refusal !== undefined && failure?.type !== "exited") refused.push({ object, ...refusal });
+    else if (failure !== undefined) {
       const issue = { object, message: failure.message, isFailing: hasFailed(failure, appliedAtMs) };
       issues.push(
         failure.type === "final" ? { ...issue, isFinal: true } : isWatched(object) ? failIfLate(issue) : issue,
@@ -193,7 +199,18 @@ function judgeWorkloads(rules: Rules, observation: Observation): WorkloadFinding
       else found.closedPorts.push(portIssue);
     }
   }
+  for (const { object, message, isLasting } of refused) {
+    const isFailing = isLasting && rules.isPastGrace && found.starting.length === 0;
+    (isWatched(object) ? found.own : found.others).push(failIfLate({ object, message, isFailing }));
+  }
   return found;
+}
+
+/** Whether the image is built, or shared with another service. Without a port, that is a worker, and no database. */
+function runsAppCode({ object }: LiveWorkload, { workloads }: Observation): boolean {
+  const image = containersOf(object)[0]?.image ?? "";
+  const isShared = workloads.some((one) => one.object !== object && containersOf(one.object)[0]?.image === image);
+  return isShared || image.startsWith(builtImagePrefix);
 }
 
 function judgeDomains(rules: Rules, observation: Observation, workloads: WorkloadFindings): Findings {

@@ -67,7 +67,7 @@ export function diagnose(fullObservation: Observation): Diagnosis {
           ...(isVolumeUnavailable ? [] : schedulingCauses(observation)),
           ...firstNonEmpty(commandProblems, containerCauses(observation)),
           ...(isReplacementBlocked ? [] : stuckPodProblems),
-          ...(creationProblems.length > 0 ? [] : rolloutCauses(health?.rollout, workload)),
+          ...(creationProblems.length > 0 ? [] : rolloutCauses(health?.rollout, workload, activePods)),
           ...(health?.reachabilityCauses ?? []),
         ];
   const currentLogLines = lastLogLines.filter(({ pod }) => pod === worstPod?.metadata.name);

@@ -23,6 +23,7 @@ import {
 } from "../../ownership.ts";
 import { PodControl, podFromTemplate } from "../../pod_control.ts";
 import { isPodActive } from "../../pod_state.ts";
+import { templateWithGate } from "./gate.ts";
 import { planReplicaSet, type ReplicaFailure, replicaSetStatus, untilNextAvailableMs } from "./plan.ts";
 import { rejectionDelayMs } from "./rejections.ts";
 
@@ -91,9 +92,8 @@ export function runReplicaController<T extends KubeObject>(
       try {
         // Set `failure` before each step, so that the catch block knows which step threw.
         failure = { reason: "FailedCreate", message: "" };
-        const { template } = replicaSet.spec;
         const podsToCreate = Array.from({ length: createDelayMs > 0 ? 0 : plan.createCount }, () =>
-          podFromTemplate(replicaSet, template),
+          podFromTemplate(replicaSet, templateWithGate(replicaSet, relatedSetsOf(replicaSet))),
         );
         const { error } = await podControl.create(replicaSet, podsToCreate);
         if (error !== undefined) throw error;
@@ -121,13 +121,15 @@ export function runReplicaController<T extends KubeObject>(
     };
   };
 
+  const relatedSetsOf = (replicaSet: Observed<ReplicaSet>): Observed<ReplicaSet>[] => {
+    const owner = controllerOf(replicaSet);
+    return owner === undefined ? [replicaSet] : owners.byIndex(byControllerUid, owner.uid).map(adapter.asReplicaSet);
+  };
+
   /** Counts, for each node, the active pods of all ReplicaSets that have the same owner. */
   const countRelatedPodsByNode = (replicaSet: Observed<ReplicaSet>): ReadonlyMap<string, number> => {
-    const owner = controllerOf(replicaSet);
-    const relatedSets =
-      owner === undefined ? [replicaSet] : owners.byIndex(byControllerUid, owner.uid).map(asAnyObserved<T>);
     const counts = new Map<string, number>();
-    for (const { metadata } of relatedSets) {
+    for (const { metadata } of relatedSetsOf(replicaSet)) {
       for (const pod of pods.byIndex(byControllerUid, metadata.uid)) {
         const node = pod.spec.nodeName;
         if (node && isPodActive(pod)) counts.set(node, (counts.get(node) ?? 0) + 1);

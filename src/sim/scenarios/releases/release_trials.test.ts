@@ -60,8 +60,10 @@ scenario(
   async (shop, cluster) => {
     cluster.clientClockOffsetMs = 3_600_000;
     const migration = (step: string) => service("migrate", { restart: "no", command: `sim print ${step} exit 0` });
-    expect(await deploy(shop, "1", "", migration("one"))).toEndWith("exit code 0");
-    expect(await deploy(shop, "2", crashInstruction, migration("two"))).toContain("the one-shot step migrate has run");
+    expect(await deploy(shop, "1", "VOLUME /data", migration("one"))).toEndWith("exit code 0");
+    expect(await deploy(shop, "2", `VOLUME /data\n${crashInstruction}`, migration("two"))).toContain(
+      "the one-shot step migrate has run",
+    );
   },
 );
 

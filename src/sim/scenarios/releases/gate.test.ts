@@ -1,0 +1,84 @@
+/** Tests that a service's new pod gets traffic only after it has answered as the old one did. */
+import { expect } from "bun:test";
+import { composeFile, projectDir, type Shop, scenario, service } from "../shop.test_support.ts";
+
+const host = "shop.test";
+
+/** Each version has another migration. */
+const files = (LEVEL: string, status: number, port = 80) =>
+  composeFile(
+    service("migrate", { restart: "no", command: `sim print ${LEVEL} exit 0` }),
+    service("web", {
+      command: `sim listen 0.0.0.0:${port} ${status}`,
+      expose: [port],
+      environment: { PROJECT: "shop", SERVICE: "web", LEVEL },
+      depends_on: { migrate: { condition: "service_completed_successfully" } },
+    }),
+    service("admin", { depends_on: { web: { condition: "service_healthy" } } }),
+  );
+
+async function deploy(shop: Shop, texts: Record<string, string>, command = `deploy --host web=${host}`) {
+  await shop.cluster.writeProjectFiles(projectDir, texts);
+  const { code, stdout, stderr } = await shop.run(command);
+  return `${stdout}${stderr}exit code ${code}`;
+}
+
+/** Returns the distinct sets of pods to which the proxy routes the domain from now on. */
+function watchBackends({ cluster }: Shop): Set<string> {
+  const { proxy } = cluster.node;
+  const current = () => JSON.stringify(cluster.backendsOf({ host }));
+  const [seen, apply] = [new Set([current()]), proxy.apply.bind(proxy)];
+  proxy.apply = (state) => apply(state).then(() => void seen.add(current()));
+  return seen;
+}
+
+scenario("a worse version gets no visitor and is rolled back, although its migration has run", async (shop) => {
+  expect(await deploy(shop, files("1", 200))).toEndWith("exit code 0");
+  const backends = watchBackends(shop);
+  for (const [status, timeout] of [
+    [500, "5m"],
+    [404, "5m"],
+    [503, "20s"],
+  ] as const) {
+    const startMs = shop.cluster.clock.now();
+    const output = await deploy(shop, files(`${status}`, status), `deploy --timeout ${timeout}`);
+    expect(output).toMatch(new RegExp(`kept from visitors.*status ${status}.*Rolled back.*exit code 1$`, "s"));
+    expect(shop.cluster.clock.now() - startMs).toBeLessThan(130_000);
+    expect(await shop.levelEnvByService()).toEqual({ web: "1" });
+  }
+  expect(backends.size).toBe(1);
+  expect(await deploy(shop, files("2", 200))).toEndWith("exit code 0");
+  expect(await shop.levelEnvByService()).toEqual({ web: "2" });
+
+  await shop.mustRun("delete pod -n shop -l app.kubernetes.io/name=web");
+  expect(await shop.levelEnvByService()).toEqual({ web: "2" });
+  expect(await shop.mustRun("get pods -n shop -o yaml")).not.toContain("readinessGates");
+});
+
+scenario("a worse commit gets no visitor", async (shop, cluster) => {
+  await shop.mustRun(`source add ${await cluster.push("shop", files("1", 200))} --host web=${host}`);
+  const backends = watchBackends(shop);
+  await cluster.push("shop", files("2", 500));
+  await shop.run("source sync shop");
+  await cluster.sleep(70_000);
+  expect(await shop.mustRun("source show shop")).toContain("rolled back to release 1");
+  expect(backends.size).toBe(1);
+});
+
+scenario("without a rollback, the old pod serves across a restart of the server, and `why` explains", async (shop) => {
+  await deploy(shop, files("1", 200));
+  const backends = watchBackends(shop);
+  expect(await deploy(shop, files("2", 500), "compose up -d")).toContain("status 500");
+  await shop.cluster.restartServer();
+  await shop.cluster.sleep(120_000);
+  expect(backends.size).toBe(1);
+  expect((await shop.run("why web -n shop")).stdout).toContain("kept from visitors");
+  expect(await deploy(shop, files("2", 500), "deploy --no-probe")).toEndWith("exit code 0");
+  expect(await shop.levelEnvByService()).toEqual({ web: "2" });
+});
+
+scenario("a new version need not answer on a port or a domain that its deploy replaces", async (shop) => {
+  await deploy(shop, files("1", 200));
+  expect(await deploy(shop, files("2", 200, 81))).toEndWith("exit code 0");
+  expect(await deploy(shop, files("3", 400, 81), "deploy --host web=other.test")).toEndWith("exit code 0");
+});

@@ -1,0 +1,29 @@
+/** The readiness gate that keeps visitors away from a Compose service's new pod. See additions/deploy/gate/DESIGN.md. */
+import { fieldOf, listAt } from "../../lib/record.ts";
+
+export const gateCondition = "compose.wherry.io/Passed";
+
+/** Why a candidate has not passed. "Starting" looks like a slow start, and "Failing" does not. */
+export interface GateRefusal {
+  readonly reason: "Starting" | "Failing";
+  readonly message: string;
+}
+
+const conditionOf = (pod: unknown) =>
+  listAt(pod, "status", "conditions").find((one) => fieldOf(one, "type") === gateCondition);
+
+/** Whether the pod has the gate, and has not passed it. */
+export const isCandidate = (pod: unknown): boolean =>
+  listAt(pod, "spec", "readinessGates").some((one) => fieldOf(one, "conditionType") === gateCondition) &&
+  fieldOf(conditionOf(pod), "status") !== "True";
+
+/** Undefined if the pod has passed, or has not been checked yet. */
+export function gateRefusalOf(pod: unknown): GateRefusal | undefined {
+  const condition = conditionOf(pod);
+  if (fieldOf(condition, "status") !== "False") return undefined;
+  const reason = fieldOf(condition, "reason") === "Failing" ? "Failing" : "Starting";
+  return { reason, message: String(fieldOf(condition, "message") ?? "") };
+}
+
+export const gateRefusalText = ({ message }: GateRefusal): string =>
+  `its new version was kept from visitors, because ${message}`;
