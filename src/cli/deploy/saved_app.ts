@@ -55,10 +55,11 @@ export async function findAppToReconfigure(
   if ((await readRecord(api, id)) === undefined) return undefined;
   const [settings, definition] = [await readSettings(api, app), await readDefinition(api, id)];
   const known = [...(settings?.directories ?? []), definition?.origin?.directory ?? []].flat();
-  if (known.includes(directory)) return undefined;
   const candidates = [...composeFileNames, "Dockerfile", "dockerfile", ...(settings?.files ?? [])];
   const found = await Promise.all(candidates.map((file) => cli.env.files.kindOf(`${directory}/${file}`)));
   const file = candidates.find((_, at) => found[at] === "file");
+  const changesSettings = Object.values(change).some((one) => one !== undefined);
+  if (known.includes(directory) && (file !== undefined || changesSettings)) return undefined;
   if (file === undefined) return app;
   // Another checkout has the same directory name, or files that name the app.
   const text = new TextDecoder().decode(await cli.env.disk.readFile(`${directory}/${file}`));

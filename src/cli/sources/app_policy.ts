@@ -1,4 +1,4 @@
-/** Applies the flags of `cli/policy_flags.ts` to the app of a Git source. They belong to the app, and outlive the source. */
+/** Applies the flags of `cli/policy_flags.ts` to the app of a Git source. They outlive the source. */
 import type { PolicyChange } from "../../additions/deploy/route/protocol.ts";
 import { changePolicy } from "../../additions/deploy/updates/policy.ts";
 import type { Cli } from "../cli.ts";

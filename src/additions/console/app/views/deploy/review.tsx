@@ -74,7 +74,7 @@ export function Review({ request, preview, servicesToBuild = [], revertsClusterC
     const hasStarted = await run(async () => {
       const confirmedRequest = { ...request, ...confirmationFieldsOf(preview) };
       let allEvents = await applyFiles(confirmedRequest, setEvents);
-      // Some hazards are found only by a build, a pull or a rehearsal, so the preview did not list them. Confirm them now.
+      // Some hazards are found only by a build, a pull or a rehearsal, so the preview did not list them.
       const hazards = servicesToBuild.length > 0 || request.pull || request.rehearse ? hazardsOf(allEvents) : [];
       if (hazards.length > 0 && (await confirmHazards(hazards))) {
         const allow = [...confirmedRequest.allow, ...hazards.map(({ id }) => id)];
