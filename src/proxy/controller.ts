@@ -86,6 +86,7 @@ export interface ProxyController {
   peersOfReplaced(namespace: string, address: string): ReadonlySet<string> | undefined;
   /** Sets the Services, as "namespace/name", whose new HTTP requests wait. */
   setHeldServices(services: readonly string[]): void;
+  isHolding(namespace: string): boolean;
   /** Returns a description of the failure if the proxy has been rejecting its state for several seconds. */
   problem(): string | undefined;
   /** The routes that the proxy has now. Undefined if it serves no HTTP, or has not been configured yet. */
@@ -346,6 +347,10 @@ class Controller implements ProxyController {
   setHeldServices(services: readonly string[]): void {
     this.#heldServices = services;
     this.#onChange();
+  }
+
+  isHolding(namespace: string): boolean {
+    return this.#heldServices.some((service) => service.startsWith(`${namespace}/`));
   }
 
   #onChange(): void {

@@ -11,6 +11,8 @@ export interface EndpointGate {
   waitUntilDrained(address: string, signal: AbortSignal, podUid?: string): Promise<void>;
   /** Returns the addresses of the namespace's endpoints, if another pod has taken over this pod's traffic. */
   peersOfReplaced?(namespace: string, address: string): ReadonlySet<string> | undefined;
+  /** Whether requests to the namespace are waiting for a deploy. */
+  isHolding?(namespace: string): boolean;
   /** Describes a current problem with Service forwarding, if there is one. */
   problem?(): string | undefined;
 }

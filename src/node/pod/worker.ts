@@ -115,7 +115,7 @@ export class PodWorker {
     );
     this.#prober = new Prober({
       effects: context.probeEffects,
-      isEager: () => this.#isComposeService,
+      isAwaited: () => this.#isComposeService && context.endpointGate.isHolding?.(identity.namespace) === true,
       lastFrozenMs: () => context.lastFrozenMs?.(identity.uid),
       onAttempt: (container, probe, passed) => context.metrics.recordProbe(identity, container, probe, passed),
       onStateChanged: () => {

@@ -73,3 +73,28 @@ test("a port probe does not make a container wait for the long interval of its i
     prober.stop();
   });
 });
+
+test.each([true, false])("extra attempts count no failure, and need waiting visitors (%p)", async (isAwaited) => {
+  await simulate(1, async ({ clock, random }) => {
+    const createdAtMs = clock.now();
+    const prober = new Prober({
+      effects: {
+        clock,
+        runtime: new SimDocker({ clock, random }).forCluster("cluster"),
+        http: { fetch: () => Promise.reject(new Error("unused")) },
+        dialer: new SimDialer(() => clock.now() - createdAtMs > 1000),
+      },
+      ...{ isAwaited: () => isAwaited, onAttempt() {}, onStateChanged() {}, onWarning() {}, onFailure() {} },
+      lastKnownState: () => ({ ready: false, started: false }),
+    });
+    const spec = { name: "main", startupProbe: { tcpSocket: { port: 80 }, periodSeconds: 5, failureThreshold: 2 } };
+    const container: ObservedContainer = {
+      ...{ id: "1", sandboxId: "0", pod: { namespace: "shop", name: "web", uid: "u" }, name: "main", attempt: 0 },
+      ...{ state: "running", image: "web", imageId: "web", createdAtMs, labels: {} },
+    };
+    prober.sync([{ spec, container }], "10.42.0.2");
+    await clock.advance(1200);
+    expect(prober.state(container, spec)).toEqual({ started: isAwaited, ready: isAwaited });
+    prober.stop();
+  });
+});

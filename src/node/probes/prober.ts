@@ -21,8 +21,11 @@ export interface ProberOptions {
    * freezes (pauses) a pod if this node's lease on one of the pod's volumes expires.
    */
   lastFrozenMs?(): number | undefined;
-  /** Whether a starting container is also probed between the periods, because visitors may be waiting for it. */
-  isEager?(): boolean;
+  /**
+   * Whether visitors are waiting. A starting container then gets extra attempts, which count only if they pass. A first
+   * start must not get them: `pg_isready` would find the temporary server that initializes a database.
+   */
+  isAwaited?(): boolean;
   /** Called after every probe attempt. */
   onAttempt(container: string, probe: string, passed: boolean): void;
   /** Called when a container's probe state has changed. */
@@ -48,7 +51,7 @@ interface ProbedContainer {
 const stateWithoutProbes: ProbeState = { started: true, ready: true };
 
 /** The extra attempts take at most a fifth of the time, so that an expensive check does not slow the start. */
-const eagerProbing = { durationMs: 30_000, tcpPauseMs: 100, execPauseMs: 300, pauseFactor: 4 };
+const eagerProbing = { tcpPauseMs: 100, execPauseMs: 300, pauseFactor: 4 };
 
 type ProbeName = "startup" | "readiness" | "liveness";
 
@@ -162,8 +165,7 @@ export class Prober {
     let lastResult: boolean | undefined;
     let consecutiveCount = 0;
     const periodMs = (probe.periodSeconds ?? 10) * 1000;
-    const isEager = name !== "liveness" && this.#options.isEager?.();
-    let eagerUntilMs = isEager ? clock.monotonicMs() + eagerProbing.durationMs : Number.NEGATIVE_INFINITY;
+    let isEager = name !== "liveness";
     let dueMs = Number.NEGATIVE_INFINITY;
     while (!signal.aborted) {
       const beganMs = clock.monotonicMs();
@@ -178,12 +180,12 @@ export class Prober {
         continue;
       }
       const nowMs = clock.monotonicMs();
-      if (ok) eagerUntilMs = Number.NEGATIVE_INFINITY;
+      const isExtraFailure = isEager && !ok && beganMs < dueMs;
+      isEager &&= !ok && this.#options.isAwaited?.() === true;
       const { tcpPauseMs, execPauseMs, pauseFactor } = eagerProbing;
       const eagerPauseMs = Math.max(probe.exec ? execPauseMs : tcpPauseMs, pauseFactor * (nowMs - beganMs));
-      const pauseMs = nowMs < eagerUntilMs ? Math.min(eagerPauseMs, periodMs) : periodMs;
-      // An extra attempt counts only if it passes.
-      if (beganMs < Math.min(dueMs, eagerUntilMs)) {
+      const pauseMs = isEager ? Math.min(eagerPauseMs, periodMs) : periodMs;
+      if (isExtraFailure) {
         await sleep(clock, Math.max(0, Math.min(pauseMs, dueMs - nowMs)), signal);
         continue;
       }

@@ -90,6 +90,16 @@ test("a held request must pass the new version's access rules", async () => {
   await client.waitForText("403");
 });
 
+test("a held request counts once towards a rate limit", async () => {
+  const filters = [{ type: "rateLimit", zone: "a", rates: [], connections: 1, exempt: [] }] as const;
+  await hold({ to: [], filters });
+  const client = dial(fixture).send(get());
+  await visitOtherSite();
+  await apply({ to: [app], filters });
+  await client.waitForText("served 1");
+  await client.send(get()).waitForText("served 2");
+});
+
 test("a hold ends after 30 s without the control plane, and does not start again", async () => {
   await hold();
   const client = dial(fixture).send(get());

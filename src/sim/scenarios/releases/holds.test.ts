@@ -1,7 +1,7 @@
 /** What the proxy would do with a visitor's request at each moment of a deploy. */
 import { expect } from "bun:test";
 import { holdsPath } from "../../../wherry_api/networking/holds.ts";
-import { projectDir, type Shop, scenario, service } from "../shop.test_support.ts";
+import { composeFile, projectDir, type Shop, scenario, service } from "../shop.test_support.ts";
 import { entryPoints } from "../verdicts/entry_points.test_support.ts";
 
 const listen = (delayMs: number, status = 200) => `sleep ${delayMs} listen 0.0.0.0:3000 ${status}`;
@@ -83,4 +83,19 @@ scenario("no request waits for an abandoned deploy, or for an app that is stoppe
   expect((await watch(shop, () => deploy(shop, app(listen(1))))).phases).toBe("down 200");
   expect((await watch(shop, () => deploy(shop, app("exit 1"), "compose up -d"))).phases).toBe("200 held down");
   expect((await watch(shop, () => deploy(shop, app(listen(2))))).phases).toBe("down 200");
+});
+
+scenario("the old pod of a rolling update stops only when its visitors' connections close", async (shop, cluster) => {
+  const version = (LEVEL: string) => composeFile(service("web", { labels, expose: [3000], environment: { LEVEL } }));
+  await deploy(shop, version("1"));
+  const { docker, kernelFiles } = cluster.node;
+  const table = "0: 00000000:0BB8 00000000:0000 0A \n1: 02002A0A:0BB8 0C0200C0:9000 01 \n";
+  const paths = [...docker.sandboxes.values()].map(({ pid }) => `/proc/${pid}/net/tcp`);
+  for (const path of paths) kernelFiles.contentsByPath.set(path, table);
+  await deploy(shop, version("2"), "compose up -d");
+  await cluster.sleep(3000);
+  expect(await shop.containerIds()).toHaveLength(2);
+  for (const path of paths) kernelFiles.contentsByPath.delete(path);
+  await cluster.sleep(1000);
+  expect(await shop.containerIds()).toHaveLength(1);
 });
