@@ -10,7 +10,10 @@ import { pathForBuilds } from "../../scripts/docker_releases.ts";
 import { describeError } from "../../src/env/log.ts";
 import { DockerInNamespace } from "../e2e/support/docker_in_namespace.ts";
 import { executable } from "../e2e/support/node_under_test.ts";
+import { fastapi } from "./apps/fastapi.ts";
 import { gitea } from "./apps/gitea.ts";
+import { mediawiki } from "./apps/mediawiki.ts";
+import { mosquitto } from "./apps/mosquitto.ts";
 import { nodeRed } from "./apps/node_red.ts";
 import { wagtail } from "./apps/wagtail.ts";
 import { wordpress } from "./apps/wordpress.ts";
@@ -26,13 +29,15 @@ import { Owner } from "./owner.ts";
 import type { RealApp } from "./real_app.ts";
 import { rehearsalSteps } from "./rehearsals.ts";
 import { type Journey, type Steps, steps } from "./steps.ts";
+import { busyDeploys } from "./under_load/busy_deploys.ts";
+import { matrix } from "./under_load/matrix.ts";
 import { Visitor } from "./visitor.ts";
 
-const apps = [wordpress, gitea, nodeRed, wagtail];
 const journeys = [wagtailJourney, wordpressJourney, wordpressIpv6Journey, templatesJourney, updatesJourney];
+const apps = [wordpress, gitea, nodeRed, wagtail, mediawiki, mosquitto, fastapi];
 /** An app with steps of its own. */
 const rehearsals = { name: "rehearsals", app: wagtail, appSteps: rehearsalSteps };
-const all = [...apps, rehearsals, ...forks, ...journeys];
+const all = [...apps, rehearsals, ...forks, matrix, busyDeploys, ...journeys];
 
 function exitWithUsage(problem: string): never {
   console.error(`${problem}\nUsage: bun run real-apps [${all.map(({ name }) => name).join("|")}]...`);
@@ -42,7 +47,13 @@ function exitWithUsage(problem: string): never {
 async function runSteps(host: DockerInNamespace, app: RealApp, appSteps: Steps): Promise<boolean> {
   const domain = `${app.name}.home.arpa`;
   const owner = new Owner(host, app.name);
-  const journey: Journey = { app, domain, owner, visitor: new Visitor(host, domain), content: new Map() };
+  const journey: Journey = {
+    app,
+    domain,
+    owner,
+    visitor: new (app.Visitor ?? Visitor)(host, domain),
+    content: new Map(),
+  };
   await mkdir(owner.backups);
   for (const [title, step] of Object.entries(appSteps)) {
     const startMs = performance.now();
@@ -61,25 +72,33 @@ async function runSteps(host: DockerInNamespace, app: RealApp, appSteps: Steps):
   return true;
 }
 
-async function check(app: RealApp, appSteps: Steps = steps): Promise<boolean> {
+async function onNewServer(
+  images: RealApp["images"],
+  run: (host: DockerInNamespace) => Promise<boolean>,
+): Promise<boolean> {
   const host = await DockerInNamespace.create(`real-apps-${process.pid}`);
   const interrupt = () => void host.destroy().finally(() => process.exit(130));
   process.once("SIGINT", interrupt);
   try {
     await host.startDocker();
-    await loadImages(host, app.images);
+    await loadImages(host, images);
     await host.startNode({ program: ["env", `PATH=${pathForBuilds()}`, executable] });
-    return await runSteps(host, app, appSteps);
+    return await run(host);
   } finally {
     await host.destroy();
     process.off("SIGINT", interrupt);
   }
 }
 
+function check(one: (typeof all)[number]): Promise<boolean> {
+  if ("steps" in one) return runJourney(one);
+  if ("run" in one) return onNewServer(one.images, one.run);
+  const { app, appSteps } = "app" in one ? one : { app: one, appSteps: steps };
+  return onNewServer(app.images, (host) => runSteps(host, app, appSteps));
+}
+
 const chosen = process.argv
   .slice(2)
   .map((name) => all.find((one) => one.name === name) ?? exitWithUsage(`Unknown application "${name}"`));
 if (!existsSync(executable)) exitWithUsage(`Cannot find ${executable}: run ./scripts/build.sh first`);
-for (const one of chosen.length > 0 ? chosen : all)
-  if (!(await ("steps" in one ? runJourney(one) : "app" in one ? check(one.app, one.appSteps) : check(one))))
-    process.exitCode = 1;
+for (const one of chosen.length > 0 ? chosen : all) if (!(await check(one))) process.exitCode = 1;

@@ -9,6 +9,12 @@ export interface RealApp {
   readonly images: Readonly<Record<string, string>>;
   /** The service that gets the domain. */
   readonly webService: string;
+  /** The port that gets the domain, if the service has several. */
+  readonly webPort?: number;
+  /** The client, if the app does not speak plain HTTP. */
+  readonly Visitor?: typeof Visitor;
+  /** The first release after `install` (default: 1). */
+  readonly installedRelease?: number;
   /** Does what the app needs once, such as creating its first user. */
   install?(visitor: Visitor, owner: Owner): Promise<void>;
   /** Starts a session, if `publish` or `version` needs one. */

@@ -61,7 +61,8 @@ export const steps: Readonly<Record<string, (journey: Journey) => Promise<void>>
   async deploy(journey) {
     const { app, domain, owner, visitor } = journey;
     await owner.resetFiles();
-    await owner.mustRun("deploy", "--host", `${app.webService}=${domain}`, "--tls", "internal");
+    const target = app.webPort ? `${app.webService}:${app.webPort}` : app.webService;
+    await owner.mustRun("deploy", "--host", `${target}=${domain}`, "--tls", "internal");
     await visitor.read("/");
     await checkHealthy(journey);
   },
@@ -108,7 +109,7 @@ export const steps: Readonly<Record<string, (journey: Journey) => Promise<void>>
 
   async "roll back to the first release"(journey) {
     const { app, owner } = journey;
-    await owner.mustRun("rollback", app.name, "1");
+    await owner.mustRun("rollback", app.name, String(app.installedRelease ?? 1));
     await checkServing(journey, app.firstVersion);
   },
 

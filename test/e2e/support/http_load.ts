@@ -8,7 +8,10 @@ export interface TimedResponse {
   /** 0 if the request failed. `text` is then the error. */
   readonly status: number;
   readonly text: string;
+  readonly startedMs: number;
   readonly ms: number;
+  /** For a POST, how often the app has received it. */
+  readonly deliveries?: number;
 }
 
 export interface HttpLoad {
@@ -16,14 +19,18 @@ export interface HttpLoad {
   readonly url: string;
   /** The pause between a response and the next request. */
   readonly pauseMs: number;
+  readonly host?: string;
+  /** Adds a second client. The body of its POSTs is a URL that the app must request, to count the deliveries. */
+  readonly sendsPosts?: boolean;
 }
 
 /** Runs `work` once the URL responds, and returns all responses from then on. `work` sees them as they arrive. */
 export async function underHttpLoad(
-  { networkNamespace, url, pauseMs }: HttpLoad,
+  load: HttpLoad,
   work: (responses: readonly TimedResponse[]) => Promise<unknown>,
 ): Promise<TimedResponse[]> {
-  const program = [process.execPath, join(import.meta.dirname, "../programs/timed_requests.ts"), url, String(pauseMs)];
+  const { networkNamespace, url } = load;
+  const program = [process.execPath, join(import.meta.dirname, "../programs/timed_requests.ts"), JSON.stringify(load)];
   const client = spawn("nsenter", [`--net=/var/run/netns/${networkNamespace}`, ...program], {
     env: { PATH: process.env.PATH },
     stdio: ["pipe", "pipe", "inherit"],
