@@ -61,7 +61,6 @@ export async function composeDeployer(
 ): Promise<Deployer> {
   const [name, port] = ["with-compose", 8082];
   await git.push(name, projectFiles(port, megabytes));
-  await shell.run('mkdir -p ~/.docker/cli-plugins && ln -s "$(command -v docker-buildx)" ~/.docker/cli-plugins/');
   const deploy = () => shell.run(`${compose} up --build --detach`, { cwd: join(git.directory, name) });
   await deploy();
   return { name, url: `http://${hostAddress}:${port}/`, deploy, settle: async () => {} };

@@ -21,6 +21,7 @@ import {
 } from "../stats.ts";
 import { composeDeployer, type Deployer, wherryDeployer } from "./deployers.ts";
 import { type DeployResult, measureDeploy } from "./measure.ts";
+import { measureReadmeApp } from "./readme_app.ts";
 
 const usage = `Usage: bun run bench deploy [OPTIONS]
 
@@ -32,6 +33,7 @@ Options:
   --rest-seconds N  Idle time before memory is measured (default: 130)
   --megabytes N     Size of a cached layer that stands for the app's dependencies (default: 1)
   --quick           Skip the runs with a spinning build step
+  --only PART       Measure only "push" (a small app from Git) or "readme" (the README's app)
   --json            Print JSON`;
 
 function usageError(text: string): never {
@@ -48,6 +50,7 @@ function parse() {
         "rest-seconds": { type: "string", default: "130" },
         megabytes: { type: "string", default: "1" },
         quick: { type: "boolean", default: false },
+        only: { type: "string" },
         json: { type: "boolean", default: false },
         help: { type: "boolean", short: "h", default: false },
       },
@@ -72,6 +75,7 @@ const [runs, seconds, restSeconds, megabytes] = [
   count("rest-seconds"),
   count("megabytes"),
 ];
+if (![undefined, "push", "readme"].includes(values.only)) usageError(`--only "${values.only}" must be push or readme`);
 const composePath = (await installedCompose()) ?? usageError("Docker Compose cannot be installed");
 process.env.PATH = pathForBuilds();
 const host = await DockerInNamespace.create(`wbenchd${process.pid.toString(36)}`);
@@ -122,11 +126,7 @@ function comparison(name: string, value: number, unit: string, baseName: string,
   return { name, value, unit, against: `${baseName} ${base.toFixed(2)}, ratio ${(value / base).toFixed(2)}` };
 }
 
-try {
-  await host.startDocker();
-  await host.importImage("busybox:1.36");
-  const shell = await UserShell.at(host);
-  await shell.startNode();
+async function measurePushes(shell: UserShell): Promise<void> {
   const Compose = await composeDeployer(shell, git, megabytes, composePath);
   await shell.run("wherry run baseline --image=busybox:1.36 --port=80 --expose -- httpd -f");
   const withoutSource = await memoryAtRest();
@@ -166,6 +166,17 @@ try {
     memoryKinds.map((kind) => comparison(kind, after[kind], "MB", name, base[kind]));
   report("memory at rest, against the time before these deploys (aim: 10 MB more)", memory("before", before));
   report("memory at rest, against a node that has never deployed", memory("before", withoutSource));
+}
+
+try {
+  await host.startDocker();
+  await host.importImage("busybox:1.36");
+  const shell = await UserShell.at(host);
+  await shell.startNode();
+  await shell.run('mkdir -p ~/.docker/cli-plugins && ln -s "$(command -v docker-buildx)" ~/.docker/cli-plugins/');
+  if (values.only !== "readme") await measurePushes(shell);
+  if (values.only !== "push")
+    report("one variable of the README's app", await measureReadmeApp(shell, composePath, runs));
 } catch (error) {
   console.error(host.nodeLog().slice(-4000));
   throw error;

@@ -2,6 +2,7 @@
  * The ingress benchmark: `bun bench/ingress/main.ts [--against haproxy,nginx] [--seconds S] [--runs N] [--json]`.
  * h2load (Debian: nghttp2-client) sends requests over TLS to each proxy in turn, and medians are reported. Every proxy
  * has one thread and the same backend. All processes share the host's CPUs, so compare ratios and CPU time per request.
+ * `--executables OLD,NEW --against none` compares two builds of Wherry instead of the source, and needs root.
  */
 import { type ChildProcess, spawn, spawnSync } from "node:child_process";
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -9,13 +10,13 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { realClock } from "../../src/env/real/clock.ts";
-import { createLog } from "../../src/env/real/log.ts";
 import { freePort } from "../../src/env/real/real.test_support.ts";
-import { connectProxy } from "../../src/proxy/dataplane/control/spawn.ts";
+import { connectControl } from "../../src/proxy/dataplane/control/client.ts";
 import { ProxyDirectory } from "../../src/proxy/dataplane/directory.ts";
 import { createSelfSigned } from "../../src/proxy/dataplane/http/tls/self_signed.ts";
 import { proxyState } from "../../src/proxy/state.test_support.ts";
 import type { ProxyState } from "../../src/proxy/state.ts";
+import { eventually } from "../../test/e2e/support/command.ts";
 import { runBenchProxy } from "../proxy_process.ts";
 import { cpuSeconds, type Measurement, median, print, proportionalSetSize } from "../stats.ts";
 import { baselines } from "./baselines.ts";
@@ -116,12 +117,20 @@ async function main(): Promise<void> {
       seconds: { type: "string", default: "5" },
       runs: { type: "string", default: "3" },
       json: { type: "boolean", default: false },
+      executables: { type: "string" },
       only: { type: "string", default: "" },
     },
   });
   if (spawnSync("h2load", ["--version"]).status !== 0) {
     console.log("bench ingress: skipped, because h2load is missing (apt-get install nghttp2-client)");
     return;
+  }
+  if (values.executables !== undefined && process.env.WHERRY_BENCH_ISOLATED === undefined) {
+    // An executable's proxy changes the routes and the firewall, so it gets a network namespace.
+    const script = 'ip link set lo up && WHERRY_BENCH_ISOLATED=1 exec "$@"';
+    process.exit(
+      spawnSync("unshare", ["--net", "sh", "-c", script, "sh", ...process.argv], { stdio: "inherit" }).status ?? 1,
+    );
   }
   const directory = mkdtempSync(join(tmpdir(), "wherry-bench-"));
   const children: ChildProcess[] = [];
@@ -133,7 +142,11 @@ async function main(): Promise<void> {
   const backendPort = await freePort();
   const pair = createSelfSigned(host, realClock.now());
   const self = [process.execPath, import.meta.filename] as const;
-  let proxyPid = 0;
+  const proxies = (
+    values.executables?.split(",").map((name) => ({ name, program: name, args: ["data-plane", "--directory"] })) ?? [
+      { name: "Wherry", program: self[0], args: [self[1], "proxy"] },
+    ]
+  ).map((proxy, index) => ({ ...proxy, files: new ProxyDirectory(join(directory, `wherry${index}`)) }));
   try {
     start(self[0], [self[1], "backend", String(backendPort)]);
     const targets: { name: string; port: number; pid: number }[] = [];
@@ -152,18 +165,16 @@ async function main(): Promise<void> {
       const child = start(peer.program, peer.command(configPath, setup));
       targets.push({ name: peer.name, port: setup.port, pid: child.pid ?? 0 });
     }
-    const port = await freePort();
-    const log = createLog({ level: "warn", format: "text", clock: realClock, write: (line) => console.error(line) });
-    const options = { clock: realClock, log, version: "bench" };
-    const proxy = await connectProxy({
-      ...options,
-      directory: join(directory, "wherry"),
-      executable: self[0],
-      args: [self[1], "proxy"],
-    });
-    proxyPid = proxy.pid;
-    await proxy.apply(stateFor(port, backendPort, pair));
-    targets.push({ name: "Wherry", port, pid: proxyPid });
+    for (const { name, program, args, files } of proxies) {
+      const { pid = 0 } = start(program, [...args, files.path]);
+      const control = await eventually(`the proxy of ${name}`, () => connectControl(files.socketPath, realClock));
+      const port = await freePort();
+      // Each proxy has an nftables table for its Service CIDR.
+      const serviceCidr = `10.${100 + targets.length}.0.0/16`;
+      await control.request({ type: "apply", state: { ...stateFor(port, backendPort, pair), serviceCidr } });
+      control.close();
+      targets.push({ name, port, pid });
+    }
     await new Promise<void>((resolve) => realClock.schedule(500, resolve));
 
     const measurements: Measurement[] = [];
@@ -196,12 +207,10 @@ async function main(): Promise<void> {
         unit: "MiB",
       });
     print(`ingress (medians of ${values.runs} runs of ${values.seconds} s)`, measurements, values.json);
-    proxy.close();
   } finally {
     for (const child of children) child.kill("SIGTERM");
-    if (proxyPid > 0) process.kill(proxyPid, "SIGKILL");
     // This also removes the proxy's keys, which are stored outside the directory.
-    new ProxyDirectory(join(directory, "wherry")).remove();
+    for (const { files } of proxies) files.remove();
     rmSync(directory, { recursive: true, force: true });
   }
 }

@@ -23,7 +23,7 @@ export interface AppsOptions {
 }
 
 const timeoutMs = 1_800_000;
-const deploysAtOnce = 4;
+const deploysAtOnce = 8;
 const commands = { web: ["httpd", "-f", "-p", "8080"], db: ["sleep", "90000"] };
 const composeFile = JSON.stringify({
   services: {
