@@ -53,11 +53,14 @@ function mayMountHostPaths({ pod, namespace }: Workload, namespaces: readonly Ob
   );
 }
 
-export function writableMounts(workload: Workload): Mount[] {
+export const writableMounts = (workload: Workload): Mount[] => mountsOf(workload, { onlyWritable: true });
+export const hostPathMounts = (workload: Workload): Mount[] => mountsOf(workload, { onlyWritable: false });
+
+function mountsOf(workload: Workload, { onlyWritable }: { readonly onlyWritable: boolean }): Mount[] {
   const { volumes = [], containers, initContainers = [] } = workload.spec;
   const mounts = [...containers, ...initContainers].flatMap(({ volumeMounts = [] }) => volumeMounts);
   return volumes.flatMap(({ name, hostPath }) => {
-    const targets = mounts.filter((mount) => mount.name === name && mount.readOnly !== true);
+    const targets = mounts.filter((mount) => mount.name === name && !(onlyWritable && mount.readOnly));
     if (hostPath?.path === undefined || targets.length === 0) return [];
     const path = normalizePath(hostPath.path);
     const names = [name, path, ...targets.map(({ mountPath }) => normalizePath(mountPath))];
@@ -76,8 +79,9 @@ function idOf({ workload: { namespace, composeService, spec, node }, path }: Mou
 export function hostPathItems(
   workloads: readonly Workload[],
   namespaces: readonly Observed<Namespace>[],
+  listMounts = writableMounts,
 ): UngroupedItem[] {
-  const mounts = workloads.flatMap(writableMounts).filter(({ workload }) => mayMountHostPaths(workload, namespaces));
+  const mounts = workloads.flatMap(listMounts).filter(({ workload }) => mayMountHostPaths(workload, namespaces));
   const items = [...Map.groupBy(mounts, idOf)].flatMap(([id, samePathMounts]): UngroupedItem[] => {
     const [first] = samePathMounts;
     if (first === undefined) return [];
@@ -140,7 +144,7 @@ function nestedExcludePatterns(outer: UngroupedItem, items: readonly UngroupedIt
  */
 export function mountAnnotationProblems(workload: Workload): string[] {
   const { namespace, name, annotations, spec } = workload;
-  const writableNames = writableMounts(workload).flatMap(({ names }) => names);
+  const pathNames = hostPathMounts(workload).flatMap(({ names }) => names);
   const mounts = [...spec.containers, ...(spec.initContainers ?? [])].flatMap(({ volumeMounts = [] }) => volumeMounts);
   // Returns every name by which an annotation can refer to a host path (if `isHostPath` is true) or to a PVC (if it is
   // false).
@@ -157,12 +161,11 @@ export function mountAnnotationProblems(workload: Workload): string[] {
       .filter((entry) => !validNames.includes(entry.startsWith("/") ? normalizePath(entry) : entry))
       .map(
         (entry) =>
-          `the annotation ${annotation} of ${name} in ${namespace} names "${entry}", which is not one of its writable bind mounts or host paths: use the mount's path in the container${advice}`,
+          `the annotation ${annotation} of ${name} in ${namespace} names "${entry}", which is not one of its bind mounts or host paths: use the mount's path in the container${advice}`,
       );
-  // Two kinds of entries are harmless, so they are not reported: a PVC in the include list, and a read-only host path
-  // in the skip list.
+  // A PVC in the include list is harmless, so it is not reported.
   return [
-    ...describeUnmatched(includeMountsAnnotation, [...writableNames, ...volumeNamesOf(false)], ""),
+    ...describeUnmatched(includeMountsAnnotation, [...pathNames, ...volumeNamesOf(false)], ""),
     ...describeUnmatched(
       skipMountsAnnotation,
       volumeNamesOf(true),
@@ -171,18 +174,23 @@ export function mountAnnotationProblems(workload: Workload): string[] {
   ];
 }
 
+const isMountNamedIn = (annotation: string, { workload, names }: Mount): boolean =>
+  parseAnnotationList(workload.annotations[annotation]).some((entry) =>
+    names.includes(entry.startsWith("/") ? normalizePath(entry) : entry),
+  );
+
+export const isRequestedPath = ({ workloads, path }: UngroupedItem): boolean =>
+  workloads
+    .flatMap(hostPathMounts)
+    .some((mount) => mount.path === path && isMountNamedIn(includeMountsAnnotation, mount));
+
 function coverageOf(
   first: Mount,
   samePathMounts: readonly Mount[],
   excludes: readonly string[],
   node: string | undefined,
 ): BackupCoverage {
-  const isNamedIn = (annotation: string) =>
-    samePathMounts.some(({ workload, names }) =>
-      parseAnnotationList(workload.annotations[annotation]).some((entry) =>
-        names.includes(entry.startsWith("/") ? normalizePath(entry) : entry),
-      ),
-    );
+  const isNamedIn = (annotation: string) => samePathMounts.some((mount) => isMountNamedIn(annotation, mount));
   if (isSystemPath(first.path)) return { action: "system", reason: "it is part of the host's system" };
   if (samePathMounts.some(({ type }) => /Socket|Device/.test(type)) || first.path.endsWith(".sock"))
     return { action: "system", reason: "it is a socket or a device" };

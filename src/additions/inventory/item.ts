@@ -59,6 +59,8 @@ export interface Item {
   readonly claim?: Observed<PersistentVolumeClaim> | undefined;
   /** The directory or file on the node. Absent for replicated volumes, dumps and images. */
   readonly path?: string | undefined;
+  /** True for a path that its workloads only read (read_only_items.ts). */
+  readonly isReadOnly?: boolean | undefined;
   readonly image?:
     | { readonly name: string; readonly id: string; readonly details?: ImageDetails | undefined }
     | undefined;

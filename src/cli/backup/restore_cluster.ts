@@ -81,7 +81,11 @@ export async function restoreCluster(cli: Cli, source: RestoreSource, flags: Clu
     (await resticRepository?.snapshots().catch(rethrowWithNoVolumesHint)) ?? [],
     inventoryInput.namespaces,
   );
-  const { unsaved, earlierPaths, ...chosen } = chooseClusterData(inventoryInput, contents);
+  const { unsaved, earlierPaths, readOnly, ...chosen } = chooseClusterData(inventoryInput, contents);
+  // A read-only mount that this host has already, such as a checkout or its certificates, needs no hold and no warning.
+  for (const { id, node = "", path: mounted = "" } of readOnly)
+    if (mappedNode(nodeMap, node) === undefined && (await hasData(cli, mounted)))
+      chosen.paths = chosen.paths.filter((each) => each.id !== id);
   const [volumes, paths] = [
     await withSizes(resticRepository, chosen.volumes),
     await withSizes(resticRepository, chosen.paths),

@@ -55,7 +55,7 @@ export const commandLimitOption = new Option(
 export async function prepareVolumeDataBackup(
   cli: Cli,
   options: Pick<VolumeBackupOptions, "target" | "destination" | "encryption" | "settings">,
-): Promise<{ readonly hasVolumeData: boolean; save(backupName: string): Promise<OverallResult> }> {
+): Promise<{ readonly hasVolumeData: boolean; save(backupName: string, sha256: string): Promise<OverallResult> }> {
   const output = new ProgressOutput(cli);
   const cluster = await connectVolumeCluster(cli);
   const preparation = prepareVolumeBackup({
@@ -66,9 +66,9 @@ export async function prepareVolumeDataBackup(
     onProgress: (progress) => output.show(progress),
   });
   const { hasVolumeData = false } = (await preparation.catch(() => undefined)) ?? {};
-  const save = async (backupName: string): Promise<OverallResult> => {
+  const save = async (backupName: string, sha256: string): Promise<OverallResult> => {
     try {
-      const report = await (await preparation).save(backupName);
+      const report = await (await preparation).save(backupName, sha256);
       for (const { severity, text } of describeMissingData(report))
         await output.printLine(severity === "error" ? text : `${severity}: ${text}`);
       const verdict = overallResultOf(report);

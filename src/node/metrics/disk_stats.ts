@@ -17,4 +17,9 @@ export interface DiskStats {
   fileSystem(path: string): Promise<FileSystemStats | undefined>;
   /** The disk usage of each path in bytes, like `du -x`. Missing paths are omitted. */
   usedBytes(paths: readonly string[]): Promise<ReadonlyMap<string, number>>;
+  /**
+   * The size of the files, or any larger number once it exceeds `limitBytes`. Of `excludes`, only "/PATH" and "/PATH/*"
+   * count. Undefined if the path is missing or does not respond.
+   */
+  sizeUpTo(path: string, limitBytes: number, excludes: readonly string[]): Promise<number | undefined>;
 }

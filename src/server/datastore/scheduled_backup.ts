@@ -87,7 +87,7 @@ export async function runScheduledBackup(
           showProgress: attempt.reportProgress,
         })
       : undefined;
-  const { name } = await saveBackup({
+  const { name, sha256 } = await saveBackup({
     archive: dependencies.streamArchive(volumeBackup?.hasVolumeData ?? false),
     encryption,
     destination,
@@ -100,7 +100,7 @@ export async function runScheduledBackup(
     },
   });
   await addBackupToHistory(client, destination, name);
-  const volumeProblem = volumeBackup && (await withKeepAlive(volumeBackup.save(name)));
+  const volumeProblem = volumeBackup && (await withKeepAlive(volumeBackup.save(name, sha256)));
   // Update the history again, now that the volume data is stored too.
   if (volumeBackup !== undefined) await addBackupToHistory(client, destination, name);
   // Read the schedule again before pruning, because --keep may have been raised during the upload.

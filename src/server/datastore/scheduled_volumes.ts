@@ -42,9 +42,9 @@ export async function prepareScheduledVolumes(options: ScheduledVolumesOptions) 
   return {
     hasVolumeData,
     /** Saves the volume data. Returns a description of the first problem, or undefined on success. */
-    async save(backupName: string): Promise<string | undefined> {
+    async save(backupName: string, sha256: string): Promise<string | undefined> {
       try {
-        return summariseProblems(await (await prepared).save(backupName));
+        return summariseProblems(await (await prepared).save(backupName, sha256));
       } catch (error) {
         signal.throwIfAborted();
         return describeError(error);

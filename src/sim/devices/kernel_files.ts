@@ -104,6 +104,10 @@ export class SimDiskStats implements DiskStats {
     return this.stats;
   }
 
+  async sizeUpTo(path: string): Promise<number> {
+    return this.usedBytesByPath.get(path) ?? 0;
+  }
+
   async usedBytes(paths: readonly string[]): Promise<ReadonlyMap<string, number>> {
     return new Map(paths.map((path) => [path, this.usedBytesByPath.get(path) ?? 0]));
   }

@@ -21,6 +21,7 @@ export function canWriteToJobStorage(pod: Observed<Pod>, job: StorageJob): boole
       claims.some((name) => `${namespace}/${name}` === job.claim) ||
       (job.service !== undefined && isSameService(composeService, job.service))
     );
+  if (job.isReadOnly) return false;
   // Across namespaces only the same path counts. Otherwise a file manager that mounts /srv would be frozen with every
   // database below it, and its freeze limit would apply to them.
   const overlaps = (path: string) =>

@@ -27,8 +27,9 @@ const ManifestItem = z.object({
   claim: z.object({ name: z.string(), uid: z.string() }).optional(),
   /** The earlier claims whose data `wherry undelete` has given to this one. */
   formerClaimUids: z.array(z.string()).optional(),
-  /** True if no backup is kept for the item once it is gone: a generic ephemeral volume, or a part of a new copy. */
+  /** True if no backup is kept for the item once it is gone: it is ephemeral, read-only, or a part of a new copy. */
   isEphemeral: z.boolean().optional(),
+  isReadOnly: z.boolean().optional(),
   /** The path on the node. */
   path: z.string().optional(),
   excludes: z.array(z.string()),
@@ -60,6 +61,8 @@ export const DataManifest = z.object({
   clusterUid: z.string(),
   /** The creation time, in RFC 3339 format. */
   created: z.string(),
+  /** The SHA-256 of the encrypted archive and key file, by file name, for those who cannot decrypt them. */
+  checksums: z.record(z.string(), z.string()).optional(),
   items: z.array(ManifestItem),
 });
 export type DataManifest = z.infer<typeof DataManifest>;

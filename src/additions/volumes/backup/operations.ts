@@ -81,6 +81,8 @@ const PathJob = z.object({
   kind: z.literal("path"),
   namespace: z.string(),
   path: z.string().startsWith("/"),
+  /** True if nothing is frozen for it. */
+  isReadOnly: z.boolean().optional(),
 });
 const StorageJob = z.discriminatedUnion("kind", [VolumeJob, PathJob]);
 export type StorageJob = z.infer<typeof StorageJob>;

@@ -63,7 +63,8 @@ export function manifestItemOf({ item, saved, gap, excludes }: ItemOutcome): Man
     volume: volume?.metadata.name,
     claim: claim && { name: claim.metadata.name, uid: claim.metadata.uid },
     formerClaimUids: volume && originOf(volume)?.keys,
-    isEphemeral: isEphemeral(item) || undefined,
+    isEphemeral: isEphemeral(item) || item.isReadOnly,
+    isReadOnly: item.isReadOnly,
     excludes: [...excludes],
     snapshot: saved && { id: saved.snapshotId, bytes: saved.bytes, consistency: saved.consistency },
   };

@@ -79,13 +79,14 @@ export function jobsOf(items: readonly Item[], statuses: ItemStatuses): Jobs {
 }
 
 function storageJob(item: Item, statuses: ItemStatuses): StorageJob {
-  const { id, title, volume, path, namespace = "" } = item;
+  const { id, title, volume, path, isReadOnly, namespace = "" } = item;
   const status = backupStatusOfItem(item, statuses);
   const { bytes, mountPoint } = status?.lastGood ?? {};
   const savedBytes = status?.lastAttempt.result === "good" ? bytes : undefined;
   const common = { item: id, title, excludes: [...item.excludes], mountPoint, savedBytes };
   const hadData = (bytes ?? 0) > 0;
-  if (volume === undefined) return { ...common, kind: "path", namespace, path: path ?? "", mustHaveFiles: hadData };
+  if (volume === undefined)
+    return { ...common, kind: "path", namespace, path: path ?? "", mustHaveFiles: hadData, isReadOnly };
   const { metadata, spec } = volume;
   // Set if the volume was created for a VOLUME instruction in the image of a Compose service.
   const imageVolume = imageVolumeOf(volume);

@@ -12,6 +12,7 @@ import type { ItemStatuses } from "../../inventory/backup_status.ts";
 import { mountAnnotationProblems } from "../../inventory/host_path_items.ts";
 import { type InventoryInput, type LocalImageOnNode, takeInventory } from "../../inventory/inventory.ts";
 import type { Item } from "../../inventory/item.ts";
+import { readOnlyItems } from "../../inventory/read_only_items.ts";
 import { workloadsOf } from "../../inventory/workloads.ts";
 import { readInventoryInput } from "../groups/read_inventory.ts";
 import { hasRepository, lastIntegrityCheck } from "./destination_history.ts";
@@ -20,6 +21,7 @@ import type { LocalImage } from "./operations.ts";
 import { ensurePassword, findPassword } from "./password.ts";
 import { type BackupSettings, reasonToLeaveOut } from "./plan.ts";
 import { type CheckedNode, checkNode, checkSharedDirectory, type PreflightOptions } from "./preflight.ts";
+import { withSizeLimit } from "./read_only_mounts.ts";
 import { readItemStatuses } from "./record_status.ts";
 import type { VolumeBackupReport } from "./report.ts";
 import { type Repository, repositoryName } from "./repository.ts";
@@ -45,7 +47,7 @@ export interface PreparedBackup {
    * Saves the volume data. Call it with the archive's name after the archive is stored. Node and item failures are
    * reported, not thrown.
    */
-  save(archiveName: string): Promise<VolumeBackupReport>;
+  save(archiveName: string, archiveSha256?: string): Promise<VolumeBackupReport>;
 }
 
 /** A copy that lives longer is in real use, so its last backup is kept like any other. */
@@ -62,7 +64,11 @@ export async function prepareVolumeBackup(options: VolumeBackupOptions): Promise
   const itemsToSave = (items: readonly Item[]) =>
     items.filter((item) => reasonToLeaveOut(item, settings) === undefined);
   const images = only ? [] : await readImagesInUse(client, inventoryInput);
-  const itemsOf = (input: InventoryInput) => takeInventory(input).filter(({ id }) => only?.has(id) ?? true);
+  const readOnly = only
+    ? []
+    : await withSizeLimit(options, readOnlyItems(inventoryInput, takeInventory(inventoryInput)));
+  const itemsOf = (input: InventoryInput) =>
+    [...takeInventory(input), ...readOnly].filter(({ id }) => only?.has(id) ?? true);
   const nodes = await checkNodes(options, itemsToSave(itemsOf(inventoryInput)), images);
   const items = itemsOf({ ...inventoryInput, localImages: localImagesOf(nodes, images, statuses) });
   const nodeProblems = new Map(nodes.flatMap(({ name, nodeProblem }) => (nodeProblem ? [[name, nodeProblem]] : [])));
@@ -114,7 +120,7 @@ export async function prepareVolumeBackup(options: VolumeBackupOptions): Promise
       ),
     ],
   };
-  return { hasVolumeData, save: (backup) => new VolumeBackup(options, plan, backup).run() };
+  return { hasVolumeData, save: (backup, sha256) => new VolumeBackup(options, plan, backup).run(sha256) };
 }
 
 const forksOf = ({ namespaces = [] }: InventoryInput) =>

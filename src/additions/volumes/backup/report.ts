@@ -54,7 +54,7 @@ export function describeOutcome({ item, saved, gap, excludes, frozenMs = 0 }: It
   const consistencySuffixes = {
     snapshot: ", from a snapshot",
     frozen: `, pods frozen for ${(frozenMs / 1000).toFixed(1)}s`,
-    unused: ", not in use",
+    unused: item.isReadOnly ? ", read-only" : ", not in use",
     inconsistent: "",
   };
   return `${size}${saved.consistency === undefined ? "" : consistencySuffixes[saved.consistency]}${describeExcludes(excludes)}`;

@@ -22,6 +22,8 @@ export const Repository = z.object({
   password: z.string().min(1),
   /** The memory limit above which restic is stopped (default: `defaultMemoryLimitBytes`). */
   memoryLimitBytes: z.int().positive().optional(),
+  /** True to read the index and the directories from the destination too, as a new server would. */
+  skipsCache: z.boolean().optional(),
 });
 export type Repository = z.infer<typeof Repository>;
 
@@ -40,17 +42,18 @@ export function repositoryLocation({ to, password }: Pick<Repository, "to" | "pa
   return `${to.replace(/\/+$/, "")}/${repositoryName(password)}`;
 }
 
-/** Stores the encrypted password next to the archive named `backupName`, and verifies it by reading it back. */
+/** Stores the encrypted password next to the archive named `backupName`, verifies it, and returns its SHA-256. */
 export async function writeKeyFile(
   destination: Destination,
   backupName: string,
   password: string,
   encryption: Encryption,
-): Promise<void> {
+): Promise<string> {
   const encrypted = Buffer.concat(
     await Array.fromAsync(await encryptBackup(singleChunk(Buffer.from(password)), encryption)),
   );
   await writeSmallFile(destination, keyFileName(backupName), encrypted);
+  return createHash("sha256").update(encrypted).digest("hex");
 }
 
 /** Stores the file, and verifies it by reading it back. */

@@ -9,6 +9,7 @@ import { describeError } from "../../../env/log.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { Destination } from "../../backup/destination.ts";
 import type { Encryption } from "../../backup/encryption.ts";
+import { keyFileName } from "../../backup/names.ts";
 import type { ItemStatuses } from "../../inventory/backup_status.ts";
 import { takeInventory } from "../../inventory/inventory.ts";
 import type { Item } from "../../inventory/item.ts";
@@ -80,6 +81,7 @@ export class VolumeBackup {
   /** The outcome of each item by ID, before a failure is propagated to the rest of its group. */
   readonly #reportedOutcomes = new Map<string, ItemOutcome>();
   readonly #outcomes: ItemOutcome[] = [];
+  readonly #checksums: Record<string, string> = {};
   readonly #problems: string[];
   readonly #warnings: string[];
   /**
@@ -101,10 +103,11 @@ export class VolumeBackup {
     this.#warnings = [...plan.warnings];
   }
 
-  async run(): Promise<VolumeBackupReport> {
+  async run(archiveSha256?: string): Promise<VolumeBackupReport> {
     const { client, target, destination, signal } = this.#options;
     const { password, clusterUid, deletedItemIds, newCopies } = this.#plan;
     const { backup, time: created } = this.#attempt;
+    if (archiveSha256 !== undefined) this.#checksums[backup] = archiveSha256;
     const itemsByNode = Map.groupBy(
       this.#plan.items.filter((item) => !this.#recordIfSkipped(item)),
       ({ node = "" }) => node,
@@ -118,7 +121,7 @@ export class VolumeBackup {
       const entries = items
         .map(manifestItemOf)
         .map((entry) => (newCopies.includes(entry.namespace ?? "") ? { ...entry, isEphemeral: true } : entry));
-      const manifest = { version: 1 as const, backup, clusterUid, created, items: entries };
+      const manifest = { version: 1 as const, backup, clusterUid, created, checksums: this.#checksums, items: entries };
       await writeManifest(destination, manifest, repository.password).catch(
         this.#errorHandlerFor("write the manifest"),
       );
@@ -143,7 +146,7 @@ export class VolumeBackup {
       });
     else if (nodeProblem !== undefined)
       this.#recordOutcome({
-        ...unsavedOutcome(item, { cause: "failed", reason: nodeProblem.problem }),
+        ...unsavedOutcome(item, { cause: item.isReadOnly ? "excluded" : "failed", reason: nodeProblem.problem }),
         needsSetup: nodeProblem.needsSetup,
       });
     return unsavedReason !== undefined || nodeProblem !== undefined;
@@ -155,7 +158,7 @@ export class VolumeBackup {
     try {
       // Write the key file before any snapshot. It contains the encrypted restic password, which a restore needs to
       // read the snapshots.
-      await writeKeyFile(destination, backup, repository.password, encryption);
+      this.#checksums[keyFileName(backup)] = await writeKeyFile(destination, backup, repository.password, encryption);
     } catch (error) {
       this.#errorHandlerFor("write the key file")(error);
       return this.#failRemaining([...itemsByNode.values()].flat(), describeError(error));
@@ -254,7 +257,7 @@ export class VolumeBackup {
   /** Changes an item's outcome from "failed" to "deleted" if the item no longer exists. */
   async #reclassifyDeleted(members: readonly ItemOutcome[]): Promise<readonly ItemOutcome[]> {
     const mayBeDeleted = (member: ItemOutcome) =>
-      hasFailed(member) && member.item.kind !== "image" && member.needsSetup === undefined;
+      hasFailed(member) && !member.item.isReadOnly && member.item.kind !== "image" && member.needsSetup === undefined;
     const failedMember = members.find(mayBeDeleted);
     if (failedMember === undefined) return members;
     const current = takeInventory(await readInventoryInput(this.#options.client, failedMember.item.namespace));

@@ -6,7 +6,15 @@ import type { Pool } from "../pool/pool.ts";
 
 const Request = z.object({
   /** The volumes to measure. A volume without a path is a replicated volume, stored in the node's btrfs pool. */
-  volumes: z.array(z.object({ name: z.string(), path: z.string().startsWith("/").optional() })),
+  volumes: z.array(
+    z.object({
+      name: z.string(),
+      path: z.string().startsWith("/").optional(),
+      excludes: z.array(z.string()).optional(),
+    }),
+  ),
+  /** Stops measuring a path at this size, and applies `excludes`. An earlier release measures everything. */
+  upToBytes: z.number().optional(),
 });
 
 /** Returns the used bytes by volume name. A volume whose data is missing is left out. */
@@ -19,10 +27,18 @@ export const volumeSizesOperation: Operation<z.infer<typeof Request>, Record<str
 
 export function serveVolumeSizes(
   handlers: OperationHandlers,
-  diskStats: Pick<DiskStats, "usedBytes">,
+  diskStats: Pick<DiskStats, "usedBytes" | "sizeUpTo">,
   pool: Pick<Pool, "hasData" | "usage"> | undefined,
 ): void {
-  handlers.handle(volumeSizesOperation, async ({ volumes }) => {
+  handlers.handle(volumeSizesOperation, async ({ volumes, upToBytes }) => {
+    if (upToBytes !== undefined) {
+      const measured = await Promise.all(
+        volumes.map(({ path = "", excludes = [] }) => diskStats.sizeUpTo(path, upToBytes, excludes)),
+      );
+      return Object.fromEntries(
+        volumes.flatMap(({ name }, index) => (measured[index] === undefined ? [] : [[name, measured[index]]])),
+      );
+    }
     const usedBytesByPath = await diskStats.usedBytes(volumes.flatMap(({ path }) => path ?? []));
     const sizes: Record<string, number> = {};
     for (const { name, path } of volumes) {

@@ -8,6 +8,7 @@ import { formatBytes } from "../../../lib/byte_size.ts";
 import { isSystemPath, isWithin } from "../../../wherry_api/storage/host_paths.ts";
 import { groupsOf, type InventoryInput, takeInventory } from "../../inventory/inventory.ts";
 import type { Item } from "../../inventory/item.ts";
+import { outermost, readOnlyItems } from "../../inventory/read_only_items.ts";
 import { workloadsOf } from "../../inventory/workloads.ts";
 import type { ClusterPlan, PendingPath, PendingVolume } from "./cluster_plan.ts";
 import type { BackupContents } from "./contents.ts";
@@ -35,11 +36,13 @@ const isPathMeantForBackup = (item: Item) =>
 
 export function chooseClusterData(input: InventoryInput, contents: BackupContents) {
   const items = takeInventory(input);
+  const data = items.filter((item) => isNodeLocalVolume(item) || isPathMeantForBackup(item));
+  const isSaved = (item: Item) => isHostPath(item) && contents.chooseForGroup([item]).chosen.size > 0;
+  const savedReadOnly = readOnlyItems(input, items).filter(isSaved);
+  const readOnly = outermost(savedReadOnly, [...savedReadOnly, ...data.filter(isSaved)]);
   const volumes: PendingVolume[] = [];
   const paths: PendingPath[] = [];
-  for (const { id: group, items: members } of groupsOf(
-    items.filter((item) => isNodeLocalVolume(item) || isPathMeantForBackup(item)),
-  )) {
+  for (const { id: group, items: members } of groupsOf([...data, ...readOnly])) {
     const { chosen, missing } = contents.chooseForGroup(members);
     for (const { id, title, namespace = "", node, volume, path, excludes: defaultExcludes } of members) {
       const { snapshot, backup, time, warnings = [], excludes = defaultExcludes } = chosen.get(id) ?? {};
@@ -60,7 +63,13 @@ export function chooseClusterData(input: InventoryInput, contents: BackupContent
   const earlierPaths = (input.namespaces ?? [])
     .flatMap(({ metadata }) => contents.onlyInEarlierBackups(metadata.name, items))
     .filter(({ name }) => name.startsWith("/"));
-  return { volumes, paths: onePerPath(paths, volumes), unsaved: unsavedPaths(input, items, paths), earlierPaths };
+  return {
+    volumes,
+    paths: onePerPath(paths, volumes),
+    unsaved: unsavedPaths(input, items, paths),
+    earlierPaths,
+    readOnly,
+  };
 }
 
 /**

@@ -264,7 +264,7 @@ export class BackupContents {
         label.kind === "path"
           ? [label.namespace, label.path]
           : (label.kind === "volume" && label.claim?.split("/")) || [];
-      if (owner !== namespace || name === undefined || backup === this.#requestedBackup) continue;
+      if (owner !== namespace || name === undefined || entry?.isReadOnly || backup === this.#requestedBackup) continue;
       const id = label.kind === "path" ? name : (label.item ?? name);
       if (found.has(id) || !this.#namespaceExistedAt(namespace, time) || (entry?.isEphemeral && entry.claim)) continue;
       const isPresent = (item: Item) =>

@@ -11,6 +11,7 @@
  * A "hold" is a stored marker that keeps pods from using a volume or path during an operation such as a restore.
  */
 
+import { describeError } from "../../../env/log.ts";
 import { namespaceKind } from "../../../kinds/core/namespace.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { holdOf } from "../../../kinds/storage/volume_hold.ts";
@@ -20,6 +21,7 @@ import { describePathHold } from "../../../wherry_api/storage/path_hold.ts";
 import { BackupError } from "../../backup/backup_error.ts";
 import { type InventoryInput, takeInventory } from "../../inventory/inventory.ts";
 import type { Item } from "../../inventory/item.ts";
+import { outermost, readOnlyItems } from "../../inventory/read_only_items.ts";
 import { workloadsOf } from "../../inventory/workloads.ts";
 import { readInventoryInput } from "../groups/read_inventory.ts";
 import { volumeHeldError } from "../hold/hold.ts";
@@ -143,22 +145,19 @@ export async function planDataRestore(
         ? (claims?.restorable.has(item.claim.metadata.name) ?? true)
         : !request.keptPaths?.includes(item.path ?? "")),
   );
+  const readOnly = isCopy ? [] : readOnlyItems(saved.input, saved.items);
   const chosen =
     request.claim === undefined
       ? partitionIntoGroups(matchMembers(items, live), live).map((members) => chooseSnapshots(members, saved.contents))
-      : [await chooseForClaim(context, backupReader, request, { ...saved, items }, live)];
-  const hasPaths = chosen.flat().some(({ claimName, data }) => claimName === undefined && data !== undefined);
+      : [await chooseForClaim(context, backupReader, request, { ...saved, items: [...items, ...readOnly] }, live)];
+  const hasPaths =
+    readOnly.length > 0 || chosen.flat().some(({ claimName, data }) => claimName === undefined && data !== undefined);
   const paths = hasPaths ? takeInventory(await readInventoryInput(context.client)).filter(isHostPath) : [];
   const nodeChooser = await NodeChooser.open(context, backupReader.nodeMap);
   const groups: PreparedMember[][] = [];
-  for (const members of chosen)
-    groups.push(
-      await prepareGroup(
-        { context, backupReader, request, live, paths, saved, nodeChooser, claims },
-        members,
-        otherClusterUid,
-      ),
-    );
+  const planning = { context, backupReader, request, live, paths, saved, nodeChooser, claims };
+  for (const members of chosen) groups.push(await prepareGroup(planning, members, otherClusterUid));
+  if (request.claim === undefined) groups.push(...(await prepareReadOnlyMounts(planning, readOnly)));
   const memberWithData =
     request.claim === undefined ? undefined : groups.flat().find(({ action }) => action === "keep");
   if (memberWithData !== undefined)
@@ -222,6 +221,33 @@ async function chooseForClaim(
   if (result?.data === undefined) throw noDataError(result?.missing?.reason);
   if (path !== undefined) await backupReader.listSnapshotFiles(result.data.snapshot, path);
   return members;
+}
+
+/**
+ * Plans the read-only mounts that are missing. One that exists is the owner's file, and stays even with --in-place.
+ * Trouble with one is a warning, because it must not keep the data from coming back.
+ */
+async function prepareReadOnlyMounts(planning: PlanningContext, items: readonly Item[]): Promise<PreparedMember[][]> {
+  const { context, saved, live, nodeChooser } = planning;
+  const request = { ...planning.request, inPlace: false };
+  const withData = items.filter((item) => saved.contents.chooseForGroup([item]).chosen.size > 0);
+  const members = matchMembers(outermost(items, withData), { ...live, items: readOnlyItems(live.input, live.items) });
+  const prepare = async (member: ChosenMember): Promise<PreparedMember[]> => {
+    if (member.data) return (await prepareGroup({ ...planning, request }, [member], undefined)).filter(willBeWritten);
+    const node = nodeChooser.fixedNodeOf(member);
+    const state = node && (await context.nodeRpc.call(node, inspectHostPath, { path: member.saved?.path ?? "" }));
+    return state && state.contains === "data" ? [] : [{ ...member, action: "none", warnings: [] }];
+  };
+  const groups: PreparedMember[][] = [];
+  for (const member of members.flatMap((one) => chooseSnapshots([one], saved.contents)))
+    try {
+      groups.push(await prepare(member));
+    } catch (error) {
+      const reason = `it cannot be restored: ${describeError(error)}`;
+      const missing = member.missing ?? { reason, isIntentional: true, isInOtherBackup: false };
+      groups.push([{ saved: member.saved, missing, action: "none", warnings: [] }]);
+    }
+  return groups.filter((group) => group.length > 0);
 }
 
 export class UnknownClaimError extends BackupError {

@@ -24,7 +24,12 @@ export function formerConsumerOf(
 ): FormerConsumer | undefined {
   // Skip the volumes that Wherry creates for a Dockerfile's VOLUME paths, because pod specs do not list them. Also skip
   // a PVC that is restored under a new name.
-  if (saved === undefined || saved.kind === "image-volume" || claimName !== saved.claim?.metadata.name)
+  if (
+    saved === undefined ||
+    saved.isReadOnly ||
+    saved.kind === "image-volume" ||
+    claimName !== saved.claim?.metadata.name
+  )
     return undefined;
   const mountsOf = (workload: Workload) => writableMounts(workload).filter(({ path }) => path === saved.path);
   const usesData = (workload: Workload) =>

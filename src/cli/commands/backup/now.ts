@@ -29,7 +29,7 @@ export function define(cli: Cli) {
     .option("-r, --recipient <key>", "Encrypt to this age public key (age1...); may be repeated", collect)
     .option("--volumes", "Fail if a node lacks restic or does not see the destination (default: only warn)")
     .option("--no-volumes", "Save only the cluster's objects")
-    .option("--bind-mounts", "Save the writable bind mounts of Compose projects (default)")
+    .option("--bind-mounts", "Save the bind mounts of Compose projects (default)")
     .option("--no-bind-mounts", "Leave out the bind mounts of Compose projects")
     .option("--accept-missing", "Back up although this cluster's earlier backups have vanished from the destination")
     .option("--public-images", "Save the images that were pulled without a login (default)")
@@ -74,7 +74,7 @@ export function define(cli: Cli) {
       const archive = await api.stream({ method: "GET", path, accept: "*/*" });
       const saved = await saveBackup({ archive, encryption, destination, nowMs: cli.env.clock.now() });
       await cli.print(`${destination.name}/${saved.name} ${formatFileSize(saved.bytes)}, read back and verified`);
-      const volumeOutcome = await volumeData?.save(saved.name);
+      const volumeOutcome = await volumeData?.save(saved.name, saved.sha256);
       // "unavailable" means that a node lacks restic or cannot access the destination. That is an error only with an
       // explicit --volumes.
       if (volumeOutcome === "failed" || (volumeOutcome === "unavailable" && volumes === true)) throw new ExitError(1);

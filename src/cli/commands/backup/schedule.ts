@@ -53,7 +53,7 @@ export function define(cli: Cli) {
     )
     .option("--volumes", "Save volumes, dumps and local images (default)")
     .option("--no-volumes", "Save only the cluster's objects")
-    .option("--bind-mounts", "Save the writable bind mounts of Compose projects (default)")
+    .option("--bind-mounts", "Save the bind mounts of Compose projects (default)")
     .option("--no-bind-mounts", "Leave bind mounts out")
     .option("--drill <schedule>", "Run wherry backup drill on this schedule in cron format, such as @weekly")
     .option("--no-drill", "Run no scheduled drills (default)")

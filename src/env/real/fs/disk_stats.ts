@@ -1,8 +1,9 @@
 /** Disk usage statistics. Implements the interface in node/metrics/disk_stats.ts. */
 
 import { spawn } from "node:child_process";
-import { statfs } from "node:fs/promises";
+import { lstat, readdir, realpath, statfs } from "node:fs/promises";
 import { isolate } from "./isolation/isolate.ts";
+import { mountsBelow } from "./mounts.ts";
 
 interface FileSystemStats {
   readonly sizeBytes: number;
@@ -13,6 +14,7 @@ interface FileSystemStats {
 }
 
 const statfsTimeoutMs = 1000;
+const walkTimeoutMs = 30_000;
 
 async function read(path: string): Promise<FileSystemStats> {
   const { bsize, blocks, bfree, bavail, files, ffree } = await statfs(path);
@@ -25,14 +27,33 @@ async function read(path: string): Promise<FileSystemStats> {
   };
 }
 
-const isolated = isolate("diskStats", { read }, { lookups: ["read"], statistics: ["read"] });
+/** Every entry counts for this much, so that the limit also ends a walk through empty files. */
+const minEntryBytes = 512;
+
+async function sizeUpTo(path: string, limitBytes: number, excludes: readonly string[]): Promise<number> {
+  const root = await realpath(path);
+  const mounts = await mountsBelow(root);
+  const entries = [""];
+  let bytes = 0;
+  for (const entry of entries) {
+    if (excludes.includes(entry) || excludes.includes(`${entry}/*`)) continue;
+    // Another disk counts as large, because it may hang.
+    if (bytes > limitBytes || (entry !== "" && mounts.includes(root + entry))) return limitBytes + 1;
+    const stats = await lstat(root + entry).catch(() => undefined);
+    bytes += Math.max(stats?.size ?? 0, minEntryBytes);
+    if (stats?.isDirectory()) for (const name of await readdir(root + entry)) entries.push(`${entry}/${name}`);
+  }
+  return bytes;
+}
+
+const isolated = isolate("diskStats", { read, sizeUpTo }, { lookups: ["read"], statistics: ["read"] });
 
 const fileSystem = (path: string) => withTimeout(isolated.read(path).catch(() => undefined));
 
-function withTimeout<T>(result: Promise<T>): Promise<T | undefined> {
+function withTimeout<T>(result: Promise<T>, timeoutMs = statfsTimeoutMs): Promise<T | undefined> {
   let timer: NodeJS.Timeout | undefined;
   const timeout = new Promise<undefined>((resolve) => {
-    timer = setTimeout(() => resolve(undefined), statfsTimeoutMs);
+    timer = setTimeout(() => resolve(undefined), timeoutMs);
   });
   return Promise.race([result, timeout]).finally(() => clearTimeout(timer));
 }
@@ -58,4 +79,12 @@ function usedBytes(paths: readonly string[]): Promise<ReadonlyMap<string, number
   });
 }
 
-export const realDiskStats = { fileSystem, usedBytes };
+export const realDiskStats = {
+  fileSystem,
+  usedBytes,
+  sizeUpTo: (...args: Parameters<typeof sizeUpTo>) =>
+    withTimeout(
+      isolated.sizeUpTo(...args).catch(() => undefined),
+      walkTimeoutMs,
+    ),
+};

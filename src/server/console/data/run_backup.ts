@@ -55,7 +55,7 @@ export async function prepareBackup(context: BackupContext): Promise<{ subject: 
         })
       : undefined;
     const yieldToOthers = () => sleep(clock, 0);
-    const { name, bytes } = await destinations.runWithTimeout(
+    const { name, bytes, sha256 } = await destinations.runWithTimeout(
       schedule,
       async (destination) =>
         saveBackup({
@@ -70,7 +70,7 @@ export async function prepareBackup(context: BackupContext): Promise<{ subject: 
     await print(`${name} ${formatFileSize(bytes)}, read back and verified`);
     if (volumeBackup === undefined) return true;
     showProgress({ text: "Saving volumes" });
-    const report = await volumeBackup.save(name);
+    const report = await volumeBackup.save(name, sha256);
     for (const { severity, text } of describeMissingData(report)) await (severity === "note" ? print : warn)(text);
     if (volumeBackup.hasVolumeData)
       await destinations.runWithTimeout(schedule, (destination) => addBackupToHistory(client, destination, name));

@@ -75,7 +75,9 @@ class ResticProcess {
     const limitBytes = repository.memoryLimitBytes ?? defaultMemoryLimitBytes;
     const backend = backendOf(repository);
     const cacheFlags =
-      cacheDirectory === undefined ? ["--no-cache"] : [`--cache-dir=${cacheDirectory}`, "--cleanup-cache"];
+      cacheDirectory === undefined || repository.skipsCache
+        ? ["--no-cache"]
+        : [`--cache-dir=${cacheDirectory}`, "--cleanup-cache"];
     const env = {
       ...Object.fromEntries(Object.entries(process.env).filter(([name]) => inheritedVariables.test(name))),
       ...backend.variables,

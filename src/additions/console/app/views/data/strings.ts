@@ -126,7 +126,7 @@ export const strings = {
       monthly: "Monthly backups to keep",
     },
     includeVolumes: "Save the data in volumes, and the images in use. This needs restic on the nodes.",
-    bindMounts: "Also save the writable bind mounts of Compose projects.",
+    bindMounts: "Also save the bind mounts of Compose projects.",
     acceptMissing: "I removed the earlier backups from this destination on purpose. Continue without them.",
     save: "Save schedule",
     changeTitle: "Change the schedule?",
