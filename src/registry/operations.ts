@@ -63,7 +63,6 @@ export const operations: readonly NodeOperation[] = [
     "check-domains": "Sends a GET to the pods behind each domain",
     "check-ports": "Reports whether the node's pods listen on their ports",
     "hold-requests": "Starts or ends the wait of a Service's HTTP requests during a deploy",
-    "fork-refused": "Lists the destinations that were recently denied to a fork's pod",
     "image-pin": "Gives the image of a running service a name that refers to its content",
     "images-find": "Lists which of the apps' images the node has",
     "image-offer": "Reports whether a server offers an image",

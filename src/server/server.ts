@@ -112,7 +112,7 @@ async function startComponents(config: Config, env: ServerEnv, lifecycle: Lifecy
   const { backupsUnblocked } = await resumeClusterRestore(api, datastore, rpc.nodeRpc, config, env, lifecycle);
   const gitSources = openSources(api, datastore, rpc, env, lifecycle);
   const { stopSignal } = lifecycle;
-  const drills = openDrills({ env, authorizer: api.core.authorizer, kubelets, nodeRpc: rpc.nodeRpc, stopSignal });
+  const drills = openDrills({ env, authorizer: api.core.authorizer, kubelets, stopSignal });
   const { port: apiPort, clientAs } = await serveApi(
     {
       api,

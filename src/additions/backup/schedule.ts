@@ -45,6 +45,8 @@ export const BackupSchedule = z.object({
   to: z.string(),
   /** When the leader runs restore drills, as a cron expression. */
   drill: z.string().optional(),
+  /** What an app may reach in a drill. */
+  drillEgress: z.array(z.string()).optional(),
   /** When `drill` was set, if that was after `configuredAt`. Setting only `drill` triggers no backup. */
   drillSetAt: z.string().optional(),
   /** The number of backups to retain. */

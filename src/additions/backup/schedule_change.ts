@@ -16,7 +16,8 @@ type BucketAccess = NonNullable<BackupSchedule["s3"]>;
  * The settings to change. Absent settings keep their current values. `schedule` is the cron expression, and `to` is the
  * destination.
  */
-export interface ScheduleChange extends Optional<Pick<BackupSchedule, "schedule" | "to" | "encryption">> {
+export interface ScheduleChange
+  extends Optional<Pick<BackupSchedule, "schedule" | "to" | "encryption" | "drillEgress">> {
   readonly retention?: Optional<RetentionPolicy> | undefined;
   /** The cron expression of the restore drills, or false to turn them off. */
   readonly drill?: string | false | undefined;
@@ -53,11 +54,12 @@ export function applyChange(
     throw new BackupError("the cluster has no backup schedule, so a new one needs a time and a destination");
   if (encryption === undefined) throw new BackupError("backups are encrypted, so a new schedule needs a key");
   const policy = current === undefined ? (previousSettings.retention ?? defaultPolicy) : policyOf(current);
-  const { drill = current?.drill } = change;
+  const { drill = current?.drill, drillEgress = current?.drillEgress } = change;
   return {
     schedule,
     to,
     ...(drill ? { drill } : {}),
+    ...(drillEgress?.length ? { drillEgress } : {}),
     ...retentionFields(overlay(policy, change.retention)),
     ...volumeSettingsAfterChange(current, change, previousSettings),
     encryption,

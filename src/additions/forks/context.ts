@@ -31,3 +31,6 @@ export class NoRoomForFork extends BackupError {}
 
 /** No backup has the app yet. */
 export class NotInBackup extends BackupError {}
+
+/** The cluster cannot make the fork now, whatever the backup has. */
+export class ForkObstacle extends BackupError {}

@@ -16,12 +16,7 @@ import { type ForkRecord, forkNamespace, forkOf, isFork } from "../../wherry_api
 import type { CreatedFork, ForkedVolume, ForkRequest } from "../../wherry_api/storage/fork_api.ts";
 import { egressProblem } from "../../wherry_api/storage/fork_egress.ts";
 import { BackupError } from "../backup/backup_error.ts";
-import {
-  type BackedUpNamespace,
-  type BackedUpObject,
-  objectNamesInBackup,
-  readNamespaceFromBackup,
-} from "../backup/objects.ts";
+import type { BackedUpObject } from "../backup/objects.ts";
 import type { RestorableObject } from "../backup/restored_objects.ts";
 import type { BackupSchedule } from "../backup/schedule.ts";
 import { usesAddressVariables } from "../deploy/fork/addresses.ts";
@@ -34,17 +29,17 @@ import { readyNodes } from "../volumes/restore/group_node.ts";
 import { withNodeNames } from "../volumes/restore/node_names.ts";
 import { getIfExists } from "../volumes/restore/restore_volume.ts";
 import { createIfMissing } from "../volumes/trash/create_objects.ts";
-import { type ForkContext, type ForkOutput, NotInBackup } from "./context.ts";
+import { type ForkContext, ForkObstacle, type ForkOutput, NotInBackup } from "./context.ts";
 import { type ForkRef, keepForkAlive, leaseMs, updateFork } from "./lease.ts";
 import { objectsForFork } from "./objects.ts";
-import { objectsOfApp, readLiveNamespace } from "./original.ts";
+import { objectsOfApp, readLiveNamespace, savedNamespace } from "./original.ts";
 import { fillClaim } from "./restore.ts";
 import { checkDiskSpace, checkMemory, measure } from "./room.ts";
 import { checkHostsAreFree, passwordSecret, planRoutes, type Routes } from "./routes.ts";
 import { chooseEarlierBackup, type ForkSource, openForkSource, requireDestination, takeBackup } from "./source.ts";
 import { saveSourceVariables } from "./source_variables.ts";
 import { inStartOrder } from "./start_order.ts";
-import { entryIn, itemsOf, type OriginalItem, planVolumes } from "./volumes.ts";
+import { entryIn, itemsOf, planVolumes } from "./volumes.ts";
 
 const deleteAttempts = 15;
 
@@ -56,7 +51,7 @@ interface Prepared {
   readonly source: ForkSource | undefined;
   readonly all: readonly BackedUpObject[];
   readonly objects: readonly BackedUpObject[];
-  readonly items: readonly OriginalItem[];
+  readonly items: readonly Item[];
   readonly sizes: ReadonlyMap<string, number>;
   readonly routes: Routes;
   nodeOf(item: Item): string;
@@ -143,21 +138,18 @@ async function checkRequest({ client }: ForkContext, { name, namespace, hosts = 
 async function prepare(context: ForkContext, request: ForkRequest): Promise<Prepared> {
   const { client, random } = context;
   const { namespace, app, data } = request;
+  const isDrill = request.purpose === "drill";
   await checkRequest(context, request);
   const schedule = data === "none" ? undefined : await requireDestination(context);
   const live = await readLiveNamespace(client, namespace);
   const source =
     schedule === undefined || data === "none" || data === "new-backup"
       ? undefined
-      : await openForkSource(context, schedule, await chooseEarlierBackup(context, schedule, data));
+      : await openForkSource(context, schedule, await chooseEarlierBackup(context, schedule, data), {
+          skipsCache: isDrill,
+        });
   const archive = source?.archive;
-  const isSaved = archive !== undefined && objectNamesInBackup(archive, "namespaces").includes(namespace);
-  const none: BackedUpNamespace = { objects: [], volumes: [] };
-  const { objects: all, volumes } = isSaved
-    ? readNamespaceFromBackup(archive, namespace, undefined, random)
-    : archive
-      ? none
-      : live;
+  const { objects: all, volumes } = archive ? savedNamespace(archive, namespace, random) : live;
   const [objects, liveObjects] = [objectsOfApp(all, app), objectsOfApp(live.objects, app)];
   const title =
     app === undefined ? `app or namespace named ${namespace}` : `app named ${app} in the namespace ${namespace}`;
@@ -175,7 +167,7 @@ async function prepare(context: ForkContext, request: ForkRequest): Promise<Prep
   const items = itemsOf(objects, volumes);
   const toSave =
     data === "new-backup" ? items.filter((item) => item.isReadOnly || item.coverage.action === "save") : [];
-  const mayBeCopied = (item: OriginalItem) => item.volume === undefined && (item.isReadOnly || data === "none");
+  const mayBeCopied = (item: Item) => !isDrill && item.volume === undefined && (item.isReadOnly || data === "none");
   const toMeasure = items.filter(
     (item) => (toSave.includes(item) || mayBeCopied(item)) && item.coverage.action !== "excluded",
   );
@@ -313,6 +305,6 @@ async function createObject({ client, signal }: ForkContext, each: RestorableObj
     const { imagePullSecrets } = each.object;
     await client.patch(serviceAccountKind, { namespace, name }, "application/merge-patch+json", { imagePullSecrets });
   } catch (cause) {
-    throw new BackupError(`${each.plural}/${name} cannot be created in the fork: ${describeError(cause)}`, { cause });
+    throw new ForkObstacle(`${each.plural}/${name} cannot be created in the fork: ${describeError(cause)}`, { cause });
   }
 }

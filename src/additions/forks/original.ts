@@ -2,14 +2,21 @@
 import type { Client } from "../../client/client.ts";
 import { type RestClient, resourcePath } from "../../client/rest/api_connection.ts";
 import { type AnyObject, anyObject, findObject } from "../../client/rest/object.ts";
+import type { Random } from "../../env/random.ts";
 import { allKinds } from "../../kinds/all.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { fieldOf } from "../../lib/record.ts";
 import { buildTagsPrefix, imageListPrefix } from "../../wherry_api/deploy/built_images.ts";
 import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
 import { isMarkedAsCopy } from "../../wherry_api/storage/namespace_copy.ts";
+import type { Backup } from "../backup/archive.ts";
 import { BackupError } from "../backup/backup_error.ts";
-import type { BackedUpNamespace, BackedUpObject } from "../backup/objects.ts";
+import {
+  type BackedUpNamespace,
+  type BackedUpObject,
+  objectNamesInBackup,
+  readNamespaceFromBackup,
+} from "../backup/objects.ts";
 import { objectName } from "../compose/names.ts";
 import { isForkedKind } from "../deploy/fork/rewrite.ts";
 import { backendNames, belongsToAny, isOwnedBy, podTemplateOf, referencesObject } from "../deploy/plan/usage.ts";
@@ -57,6 +64,12 @@ export async function readLiveNamespace(client: Client, name: string): Promise<B
   }
   return { objects, volumes };
 }
+
+/** Returns no objects if the archive lacks the namespace. */
+export const savedNamespace = (archive: Backup, name: string, random: Random): BackedUpNamespace =>
+  objectNamesInBackup(archive, "namespaces").includes(name)
+    ? readNamespaceFromBackup(archive, name, undefined, random)
+    : { objects: [], volumes: [] };
 
 /** Selects an app's objects, with those that it uses or that lead to it. Pure. Without `app`, selects all. */
 export function objectsOfApp(all: readonly BackedUpObject[], app: string | undefined): BackedUpObject[] {

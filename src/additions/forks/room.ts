@@ -5,13 +5,12 @@ import { podKind } from "../../kinds/core/pod.ts";
 import { integerValue, tryParseQuantity } from "../../kinds/machinery/quantity.ts";
 import { formatBytes } from "../../lib/byte_size.ts";
 import { fieldOf, listAt } from "../../lib/record.ts";
-import { BackupError } from "../backup/backup_error.ts";
 import type { Item } from "../inventory/item.ts";
 import { volumeSizesOperation } from "../volumes/listing/volume_sizes.ts";
 import { readyNodes } from "../volumes/restore/group_node.ts";
 import { prepareForFork } from "../volumes/restore/operations.ts";
 import { spaceNeeded } from "../volumes/restore/space.ts";
-import { type ForkContext, NoRoomForFork } from "./context.ts";
+import { type ForkContext, ForkObstacle, NoRoomForFork } from "./context.ts";
 
 const measureTimeoutMs = 10 * 60_000;
 /** A node evicts pods once its free space is below the smaller of these. */
@@ -56,7 +55,7 @@ export async function checkDiskSpace(context: ForkContext, needs: readonly { nod
       .call(name, prepareForFork, {}, { signal, timeoutMs: measureTimeoutMs })
       .catch((error) => {
         if (fieldOf(error, "code") !== 501) throw error;
-        throw new BackupError(
+        throw new ForkObstacle(
           `node ${name} runs an earlier release, which has no forks: upgrade it with wherry upgrade`,
         );
       });

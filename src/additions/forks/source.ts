@@ -154,7 +154,7 @@ export async function openForkSource(
   context: ForkContext,
   schedule: BackupSchedule,
   name: string,
-  { isAlone = false } = {},
+  { isAlone = false, skipsCache = false } = {},
 ): Promise<ForkSource> {
   const { to, s3 } = schedule;
   const opened = isAlone ? undefined : await context.openArchive(name);
@@ -168,7 +168,7 @@ export async function openForkSource(
     return own === undefined ? manifests : manifests.set(name, own);
   };
   const manifests = opened?.manifests ?? (await context.withDestination(schedule, read, readTimeoutMs));
-  const repository = password === undefined || manifests === undefined ? undefined : { to, s3, password };
+  const repository = password === undefined || manifests === undefined ? undefined : { to, s3, password, skipsCache };
   const snapshots = repository === undefined ? [] : await snapshotsIn(context, repository);
   return {
     ...{ name, path: `${to}/${name}`, repository, archive: opened?.backup, lacksKeyFile: opened?.lacksKeyFile },

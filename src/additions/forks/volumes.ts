@@ -1,4 +1,5 @@
 /** Decides what each of the original's volumes and host paths becomes in the fork. Pure. */
+
 import { anyObject } from "../../client/rest/object.ts";
 import type { ForkMount } from "../../wherry_api/storage/fork.ts";
 import { isBelow, isWithin } from "../../wherry_api/storage/host_paths.ts";
@@ -8,6 +9,7 @@ import { claimNameFor, defaultClaimSize } from "../deploy/fork/storage.ts";
 import { parseRecord } from "../deploy/record/store.ts";
 import { groupsOf, takeInventory } from "../inventory/inventory.ts";
 import type { Item } from "../inventory/item.ts";
+import { maxReadOnlyBytes } from "../inventory/read_only_items.ts";
 import type { ManifestItem } from "../volumes/backup/manifest.ts";
 import { BackupContents, type ChosenSnapshot } from "../volumes/restore/contents.ts";
 import { isHostPath, isRestorableItem } from "../volumes/restore/members.ts";
@@ -18,16 +20,9 @@ import type { ForkSource } from "./source.ts";
 
 /** A host path is this entry of its claim, so that a file and a directory are mounted alike, and keep their modes. */
 export const entryInClaim = "data";
-/** In a fork without data, a larger read-only path counts as data. */
-const maxConfigurationBytes = 10 * 2 ** 20;
-
-export interface OriginalItem extends Item {
-  /** True for a path that the app only reads. No backup has it. */
-  readonly isReadOnly?: boolean;
-}
 
 export interface PlannedVolume {
-  readonly item: OriginalItem;
+  readonly item: Item;
   readonly claim: string;
   /** Undefined if the volume starts empty. "node" copies the path as it is now. */
   readonly data: ChosenSnapshot | "node" | undefined;
@@ -35,7 +30,7 @@ export interface PlannedVolume {
   readonly problem?: string | undefined;
 }
 
-export function itemsOf(objects: readonly BackedUpObject[], volumes: readonly BackedUpObject[]): OriginalItem[] {
+export function itemsOf(objects: readonly BackedUpObject[], volumes: readonly BackedUpObject[]): Item[] {
   const inventoryOf = (all: readonly BackedUpObject[]) => takeInventory(inventoryInputOf(all)).filter(isRestorableItem);
   const written = inventoryOf([...volumes, ...objects]);
   const asWritable = objects.map(({ plural, object }) => ({
@@ -82,8 +77,8 @@ export const entryIn = ({ manifests }: ForkSource, backup: string, { id }: Item)
 
 export interface VolumeInput {
   readonly objects: readonly BackedUpObject[];
-  readonly items: readonly OriginalItem[];
-  /** The measured sizes, by item ID. */
+  readonly items: readonly Item[];
+  /** The measured sizes, by item ID. Only a path that was measured is copied from its node. */
   readonly sizes: ReadonlyMap<string, number>;
   /** Undefined for a fork without data. */
   readonly source: ForkSource | undefined;
@@ -133,11 +128,15 @@ function chooseData({ objects, items, sizes, source }: VolumeInput): PlannedVolu
     const size = sizes.get(item.id) ?? 0;
     const empty = (problem?: string) => ({ item, claim, data: undefined, bytes: 0, problem });
     const isConfiguration = item.isReadOnly
-      ? source !== undefined || size <= maxConfigurationBytes
+      ? source !== undefined || size <= maxReadOnlyBytes
       : source === undefined && isFile(item) && bindMountsAt(objects, item).some(({ digest }) => digest);
     if (isConfiguration && item.coverage.action === "excluded") return empty(item.coverage.reason);
-    if (isConfiguration)
-      return sizes.has(item.id) ? { item, claim, data: "node", bytes: size } : empty("it is not on its node now");
+    if (isConfiguration && sizes.has(item.id)) return { item, claim, data: "node", bytes: size };
+    if (isConfiguration) {
+      const data = contents?.chooseForGroup([item]).chosen.get(item.id);
+      if (data !== undefined) return { item, claim, data, bytes: data.savedBytes ?? 0 };
+      return empty(source ? "the backup does not have it" : "it is not on its node now");
+    }
     if (source === undefined) return empty();
     const data = choices.map(({ chosen }) => chosen.get(item.id)).find(Boolean);
     if (data !== undefined)

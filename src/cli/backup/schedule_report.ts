@@ -19,6 +19,7 @@ export async function printSettings(cli: Cli, schedule: BackupSchedule): Promise
   await cli.print(`saves ${contents}; encrypted ${encryptionText}`);
   if (volumes && volumes.publicImages === false) await cli.print("public images are left out");
   if (schedule.drill !== undefined) await cli.print(`restore drills: "${schedule.drill}"`);
+  if (schedule.drillEgress) await cli.print(`drills may reach: ${schedule.drillEgress.join(", ")}`);
   const { memoryLimitBytes, commandLimitMs, dumpLimitBytes } = volumes || {};
   const limits = [
     ...(memoryLimitBytes === undefined ? [] : [`${sizeText(memoryLimitBytes)} of memory`]),

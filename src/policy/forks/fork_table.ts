@@ -1,22 +1,9 @@
 /** Renders a ForkView as nft scripts, without I/O. ../DESIGN.md explains the rules. */
-import { parseGoDurationMs } from "../../kinds/meta/timestamp.ts";
 import { proxyAddress } from "../ingress_proxy.ts";
 import { gatewayIpAndMatch } from "../kernel_table.ts";
 import type { ForkView, IsolatedFork, PodLink } from "./fork_view.ts";
 
 export const forkTable = "wherry-forks";
-/** The set of recent connections that a fork was denied, as source, destination and port. */
-export const refusedSet = "refused";
-const refusedTimeoutMinutes = 15;
-
-/** Finds a pod's recent destinations in the listing of `refusedSet`. */
-export function parseRefused(listing: string, podIp: string, withinMs: number): string[] {
-  const elements = listing.matchAll(/([\d.]+) \. ([\d.]+) \. (\d+)(?: timeout \w+)? expires (\w+)/g);
-  return [...elements].flatMap(([, source, address, port, expires = ""]) => {
-    const ageMs = refusedTimeoutMinutes * 60_000 - (parseGoDurationMs(expires) ?? 0);
-    return source === podIp && ageMs <= withinMs ? `${address}:${port}` : [];
-  });
-}
 
 /** Set by node/network/source_rules.ts on connections from hosts that are not nodes. */
 const externalMark = "0x1000";
@@ -58,7 +45,6 @@ function egressRules(fork: IsolatedFork, { node, clusterDns, nodeAddresses }: Fo
     ...ifAny(fork.clusterIps, (set) => `ip daddr ${proxyAddress} ct original ip daddr ${set} accept`),
     ...toOriginalPort(53).map((verdict) => `ct original ip daddr ${clusterDns} ${verdict}`),
     ...allowed,
-    `meta l4proto { tcp, udp } update @${refusedSet} { ip saddr . ip daddr . th dport }`,
     // A new pod or a hostname's new address is allowed a moment later, and a client sends a dropped packet again.
     `ip daddr ${node.clusterCidr} drop`,
     fork.egress.some(({ type }) => type === "hostname") ? "drop" : "goto refuse",
@@ -66,12 +52,11 @@ function egressRules(fork: IsolatedFork, { node, clusterDns, nodeAddresses }: Fo
   return rules.flatMap((rule) => ifAny(localAddressesOf(fork), (set) => `ip saddr ${set} ${rule}`));
 }
 
-/** Replaces the rules of the IPv4 table. The set of refused connections keeps its elements. */
+/** Replaces the rules of the IPv4 table. */
 export function ipTableScript(view: ForkView): string {
   const { node, forks } = view;
   const table = `table ip ${forkTable}`;
   const parts = [
-    `  set ${refusedSet} { type ipv4_addr . ipv4_addr . inet_service; flags dynamic,timeout; timeout ${refusedTimeoutMinutes}m; size 4096; }\n`,
     chain("refuse", ["ct state invalid drop", "meta l4proto tcp reject with tcp reset", "reject"]),
     chain("only_nodes", [
       `iifname "${node.bridge}" drop`,

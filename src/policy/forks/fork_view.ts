@@ -41,8 +41,6 @@ export interface ForkFirewall {
   apply(view: ForkView | undefined): Promise<void>;
   /** Restores rules that another process has removed. Returns descriptions of what was missing. */
   restore(): Promise<readonly string[]>;
-  /** Returns the destinations, as "ADDRESS:PORT", that were denied to the pod within the last `withinMs`. */
-  refused(podIp: string, withinMs: number): Promise<string[]>;
   /** Returns the IPv4 addresses that the DNS server has for the name, or none. Never throws. */
   resolve(name: string, server: string): Promise<readonly string[]>;
 }

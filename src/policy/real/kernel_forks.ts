@@ -1,13 +1,6 @@
 /** Isolates forks in this host's kernel by running nft. */
 import { run, runOrThrow } from "../../env/real/host/run_tool.ts";
-import {
-  bridgeTableScript,
-  forkTable,
-  ipTableScript,
-  parseRefused,
-  refusedSet,
-  removeForkTableScript,
-} from "../forks/fork_table.ts";
+import { bridgeTableScript, forkTable, ipTableScript, removeForkTableScript } from "../forks/fork_table.ts";
 import type { ForkFirewall, ForkView } from "../forks/fork_view.ts";
 
 export class KernelForks implements ForkFirewall {
@@ -33,10 +26,6 @@ export class KernelForks implements ForkFirewall {
     if (hasLinks && (await has("ip", "forward", "jump check"))) return [];
     await this.apply(view);
     return [`nft table ${forkTable}`];
-  }
-
-  async refused(podIp: string, withinMs: number): Promise<string[]> {
-    return parseRefused((await run("nft", ["list", "set", "ip", forkTable, refusedSet])).stdout, podIp, withinMs);
   }
 
   async resolve(name: string, server: string): Promise<readonly string[]> {

@@ -152,7 +152,13 @@ class Scheduler {
   async #rereadSchedule(schedule: BackupSchedule): Promise<BackupSchedule | undefined> {
     const current = await findSchedule(this.#options.client);
     const settingsJson = (candidate: BackupSchedule) =>
-      JSON.stringify({ ...candidate, adopted: undefined, drill: undefined, drillSetAt: undefined });
+      JSON.stringify({
+        ...candidate,
+        adopted: undefined,
+        drill: undefined,
+        drillEgress: undefined,
+        drillSetAt: undefined,
+      });
     return current !== undefined && settingsJson(current) === settingsJson(schedule) ? current : undefined;
   }
 

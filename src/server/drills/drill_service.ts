@@ -1,4 +1,5 @@
 /** Runs restore drills: on request with the caller's rights, and on the leader by the schedule. */
+
 import { z } from "zod";
 import type { BackupSchedule } from "../../additions/backup/schedule.ts";
 import { unattendedTimeoutMs } from "../../additions/deploy/trial/driver.ts";
@@ -6,7 +7,6 @@ import type { DrillContext } from "../../additions/forks/drills/context.ts";
 import { drill, listDrillTargets } from "../../additions/forks/drills/drill.ts";
 import type { DrillTarget } from "../../additions/forks/drills/targets.ts";
 import { findOriginal, objectsOfApp, readLiveNamespace } from "../../additions/forks/original.ts";
-import type { NodeRpcClient } from "../../additions/rpc/operation.ts";
 import { findSchedule } from "../../additions/volumes/backup/schedule_objects.ts";
 import type { Authorizer } from "../../api/authorization.ts";
 import { readJson } from "../../api/http/wherry/json_body.ts";
@@ -18,19 +18,18 @@ import { describeError } from "../../env/log.ts";
 import { parseSchedule } from "../../kinds/batch/cron_schedule.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { KubeletLookup } from "../../wherry_api/node/kubelet_request_handler.ts";
-import { type DrillEvent, drillTitle } from "../../wherry_api/storage/drills.ts";
+import { type DrillEvent, drillTitle, encodeDrill } from "../../wherry_api/storage/drills.ts";
 import { isFork } from "../../wherry_api/storage/fork.ts";
+import { egressProblem } from "../../wherry_api/storage/fork_egress.ts";
 import type { Caller } from "../api/caller_routes.ts";
 import { Destinations } from "../console/data/destinations.ts";
 import { forkContext } from "../forks/context.ts";
 import { eventStream, requireAdministrator } from "../forks/event_stream.ts";
-import { refusedOperation } from "./refused_operation.ts";
 
 export interface DrillOptions {
   readonly env: Env;
   readonly authorizer: Authorizer;
   readonly kubelets: KubeletLookup;
-  readonly nodeRpc: NodeRpcClient;
   readonly stopSignal: AbortSignal;
 }
 
@@ -44,6 +43,7 @@ const DrillRequest = z.strictObject({
     .regex(/^[a-z0-9-]{1,63}$/, "must be the name of a namespace")
     .optional(),
   timeoutMs: z.number().min(1000).max(86_400_000).optional(),
+  allowEgress: z.array(z.string()).optional(),
   isDetached: z.boolean().optional(),
 });
 
@@ -65,13 +65,15 @@ export class DrillService {
     const { env, authorizer, stopSignal } = this.#options;
     requireAdministrator(authorizer, identity, "run drills");
     if (request.method !== "POST") throw new StatusError(405, "MethodNotAllowed", "use POST to run a drill");
-    const { name, namespace, timeoutMs, isDetached } = await readJson(request, DrillRequest);
+    const { name, namespace, timeoutMs, allowEgress, isDetached } = await readJson(request, DrillRequest);
+    const problem = egressProblem(allowEgress);
+    if (problem !== undefined) throw new StatusError(400, "BadRequest", `allowEgress: ${problem}`);
     const targets = await chooseTargets(this.#context(api, stopSignal), name, namespace);
     const run = async (send: (event: DrillEvent) => void, signal: AbortSignal) => {
       const print = (text: string) => send({ type: "line", text });
-      const context = { ...this.#context(api, signal), print, ...(timeoutMs && { timeoutMs }) };
+      const context = { ...this.#context(api, signal), print, allowEgress, ...(timeoutMs && { timeoutMs }) };
       try {
-        for (const target of targets) send({ type: "result", drill: await this.#drill(context, target) });
+        for (const target of targets) send({ type: "result", drill: encodeDrill(await this.#drill(context, target)) });
         send({ type: "end" });
       } catch (error) {
         if (!signal.aborted) send({ type: "end", error: `the drill was interrupted: ${describeError(error)}` });
@@ -120,12 +122,10 @@ export class DrillService {
   }
 
   #context(api: RestClient, signal: AbortSignal): DrillContext {
-    const { env, kubelets, nodeRpc } = this.#options;
+    const { env, kubelets } = this.#options;
     return {
       ...forkContext(api, env, signal, this.#destinations),
       ...{ kubelets, timeoutMs: unattendedTimeoutMs, print: () => undefined },
-      refusedTo: (node, podIp, withinMs) =>
-        nodeRpc.call(node, refusedOperation, { podIp, withinMs }, { signal, timeoutMs: 15_000 }).catch(() => []),
     };
   }
 }

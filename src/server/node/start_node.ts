@@ -24,7 +24,6 @@ import type { KubeletLink } from "../../wherry_api/node/kubelet_request_handler.
 import { startBuilds } from "../builds/start_builds.ts";
 import { checkDomainsOperation, checkPortsOperation } from "../checks/operations.ts";
 import type { Config } from "../config/config.ts";
-import { refusedOperation } from "../drills/refused_operation.ts";
 import { holdOperation } from "../holds/operation.ts";
 import { serveAppImages } from "../images/operations.ts";
 import type { Lifecycle } from "../lifecycle.ts";
@@ -119,7 +118,6 @@ export async function startNode(
     for (const { uid, ports } of pods) items.push(...(await checkPorts(uid, { ports, isFresh })));
     return { items };
   });
-  handlers.handle(refusedOperation, ({ podIp, withinMs }) => env.forkFirewall.refused(podIp, withinMs));
   serveAppImages(handlers, runtime, imageOrigins);
   const prefetcher = Promise.withResolvers<ImagePrefetcher>();
   servePrefetch(handlers, client, prefetcher.promise);

@@ -26,9 +26,6 @@ export class SimForkFirewall implements ForkFirewall {
   view: ForkView | undefined;
   /** Fault injection: if set, `apply` fails with this message. */
   applyError: string | undefined;
-  /** The destinations that every pod of a fork is reported to have tried. */
-  refusedDestinations: string[] = [];
-  readonly refused = async () => this.refusedDestinations;
   /** The addresses of hostnames. */
   readonly dns = new Map<string, readonly string[]>();
 

@@ -44,7 +44,7 @@ export class SimRestic implements Restic {
   commandMs = 50;
   /** An injected fault: if this returns true for a directory, its backup skips one file. */
   hasUnreadableFile: (directory: string) => boolean = () => false;
-  /** An injected fault: if true, `check` and `restore` report a damaged repository. */
+  /** An injected fault: if true, `check`, `restore` and `dump` report a damaged repository. */
   isDamaged = false;
   /**
    * Limits the damage to the data subset with this number (see `restic check --read-data-subset`). Checks of other
@@ -122,6 +122,7 @@ class SimRepository implements ResticRepository {
   }
 
   async *dump(snapshot: Snapshot, path = ""): AsyncIterable<Uint8Array> {
+    this.#checkIntact();
     const { content } = await this.#load(snapshot);
     const text = typeof content === "string" ? content : content[path];
     if (!text) throw new ResticError("Failed", `restic dump failed on ${this.#location}: "${path}" not found`);

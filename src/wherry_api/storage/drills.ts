@@ -10,8 +10,10 @@ export const Drill = z.object({
   app: z.optional(z.string()),
   /** When the drill ended, in RFC 3339. */
   at: z.string(),
-  /** "needs-outside": the app does not start while it is isolated, so the backup is not proven. */
-  result: z.enum(["passed", "failed", "needs-outside", "skipped"]),
+  /** "not-proven": `reason` names what the backup lacks. Only earlier releases record "needs-outside". */
+  result: z.enum(["passed", "failed", "not-proven", "needs-outside", "skipped"]),
+  /** Only in the form of `encodeDrill`. */
+  isNotProven: z.optional(z.boolean()),
   backup: z.optional(z.string()),
   /** True if the cluster has no key for the backup's objects, so that only the data came from it. */
   usesLiveObjects: z.optional(z.boolean()),
@@ -21,6 +23,12 @@ export const Drill = z.object({
 });
 export type Drill = z.infer<typeof Drill>;
 
+/** The form that is stored and sent. An earlier release would drop all results if one were "not-proven". */
+export const encodeDrill = (drill: Drill): Drill =>
+  drill.result === "not-proven" ? { ...drill, result: "skipped", isNotProven: true } : drill;
+export const decodeDrill = ({ isNotProven, ...drill }: Drill): Drill =>
+  isNotProven ? { ...drill, result: "not-proven" } : drill;
+
 export interface DrilledNamespace {
   readonly metadata: { readonly name: string; readonly annotations?: Readonly<Record<string, string>> | undefined };
 }
@@ -29,7 +37,7 @@ export interface DrilledNamespace {
 export function drillsOf({ metadata }: DrilledNamespace): Drill[] {
   try {
     const drills = z.array(Drill).parse(JSON.parse(metadata.annotations?.[drillsAnnotation] ?? "[]"));
-    return drills.filter(({ namespace }) => namespace === metadata.name);
+    return drills.filter(({ namespace }) => namespace === metadata.name).map(decodeDrill);
   } catch {
     return [];
   }
@@ -61,7 +69,8 @@ export function summarizeDrills(drills: readonly Drill[]): DrillSummary[] {
 export const drillResultTexts: Readonly<Record<Drill["result"], string>> = {
   passed: "passed",
   failed: "FAILED",
-  "needs-outside": "needs the outside world",
+  "not-proven": "not proven",
+  "needs-outside": "not proven",
   skipped: "skipped",
 };
 
@@ -74,6 +83,8 @@ export interface DrillRequest {
   readonly namespace?: string | undefined;
   /** How long an app may take to start, and how long its check command may run. */
   readonly timeoutMs?: number | undefined;
+  /** What the fork may reach (default: what the schedule's drills may). */
+  readonly allowEgress?: readonly string[] | undefined;
   readonly isDetached?: boolean | undefined;
 }
 

@@ -2,15 +2,12 @@ import { type Drill, type DrilledNamespace, drillsOf, summarizeDrills } from "..
 import { wherryCommand } from "../command_text.ts";
 import type { Finding } from "../finding.ts";
 
+const notProven = { verb: "has not proven its backup", risk: "the backup alone may not bring it back" };
 const kinds = {
   failed: { id: "DrillFailed", severity: "high", verb: "failed", risk: "its backup may not bring it back" },
   skipped: { id: "DrillSkipped", severity: "medium", verb: "was skipped", risk: "its newest backup is untested" },
-  "needs-outside": {
-    id: "DrillNeedsOutside",
-    severity: "low",
-    verb: "could not prove its backup, because it seems to need the outside world",
-    risk: "a drill cannot show that it starts from its backup",
-  },
+  "not-proven": { id: "DrillNotProven", severity: "medium", ...notProven },
+  "needs-outside": { id: "DrillNeedsOutside", severity: "low", ...notProven },
 } as const;
 
 /** Namespaces without pods are left out, because no later drill would clear the finding of a removed app. */

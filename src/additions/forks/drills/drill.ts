@@ -9,7 +9,7 @@ import { namespaceKind } from "../../../kinds/core/namespace.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { childAbortController } from "../../../lib/abort.ts";
 import { fieldOf } from "../../../lib/record.ts";
-import { type Drill, drillsAnnotation, drillsOf, drillTitle } from "../../../wherry_api/storage/drills.ts";
+import { type Drill, drillsAnnotation, drillsOf, drillTitle, encodeDrill } from "../../../wherry_api/storage/drills.ts";
 import type { CreatedFork } from "../../../wherry_api/storage/fork_api.ts";
 import { parseBackupName } from "../../backup/names.ts";
 import type { BackedUpObject } from "../../backup/objects.ts";
@@ -20,7 +20,7 @@ import type { Baseline } from "../../deploy/releases/release.ts";
 import { type Workload, workloadsOf } from "../../inventory/workloads.ts";
 import { readInventoryInput } from "../../volumes/groups/read_inventory.ts";
 import { inventoryInputOf } from "../../volumes/restore/saved_inventory.ts";
-import { NoRoomForFork, NotInBackup } from "../context.ts";
+import { ForkObstacle, NoRoomForFork, NotInBackup } from "../context.ts";
 import { createFork, removeFork } from "../create.ts";
 import { keepForkAlive, leaseMs } from "../lease.ts";
 import { objectsOfApp, readLiveNamespace } from "../original.ts";
@@ -28,6 +28,7 @@ import { chooseEarlierBackup, requireDestination } from "../source.ts";
 import { itemsOf } from "../volumes.ts";
 import { checkCommandAnnotation, runCheckCommand } from "./check_command.ts";
 import type { DrillContext } from "./context.ts";
+import { findMissingParts, type MissingPart } from "./read_back.ts";
 import { findLostData } from "./saved_data.ts";
 import { type Outcome, waitForVerdict } from "./start.ts";
 import { type DrillTarget, drillTargets, withDrill } from "./targets.ts";
@@ -71,12 +72,15 @@ async function forkAndJudge(context: DrillContext, { namespace, app }: DrillTarg
     const objects = objectsOfApp(live.objects, app);
     // The name resolves nowhere, and nobody learns the password. It lets the proxy ask the app for an answer.
     const host = `${name}.invalid`;
-    const backup = await chooseEarlierBackup(guarded, await requireDestination(guarded), "newest-backup");
+    const schedule = await requireDestination(guarded);
+    const { allowEgress = schedule.drillEgress } = context;
+    const backup = await chooseEarlierBackup(guarded, schedule, "newest-backup");
+    const missing = await findMissingParts(guarded, { namespace, app }, backup, live);
     const paths = await routedPaths(context, namespace, objects, backup);
     fork = await createFork(
       guarded,
       {
-        ...{ namespace, app, name, purpose: "drill", data: { backup }, ttlMs: leaseMs },
+        ...{ namespace, app, name, purpose: "drill", data: { backup }, ttlMs: leaseMs, allowEgress },
         ...(paths.length > 0 && { hosts: [host], tls: "internal" as const }),
       },
       (event) => event.type === "line" && print(event.text),
@@ -87,7 +91,9 @@ async function forkAndJudge(context: DrillContext, { namespace, app }: DrillTarg
     const originals = workloadsOf(inventoryInputOf(objects));
     const domains = Object.fromEntries(paths.map(({ path, answer }) => [host + path, answer]));
     const outcome: Outcome =
-      lost.length > 0 ? { result: "failed", reason: lost.join("; ") } : await judge(guarded, name, originals, domains);
+      lost.length > 0
+        ? { result: "failed", reason: lost.join("; ") }
+        : await judge(guarded, name, originals, domains, missing);
     return { ...outcome, backup: fork.backup, usesLiveObjects: fork.usesLiveObjects || undefined };
   } catch (error) {
     work.signal.throwIfAborted();
@@ -125,10 +131,17 @@ async function judge(
   fork: string,
   originals: readonly Workload[],
   domains: Baseline["domains"],
+  missing: readonly MissingPart[],
 ): Promise<Outcome> {
   context.print("waiting until it has served for a minute");
-  const { notStarted = [], ...outcome } = await waitForVerdict(context, fork, originals, domains);
-  if (outcome.result === "failed" || outcome.result === "skipped") return outcome;
+  const { notStarted = [], ...outcome } = await waitForVerdict(context, fork, domains);
+  if (outcome.result === "skipped") return outcome;
+  const lacking = [...missing, ...originals.filter(({ name }) => notStarted.includes(name)).flatMap(hostDevicesOf)];
+  const lacksMount = (name: string) => lacking.some(({ workloads }) => workloads?.includes(name));
+  if (outcome.result === "failed" && !(notStarted.length > 0 && notStarted.every(lacksMount))) {
+    context.print("note: a drill is isolated. If the app needs another host to start, add --allow-egress HOST");
+    return { result: "failed", reason: [outcome.reason, ...lacking.map(({ text }) => text)].join("; ") };
+  }
   const copies = workloadsOf(await readInventoryInput(context.client, fork));
   for (const [name, [original]] of Map.groupBy(originals, (one) => one.name)) {
     const copy = copies.find((one) => one.name === name);
@@ -137,16 +150,22 @@ async function judge(
     const reason = await runCheckCommand(context, original, copy);
     if (reason !== undefined) return { result: "failed", reason };
   }
-  return outcome;
+  if (lacking.length === 0) return outcome;
+  return { result: "not-proven", reason: [...lacking.map(({ text }) => text), outcome.reason ?? []].flat().join("; ") };
 }
+
+/** No flag gives a fork these, so a service that needs one could otherwise never clear its failure. */
+const hostDevicesOf = ({ name, spec: { volumes = [] } }: Workload): MissingPart[] =>
+  volumes.flatMap(({ hostPath: { path = "" } = {} }) =>
+    /\.sock$|^\/dev\//.test(path) ? { text: `a drill cannot use ${path} of the host`, workloads: [name] } : [],
+  );
 
 /** An error counts against the backup only if it came from reading it. */
 function outcomeOfError(error: unknown, isRestored: boolean): Outcome {
   const reason = describeError(error);
   // The advice after the first sentence is about the flags of `wherry fork`.
   if (error instanceof NoRoomForFork) return { result: "skipped", reason: reason.split(". ")[0] };
-  const isOfCluster =
-    error instanceof StatusError || /earlier release|has locked|cannot be created in the fork/.test(reason);
+  const isOfCluster = error instanceof StatusError || error instanceof ForkObstacle;
   if (isRestored || isOfCluster || error instanceof NotInBackup) return { result: "skipped", reason };
   return { result: "failed", reason: reason.replace(/\. Use another backup with --at$/, "") };
 }
@@ -157,7 +176,9 @@ async function record(context: DrillContext, result: Drill): Promise<void> {
   const current = await listDrillTargets(context, result.namespace);
   await retryOnConflict(async () => {
     const namespace = await client.get(namespaceKind, ref);
-    const annotations = { [drillsAnnotation]: JSON.stringify(withDrill(drillsOf(namespace), result, current)) };
+    const annotations = {
+      [drillsAnnotation]: JSON.stringify(withDrill(drillsOf(namespace), result, current).map(encodeDrill)),
+    };
     const metadata = { resourceVersion: namespace.metadata.resourceVersion, annotations };
     await client.patch(namespaceKind, ref, "application/merge-patch+json", { metadata });
   });

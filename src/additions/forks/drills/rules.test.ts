@@ -2,7 +2,6 @@ import { expect, test } from "bun:test";
 import { type Drill, drillsAnnotation } from "../../../wherry_api/storage/drills.ts";
 import { drillFindings } from "../../diagnosis/storage/drill_findings.ts";
 import { whyDataIsLost } from "./saved_data.ts";
-import { type Failure, outcomeOfFailures } from "./start.ts";
 import { withDrill } from "./targets.ts";
 
 test.each([
@@ -25,25 +24,7 @@ test.each([
   },
 );
 
-const failure = (name: string, fields: Partial<Failure> = {}): Failure => ({
-  name,
-  message: "crash",
-  log: [],
-  ...fields,
-});
-
-test.each<[Drill["result"], Failure[]]>([
-  ["failed", [failure("db")]],
-  ["failed", [failure("db"), failure("web", { outside: "refused" })]],
-  ["failed", [failure("web", { log: ["getaddrinfo ENOTFOUND db"] })]],
-  ["needs-outside", [failure("web", { log: ["getaddrinfo ENOTFOUND api.example.com"] })]],
-  ["needs-outside", [failure("web", { outside: "refused" })]],
-  ["skipped", [failure("db", { lacksRoom: true }), failure("web")]],
-])("a drill has the result %s after %j", (result, failures) => {
-  expect(outcomeOfFailures(failures, ["db", "web"]).result).toBe(result);
-});
-
-test.each(["skipped", "needs-outside"] as const)(
+test.each(["skipped", "not-proven", "needs-outside"] as const)(
   "%s hides no success or failure, and a copy inherits none",
   (later) => {
     const drill = (result: Drill["result"], app = "shop"): Drill => ({

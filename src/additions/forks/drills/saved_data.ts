@@ -7,7 +7,7 @@ import { inspectTarget, listFiles } from "../../volumes/restore/operations.ts";
 import { inspectHostPath } from "../../volumes/restore/paths/operations.ts";
 import type { ForkContext } from "../context.ts";
 import { type ForkSource, openForkSource, requireDestination } from "../source.ts";
-import { entryIn, type OriginalItem } from "../volumes.ts";
+import { entryIn } from "../volumes.ts";
 
 /** A pod annotation. With "true", the pod's volumes may be emptied in normal use, as an inbox is. */
 export const mayBeEmptyAnnotation = "wherry.io/drill-may-be-empty";
@@ -37,7 +37,7 @@ export async function whyDataIsLost(
 }
 
 /** `items` are the original's, as it is now. One that is newer than the backup is not judged. */
-export async function findLostData(context: ForkContext, fork: CreatedFork, items: readonly OriginalItem[]) {
+export async function findLostData(context: ForkContext, fork: CreatedFork, items: readonly Item[]) {
   const source = await openForkSource(context, await requireDestination(context), fork.backup ?? "", { isAlone: true });
   const problems: string[] = [];
   for (const item of items) {

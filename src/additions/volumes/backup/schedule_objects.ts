@@ -110,10 +110,10 @@ export async function setSchedule(
   { release = [], acceptMissing, namesOnlyDrill }: ScheduleActions = {},
 ): Promise<BackupSchedule> {
   const configuredAt = rfc3339(clock.now());
-  const { drill } = settings;
+  const { drill, drillEgress } = settings;
   const setsDrill = (namesOnlyDrill || drill !== oldSchedule?.drill) && release.length === 0 && !acceptMissing;
   if (oldSchedule !== undefined && setsDrill && hasSameBackupSettings(oldSchedule, settings)) {
-    const changed = { ...oldSchedule, drill, drillSetAt: configuredAt };
+    const changed = { ...oldSchedule, drill, drillEgress, drillSetAt: configuredAt };
     await writeSchedule(client, changed);
     await client
       .patch(configMapKind, scheduleObjectRef, "application/merge-patch+json", { data: { drill: drill ?? null } })
@@ -146,7 +146,9 @@ export async function setSchedule(
 function hasSameBackupSettings(schedule: BackupSchedule, settings: ScheduleSettings): boolean {
   // The schema puts the keys in one order.
   const textOf = (one: ScheduleSettings) =>
-    JSON.stringify(BackupSchedule.safeParse({ ...one, version: 1, configuredAt: "", drill: undefined }).data);
+    JSON.stringify(
+      BackupSchedule.safeParse({ ...one, version: 1, configuredAt: "", drill: undefined, drillEgress: undefined }).data,
+    );
   return textOf(settings) === textOf(applyChange(schedule, {}));
 }
 

@@ -5,10 +5,12 @@ import {
   type Drill,
   type DrillEvent,
   type DrillRequest,
+  decodeDrill,
   drillResultTexts,
   drillsPath,
   drillTitle,
 } from "../../../wherry_api/storage/drills.ts";
+import { drillEgressOption } from "../../backup/drill_egress.ts";
 import type { Cli } from "../../cli.ts";
 import { ExitError, UsageError } from "../../errors.ts";
 import { parseDurationMs } from "../../flags.ts";
@@ -17,7 +19,7 @@ import { printable } from "../../output/table.ts";
 const help = `
 A drill restores the newest backup in the schedule's destination as an isolated fork, waits until the app serves, runs the command in its label wherry.io/drill-command, and deletes the fork. The app itself is not touched.
 
-Exits with 1 if a drill failed, and with 3 if one was skipped or its app cannot start without the outside world.
+Exits with 1 if a drill failed, and with 3 if one was skipped or is not proven, because the backup lacks something that a restore needs.
 
 Examples:
   wherry backup drill
@@ -32,19 +34,20 @@ export function define(cli: Cli) {
       "Time for an app to start, and for its check command (default: 10m)",
       parseDurationMs,
     )
+    .addOption(drillEgressOption("Let the app reach HOST[:PORT] or a range; repeatable (default: as in the schedule)"))
     .addHelpText("after", help)
-    .action(async (name, { timeout: timeoutMs }) => {
+    .action(async (name, { timeout: timeoutMs, allowEgress }) => {
       if (timeoutMs !== undefined && (timeoutMs < 1000 || timeoutMs > 86_400_000))
         throw new UsageError("invalid --timeout: use a duration from 1s to 24h");
       const { api } = await cli.session();
-      const body: DrillRequest = { name, namespace: cli.flags.namespace, timeoutMs };
+      const body: DrillRequest = { name, namespace: cli.flags.namespace, timeoutMs, allowEgress };
       const results: Drill["result"][] = [];
       for await (const line of readLines(await api.stream({ method: "POST", path: drillsPath, body }))) {
         const event: DrillEvent | undefined = line === "" ? undefined : JSON.parse(line);
         if (event?.type === "line") await cli.warn(printable(event.text));
         if (event?.type === "result") {
           results.push(event.drill.result);
-          await cli.print(printable(resultText(event.drill)));
+          await cli.print(printable(resultText(decodeDrill(event.drill))));
         }
         if (event?.type !== "end") continue;
         if (event.error !== undefined) throw new Error(printable(event.error));
@@ -59,7 +62,5 @@ function resultText(drill: Drill): string {
   const { result, durationMs, backup, reason } = drill;
   const head = `${drillTitle(drill)}: ${drillResultTexts[result]}`;
   if (result === "passed") return `${head} in ${humanDuration(durationMs)}, from ${backup}`;
-  return result === "needs-outside"
-    ? `${head}, so its backup could not be proven: ${reason}. Its last log lines are above, and may show another cause`
-    : `${head}: ${reason}`;
+  return `${head}: ${reason}`;
 }

@@ -20,6 +20,7 @@ import type { Client } from "../../../client/client.ts";
 import { scheduleProblem } from "../../../kinds/batch/cron_schedule.ts";
 import { backupNameIn } from "../../backup/backup_name.ts";
 import { bucketHelp, isBucket, openDestination, resolveLocation, s3AccessOf } from "../../backup/destination.ts";
+import { drillEgressOption } from "../../backup/drill_egress.ts";
 import { type EncryptionFlags, passphraseVariable, readEncryptionKey } from "../../backup/keys.ts";
 import { clientOf } from "../../backup/schedule.ts";
 import { keptBackupsText, printResult, printSettings } from "../../backup/schedule_report.ts";
@@ -57,6 +58,7 @@ export function define(cli: Cli) {
     .option("--no-bind-mounts", "Leave bind mounts out")
     .option("--drill <schedule>", "Run wherry backup drill on this schedule in cron format, such as @weekly")
     .option("--no-drill", "Run no scheduled drills (default)")
+    .addOption(drillEgressOption('Let apps in drills reach HOST[:PORT] or a range, or "" for none; repeatable'))
     .option("--public-images", "Save the images that were pulled without a login (default)")
     .option("--no-public-images", "Leave those images out. A restore pulls an app's images by their digests")
     .addOption(memoryLimitOption)
@@ -90,6 +92,7 @@ export function define(cli: Cli) {
         flags.to,
         flags.volumes,
         flags.drill,
+        flags.allowEgress,
         flags.passphraseFile,
         flags.recipient,
         flags.release,
@@ -117,6 +120,7 @@ export function define(cli: Cli) {
         s3,
         retention,
         drill: flags.drill,
+        drillEgress: flags.allowEgress,
         volumes: flags.volumes,
         volumeSettings,
         encryption: await readNewEncryptionKey(cli, flags, previous, schedule !== undefined && to !== undefined),
@@ -126,7 +130,8 @@ export function define(cli: Cli) {
       });
       const state = flags.release === undefined ? undefined : await findBackupState(client);
       const release = flags.release?.map((file) => backupNameToRelease(cli, settings.to, state, file));
-      const namesOnlyDrill = flags.drill !== undefined && specified.filter((value) => value !== undefined).length === 1;
+      const countOf = (values: readonly unknown[]) => values.filter((value) => value !== undefined).length;
+      const namesOnlyDrill = countOf(specified) === countOf([flags.drill, flags.allowEgress]);
       const actions = { release, acceptMissing: flags.acceptMissing, namesOnlyDrill };
       const stored = await setSchedule({ ...cli.env, client }, previous, settings, actions);
       await printSettings(cli, stored);

@@ -68,18 +68,59 @@ scenario("a drill runs the app's check in the fork, and needs the app to start",
   await run("compose up -d", 0);
   await backUp();
   expect(await run("backup drill shop --timeout 20s", 1)).toMatch(/FAILED: db does not start[\s\S]*db \| corrupt/);
-  cluster.node.forkFirewall.refusedDestinations = ["203.0.113.5:443"];
-  expect(await run("backup drill shop --timeout 20s", 3)).toMatch(
-    /outside world, so its backup could not be proven.*reach 203.0.113.5:443[\s\S]*db \| corrupt/,
-  );
   expect(await run("get --raw /metrics", 0)).toContain('drill_last_attempt_failed{namespace="shop",app="shop"} 1');
 
   const labels = { "wherry.io/drill-command": '["check"]' };
-  const caller = service("caller", { labels, command: "sim sleep 5000 exit 1" });
+  const caller = service("caller", {
+    labels,
+    volumes: ["/run/docker.sock:/run/docker.sock"],
+    command: "sim sleep 5000 exit 1",
+  });
   await cluster.writeProjectFiles(onNode, composeFile(caller, database({ labels })));
   await run("compose up -d", 0);
   await backUp();
   expect(await run("backup drill shop --timeout 20s", 1)).toContain("FAILED: the check command of db failed");
+});
+
+scenario("a small read-only mount comes from the backup, and a large one is named as missing", async (_, cluster) => {
+  const { files, diskStats } = cluster.node;
+  const keyPath = "/srv/conf/key";
+  const key = async () => Buffer.from((await files.readFile(keyPath, 9)) ?? []).toString();
+  await files.writeFile(keyPath, Buffer.from("old"), 0o644);
+  const { run, backUp } = await setUp(cluster, { volumes: ["/srv/db:/data", "/srv/conf:/conf:ro"] });
+  await files.writeFile(keyPath, Buffer.from("new"), 0o644);
+  await run("restore /mnt/backups -n shop --in-place", 0);
+  expect(await key()).toBe("new");
+  await files.removeTree("/srv/conf");
+  expect(await run("backup drill shop", 0)).toContain("Restored bind mount /srv/conf");
+  await run("restore /mnt/backups -n shop", 0);
+  expect(await key()).toBe("old");
+
+  diskStats.usedBytesByPath.set("/srv/conf", 2 ** 30);
+  await backUp();
+  const missing = "the backup lacks the read-only mount /srv/conf, because it is read-only, and larger than 10 MiB";
+  expect(await run("backup drill shop", 3)).toContain(`shop: not proven: ${missing}`);
+  expect(await run("status", 0)).toContain(missing);
+  expect(JSON.parse(await run("status -o json", 0)).drills).toMatchObject([{ result: "not-proven" }]);
+  await files.removeTree("/srv/conf");
+  expect(await run("restore /mnt/backups -n shop", 0)).toContain("NO DATA for bind mount /srv/conf");
+});
+
+scenario("a drill reads back dumps, and checks an archive without its key", async (_, cluster) => {
+  const labels = { "wherry.io/backup-dump-command": '["sim", "print", "rows", "exit", "0"]' };
+  const { run, backUp } = await setUp(cluster, { labels, volumes: [] });
+  await backUp("--recipient", "age1g0yku2dkmfttkpazf2ygq7pu9dmsjar64gm3secctfdkth380sfq74u8v0");
+  await run("backup drill shop --allow-egress a:b:c", 2);
+  await run("backup schedule --allow-egress 192.0.2.7:443", 0);
+  const drilling = run("backup drill shop", 0);
+  await cluster.sleep(20_000);
+  expect(await run("get namespaces -o json", 0)).toContain("192.0.2.7:443");
+  const archive = /from (wherry-\S+)/.exec(await drilling)?.[1];
+  cluster.node.restic.isDamaged = true;
+  expect(await run("backup drill shop", 1)).toMatch(/FAILED: the dump of .* cannot be read back/);
+  cluster.node.restic.isDamaged = false;
+  await cluster.node.disk.writeFileAtomic(`/mnt/backups/${archive}`, new Uint8Array());
+  expect(await run("backup drill shop", 1)).toContain("does not match its checksum");
 });
 
 scenario("a change of only the drills keeps the last backup, and starts none", async (_, cluster) => {
@@ -87,7 +128,13 @@ scenario("a change of only the drills keeps the last backup, and starts none", a
   const state = async () => JSON.parse(await run("status -o json", 0)).backups;
   const before = await state();
   expect(before.last).toBeString();
-  for (const flags of ["--drill @weekly", "--drill @weekly", "@yearly --drill @daily", "--no-drill"]) {
+  for (const flags of [
+    "--drill @weekly",
+    "--drill @weekly",
+    "@yearly --drill @daily",
+    "--allow-egress s3.example.com",
+    "--no-drill",
+  ]) {
     expect(await run(`backup schedule ${flags}`, 0)).not.toContain("backup starts");
     await cluster.sleep(20_000);
     expect(await state()).toEqual(before);

@@ -22,7 +22,13 @@ import { deleteFork, expiryText, useNamespace } from "./fork_banner.tsx";
 import { strings } from "./strings.ts";
 
 const { drills: texts } = strings;
-const tones = { passed: "good", failed: "bad", "needs-outside": "info", skipped: "warning" } as const;
+const tones = {
+  passed: "good",
+  failed: "bad",
+  "not-proven": "warning",
+  "needs-outside": "warning",
+  skipped: "warning",
+} as const;
 
 export interface AppProps {
   readonly namespace: string;
