@@ -149,7 +149,11 @@ function builtImagePorts({ specs, builtImages }: ConversionContext, service: str
 
 function noteDnsDifferences(context: ConversionContext, service: string, spec: ServiceSpec): void {
   const { specs, note } = context;
-  if ((spec.deploy?.replicas ?? spec.scale ?? 1) > 1 && spec.deploy?.endpoint_mode !== "dnsrr")
+  if (
+    (spec.deploy?.replicas ?? spec.scale ?? 1) > 1 &&
+    spec.deploy?.endpoint_mode !== "dnsrr" &&
+    !context.project.dockerfile
+  )
     note(
       `services.${service}.deploy.replicas: the service's name is one address for all replicas, which have no numbered names. For one address per replica, set deploy.endpoint_mode: dnsrr`,
     );

@@ -67,7 +67,7 @@ export function releaseDetails(release: Release, { log, buildLog, containerLogs 
   );
   const logs = containerLogs.flatMap((one) => [
     "",
-    `Log of the ${one.hasFailed ? "failed" : "previous"} ${one.container} (${one.pod}):`,
+    `Log of the ${one.hasFailed ? "failed" : "previous"} container ${one.container} (${one.pod}):`,
     ...(one.lines.length > 0 ? one.lines : ["(no output)"]).map((line) => `  ${line}`),
   ]);
   return [alignTabs(lines.join("\n"), kubectlDescribeTabStops), ...logs.map(printable)].join("\n");

@@ -25,6 +25,8 @@ export async function describePossibleMigration(
   const unreadableListing = live.unreadable.find(({ kind }) => ["Pod", "PersistentVolumeClaim"].includes(kind.kind));
   if (unreadableListing !== undefined)
     return `the deploying user may not list ${unreadableListing.kind.plural} to rule out a migration`;
-  const content = await readContent(context.api, id, fallback.number).catch(ignoreForbiddenOrNotFound);
+  // A rollback leaves the withdrawn release's steps in place, so only the original shows what ran with its version.
+  const contentOf = (number: number) => readContent(context.api, id, number).catch(ignoreForbiddenOrNotFound);
+  const content = (await contentOf(fallback.restores ?? fallback.number)) ?? (await contentOf(fallback.number));
   return describeMigrationRisk(trial, fallback, content?.objects.map(anyObject) ?? [], live.objects);
 }

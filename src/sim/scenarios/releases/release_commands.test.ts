@@ -19,7 +19,11 @@ scenario("a release command that hangs is ended at its limit, and the old versio
   expect(stderr).toMatch(/has failed: .*time limit of 40s[\s\S]*Rolled back/);
   expect(await shop.levelEnvByService()).toEqual({ web: "1" });
   expect(await shop.mustRun("why release -n shop")).toContain("time limit of 40s");
-  expect(await shop.mustRun("releases shop 2")).toMatch(/failed release \(.*\n {2}migrating/);
+  expect(await shop.mustRun("releases shop 2")).toMatch(/failed container release \(.*\n {2}migrating/);
+  // The client is killed while the command runs.
+  await cluster.wherry(projectDir, ["deploy", "-e", "LEVEL=2", "--timeout", "40s"], 20_000);
+  await cluster.sleep(60_000);
+  expect(await shop.levelEnvByService()).toEqual({ web: "1" });
   expect((await shop.run("deploy --release-timeout soon")).stderr).toContain("not a duration");
   await shop.mustRun("deploy -e LEVEL=2 --timeout 40s --release-timeout 3m");
   expect(await shop.mustRun("deploy --timeout 50s")).toContain("up to date");

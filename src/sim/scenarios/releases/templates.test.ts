@@ -38,6 +38,10 @@ scenario("an app from a template keeps its password, and outlives its repository
   const deploy = "deploy --template team/shop --host a.example.com --no-probe -e LEVEL=1";
   const password = passwordIn(await shop.mustRun(deploy));
   expect(password).toBeString();
+  expect(await shop.mustRun("compose -p shop config --project-directory /")).toContain(`${password}`);
+  expect(await shop.mustRun("compose -p shop up --dry-run --project-directory /")).not.toMatch(
+    /: (change|create|delete)/,
+  );
   expect(await shop.levelEnvByService()).toEqual({ web: "1 https://a.example.com" });
   expect(await shop.mustRun("deploy --template team/shop")).toContain("shop is up to date");
   expect(await errorOf(shop, deploy.replace("a.", "c."))).toMatch(/add --name.*--saved-files --host c.example.com/);

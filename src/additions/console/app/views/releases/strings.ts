@@ -15,7 +15,8 @@ export const strings = {
   changes: "Changes",
   log: "Deploy log",
   buildLog: "Build log",
-  containerLog: (name: string, hasFailed: boolean) => `Log of the ${hasFailed ? "failed" : "previous"} ${name}`,
+  containerLog: (name: string, hasFailed: boolean) =>
+    `Log of the ${hasFailed ? "failed" : "previous"} container ${name}`,
   noOutput: "(no output)",
   buildFailed: "Build failed",
   noLog: "No log is stored for this release.",
