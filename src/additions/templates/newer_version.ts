@@ -1,5 +1,5 @@
 /** The files that move an app to the current version of its template. The web console imports this file. */
-import { databaseVersionOf } from "../compose/database_version.ts";
+import { databaseVersionOf } from "../compose/template/database_version.ts";
 import { templateFileOf } from "../compose/template/header.ts";
 import type { RequestFile } from "../deploy/route/protocol.ts";
 

@@ -1,7 +1,11 @@
 import type { RealApp } from "../real_app.ts";
+import type { Visitor } from "../visitor.ts";
 
 const [user, password] = ["ada", "made-for-the-test"];
 const login = ["--user", `${user}:${password}`];
+
+export const signUp = (visitor: Visitor) =>
+  visitor.submit("/user/sign_up", { user_name: user, email: "ada@example.com", password, retype: password });
 
 export const gitea: RealApp = {
   name: "gitea",
@@ -9,7 +13,7 @@ export const gitea: RealApp = {
   webService: "server",
 
   async install(visitor) {
-    await visitor.submit("/user/sign_up", { user_name: user, email: "ada@example.com", password, retype: password });
+    await signUp(visitor);
   },
 
   async publish(visitor, title, text) {

@@ -4,7 +4,7 @@ import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { eventually } from "../../e2e/support/command.ts";
 import { root } from "../../e2e/support/node_under_test.ts";
-import { gitea } from "../apps/gitea.ts";
+import { gitea, signUp } from "../apps/gitea.ts";
 import type { FreshServer } from "./fresh_server.ts";
 import type { Journey } from "./journey.ts";
 
@@ -60,7 +60,7 @@ export const updatesJourney: Journey = {
       await server.write("gitea/compose.yaml", file);
       await server.run(server.tutorial.command("backup schedule"));
       await server.run(`wherry deploy gitea --host ${domain} --tls internal --auto-update '* * * * *'`);
-      await gitea.install?.(server.visitor);
+      await signUp(server.visitor);
       paths.push(...(await gitea.publish(server.visitor, "first", text)));
       await server.awaitNightlyBackup();
     },

@@ -10,7 +10,7 @@ import { appliedReleases, parseReleases } from "../releases/release.ts";
 
 /** The ConfigMap of a deployment record. */
 interface RecordObject {
-  readonly metadata: { readonly name: string; readonly namespace?: string | undefined };
+  readonly metadata: { readonly name?: string | undefined; readonly namespace?: string | undefined };
   readonly data?: Readonly<Record<string, string>> | undefined;
 }
 

@@ -249,7 +249,7 @@ function statusCommand(cli: Cli, checkOptions: { readonly isFresh: boolean }) {
         namespaces,
       );
       areAppsUp = areAppsUp && !rollbacks.some(({ severity }) => severity === "high");
-      const updates = updateReports(namespaces, records, now);
+      const updates = updateReports(namespaces ?? [], records, now);
       const updateProblems = updates.flatMap(({ problems }) => problems);
       if (updates.length > 0) Object.assign(report, { updates });
       areAppsUp = areAppsUp && !updateProblems.some(({ severity }) => severity === "high");

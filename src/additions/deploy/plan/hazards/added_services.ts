@@ -1,9 +1,9 @@
 /** Finds the changes to the services that a Dockerfile app's settings add: its databases and its release command. */
 
 import { equalJson } from "../../../../lib/json/fields.ts";
-import { databaseVersionOf } from "../../../compose/database_version.ts";
 import { databaseNames, isAddedDatabase } from "../../../compose/databases.ts";
 import { releaseService } from "../../../compose/dockerfile_app.ts";
+import { databaseVersionOf } from "../../../compose/template/database_version.ts";
 import { templateFileOf } from "../../../compose/template/header.ts";
 import type { RecordedService } from "../../record/record.ts";
 import { findByKindAndName } from "../../record/workloads.ts";
