@@ -24,7 +24,7 @@ async function run(): Promise<number> {
       return runThawCommand(args);
     case "file-helper":
       // Hidden: `wherry up` runs this command to access a file system that may hang.
-      await (await import("./server/process/file_helper.ts")).serveFileCalls();
+      await (await import("./server/process/outside_files.ts")).serveFileCalls();
       return 0;
     case "inner-door":
       return runNetnsHelperCommand(args);

@@ -12,6 +12,7 @@ export const compositionRoots: readonly string[] = [
   "src/main.ts",
   "src/server/process/up.ts",
   "src/server/process/witness.ts",
+  "src/server/process/outside_files.ts",
   "src/server/process/uninstall.ts",
 ];
 

@@ -1,7 +1,7 @@
 /** Keeps calls into file systems that may hang out of this process. See DESIGN.md. */
 import { dirname } from "node:path";
-import type { FileHelper, HelperOptions } from "./helper.ts";
 import { localDiskTypes, outsideMountFinder } from "./locate.ts";
+import type { FileHelper, HelperOptions } from "./mount_process.ts";
 
 /** Arguments and results must be plain data, except that a method named "open" returns a DiskFile. */
 type Method = (...args: never[]) => Promise<unknown>;
@@ -37,7 +37,7 @@ export function isolate<T extends Record<keyof T, Method>>(target: string, objec
       .find(Boolean);
     if (!isolation || !mount || (rules.statistics?.includes(method) && localDiskTypes.test(mount.type)))
       return object[method](...args);
-    const { FileHelper } = await import("./helper.ts");
+    const { FileHelper } = await import("./mount_process.ts");
     const { device, point } = mount;
     const helper = helpers.get(device) ?? new FileHelper(isolation.options, point, () => helpers.delete(device));
     helpers.set(device, helper);
