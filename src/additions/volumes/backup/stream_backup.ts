@@ -3,7 +3,7 @@
  * pg_dump).
  */
 
-import { abortAfter } from "../../../env/clock.ts";
+import { abortAfter, type Clock } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
 import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
@@ -20,6 +20,7 @@ import { itemKeyOf, type SnapshotLabel } from "./tags.ts";
 
 export interface StreamDependencies extends CommandDependencies {
   readonly nodeName: string;
+  readonly clock: Clock;
   readonly runtime: Pick<ContainerRuntime, "list" | "exec" | "imageStatus" | "saveImage">;
   readonly pods: () => readonly Observed<Pod>[];
 }

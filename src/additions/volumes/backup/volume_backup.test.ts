@@ -11,6 +11,7 @@ import { expect, test } from "bun:test";
 import { Client } from "../../../client/client.ts";
 import type { Clock } from "../../../env/clock.ts";
 import { namespaceKind } from "../../../kinds/core/namespace.ts";
+import { nodeKind } from "../../../kinds/core/node.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
 import { type Pod, podKind } from "../../../kinds/core/pod.ts";
@@ -651,6 +652,7 @@ for (const [fault, settings, options, message] of [
 
 scenario("an image is exported once, and stays while a backup shares it", async (cluster) => {
   const { client, clock, disk } = cluster;
+  await client.create(nodeKind, { metadata: { name: "n1" } });
   await cluster.addPod([], {}, { image: "db:1" });
   cluster.pull("db:1", "a");
   const [first, second] = [await cluster.backUp(), await cluster.backUp()];

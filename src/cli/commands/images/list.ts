@@ -3,7 +3,7 @@ import { readList } from "../../../client/rest/object.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
 import { formatMegabytes } from "../../../lib/byte_size.ts";
-import { isExactName } from "../../../wherry_api/deploy/exact_images.ts";
+import { exactImagesOf, exactNameOf, isExactName } from "../../../wherry_api/deploy/exact_images.ts";
 import type { Cli } from "../../cli.ts";
 import { listNodeImages } from "../../images/node_api.ts";
 import { isSameImage } from "../../images/references.ts";
@@ -38,12 +38,17 @@ export function define(cli: Cli) {
       const usedImages = pods.flatMap(({ spec }) =>
         [...(spec.initContainers ?? []), ...spec.containers].map(({ image }) => image),
       );
+      const tagsByExactName = new Map(pods.flatMap(exactImagesOf).map((one) => [exactNameOf(one), one.image]));
       const rows = new Map<string, Row>();
       const liveImages = await Promise.all(nodes.map(({ metadata }) => currentImages(cli, metadata.name)));
       for (const [index, { metadata, status }] of nodes.entries())
         for (const { names = [], sizeBytes = 0 } of liveImages[index] ?? status.images ?? []) {
           // Prefer a tag, which is more readable than a digest.
-          const image = names.find((name) => !name.includes("@") && !isExactName(name)) ?? names[0];
+          const shown = [
+            ...names.filter((name) => !isExactName(name)),
+            ...names.flatMap((name) => tagsByExactName.get(name) ?? []),
+          ];
+          const image = shown.find((name) => !name.includes("@")) ?? shown[0];
           if (image === undefined) continue;
           const nodesSoFar = rows.get(image)?.nodes ?? [];
           const containerCount = usedImages.filter(
@@ -52,7 +57,7 @@ export function define(cli: Cli) {
           rows.set(image, {
             image,
             sizeBytes: Number(sizeBytes),
-            nodes: [...nodesSoFar, metadata.name],
+            nodes: [...new Set([...nodesSoFar, metadata.name])],
             pods: containerCount,
           });
         }
