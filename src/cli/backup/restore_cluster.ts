@@ -18,14 +18,14 @@ import {
   findConflictingPaths,
   titleOf,
   type UnsavedPath,
-} from "../../additions/volumes/restore/cluster_choice.ts";
+} from "../../additions/volumes/restore/cluster/cluster_choice.ts";
 import {
   type ClusterPlan,
   clusterPlanFile,
   encodeClusterPlan,
   type PendingPath,
   type PendingVolume,
-} from "../../additions/volumes/restore/cluster_plan.ts";
+} from "../../additions/volumes/restore/cluster/cluster_plan.ts";
 import { BackupContents, imageUsagePredicate } from "../../additions/volumes/restore/contents.ts";
 import type { RestoreSource } from "../../additions/volumes/restore/context.ts";
 import { mappedNode, parseNodeMap } from "../../additions/volumes/restore/node_map.ts";

@@ -10,8 +10,8 @@ import {
   clusterPlanFile,
   encodeClusterPlan,
   readClusterPlan,
-} from "../../additions/volumes/restore/cluster_plan.ts";
-import { completeClusterRestore } from "../../additions/volumes/restore/cluster_restore.ts";
+} from "../../additions/volumes/restore/cluster/cluster_plan.ts";
+import { completeClusterRestore } from "../../additions/volumes/restore/cluster/cluster_restore.ts";
 import type { Target } from "../../additions/volumes/restore/operations.ts";
 import { serveHostPathRestore } from "../../additions/volumes/restore/paths/host_path_restorer.ts";
 import { findPathUse } from "../../additions/volumes/restore/paths/path_use.ts";

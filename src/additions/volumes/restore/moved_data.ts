@@ -17,7 +17,7 @@ import { lastSegment } from "../move/relocate.ts";
 import { parentOf } from "../paths.ts";
 import { listPoolVolumesOperation } from "../replication/operations.ts";
 import { listDeletions, type NodeTrashEntry } from "../trash/deletions.ts";
-import type { PendingVolume, Takeover } from "./cluster_plan.ts";
+import type { PendingVolume, Takeover } from "./cluster/cluster_plan.ts";
 import { findClaimDirectories, findServiceDirectories, inspectTarget } from "./operations.ts";
 import type { Volume } from "./placement.ts";
 

@@ -18,7 +18,7 @@ import { adoptBackups, pauseDestinations, resumeDestinations } from "../backup/a
 import { updateItemStatuses } from "../backup/record_status.ts";
 import { findBackupState, findScheduleToReplace } from "../backup/schedule_objects.ts";
 import { lastSegment } from "../move/relocate.ts";
-import type { ClusterPlan, PendingPath, PendingVolume } from "./cluster_plan.ts";
+import type { ClusterPlan, PendingPath, PendingVolume } from "./cluster/cluster_plan.ts";
 import { getIfExists } from "./restore_volume.ts";
 
 const mergePatch = "application/merge-patch+json";

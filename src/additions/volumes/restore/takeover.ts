@@ -22,8 +22,14 @@ import { pinnedNodeOf, type WorkloadObjects } from "../../inventory/workloads.ts
 import { readInventoryInput } from "../groups/read_inventory.ts";
 import { updateHold } from "../hold/hold.ts";
 import { manifestForRecreating, needsRecreating } from "../hold/volume_pods.ts";
-import { findConflictingPaths } from "./cluster_choice.ts";
-import { type ClusterPlan, type PendingPath, type PendingVolume, successorOf, type Takeover } from "./cluster_plan.ts";
+import { findConflictingPaths } from "./cluster/cluster_choice.ts";
+import {
+  type ClusterPlan,
+  type PendingPath,
+  type PendingVolume,
+  successorOf,
+  type Takeover,
+} from "./cluster/cluster_plan.ts";
 import { mappedNode, type NodeMap } from "./node_map.ts";
 import { pathHoldOf, releaseCommand, updatePathHold } from "./paths/path_hold.ts";
 import { applyRename, planRenames, type Rename } from "./renames.ts";

@@ -4,14 +4,14 @@
  * that starts there carries it out. The file contains the backup repository's password, and is deleted at the end.
  */
 import { z } from "zod";
-import type { Disk } from "../../../env/disk.ts";
-import { BackupError } from "../../backup/backup_error.ts";
-import { Repository } from "../backup/repository.ts";
-import { TrashEntry } from "../trash/trash.ts";
-import { mappedNode } from "./node_map.ts";
-import { Snapshot } from "./operations.ts";
-import { Rename } from "./renames.ts";
-import { Repin } from "./repin.ts";
+import type { Disk } from "../../../../env/disk.ts";
+import { BackupError } from "../../../backup/backup_error.ts";
+import { Repository } from "../../backup/repository.ts";
+import { TrashEntry } from "../../trash/trash.ts";
+import { mappedNode } from "../node_map.ts";
+import { Snapshot } from "../operations.ts";
+import { Rename } from "../renames.ts";
+import { Repin } from "../repin.ts";
 
 const StringMap = z.record(z.string(), z.string());
 const Manifests = z.array(z.record(z.string(), z.unknown()));

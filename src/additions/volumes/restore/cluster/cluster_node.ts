@@ -3,17 +3,17 @@
  * volumes that the same pods use. The chosen node must pass the scheduler's filters for those pods.
  */
 
-import { nodeKind, type Taint } from "../../../kinds/core/node.ts";
-import { controlPlaneLabel } from "../../../kinds/core/node_labels.ts";
-import { timeMs } from "../../../kinds/meta/timestamp.ts";
-import type { DeepReadonly } from "../../../kinds/schema.ts";
-import { isReplicated } from "../../../kinds/storage/replicated.ts";
-import { groupsOf, takeInventory } from "../../inventory/inventory.ts";
-import type { VolumeCluster } from "../cluster.ts";
-import { unschedulableReasonsByNode } from "../groups/placement.ts";
-import { readInventoryInput } from "../groups/read_inventory.ts";
+import { nodeKind, type Taint } from "../../../../kinds/core/node.ts";
+import { controlPlaneLabel } from "../../../../kinds/core/node_labels.ts";
+import { timeMs } from "../../../../kinds/meta/timestamp.ts";
+import type { DeepReadonly } from "../../../../kinds/schema.ts";
+import { isReplicated } from "../../../../kinds/storage/replicated.ts";
+import { groupsOf, takeInventory } from "../../../inventory/inventory.ts";
+import type { VolumeCluster } from "../../cluster.ts";
+import { unschedulableReasonsByNode } from "../../groups/placement.ts";
+import { readInventoryInput } from "../../groups/read_inventory.ts";
+import { readyNodes } from "../group_node.ts";
 import type { PendingPath, PendingVolume } from "./cluster_plan.ts";
-import { readyNodes } from "./group_node.ts";
 
 /** Describes why a group's workloads cannot run on the intended node, and what the alternatives are. */
 export interface PlacementProblem {

@@ -3,12 +3,15 @@
  * the cluster is already running, and follows the plan file described in cluster_plan.ts. The plan's `takeover` says
  * which of the backup's nodes this server replaces, and which are `expected` to rejoin.
  */
-import type { Client } from "../../../client/client.ts";
-import { sleep } from "../../../env/clock.ts";
-import { describeError, type Log } from "../../../env/log.ts";
-import { nodeKind } from "../../../kinds/core/node.ts";
-import { StatusError } from "../../../kinds/meta/status_error.ts";
-import type { VolumeCluster } from "../cluster.ts";
+import type { Client } from "../../../../client/client.ts";
+import { sleep } from "../../../../env/clock.ts";
+import { describeError, type Log } from "../../../../env/log.ts";
+import { nodeKind } from "../../../../kinds/core/node.ts";
+import { StatusError } from "../../../../kinds/meta/status_error.ts";
+import type { VolumeCluster } from "../../cluster.ts";
+import { loadImage } from "../operations.ts";
+import { getIfExists } from "../restore_volume.ts";
+import { addLabels, replaceDeletedNode } from "../takeover.ts";
 import { titleOf } from "./cluster_choice.ts";
 import {
   type GroupContext,
@@ -20,9 +23,6 @@ import {
   takeOverPathsOfDeletedNode,
 } from "./cluster_group.ts";
 import { type ClusterPlan, successorOf, type Takeover } from "./cluster_plan.ts";
-import { loadImage } from "./operations.ts";
-import { getIfExists } from "./restore_volume.ts";
-import { addLabels, replaceDeletedNode } from "./takeover.ts";
 
 export interface ClusterRestoreOptions extends VolumeCluster {
   readonly log: Log;

@@ -5,35 +5,32 @@
  *
  * A node's "successor" is the node that takes its place after the restore, which may be the same node.
  */
-import type { Log } from "../../../env/log.ts";
-import { nodeKind } from "../../../kinds/core/node.ts";
-import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
-import { StatusError } from "../../../kinds/meta/status_error.ts";
-import { isReplicated, replicaRecordOf, replicaRecordPatch } from "../../../kinds/storage/replicated.ts";
-import { holdOf, type VolumeHold } from "../../../kinds/storage/volume_hold.ts";
-import { formatBytes } from "../../../lib/byte_size.ts";
-import { imageVolumeOf } from "../../../wherry_api/storage/image_volumes.ts";
-import type { Repository } from "../backup/repository.ts";
-import type { Snapshot } from "../backup/restic.ts";
-import type { VolumeCluster } from "../cluster.ts";
-import { readInventoryInput } from "../groups/read_inventory.ts";
-import { releaseHold, stopGroupPods, takeHold, updateHold } from "../hold/hold.ts";
-import { inspectDirectoryOperation } from "../move/operations.ts";
-import { locateTrash, markRestoredInTrash } from "../trash/operations.ts";
-import { titleOf } from "./cluster_choice.ts";
-import { findPlacementProblem } from "./cluster_node.ts";
-import { type ClusterPlan, type PendingPath, type PendingVolume, successorOf, type Takeover } from "./cluster_plan.ts";
-import { noNodeFitsMessage } from "./group_node.ts";
-import { findMovedData, findNewerData, findTrashedData } from "./moved_data.ts";
-import { mappedNode } from "./node_map.ts";
-import { inspectTarget, type RestoreProgress } from "./operations.ts";
-import { findHostPathUsers, inspectHostPath } from "./paths/operations.ts";
-import { pathHoldOf, releaseCommand, releasePathHold, updatePathHold } from "./paths/path_hold.ts";
-import { stagePath } from "./paths/restore_path.ts";
-import { nodeOfVolume, restoreTargetOf, type Volume } from "./placement.ts";
-import { describeProgress } from "./progress.ts";
-import { applyRepin, planRepins } from "./repin.ts";
-import { restoreGroup, type StagedMember } from "./restore_group.ts";
+import type { Log } from "../../../../env/log.ts";
+import { nodeKind } from "../../../../kinds/core/node.ts";
+import { persistentVolumeKind } from "../../../../kinds/core/persistent_volume.ts";
+import { StatusError } from "../../../../kinds/meta/status_error.ts";
+import { isReplicated, replicaRecordOf, replicaRecordPatch } from "../../../../kinds/storage/replicated.ts";
+import { holdOf, type VolumeHold } from "../../../../kinds/storage/volume_hold.ts";
+import { formatBytes } from "../../../../lib/byte_size.ts";
+import { imageVolumeOf } from "../../../../wherry_api/storage/image_volumes.ts";
+import type { Repository } from "../../backup/repository.ts";
+import type { Snapshot } from "../../backup/restic.ts";
+import type { VolumeCluster } from "../../cluster.ts";
+import { readInventoryInput } from "../../groups/read_inventory.ts";
+import { releaseHold, stopGroupPods, takeHold, updateHold } from "../../hold/hold.ts";
+import { inspectDirectoryOperation } from "../../move/operations.ts";
+import { locateTrash, markRestoredInTrash } from "../../trash/operations.ts";
+import { noNodeFitsMessage } from "../group_node.ts";
+import { findMovedData, findNewerData, findTrashedData } from "../moved_data.ts";
+import { mappedNode } from "../node_map.ts";
+import { inspectTarget, type RestoreProgress } from "../operations.ts";
+import { findHostPathUsers, inspectHostPath } from "../paths/operations.ts";
+import { pathHoldOf, releaseCommand, releasePathHold, updatePathHold } from "../paths/path_hold.ts";
+import { stagePath } from "../paths/restore_path.ts";
+import { nodeOfVolume, restoreTargetOf, type Volume } from "../placement.ts";
+import { describeProgress } from "../progress.ts";
+import { applyRepin, planRepins } from "../repin.ts";
+import { restoreGroup, type StagedMember } from "../restore_group.ts";
 import {
   changeVolume,
   createOrUpdateVolume,
@@ -43,7 +40,7 @@ import {
   restoreOperationName,
   stageVolume,
   withDirectoryOnNode,
-} from "./restore_volume.ts";
+} from "../restore_volume.ts";
 import {
   clusterHoldData,
   holdPath,
@@ -51,7 +48,10 @@ import {
   needsHold,
   restorePathCommand,
   restoreVolumeCommand,
-} from "./takeover.ts";
+} from "../takeover.ts";
+import { titleOf } from "./cluster_choice.ts";
+import { findPlacementProblem } from "./cluster_node.ts";
+import { type ClusterPlan, type PendingPath, type PendingVolume, successorOf, type Takeover } from "./cluster_plan.ts";
 
 export interface PendingGroup {
   readonly volumes: readonly PendingVolume[];

@@ -3,16 +3,16 @@
  * choice to the user. These functions do no I/O.
  */
 
-import { isReplicated } from "../../../kinds/storage/replicated.ts";
-import { formatBytes } from "../../../lib/byte_size.ts";
-import { isSystemPath, isWithin } from "../../../wherry_api/storage/host_paths.ts";
-import { groupsOf, type InventoryInput, takeInventory } from "../../inventory/inventory.ts";
-import type { Item } from "../../inventory/item.ts";
-import { outermost, readOnlyItems } from "../../inventory/read_only_items.ts";
-import { workloadsOf } from "../../inventory/workloads.ts";
+import { isReplicated } from "../../../../kinds/storage/replicated.ts";
+import { formatBytes } from "../../../../lib/byte_size.ts";
+import { isSystemPath, isWithin } from "../../../../wherry_api/storage/host_paths.ts";
+import { groupsOf, type InventoryInput, takeInventory } from "../../../inventory/inventory.ts";
+import type { Item } from "../../../inventory/item.ts";
+import { outermost, readOnlyItems } from "../../../inventory/read_only_items.ts";
+import { workloadsOf } from "../../../inventory/workloads.ts";
+import type { BackupContents } from "../contents.ts";
+import { displayName } from "../placement.ts";
 import type { ClusterPlan, PendingPath, PendingVolume } from "./cluster_plan.ts";
-import type { BackupContents } from "./contents.ts";
-import { displayName } from "./placement.ts";
 
 /** A host path that workloads mount, but that backups intentionally leave out. */
 export interface UnsavedPath {
