@@ -140,7 +140,7 @@ export function ForkCards({ source, ...props }: AppProps & { readonly source: So
             {fork.hosts?.map((text) => (
               <AddressLink key={text} address={{ text, url: `https://${text}` }} />
             ))}
-            {fork.preview && <small>{states?.find(({ name }) => name === metadata.name)?.state}</small>}
+            {fork.preview && <div>{states?.find(({ name }) => name === metadata.name)?.state}</div>}
             <small>{metadata.deletionTimestamp ? strings.deleting : expiryText(fork, props.nowMs)}</small>
           </span>
           <button
