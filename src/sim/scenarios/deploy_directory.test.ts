@@ -157,3 +157,15 @@ scenario(
     expect(await deploy("4000")).toEqual([0, 4000, true]);
   },
 );
+
+scenario(
+  "a first deploy asks about a development file, and keeps its flags if a port is missing",
+  async (shop, cluster) => {
+    const files = { Dockerfile: "FROM base", ...composeFile(service("db", { ports: ["5432:5432"] })) };
+    await cluster.writeProjectFiles(projectDir, files);
+    for (const line of ["deploy --host a.test", `source add ${await cluster.push("shop", files)}`])
+      expect(await shop.run(line)).toMatchObject({ code: 1, stderr: expect.stringContaining("only for development") });
+    expect((await shop.run("deploy -f Dockerfile --host a.test --tls internal")).stderr).toContain("needs a port");
+    expect(await shop.mustRun("deploy --port 80")).toContain("https://a.test");
+  },
+);

@@ -168,7 +168,7 @@ scenario("a restore in place brings back neither a removed domain nor a renamed 
   await shop.mustRun("expose web -n shop --host b.test");
   await shop.mustRun("backup now --to /mnt/backups --volumes");
   await shop.mustRun("delete ingress web -n shop");
-  await deploy("store", "--no-host --prune");
+  await deploy("store", "--no-host --remove-orphans");
   await shop.mustRun("delete deployment web -n shop");
   expect(await shop.mustRun("restore /mnt/backups -n shop --in-place")).toMatch(/stay removed.*a\.test/);
   expect(await shop.mustRun("get deployment,ingress -n shop -o jsonpath={.items[*].metadata.name}")).toBe("store web");

@@ -58,3 +58,9 @@ test("the same seed produces the same trace", async () => {
   const plan = generatePlan(6, { deploys: 1 });
   expect((await simulatePlan(6, plan)).hash).toBe((await simulatePlan(6, plan)).hash);
 });
+
+test("a route that gets a login counts as closed", async () => {
+  const login: Operation = { type: "edit", change: "login", service: 0, choice: 0 };
+  const operations = [up, login, up, login, up];
+  expect((await simulatePlan(1, { setup: { ...setup, hasRoute: true }, operations })).value.violations).toEqual([]);
+});
