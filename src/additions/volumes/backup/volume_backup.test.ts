@@ -660,6 +660,9 @@ scenario("an image is exported once, and stays while a backup shares it", async 
   const third = await cluster.backUp();
   expect(cluster.steps).toEqual(["export db:1", "export db:1"]);
   expect([first, second, third].map(({ items }) => items[0]?.saved?.snapshotId)).toEqual(["0", "0", "1"]);
+  const directory = directoryDestination(disk, "/backups");
+  // The fake repository has no files.
+  const contains = async (name: string) => name.endsWith("/config") || directory.contains(name);
   const snapshotsAfterExpiring = async (...files: string[]) => {
     const schedule = { keep: 1, adopted: { clusterId: "1", files } };
     const retention = {
@@ -669,7 +672,7 @@ scenario("an image is exported once, and stays while a backup shares it", async 
       latestBackup: third.backup,
     };
     const options = {
-      destination: directoryDestination(disk, "/backups"),
+      destination: { ...directory, contains },
       target: { to: "/backups" },
       retention,
       previousCheck: undefined,

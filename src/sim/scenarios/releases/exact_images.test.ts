@@ -10,7 +10,8 @@ const runningId = async (shop: Shop, selector = "app.kubernetes.io/name=web") =>
 
 scenario("only a deploy follows a moved tag, and only if the owner has moved it", async (shop, cluster) => {
   const { docker } = cluster.node;
-  await cluster.writeProjectFiles(projectDir, composeFile(service("web")));
+  const file = composeFile(service("web", { volumes: ["data:/data"] }))["compose.yaml"];
+  await cluster.writeProjectFiles(projectDir, { "compose.yaml": `${file}\nvolumes: {data: {}}` });
   await shop.mustRun("compose up -d");
   await cluster.sleep(2000);
   const [first, containers] = [await runningId(shop), await shop.containerIds()];
