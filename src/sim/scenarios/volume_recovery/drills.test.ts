@@ -119,7 +119,7 @@ scenario("a drill reads back dumps, and checks an archive without its key", asyn
   cluster.node.restic.isDamaged = true;
   expect(await run("backup drill shop", 1)).toMatch(/FAILED: the dump of .* cannot be read back/);
   cluster.node.restic.isDamaged = false;
-  await cluster.node.disk.writeFileAtomic(`/mnt/backups/${archive}`, new Uint8Array());
+  await cluster.node.hostDisk.writeFileAtomic(`/mnt/backups/${archive}`, new Uint8Array());
   expect(await run("backup drill shop", 1)).toContain("does not match its checksum");
 });
 
