@@ -10,7 +10,7 @@ import type { RefusedRule } from "../report.ts";
 /** Limits the work for one object, which may have thousands of hosts. Its other domains get no check. */
 export const maxTargetsPerRoute = 100;
 
-export type Domain = Pick<DomainCheck, "route" | "host" | "path" | "service">;
+export type Domain = Pick<DomainCheck, "route" | "host" | "path" | "isChosenPath" | "service">;
 export type Finding = Pick<DomainCheck, "result" | "cause" | "reason" | "isBeingReleased">;
 
 /** What to check for one host and backend of an Ingress or a Gateway route. */
@@ -139,5 +139,6 @@ export function targetFor(
   const literalPath = pathType === "regex" ? literalPrefix(value) : value;
   const routePath = literalPath.startsWith("/") && checkValueProblem(literalPath) === undefined ? literalPath : "/";
   const project = lookup(namespace, name)?.metadata.labels?.[composeProjectLabel];
-  return { domain: { ...domain, path: setting ?? routePath }, listeners, outcome: served, project };
+  const path = setting === undefined ? { path: routePath } : { path: setting, isChosenPath: true };
+  return { domain: { ...domain, ...path }, listeners, outcome: served, project };
 }

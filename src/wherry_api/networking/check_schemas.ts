@@ -7,6 +7,8 @@ export const DomainCheckSchema = z.object({
   /** Empty if the rule applies to every host. */
   host: z.string(),
   path: z.string(),
+  /** True if the owner has chosen the path, as with --probe. */
+  isChosenPath: z.boolean().optional(),
   /** Absent if the rule has no backend, such as a redirect. The Service need not exist. */
   service: z.object({ namespace: z.string(), name: z.string() }).optional(),
   /**

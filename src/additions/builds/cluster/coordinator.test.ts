@@ -148,7 +148,7 @@ const nodesThatBuilt = () =>
   nodes.calls.filter((call) => call.endsWith(" build-run")).map((call) => call.split(" ")[0]);
 const versionsOn = (node: string) => [...(images.get(node) ?? [])].map((image) => Number(image.slice(-4)));
 
-test("builds on the idle node with the most free memory, and copies the image to every server", async () => {
+test("builds on the idle node with the most free memory, and hands an agent's image to one server", async () => {
   await addNode("server1", { freeMemoryBytes: 1e9 });
   await addNode("server2", { freeMemoryBytes: 9e9, builds: 1 });
   await addNode("cordoned", { freeMemoryBytes: 9e9, spec: { unschedulable: true } });
@@ -157,7 +157,7 @@ test("builds on the idle node with the most free memory, and copies the image to
   await addNode("agent", { freeMemoryBytes: 2e9 });
   await build();
   expect(nodesThatBuilt()).toEqual(["agent"]);
-  expect(["server1", "server2", "tainted"].map(versionsOn)).toEqual([[1], [1], []]);
+  expect(["server1", "server2", "tainted"].map(versionsOn)).toEqual([[1], [], []]);
 });
 
 test("waits for a busy node instead of using an idle node that reports no free memory", async () => {

@@ -18,3 +18,15 @@ test.each<[string, Partial<DeployInput>, boolean]>([
   const files = new Map(texts.map(([path, text]) => [path, { bytes: Buffer.from(text) }]));
   expect(selectInput({ files, ...input }).ambiguity !== undefined).toBe(isAmbiguous);
 });
+
+import { developmentSignOf } from "./development_file.ts";
+
+test.each([
+  ["5432:5432", true],
+  ["$PORT:$PORT", true],
+  ["$MAPPING", true],
+  ["127.0.0.1:$PORT:$PORT", false],
+])("a database with the port %s needs a choice: %p", (port, needsChoice) => {
+  const services = { web: { build: ".", ports: ["$PORT:$PORT"] }, db: { image: "postgres:$VERSION", ports: [port] } };
+  expect(developmentSignOf([JSON.stringify({ services })], true) !== undefined).toBe(needsChoice);
+});

@@ -35,7 +35,20 @@ export function baselineOf({ domains, ports }: Site, earlier = noBaseline): Base
     .sort((a, b) => Number(b[1]) - Number(a[1]));
   const merge = <T>(old: Record<string, T>, entries: readonly (readonly [string, T])[]) =>
     Object.fromEntries([...Object.entries(old), ...entries].slice(-maxEntries));
-  return { domains: merge(earlier.domains, answered), ports: merge(earlier.ports, listening) };
+  const serving = observed.flatMap(({ check }) => (check.result === "answered" && check.service?.name) || []);
+  const services = [...new Set(serving)].slice(0, maxEntries);
+  return { domains: merge(earlier.domains, answered), services, ports: merge(earlier.ports, listening) };
+}
+
+/** For a trial that goes on: adds what works now, and keeps what has worked before. */
+export function withImprovements(before: Baseline, now = noBaseline): Baseline {
+  const worked = Object.entries(before.domains).filter(([key, one]) => isAnswer(one) || !isAnswer(now.domains[key]));
+  const gained = Object.entries(now.domains).filter(([, one]) => isAnswer(one));
+  return {
+    domains: Object.fromEntries([...gained, ...worked]),
+    services: [...new Set([before, now].flatMap(({ services = [] }) => services))],
+    ports: before.ports,
+  };
 }
 
 export function baselineOfTrial(trial: Pick<StoredTrial, "baseline" | "domains"> | undefined): Baseline {
@@ -54,7 +67,7 @@ export function withHosts(baseline: Baseline, hosts: readonly (readonly [string,
       .filter(([key]) => key.startsWith(`${from}/`))
       .map(([key, answer]) => [to + key.slice(from.length), answer] as const),
   );
-  return { ...baseline, domains: Object.fromEntries(domains) };
+  return { ports: baseline.ports, domains: Object.fromEntries(domains) };
 }
 
 export type DomainComparison =
@@ -70,21 +83,31 @@ export type DomainComparison =
 /** After a 2xx, these mean that the page is gone. A check gets 101 only if a plain request has got no response. */
 const lostPageStatuses = [101, 400, 404, 410];
 
+/** A new domain or path must answer if its service or host did. A path that the owner has chosen must also exist. */
+function expectedAnswer({ domains, services }: Baseline, check: DomainCheck): Answer | undefined {
+  const known = domains[domainKey(check)];
+  if (known !== undefined) return known;
+  const hasAnswered =
+    services?.includes(check.service?.name ?? "") ||
+    Object.entries(domains).some(([key, one]) => key.startsWith(`${check.host}/`) && isAnswer(one));
+  if (!hasAnswered) return undefined;
+  return check.isChosenPath && lostPageStatuses.includes(check.status ?? 0) ? "success" : "other";
+}
+
 /** A check with the result "notChecked" passes. */
-export function compareDomain({ domains }: Baseline, check: DomainCheck): DomainComparison {
+export function compareDomain(baseline: Baseline, check: DomainCheck): DomainComparison {
   const { result, reason, status = 0, redirectsTo } = check;
   if (result === "notChecked") return { verdict: "passes" };
-  // A new path, as after a change of --probe, must answer if its host did.
-  const hadHostAnswered = Object.entries(domains).some(
-    ([key, one]) => key.startsWith(`${check.host}/`) && isAnswer(one),
-  );
-  const before = domains[domainKey(check)] ?? (hadHostAnswered ? "other" : undefined);
+  const before = expectedAnswer(baseline, check);
   const now = answerOf(check);
   if (now === "notHttp" && before === "notHttp")
     return {
       verdict: "passes",
       note: `not checked, because it is as before: ${reason}. To stop the checks, use --no-probe`,
     };
+  const isKnown = domainKey(check) in baseline.domains;
+  if (!isKnown && before === "other" && status === 400)
+    return { verdict: "passes", note: `${reason}. If the app has a list of allowed hosts, add ${check.host} to it` };
   const isChanged = before === "success" && now === "other";
   if (isAnswer(now) && !(isChanged && lostPageStatuses.includes(status))) {
     const note = `${reason}${redirectsTo ? ` (a redirect to ${redirectsTo})` : ""}, and served its page before. That is expected if you have added a login`;
@@ -96,7 +119,11 @@ export function compareDomain({ domains }: Baseline, check: DomainCheck): Domain
   const advice = needsAdvice ? ". If that is intended, check another path with --probe, or none with --no-probe" : "";
   const isDefinitive =
     result === "notServed" ? !check.isBeingReleased : now === "notHttp" || ![0, 502, 503, 504].includes(status);
-  return { verdict, message: `${reason}${isChanged ? ", but served its page before" : ""}${advice}`, isDefinitive };
+  return {
+    verdict,
+    message: `${reason}${isChanged && isKnown ? ", but served its page before" : ""}${advice}`,
+    isDefinitive,
+  };
 }
 
 /** A port that accepts no connections, although it should. */

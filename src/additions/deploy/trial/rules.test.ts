@@ -120,6 +120,13 @@ test.each<[string, number, Row, string]>([
   ["a loop after 200", 45, { site: domain("notServed", { isLoop: true }), before: "success" }, "failed"],
   ["500 after 404", 45, { site: error(500), before: "other" }, "failed"],
   ["500 at a new path", 45, { site: domain("serverError", { status: 500, path: "/up" }), before: "success" }, "failed"],
+  [
+    "404 at a new --probe path",
+    45,
+    { site: domain("answered", { status: 404, path: "/up", isChosenPath: true }), before: "success" },
+    "failed",
+  ],
+  ["404 at a new route", 60, { site: domain("answered", { status: 404, path: "/api" }), before: "success" }, "passed"],
   ["another protocol as before", 60, { site: notHttp, before: "notHttp" }, "passed, a warning"],
   ["another protocol after 200", 45, { site: notHttp, before: "success" }, "failed"],
   ["a host that is being released", 60, { site: domain("notServed", { isBeingReleased: true }) }, "starting"],
@@ -190,6 +197,14 @@ test("a deploy that replaces no pod continues the open trial, and keeps its sign
   const previous = release(2, "deployed", { ...open, trial: { ...open.trial, migration: "it has run" } });
   const trial = openTrial(previous, { startedAt: "now" }, { isPreviousServing: true, changesPods: false });
   expect(trial).toMatchObject({ fallback: 1, migration: "it has run" });
+});
+
+test("a trial that goes on expects what has worked at any of its deploys", () => {
+  const baseline = (a: Answer, b: Answer) => ({ domains: { a, b }, ports: {} });
+  const previous = release(1, "failed", { trial: { startedAt: "", baseline: baseline("success", "down") } });
+  const fresh = { startedAt: "", baseline: baseline("error", "success") };
+  const trial = openTrial(previous, fresh, { isPreviousServing: false, changesPods: true });
+  expect(trial.baseline).toMatchObject(baseline("success", "success"));
 });
 
 const issue = { object: webRef, isFailing: true, message: "it has crashed" };

@@ -7,7 +7,7 @@ import { isStopped } from "../execute/stopped.ts";
 import { keyOf, type ObjectRef } from "../manifest.ts";
 import { lastApplied } from "../patch/last_applied.ts";
 import type { Change } from "../preview.ts";
-import { baselineOfTrial, compareDomain, comparePorts, noBaseline } from "../readiness/baseline.ts";
+import { baselineOfTrial, compareDomain, comparePorts, noBaseline, withImprovements } from "../readiness/baseline.ts";
 import { hasFailed, type Readiness, readinessOf, startupGraceMs } from "../readiness/judge.ts";
 import type { Site } from "../readiness/site.ts";
 import { type LiveWorkload, workloadKindOf } from "../readiness/workloads.ts";
@@ -102,7 +102,8 @@ export function openTrial(
   const isProven = isDeployed && changesPods && (isPreviousServing || previous.trial?.fallback === undefined);
   if (previous?.trial === undefined || isProven)
     return { ...fresh, fallback: isDeployed ? previous.number : undefined };
-  return { ...previous.trial, reruns: fresh.reruns };
+  const baseline = withImprovements(baselineOfTrial(previous.trial), fresh.baseline);
+  return { ...previous.trial, baseline, reruns: fresh.reruns };
 }
 
 /** Without a trial, no issue is the release's own, and `state` means nothing. */
@@ -173,7 +174,7 @@ function judgeWorkloads(rules: Rules, observation: Observation): WorkloadFinding
     if (stage !== "ready" || failure !== undefined) found.notServing.push(object);
     if (stage === "idle") found.idle.push(object);
     const hasPort = pods.some(({ checks }) => checks.length > 0);
-    const isSilent = stage === "ready" && isNew && !isListening && (hasPort || !runsAppCode(workload, observation));
+    const isSilent = stage === "ready" && isNew && !isListening && (hasPort || !isBuilt(workload));
     if ((isStarting && !refusal?.isLasting) || isSilent) found.starting.push(object);
     if (nowMs - sinceMs < warmUpMs) found.warmingUp.push(object);
     if (isWatched(object) && stage !== "completed") found.stableSinceMs = Math.max(found.stableSinceMs, sinceMs);
@@ -206,12 +207,8 @@ function judgeWorkloads(rules: Rules, observation: Observation): WorkloadFinding
   return found;
 }
 
-/** Whether the image is built, or shared with another service. Without a port, that is a worker, and no database. */
-function runsAppCode({ object }: LiveWorkload, { workloads }: Observation): boolean {
-  const image = containersOf(object)[0]?.image ?? "";
-  const isShared = workloads.some((one) => one.object !== object && containersOf(one.object)[0]?.image === image);
-  return isShared || image.startsWith(builtImagePrefix);
-}
+/** A built service without a port is a worker, and no database that the app could be waiting for. */
+const isBuilt = ({ object }: LiveWorkload) => containersOf(object)[0]?.image?.startsWith(builtImagePrefix);
 
 function judgeDomains(rules: Rules, observation: Observation, workloads: WorkloadFindings): Findings {
   const { isWatched, failIfLate } = rules;

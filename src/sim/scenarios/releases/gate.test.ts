@@ -81,4 +81,6 @@ scenario("a new version need not answer on a port or a domain that its deploy re
   await deploy(shop, files("1", 200));
   expect(await deploy(shop, files("2", 200, 81))).toEndWith("exit code 0");
   expect(await deploy(shop, files("3", 400, 81), "deploy --host web=other.test")).toEndWith("exit code 0");
+  const moved = await deploy(shop, files("4", 500, 81), `deploy --host web=${host} --redirect other.test=${host}`);
+  expect(moved).toContain("Rolled back");
 });
