@@ -8,7 +8,9 @@ const [address, host = "", topic = "", message] = process.argv.slice(2);
 const type = { connect: 0x10, connAck: 0x20, retained: 0x31, subscribe: 0x82, subAck: 0x90, ping: 0xc0, pong: 0xd0 };
 const sized = (text: string) => [0, text.length, ...Buffer.from(text)];
 
-const socket = new WebSocket(`wss://${address}/`, {
+// The DOM's declaration hides Bun's options.
+const BunWebSocket = WebSocket as unknown as new (url: string, options: Bun.WebSocketOptions) => WebSocket;
+const socket = new BunWebSocket(`wss://${address}/`, {
   protocols: ["mqtt"],
   headers: { host },
   tls: { rejectUnauthorized: false },

@@ -40,7 +40,7 @@ export async function checkCandidate(api: RestClient, { metadata }: Observed<Pod
   return undefined;
 }
 
-/** An automatic rollback resumes an older trial. Its baseline is not used, because it could let the refused pod pass. */
+/** An automatic rollback resumes an older trial. Its baseline is ignored, because it could pass the refused pod. */
 async function readOpenTrial(api: RestClient, namespace: string, project: string | undefined) {
   const records = await listRecords(api, namespace);
   const id = records.find(({ id }) => id.type === "compose" && objectName(id.name) === project)?.id;

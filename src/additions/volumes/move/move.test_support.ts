@@ -99,7 +99,7 @@ export async function startMoveFixture(sim: Simulation, restartPolicy = "Always"
     moves.serve(handlers);
     handlers.handle(volumeInUseOperation, async () => ({ isInUse: false }));
     const usedBytes = async () => new Map([...directories].map(([path, data]) => [path, data.length]));
-    serveVolumeSizes(handlers, { usedBytes }, undefined);
+    serveVolumeSizes(handlers, { usedBytes, sizeUpTo: async () => undefined }, undefined);
     return run(moves.removeStaleStaging());
   };
   await restartNode("n1");
