@@ -41,7 +41,6 @@ export const mediawiki: RealApp = {
   badUpdate: {
     cause: /500 after a redirect/,
     isRolledBack: true,
-    edit: (owner) =>
-      owner.replace("LocalSettings.php", "wfLoadSkin", "$wgHooks['BeforePageDisplay'][] = 'missing';\nwfLoadSkin"),
+    edit: (owner) => owner.replace("compose.yaml", "EDITION:", "PAGE_HOOK: missing\n      EDITION:"),
   },
 };

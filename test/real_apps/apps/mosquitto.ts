@@ -34,12 +34,12 @@ export const mosquitto: RealApp = {
   // Debian has one version of Mosquitto, so the update changes a setting that clients see.
   version: async (visitor) => /QoS \d/.exec(await visitor.read("/"))?.[0],
   firstVersion: "QoS 1",
-  update: { version: "QoS 2", edit: (owner) => owner.replace("mosquitto.conf", "max_qos 1", "max_qos 2") },
+  update: { version: "QoS 2", edit: (owner) => owner.replace("compose.yaml", "max_qos 1", "max_qos 2") },
 
   // The domain still works, but the published port is closed.
   badUpdate: {
     cause: /\b1883\b/,
     isRolledBack: true,
-    edit: (owner) => owner.replace("mosquitto.conf", "listener 1883", "listener 1884"),
+    edit: (owner) => owner.replace("compose.yaml", "listener 1883", "listener 1884"),
   },
 };
