@@ -86,7 +86,8 @@ scenario("no request waits for an abandoned deploy, or for an app that is stoppe
 });
 
 scenario("the old pod of a rolling update stops only when its visitors' connections close", async (shop, cluster) => {
-  const version = (LEVEL: string) => composeFile(service("web", { labels, expose: [3000], environment: { LEVEL } }));
+  const version = (LEVEL: string) =>
+    composeFile(service("web", { labels, expose: [3000], environment: { PROJECT: "shop", LEVEL } }));
   await deploy(shop, version("1"));
   const { docker, kernelFiles } = cluster.node;
   const table = "0: 00000000:0BB8 00000000:0000 0A \n1: 02002A0A:0BB8 0C0200C0:9000 01 \n";
