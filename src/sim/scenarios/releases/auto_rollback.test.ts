@@ -156,8 +156,9 @@ for (const isChanged of [false, true])
         composeFile(db(isChanged ? unschedulable : {}), serviceWithLevel("web", "2", crash)),
       );
       await cluster.sleep(60_000);
+      // The commit takes the moved tag, and the restart before it does not. If db cannot start, its data is untouched.
       expect(output + (await shop.mustRun("source show shop"))).toContain(
-        isChanged ? "new image on a volume" : "rolled back to release 1",
+        isChanged ? "rolled back to release 1" : "new image on a volume",
       );
       expect(await shop.mustRun("get deployment db -n shop -o wide")).toContain(dbImage);
     },
