@@ -19,7 +19,7 @@ for (const [title, fields] of [
 ] as const)
   scenario(`deploy rolls back if a server with ${title} exits with 0`, async (shop, cluster) => {
     await cluster.writeProjectFiles(projectDir, projectFiles("sim", fields));
-    await shop.mustRun("deploy");
+    await shop.mustRun("deploy -f compose.yaml");
     await cluster.writeProjectFiles(projectDir, projectFiles("sim exit 0", fields));
     expect((await shop.run("deploy --timeout 10s")).stderr).toContain("has exited with 0");
     await cluster.sleep(90_000);
