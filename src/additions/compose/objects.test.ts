@@ -368,7 +368,6 @@ networks: {back: {driver: bridge, ipam: {}}}
     "services.web.networks.back.ipv4_address",
     "services.web.ports: 9000",
     "services.web.ports: a port with a host IP",
-    "services.web.volumes: unlike in Docker, files outside volumes",
     "volume",
     "volumes.share.driver",
   ]);

@@ -152,7 +152,8 @@ function noteDnsDifferences(context: ConversionContext, service: string, spec: S
   if (
     (spec.deploy?.replicas ?? spec.scale ?? 1) > 1 &&
     spec.deploy?.endpoint_mode !== "dnsrr" &&
-    !context.project.dockerfile
+    !context.project.dockerfile &&
+    specs.size > 1
   )
     note(
       `services.${service}.deploy.replicas: the service's name is one address for all replicas, which have no numbered names. For one address per replica, set deploy.endpoint_mode: dnsrr`,

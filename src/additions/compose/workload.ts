@@ -220,8 +220,8 @@ function dependenciesOf(
 
 /** Warns about a service that has nowhere to keep files. One that has a volume is assumed to keep its data there. */
 function noteLostFiles({ note, project }: ConversionContext, service: string, spec: ServiceSpec, info: ServiceInfo) {
-  // A template's author has chosen its volumes.
-  if (project.isCoolify) return;
+  // The author of a template, or of a Compose file with volumes, has chosen what to keep.
+  if (project.isCoolify || (project.dockerfile === undefined && Object.keys(project.volumes).length > 0)) return;
   if (spec.read_only === true || info.imageVolumes?.length || info.mounts.some(({ isWritable }) => isWritable)) return;
   note(
     project.dockerfile === undefined

@@ -56,6 +56,6 @@ export async function reportDeploy(cli: Cli, { name, result, variables }: Deploy
   const lines = [`${releaseLabel} has failed: ${conclusion.message}`, ...failureDetails({ ...conclusion, logLines })];
   if (release !== undefined) lines.push(savedLogsHint({ name, namespace: bundle.namespace }, release));
   if (conclusion.rolledBackTo === undefined && release !== 1)
-    lines.push(`To see the releases that you can roll back to, run: wherry releases ${name} -n ${bundle.namespace}`);
+    lines.push(`To list the releases, run: wherry releases ${name} -n ${bundle.namespace}`);
   throw new Error(printableLines(lines.join("\n")));
 }

@@ -106,6 +106,8 @@ export const Release = z.object({
    * output.
    */
   failure: z.optional(boundedString(maxFailureLength)),
+  /** As `failure`, for a release that was not applied completely. */
+  applyFailure: z.optional(boundedString(maxFailureLength)),
   /** Why a failed release was not rolled back, as a clause that follows "because". */
   notRolledBack: z.optional(boundedString(maxFailureLength)),
   images: z.array(ReleaseImage),

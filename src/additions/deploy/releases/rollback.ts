@@ -12,6 +12,7 @@ import { type InspectImage, inspectThroughApi } from "../execute/pinned_images.t
 import { resolveImages } from "../images/resolve.ts";
 import { keyOf, type Manifest, refOf } from "../manifest.ts";
 import type { LiveObject, PlanOptions } from "../plan/plan.ts";
+import { isReleaseCommand } from "../plan/release_command.ts";
 import { belongsToAny, podTemplateOf } from "../plan/usage.ts";
 import type { DeploymentId, Owner } from "../record/record.ts";
 import { readRecord } from "../record/store.ts";
@@ -86,7 +87,10 @@ export async function prepareRollback(
   const live = await listWorkloads(api, namespace);
   await live.list([{ kind: persistentVolumeClaimKind, namespace }]);
   const skippedJobs = request.runsJobs ? [] : storedBundle.manifests.filter((one) => isOneShotWorkload(one, release));
-  const notes = skippedNotes(skippedJobs, content);
+  const notes = skippedNotes(
+    skippedJobs.filter(({ object }) => !isReleaseCommand(object)),
+    content,
+  );
   if (services.some(({ mounts }) => mounts.some(({ backing }) => backing.type === "hostPath"))) {
     const current = { record: await readRecord(api, id), workloads: live.objects, directories: request.directories };
     notes.push(...(await changedServerFileNotes(content, release.number, current)));

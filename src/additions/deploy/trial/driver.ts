@@ -125,7 +125,8 @@ export function withVerdict(
   return releases.map((one) => {
     if (!isAffected(one)) return one;
     // Only a release that was applied completely gets `failure`, which lets it recover and be restored.
-    return { ...one, outcome: "failed", failure: one.outcome === "deployed" ? failure : one.failure };
+    if (one.outcome === "deployed") return { ...one, outcome: "failed", failure };
+    return { ...one, outcome: "failed", applyFailure: one.failure ? undefined : (one.applyFailure ?? failure) };
   });
 }
 

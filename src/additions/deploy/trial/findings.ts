@@ -27,7 +27,8 @@ export function rollbackFindings(records: readonly AnyObject[], nowMs: number): 
       ? `release ${current.restores} runs again`
       : `was not rolled back, because ${failed.notRolledBack}`;
     // A deploy that reaches its end saves its log, which has the error.
-    const cause = failed.failure ?? (failed.isSaved === undefined ? interruptedApplyText : failedApplyText);
+    const cause =
+      failed.failure ?? failed.applyFailure ?? (failed.isSaved === undefined ? interruptedApplyText : failedApplyText);
     return [
       {
         id: isRolledBack ? "ReleaseRolledBack" : "ReleaseFailed",

@@ -11,6 +11,7 @@ import { lastApplied } from "../patch/last_applied.ts";
 import { rerunOf } from "../plan/exited.ts";
 import type { LiveObject } from "../plan/plan.ts";
 import { databaseServiceOf, isReleaseCommand, podAnnotationOf } from "../plan/release_command.ts";
+import { usesRollingUpdate } from "../plan/rolling_updates.ts";
 import { dependenciesOf, podTemplateOf, referencesObject, writableVolumeKeys } from "../plan/usage.ts";
 import { imageVolumeClaims } from "../record/services.ts";
 import { containersOf, findByKindAndName, isKind, projectOf } from "../record/workloads.ts";
@@ -83,18 +84,19 @@ export function describeMigrationRisk(
 }
 
 /**
- * Lists a release command beside which the previous version has kept serving, and the services that run its image. That
- * version has run on the migrated database already, and their volumes hold no database.
+ * Lists the steps beside which the previous version has kept serving, and has thus run on the migrated data already. If
+ * the database is a service of its own, it adds the services with that step's image, whose volumes hold no database.
  */
 function servedBesideCommand({ servers = [] }: Trial, fallback: Release, objects: readonly LiveObject[]): string[] {
   const titleOf = (one: LiveObject) => kindAndName(refOf(one));
   const imageOf = ({ object }: LiveObject) => containersOf(object)[0]?.image;
   return objects.flatMap((job) => {
     const database = databaseServiceOf(job.object);
-    if (!database || !fallback.images.some(({ workload }) => workload === `Deployment/${database}`)) return [];
+    const served = objects.filter((one) => job.name in dependenciesOf(one.object) && servers.includes(titleOf(one)));
+    if (!database || !fallback.images.some(({ workload }) => workload === `Deployment/${database}`))
+      return job.kind.kind === "Job" && served.length > 0 && served.every(usesRollingUpdate) ? titleOf(job) : [];
     const services = objects.filter((one) => job.name in dependenciesOf(one.object) && imageOf(one) === imageOf(job));
-    const hasServed = objects.some((one) => job.name in dependenciesOf(one.object) && servers.includes(titleOf(one)));
-    return hasServed ? [job, ...services].map(titleOf) : [];
+    return served.length > 0 ? [job, ...services].map(titleOf) : [];
   });
 }
 

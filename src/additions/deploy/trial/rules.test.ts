@@ -209,6 +209,11 @@ test("a trial that goes on expects what has worked at any of its deploys", () =>
 
 const issue = { object: webRef, isFailing: true, message: "it has crashed" };
 const passed = release(1, "deployed");
+test("an incomplete release keeps the cause of its failure, but cannot recover", () => {
+  const [judged] = withVerdict([release(3, "failed", open)], { startedAt: "", release: 3, workloads: [] }, issue, true);
+  expect([judged?.failure, judged?.applyFailure]).toEqual([undefined, "Deployment web: it has crashed"]);
+});
+
 const crashed = release(3, "failed", { ...open, failure: "it has crashed" });
 
 test.each<[string, Release[], typeof issue | undefined, boolean, string]>([

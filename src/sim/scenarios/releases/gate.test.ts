@@ -55,6 +55,19 @@ scenario("a worse version gets no visitor and is rolled back, although its migra
   expect(await shop.mustRun("get pods -n shop -o yaml")).not.toContain("readinessGates");
 });
 
+scenario(
+  "a version that fails after the gate is rolled back, because the old one served beside its migration",
+  async (shop) => {
+    await deploy(shop, files("1", 200));
+    await deploy(shop, {
+      "compose.yaml": files("2", 200)["compose.yaml"].replace(":80 200", ":80 200 sleep 55000 exit 1"),
+    });
+    expect(await shop.levelEnvByService()).toEqual({ web: "2" });
+    await shop.cluster.sleep(80_000);
+    expect(await shop.levelEnvByService()).toEqual({ web: "1" });
+  },
+);
+
 scenario("a worse commit gets no visitor", async (shop, cluster) => {
   await shop.mustRun(`source add ${await cluster.push("shop", files("1", 200))} --host web=${host}`);
   const backends = watchBackends(shop);
