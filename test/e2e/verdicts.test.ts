@@ -33,7 +33,7 @@ let slowDeploy: Promise<CommandResult>;
 
 /** A shell command that responds to every request with `status`. `$$` is Compose's escape for a dollar sign. */
 function serve(status = 200, port = 3000): string {
-  const head = String.raw`HTTP/1.1 ${status} X\r\nLocation: /login\r\nContent-Length: 0\r\nConnection: close\r\n\r\n`;
+  const head = String.raw`HTTP/1.1 ${status} X\r\nLocation: https://login.invalid/\r\nContent-Length: 0\r\nConnection: close\r\n\r\n`;
   return `nc -ll -p ${port} -e sh -c 'while read -r line && [ $\${#line} -gt 1 ]; do :; done; printf "${head}"'`;
 }
 

@@ -150,12 +150,13 @@ test("a group is restored from the last backup that contains it, despite power c
       .split("\n")
       .filter((line) => line.endsWith(`(${firstBackupPath?.replace(/.*\//, "")})`));
     expect(linesFromFirstBackup.map((line) => line.split(":")[0]?.trim()).sort()).toEqual([
+      "bind mount /srv/shop/config of default",
       `bind mount ${bindMountPath} of default`,
       "image nginx",
       "volume default/index",
       "volume default/wal",
     ]);
-    expect(output).toMatch(/NOT IN BACKUPS.*\/srv\/shop\/config of default \(it is mounted read-only\)/);
+    expect(output).not.toMatch(/NOT IN BACKUPS.*\/srv\/shop\/config/);
     for (let uptimeMs = 20; ; uptimeMs += 90) {
       node.start().catch(() => undefined);
       const contents = await waitForFileContents(uptimeMs);

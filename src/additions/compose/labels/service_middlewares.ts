@@ -49,8 +49,11 @@ export function withServiceMiddlewares(
   const isPlain = (route: Route) => !routes.some((other) => other.router && sharePath(other, route));
   if (wanted.length === 0) return routes;
   if (!routes.some(isPlain)) {
-    const unused = names.find(restricts);
-    if (unused === undefined || routes.some(({ router }) => router?.middlewares.some(mayRestrictAccess))) return routes;
+    const applied = routes.flatMap(({ router }) => router?.middlewares ?? []);
+    // Beside a restriction that is in use, one that is only defined may be a spare.
+    const required = applied.some(mayRestrictAccess) ? listed(loose) : names;
+    const unused = required.find((name) => restricts(name) && !applied.some((one) => one.name === name));
+    if (unused === undefined) return routes;
     return [...routes, refusedRoute(`no router uses the middleware ${shortName(unused)}, so it would protect nothing`)];
   }
   const router = { isStrict: true, wasRefused: false, isExact: false, names, middlewares };

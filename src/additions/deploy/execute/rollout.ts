@@ -54,9 +54,11 @@ export async function waitForRollout(
     if (refusal?.isLasting) return { problem: refusal.message };
     return failure && hasFailed(failure, appliedAtMs) ? { problem: failure.message } : (obstacle ?? "pending");
   };
-  if ((await awaitOutcome(context, check, deadlineMs)) === "ok") return;
+  const outcome = await awaitOutcome(context, check, deadlineMs);
+  if (outcome === "ok") return;
+  const cause = outcome === "pending" ? "" : ` (${outcome.problem})`;
   throw new Error(
-    `it was not applied, because it would publish the previous version of ${name}. For details, run: wherry why ${name} -n ${namespace}`,
+    `it was not applied, because it would publish the previous version of ${name}${cause}. For details, run: wherry why ${name} -n ${namespace}`,
   );
 }
 

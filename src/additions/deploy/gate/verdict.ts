@@ -30,10 +30,14 @@ export async function checkCandidate(api: RestClient, { metadata }: Observed<Pod
     checks: ports.filter((one) => one.pod === pod && !outdated.includes(String(one.port))),
   });
   if (closed && !closed.isNew) return { reason: closed.isLoopback ? "Failing" : "Starting", message: closed.message };
+  const live = domains.some(({ isChosenPath }) => isChosenPath)
+    ? await readDomainChecks(api, namespace, { isFresh: true })
+    : [];
+  const ofOthers = live.filter(({ service }) => !domains.some((one) => one.service?.name === service?.name));
   // An app may reject a domain that it no longer has, but a server error would show on the new one too.
   const counts = ({ host, result }: DomainCheck) => !outdated.includes(host) || result === "serverError";
   for (const check of domains.filter(reachesPod).filter(counts)) {
-    const comparison = compareDomain(baseline, check);
+    const comparison = compareDomain(baseline, check, [...domains, ...ofOthers]);
     if (comparison.verdict === "worse")
       return { reason: comparison.isDefinitive ? "Failing" : "Starting", message: comparison.message };
   }

@@ -1,4 +1,5 @@
 import { expect, test } from "bun:test";
+import { developmentSignOf } from "./development_file.ts";
 import type { DeployInput } from "./input.ts";
 import { selectInput } from "./select.ts";
 
@@ -19,8 +20,6 @@ test.each<[string, Partial<DeployInput>, boolean]>([
   expect(selectInput({ files, ...input }).ambiguity !== undefined).toBe(isAmbiguous);
 });
 
-import { developmentSignOf } from "./development_file.ts";
-
 test.each([
   ["5432:5432", true],
   ["$PORT:$PORT", true],
@@ -30,3 +29,10 @@ test.each([
   const services = { web: { build: ".", ports: ["$PORT:$PORT"] }, db: { image: "postgres:$VERSION", ports: [port] } };
   expect(developmentSignOf([JSON.stringify({ services })], true) !== undefined).toBe(needsChoice);
 });
+
+test.each(["include: [db.yaml]", "services: {db: {extends: {file: db.yaml, service: db}}}"])(
+  "%s needs a choice",
+  (text) => {
+    expect(developmentSignOf([text], false)).toContain("other files");
+  },
+);

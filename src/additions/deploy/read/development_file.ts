@@ -7,13 +7,16 @@ const databasePort = /:(1433|3306|5432|5672|6379|9200|11211|27017)(\/tcp)?$/;
 
 /** Returns why the owner has to choose between the two, or undefined. `texts` are the Compose files. */
 export function developmentSignOf(texts: readonly string[], hasDomain: boolean): string | undefined {
-  const services = texts.flatMap(servicesIn);
+  const files = texts.map(parse);
+  const services: unknown[] = files.flatMap((file) => Object.values(fieldOf(file, "services") ?? {}));
   const ports = services.flatMap(publishedPortsOf);
   // The variables are not known yet, so the image decides if one of them holds the port.
   const [database] = services.flatMap((service) =>
     publishedPortsOf(service).filter((port) => databasePort.test(port) || (port.includes("$") && isDatabase(service))),
   );
   if (database !== undefined) return `it would publish a database's port (${database}) on the server`;
+  if (files.some((file) => fieldOf(file, "include")) || services.some((one) => fieldOf(one, "extends", "file")))
+    return "it takes services from other files, which may publish a database's port";
   const mayBuild = services.some((service) => fieldOf(service, "build") ?? fieldOf(service, "extends"));
   const wouldPublish = services.length > 0 && (hasDomain || ports.length > 0);
   return wouldPublish && !mayBuild ? "none of its services builds the Dockerfile" : undefined;
@@ -29,12 +32,11 @@ const publishedPortsOf = (service: unknown): string[] =>
     .map((port) => (isRecord(port) ? [port.host_ip, port.published, port.target].filter(Boolean).join(":") : `${port}`))
     .filter((port) => /[:$]/.test(port) && !/^(127\.|\[?::1\b)/.test(port));
 
-function servicesIn(text: string): unknown[] {
+function parse(text: string): unknown {
   try {
-    const file = parseDocument(text, { merge: true, logLevel: "silent" }).toJS({ maxAliasCount: 10_000 });
-    return Object.values(fieldOf(file, "services") ?? {});
+    return parseDocument(text, { merge: true, logLevel: "silent" }).toJS({ maxAliasCount: 10_000 });
   } catch {
     // The conversion reports invalid YAML.
-    return [];
+    return undefined;
   }
 }

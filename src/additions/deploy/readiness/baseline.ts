@@ -35,8 +35,12 @@ export function baselineOf({ domains, ports }: Site, earlier = noBaseline): Base
     .sort((a, b) => Number(b[1]) - Number(a[1]));
   const merge = <T>(old: Record<string, T>, entries: readonly (readonly [string, T])[]) =>
     Object.fromEntries([...Object.entries(old), ...entries].slice(-maxEntries));
-  const serving = observed.flatMap(({ check }) => (check.result === "answered" && check.service?.name) || []);
-  const services = [...new Set(serving)].slice(0, maxEntries);
+  const serving = observed
+    .flatMap(({ check }) =>
+      check.result === "answered" && check.service ? [[check.service.name, answerOf(check)] as const] : [],
+    )
+    .sort((a, b) => answers.indexOf(a[1]) - answers.indexOf(b[1]));
+  const services = merge<Answer>({}, serving);
   return { domains: merge(earlier.domains, answered), services, ports: merge(earlier.ports, listening) };
 }
 
@@ -46,7 +50,7 @@ export function withImprovements(before: Baseline, now = noBaseline): Baseline {
   const gained = Object.entries(now.domains).filter(([, one]) => isAnswer(one));
   return {
     domains: Object.fromEntries([...gained, ...worked]),
-    services: [...new Set([before, now].flatMap(({ services = [] }) => services))],
+    services: { ...now.services, ...before.services },
     ports: before.ports,
   };
 }
@@ -83,22 +87,38 @@ export type DomainComparison =
 /** After a 2xx, these mean that the page is gone. A check gets 101 only if a plain request has got no response. */
 const lostPageStatuses = [101, 400, 404, 410];
 
-/** A new domain or path must answer if its service or host did. A path that the owner has chosen must also exist. */
-function expectedAnswer({ domains, services }: Baseline, check: DomainCheck): Answer | undefined {
+/**
+ * A new domain or path must answer if its service or host did. A service that served a page must still serve one on some
+ * domain, and a path that the owner has chosen must exist on some domain of the app.
+ */
+function expectedAnswer(
+  { domains, services }: Baseline,
+  check: DomainCheck,
+  all: readonly DomainCheck[],
+): Answer | undefined {
   const known = domains[domainKey(check)];
   if (known !== undefined) return known;
-  const hasAnswered =
-    services?.includes(check.service?.name ?? "") ||
-    Object.entries(domains).some(([key, one]) => key.startsWith(`${check.host}/`) && isAnswer(one));
-  if (!hasAnswered) return undefined;
-  return check.isChosenPath && lostPageStatuses.includes(check.status ?? 0) ? "success" : "other";
+  const ofService = services?.[check.service?.name ?? ""];
+  const hasHostAnswered = Object.entries(domains).some(
+    ([key, one]) => key.startsWith(`${check.host}/`) && isAnswer(one),
+  );
+  if (!isAnswer(ofService) && !hasHostAnswered) return undefined;
+  const peers = all.filter((one) => check.isChosenPath || one.service?.name === check.service?.name);
+  const isLost = [check, ...peers].every((one) => one.result !== "answered" || hasNoPage(one));
+  return isLost && (check.isChosenPath || ofService === "success") ? "success" : "other";
 }
 
-/** A check with the result "notChecked" passes. */
-export function compareDomain(baseline: Baseline, check: DomainCheck): DomainComparison {
+const hasNoPage = ({ status = 0 }: DomainCheck) => lostPageStatuses.includes(status);
+
+/** A check with the result "notChecked" passes. `all` are the checks of the whole app. */
+export function compareDomain(
+  baseline: Baseline,
+  check: DomainCheck,
+  all: readonly DomainCheck[] = [],
+): DomainComparison {
   const { result, reason, status = 0, redirectsTo } = check;
   if (result === "notChecked") return { verdict: "passes" };
-  const before = expectedAnswer(baseline, check);
+  const before = expectedAnswer(baseline, check, all);
   const now = answerOf(check);
   if (now === "notHttp" && before === "notHttp")
     return {
@@ -108,8 +128,10 @@ export function compareDomain(baseline: Baseline, check: DomainCheck): DomainCom
   const isKnown = domainKey(check) in baseline.domains;
   if (!isKnown && before === "other" && status === 400)
     return { verdict: "passes", note: `${reason}. If the app has a list of allowed hosts, add ${check.host} to it` };
+  if (!isKnown && before === "other" && check.isChosenPath && hasNoPage(check))
+    return { verdict: "passes", note: `${reason}, so only server errors are noticed on that domain` };
   const isChanged = before === "success" && now === "other";
-  if (isAnswer(now) && !(isChanged && lostPageStatuses.includes(status))) {
+  if (isAnswer(now) && !(isChanged && hasNoPage(check))) {
     const note = `${reason}${redirectsTo ? ` (a redirect to ${redirectsTo})` : ""}, and served its page before. That is expected if you have added a login`;
     return { verdict: "passes", ...(isChanged && { note }) };
   }

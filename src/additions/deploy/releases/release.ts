@@ -40,8 +40,8 @@ export const answers = ["down", "error", "notHttp", "other", "success"] as const
 export const Baseline = z.object({
   /** By host and path. */
   domains: z.record(z.string(), z.enum(answers)),
-  /** The Services behind the domains that answer. */
-  services: z.optional(z.array(z.string())),
+  /** The best answer among the domains of each Service that answers. */
+  services: z.optional(z.record(z.string(), z.enum(answers))),
   /** Whether each declared port listens, by KIND/NAME:PORT. */
   ports: z.record(z.string(), z.boolean()),
 });

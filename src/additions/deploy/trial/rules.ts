@@ -216,8 +216,9 @@ function judgeDomains(rules: Rules, observation: Observation, workloads: Workloa
   const hasUserStop = observation.workloads.some(
     ({ ref, object }) => ref.kind !== "CronJob" && isStopped(object) && !isStopped(lastApplied(object) ?? object),
   );
+  const checks = observation.domains.map(({ check }) => check);
   for (const { check, route, workload } of observation.domains) {
-    const comparison = compareDomain(rules.baseline, check);
+    const comparison = compareDomain(rules.baseline, check, checks);
     if (check.warning !== undefined) found.warnings.push(check.warning);
     if (comparison.verdict === "passes") {
       if (comparison.note !== undefined) found.warnings.push(comparison.note);

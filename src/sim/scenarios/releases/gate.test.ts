@@ -93,7 +93,9 @@ scenario("without a rollback, the old pod serves across a restart of the server,
 scenario("a new version need not answer on a port or a domain that its deploy replaces", async (shop) => {
   await deploy(shop, files("1", 200));
   expect(await deploy(shop, files("2", 200, 81))).toEndWith("exit code 0");
-  expect(await deploy(shop, files("3", 400, 81), "deploy --host web=other.test")).toEndWith("exit code 0");
-  const moved = await deploy(shop, files("4", 500, 81), `deploy --host web=${host} --redirect other.test=${host}`);
+  // The gate lets this version through, and the trial then finds that the new domain has no page either.
+  const rejecting = await deploy(shop, files("3", 400, 81), "deploy --host web=other.test");
+  expect(rejecting).toMatch(/other.test answers with status 400.*Rolled back/s);
+  const moved = await deploy(shop, files("4", 500, 81), `deploy --host web=other.test --redirect ${host}=other.test`);
   expect(moved).toContain("Rolled back");
 });

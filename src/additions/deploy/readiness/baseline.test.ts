@@ -1,0 +1,29 @@
+import { expect, test } from "bun:test";
+import type { DomainCheck } from "../../../wherry_api/networking/checks.ts";
+import { compareDomain } from "./baseline.ts";
+
+const check = (host: string, name: string, status: number, path = "/"): DomainCheck => ({
+  ...{ host, path, status, isChosenPath: path !== "/", result: "answered", reason: "" },
+  route: { kind: "Ingress", namespace: "shop", name, createdAt: "" },
+  service: { namespace: "shop", name },
+});
+
+test.each([
+  ["a moved domain", check("new", "web", 404), check("api", "api", 200), "worse"],
+  ["an added domain", check("new", "web", 404), check("web", "web", 200), "passes"],
+  ["a moved domain that never had a page", check("new", "api", 404), check("web", "web", 200), "passes"],
+  [
+    "a chosen path that another service has",
+    check("web", "web", 404, "/up"),
+    check("api", "api", 200, "/up"),
+    "passes",
+  ],
+  ["a chosen path that no service has", check("web", "web", 404, "/up"), check("api", "api", 404, "/up"), "worse"],
+] as const)("404 at %s is judged with the app's other domains", (_, one, other, verdict) => {
+  const baseline = {
+    domains: { "web/": "success", "api/": "other" },
+    services: { web: "success", api: "other" },
+    ports: {},
+  } as const;
+  expect(compareDomain(baseline, one, [one, other]).verdict).toBe(verdict);
+});
