@@ -221,3 +221,9 @@ test.each<[Record<string, string>, RegExp]>([
   ];
   for (const { problem, filtersAt } of results) expect(problem ?? filtersAt("/")[1]).toMatch(expected);
 });
+
+test("a listed restriction that no router gets is refused, also beside one that is in use", async () => {
+  const labels = { ...login, ...router("a", host, "login") };
+  expect((await convert({ ...labels, "coolify.traefik.middlewares": "vpn@file" })).problem).toContain("vpn");
+  expect((await convert({ ...labels, "coolify.traefik.middlewares": "login" })).problem).toBeUndefined();
+});
