@@ -59,6 +59,9 @@ async function checkRow(app: Guestbook): Promise<boolean[]> {
   return results;
 }
 
+/** With more, the builds wait in their queue for longer than a command does. */
+const concurrentRows = 4;
+
 export const matrix = {
   name: "matrix",
   images: { "postgres:15": "postgres:15" },
@@ -69,7 +72,12 @@ export const matrix = {
     await host.inside("env", `DOCKER_HOST=unix://${host.socket}`, "sh", "-c", update);
     const git = await GitServer.start({ networkNamespace: host.name });
     const apps = shapes.flatMap((shape) => [new Guestbook(host, shape), new Guestbook(host, shape, git)]);
-    const results = (await Promise.all(apps.map(checkRow)).finally(() => git.destroy())).flat();
+    const results: boolean[] = [];
+    const queue = apps.values();
+    const work = async () => {
+      for (const app of queue) results.push(...(await checkRow(app)));
+    };
+    await Promise.all(Array.from({ length: concurrentRows }, work)).finally(() => git.destroy());
     console.log(`matrix: ${results.filter(Boolean).length} of ${results.length} cells passed`);
     return results.length > 0 && results.every(Boolean);
   },
