@@ -1,5 +1,6 @@
 /** Computes the filters and backends of one rule on one listener. Filters are in the order of nginx's phases. */
 
+import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
 import { consoleBackend, consoleHosts } from "../../wherry_api/networking/console_ingress.ts";
 import { httpsRedirectOf } from "../../wherry_api/networking/https_redirect.ts";
 import { type BalancingSettings, balancingForRule } from "../annotations/balancing.ts";
@@ -28,6 +29,11 @@ export interface ListenerContext {
 }
 
 const httpsRedirect = { type: "redirect", scheme: "https", status: 308 } satisfies HttpFilter;
+/** Browsers keep a permanent redirect without a limit, but a rollback can remove the domain that an app's leads to. */
+const noStore = {
+  type: "responseHeaders",
+  change: { set: [{ name: "cache-control", value: "no-store" }] },
+} satisfies HttpFilter;
 /** Responds to every request with 503. A route is "closed" in this way if its access control cannot be enforced. */
 const rejectAllAction: RouteAction = { filters: [closedRouteFilter], backends: [] };
 
@@ -46,7 +52,12 @@ export function ruleAction(parsed: ParsedIngress, rule: Rule, listener: Listener
     (rewrite?.type === "nginxRedirect" ? rewrite : needsHttps(parsed, rule, listener) ? httpsRedirect : undefined);
   // The limits also apply to a redirect, because nginx checks the size of the body before it redirects.
   if (redirect !== undefined) {
-    const { filters = [] } = redirectAction(parsed, [...corsFilters, redirect], listener);
+    const isOfApp = redirects.allRequests && parsed.ingress.metadata.labels?.[composeProjectLabel] !== undefined;
+    const { filters = [] } = redirectAction(
+      parsed,
+      [...corsFilters, ...(isOfApp ? [noStore] : []), redirect],
+      listener,
+    );
     return { filters: [...filters, ...middlewares.filter(isGuard)], backends: [], ...upstream.limits };
   }
 

@@ -15,6 +15,8 @@ scenario(
     await cluster.writeProjectFiles(projectDir, files);
     expect(await shop.mustRun(`deploy ${flags}`)).toContain("the certificate of b.test is pending");
     expect(await cluster.respondingService({ host: "a.test" })).toBe("shop/web");
+    const hosts = cluster.node.proxy.state?.http?.listeners.flatMap((listener) => listener.hosts) ?? [];
+    expect(JSON.stringify(hosts.find(({ name }) => name === "www.test"))).toMatch(/no-store.*nginxRedirect/);
     const [containers, before] = [await shop.containerIds(), await ingresses()];
     expect(await shop.mustRun("deploy")).toContain("is up to date");
     await shop.mustRun("compose up -d");
