@@ -31,7 +31,7 @@ import type { RestoreSource } from "../../additions/volumes/restore/context.ts";
 import { mappedNode, parseNodeMap } from "../../additions/volumes/restore/node_map.ts";
 import { nonDataFileNames } from "../../additions/volumes/restore/paths/host_path_restorer.ts";
 import { displayName } from "../../additions/volumes/restore/placement.ts";
-import { imagesOfWorkloads } from "../../additions/volumes/restore/saved_images.ts";
+import { imagesOfWorkloads, markRollbackImages } from "../../additions/volumes/restore/saved_images.ts";
 import { savedInventoryInput } from "../../additions/volumes/restore/saved_inventory.ts";
 import { spaceNeeded } from "../../additions/volumes/restore/space.ts";
 import { readLines } from "../../client/rest/watch.ts";
@@ -91,7 +91,7 @@ export async function restoreCluster(cli: Cli, source: RestoreSource, flags: Clu
     await withSizes(resticRepository, chosen.paths),
   ];
   const savedObjects = allObjects(cli, backup, revision);
-  const images = contents.images(imageUsagePredicate(() => savedObjects));
+  const images = markRollbackImages(contents.images(imageUsagePredicate(() => savedObjects)), savedObjects);
   // A plan with host paths has version 2, so that an older release rejects it instead of ignoring the paths.
   const version = paths.length === 0 ? 1 : 2;
   // `begun` lists the volumes and paths whose restore has started. The server fills it in later.

@@ -47,6 +47,7 @@ function createHost(sim: Simulation, name: string, snapshots: readonly Snapshot[
   const node = new SimulatedNode(sim, { name, images, address: name === "n1" ? "192.0.2.7" : "198.51.100.9" });
   const { files, client } = node;
   const state = { powerCutCount: 0, freeBytes: 1e10, failure: undefined as string | undefined };
+  const readIds: string[] = [];
   const cutPower = () => {
     state.powerCutCount++;
     node.cutPower();
@@ -62,12 +63,15 @@ function createHost(sim: Simulation, name: string, snapshots: readonly Snapshot[
     snapshots: async () => [...snapshots],
     sizeBytes: async () => 1e6,
     async restore({ id, root }, target) {
+      readIds.push(id);
       await files.writeFile(`${target}/${root}/first`, encode(id), 0o644);
       await simulateWork(1000);
       if (state.failure !== undefined) throw new Error(state.failure);
       await files.writeFile(`${target}/${root}/last`, encode(id), 0o644);
     },
-    async *dump() {
+    async *dump({ id }) {
+      readIds.push(id);
+      if (id === "bad") throw new Error("the snapshot is damaged");
       yield encode("shop:1");
     },
   };
@@ -136,7 +140,7 @@ function createHost(sim: Simulation, name: string, snapshots: readonly Snapshot[
     (await complete(client.list(nodeKind))).items.map(
       ({ metadata, status }) => `${metadata.name} ${status.conditions?.find(({ type }) => type === "Ready")?.status}`,
     );
-  return { node, client, cli, cutPower, outputLines, state, complete, watchPodData, backUp, nodeReadiness };
+  return { node, client, cli, cutPower, outputLines, state, complete, watchPodData, backUp, nodeReadiness, readIds };
 }
 
 /**
@@ -203,6 +207,29 @@ test("the workloads of three nodes are restored on one new host within 30 s", as
     const claims = (await complete(client.list(persistentVolumeClaimKind))).items;
     expect(claims.map(({ status }) => status.phase)).toEqual(["Bound", "Bound", "Bound"]);
     expect(await complete(node.disk.exists(`${dataDir}/restore-plan.json`))).toBe(false);
+  });
+});
+
+test("an image that does not load is left to its registry, and an unused one follows the volumes", async () => {
+  await simulate(1, async (sim) => {
+    const { node: old, snapshots, source } = await startBackedUpShop(sim, ["n1"]);
+    old.cutPower();
+    const label = { kind: "image", backup: archive, node: "n1", imageId: "0", digest: "shop@sha256:0" } as const;
+    const bad = { id: "bad", time: "", root: "image.tar" };
+    snapshots.unshift({ ...bad, tags: tagsOf({ ...label, image: "shop:0" }) });
+    const { node, cli, complete, watchPodData, readIds, outputLines } = createHost(sim, "spare", snapshots);
+    await complete(restoreCluster(cli, source, { dataDir }));
+    await complete(node.start());
+    expect(await watchPodData(90_000)).toEqual(["shop/db-0 a0"]);
+    expect([...new Set(readIds)]).toEqual(["b", "a0", "bad"]);
+    expect(await complete(node.disk.exists(`${dataDir}/restore-plan.json`))).toBe(false);
+
+    snapshots.pop();
+    snapshots[0] = { ...bad, tags: tagsOf({ ...label, image: "shop:1", exact: "shop:0" }) };
+    const context = await complete(createRestoreContext(cli));
+    const data = await complete(BackupDataReader.open(context, source, {}));
+    expect(await complete(restoreNamespace(context, source.backup, namespace, undefined, { data }))).toBe(true);
+    expect(outputLines.join()).toContain("warning: image shop:1 could not be restored");
   });
 });
 

@@ -45,7 +45,7 @@ import type { BackupDataReader } from "./restore_data.ts";
 import { getIfExists } from "./restore_volume.ts";
 import { planRestoredClaim } from "./restored_claims.ts";
 import { type BackupOrigin, describePlan, readBackupOrigin, runPlan } from "./run_plan.ts";
-import { imagesOfWorkloads } from "./saved_images.ts";
+import { imagesOfWorkloads, isFromRegistry } from "./saved_images.ts";
 import { inventoryInputOf, objectsOfKind, savedInventoryInput } from "./saved_inventory.ts";
 
 export interface NamespaceRestoreOptions extends Omit<DataRestoreOptions, "path"> {
@@ -287,7 +287,7 @@ export async function restoreNamespace(
   return (await volumeRestorer.reportOutcomes()) && creator.isComplete && !hasImageFailed;
 }
 
-/** Loads the saved images into the nodes. Resolves to true if no load failed. */
+/** Loads the saved images into the nodes. Resolves to true if each one was loaded, or can be pulled. */
 async function restoreImages(
   context: RestoreContext,
   { repository }: BackupDataReader,
@@ -301,8 +301,10 @@ async function restoreImages(
       const { isLoaded } = await context.nodeRpc.call(nodeName, loadImage, { repository, snapshot, image });
       if (isLoaded) await context.print(`image ${image} restored on node ${nodeName}`);
     } catch (error) {
-      isComplete = false;
-      await context.warn(`error: image ${image} could not be restored: ${describeError(error)}`);
+      const text = `image ${image} could not be restored: ${describeError(error)}`;
+      const isPulled = isFromRegistry(snapshot);
+      isComplete &&= isPulled;
+      await context.warn(isPulled ? `warning: ${text}. It is pulled from its registry instead` : `error: ${text}`);
     }
   return isComplete;
 }

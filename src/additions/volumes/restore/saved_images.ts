@@ -4,6 +4,7 @@ import { normalizedName } from "../../../node/images/reference.ts";
 import { builtImagePrefix } from "../../../wherry_api/deploy/built_images.ts";
 import { imageNamesOf } from "../../../wherry_api/deploy/exact_images.ts";
 import { imagesUsedBy } from "../backup/images_in_use.ts";
+import { parseSnapshotLabels } from "../backup/tags.ts";
 import type { BackupContents, SavedImage } from "./contents.ts";
 
 export interface MissingImage {
@@ -37,4 +38,20 @@ export function imagesOfWorkloads(
     else missing.push({ image, text, isLeftOut: contents?.leavesOutImage(image) === true });
   }
   return { saved: [...saved], missing };
+}
+
+/** Whether the image came from a registry, so that a node can pull it if its snapshot does not load. */
+export const isFromRegistry = (snapshot: SavedImage["snapshot"]): boolean =>
+  parseSnapshotLabels([snapshot]).some(({ label }) => label.kind === "image" && label.digest !== undefined);
+
+/** Marks the images that no pod or workload needs. ReplicaSets do not count, because they outlive their releases. */
+export function markRollbackImages<Image extends SavedImage>(
+  images: readonly Image[],
+  objects: readonly { readonly plural: string; readonly object: unknown }[],
+): (Image & { isForRollback: boolean })[] {
+  const workloads = objects
+    .filter(({ plural, object }) => plural !== "replicasets" && imageNamesOf(object).length > 0)
+    .map(({ object }) => object);
+  const needed = new Set(imagesUsedBy(workloads).map(({ name }) => normalizedName(name)));
+  return images.map((one) => ({ ...one, isForRollback: !one.names.some((name) => needed.has(normalizedName(name))) }));
 }

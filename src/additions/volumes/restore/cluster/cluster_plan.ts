@@ -88,7 +88,9 @@ export const ClusterPlan = z.object({
   begunOn: StringMap.optional(),
   /** The titles of the items that the restore has left without data. */
   unrestored: z.array(z.string()).optional(),
-  images: z.array(z.object({ snapshot: Snapshot, image: z.string(), node: z.string() })),
+  images: z.array(
+    z.object({ snapshot: Snapshot, image: z.string(), node: z.string(), isForRollback: z.boolean().optional() }),
+  ),
   /** Which nodes of the backup this server replaces. It is decided at the first start, before anything is changed. */
   takeover: z
     .object({

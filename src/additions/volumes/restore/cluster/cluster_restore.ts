@@ -11,6 +11,7 @@ import { StatusError } from "../../../../kinds/meta/status_error.ts";
 import type { VolumeCluster } from "../../cluster.ts";
 import { loadImage } from "../operations.ts";
 import { getIfExists } from "../restore_volume.ts";
+import { isFromRegistry } from "../saved_images.ts";
 import { addLabels, replaceDeletedNode } from "../takeover.ts";
 import { titleOf } from "./cluster_choice.ts";
 import {
@@ -39,6 +40,8 @@ const maxPollIntervalMs = 60_000;
  * step may download data for hours before it fails.
  */
 const maxFailureBackoffMs = 900_000;
+/** An image of another architecture, or a damaged one, never loads. */
+const maxRegistryImageFailures = 4;
 
 interface Step {
   /** The log fields that identify the step. */
@@ -144,7 +147,7 @@ interface Context extends GroupContext {
 
 /**
  * Lists the remaining steps. Images come before volumes, so that a pod's image is present when its volume becomes
- * usable.
+ * usable. Those that only a rollback needs come after them.
  */
 function stepsOf(context: Context): Step[] {
   const { plan, takeover, client, nodeRpc, log, signal } = context;
@@ -160,21 +163,28 @@ function stepsOf(context: Context): Step[] {
       },
     }),
   );
-  const imageSteps = plan.images.map(
-    (pending): Step => ({
-      logFields: { image: pending.image },
-      node: successorOf(takeover, pending.node),
-      async run(): Promise<undefined> {
-        const { repository } = plan;
-        if (repository === undefined) return;
-        const { snapshot, image } = pending;
-        const node = await context.resolveReadyNode(successorOf(takeover, pending.node));
-        const { isLoaded } = await nodeRpc.call(node, loadImage, { repository, snapshot, image }, { signal });
-        if (isLoaded) log.info("restored an image", { image, node });
-      },
-      removeFrom: (currentPlan) => ({ ...currentPlan, images: currentPlan.images.filter((each) => each !== pending) }),
-    }),
-  );
+  const imageStep = (pending: ClusterPlan["images"][number]): Step => ({
+    logFields: { image: pending.image },
+    node: successorOf(takeover, pending.node),
+    async run(): Promise<undefined> {
+      const { repository } = plan;
+      if (repository === undefined) return;
+      const { snapshot, image } = pending;
+      if ((this.failures ?? 0) >= maxRegistryImageFailures && isFromRegistry(snapshot)) {
+        log.warn("an image could not be restored, so it is pulled from its registry", {
+          image,
+          problem: this.lastProblem ?? "",
+        });
+        return;
+      }
+      const node = await context.resolveReadyNode(successorOf(takeover, pending.node));
+      const { isLoaded } = await nodeRpc.call(node, loadImage, { repository, snapshot, image }, { signal });
+      if (isLoaded) log.info("restored an image", { image, node });
+    },
+    removeFrom: (currentPlan) => ({ ...currentPlan, images: currentPlan.images.filter((each) => each !== pending) }),
+  });
+  const imageSteps = plan.images.filter((one) => !one.isForRollback).map(imageStep);
+  const rollbackSteps = plan.images.filter((one) => one.isForRollback).map(imageStep);
   const groupSteps = groupsIn(plan).map(
     (group): Step => ({
       logFields: { items: [...group.volumes, ...group.paths].map(titleOf).join(", ") },
@@ -199,7 +209,7 @@ function stepsOf(context: Context): Step[] {
         removeFrom: (currentPlan) => currentPlan,
       }),
     );
-  return [...labelSteps, ...imageSteps, ...groupSteps, ...nodeSteps];
+  return [...labelSteps, ...imageSteps, ...groupSteps, ...rollbackSteps, ...nodeSteps];
 }
 
 /**
