@@ -29,6 +29,8 @@ import type { SavedSettings } from "./settings/schema.ts";
 export interface Bundle {
   /** True if `resolveImages` has given a service another image. */
   readonly hasNewImages?: boolean | undefined;
+  /** The containers that get another image under the tag that they had. */
+  readonly withMovedTag?: readonly string[] | undefined;
   /** The namespace of the objects that do not specify one. */
   readonly namespace: string;
   /** The objects, in the order in which they are applied. */

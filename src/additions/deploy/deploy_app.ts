@@ -55,7 +55,7 @@ export interface DeployResult extends ApplyResult {
 /** Throws, and changes no workload, if the plan is rejected, or a build or a rehearsal fails. */
 export async function deployApp(context: DeployContext, app: App): Promise<DeployResult> {
   const id = deploymentIdOf(app.bundle);
-  const policy = await resolvePolicy(context, app.bundle, app.policy);
+  let policy = await resolvePolicy(context, app.bundle, app.policy);
   if (id !== undefined) await requireNoDataRollback(context, id, app.options.allow);
   if (app.review !== undefined || app.build !== undefined) await plan(context, app);
   const {
@@ -63,7 +63,11 @@ export async function deployApp(context: DeployContext, app: App): Promise<Deplo
     options,
     undoCommand,
   } = await build(context, app)
-    .then((ready) => rehearseIfOn(context, ready, policy))
+    .then(async (ready) => {
+      if (!policy.rehearses && ready.bundle.withMovedTag?.length)
+        policy = await resolvePolicy(context, ready.bundle, app.policy);
+      return rehearseIfOn(context, ready, policy);
+    })
     .catch(async (error: unknown) => {
       // The owner fixes the app and deploys again, perhaps without the flag.
       const isAppsFault =

@@ -254,6 +254,7 @@ async function fill(
     const earlier = [...(source?.manifests.keys() ?? [])].map(
       (backup) => (source && backup !== source.name && entryIn(source, backup, item)?.snapshot?.bytes) || 0,
     );
+    const writers = item.isReadOnly || item.coverage.action === "system" ? [] : item.workloads;
     results.push({
       name: item.title,
       id: item.id,
@@ -264,6 +265,7 @@ async function fill(
       restoredBytes,
       earlierBytes: Math.max(0, ...earlier),
       problem,
+      writers: writers.flatMap(({ spec }) => spec.containers.map((one) => one.name)),
     });
   }
 

@@ -47,6 +47,8 @@ export interface ForkedVolume {
   readonly earlierBytes: number;
   /** Why it starts empty, as a clause that follows "because". */
   readonly problem?: string | undefined;
+  /** The containers of the workloads that keep data in it. */
+  readonly writers?: readonly string[] | undefined;
 }
 
 export interface CreatedFork {

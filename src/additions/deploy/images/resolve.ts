@@ -84,8 +84,9 @@ export async function resolveImages<Options extends PreviewOptions>(
   // A node of an earlier release starts whatever its tag refers to.
   const restarted = accepted.flatMap(([use, { exact }]) => (use.isDeployed && !exact ? use.manifest.name : []));
   const mustRecreate = async (one: Manifest) => (await options.mustRecreate?.(one)) || restarted.includes(one.name);
+  const withMovedTag = accepted.flatMap(([use]) => (use.isDeployed || use.current ? use.container.name : []));
   return {
-    bundle: { ...bundle, manifests, hasNewImages: accepted.length > 0 },
+    bundle: { ...bundle, manifests, hasNewImages: accepted.length > 0, withMovedTag },
     options: { ...options, imageVolumes, mustRecreate },
     changes,
   };

@@ -36,7 +36,7 @@ import {
   standInsFor,
   whyNotRehearsable,
 } from "./plan.ts";
-import { isRestorable, requireConsistentBackup, undoCommandOf } from "./undo.ts";
+import { isRestorable, requireConsistentBackup, undoCommandOf, untriedVolumes } from "./undo.ts";
 
 /** The new version has failed in the fork, or no fork could be made. Production is unchanged. */
 export class RehearsalError extends Error {
@@ -95,7 +95,10 @@ export async function rehearse(
   });
   const { backup } = fork;
   const canUndo =
-    backup !== undefined && keepsPaths(observed, bundle) && (await isRestorable(context, id, current, fork));
+    backup !== undefined &&
+    keepsPaths(observed, bundle) &&
+    untriedVolumes(fork, bundle).length === 0 &&
+    (await isRestorable(context, id, current, fork));
   const undoCommand = canUndo ? undoCommandOf(id) : undefined;
   const undo = canUndo ? `. To undo that with its data, run: ${undoCommand}` : "";
   await say(`The rehearsal has passed. Deploying ${id.name}${undo}`);
@@ -142,7 +145,7 @@ async function tryOnFork(context: DeployContext, subject: Subject, isStateful: b
   await context.report({ type: "progress", text: `Rehearsing on a copy of ${id.name}, in the fork ${name}` });
   const request = { id, name, isStateful, allowEgress, hosts: standIns.map(({ host }) => host) };
   return withFork(forkContext, request, async (fork) => {
-    await requireConsistentBackup(context, fork, options.allow);
+    await requireConsistentBackup(context, fork, bundle, options.allow);
     const failure = await deployAndJudge(forkContext, subject, name, standIns);
     if (failure === undefined) return fork;
     const message = withDomains(failure.message);

@@ -1,5 +1,6 @@
 /** Decides whether `wherry rollback --with-data` could undo a rehearsed deploy. */
 import type { CreatedFork } from "../../../wherry_api/storage/fork_api.ts";
+import type { Bundle } from "../bundle.ts";
 import { type DeployContext, DeployError, HazardError } from "../context.ts";
 import { hazardText } from "../plan/hazard.ts";
 import type { DeploymentId } from "../record/record.ts";
@@ -12,20 +13,35 @@ export const noUndoHazardId = "data:no-undo";
 export const undoCommandOf = ({ name, namespace }: DeploymentId) =>
   `wherry rollback ${name} --with-data -n ${namespace}`;
 
+/** The data that an image from a moved tag would open untried, and without a backup. */
+export const untriedVolumes = ({ volumes }: CreatedFork, { withMovedTag = [] }: Bundle): string[] =>
+  volumes.flatMap(({ name, problem, writers }) =>
+    problem && writers?.some((one) => withMovedTag.includes(one)) ? name : [],
+  );
+
 /** Throws HazardError if the fork's backup could not be restored, unless the caller accepts that. */
 export async function requireConsistentBackup(
   { confirm }: DeployContext,
-  { volumes }: CreatedFork,
+  fork: CreatedFork,
+  bundle: Bundle,
   allow: readonly string[] = [],
 ): Promise<void> {
-  const names = volumes.flatMap(({ name, isConsistent }) => (isConsistent === false ? name : []));
+  const untried = untriedVolumes(fork, bundle);
+  const names = fork.volumes.flatMap(({ name, isConsistent }) => (isConsistent === false ? name : []));
   const hazard = {
     id: noUndoHazardId,
     kind: "data",
-    message: `the ${names.join(" and the ")} changed while it was backed up, so this deploy could not be undone with its data`,
-    remedy: "Deploy at a quieter time, or raise the label wherry.io/backup-freeze-limit",
+    ...(untried.length > 0
+      ? {
+          message: `the backup lacks the ${untried.join(" and the ")}, so the newer image cannot be tried on that data, or be undone with it`,
+          remedy: "Include it in backups, or save it yourself and update by hand",
+        }
+      : {
+          message: `the ${names.join(" and the ")} changed while it was backed up, so this deploy could not be undone with its data`,
+          remedy: "Deploy at a quieter time, or raise the label wherry.io/backup-freeze-limit",
+        }),
   } as const;
-  if (names.length > 0 && !allow.includes(hazard.id) && !(await confirm?.([hazard])))
+  if (names.length + untried.length > 0 && !allow.includes(hazard.id) && !(await confirm?.([hazard])))
     throw new HazardError(`nothing was changed, because ${hazardText(hazard)}`, [hazard]);
 }
 

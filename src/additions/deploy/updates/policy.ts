@@ -36,7 +36,7 @@ export async function resolvePolicy(
   change: PolicyChange = {},
 ): Promise<Policy> {
   const id = deploymentIdOf(bundle);
-  if (id !== undefined) return resolveFor(context, id, bundle.services, change);
+  if (id !== undefined) return resolveFor(context, id, bundle, change);
   if (change.rehearse || change.autoUpdate || change.allowEgress?.length)
     throw new DeployError("manifests need a name to be rehearsed: give them one");
   return { rehearses: false, allowEgress: [], notes: [], save: async () => {} };
@@ -44,28 +44,30 @@ export async function resolvePolicy(
 
 /** Changes the policy of a deployed app, without a deploy. */
 export const changePolicy = async (context: DeployContext, id: DeploymentId, change: PolicyChange): Promise<void> =>
-  (await resolveFor(context, id, [], { ...change, skipRehearsal: true })).save();
+  (await resolveFor(context, id, { services: [] }, { ...change, skipRehearsal: true })).save();
 
 const refusal = (cause: string) => new DeployError(`nothing was changed, because ${cause}`);
 
 async function resolveFor(
   context: DeployContext,
   id: DeploymentId,
-  services: Bundle["services"],
+  { services, withMovedTag = [] }: Pick<Bundle, "services" | "withMovedTag">,
   change: PolicyChange,
 ): Promise<Policy> {
   const { api, clock, unattended } = context;
   const [{ rehearses: wasOn = false }, saved] = await Promise.all([readMarks(api, id), readUpdates(api, id)]);
   const { rehearse: isOn = wasOn, allowEgress = saved?.allowEgress ?? [], autoUpdate = saved?.schedule } = change;
   const schedule = autoUpdate === false ? undefined : autoUpdate;
-  const rehearses = (isOn || unattended !== undefined) && !change.skipRehearsal;
+  // An automatic update may have rejected the image.
+  const isUpdate = schedule !== undefined && withMovedTag.length > 0;
+  const rehearses = (isOn || isUpdate || unattended !== undefined) && !change.skipRehearsal;
   const [setsSchedule, setsEgress] = [schedule !== saved?.schedule, !equalJson(allowEgress, saved?.allowEgress ?? [])];
   const forAdministrators = [
     setsSchedule && "only administrators can change automatic updates",
     setsEgress && "only administrators can change what a rehearsal may reach",
     isOn && !wasOn && "only administrators can turn on rehearsals: they back up the cluster, and create a namespace",
     rehearses &&
-      `deploys of ${id.name} are rehearsed, and only administrators can rehearse. Ask one to deploy it, or deploy it untried with --skip-rehearsal`,
+      `${isOn ? "deploys" : "newer images"} of ${id.name} are rehearsed, and only administrators can rehearse. Ask one to deploy it, or deploy it untried with --skip-rehearsal`,
   ].find(Boolean);
   if (forAdministrators && !unattended && !(await isAdministrator(api))) throw refusal(forAdministrators);
   checkPolicyValues(change);
@@ -82,7 +84,13 @@ async function resolveFor(
     const record = setsSchedule || setsEgress ? await readRecord(api, id) : undefined;
     if (record === undefined) return;
     const timing = { schedule, dueAfter: rfc3339(clock.now()), obstacle: undefined };
-    await writeUpdates(api, id, { allowEgress: [...allowEgress], ...(setsSchedule && timing) });
+    // A rehearsal may have failed only for what it could not reach.
+    const retry = { tried: undefined, ...(saved?.failure?.production === "unchanged" && { failure: undefined }) };
+    await writeUpdates(api, id, {
+      allowEgress: [...allowEgress],
+      ...(setsEgress && retry),
+      ...(setsSchedule && timing),
+    });
     const built = record.services.filter(({ image, isRemoved }) => !isRemoved && image?.startsWith(builtImagePrefix));
     if (setsSchedule) await context.report({ type: "note", text: scheduleNote(id, schedule, built) });
   };

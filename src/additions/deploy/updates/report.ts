@@ -79,13 +79,15 @@ function failureFinding(entry: AppUpdates, failure: NonNullable<AppUpdates["fail
   const { namespace, app } = entry;
   const { production, text, undoCommand } = failure;
   const quote = log && `. Last log lines: ${log.slice(-800).replaceAll("\n", " | ")}`;
+  const hint =
+    production === "unchanged" ? ". If it needs an outside host to start, deploy with --allow-egress HOST" : "";
   const isDown = production === "failed";
   return {
     id: "UpdateFailed",
     about: `${namespace}/${app}`,
     severity: isDown ? "high" : "medium",
     finding: oneLine(
-      `the update of ${app} to a newer ${tagsOf(failure)} failed ${productionTexts[production]}: ${text}${quote}`,
+      `the update of ${app} to a newer ${tagsOf(failure)} failed ${productionTexts[production]}: ${text}${hint}${quote}`,
     ),
     risk: isDown
       ? "the app may be down. Going back with its data loses every write since the update began"

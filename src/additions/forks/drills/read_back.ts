@@ -108,7 +108,11 @@ async function readBackImages(context: DrillContext, source: ForkSource, objects
   const { saved, missing } = imagesOfWorkloads(new BackupContents(source, source.snapshots, undefined), objects);
   for (const { image, node, snapshot } of saved)
     await readBack(context, source, { title: `image ${image}`, node }, snapshot);
-  return missing.flatMap(({ image, isLeftOut }) => (isLeftOut ? [] : `the backup lacks the image ${image}`));
+  return missing.map(({ image, isLeftOut }) => {
+    const text = `the backup lacks the image ${image}`;
+    if (isLeftOut) return `${text}, because --no-public-images is set`;
+    return image.includes("@") ? `${text} (to have it saved, name it by a tag)` : text;
+  });
 }
 
 async function readBack(

@@ -102,6 +102,32 @@ scenario("a bad image is tried once, and the other services are still updated", 
   expect(await shop.mustRun("get rolebindings -n shop")).not.toContain("auto-update");
 });
 
+scenario("a rejected image is rehearsed again by a deploy, and after a change of the egress", async (shop, cluster) => {
+  await install(shop);
+  publish(shop, { db: 2 });
+  crash(shop, "db", 2);
+  expect(await nextCheck(shop)).toContain("--allow-egress HOST");
+  await shop.mustRun("deploy --name shop --allow-egress example.com");
+  expect(await entryOf(shop)).not.toContainAnyKeys(["tried", "failure"]);
+  expect((await shop.run("deploy --name shop --pull")).stderr).toContain("the rehearsal of shop has failed");
+  await cluster.writeProjectFiles(projectDir, files);
+  cluster.node.docker.addImage(image, { id: `sha256:${"3d".repeat(32)}` });
+  crash(shop, "db", 3);
+  expect((await shop.run("deploy")).stderr).toContain("the rehearsal of shop has failed");
+  expect(await running(shop)).toBe("db 1, web 1");
+});
+
+scenario("a service is not updated if the backup lacks its data", async (shop) => {
+  await install(shop);
+  await shop.mustRun("annotate pvc --all -n shop wherry.io/backup=false");
+  publish(shop, { web: 2 });
+  await nextCheck(shop);
+  publish(shop, { db: 2 });
+  expect(await nextCheck(shop)).toMatch(/was skipped: .*the backup lacks the volume/);
+  expect(await running(shop)).toBe("db 1, web 2");
+  expect(await shop.mustRun("deploy --name shop --pull --allow data:no-undo")).not.toContain("--with-data");
+});
+
 scenario("an update that fails in production never rolls data back, and gives the command", async (shop) => {
   await install(shop);
   publish(shop, { db: 2 });
@@ -136,7 +162,8 @@ scenario("--pull needs no directory, and only an administrator sets a valid sche
   await shop.mustRun("create rolebinding editor -n shop --clusterrole edit --user editor");
   const asEditor = "deploy --name shop -n shop --as editor";
   publish(shop, { db: 2 });
-  await shop.mustRun(`${asEditor} --pull`);
+  expect((await shop.run(`${asEditor} --pull`)).stderr).toContain("only administrators can rehearse");
+  await shop.mustRun(`${asEditor} --pull --skip-rehearsal`);
   expect(await running(shop)).toBe("db 2, web 1");
   publish(shop, { web: 2 });
   await cluster.post(`${deployPath}/apply`, { ...(await savedRequest(cluster)), pull: true });

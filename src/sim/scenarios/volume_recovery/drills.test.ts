@@ -8,7 +8,7 @@ const rowsPath = "/srv/db/rows";
 const database = (fields: object) => service("db", { volumes: ["/srv/db:/data"], ...fields });
 
 /** Deploys a database with a bind mount, and waits for the schedule's first backup. */
-async function setUp(cluster: SimCluster, fields: object = {}) {
+async function setUp(cluster: SimCluster, fields: object = {}, ...firstFlags: string[]) {
   const run = async (line: string, code: number, ...more: string[]) => {
     const result = await cluster.wherry(onNode, [...line.split(" "), ...more], 1_200_000);
     expect(result.code, `${line}: ${result.stdout}${result.stderr}`).toBe(code);
@@ -22,7 +22,7 @@ async function setUp(cluster: SimCluster, fields: object = {}) {
   await cluster.writeProjectFiles(onNode, composeFile(database(fields)));
   await run("compose up -d", 0);
   await cluster.sleep(5000);
-  await backUp();
+  await backUp(...firstFlags);
   const expectNoFork = async () => expect(await run("get namespaces,pv -o name", 0)).not.toMatch(/drill|fork/);
   return { run, backUp, expectNoFork };
 }
@@ -104,6 +104,13 @@ scenario("a small read-only mount comes from the backup, and a large one is name
   expect(JSON.parse(await run("status -o json", 0)).drills).toMatchObject([{ result: "not-proven" }]);
   await files.removeTree("/srv/conf");
   expect(await run("restore /mnt/backups -n shop", 0)).toContain("NO DATA for bind mount /srv/conf");
+});
+
+scenario("a drill names an image that the owner has left out", async (_, cluster) => {
+  const image = "registry.example.com/db:1";
+  cluster.node.docker.addRegistryImage(image);
+  const { run } = await setUp(cluster, { image }, "--no-public-images");
+  expect(await run("backup drill shop", 3)).toMatch(/not proven: the backup lacks the image .*--no-public-images/);
 });
 
 scenario("a drill reads back dumps, and checks an archive without its key", async (_, cluster) => {
