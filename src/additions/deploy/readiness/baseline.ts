@@ -88,8 +88,8 @@ export type DomainComparison =
 const lostPageStatuses = [101, 400, 404, 410];
 
 /**
- * A new domain or path must answer if its service or host did. A service that served a page must still serve one on some
- * domain, and a path that the owner has chosen must exist on some domain of the app.
+ * A new domain or path must answer if its service or host did. A service that served a page must still serve one on
+ * some domain, and a path that the owner has chosen must exist on some domain of the app.
  */
 function expectedAnswer(
   { domains, services }: Baseline,
