@@ -129,7 +129,7 @@ test("an unknown variable in subPathExpr, and security features that the host la
   await operator.until("kubectl describe pod unmasked", "runtime does not support user namespaces");
   if ((await operator.run("docker info --format {{.SecurityOptions}}")).includes("selinux")) return;
   await create("labelled", { securityContext: { seLinuxOptions: { level: "s0:c1,c2" } } });
-  await operator.until(whyWaiting("labelled"), /cannot be enforced.*CreateContainerError/);
+  await operator.until("kubectl describe pod labelled", /^(?=.*SELinuxNotApplied)(?=.*Normal +Started)/s);
 });
 
 test("seccomp applies only to containers that request it, unless --seccomp-default is set", async () => {

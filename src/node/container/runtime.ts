@@ -113,6 +113,8 @@ export interface RuntimeVersion {
   readonly kernelVersion: string;
   /** True if containers survive a restart of the Docker daemon. */
   readonly liveRestore: boolean;
+  /** True if the runtime applies SELinux labels. */
+  readonly hasSeLinux?: boolean;
   readonly cgroupDriver: "cgroupfs" | "systemd";
   /** The directory of the containers' logs and metadata. Images may be elsewhere: see `imageDirectory`. */
   readonly dataDir?: string;

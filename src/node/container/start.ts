@@ -24,6 +24,7 @@ import { readFileKeyValues } from "./env_file.ts";
 import { ConfigError, environmentOf } from "./environment.ts";
 import { hookTimeoutMs, runHook } from "./lifecycle_hook.ts";
 import { type ImageAccounts, RuntimeError } from "./runtime.ts";
+import { requestsConfinement, seLinuxWarning } from "./selinux.ts";
 
 export interface PreparedContainer {
   readonly start: ContainerStart;
@@ -195,6 +196,12 @@ export class ContainerStarter {
       hasAppArmor: hostInfo.hasAppArmor,
       pidNamespaceOf: this.#targetContainerId(start),
     });
+    const { seLinuxLabel } = baseConfig.security;
+    if (requestsConfinement(seLinuxLabel)) {
+      const { hasSeLinux } = await runtime.version();
+      const warning = seLinuxWarning(seLinuxLabel, pod.spec.securityContext?.seLinuxChangePolicy, hasSeLinux);
+      if (warning !== undefined) recordEvent("Warning", "SELinuxNotApplied", warning);
+    }
     // `fill` lists the mount paths at which an empty volume is populated with the image's files.
     const emptyVolumes = new Set<string>();
     for (const { name: volume, mountPath } of container.volumeMounts ?? []) {

@@ -398,9 +398,7 @@ const podLevelEntries: FieldHandling[] = [
     value: "0",
   }),
   handledElsewhere("securityContext.fsGroupChangePolicy", "node/volumes/local_storage.ts"),
-  unsupported("securityContext.seLinuxChangePolicy", "Recursive", /does not relabel/, {
-    "securityContext.seLinuxOptions.level": "s0:c1",
-  }),
+  handledElsewhere("securityContext.seLinuxChangePolicy", "node/container/start.ts"),
   unsupported("hostUsers", false, /user namespaces/),
   unsupported("os", { name: "windows" }, /OS field doesn't match/),
   unsupported("resourceClaims", [{ name: "gpu" }], /resourceClaims \(gpu\) is not supported/),

@@ -7,8 +7,6 @@ import type { DeepReadonly } from "../../kinds/schema.ts";
 
 /** Returns an error message for the first unsupported field, or undefined if there is none. */
 export function unsupportedFieldMessage(spec: DeepReadonly<PodSpec>): string | undefined {
-  const containers = [...(spec.initContainers ?? []), ...spec.containers];
-  const contexts = [spec.securityContext, ...containers.map(({ securityContext }) => securityContext)];
   if (spec.hostUsers === false) return "can't set `spec.hostUsers: false`, runtime does not support user namespaces";
   if (spec.resourceClaims?.length)
     return (
@@ -19,11 +17,5 @@ export function unsupportedFieldMessage(spec: DeepReadonly<PodSpec>): string | u
     return `spec.workloadRef (${spec.workloadRef.name}) is not supported: Wherry has no gang scheduling. Remove it`;
   if (spec.securityContext?.windowsOptions?.hostProcess)
     return "windowsOptions.hostProcess is not supported: it needs a Windows node";
-  const policy = spec.securityContext?.seLinuxChangePolicy;
-  if (policy !== undefined && contexts.some((context) => (context?.seLinuxOptions?.level ?? "s0") !== "s0"))
-    return (
-      `seLinuxChangePolicy: ${policy} is not supported: Wherry does not relabel volumes. Remove it, and label the ` +
-      "volumes yourself"
-    );
   return undefined;
 }

@@ -138,7 +138,7 @@ test("an image's source repositories are read with the newest API version that D
   expect(await sources()).toBeUndefined();
 });
 
-test("if Docker has no SELinux, options that request confinement are rejected, and other SELinux options are accepted", async () => {
+test("SELinux options are accepted whether or not Docker has SELinux", async () => {
   let SecurityOptions = ["name=seccomp,profile=default"];
   const info = { ServerVersion: "28", OperatingSystem: "", KernelVersion: "" };
   respond = ({ url = "" }) => (url.includes("/info") ? { ...info, SecurityOptions } : inspectResponse("created"));
@@ -153,12 +153,11 @@ test("if Docker has no SELinux, options that request confinement are rejected, a
         seLinuxLabel,
       },
     });
-  await expect(create("level:s0:c1,c2")).rejects.toThrow(/\(level:s0:c1,c2\) cannot be enforced.*selinux-enabled/);
-  await expect(create("type:container_t")).rejects.toMatchObject({ code: "InvalidArgument" });
-  expect(requests).not.toContain("POST /containers/create");
-  for (const label of [[], ["level:s0"], ["user:system_u", "type:spc_t", "level:s0"]])
+  expect((await createRuntime().version()).hasSeLinux).toBe(false);
+  for (const label of [[], ["level:s0:c1,c2"], ["user:system_u", "type:spc_t", "level:s0"]])
     expect(await create(...label)).toBe("created");
   SecurityOptions = ["name=selinux"];
+  expect((await createRuntime().version()).hasSeLinux).toBe(true);
   expect(await create("level:s0:c1,c2")).toBe("created");
 });
 

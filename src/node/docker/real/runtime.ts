@@ -32,7 +32,6 @@ import { imageStoreOf } from "../image_store.ts";
 import { containerBody, type HostRestrictions, limitsBody, type SandboxSettings, sandboxBody } from "../requests.ts";
 import { CreateResponse, Info } from "../responses.ts";
 import { runtimeHandlers } from "../runtime_handlers.ts";
-import { requestsConfinement, seLinuxUnsupportedMessage } from "../selinux.ts";
 import { sharedShimOf, shimGroup, withShimGroup } from "../shim_groups.ts";
 import { DockerConnection, slowRequestTimeoutMs } from "./connection.ts";
 import { ContainerList } from "./container_list.ts";
@@ -136,6 +135,7 @@ class DockerRuntime implements ContainerRuntime {
       ...(this.#imageStoreSwitchMessage === undefined ? {} : { imageStoreWarning: this.#imageStoreSwitchMessage }),
       cgroupDriver: this.#cachedCgroupDriver,
       handlers: runtimeHandlers(info),
+      hasSeLinux: info.SecurityOptions?.includes("name=selinux") === true,
     };
   }
 
@@ -359,7 +359,6 @@ class DockerRuntime implements ContainerRuntime {
   }
 
   async createContainer(sandboxId: string, config: ContainerConfig): Promise<string> {
-    await this.#requireSeLinux(config.security.seLinuxLabel);
     await this.#requireCdi(config.cdiDevices ?? []);
     const sandboxSettings = await this.#sandboxSettingsOf(sandboxId);
     for (const mount of config.mounts)
@@ -382,11 +381,6 @@ class DockerRuntime implements ContainerRuntime {
     const name = containerNameOf(config.name, config.pod, config.attempt);
     const group = await this.#shimGroup(sandboxSettings.sharedShim ?? config.pod.uid);
     return this.#create(name, withShimGroup(body, group), { [labels.sandbox]: sandboxId });
-  }
-
-  async #requireSeLinux(label: readonly string[]): Promise<void> {
-    if (!requestsConfinement(label) || (await this.#info()).SecurityOptions?.includes("name=selinux")) return;
-    throw new RuntimeError("InvalidArgument", `Cannot create the container: ${seLinuxUnsupportedMessage(label)}`);
   }
 
   async #requireCdi(devices: readonly string[]): Promise<void> {
