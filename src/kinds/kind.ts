@@ -212,9 +212,10 @@ export interface KindDefinition<T extends KubeObject> {
   /** Replaces the default type check, for kinds that `schema` cannot fully describe. Throws TypeMismatch. */
   check?(value: unknown, options?: CheckOptions): CheckResult<T>;
   /**
-   * The default grace period for DELETE requests. If it is 0 or this hook is absent, the object is deleted immediately.
+   * The default grace period for DELETE requests. If there is none, the object is deleted immediately, whatever grace
+   * period the request has.
    */
-  gracePeriodSeconds?(object: Observed<T>): number;
+  gracePeriodSeconds?(object: Observed<T>): number | undefined;
   /**
    * Applies Kubernetes' defaults in place, after decoding a create, update or patch. This hook and those below must not
    * replace the `metadata` object, because the registry holds a reference to it.

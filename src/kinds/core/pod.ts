@@ -64,7 +64,8 @@ export const podKind = defineKind<typeof Pod>({
   },
   gracePeriodSeconds(pod) {
     // A pod that is unscheduled or has terminated has no containers to stop, so it is deleted immediately.
-    if ((pod.spec.nodeName ?? "") === "" || pod.status.phase === "Succeeded" || pod.status.phase === "Failed") return 0;
+    if ((pod.spec.nodeName ?? "") === "" || pod.status.phase === "Succeeded" || pod.status.phase === "Failed")
+      return undefined;
     const seconds = Number(pod.spec.terminationGracePeriodSeconds ?? 30);
     // A StatefulSet's pod gets at least one second, so that its node confirms termination before the replacement
     // starts. Kubernetes allows 0 here, at the risk that both pods run at once.

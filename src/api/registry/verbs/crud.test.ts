@@ -600,3 +600,15 @@ describe("a cluster restore", () => {
     await patch({ nodeSelector });
   });
 });
+
+test("a deletion's grace period overrides a pod's grace period of zero", async () => {
+  const cluster = await TestCluster.started();
+  const spec = { nodeName: "n1", terminationGracePeriodSeconds: 0, containers: [{ name: "c", image: "i" }] };
+  await cluster.create("pods", { metadata: { name: "web" }, spec });
+  await cluster.delete("pods", "web", { gracePeriodSeconds: 60 });
+  await cluster.delete("pods", "web");
+  expect(valueAt(await cluster.get("pods", "web"), "metadata")).toMatchObject({
+    deletionGracePeriodSeconds: 60,
+    generation: 2,
+  });
+});

@@ -222,10 +222,9 @@ function markForDeletion(
     return draft;
   }
 
-  const defaultGrace = kind.gracePeriodSeconds?.(old) ?? 0;
-  // Ignore the requested grace period if the default is 0. The default is 0 for kinds without graceful deletion, and
-  // for pods that are not running on a node.
-  const grace = defaultGrace === 0 ? 0 : Math.min(deleteRequest.gracePeriodSeconds ?? defaultGrace, maxGraceSeconds);
+  const defaultGrace = kind.gracePeriodSeconds?.(old);
+  const grace =
+    defaultGrace === undefined ? 0 : Math.min(deleteRequest.gracePeriodSeconds ?? defaultGrace, maxGraceSeconds);
   const currentGraceSeconds =
     metadata.deletionTimestamp !== undefined ? Number(metadata.deletionGracePeriodSeconds ?? 0) : undefined;
   if (currentGraceSeconds === undefined) {
@@ -236,7 +235,7 @@ function markForDeletion(
     return draft;
   }
   // The grace period of a deletion in progress can only be shortened.
-  const requestedGraceSeconds = defaultGrace === 0 ? 0 : deleteRequest.gracePeriodSeconds;
+  const requestedGraceSeconds = defaultGrace === undefined ? 0 : deleteRequest.gracePeriodSeconds;
   if (requestedGraceSeconds !== undefined && requestedGraceSeconds < currentGraceSeconds) {
     const deletionStartMs = Date.parse(metadata.deletionTimestamp ?? "") - currentGraceSeconds * 1000;
     metadata.deletionTimestamp = rfc3339(deletionStartMs + requestedGraceSeconds * 1000);

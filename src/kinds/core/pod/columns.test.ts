@@ -313,9 +313,9 @@ describe("a pod's deletion grace period", () => {
   test("is terminationGracePeriodSeconds", () => expect(grace("n1", "Running", 7)).toBe(7));
   test("is one second if that value is negative", () => expect(grace("n1", "Running", -5)).toBe(1));
   test("defaults to 30 seconds", () => expect(grace("n1", "Running")).toBe(30));
-  test("is zero for an unscheduled or terminated pod", () => {
-    expect(grace("", "Pending", 7)).toBe(0);
-    expect(grace("n1", "Succeeded", 7)).toBe(0);
-    expect(grace("n1", "Failed", 7)).toBe(0);
+  test("does not exist for an unscheduled or terminated pod", () => {
+    expect(grace("", "Pending", 7)).toBeUndefined();
+    expect(grace("n1", "Succeeded", 7)).toBeUndefined();
+    expect(grace("n1", "Failed", 7)).toBeUndefined();
   });
 });
