@@ -5,6 +5,7 @@ import type { PodTemplateSpec } from "../../kinds/core/pod/spec.ts";
 import { mutableCopy, type Observed } from "../../kinds/kind.ts";
 import { isAlreadyExists } from "../../kinds/meta/status_error.ts";
 import type { DeepReadonly, Json } from "../../kinds/schema.ts";
+import { withSortedKeys } from "../../lib/json/go_json.ts";
 import { controllerOf, controllerReference } from "../ownership.ts";
 import { sameTemplate, templateHash } from "./deployment/template_hash.ts";
 
@@ -100,8 +101,8 @@ export async function applyRevisionStep(
 
 function newRevision({ set, template, hashLabel, collisionCount }: RevisionOwner, number: bigint) {
   const hash = templateHash(template, collisionCount || undefined);
-  // Safe cast: a stored template is JSON.
-  const patch = { ...mutableCopy(template), $patch: "replace" } as unknown as Json;
+  // Clients compare the patch byte for byte with Go's JSON of the template. Safe cast: a stored template is JSON.
+  const patch = withSortedKeys({ ...template, $patch: "replace" }) as Json;
   const { namespace, name, annotations } = set.metadata;
   return {
     metadata: {

@@ -14,8 +14,10 @@ export function withSortedKeys(value: unknown): unknown {
 
 /** Serializes JSON exactly as kubectl does: with sorted keys, and with <, >, &, U+2028 and U+2029 escaped. */
 export function goJson(value: unknown, indent?: string): string {
-  return stringifyJson(withSortedKeys(value), indent).replace(
-    /[<>&\u2028\u2029]/g,
-    (char) => `\\u${char.charCodeAt(0).toString(16).padStart(4, "0")}`,
-  );
+  return withGoEscapes(stringifyJson(withSortedKeys(value), indent));
+}
+
+/** Escapes the characters of a JSON text that only Go's encoder escapes. */
+export function withGoEscapes(json: string): string {
+  return json.replace(/[<>&\u2028\u2029]/g, (char) => `\\u${char.charCodeAt(0).toString(16).padStart(4, "0")}`);
 }

@@ -4,6 +4,7 @@ import { parseGoDurationMs } from "../../../kinds/meta/timestamp.ts";
 import type { KindRegistry } from "../../../kinds/registry.ts";
 import { fieldType, list, type Message, message, optional, type Type } from "../../../kinds/schema.ts";
 import { concatBytes } from "../../../lib/bytes.ts";
+import { withGoEscapes } from "../../../lib/json/go_json.ts";
 import { stringifyJson } from "../../../lib/json/text.ts";
 import { isRecord } from "../../../lib/record.ts";
 import { stringAt } from "./json_value.ts";
@@ -110,8 +111,9 @@ function encodeField(number: number, type: Type, value: unknown): Uint8Array {
       return lengthDelimitedField(number, encodeTimestamp(String(value)));
     case "duration":
       return lengthDelimitedField(number, integerField(1, Math.round((parseGoDurationMs(String(value)) ?? 0) * 1e6)));
-    case "fieldsV1":
     case "any":
+      return lengthDelimitedField(number, lengthDelimitedField(1, withGoEscapes(stringifyJson(value))));
+    case "fieldsV1":
     case "json":
       return lengthDelimitedField(number, lengthDelimitedField(1, stringifyJson(value)));
   }

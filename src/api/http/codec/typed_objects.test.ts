@@ -4,6 +4,7 @@ import { allKinds } from "../../../kinds/all.ts";
 import { checkMessage } from "../../../kinds/machinery/check.ts";
 import { KindRegistry } from "../../../kinds/registry.ts";
 import { isRecord } from "../../../lib/record.ts";
+import { createCachingJsonSerializer } from "../../registry/storage/json_serializer.ts";
 import { stringAt } from "./json_value.ts";
 import { decodeMessage, readEnvelope } from "./protobuf.ts";
 import { encodeObject } from "./protobuf_encoder.ts";
@@ -50,4 +51,10 @@ describe("a body from Go's typed clients decodes the same from protobuf and JSON
       expect(withoutEmpty(checkMessage(schema, roundTripped).object)).toEqual(withoutEmpty(fromJson?.object));
     });
   }
+});
+
+test("a ControllerRevision's data keeps its order and has Go's escapes, in JSON and protobuf", () => {
+  const revision = { apiVersion: "apps/v1", kind: "ControllerRevision", revision: 1, data: { b: "2>&1", a: 1 } };
+  for (const bytes of [createCachingJsonSerializer()(revision), encodeObject(kinds, revision)])
+    expect(new TextDecoder().decode(bytes)).toContain('{"b":"2\\u003e\\u00261","a":1}');
 });

@@ -1,3 +1,4 @@
+import { withGoEscapes } from "../../../lib/json/go_json.ts";
 import { stringifyJson } from "../../../lib/json/text.ts";
 import { isRecord } from "../../../lib/record.ts";
 import type { JsonSerializer } from "../../core.ts";
@@ -15,7 +16,9 @@ export function createCachingJsonSerializer(): JsonSerializer {
     const cachedBytes = cache.get(object);
     if (cachedBytes) return cachedBytes;
     if (isList(object)) return listBytes(object, bytesOf);
-    const bytes = encoder.encode(stringifyJson(withKindFirst(object)));
+    const json = stringifyJson(withKindFirst(object));
+    // Clients compare a ControllerRevision's `data` byte for byte with JSON that Go wrote.
+    const bytes = encoder.encode("kind" in object && object.kind === "ControllerRevision" ? withGoEscapes(json) : json);
     // Only immutable objects can be cached.
     if (Object.isFrozen(object)) cache.set(object, bytes);
     return bytes;

@@ -5,6 +5,7 @@ import { eventKind } from "../../../kinds/core/event.ts";
 import { type Node, nodeKind } from "../../../kinds/core/node.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
 import { mutableCopy } from "../../../kinds/kind.ts";
+import { goJson } from "../../../lib/json/go_json.ts";
 import { SeededRandom } from "../../../sim/random.ts";
 import { type Simulation, simulate } from "../../../sim/simulation.ts";
 import {
@@ -15,6 +16,7 @@ import {
   testCluster,
 } from "../../cluster.test_support.ts";
 import { isPodActive, isPodReady } from "../../pod_state.ts";
+import { planRevision } from "../revisions.ts";
 import { runDaemonSetController } from "./controller.ts";
 
 const daemonSetRef = { namespace: "default", name: "agent" };
@@ -84,6 +86,11 @@ test("each node gets a pod with node affinity and the automatic tolerations", ()
     ).toEqual(["a", "b", "c"]);
     const [pod] = pods.list();
     const [revision] = api.stored(controllerRevisionKind);
+    const { template } = (await client.get(daemonSetKind, daemonSetRef)).spec;
+    const unsorted = JSON.parse(JSON.stringify({ spec: { template: { ...template, $patch: "replace" } } }));
+    expect(JSON.stringify(revision?.data)).toBe(goJson(unsorted));
+    // Earlier releases did not sort the keys.
+    expect(planRevision(template, revision ? [{ ...revision, data: unsorted }] : []).action).toBe("keep");
     expect(pod?.metadata.labels?.["controller-revision-hash"]).toBe(
       revision?.metadata.labels?.["controller-revision-hash"] ?? "",
     );
