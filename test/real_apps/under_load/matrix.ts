@@ -60,7 +60,7 @@ async function checkRow(app: Guestbook): Promise<boolean[]> {
 }
 
 /** With more, the builds wait in their queue for longer than a command does. */
-const concurrentRows = 4;
+const concurrentRows = 8;
 
 export const matrix = {
   name: "matrix",
