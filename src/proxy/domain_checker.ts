@@ -21,6 +21,8 @@ export interface DomainQuery {
 
 export interface Candidate {
   readonly pod: string;
+  /** If no route leads to the pod, its first port gets the requests for this Compose project's domains. */
+  readonly project?: string | undefined;
   readonly services: readonly string[];
   readonly endpoints: NonNullable<RouteProbe["candidate"]>;
 }
@@ -69,7 +71,11 @@ export class DomainChecker {
         candidate === undefined ||
         (service?.namespace === query.namespace && candidate.services.includes(service?.name ?? "")),
     );
-    if (selected.length === 0) return [];
+    if (selected.length === 0) {
+      const indirect = candidate && asBackendOfProject(candidate, byNamespace.get(query.namespace ?? "") ?? []);
+      const checks = indirect ? await this.check({ state, targets }, { ...query, candidate: indirect }) : [];
+      return checks.map((check) => ({ ...check, isIndirect: true }));
+    }
     const status = await link.status?.().catch(() => undefined);
     const holderOf = async (port: number, namespace: string) =>
       describeForwardedPort(
@@ -186,6 +192,19 @@ export class DomainChecker {
     });
     return entry.result;
   }
+}
+
+function asBackendOfProject(candidate: Candidate, inNamespace: readonly CheckTarget[]): Candidate | undefined {
+  const [endpoint] = candidate.endpoints;
+  if (endpoint === undefined || candidate.project === undefined) return undefined;
+  const targets = inNamespace.filter(({ project }) => project === candidate.project);
+  return {
+    pod: candidate.pod,
+    services: targets.flatMap(({ domain }) => domain.service?.name ?? []),
+    endpoints: targets.flatMap(({ outcome }) =>
+      "result" in outcome ? [] : { ...endpoint, backendKey: outcome.backend.key },
+    ),
+  };
 }
 
 export function routeProbe({ path }: CheckTarget["domain"], served: ServedRoute, address: string): RouteProbe {

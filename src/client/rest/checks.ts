@@ -18,7 +18,7 @@ export interface CheckOptions {
   readonly isFresh?: boolean;
   /** If true, the apps get no request, so a domain's check shows only whether it is served. */
   readonly skipsApps?: boolean;
-  /** Checks only the routes whose Service selects this pod, and sends their requests to it, even if it is not ready. */
+  /** Sends this pod the requests of its Services' routes, or else of its app's, even if it is not ready. */
   readonly pod?: string;
   /** If true, the checks of ports include a "nodeLost" for each pod whose node does not respond. */
   readonly namesLostPods?: boolean;

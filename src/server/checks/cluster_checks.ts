@@ -10,6 +10,7 @@ import { type Service, serviceKind } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { domainChecksTimeoutMs } from "../../proxy/domain_checker.ts";
+import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
 import { imagePortsOf } from "../../wherry_api/deploy/image_ports.ts";
 import type { DomainCheck } from "../../wherry_api/networking/checks.ts";
 import { checkDomainsOperation, checkPortsOperation } from "./operations.ts";
@@ -108,7 +109,8 @@ async function readCandidate(client: Client, namespace: string | undefined, name
       return keys.map((backendKey) => ({ backendKey, address, port }));
     }),
   );
-  return { pod: name, services: services.map(({ metadata }) => metadata.name), endpoints };
+  const project = pod?.metadata.labels?.[composeProjectLabel];
+  return { pod: name, project, services: services.map(({ metadata }) => metadata.name), endpoints };
 }
 
 /** A pod that is not scheduled may be waiting for the node that has its data. */

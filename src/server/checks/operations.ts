@@ -15,6 +15,7 @@ export const checkDomainsOperation = {
     candidate: z
       .object({
         pod: z.string(),
+        project: z.string().optional(),
         services: z.array(z.string()),
         endpoints: z.array(z.object({ backendKey: z.string(), address: z.string(), port: z.number().int() })),
       })

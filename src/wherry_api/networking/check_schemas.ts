@@ -31,6 +31,8 @@ export const DomainCheckSchema = z.object({
   isBeingReleased: z.boolean().optional(),
   /** The pod that was checked in place of the Service's endpoints. */
   pod: z.string().optional(),
+  /** True if no route leads to `pod`, so that it got the request of another service, which may be a proxy for it. */
+  isIndirect: z.boolean().optional(),
   /** Set if the result is "unreachable" (the first four, or "closed" by a login service) or "notServed". */
   cause: z
     .enum([

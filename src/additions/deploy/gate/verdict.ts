@@ -1,22 +1,32 @@
 /** Decides whether a candidate may get traffic. */
 import type { RestClient } from "../../../client/rest/api_connection.ts";
 import { readDomainChecks, readPortChecks } from "../../../client/rest/checks.ts";
-import type { Pod } from "../../../kinds/core/pod.ts";
+import { readList } from "../../../client/rest/object.ts";
+import { type Pod, podKind } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
-import type { GateRefusal } from "../../../wherry_api/deploy/gate.ts";
-import type { DomainCheck } from "../../../wherry_api/networking/checks.ts";
+import { type GateRefusal, gateRefusalOf } from "../../../wherry_api/deploy/gate.ts";
+import { type DomainCheck, domainText } from "../../../wherry_api/networking/checks.ts";
 import { objectName } from "../../compose/names.ts";
-import { baselineOfTrial, compareDomain, comparePorts } from "../readiness/baseline.ts";
+import { isReady } from "../../diagnosis/pod_view.ts";
+import {
+  baselineOfTrial,
+  compareDomain,
+  comparePorts,
+  looksLikeSlowStart,
+  probeAdvice,
+} from "../readiness/baseline.ts";
 import { listRecords } from "../record/store.ts";
 import { readReleases } from "../releases/ledger.ts";
+
+const serviceLabel = "app.kubernetes.io/name";
 
 /** A route that is closed or taken says nothing about the pod. The trial judges it. */
 const reachesPod = ({ result, cause, isLoop }: DomainCheck) => isLoop || (result !== "notServed" && cause !== "closed");
 
 /** Returns undefined if the pod passes. Throws if it cannot be checked now. */
-export async function checkCandidate(api: RestClient, { metadata }: Observed<Pod>): Promise<GateRefusal | undefined> {
-  const { namespace = "", name: pod, labels = {} } = metadata;
+export async function checkCandidate(api: RestClient, candidate: Observed<Pod>): Promise<GateRefusal | undefined> {
+  const { namespace = "", name: pod, labels = {} } = candidate.metadata;
   const trial = await readOpenTrial(api, namespace, labels[composeProjectLabel]);
   if (trial === undefined) return undefined;
   const baseline = baselineOfTrial(trial);
@@ -26,10 +36,11 @@ export async function checkCandidate(api: RestClient, { metadata }: Observed<Pod
     readPortChecks(api, namespace, { isFresh: true }),
   ]);
   const closed = comparePorts(baseline, {
-    workload: { apiVersion: "apps/v1", kind: "Deployment", name: labels["app.kubernetes.io/name"] ?? "" },
+    workload: { apiVersion: "apps/v1", kind: "Deployment", name: labels[serviceLabel] ?? "" },
     checks: ports.filter((one) => one.pod === pod && !outdated.includes(String(one.port))),
   });
   if (closed && !closed.isNew) return { reason: closed.isLoopback ? "Failing" : "Starting", message: closed.message };
+  if (domains.some(({ isIndirect }) => isIndirect)) return compareWithOldPod(api, candidate, domains);
   const live = domains.some(({ isChosenPath }) => isChosenPath)
     ? await readDomainChecks(api, namespace, { isFresh: true })
     : [];
@@ -42,6 +53,32 @@ export async function checkCandidate(api: RestClient, { metadata }: Observed<Pod
       return { reason: comparison.isDefinitive ? "Failing" : "Starting", message: comparison.message };
   }
   return undefined;
+}
+
+/**
+ * For a service without a domain. The baseline does not show what it answered, and it may not be meant to serve these
+ * pages, so only a server error counts, and only if the old pod answers the same request without one.
+ */
+async function compareWithOldPod(
+  api: RestClient,
+  candidate: Observed<Pod>,
+  checks: readonly DomainCheck[],
+): Promise<GateRefusal | undefined> {
+  const errors = checks.filter(({ result }) => result === "serverError");
+  if (errors.length === 0) return undefined;
+  const { namespace, labels = {} } = candidate.metadata;
+  const labelSelector = [composeProjectLabel, serviceLabel].map((key) => `${key}=${labels[key]}`).join(",");
+  const old = (await readList(api, podKind, namespace, { labelSelector })).find(isReady);
+  if (old === undefined) return gateRefusalOf(candidate);
+  const before = await readDomainChecks(api, namespace, { pod: old.metadata.name });
+  const worse = errors.find(({ host, path }) =>
+    before.some((one) => one.host === host && one.path === path && one.result === "answered"),
+  );
+  if (worse === undefined) return undefined;
+  return {
+    reason: looksLikeSlowStart(worse) ? "Starting" : "Failing",
+    message: `it answers a request for ${domainText(worse)} with status ${worse.status}, and the old version does not${probeAdvice}`,
+  };
 }
 
 /** An automatic rollback resumes an older trial. Its baseline is ignored, because it could pass the refused pod. */

@@ -110,6 +110,10 @@ function expectedAnswer(
 
 const hasNoPage = ({ status = 0 }: DomainCheck) => lostPageStatuses.includes(status);
 
+export const looksLikeSlowStart = ({ status = 0 }: DomainCheck): boolean => [0, 502, 503, 504].includes(status);
+
+export const probeAdvice = ". If that is intended, check another path with --probe, or none with --no-probe";
+
 /** A check with the result "notChecked" passes. `all` are the checks of the whole app. */
 export function compareDomain(
   baseline: Baseline,
@@ -138,9 +142,9 @@ export function compareDomain(
   const verdict = before === undefined ? "new" : before === "down" || before === "error" ? "stillDown" : "worse";
   const isOfRoute = (result === "notServed" && !check.isLoop) || check.cause === "closed" || check.cause === "noPods";
   const needsAdvice = !isOfRoute && (verdict !== "new" || now === "notHttp");
-  const advice = needsAdvice ? ". If that is intended, check another path with --probe, or none with --no-probe" : "";
+  const advice = needsAdvice ? probeAdvice : "";
   const isDefinitive =
-    result === "notServed" ? !check.isBeingReleased : now === "notHttp" || ![0, 502, 503, 504].includes(status);
+    result === "notServed" ? !check.isBeingReleased : now === "notHttp" || !looksLikeSlowStart(check);
   return {
     verdict,
     message: `${reason}${isChanged && isKnown ? ", but served its page before" : ""}${advice}`,

@@ -68,6 +68,19 @@ scenario(
   },
 );
 
+scenario("a service behind the app's own proxy is refused for a server error that its old pod lacks", async (shop) => {
+  const behindProxy = (status: number) =>
+    composeFile(
+      service("web", { command: "sim listen 0.0.0.0:80 200", expose: [80] }),
+      service("api", { command: `sim listen 0.0.0.0:90 ${status}`, expose: [90] }),
+    );
+  for (const status of [501, 500, 200, 404]) expect(await deploy(shop, behindProxy(status))).toEndWith("exit code 0");
+  const pods = await shop.mustRun("get pods -n shop -o name");
+  expect(await deploy(shop, behindProxy(500))).toMatch(/api.*kept from visitors.*status 500.*Rolled back/s);
+  await shop.cluster.sleep(15_000);
+  for (const pod of (await shop.mustRun("get pods -n shop -o name")).split("\n")) expect(pods).toContain(pod);
+});
+
 scenario("a worse commit gets no visitor", async (shop, cluster) => {
   await shop.mustRun(`source add ${await cluster.push("shop", files("1", 200))} --host web=${host}`);
   const backends = watchBackends(shop);
