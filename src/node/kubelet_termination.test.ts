@@ -1,5 +1,7 @@
 import { afterEach, describe, expect, test } from "bun:test";
+import type { PodSpec } from "../kinds/core/pod/spec.ts";
 import { podKind } from "../kinds/core/pod.ts";
+import { mutableCopy } from "../kinds/kind.ts";
 import { scriptedContainer, TestNode, web } from "./kubelet.test_support.ts";
 
 let node: TestNode;
@@ -40,6 +42,26 @@ describe("pod termination", () => {
     expect(node.network.addressByPodUid.size).toBe(0);
     expect(await node.files.list("/data/kubelet/pods")).toEqual([]);
     expect(node.events("web")).toContain("Normal Killing: Stopping container web");
+  });
+
+  const absent = { name: "absent", image: "absent:1", imagePullPolicy: "Never" };
+  test.each<[string, PodSpec, number | undefined]>([
+    ["its only container", { containers: [absent] }, 137],
+    ["one of its containers", { containers: [absent, web] }, 137],
+    ["its init container", { initContainers: [absent], containers: [web] }, undefined],
+  ])("fails a pod that is deleted before %s starts", async (_, spec, exitCode) => {
+    await startNode();
+    await node.createPod("job", spec);
+    await node.clock.advance(5000);
+    const pod = mutableCopy(
+      await node.clock.complete(node.client.get(podKind, { namespace: "default", name: "job" }), 1000),
+    );
+    expect(pod.status.phase).toBe("Pending");
+    pod.metadata.finalizers = ["batch.kubernetes.io/job-tracking"];
+    await node.clock.complete(node.client.update(podKind, pod), 1000);
+    await deletePod("job");
+    await node.until(() => node.pod("job")?.status.phase === "Failed", "a failed pod");
+    expect(node.pod("job")?.status.containerStatuses?.[0]?.state?.terminated?.exitCode).toBe(exitCode);
   });
 
   test("proceeds even if the proxy never responds", async () => {

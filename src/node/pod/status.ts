@@ -47,6 +47,8 @@ export interface StatusInput extends Omit<PlanInput, "backOffMs"> {
   readonly nodeIp: string;
   /** True if the pod is terminating or has terminated. Its containers are then not restarted. */
   readonly isTerminating: boolean;
+  /** True once a deleted pod has been stopped: none of its containers runs, and none is being started. */
+  readonly hasStopped?: boolean;
   readonly failure?: PodFailure;
 }
 
@@ -191,6 +193,13 @@ function containerStatus(input: StatusInput, container: AnyContainer, isInit: bo
   };
 }
 
+/** Reports a container that will never start as killed, which a Job's `podFailurePolicy` can match. */
+function withoutWaiting(status: ContainerStatus): ContainerStatus {
+  if (status.state?.waiting === undefined) return status;
+  const message = "The container could not be located when the pod was terminated";
+  return { ...status, state: { terminated: { exitCode: 137, reason: lostReason, message } } };
+}
+
 function phaseOf(input: StatusInput, mainStatuses: readonly ContainerStatus[], initialised: boolean): string {
   const { pod, observed } = input;
   const previousPhase = pod.status.phase;
@@ -207,6 +216,7 @@ function phaseOf(input: StatusInput, mainStatuses: readonly ContainerStatus[], i
   if (completion === "succeeded") return "Succeeded";
   if (sidecarsStopped && input.isTerminating && mainStatuses.every(({ state }) => state?.terminated !== undefined))
     return mainStatuses.some(({ state }) => state?.terminated?.exitCode !== 0) ? "Failed" : "Succeeded";
+  if (input.hasStopped) return "Failed";
   if (!initialised && !mainStatuses.some(({ lastState, state }) => lastState?.terminated || state?.terminated))
     return "Pending";
   const hasUnstartedContainer = mainStatuses.some(
@@ -258,6 +268,7 @@ export function podStatus(input: StatusInput): PodStatus {
   const initStatuses = initContainers.map((container) => containerStatus(input, container, /* isInit */ true));
   const mainStatuses = pod.spec.containers
     .map((container) => containerStatus(input, container, /* isInit */ false))
+    .map((status) => (input.hasStopped && initialised ? withoutWaiting(status) : status))
     .sort((a, b) => (a.name < b.name ? -1 : 1));
   const ephemeral = ephemeralContainers(pod).map((container) => {
     // Ephemeral containers have no readiness.

@@ -60,6 +60,7 @@ export class PodWorker {
   /** True if the pod does not exist in the API, so it can only be terminated. */
   #isDeletedFromApi: boolean;
   #isStopping = false;
+  #hasStopped = false;
   /** The ID of the container that was last killed individually, for example after a failed probe. */
   #lastKilledId: string | undefined;
   /** When the current grace period expires, on the monotonic clock. */
@@ -483,6 +484,7 @@ export class PodWorker {
       podIp,
       nodeIp: this.#context.nodeIp,
       isTerminating: pod.metadata.deletionTimestamp !== undefined || this.#failure !== undefined,
+      hasStopped: this.#hasStopped,
       ...(this.#failure ? { failure: this.#failure } : {}),
     });
   }
@@ -583,6 +585,7 @@ export class PodWorker {
     const graceSeconds = this.#isDeletedFromApi && pod !== undefined ? forcedGraceSeconds : currentGraceSeconds();
     await this.#stopEverything(pod, signal, graceSeconds);
     const { sandboxes, containers } = this.#podContext.observation();
+    this.#hasStopped = true;
     if (pod !== undefined && !this.#isDeletedFromApi) {
       await this.#refreshAndPublishStatus(signal, /* mustRelist */ false);
       // Release the volumes before deleting the object, because a replacement pod expects them to be free.
