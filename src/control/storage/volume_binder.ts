@@ -97,7 +97,10 @@ export function runVolumeBinder(context: ControlContext, signal: AbortSignal): P
   };
 
   const setClaimStatus = async (claim: Claim, phase: string, volume?: StoredVolume): Promise<void> => {
-    const { accessModes: _modes, capacity, ...otherStatus } = claim.status;
+    const { accessModes: _modes, capacity, currentVolumeAttributesClassName, ...otherStatus } = claim.status;
+    // After binding, the CSI driver's resizer maintains the class.
+    const className =
+      claim.status.phase === phase ? currentVolumeAttributesClassName : volume?.spec.volumeAttributesClassName;
     const status =
       volume === undefined
         ? { ...otherStatus, phase }
@@ -105,6 +108,7 @@ export function runVolumeBinder(context: ControlContext, signal: AbortSignal): P
             ...otherStatus,
             phase,
             accessModes: volume.spec.accessModes,
+            ...(className === undefined ? {} : { currentVolumeAttributesClassName: className }),
             // Copy the volume's capacity only when binding. After that, the claim's capacity is the size of the file
             // system, which lags behind the volume during an expansion.
             capacity: claim.status.phase === phase && capacity !== undefined ? capacity : volume.spec.capacity,

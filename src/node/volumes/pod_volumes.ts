@@ -291,7 +291,8 @@ export async function setUpVolume(
           volume.name,
           `unknown storage medium "${medium}": use "Memory" or "HugePages", or omit it`,
         );
-      await files.makeDirectory(path, group === undefined ? 0o777 : 0o2777, group);
+      const mode = medium === "Memory" ? 0o1777 : 0o777;
+      await files.makeDirectory(path, group === undefined ? mode : mode | 0o2000, group);
       if (medium === "Memory") await files.mountTmpfs(path, tmpfsSizeBytes(sources, sizeLimit));
       if (hugePages !== undefined) {
         const sizeBytes = Math.min(

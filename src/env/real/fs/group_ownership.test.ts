@@ -33,6 +33,9 @@ test("applyFsGroup sets the group recursively, but with onRootMismatch skips a v
     expect(groupAndMode(join(volume, "late"))).toBe("4711 600");
     await applyFsGroup(volume, 4711, false);
     expect(groupAndMode(join(volume, "late"))).toBe("4711 660");
+    symlinkSync(volume, join(tempDir, "linked"));
+    await applyFsGroup(join(tempDir, "linked"), 4712, true);
+    expect(groupAndMode(join(volume, "late"))).toBe("4712 660");
   } finally {
     rmSync(tempDir, { recursive: true });
   }

@@ -1,4 +1,4 @@
-import { chmod, lchown, lstat, opendir } from "node:fs/promises";
+import { chmod, lchown, lstat, opendir, realpath } from "node:fs/promises";
 import { join } from "node:path";
 
 const setgidBit = 0o2000;
@@ -8,13 +8,14 @@ const directoryGroupBits = setgidBit | 0o770;
 
 /**
  * Applies an fsGroup: gives `group` ownership of `path` and its contents, with read and write access. Symbolic links
- * are not followed. Call this on a newly mounted volume, before containers use it. `onlyIfRootDiffers` implements the
- * OnRootMismatch policy: nothing is done if `path` itself already has the right group and mode.
+ * below `path` are not followed. Call this on a newly mounted volume, before containers use it. `onlyIfRootDiffers`
+ * implements the OnRootMismatch policy: nothing is done if `path` itself already has the right group and mode.
  */
 export async function applyFsGroup(path: string, group: number, onlyIfRootDiffers: boolean): Promise<void> {
-  const { gid, mode } = await lstat(path);
+  const root = await realpath(path);
+  const { gid, mode } = await lstat(root);
   if (onlyIfRootDiffers && gid === group && (mode & directoryGroupBits) === directoryGroupBits) return;
-  await applyRecursively(path, group);
+  await applyRecursively(root, group);
 }
 
 /**

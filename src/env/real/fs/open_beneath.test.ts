@@ -61,3 +61,11 @@ test("an open handle still refers to the original directory after a symbolic lin
   expect(readFile(`/proc/self/fd/${handle.fd}/secret`, "utf8")).rejects.toThrow();
   await handle.close();
 });
+
+test("the volume's own path may be a link, and paths are then confined to its target", async () => {
+  const linked = join(root, "linked");
+  await symlink(volume, linked);
+  await (await openBeneath(linked, "through/link", directoryOptions)).close();
+  expect((await stat(join(volume, "through/link"))).isDirectory()).toBe(true);
+  await expect(openBeneath(linked, "../host")).rejects.toThrow("leaves the volume");
+});

@@ -28,7 +28,8 @@ export async function openBeneath(
   path: string,
   newDirectoryOptions?: NewDirectoryOptions,
 ): Promise<FileHandle> {
-  const handleStack: FileHandle[] = [await open(base, pathOnlyFlags)];
+  // `base` itself may be a link, such as a hostPath that points to another disk. A mount of it follows the link too.
+  const handleStack: FileHandle[] = [await open(base, abi.O_PATH)];
   const escapeError = () => new Error(`the path ${JSON.stringify(path)} leaves the volume`);
   const components = path.split("/");
   let linksFollowed = 0;
