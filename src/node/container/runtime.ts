@@ -419,3 +419,9 @@ export class RuntimeError extends Error {
     this.code = code;
   }
 }
+
+/**
+ * The end of a client's input detaches it from a container without `stdinOnce`. Output is passed on for this much
+ * longer, so that the client sees a prompt response to its last line.
+ */
+export const detachDelayMs = 1000;

@@ -350,18 +350,17 @@ export function containerRuntimeContract(name: string, create: () => Promise<Run
       expect(await outcome).toBe("Timeout");
     });
 
-    test("attach still receives a container's output after the client closes stdin", async () => {
+    test("without stdinOnce, the end of the input detaches after the response, and the container's input stays open", async () => {
       const { id } = await startPod({ command: fixture.commands.copiesStdin, stdin: true });
       const stream = await fixture.runtime.attach(id, { stdin: true, tty: false });
       await stream.writeStdin(new TextEncoder().encode("aboard"));
       stream.endStdin();
-      const output = stream.output[Symbol.asyncIterator]();
-      const readStdout = async () =>
-        decode([(await output.next()).value ?? { stream: "stdout", bytes: new Uint8Array() }], "stdout");
-      expect(await readStdout()).toBe("aboard");
+      expect(decode(await Array.fromAsync(stream.output), "stdout")).toBe("aboard");
+      expect(await stream.exitCode).toBeUndefined();
       const other = await fixture.runtime.attach(id, { stdin: true, tty: false });
       await other.writeStdin(new TextEncoder().encode("again"));
-      expect(await readStdout()).toBe("again");
+      const { value } = await other.output[Symbol.asyncIterator]().next();
+      expect(decode(value ? [value] : [], "stdout")).toBe("again");
       stream.close();
       other.close();
       const { containers } = await fixture.runtime.list();

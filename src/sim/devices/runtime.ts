@@ -1,10 +1,12 @@
 /** Implements ContainerRuntime on the simulated Docker daemon. It passes the same contract suite as real Docker. */
 
 import { type Clock, sleep } from "../../env/clock.ts";
+import { untilAborted } from "../../lib/abort.ts";
 import {
   type ContainerConfig,
   type ContainerResources,
   type ContainerRuntime,
+  detachDelayMs,
   type ImageAccounts,
   type LayeredImage,
   type LogChunk,
@@ -454,7 +456,12 @@ export class SimRuntime implements ContainerRuntime {
     const detach = new AbortController();
     const output = process.read(process.outputChunkCount, true, detach.signal);
     const stream = streamOf(process, output, process.exitCode, () => detach.abort());
-    return config.stdinOnce ? stream : { ...stream, endStdin: () => undefined };
+    if (config.stdinOnce) return stream;
+    return {
+      ...stream,
+      exitCode: Promise.race([process.exitCode, untilAborted(detach.signal).then(() => undefined)]),
+      endStdin: () => void this.#docker.clock.schedule(detachDelayMs, () => detach.abort()),
+    };
   }
 }
 

@@ -68,7 +68,9 @@ export function define(cli: Cli) {
         ...(args.length === 0 ? {} : flags.command === true ? { command: args } : { args }),
         ...(flags.port === undefined ? {} : { ports: [{ containerPort: flags.port }] }),
         ...(flags.imagePullPolicy === undefined ? {} : { imagePullPolicy: flags.imagePullPolicy }),
-        ...(flags.stdin === true ? { stdin: true, stdinOnce: flags.restart === "Never" || flags.rm === true } : {}),
+        ...(flags.stdin === true
+          ? { stdin: true, stdinOnce: (wantsAttach && !tty) || flags.restart === "Never" || flags.rm === true }
+          : {}),
         ...(tty ? { tty: true } : {}),
         ...(flags.privileged === true ? { securityContext: { privileged: true } } : {}),
       };

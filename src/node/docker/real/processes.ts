@@ -3,6 +3,7 @@ import type { Duplex, Readable } from "node:stream";
 import { type Clock, sleep } from "../../../env/clock.ts";
 import { nextBackoffMs } from "../../../lib/backoff.ts";
 import {
+  detachDelayMs,
   type LogChunk,
   RuntimeError,
   type RuntimeExecOptions,
@@ -142,9 +143,8 @@ export class DockerProcesses {
     options: { readonly stdin: boolean; readonly tty: boolean },
   ): Promise<RuntimeStream> {
     try {
-      // Forward the client's EOF only if the container has StdinOnce set. Without StdinOnce, Docker would react to EOF
-      // by closing the output stream too.
-      const ignoresClientEof = options.stdin && (await this.#options.inspect(containerId))?.Config.StdinOnce === false;
+      // Without StdinOnce, Docker reacts to EOF by closing the output stream, and leaves the container's input open.
+      const detachesAtEof = options.stdin && (await this.#options.inspect(containerId))?.Config.StdinOnce === false;
       const query = { stream: true, stdin: options.stdin, stdout: true, stderr: true };
       // Send a dummy body, which Docker ignores. Without a body, the request headers would not be sent until the first
       // byte of input.
@@ -166,7 +166,11 @@ export class DockerProcesses {
       const stream = this.#toRuntimeStream(socket, options.tty, exitCode, (columns, rows) =>
         this.#resize(`/containers/${containerId}/resize`, columns, rows),
       );
-      return ignoresClientEof ? { ...stream, endStdin: () => undefined } : stream;
+      if (!detachesAtEof) return stream;
+      const detach = () => {
+        if (!socket.destroyed) stream.endStdin();
+      };
+      return { ...stream, endStdin: () => void this.#options.clock.schedule(detachDelayMs, detach) };
     } catch (error) {
       throw dockerError(`attach to the container ${containerId}`, error);
     }
