@@ -39,10 +39,10 @@ export function hostnameOf(pod: Observed<Pod>): string {
   return name.length <= 63 ? name : name.slice(0, 63).replace(/[-.]+$/, "");
 }
 
-/** The pod's FQDN, or undefined if it has no subdomain. */
+/** The pod's FQDN, or undefined if it has no subdomain or overrides its hostname. */
 export function podFqdnOf(pod: Observed<Pod>, clusterDomain: string): string | undefined {
-  const { subdomain } = pod.spec;
-  if (!subdomain) return undefined;
+  const { subdomain, hostnameOverride } = pod.spec;
+  if (!subdomain || hostnameOverride) return undefined;
   return `${hostnameOf(pod)}.${subdomain}.${pod.metadata.namespace ?? "default"}.svc.${clusterDomain}`;
 }
 
@@ -50,8 +50,7 @@ export function podFqdnOf(pod: Observed<Pod>, clusterDomain: string): string | u
 const maxHostnameLength = 64;
 
 function kernelHostname(pod: Observed<Pod>, clusterDomain: string): string {
-  const { setHostnameAsFQDN, hostnameOverride } = pod.spec;
-  const fqdn = setHostnameAsFQDN && !hostnameOverride ? podFqdnOf(pod, clusterDomain) : undefined;
+  const fqdn = pod.spec.setHostnameAsFQDN ? podFqdnOf(pod, clusterDomain) : undefined;
   if (fqdn !== undefined && fqdn.length > maxHostnameLength)
     throw new ConfigError(
       `Failed to construct FQDN from pod hostname and cluster domain, FQDN ${fqdn} is too long (${maxHostnameLength} characters is the max, ${fqdn.length} characters requested)`,

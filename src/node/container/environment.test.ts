@@ -276,6 +276,8 @@ describe("a pod's DNS configuration", () => {
   test("lists the pod's names and IP in /etc/hosts", () => {
     const hosts = hostsFile(podOf({ hostname: "a", subdomain: "b" }), "10.42.0.2", "", "cluster.local");
     expect(hosts).toContain("10.42.0.2\ta.b.default.svc.cluster.local\ta\n");
+    const overridden = podOf({ hostnameOverride: "own", subdomain: "b" });
+    expect(hostsFile(overridden, "10.42.0.2", "", "cluster.local")).toContain("10.42.0.2\town\n");
     expect(hostsFile(podOf({ hostNetwork: true }), "192.0.2.7", "127.0.0.1 localhost\n", "cluster.local")).toContain(
       "127.0.0.1 localhost\n",
     );

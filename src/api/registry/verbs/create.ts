@@ -32,9 +32,6 @@ export async function createObject(
 ): Promise<StoredObject> {
   const { kind, namespace } = scope;
   const { metadata } = body;
-  // A dry run tolerates a resourceVersion, because clients often dry-run an object that they have read from the server.
-  if (metadata.resourceVersion !== undefined && metadata.resourceVersion !== "" && !options.dryRun)
-    throw new StatusError(500, "", "resourceVersion should not be set on objects to be created");
   resolveNamespace(kind, body, namespace);
   const generateName = (metadata.name ?? "") === "" ? (metadata.generateName ?? "") : "";
   const assignGeneratedName = () => {
@@ -81,6 +78,9 @@ export async function createObject(
     const errors = errorsBlockingCreate(allErrors, kind, object, options.isRestored);
     if (errors.length > 0) throw invalid(kind, object.metadata.name ?? "", errors);
     await validate(registry.admission, admission);
+    // A dry run tolerates a resourceVersion, because clients often dry-run an object that they have read.
+    if (object.metadata.resourceVersion && !options.dryRun)
+      throw new StatusError(500, "", "resourceVersion should not be set on objects to be created");
     if (attempt === 1) warnings.push(...metadataWarnings(object.metadata), ...(kind.warnings?.(object) ?? []));
 
     const key = objectKey(kind, namespace, object.metadata.name ?? "");

@@ -91,6 +91,9 @@ describe("create", () => {
       500,
       "resourceVersion should not be set on objects to be created",
     ]);
+    // Admission comes first.
+    const denial = await rejectionOf(cluster.create("configmaps", withResourceVersion, { namespace: "absent" }));
+    expect(denial.message).toBe('namespaces "absent" not found');
     const result = await cluster.create("configmaps", withResourceVersion, { query: { dryRun: "All" } });
     expect(valueAt(result, "metadata.resourceVersion")).toBe("5");
   });
@@ -611,4 +614,17 @@ test("a deletion's grace period overrides a pod's grace period of zero", async (
     deletionGracePeriodSeconds: 60,
     generation: 2,
   });
+});
+
+test("a stored template's pod with an invalid hostnameOverride can be created, updated and deleted", async () => {
+  const cluster = await TestCluster.started();
+  const ownerReferences = [{ apiVersion: "apps/v1", kind: "ReplicaSet", name: "web", uid: "1", controller: true }];
+  const spec = { hostnameOverride: "Not_Valid", hostNetwork: true, containers: [{ name: "c", image: "i" }] };
+  const pod = await cluster.create("pods", { metadata: { name: "web", ownerReferences }, spec });
+  const updated = await cluster.update("pods", "web", {
+    ...structuredClone(pod),
+    metadata: { name: "web", labels: { a: "b" } },
+  });
+  expect(valueAt(updated, "metadata.labels.a")).toBe("b");
+  await cluster.delete("pods", "web");
 });

@@ -481,3 +481,12 @@ test("recursiveReadOnly needs a known mode, a read-only mount and no mount propa
   ])
     expect(problems(mount)).toEqual([expect.stringContaining(`${containerPath}.volumeMounts[0].recursiveReadOnly`)]);
 });
+
+test.each([
+  [{ hostnameOverride: "Not_Valid" }, 'Invalid value: "Not_Valid": a lowercase RFC 1123 subdomain'],
+  [{ hostnameOverride: `${"a".repeat(63)}.b` }, "Too long: may not be more than 64 bytes"],
+  [{ hostnameOverride: "a.b", hostNetwork: true }, "Forbidden: may not be specified when hostNetwork is true"],
+  [{ hostnameOverride: "a.b", setHostnameAsFQDN: true }, "Forbidden: may not be specified when setHostnameAsFQDN"],
+])("%j is rejected", (fields, message) => {
+  expect(podProblems(fields)).toEqual([expect.stringContaining(`spec.hostnameOverride: ${message}`)]);
+});

@@ -1,5 +1,6 @@
 import { dnsSubdomainProblems, outOfRangeMessage } from "../../machinery/names.ts";
 import { compareQuantities, parseQuantity, tryParseQuantity } from "../../machinery/quantity.ts";
+import { ratcheted } from "../../machinery/ratchet.ts";
 import {
   checkDnsLabel,
   checkDnsSubdomain,
@@ -10,7 +11,7 @@ import {
   type Errors,
 } from "../../machinery/validation.ts";
 import { validateAnnotations, validateLabels } from "../../meta/metadata_validation.ts";
-import { duplicateValue, forbiddenValue, invalidValue, requiredValue } from "../../meta/status_error.ts";
+import { duplicateValue, forbiddenValue, invalidValue, requiredValue, tooLongValue } from "../../meta/status_error.ts";
 import type { DeepReadonly } from "../../schema.ts";
 import {
   type ContainerValidationContext,
@@ -65,6 +66,7 @@ export function validatePodSpec(spec: DeepReadonly<PodSpec>, path: string, isPod
     ),
     ...validateSchedulingGates(spec, `${path}.schedulingGates`),
     ...validateTopologySpread(spec.topologySpreadConstraints ?? [], `${path}.topologySpreadConstraints`),
+    ...validateHostnameOverride(spec, path),
     ...validateNamesAndEnums(spec, path),
     ...validateDurationsAndHostNamespaces(spec, path),
     ...validateTolerations(spec.tolerations ?? [], `${path}.tolerations`),
@@ -111,6 +113,17 @@ function validateNamesAndEnums(spec: DeepReadonly<PodSpec>, path: string): Error
     ...checkOneOf(spec.preemptionPolicy, ["Never", "PreemptLowerPriority"], `${path}.preemptionPolicy`, "optional"),
   );
   return errors;
+}
+
+function validateHostnameOverride(spec: DeepReadonly<PodSpec>, specPath: string): Errors {
+  const name = spec.hostnameOverride;
+  if (name === undefined) return [];
+  const path = `${specPath}.hostnameOverride`;
+  const errors: Errors = [];
+  for (const field of ["setHostnameAsFQDN", "hostNetwork"] as const)
+    if (spec[field]) errors.push(forbiddenValue(path, `may not be specified when ${field} is true`));
+  if (name.length > 64) errors.push(tooLongValue(path, 64));
+  return ratcheted([...errors, ...checkDnsSubdomain(name, path)]);
 }
 
 function validateDurationsAndHostNamespaces(spec: DeepReadonly<PodSpec>, path: string): Errors {
