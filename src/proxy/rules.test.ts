@@ -160,6 +160,13 @@ describe("serviceListeners", () => {
     expect(proxyListeners([service("web", {})], slices)[0]?.endpoints).toEqual([{ address: "10.42.0.5", port: 8080 }]);
   });
 
+  test("a slice that is labelled as headless is ignored", () => {
+    const plain = slice("web", [endpoint("10.42.0.5")]);
+    const labels = { ...plain.metadata.labels, "service.kubernetes.io/headless": "" };
+    const labelled = { ...plain, metadata: { ...plain.metadata, labels } };
+    expect(proxyListeners([service("web", {})], [labelled])[0]?.endpoints).toEqual([]);
+  });
+
   test("unsupported Services and Services of another proxy have no listener", () => {
     const other = service("other", {});
     other.metadata.labels = { "service.kubernetes.io/service-proxy-name": "mine" };

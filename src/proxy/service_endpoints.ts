@@ -1,6 +1,6 @@
 /** Finds the endpoints of a Service port, and selects the endpoints that a node uses. */
 import type { ServicePort } from "../kinds/core/service.ts";
-import type { EndpointSlice } from "../kinds/discovery/endpoint_slice.ts";
+import { type EndpointSlice, headlessLabel } from "../kinds/discovery/endpoint_slice.ts";
 import type { Observed } from "../kinds/kind.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
 import type { EndpointAddress } from "./state.ts";
@@ -26,7 +26,7 @@ export function candidatesFor(
 ): Candidate[] {
   const byAddress = new Map<string, Candidate>();
   for (const slice of slices) {
-    if (slice.addressType !== "IPv4") continue;
+    if (slice.addressType !== "IPv4" || slice.metadata.labels?.[headlessLabel] !== undefined) continue;
     for (const slicePort of slice.ports ?? []) {
       if ((slicePort.name ?? "") !== (port.name ?? "")) continue;
       if ((slicePort.protocol ?? "TCP") !== (port.protocol ?? "TCP") || !slicePort.port) continue;

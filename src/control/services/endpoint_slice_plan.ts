@@ -1,6 +1,7 @@
 import type { Node } from "../../kinds/core/node.ts";
 import { servesUnready } from "../../kinds/core/service/annotations.ts";
 import type { Endpoint, EndpointPort, EndpointSlice } from "../../kinds/discovery/endpoint_slice.ts";
+import { headlessLabel } from "../../kinds/discovery/endpoint_slice.ts";
 import { mutableCopy, type Observed } from "../../kinds/kind.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { ipFamily } from "../../lib/ip.ts";
@@ -13,7 +14,6 @@ import { endpointHostnameOf, isHeadless, type ObservedService, portsKey, targetP
 export const managedBy = "endpointslice-controller.k8s.io";
 export const serviceNameLabel = "kubernetes.io/service-name";
 export const managedByLabel = "endpointslice.kubernetes.io/managed-by";
-export const headlessLabel = "service.kubernetes.io/headless";
 const zoneLabel = "topology.kubernetes.io/zone";
 
 const maxEndpointsPerSlice = 100;
@@ -206,12 +206,13 @@ function samePorts(a: DeepReadonly<EndpointPort[]> | undefined, b: readonly Endp
 
 function sliceOf(service: ObservedService, group: EndpointGroup, endpoints: Endpoint[]): EndpointSlice {
   const { name, namespace } = service.metadata;
+  const { [headlessLabel]: _reserved, ...labels } = service.metadata.labels ?? {};
   return {
     metadata: {
       generateName: `${name}-`,
       ...(namespace === undefined ? {} : { namespace }),
       labels: {
-        ...service.metadata.labels,
+        ...labels,
         [serviceNameLabel]: name,
         [managedByLabel]: managedBy,
         ...(isHeadless(service) ? { [headlessLabel]: "" } : {}),

@@ -10,12 +10,12 @@ import {
 } from "../../kinds/core/endpoints.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import { serviceKind } from "../../kinds/core/service.ts";
+import { headlessLabel } from "../../kinds/discovery/endpoint_slice.ts";
 import { mutableCopy } from "../../kinds/kind.ts";
 import { isAlreadyExists } from "../../kinds/meta/status_error.ts";
 import type { ControlContext } from "../context.ts";
 import { jsonEqual } from "../json_equal.ts";
 import { isPodReady, isPodTerminal, type ObservedPod } from "../pod_state.ts";
-import { headlessLabel } from "./endpoint_slice_plan.ts";
 import {
   endpointHostnameOf,
   enqueueServicesOnPodChange,

@@ -205,3 +205,6 @@ export const endpointSliceKind = defineKind<typeof EndpointSlice>({
     ...(old === undefined ? [] : checkImmutable(slice.addressType, old.addressType, "addressType")),
   ],
 });
+
+/** Marks the endpoints of a headless Service, which Service proxies ignore. */
+export const headlessLabel = "service.kubernetes.io/headless";

@@ -53,6 +53,8 @@ const requiredSysctls = (hasIpv6: boolean): readonly (readonly [string, string])
   [`net/ipv6/conf/${bridgeName}/disable_ipv6`, hasIpv6 ? "0" : "1"],
 ];
 
+const closeWaitSysctl = "/proc/sys/net/netfilter/nf_conntrack_tcp_timeout_close_wait";
+
 interface AttachedPod {
   readonly pid: number;
   readonly address: string;
@@ -100,6 +102,7 @@ class LinuxPodNetwork implements PodNetwork {
       await Promise.all([this.#prepareBridge(config), natSetup, this.#applyBridgeRules(config), firewallSetup]);
       await this.#ipv6.maintain(true);
       await this.#applySysctls();
+      await this.#keepHalfClosedConnections();
       this.#nodeConfig = config;
     } catch (error) {
       throw new Error("Cannot prepare the pod network of this node", { cause: error });
@@ -152,6 +155,17 @@ class LinuxPodNetwork implements PodNetwork {
         this.#unwritableSysctls.add(path);
       }
     }
+  }
+
+  /**
+   * Raises the kernel's 60 seconds to kube-proxy's hour, because a response cannot pass NAT once conntrack has dropped
+   * its connection. Any other value is the administrator's. The sysctl exists once the NAT rules have loaded conntrack.
+   */
+  async #keepHalfClosedConnections(): Promise<void> {
+    if (realKernelFiles.read(closeWaitSysctl)?.trim() !== "60") return;
+    await writeFile(closeWaitSysctl, "3600").catch((error: unknown) =>
+      this.#log.warn("cannot set a sysctl", { path: closeWaitSysctl, error: describeError(error) }),
+    );
   }
 
   async restore(): Promise<NetworkRepairResult> {

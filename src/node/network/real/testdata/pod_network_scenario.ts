@@ -135,6 +135,7 @@ try {
   run("ip", "link", "del", bridgeName);
   assert.match(await waitForRestore(), /bridge wherry0, .*route 10.42.0.0\/24 dev wherry0/);
   assertReaches(firstPodPid, "10.42.0.3");
+  assert.equal(await Bun.file("/proc/sys/net/netfilter/nf_conntrack_tcp_timeout_close_wait").text(), "3600\n");
   run("sysctl", "-q", "-w", "net.ipv4.ip_forward=0");
   assert.equal(await waitForRestore(), "sysctl net/ipv4/ip_forward");
   assertReaches(firstPodPid, "192.0.2.1");
