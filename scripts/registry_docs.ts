@@ -110,7 +110,7 @@ ${routeTable("api", true)}
 
 ### Kubelet
 
-A server serves these routes on its kubelet port. The API serves them for every node under \`/api/v1/nodes/NAME/proxy\`.
+Each node serves these routes on its kubelet port. The API also serves them under \`/api/v1/nodes/NAME/proxy\`.
 
 ${routeTable("kubelet", false)}
 

@@ -11,7 +11,7 @@ import type { KubeletStats } from "./metrics/kubelet_stats.ts";
 export interface KubeletApiSources {
   pods(): readonly Observed<Pod>[];
   readonly stats: KubeletStats;
-  readonly runtime: Pick<ContainerRuntime, "imageStatus" | "listImages" | "version">;
+  readonly runtime: Pick<ContainerRuntime, "imageStatus" | "list" | "listImages" | "version">;
   /** The node's record of the images that Wherry pulled. */
   readonly origins: ImageOrigins;
   readonly config: ConfigzSources;
@@ -33,8 +33,23 @@ export async function handleKubeletRequest(
     const { apiVersion } = podKind;
     return Response.json({ kind: "PodList", apiVersion, metadata: {}, items: pods() });
   }
+  if ((pathname === "/runningpods" || pathname === "/runningpods/") && isRead)
+    return Response.json({ kind: "PodList", apiVersion: "v1", metadata: {}, items: await runningPods(runtime) });
   if (pathname === "/wherry/v1/images") return handleImagesRequest(method, url.searchParams, runtime, origins);
   const response = isRead ? await stats.handle(url) : undefined;
   if (response !== undefined) return response;
   return new Response("404 page not found\n", { status: 404, headers: { "content-type": "text/plain" } });
+}
+
+/** The pods that have a running sandbox or container, as the runtime knows them. */
+async function runningPods(runtime: KubeletApiSources["runtime"]): Promise<Pod[]> {
+  const { sandboxes, containers } = await runtime.list();
+  const running = [...sandboxes, ...containers].filter(({ state }) => state === "running");
+  return [...new Map(running.map(({ pod }) => [pod.uid, pod])).values()].map(({ name, namespace, uid }) => {
+    const own = containers.filter(({ pod, state }) => pod.uid === uid && state === "running");
+    return {
+      metadata: { name, namespace, uid },
+      spec: { containers: own.map(({ name, image }) => ({ name, image })) },
+    };
+  });
 }

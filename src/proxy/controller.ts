@@ -19,6 +19,7 @@ import { cidrsOverlap, parseIpv4 } from "../lib/ipv4.ts";
 import { heldPortsOf, isKubernetesService } from "../wherry_api/networking/held_ports.ts";
 import type { AppliedRoutes } from "./domain_checker.ts";
 import { portConflictsKey, type RoutedEndpoints, routedEndpoints, withUnavailablePorts } from "./gateway_ports.ts";
+import type { ProxyHealth } from "./health.ts";
 import { computeHostPorts, type HostPorts, hasHostPorts, type RejectedHostPort } from "./host_ports.ts";
 import { type HostIpv6, type Ipv6Plan, ipv6Requests, planIpv6Ports } from "./ipv6_ports.ts";
 import { type DnsOptions, ObservedDns } from "./observed_dns.ts";
@@ -89,6 +90,7 @@ export interface ProxyController {
   isHolding(namespace: string): boolean;
   /** Returns a description of the failure if the proxy has been rejecting its state for several seconds. */
   problem(): string | undefined;
+  health(): ProxyHealth;
   /** The routes that the proxy has now. Undefined if it serves no HTTP, or has not been configured yet. */
   appliedRoutes(): AppliedRoutes | undefined;
 }
@@ -145,6 +147,7 @@ class Controller implements ProxyController {
   #changeCount = 1;
   /** The value of `#changeCount` for the last state that the proxy acknowledged. */
   #acknowledgedChangeCount = 0;
+  #acknowledgedAtMs: number | undefined;
   #generation = 0;
   #appliedState: ProxyState | undefined;
   #appliedServices: ServicesView | undefined;
@@ -276,6 +279,7 @@ class Controller implements ProxyController {
       try {
         await this.#applyState();
         this.#failures = undefined;
+        this.#acknowledgedAtMs = clock.now();
         this.#markReady();
       } catch (error) {
         if (this.#signal.aborted) return;
@@ -291,6 +295,11 @@ class Controller implements ProxyController {
   problem(): string | undefined {
     if (this.#failures === undefined || this.#failures.count < persistentFailureCount) return undefined;
     return `Service routing and DNS are out of date on this node: ${this.#failures.cause.split("\n")[0]}`;
+  }
+
+  health(): ProxyHealth {
+    const node = this.#nodes.get(undefined, this.#options.nodeName ?? "");
+    return { updatedAtMs: this.#acknowledgedAtMs, isFailing: this.problem() !== undefined, node };
   }
 
   appliedRoutes(): AppliedRoutes | undefined {

@@ -195,6 +195,7 @@ export const routes: readonly Route[] = [
     ["GET /healthz", "servers", "`get` on `nodes/healthz`", "Health"],
     ["GET /configz", "servers", "`get` on `nodes/configz`", "The kubelet's settings"],
     ["GET /pods", "servers", "`get` on `nodes/pods`", "The node's pods"],
+    ["GET /runningpods", "servers", "`get` on `nodes/pods`", "The pods that run in Docker"],
     ["GET /stats/summary", "servers", "`get` on `nodes/stats`", "Usage"],
     ["GET /metrics", "servers", "`get` on `nodes/metrics`", "Metrics"],
     ["GET /metrics/cadvisor", "servers", "`get` on `nodes/metrics`", "Metrics"],

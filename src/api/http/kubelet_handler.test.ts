@@ -1,5 +1,4 @@
 import { expect, test } from "bun:test";
-import type { Authorizer } from "../authorization.ts";
 import type { Identity } from "../core.ts";
 import { unauthorizedError } from "./authentication.ts";
 import { createKubeletHandler } from "./kubelet_handler.ts";
@@ -15,15 +14,8 @@ const handler = createKubeletHandler({
     if (name === "wrong") throw unauthorizedError();
     return name === undefined ? undefined : ({ name, groups: [] } satisfies Identity);
   },
-  authorizer: {
-    decide: (attributes) => ({
-      allowed:
-        "resource" in attributes &&
-        attributes.name === "boat" &&
-        attributes.identity.name === `${attributes.verb}-${attributes.resource}/${attributes.subresource}`,
-    }),
-    rulesOf: () => ({ rules: [], problems: [] }),
-  } satisfies Authorizer,
+  isAllowed: async ({ name, identity, verb, resource, subresource }) =>
+    name === "boat" && identity.name === `${verb}-${resource}/${subresource}`,
   kubelet: () => {
     const unexpected = () => Promise.reject(new Error("unexpected call"));
     const serve = async (method: string, path: string) => new Response(`${method} ${path}`);

@@ -7,15 +7,16 @@
 import type { HttpHandler } from "../../env/http.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { KubeletLink } from "../../wherry_api/node/kubelet_request_handler.ts";
-import type { Authorizer } from "../authorization.ts";
+import type { ResourceAttributes } from "../authorization.ts";
 import type { Identity } from "../core.ts";
+import { agentsGroup } from "../rbac/node_authorizer.ts";
 import { type Authenticator, anonymous } from "./authentication.ts";
 import { textResponse } from "./respond.ts";
 
 export interface KubeletHandlerOptions {
   readonly nodeName: string;
   readonly authenticate: Authenticator;
-  readonly authorizer: Authorizer;
+  readonly isAllowed: (attributes: ResourceAttributes) => Promise<boolean>;
   readonly kubelet: () => KubeletLink | undefined;
 }
 
@@ -28,7 +29,7 @@ const subresourcesByPath: readonly (readonly [path: RegExp, subresources: readon
   [/^\/stats(\/|$)/, ["stats"]],
   [/^\/healthz(\/|$)/, ["healthz", "proxy"]],
   [/^\/configz$/, ["configz", "proxy"]],
-  [/^\/pods\/?$/, ["pods", "proxy"]],
+  [/^\/(running)?pods\/?$/, ["pods", "proxy"]],
 ];
 
 const verbsByMethod: Readonly<Record<string, string>> = {
@@ -40,15 +41,15 @@ const verbsByMethod: Readonly<Record<string, string>> = {
 };
 
 export function createKubeletHandler(options: KubeletHandlerOptions): HttpHandler {
-  const { authenticate, authorizer, nodeName: name, kubelet } = options;
+  const { authenticate, isAllowed, nodeName: name, kubelet } = options;
   const respond = async (request: Request, identity: Identity): Promise<Response> => {
     const url = new URL(request.url);
     const acceptedSubresources = subresourcesByPath.find(([path]) => path.test(url.pathname))?.[1] ?? ["proxy"];
     const verb = verbsByMethod[request.method] ?? request.method.toLowerCase();
-    if (authorizer.loading) await authorizer.loading;
-    const isAllowed = (subresource: string) =>
-      authorizer.decide({ identity, verb, group: "", resource: "nodes", subresource, name }).allowed;
-    if (!acceptedSubresources.some(isAllowed)) {
+    let hasAccess = false;
+    for (const subresource of acceptedSubresources)
+      hasAccess ||= await isAllowed({ identity, verb, group: "", resource: "nodes", subresource, name });
+    if (!hasAccess) {
       const deniedAccess = `verb=${verb}, resource=nodes, subresource(s)=[${acceptedSubresources.join(" ")}]`;
       return textResponse(403, `Forbidden (user=${identity.name}, ${deniedAccess})\n`);
     }
@@ -58,6 +59,9 @@ export function createKubeletHandler(options: KubeletHandlerOptions): HttpHandle
   };
   return {
     async fetch(request, peer) {
+      // Agents do not need this port. One that was removed from the cluster would otherwise keep its access, because
+      // this port does not check for removal.
+      if (peer.certificate?.organizations.includes(agentsGroup)) return textResponse(401, "Unauthorized");
       try {
         const identity = await authenticate(request, peer);
         // Anonymous requests are disabled, as is usual for kubelets.

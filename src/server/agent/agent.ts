@@ -27,6 +27,7 @@ import { operationResponseBody } from "../tunnel/operation_stream.ts";
 import { offlineCacheDirectory } from "./agent_files.ts";
 import { AgentIdentity, wantsIngress } from "./identity.ts";
 import { createImagePeers } from "./image_peers.ts";
+import { serveAgentKubelet } from "./kubelet_port.ts";
 import { OfflineCache } from "./offline_cache.ts";
 import { poolTransport, tunnelClient } from "./pool_transport.ts";
 import { serveStreamFromServer } from "./serve_server.ts";
@@ -107,6 +108,8 @@ async function startComponents(flagConfig: Config, env: ServerEnv, lifecycle: Li
   const node = await startNode(access, { handlers, nodeRpc }, config, env, lifecycle);
   if (node === undefined) throw new ConfigError("an agent cannot run with --disable kubelet");
   nodeStarted.resolve(node);
+  const portOptions = { client: access.client, caPem: identity.tls.caPem ?? "", kubelet: node.kubelet };
+  lifecycle.trackTask("kubelet metrics", serveAgentKubelet(portOptions, config, env, lifecycle));
   return {
     url: config.server ?? identity.settings.servers[0] ?? "",
     client: access.client,

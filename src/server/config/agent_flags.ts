@@ -22,6 +22,8 @@ const serverOnlyGroupTitles = [
   "Node failure",
   "Audit log",
 ];
+/** The settings of those groups that apply to agents too. */
+const everyNodeSettings = ["bind-address", "kubelet-port", "proxy-health-port", "watchdog-device"];
 const serverOnlySettings = [
   "write-kubeconfig",
   "write-kubeconfig-mode",
@@ -50,9 +52,7 @@ export function checkAgentSettings(
   const serverGroupSettings = groups
     .filter(({ title }) => serverOnlyGroupTitles.includes(title))
     .flatMap(({ settings }) => settings)
-    // Allow --watchdog-device, although it is in a server-only group. Before a volume fails over to another node, the
-    // agent must stop the pods that use it. If the agent cannot, the watchdog reboots the host.
-    .filter(({ name }) => name !== "watchdog-device");
+    .filter(({ name }) => !everyNodeSettings.includes(name));
   for (const name of givenSettingNames) {
     if (clusterWideSettings.includes(name))
       throw settingError(sourceOf(name), "an agent gets this setting from the servers");

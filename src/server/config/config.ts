@@ -52,6 +52,8 @@ export interface Config extends AddressSettings, NetworkSettings {
   readonly server: string | undefined;
   readonly peerPort: number;
   readonly kubeletPort: number;
+  /** 0 if the port is turned off. */
+  readonly proxyHealthPort: number;
   /** If absent, the etcd API is not served. */
   readonly etcdPort?: number | undefined;
   /** Set if an external etcd replaces the embedded store. */

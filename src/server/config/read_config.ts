@@ -69,6 +69,9 @@ const Settings = z.strictObject({
     .transform((text) => Number.parseInt(text, 8))
     .optional(),
   "kubelet-port": port.default(10250),
+  "proxy-health-port": z
+    .union([z.literal([0, "0"]).transform(() => 0), port], { error: "must be a port number, or 0" })
+    .default(10256),
   "etcd-port": port.optional(),
   "datastore-endpoint": stringList.pipe(z.array(endpoint).min(1, "must name at least one URL")).optional(),
   "datastore-cafile": absolutePathSchema.optional(),
@@ -239,6 +242,7 @@ export function readConfig(sources: ConfigSources): Config {
     server: values.server,
     peerPort: values["peer-port"],
     kubeletPort: values["kubelet-port"],
+    proxyHealthPort: values["proxy-health-port"],
     etcdPort: values["etcd-port"],
     token: values.token,
     disable: values.disable,

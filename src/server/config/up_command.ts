@@ -94,7 +94,12 @@ export const upCommand: ServerCommand = {
     {
       title: "Listeners",
       settings: [
-        { name: "bind-address", value: "IP", help: "IP address on which the API server listens", default: "0.0.0.0" },
+        {
+          name: "bind-address",
+          value: "IP",
+          help: "IP address of the API, kubelet and proxy health ports",
+          default: "0.0.0.0",
+        },
         { name: "https-listen-port", value: "PORT", help: "Port of the API server", default: "6443" },
         ...addressFlags,
         {
@@ -104,6 +109,12 @@ export const upCommand: ServerCommand = {
           default: "2380",
         },
         { name: "kubelet-port", value: "PORT", help: "Port of the kubelet's metrics endpoints", default: "10250" },
+        {
+          name: "proxy-health-port",
+          value: "PORT",
+          help: "Port on which external load balancers check this node; 0 turns it off",
+          default: "10256",
+        },
         {
           name: "etcd-port",
           value: "PORT",

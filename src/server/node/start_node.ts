@@ -34,7 +34,7 @@ import { startVolumes } from "../volumes/start_volumes.ts";
 import type { NodeAccess } from "./node_access.ts";
 import { servePrefetch } from "./serve_prefetch.ts";
 import { startKubelet, startLocalStorage, startNodeStats, watchNodePods } from "./start_kubelet.ts";
-import { announceAddresses, startProxy } from "./start_proxy.ts";
+import { announceAddresses, serveProxyHealth, startProxy } from "./start_proxy.ts";
 
 export interface RunningNode {
   readonly kubelet: KubeletLink;
@@ -70,7 +70,9 @@ export async function startNode(
     });
     httpMetrics = proxyLink.httpMetrics;
     lifecycle.onStop(() => proxyConnection.close());
-    const proxyEnv = { ...env, listeningPorts: excludingProxyHttpPorts(env.listeningPorts, proxyLink) };
+    const health = () => proxy?.health() ?? { updatedAtMs: undefined, isFailing: false, node: undefined };
+    const listeningPorts = serveProxyHealth(health, config, env, lifecycle);
+    const proxyEnv = { ...env, listeningPorts: excludingProxyHttpPorts(listeningPorts, proxyLink) };
     proxy = startProxy(access, pods, proxyLink, config, proxyEnv, lifecycle);
     const checker = new DomainChecker({ link: proxyConnection, clock: env.clock, nodeIp: config.nodeIp });
     handlers.handle(checkDomainsOperation, async (query) => {

@@ -11,6 +11,7 @@ import type { Pod } from "../../kinds/core/pod.ts";
 import { runAddressAnnouncer } from "../../node/load_balancer/announcer.ts";
 import { runHostReport } from "../../node/status/host_report.ts";
 import { type ProxyController, startProxyController } from "../../proxy/controller.ts";
+import { createHealthHandler, type ProxyHealth } from "../../proxy/health.ts";
 import { withHttpPortStatus } from "../../proxy/http_ports.ts";
 import { type DnsOptions, dnsConfigMapNames } from "../../proxy/observed_dns.ts";
 import type { ProxyLink } from "../../proxy/state.ts";
@@ -18,6 +19,7 @@ import type { Config } from "../config/config.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { ServerEnv } from "../server_env.ts";
 import type { NodeAccess } from "./node_access.ts";
+import { listenWhenFree } from "./optional_port.ts";
 
 /**
  * Starts the controller that configures the proxy. The proxy is a separate process that forwards Service traffic, and
@@ -68,6 +70,30 @@ export function startProxy(
   );
   informers.start(lifecycle.stopSignal);
   return controller;
+}
+
+/**
+ * Serves kube-proxy's health port. Returns `env.listeningPorts` without that port, so that a Service or a host port
+ * with the same number keeps its traffic.
+ */
+export function serveProxyHealth(
+  health: () => ProxyHealth,
+  { bindAddress: address, proxyHealthPort: port }: Config,
+  env: ServerEnv,
+  lifecycle: Lifecycle,
+): ServerEnv["listeningPorts"] {
+  if (port === 0) return env.listeningPorts;
+  const handler = createHealthHandler(health, env.clock);
+  const options = { flag: "--proxy-health-port", purpose: "health checks for load balancers", address, port, handler };
+  let isListening = false;
+  const listening = listenWhenFree(options, env, lifecycle).then((listener) => {
+    isListening = listener !== undefined;
+  });
+  lifecycle.trackTask("proxy health port", listening);
+  return async () =>
+    (await env.listeningPorts()).filter(
+      (socket) => !(isListening && socket.protocol === "TCP" && socket.address === address && socket.port === port),
+    );
 }
 
 /**

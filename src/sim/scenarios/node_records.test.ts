@@ -441,17 +441,33 @@ test("a restore lists the credentials in the backup: agents, unexpired join toke
     expect(describeCredentials(backup, undefined, later)).toEqual([agents ?? "", admin ?? ""]);
   }));
 
-test("the kubelet port rejects an agent's certificate", () =>
+test("an agent's kubelet port admits the same clients as a server's, and both nodes serve the proxy's health", () =>
   simulate(33, async (sim) => {
     const { n1, startAgent, complete } = await startCluster(sim, 1);
     const worker = await startAgent(1);
     const pem = Buffer.from(await complete(worker.disk.readFile(`${dataDir}/pki/node.crt`))).toString();
     const certificate = await complete(new SimulatedPki(sim.clock).inspect(pem));
-    const status = async (credential: Credential, path: string, port = n1.config.kubeletPort) =>
-      (await complete(send(sim.clock, n1, credential, { method: "GET", path, port }))).status;
-    expect(await status({ certificate }, "/api/v1/nodes/a1", 6443)).toBe(200);
-    for (const path of ["/pods", "/metrics", "/healthz"])
-      expect([await status(bearer(n1.token), path), await status({ certificate }, path)]).toEqual([200, 401]);
+    const get = (node: SimulatedNode, credential: Credential, path: string, port = 10250) =>
+      complete(send(sim.clock, node, credential, { method: "GET", path, port }));
+    expect((await get(n1, { certificate }, "/api/v1/nodes/a1", 6443)).status).toBe(200);
+    const userIn = (group: string) => ({ certificate: { ...certificate, commonName: "ann", organizations: [group] } });
+    const expectations: [Credential, number][] = [
+      [bearer(n1.token), 200],
+      [userIn("system:masters"), 200],
+      [userIn("guests"), 403],
+      [bearer("wrong"), 401],
+      [{}, 401],
+      [{ certificate }, 401],
+    ];
+    for (const node of [n1, worker]) {
+      for (const path of ["/pods", "/runningpods/", "/metrics", "/healthz"])
+        for (const [credential, status] of expectations)
+          expect((await get(node, credential, path)).status).toBe(status);
+      expect((await get(node, {}, "/healthz", 10256)).status).toBe(200);
+    }
+    await complete(n1.server.stop());
+    expect((await get(worker, bearer(n1.token), "/pods")).status).toBe(503);
+    expect((await get(worker, {}, "/healthz", 10256)).status).toBe(200);
   }));
 
 // An agent "declares" the taints from its --node-taint flag in an annotation, and may later remove those taints.
