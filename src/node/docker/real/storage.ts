@@ -2,10 +2,11 @@
  * Finds where Docker stores images and the containers' writable layers. Supports both the classic and the containerd
  * image store.
  */
-import { access, readFile } from "node:fs/promises";
+import { readFile } from "node:fs/promises";
 import { z } from "zod";
 import type { Clock } from "../../../env/clock.ts";
 import { describeError, type Log } from "../../../env/log.ts";
+import { realDisk } from "../../../env/real/fs/disk.ts";
 import { openChannel } from "../../../protocols/grpc/channel.ts";
 import { message, repeated, string } from "../../../protocols/protobuf/schema.ts";
 import { RuntimeError, type WritableLayer } from "../../container/runtime.ts";
@@ -36,11 +37,7 @@ const containerdTimeoutMs = 5000;
  * Docker is on another host.
  */
 async function pathIfVisible(path: string | undefined): Promise<string | undefined> {
-  if (!path) return undefined;
-  return access(path).then(
-    () => path,
-    () => undefined,
-  );
+  return path && (await realDisk.exists(path).catch(() => false)) ? path : undefined;
 }
 
 export interface DockerStorageOptions {

@@ -2,7 +2,7 @@
  * Implements the pool, a node's storage for replicated volumes, on a real btrfs file system. ../pool.ts documents the
  * methods. DESIGN.md describes the directory layout and the order of steps that makes each change atomic.
  */
-import { chmod, mkdir, rename, rmdir } from "node:fs/promises";
+
 import { checkRestoreFits } from "../budget.ts";
 import {
   type EvictionLimits,
@@ -16,7 +16,7 @@ import {
 } from "../pool.ts";
 import { btrfs, sendStream, showQuota, syncFileSystem } from "./btrfs.ts";
 import { PoolFileSystem, type PoolOptions } from "./file_system.ts";
-import { exists, listNames, readText, writeAtomically } from "./files.ts";
+import { chmod, exists, listNames, mkdir, readText, rename, rmdir, writeAtomically } from "./files.ts";
 import { Receiver } from "./receiver.ts";
 import { Scrubber } from "./scrubber.ts";
 import { PoolSpaceManager } from "./space.ts";

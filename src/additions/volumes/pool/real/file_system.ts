@@ -4,7 +4,7 @@
  * user provides.
  */
 import { randomUUID } from "node:crypto";
-import { mkdir, rm, stat, statfs } from "node:fs/promises";
+import { rm } from "node:fs/promises";
 import { describeError } from "../../../../env/log.ts";
 import { isMountPoint } from "../../../../env/real/fs/mounts.ts";
 import { formatBytes } from "../../../../lib/byte_size.ts";
@@ -13,7 +13,7 @@ import { type EvictionLimits, PoolError, type PoolSpace } from "../pool.ts";
 import { type PoolLocation, poolFiles } from "../pool_files.ts";
 import { btrfs, runWithDefaults } from "./btrfs.ts";
 import { BtrfsCounters } from "./counters.ts";
-import { exists, readText, writeAtomically } from "./files.ts";
+import { deviceOf, exists, mkdir, readText, statfs, writeAtomically } from "./files.ts";
 import { createImage, growFileSystemToImageSize, growImage, mountImage, shrinkImage } from "./image.ts";
 
 const btrfsMagic = 0x9123683e;
@@ -139,16 +139,16 @@ export class PoolFileSystem {
     const { dataDir } = this.#options;
     const { thresholds, dockerRootDir } = this.evictionLimits;
     const dockerDir = await dockerRootDir();
-    const [dataDirStats, dockerDirStats] = await Promise.all([
-      stat(dataDir),
-      dockerDir === undefined ? undefined : stat(dockerDir).catch(() => undefined),
+    const [dataDevice, dockerDevice] = await Promise.all([
+      deviceOf(dataDir),
+      dockerDir === undefined ? undefined : deviceOf(dockerDir).catch(() => undefined),
     ]);
     const { blocks, bavail, bsize } = await statfs(dataDir);
     return {
       sizeBytes: blocks * bsize,
       availableBytes: bavail * bsize,
       thresholds,
-      isImageFs: dataDirStats.dev === dockerDirStats?.dev,
+      isImageFs: dataDevice === dockerDevice,
     };
   }
 

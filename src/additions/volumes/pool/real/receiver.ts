@@ -2,10 +2,10 @@
  * Receives a `btrfs send` stream from another node and stores it as a snapshot. The snapshot gets its final name only
  * when it is complete.
  */
-import { mkdir, rename } from "node:fs/promises";
+
 import { PoolError, type Snapshot } from "../pool.ts";
 import { receiveStream, showSubvolume, syncFileSystem } from "./btrfs.ts";
-import { exists } from "./files.ts";
+import { exists, mkdir, rename } from "./files.ts";
 import { canReceiveHoles, withHoles } from "./holes.ts";
 import type { IncomingStream } from "./incoming.ts";
 import type { Scrubber } from "./scrubber.ts";

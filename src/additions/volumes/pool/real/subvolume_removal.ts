@@ -1,9 +1,8 @@
 /**
  * Deletes a directory that contains btrfs subvolumes. An ordinary recursive delete cannot remove read-only snapshots.
  */
-import { removeUnlessMounted } from "../../../../env/real/fs/mount_safe_remove.ts";
 import { btrfs, runWithDefaults } from "./btrfs.ts";
-import { listNames, statIfExists } from "./files.ts";
+import { listNames, removeTree, statIfExists } from "./files.ts";
 
 /** The inode number of every subvolume's root directory. */
 const subvolumeInode = 256;
@@ -15,7 +14,7 @@ const subvolumeInode = 256;
 export async function removeWithSubvolumes(path: string): Promise<void> {
   const stats = await statIfExists(path);
   if (stats === undefined) return;
-  if (stats.isDirectory() && stats.ino === subvolumeInode) {
+  if (stats.isDirectory && stats.ino === subvolumeInode) {
     await btrfs("subvolume", "delete", path).catch(async () => {
       // The deletion fails if a pod created nested subvolumes. Delete them all with find(1), the innermost first.
       const findArguments = ["-depth", "-type", "d", "-inum", String(subvolumeInode)];
@@ -23,6 +22,6 @@ export async function removeWithSubvolumes(path: string): Promise<void> {
     });
     return;
   }
-  if (stats.isDirectory()) for (const name of await listNames(path)) await removeWithSubvolumes(`${path}/${name}`);
-  await removeUnlessMounted(path);
+  if (stats.isDirectory) for (const name of await listNames(path)) await removeWithSubvolumes(`${path}/${name}`);
+  await removeTree(path);
 }

@@ -2,12 +2,12 @@
  * Manages the btrfs subvolumes that store each replicated volume's data and snapshots: their paths, their locks, and
  * the steps that change them atomically.
  */
-import { mkdir, rename } from "node:fs/promises";
+
 import { KeyedMutex } from "../../../../node/csi/keyed_mutex.ts";
 import { checkVolumeOrSnapshotName, PoolError, type Snapshot, snapshotPrefixes } from "../pool.ts";
 import { btrfs, childSubvolumes, type Subvolume, showSubvolume, syncFileSystem } from "./btrfs.ts";
 import type { PoolFileSystem } from "./file_system.ts";
-import { exists, listNames, statIfExists } from "./files.ts";
+import { exists, listNames, mkdir, rename, statIfExists } from "./files.ts";
 
 export const toSnapshot = (name: string, { uuid, receivedUuid, createdAtMs }: Subvolume): Snapshot => ({
   name,

@@ -13,6 +13,8 @@ interface Rules<T extends Record<keyof T, Method>> {
   readonly paths?: { readonly [K in keyof T]?: (...args: Parameters<T[K]>) => string };
   /** The methods that only call statfs(2), which a local disk answers from memory. */
   readonly statistics?: readonly (keyof T)[];
+  /** Keeps the helper between calls that come every few seconds, because starting it costs more. */
+  readonly isPolled?: boolean;
 }
 
 export const isolatedObjects = new Map<string, object>();
@@ -41,6 +43,7 @@ export function isolate<T extends Record<keyof T, Method>>(target: string, objec
     const { device, point } = mount;
     const helper = helpers.get(device) ?? new FileHelper(isolation.options, point, () => helpers.delete(device));
     helpers.set(device, helper);
+    if (rules.isPolled) helper.idleMs = 30_000;
     return helper.call({ target, method, args }, rules.lookups?.includes(method) === true);
   };
   const methods = Object.keys(object) as (keyof T & string)[];

@@ -10,11 +10,11 @@ export interface HelperOptions {
   readonly lookupTimeoutMs?: number;
 }
 
-const idleMs = 1000;
 /** Lookups must find a thread beside a few slow changes. */
 const threads = "8";
 
 export class FileHelper {
+  idleMs = 1000;
   readonly #child;
   readonly #mountPoint: string;
   readonly #timeoutMs: number;
@@ -72,7 +72,7 @@ export class FileHelper {
       if (error === undefined) resolve(value as T);
       else reject(Object.assign(isDiskError ? new DiskError("", "", "") : new Error(), error));
       if (this.#pending.size + this.#openFiles.size === 0)
-        this.#idleTimer = setTimeout(() => this.#end("idle"), idleMs);
+        this.#idleTimer = setTimeout(() => this.#end("idle"), this.idleMs);
     };
     clearTimeout(this.#idleTimer);
     this.#pending.set(id, settle);

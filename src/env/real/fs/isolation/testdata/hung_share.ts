@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { mkdirSync, openSync, readFileSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
+import { readText as readPoolFile } from "../../../../../additions/volumes/pool/real/files.ts";
 import { DiskError } from "../../../../disk.ts";
 import { realDisk } from "../../disk.ts";
 import { realDiskStats } from "../../disk_stats.ts";
@@ -24,6 +25,7 @@ const waiting = Promise.all(
   Array.from({ length: 50 }, (_, index) => [
     assert.rejects(realDisk.list(`${root}/hung/${index}`), { code: "ETIMEDOUT" }),
     assert.rejects(realPodFiles.kindOf(`${root}/data/link/${index}`), /hung has not responded/),
+    assert.rejects(readPoolFile(`${root}/hung/${index}`), { code: "ETIMEDOUT" }),
     realDiskStats.fileSystem(`${root}/hung/${index}`),
   ]).flat(),
 );
