@@ -10,6 +10,7 @@ import { readInventoryInput } from "../../additions/volumes/groups/read_inventor
 import type { Client } from "../../client/client.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
+import { imageCopyProblemAnnotation } from "../../wherry_api/deploy/exact_images.ts";
 import { findImages } from "./operations.ts";
 
 export interface SpreadOptions {
@@ -28,7 +29,10 @@ export async function spreadImages({ client, nodeRpc, log, serverNames }: Spread
   const images = (await readImagesInUse(client, await readInventoryInput(client))).filter(
     ({ name, exact }) => exact !== undefined || builtImagesIn(name)[0] === name,
   );
-  if (images.length === 0) return true;
+  const problems = new Map(
+    nodes.map(({ metadata }) => [metadata.name, metadata.annotations?.[imageCopyProblemAnnotation]]),
+  );
+  if (images.length === 0 && !problems.values().some(Boolean)) return true;
   const names = nodes.filter(isReady).map(({ metadata }) => metadata.name);
   const answers = await Array.fromAsync(
     callAll(nodeRpc, names, findImages, { images }, { timeoutMs: findTimeoutMs, signal }),
@@ -40,6 +44,7 @@ export async function spreadImages({ client, nodeRpc, log, serverNames }: Spread
     .sort((a, b) => Number(isServer(b.node)) - Number(isServer(a.node)));
   let isDone = answers.every(({ ok }) => ok);
   const fill = async (server: string) => {
+    let problem: string | undefined;
     for (const { name: image, exact } of images) {
       const holders = copies.filter(
         ({ name, node }) => name === image && architectures.get(node) === architectures.get(server),
@@ -53,10 +58,17 @@ export async function spreadImages({ client, nodeRpc, log, serverNames }: Spread
       };
       await copy().catch((error: unknown) => {
         isDone = false;
+        // The whole digest would let a reader of the Node run a private image.
+        problem ??= `${exact?.image ?? image}: ${describeError(error)}`
+          .replace(/([0-9a-f]{12})[0-9a-f]{20,}/g, "$1")
+          .slice(0, 500);
         if (!signal.aborted)
           log.warn("cannot copy an image to a server; retrying", { image, server, error: describeError(error) });
       });
     }
+    if (signal.aborted || problem === problems.get(server)) return;
+    const metadata = { annotations: { [imageCopyProblemAnnotation]: problem ?? null } };
+    await client.patch(nodeKind, { name: server }, "application/merge-patch+json", { metadata });
   };
   await Promise.all(names.filter(isServer).map(fill));
   return isDone;

@@ -1,5 +1,6 @@
 /** Tests builds during which the disk fills or the leader dies. */
-import { expect, test } from "bun:test";
+import { expect, spyOn, test } from "bun:test";
+import { sleep } from "../../env/clock.ts";
 import { runWherry } from "../command_line.ts";
 import { SimPodFiles } from "../devices/host.ts";
 import { fetchMembers, startThreeServers } from "../fleet.ts";
@@ -47,13 +48,22 @@ test(
       const onThird = { deploy: { placement: { constraints: ["node.hostname == n3"] } } };
       const services = { web: { image: stdout.trim(), ...onThird }, db: { image: "private:1", ...onThird } };
       await directory.files.writeFile("/shop/compose.yaml", Buffer.from(JSON.stringify({ services })), 0o644);
+      const load = spyOn(second.docker, "addImage").mockImplementation(() => {
+        throw new Error("no space left");
+      });
       expect(await clock.complete(wherry("compose up -d"), 120_000)).toMatchObject({ code: 0 });
+      const status = async () => (await clock.complete(wherry("status"), 60_000)).stdout;
+      await clock.runUntil(() => load.mock.calls.length > 1, 120_000);
+      expect(await status()).toMatch(/n2 cannot get a copy of the image private:1: .*no space left/);
+      load.mockRestore();
       await clock.complete(leader.start(), 60_000);
       const needed = [stdout.trim(), third.docker.image("private:1")?.id ?? ""];
       const hasAll = () => [leader, second].every(({ docker }) => needed.every((name) => docker.image(name)));
       await clock.runUntil(hasAll, 120_000);
       expect([hasAll(), second.docker.image("private:1")]).toEqual([true, undefined]);
       expect(third.builder.hasBuilder).toBe(false);
+      await clock.complete(sleep(clock, 2000), 60_000);
+      expect(await status()).not.toContain("cannot get a copy");
     });
   },
   simulationTimeoutMs,

@@ -6,6 +6,9 @@ import { builtImagePrefix } from "./built_images.ts";
 /** A JSON list of `ExactImage`, on a pod, a pod template or a workload. The template outranks its workload. */
 export const exactImagesAnnotation = "wherry.io/images";
 
+/** On a server's Node: an app's image that the leader cannot copy there, and why. */
+export const imageCopyProblemAnnotation = "wherry.io/image-copy-problem";
+
 export const ExactImage = z.object({
   /** The reference in the container's spec. */
   image: z.string().check(z.maxLength(600)),

@@ -21,6 +21,7 @@ import { volumeFindings } from "../storage/volume_problems.ts";
 import type { BackupScheduleStatus } from "../storage/volume_protection.ts";
 import { stuckPodFindings } from "../stuck_pods.ts";
 import { type CertificateView, certificateFindings } from "./certificate_findings.ts";
+import { imageCopyFindings } from "./image_copy_findings.ts";
 
 /** The input of the cluster checks. Data that could not be read is undefined or empty. */
 export interface ClusterSnapshot {
@@ -70,6 +71,7 @@ export function clusterFindings(all: ClusterSnapshot): Finding[] {
     ...memberFindings(snapshot),
     ...memberDiskFullFindings(snapshot),
     ...snapshot.nodes.flatMap(nodeFindings),
+    ...imageCopyFindings(snapshot.nodes),
     ...outsideForks(volumeFindings(snapshot), namespaces),
     ...heldVolumeFindings(snapshot),
     ...keptDataFindings(snapshot.keptData ?? []),

@@ -74,6 +74,7 @@ const cluster = {
   NodeNotReady: withAlert("high", "A node is down or not ready", "`wherry why node/NAME`"),
   NodeCordoned: withAlert("low", "A node is cordoned", "`wherry uncordon NAME`"),
   PodStuckOnLostNode: withAlert("medium; high for a StatefulSet", "Pods stay `Terminating` on an unreachable node", "Start the node, or [release its pods](../guides/high-availability.md#a-lost-node)"),
+  ImageNotCopied: withAlert("medium", "An app's image cannot be copied to a server", "Check that server's disk space and Docker. The copy is retried"),
   PodsCutOff: withAlert("high", "A node has a network problem that affects its pods", "Follow the Node's `NetworkProblem` condition"),
   ClockOff: withAlert("high", "A node's clock is wrong", "`timedatectl set-ntp true`"),
   DiskFull: withAlert("medium; high below 10% (at most 10 GiB), or with `DiskPressure`", "A disk has less than 20% free space (at most 20 GiB)", "`wherry images prune`"),

@@ -3,6 +3,7 @@ import { backupProblem } from "../../../additions/backup/backup_problem.ts";
 import { recordLabel } from "../../../additions/deploy/record/keys.ts";
 import { rollbackFindings, unfinishedRollbackFindings } from "../../../additions/deploy/trial/findings.ts";
 import { updateReports } from "../../../additions/deploy/updates/report.ts";
+import { imageCopyFindings } from "../../../additions/diagnosis/findings/image_copy_findings.ts";
 import { manifestFindings } from "../../../additions/diagnosis/findings/manifest_findings.ts";
 import { sourceFindings } from "../../../additions/diagnosis/findings/source_findings.ts";
 import { outsideForks } from "../../../additions/diagnosis/outside_forks.ts";
@@ -267,7 +268,9 @@ function statusCommand(cli: Cli, checkOptions: { readonly isFresh: boolean }) {
         report.manifestProblems = findings;
         isClusterHealthy = isClusterHealthy && !findings.some(({ severity }) => severity === "high");
       }
-      lines.push(...findingLines(diskFindings));
+      const imageProblems = imageCopyFindings(nodes);
+      if (imageProblems.length > 0) Object.assign(report, { imageProblems });
+      lines.push(...findingLines(imageProblems), ...findingLines(diskFindings));
       report.diskProblems = diskFindings;
       isClusterHealthy = isClusterHealthy && !diskFindings.some(({ severity }) => severity === "high");
       const backups = await findBackupState(api).catch(() => undefined);

@@ -1,0 +1,21 @@
+import type { Node } from "../../../kinds/core/node.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { imageCopyProblemAnnotation } from "../../../wherry_api/deploy/exact_images.ts";
+import { wherryCommand } from "../command_text.ts";
+import type { Finding } from "../finding.ts";
+
+/** The last node of a cluster gets no copies, so nothing would clear its annotation. */
+export const imageCopyFindings = (nodes: readonly Observed<Node>[]): Finding[] =>
+  nodes.flatMap(({ metadata: { name, annotations } }) => {
+    const problem = annotations?.[imageCopyProblemAnnotation];
+    if (problem === undefined || nodes.length < 2) return [];
+    return {
+      id: "ImageNotCopied",
+      about: name,
+      severity: "medium",
+      finding: `the server ${name} cannot get a copy of the image ${problem.replace(/\p{Cc}/gu, " ")}`,
+      risk: "its app may not start there if another server is lost",
+      command: wherryCommand(["why", `node/${name}`]),
+      autoFixable: false,
+    };
+  });
