@@ -1,4 +1,5 @@
 import { useEffect, useRef, useState } from "preact/hooks";
+import { updatesOf } from "../../../../../wherry_api/deploy/updates.ts";
 import { recordKey, releasesKey } from "../../../../deploy/record/keys.ts";
 import type { Inspection } from "../../../../deploy/route/protocol.ts";
 import { Card, Failure } from "../../components.tsx";
@@ -18,6 +19,7 @@ import { useRecordConfigMaps } from "../../origins.ts";
 import { strings as sharedStrings } from "../../strings.ts";
 import { Field, Icon, Notice, useAction } from "../../ui/index.ts";
 import type { ViewProps } from "../../view_props.ts";
+import { useNamespace } from "../forks/fork_banner.tsx";
 import { inspectFiles, previewFiles, readNewerTemplate, readSavedRequest } from "./deploy_api.ts";
 import { AddressFields, ServiceFields } from "./domain_fields.tsx";
 import { FileEditor } from "./file_editor.tsx";
@@ -37,6 +39,7 @@ const Loading = () => <p class="loading">{sharedStrings.loading}</p>;
  * - #/deploy/file/NAMESPACE/NAME/redeploy opens the preview directly. That deploy replaces the pods even if nothing has
  *   changed.
  * - With /pull or /template in its place, the preview is for newer images, or for the template's current files.
+ *   /pull-untried also skips the rehearsal.
  * - With /domains or /variables in place of /redeploy, the form has only those fields. The project's page shows it so.
  */
 export function DeployFile({ routeParams: [, savedNamespace = "", savedName, step], namespace, nowMs }: ViewProps) {
@@ -76,6 +79,7 @@ function FileFormView({ initial, readSaved, step, nowMs, namespaceFilter }: File
   const [hasNewVariables, setHasNewVariables] = useState(false);
   const [plan, setPlan] = useState<Plan>();
   const hasClusterDrifted = useHasClusterDrifted(plan === undefined ? readSaved : undefined);
+  const rehearsesNewImages = updatesOf(useNamespace(initial.namespace)).some(({ schedule }) => schedule);
   const action = useAction();
   const textarea = useRef<HTMLTextAreaElement>(null);
   /** The saved version on which the user's edits are based. */
@@ -90,6 +94,7 @@ function FileFormView({ initial, readSaved, step, nowMs, namespaceFilter }: File
       const merged = {
         ...rebaseForm(form, base.current, latest),
         ...(purpose === "pull" && { pull: true }),
+        ...(purpose === "pull-untried" && { pull: true, skipRehearsal: true }),
         ...(purpose === "template" && { files: await readNewerTemplate(latest.files) }),
       };
       base.current = latest;
@@ -116,7 +121,10 @@ function FileFormView({ initial, readSaved, step, nowMs, namespaceFilter }: File
         });
     });
   };
-  useEffect(() => void (["redeploy", "pull", "template"].includes(step ?? "") && showPreview(step)), []);
+  useEffect(
+    () => void (["redeploy", "pull", "pull-untried", "template"].includes(step ?? "") && showPreview(step)),
+    [],
+  );
   if (plan !== undefined) {
     // Warn if the deploy would revert changes that were made directly in the cluster. There are two ways to detect
     // this:
@@ -236,7 +244,7 @@ function FileFormView({ initial, readSaved, step, nowMs, namespaceFilter }: File
           />
           {texts.rehearse}
         </label>
-        {form.rehearse && checkbox("skipRehearsal")}
+        {(form.rehearse || rehearsesNewImages) && checkbox("skipRehearsal")}
         {readSaved && checkbox("pull")}
         {(inspection?.isDockerfileApp || form.files.some(({ text = "" }) => /\bbuild"?:/.test(text))) && (
           <label class="choice">

@@ -13,7 +13,7 @@ import { strings } from "./strings.ts";
 /** A user who may not list namespaces may still read their own. */
 export function useNamespace(name: string): Observed<Namespace> | undefined {
   const { items, failure } = useNamespaces();
-  const path = failure?.status === 403 ? withStaleRead(pathOf("v1", "namespaces", undefined, name)) : undefined;
+  const path = name && failure?.status === 403 ? withStaleRead(pathOf("v1", "namespaces", undefined, name)) : undefined;
   return usePolled<Observed<Namespace>>(path, 30_000).value ?? items.find(({ metadata }) => metadata.name === name);
 }
 

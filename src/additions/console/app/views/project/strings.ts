@@ -7,6 +7,7 @@ export const strings = {
   updates: {
     title: "Updates",
     pull: "Update images",
+    skipRehearsal: "Update images without a rehearsal this once",
     pullSource: (source: string) =>
       `The newest commit of ${source} is deployed with the newest images and base images.`,
     automatic: (schedule: string, summary: string) => `Automatic, on the schedule "${schedule}": ${summary}.`,

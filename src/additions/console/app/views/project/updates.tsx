@@ -1,4 +1,6 @@
 /** The part of a project's page that gets newer images, and a newer version of its template. */
+
+import { useState } from "preact/hooks";
 import { templateFileOf } from "../../../../compose/template/header.ts";
 import { updateReports } from "../../../../deploy/updates/report.ts";
 import { wherryCommand } from "../../../../diagnosis/command_text.ts";
@@ -28,11 +30,12 @@ export function UpdatesCard({ namespace, app, source, savedFiles, nowMs }: Updat
   const reports = updateReports([useNamespace(namespace) ?? {}], useRecordConfigMaps(namespace).items, nowMs);
   const report = reports.find((one) => one.app === app);
   const { run, isBusy, failure } = useAction();
+  const [skipRehearsal, setSkipRehearsal] = useState(false);
   const pull = async () => {
-    if (source === undefined) return location.assign(`${savedFiles?.editLink}/pull`);
+    if (source === undefined) return location.assign(`${savedFiles?.editLink}/pull${skipRehearsal ? "-untried" : ""}`);
     const question = { title: texts.pull, text: texts.pullSource(source), confirmLabel: texts.pull };
     if (!(await confirmAction({ ...question, buttonStyle: "primary" }))) return;
-    await sendSourceRequest("POST", [source, "deploy"], { pull: true });
+    await sendSourceRequest("POST", [source, "deploy"], { pull: true, skipRehearsal });
     location.assign(linkTo("sources", source));
   };
   const button = (
@@ -45,6 +48,12 @@ export function UpdatesCard({ namespace, app, source, savedFiles, nowMs }: Updat
       <Failure failure={failure} />
       <p>{report ? texts.automatic(report.schedule ?? "", report.summary) : texts.manual}</p>
       {!report && <Command line={wherryCommand(["deploy", "--name", app, "--auto-update", "@daily"], namespace)} />}
+      {report && (source ?? savedFiles) && (
+        <label class="choice">
+          <input type="checkbox" checked={skipRehearsal} onChange={() => setSkipRehearsal(!skipRehearsal)} />
+          {texts.skipRehearsal}
+        </label>
+      )}
       {report?.problems.map(({ id, severity, finding, command }) => (
         <Notice key={id} tone={severity === "high" ? "bad" : "warning"}>
           <p>{finding}</p>
