@@ -66,6 +66,7 @@ export function createWorkerContext(options: KubeletOptions, components: Kubelet
     }),
     podNetwork: options.podNetwork,
     ipAllocator: new IpAllocator(options.podCidr, () => runtimeCache.addresses()),
+    assignedPods,
     puller: new ImagePuller(runtime, clock, imageExchange, origins),
     pki: options.pki,
     unpackedImages: new UnpackedImages(files, runtime, kubeletRoot.imageVolumesDir),

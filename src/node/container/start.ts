@@ -4,11 +4,12 @@ import { describeError } from "../../env/log.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { platformProblem } from "../../lib/images/platform.ts";
-import { imagePulledReason, imagePullLabel } from "../../wherry_api/deploy/compose_label.ts";
-import { exactImageOf } from "../../wherry_api/deploy/exact_images.ts";
+import { composeProjectLabel, imagePulledReason, imagePullLabel } from "../../wherry_api/deploy/compose_label.ts";
+import { exactImageOf, imageNamesOf } from "../../wherry_api/deploy/exact_images.ts";
 import { pulledImageMessage, registryUnavailableReason, strictPull } from "../../wherry_api/deploy/pulled_image.ts";
 import { withDevices } from "../devices/choice.ts";
 import type { ImageEventRecorder } from "../images/puller.ts";
+import { normalizedName } from "../images/reference.ts";
 import { type ContainerStart, instancesOf } from "../pod/actions.ts";
 import type { PodDirectory } from "../pod/directory.ts";
 import { ensurePodAddress, runtimeHandlerOf } from "../pod/runtime_class.ts";
@@ -33,6 +34,10 @@ export interface PreparedContainer {
 
 const configRetryMs = 5000;
 const configSourcesMaxAgeMs = 1000;
+
+const runsNodeTag = (pod: Observed<Pod>, tag: string) =>
+  [composeProjectLabel, imagePullLabel].every((label) => pod.metadata.labels?.[label] === undefined) &&
+  imageNamesOf(pod).some((name) => normalizedName(name) === normalizedName(tag));
 
 export class ContainerStarter {
   readonly #podContext: PodContext;
@@ -113,6 +118,11 @@ export class ContainerStarter {
     const recordEvent = (type: "Normal" | "Warning", reason: string, message: string) =>
       this.#podContext.recordEvent(type, reason, message, name);
     const startedMs = clock.monotonicMs();
+    const { image: reference = "" } = container;
+    const isStrictPull = pod.metadata.labels?.[imagePullLabel] === strictPull;
+    // An app's update must not change the image that a plain workload gets at its next restart.
+    const sharesTag = isStrictPull && context.assignedPods().some((other) => runsNodeTag(other, reference));
+    const putTagBack = sharesTag ? await puller.rememberTag(reference) : undefined;
     // An unresponsive storage server may block the pod's start, but must not block its termination.
     const volumes = Promise.race([this.#directory.prepare(pod, podIp), this.#podContext.terminationRejection]);
     const exact = exactImageOf(pod, container.image);
@@ -122,19 +132,15 @@ export class ContainerStarter {
       exact === undefined ? puller.ensure(...pull) : puller.ensureExact(exact, ...pull),
       volumes,
     ]);
-    if (pullResult.outage !== undefined && pod.metadata.labels?.[imagePullLabel] === strictPull)
+    if (pullResult.outage !== undefined && isStrictPull)
       return this.#setWaiting(name, { reason: registryUnavailableReason, message: pullResult.outage }, undefined);
     if (!("image" in pullResult)) return this.#setWaiting(name, pullResult.waiting, pullResult.retryMs);
     // A deploy creates pods with this label only to pull images. Their containers must not start.
-    if (pod.metadata.labels?.[imagePullLabel] !== undefined)
-      return this.#setWaiting(
-        name,
-        {
-          reason: imagePulledReason,
-          message: pulledImageMessage(await puller.describe(container.image ?? "", pullResult.image)),
-        },
-        undefined,
-      );
+    if (pod.metadata.labels?.[imagePullLabel] !== undefined) {
+      const message = pulledImageMessage(await puller.describe(reference, pullResult.image));
+      await putTagBack?.();
+      return this.#setWaiting(name, { reason: imagePulledReason, message }, undefined);
+    }
     // An image for another architecture only produces a warning, because the host may emulate that architecture through
     // binfmt_misc.
     const platform = { os: "linux", architecture: pullResult.image.architecture ?? "" };

@@ -108,7 +108,9 @@ export class ImageGc {
       // Docker knows no digest for an image that was copied from another node. Wherry records the digest in `origins`,
       // so check that digest too.
       const recordedDigests = await Promise.all(
-        image.tags.map(async (tag) => (await origins.policy(image, tag)).digest ?? tag),
+        image.tags.map(
+          async (tag) => (await origins.policy(image, tag)).digest ?? (await origins.digestOf(image)) ?? tag,
+        ),
       );
       namesById.set(image.id, [image.id, ...image.tags, ...(image.digests ?? []), ...recordedDigests]);
     }

@@ -38,3 +38,14 @@ export async function findExactImage(
   }
   return undefined;
 }
+
+/** Also finds a restored image by its registry digest, which Docker does not keep when it loads an image. */
+export async function findNamedImage(
+  runtime: Runtime,
+  origins: Pick<ImageOrigins, "imageIdForName">,
+  name: string,
+): Promise<ObservedImage | undefined> {
+  const found = await runtime.imageStatus(name);
+  const id = found === undefined && name.includes("@") ? await origins.imageIdForName(name) : undefined;
+  return id === undefined ? found : runtime.imageStatus(id);
+}

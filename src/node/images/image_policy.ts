@@ -85,7 +85,10 @@ export function imagePolicy(pulls: readonly PullRecord[], image: ImageForPolicy,
     isPullable: pull !== undefined || (isFromRepository && name.includes("@")),
     isRemovable:
       (isInRegistry || tags.some(isExactName)) && tags.every((tag) => isExactName(tag) || pullOf(tag) !== undefined),
-    followsRegistry: pull !== undefined || isFromRepository,
+    followsRegistry:
+      pull !== undefined ||
+      isFromRepository ||
+      imagePulls.some(({ digest }) => digest && repositoryOf(digest) === repositoryOf(name)),
     isShareable: imagePulls.length > 0 ? imagePulls.some(({ isPublic }) => isPublic) : sources?.length === 0,
     isPublic: pull?.isPublic === true,
     digest:

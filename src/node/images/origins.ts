@@ -96,6 +96,11 @@ export class ImageOrigins {
     return (await this.#load()).pulls.findLast((pull) => pull.digest === digest)?.id;
   }
 
+  /** Matches only what was pulled under this very name, because a restored `digest` can come from an editor. */
+  async imageIdForName(name: string): Promise<string | undefined> {
+    return (await this.#load()).pulls.findLast((pull) => pull.name === normalizedName(name))?.id;
+  }
+
   /**
    * Returns the digest of the image's last recorded pull. Docker may no longer have this digest, because the containerd
    * image store drops it when the image loses its tag.

@@ -17,7 +17,7 @@ import {
 } from "../container/runtime.ts";
 import { isRateLimited } from "../docker/errors.ts";
 import type { WaitingState } from "../pod/status.ts";
-import { describeTag, findExactImage } from "./exact_images.ts";
+import { describeTag, findExactImage, findNamedImage } from "./exact_images.ts";
 import type { ImageExchange } from "./exchange.ts";
 import { digestsInRepositoryOf } from "./image_policy.ts";
 import type { ImageOrigins } from "./origins.ts";
@@ -84,7 +84,7 @@ export class ImagePuller {
       return { waiting: { reason: "InvalidImageName", message } };
     }
     const policy = container.imagePullPolicy ?? "IfNotPresent";
-    const localImage = await this.#runtime.imageStatus(image);
+    const localImage = await findNamedImage(this.#runtime, this.#origins, image);
     // Even with the policy Always, use the local image if it did not come from the registry that its name refers to.
     // For example, a locally built image is not pulled.
     if (
@@ -135,6 +135,18 @@ export class ImagePuller {
     }
     if (found !== undefined) await this.#origins.settle(image, tagged?.id);
     return outcome;
+  }
+
+  /** Returns a function that undoes a pull's move of the tag. Call `describe` first, so that the new image stays. */
+  async rememberTag(tag: string): Promise<() => Promise<void>> {
+    const before = imageNameProblem(tag) === undefined ? await this.#runtime.imageStatus(tag) : undefined;
+    // The containerd store may delete an image that loses its last name.
+    if (before !== undefined) await this.describe(tag, before);
+    return async () => {
+      if (before === undefined || (await this.#runtime.imageStatus(tag))?.id === before.id) return;
+      await this.#runtime.tagImage(before.id, tag);
+      await this.#origins.settle(tag, before.id);
+    };
   }
 
   /** Describes an image for a deploy, and gives it its exact name. */

@@ -84,6 +84,7 @@ export interface WorkerContext extends SourcesOptions {
   networkReady(): Promise<void>;
   /** This node's terminating pods, including those that are no longer in the API. */
   terminatingPods(): readonly Observed<Pod>[];
+  assignedPods(): readonly Observed<Pod>[];
 }
 
 export class PodContext {

@@ -1,16 +1,16 @@
 /** Finds the images of a backup on this node. */
 import { describeError } from "../../../env/log.ts";
 import type { ContainerRuntime } from "../../../node/container/runtime.ts";
-import { contentOf, findExactImage } from "../../../node/images/exact_images.ts";
+import { contentOf, findExactImage, findNamedImage } from "../../../node/images/exact_images.ts";
 import { normalizedTag } from "../../../node/images/exchange.ts";
 import type { ImageOrigins } from "../../../node/images/origins.ts";
-import { imageNameProblem } from "../../../node/images/reference.ts";
+import { imageNameProblem, normalizedName } from "../../../node/images/reference.ts";
 import { type ExactImage, exactNameOf } from "../../../wherry_api/deploy/exact_images.ts";
 import type { LocalImage, PreflightResult } from "./operations.ts";
 
 export interface ImageEffects {
   readonly runtime: Pick<ContainerRuntime, "imageStatus" | "tagImage">;
-  readonly imageOrigins: Pick<ImageOrigins, "policy" | "policyWithSourceLookup">;
+  readonly imageOrigins: Pick<ImageOrigins, "policy" | "policyWithSourceLookup" | "imageIdForName">;
 }
 
 /** An image that is needed both by its tag and as an exact image is listed once. */
@@ -59,7 +59,7 @@ async function findTagged(
   name: string,
   savesAll: boolean,
 ): Promise<LocalImage | undefined> {
-  const found = imageNameProblem(name) === undefined ? await runtime.imageStatus(name) : undefined;
+  const found = imageNameProblem(name) === undefined ? await findNamedImage(runtime, imageOrigins, name) : undefined;
   if (found === undefined) return undefined;
   const { isPullable, isPublic, digest } = await imageOrigins.policy(found, name);
   if (isPullable && !savesAll) return undefined;
@@ -69,6 +69,12 @@ async function findTagged(
     digest: isPullable ? digest : undefined,
     origin: isPublic ? "public" : undefined,
   } as const;
+  if (savesAll && name.includes("@")) {
+    // An archive can name an image only by a tag.
+    const exact = exactNameOf({ image: name, content: details.content });
+    if (!found.tags.includes(exact)) await runtime.tagImage(found.id, exact);
+    return { image: name, imageId: found.id, details: { ...details, exact, digest: normalizedName(name) } };
+  }
   if (image !== undefined) return { image, imageId: found.id, ...(savesAll && { details }) };
   if ((await imageOrigins.policyWithSourceLookup(found, name)).isPullable) return undefined;
   throw new Error(

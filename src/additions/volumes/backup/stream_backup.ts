@@ -49,7 +49,8 @@ export async function saveImage(
   const timeout = abortAfter(clock, imageLimitMs);
   try {
     const isTagged =
-      details === undefined || (details.tag !== "none" && (await runtime.imageStatus(image))?.id === imageId);
+      details === undefined ||
+      (details.tag !== "none" && !image.includes("@") && (await runtime.imageStatus(image))?.id === imageId);
     const name = isTagged ? image : details.exact;
     if (name === undefined) return { item, problem: "its tag has moved during the backup: back up again" };
     return await saveStream(

@@ -31,8 +31,12 @@ export async function loadSavedImage(
   const getsTag = tagged === undefined && tag !== "none";
   // Without its origin, the image would count as built here: it would be shared, and never be updated.
   if (getsTag && digest !== undefined)
-    await imageOrigins.recordPull(image, loaded, { isPublic: origin === "public", digest, isNewToNode: !present });
-  if (getsTag && exact !== undefined) await runtime.tagImage(loaded.id, image);
+    await imageOrigins.recordPull(image, loaded, {
+      isPublic: origin === "public",
+      digest,
+      isNewToNode: !present,
+    });
+  if (getsTag && exact !== undefined && !image.includes("@")) await runtime.tagImage(loaded.id, image);
   // The next deploy keeps the restored image, whatever the tag refers to.
   if (exact !== undefined) await imageOrigins.settle(image, (tagged ?? loaded).id);
   return present === undefined || getsTag;
