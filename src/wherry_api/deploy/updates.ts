@@ -22,6 +22,8 @@ const AppUpdates = z.looseObject({
   dueAfter: z.optional(z.string()),
   /** When the registries last answered. */
   checkedAt: z.optional(z.string()),
+  /** The tags about which that check asked no registry. */
+  unchecked: z.optional(z.array(z.string())),
   updatedAt: z.optional(z.string()),
   /** The IDs of the images that have been deployed or have failed. */
   tried: z.optional(z.array(z.string())),

@@ -32,6 +32,8 @@ export interface ImageChange {
 export interface ImageOptions {
   /** Asks the registries for every tag, and throws RegistryError if one gives no image. */
   readonly pulls?: boolean | undefined;
+  /** With `pulls`, gets each tag about which no registry was asked. */
+  readonly onUnchecked?: ((tag: string) => void) | undefined;
   /** Returns the changes to accept. The other services keep their images. */
   readonly review?: ((changes: readonly ImageChange[]) => Promise<readonly ImageChange[]>) | undefined;
 }
@@ -54,8 +56,17 @@ export async function resolveImages<Options extends PreviewOptions>(
 ): Promise<{ bundle: Bundle; options: Options; changes: readonly ImageChange[] }> {
   const { uses, objects } = await readUses(context, bundle, options, request);
   const found = new Map<TagUse, NodeImage>();
-  for (const group of Map.groupBy(uses, ({ image }) => image).values()) {
+  for (const [tag, group] of Map.groupBy(uses, ({ image }) => image)) {
     const answers = await askNodes(context, group, objects, request);
+    const shouldAsk = request.pulls && !tag.includes("@") && group.some(({ isDeployed }) => isDeployed);
+    const isNeverPulled = group.some(({ container }) => container.imagePullPolicy === "Never");
+    if (shouldAsk && (isNeverPulled || !answers.some(({ exact }) => exact?.digest))) {
+      request.onUnchecked?.(tag);
+      const cause = isNeverPulled
+        ? "of its pull_policy"
+        : `it was built, pushed or loaded. If a registry has it, run this once on its node: docker pull ${tag}`;
+      await context.report({ type: "note", text: `no registry was asked for a newer ${tag}, because ${cause}` });
+    }
     const answer = answers.find((one) => group.some((use) => isNewFor(use, one)));
     for (const use of group) if (answer !== undefined && isNewFor(use, answer)) found.set(use, answer);
   }

@@ -30,7 +30,7 @@ export function updateReports(
   nowMs: number,
 ): UpdateReport[] {
   return namespaces.flatMap(updatesOf).flatMap((entry) => {
-    const { namespace, app, schedule, checkedAt, updatedAt, running, obstacle, failure } = entry;
+    const { namespace, app, schedule, checkedAt, updatedAt, running, obstacle, failure, unchecked = [] } = entry;
     const name = `wherry-project.${objectName(app)}`;
     const data = records.find(({ metadata }) => metadata.namespace === namespace && metadata.name === name)?.data;
     if (schedule === undefined || data === undefined) return [];
@@ -40,17 +40,22 @@ export function updateReports(
       one.image.startsWith(builtImagePrefix) ? one.container : [],
     );
     const ago = (at: string) => `${ageOf(at, Math.max(nowMs, Date.parse(at)))} ago`;
+    const isDown =
+      failure?.production === "failed" && current?.number === failure.release && current.outcome !== "deployed";
+    // Another deploy leaves the app unpatched, unless it brings that image or names another tag.
+    const isUnpatched = failure?.images.some(({ tag, id }) =>
+      current?.images.some(({ image, exact }) => image === tag && !exact?.content.startsWith(id)),
+    );
     const summary = [
       `${checkedAt ? `checked ${ago(checkedAt)}` : "not checked yet"}, ${updatedAt ? `updated ${ago(updatedAt)}` : "never updated"}`,
       running && `updating ${tagsOf(running)}`,
-      failure && `an update of ${tagsOf(failure)} has failed`,
+      failure && (isDown || isUnpatched) && `an update of ${tagsOf(failure)} has failed`,
       obstacle?.kind === "registry" && `the last check failed: ${obstacle.text}`,
       built.length > 0 && `built, and therefore not updated: ${[...new Set(built)].join(", ")}`,
+      unchecked.length > 0 && `not pulled from a registry, and therefore not updated: ${unchecked.join(", ")}`,
     ];
     const hasOwnerActed = (since = 0) => releases.some(({ number, via }) => number > since && via !== "auto-update");
-    const isDown =
-      failure?.production === "failed" && current?.number === failure.release && current.outcome !== "deployed";
-    const isOpen = failure?.production === "failed" ? isDown : !hasOwnerActed(failure?.release);
+    const isOpen = failure?.production === "failed" ? isDown : isUnpatched;
     const problems = [
       ...(failure && isOpen ? [failureFinding(entry, failure, data[updateLogKey])] : []),
       ...(isDown || hasOwnerActed(obstacle?.release) ? [] : obstacleFindings(entry)),

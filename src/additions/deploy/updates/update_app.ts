@@ -31,7 +31,7 @@ export type UpdateContext = DeployContext & { readonly unattended: NonNullable<D
 type Running = NonNullable<AppUpdates["running"]>;
 
 const via = "auto-update";
-const maxAttempts = 3;
+const [maxAttempts, maxUnchecked] = [3, 20];
 /** An unfinished release that is older has been abandoned. */
 const maxDeployMs = 30 * 60_000;
 const trialLimits = { timeoutMs: unattendedTimeoutMs, rollsBack: true };
@@ -48,7 +48,11 @@ export async function updateApp(context: UpdateContext, id: DeploymentId): Promi
   const outcome = await update.run();
   context.signal?.throwIfAborted();
   if (outcome.type === "failed") await saveLog(context.api, id, outcome.logLines);
-  await writeUpdates(forkApi, id, entryAfter(entry, outcome, update.offered, rfc3339(context.clock.now())));
+  const { offered, unchecked } = update;
+  await writeUpdates(forkApi, id, {
+    ...entryAfter(entry, outcome, offered, rfc3339(context.clock.now())),
+    ...(offered && { unchecked: unchecked.slice(0, maxUnchecked) }),
+  });
   return outcome.type;
 }
 
@@ -69,6 +73,7 @@ class NothingNew extends Error {}
 class Update {
   /** What the registries have in place of the app's images, once they have answered. */
   offered: NewImage[] | undefined;
+  readonly unchecked: string[] = [];
   readonly #context: UpdateContext;
   readonly #id: DeploymentId;
   readonly #owner: Owner;
@@ -135,7 +140,8 @@ class Update {
     };
     // The first check keeps it from taking the lock of a deploy that began during the rehearsal.
     const options = { release: { via }, onPreviewed: requireUntouched, onChecked: requireUntouched } as const;
-    return this.#conclude(await this.#deploy(base, { options, images: { pulls: true, review } }));
+    const onUnchecked = (tag: string) => this.unchecked.push(tag);
+    return this.#conclude(await this.#deploy(base, { options, images: { pulls: true, review, onUnchecked } }));
   }
 
   async #resume(running: Running, current: Release): Promise<Outcome> {

@@ -97,7 +97,7 @@ scenario("a bad image is tried once, and the other services are still updated", 
   expect(await running(shop)).toBe("db 1, web 2");
   expect(await newestRelease(shop)).toMatchObject({ via: "auto-update", user: "system:wherry:auto-update:shop" });
   await shop.mustRun("rollback shop");
-  expect(await nextCheck(shop)).not.toMatch(failure);
+  expect(await nextCheck(shop)).toMatch(failure);
   expect(await running(shop)).toBe("db 1, web 1");
   expect(await shop.mustRun("get rolebindings -n shop")).not.toContain("auto-update");
 });
@@ -115,6 +115,24 @@ scenario("a rejected image is rehearsed again by a deploy, and after a change of
   crash(shop, "db", 3);
   expect((await shop.run("deploy")).stderr).toContain("the rehearsal of shop has failed");
   expect(await running(shop)).toBe("db 1, web 1");
+});
+
+scenario("a check names a pushed image, and leaves a plain pod its tag", async (shop, { node: { docker } }) => {
+  await install(shop);
+  await shop.mustRun(`run plain -n default --image ${webImage}`);
+  docker.addImage(image, { id: `sha256:${"3d".repeat(32)}` });
+  await shop.mustRun("deploy --name shop --skip-rehearsal");
+  const tagged = docker.image(webImage)?.id;
+  publish(shop, { web: 2 });
+  crash(shop, "web", 2, /rehearsal/);
+  const status = await nextCheck(shop);
+  expect(status).toContain(`not pulled from a registry, and therefore not updated: ${image}\n`);
+  expect(status).toContain("failed its rehearsal");
+  const output = await shop.run("deploy --name shop --pull --skip-rehearsal");
+  expect(output.stderr).toContain(`no registry was asked for a newer ${image}`);
+  await shop.mustRun("deploy --name shop --saved-files");
+  expect([await running(shop), docker.image(webImage)?.id]).toEqual(["db 3, web 2", tagged]);
+  expect((await shop.run("status")).stdout).not.toContain("failed");
 });
 
 scenario("a service is not updated if the backup lacks its data", async (shop) => {
