@@ -96,7 +96,7 @@ export async function restoreCluster(cli: Cli, source: RestoreSource, flags: Clu
   const version = paths.length === 0 ? 1 : 2;
   // `begun` lists the volumes and paths whose restore has started. The server fills it in later.
   const plan: ClusterPlan = { version, source: path, repository, nodeMap, volumes, paths, images, begun: [] };
-  if (resticRepository !== undefined) await checkSpace(cli, plan, dataDir);
+  if (resticRepository !== undefined) await checkSpace(cli, plan, dataDir, contents.imageBytes());
   await cli.print(`Restoring cluster ${manifest.clusterUid} with its objects of ${manifest.created}`);
   for (const line of describeSourceBackups(plan)) await cli.print(line);
   for (const { image, time, backup } of images) await cli.print(`  image ${image}: from ${time} (${backup})`);
@@ -207,7 +207,7 @@ async function hasData({ env }: Cli, path: string): Promise<boolean> {
  * Throws if this host has too little free space for the restored data. This is only an early check: later, each node
  * checks its own free space before it writes the data.
  */
-async function checkSpace(cli: Cli, plan: ClusterPlan, dataDir: string): Promise<void> {
+async function checkSpace(cli: Cli, plan: ClusterPlan, dataDir: string, imageBytes: number): Promise<void> {
   const { files } = requireRestoreTools(cli);
   const check = async (subject: string, directory: string, bytes: number) => {
     const free = bytes === 0 ? Number.POSITIVE_INFINITY : await files.freeBytes(directory);
@@ -229,6 +229,13 @@ async function checkSpace(cli: Cli, plan: ClusterPlan, dataDir: string): Promise
   await check("the volumes need", storageDirectory, totalBytes(localVolumes));
   for (const { title, path, oldNode, bytes = 0 } of plan.paths)
     if (isRestoredHere(plan, oldNode) && !(await hasData(cli, path))) await check(`the ${title} needs`, path, bytes);
+  if (imageBytes === 0) return;
+  // Only a warning, because images share layers, and Docker may have them already or keep them on another disk.
+  const [needed, free] = [spaceNeeded(totalBytes(localVolumes) + imageBytes), await files.freeBytes(storageDirectory)];
+  if (free < needed)
+    await cli.warn(
+      `WARNING: the volumes and images need about ${formatBytes(needed)}, and ${storageDirectory} has ${formatBytes(free)} free. If Docker uses the same disk, make room before the server starts`,
+    );
 }
 
 function describeRemainingWork({ volumes, paths, images }: ClusterPlan): string {

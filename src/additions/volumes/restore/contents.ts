@@ -194,6 +194,12 @@ export class BackupContents {
     );
   }
 
+  /** The size of this backup's images. A layer counts once for each image that has it. */
+  imageBytes(): number {
+    const entries = this.#entriesOf(this.#requestedBackup) ?? [];
+    return entries.reduce((sum, { kind, snapshot }) => sum + (kind === "image" ? (snapshot?.bytes ?? 0) : 0), 0);
+  }
+
   /** Whether the owner has left the image out of this backup. */
   leavesOutImage(image: string): boolean {
     const isOfImage = (id: string) => repositoryAndTagOf(id.replace(/^image\/|#.*/g, "")) === repositoryAndTagOf(image);
