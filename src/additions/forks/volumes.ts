@@ -11,6 +11,7 @@ import { groupsOf, takeInventory } from "../inventory/inventory.ts";
 import type { Item } from "../inventory/item.ts";
 import { maxReadOnlyBytes } from "../inventory/read_only_items.ts";
 import type { ManifestItem } from "../volumes/backup/manifest.ts";
+import { snapshotsOfBackup } from "../volumes/backup/tags.ts";
 import { BackupContents, type ChosenSnapshot } from "../volumes/restore/contents.ts";
 import { isHostPath, isRestorableItem } from "../volumes/restore/members.ts";
 import { withMappedPodSpecs } from "../volumes/restore/pod_specs.ts";
@@ -75,6 +76,14 @@ export const entryIn = ({ manifests }: ForkSource, backup: string, { id }: Item)
   return manifest instanceof BackupError ? undefined : manifest?.items.find((entry) => entry.id === id);
 };
 
+/** A read-only mount of a path that another app writes is in the backup as that app's item. */
+export function asSavedIn({ name, snapshots }: ForkSource, item: Item): Item {
+  const ids = (item.isReadOnly ? snapshotsOfBackup(snapshots, name) : []).flatMap(({ label }) =>
+    label.kind === "path" && label.path === item.path && label.node === item.node ? label.item : [],
+  );
+  return ids.includes(item.id) ? item : { ...item, id: ids[0] ?? item.id };
+}
+
 export interface VolumeInput {
   readonly objects: readonly BackedUpObject[];
   readonly items: readonly Item[];
@@ -133,7 +142,8 @@ function chooseData({ objects, items, sizes, source }: VolumeInput): PlannedVolu
     if (isConfiguration && item.coverage.action === "excluded") return empty(item.coverage.reason);
     if (isConfiguration && sizes.has(item.id)) return { item, claim, data: "node", bytes: size };
     if (isConfiguration) {
-      const data = contents?.chooseForGroup([item]).chosen.get(item.id);
+      const saved = source ? asSavedIn(source, item) : item;
+      const data = contents?.chooseForGroup([saved]).chosen.get(saved.id);
       if (data !== undefined) return { item, claim, data, bytes: data.savedBytes ?? 0 };
       return empty(source ? "the backup does not have it" : "it is not on its node now");
     }

@@ -12,14 +12,16 @@ import { appliedReleases, parseReleases } from "../../deploy/releases/release.ts
 import { takeInventory } from "../../inventory/inventory.ts";
 import type { Item } from "../../inventory/item.ts";
 import type { Snapshot } from "../../volumes/backup/restic.ts";
-import { BackupContents } from "../../volumes/restore/contents.ts";
+import { parseSnapshotLabels } from "../../volumes/backup/tags.ts";
+import { describeImageOperation } from "../../volumes/groups/images.ts";
+import { BackupContents, type SavedImage } from "../../volumes/restore/contents.ts";
 import { readyNodes } from "../../volumes/restore/group_node.ts";
 import { downloadDump } from "../../volumes/restore/operations.ts";
 import { imagesOfWorkloads } from "../../volumes/restore/saved_images.ts";
 import { inventoryInputOf } from "../../volumes/restore/saved_inventory.ts";
 import { objectsOfApp, savedNamespace } from "../original.ts";
 import { type ForkSource, openForkSource, requireDestination } from "../source.ts";
-import { entryIn, itemsOf } from "../volumes.ts";
+import { asSavedIn, entryIn, itemsOf } from "../volumes.ts";
 import type { DrillContext } from "./context.ts";
 import type { DrillTarget } from "./targets.ts";
 
@@ -77,7 +79,7 @@ function doubtsWithoutKey({ backup }: ForkSource, hasChecksum: boolean, objects:
 
 /** A mount that the owner has left out is not missing: the app then has to start without it. */
 function missingMounts(source: ForkSource, items: readonly Item[]): MissingPart[] {
-  const saved = items.filter((item) => entryIn(source, source.name, item)?.snapshot !== undefined);
+  const saved = items.filter((item) => entryIn(source, source.name, asSavedIn(source, item))?.snapshot);
   return items.flatMap((item) => {
     const { isReadOnly, coverage, path = "", workloads } = item;
     const gap = entryIn(source, source.name, item)?.gap;
@@ -105,14 +107,30 @@ async function readBackDumps(context: DrillContext, source: ForkSource, objects:
 }
 
 async function readBackImages(context: DrillContext, source: ForkSource, objects: readonly BackedUpObject[]) {
-  const { saved, missing } = imagesOfWorkloads(new BackupContents(source, source.snapshots, undefined), objects);
-  for (const { image, node, snapshot } of saved)
-    await readBack(context, source, { title: `image ${image}`, node }, snapshot);
-  return missing.map(({ image, isLeftOut }) => {
-    const text = `the backup lacks the image ${image}`;
-    if (isLeftOut) return `${text}, because --no-public-images is set`;
-    return image.includes("@") ? `${text} (to have it saved, name it by a tag)` : text;
-  });
+  const { saved, missing, namedByTag } = imagesOfWorkloads(
+    new BackupContents(source, source.snapshots, undefined),
+    objects,
+  );
+  const texts = missing.map(
+    ({ image, isLeftOut }) =>
+      `the backup lacks the image ${image}${isLeftOut ? ", because --no-public-images is set" : ""}`,
+  );
+  for (const one of saved) {
+    await readBack(context, source, { title: `image ${one.image}`, node: one.node }, one.snapshot);
+    if (namedByTag.has(one) && (await hasTagMoved(context, one)))
+      texts.push(`${one.image} is now another image than the backup has (take a new backup)`);
+  }
+  return texts;
+}
+
+/** The fork runs the node's copy of each image, and only a tag can give it other content than was read back. */
+async function hasTagMoved({ nodeRpc, signal }: DrillContext, { image, node, snapshot }: SavedImage) {
+  const label = parseSnapshotLabels([snapshot])[0]?.label;
+  const limits = { signal, timeoutMs: readTimeoutMs };
+  const { identity } =
+    (await nodeRpc.call(node, describeImageOperation, { image }, limits).catch(() => undefined)) ?? {};
+  if (label?.kind !== "image" || identity === undefined) return false;
+  return label.content && identity.content ? label.content !== identity.content : label.imageId !== identity.id;
 }
 
 async function readBack(

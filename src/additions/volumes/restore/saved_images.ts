@@ -24,7 +24,7 @@ export function imagesOfWorkloads(
     .map(({ object }) => object)
     .filter((one) => imageNamesOf(one).length > 0 && fieldOf(one, "metadata", "ownerReferences") === undefined);
   const all = contents?.images(() => true) ?? [];
-  const [saved, missing] = [new Set<SavedImage>(), [] as MissingImage[]];
+  const [saved, namedByTag, missing] = [new Set<SavedImage>(), new Set<SavedImage>(), [] as MissingImage[]];
   for (const { name, exact } of imagesUsedBy(workloads)) {
     const found = all.find(({ names }) => names.some((one) => normalizedName(one) === normalizedName(name)));
     const image = exact?.image ?? name;
@@ -34,10 +34,11 @@ export function imagesOfWorkloads(
         ? "build or push it, and deploy the app again"
         : `it is pulled${name.includes("@") ? "" : " by its tag, which may now be another version"}`;
     const text = `the backup lacks the image ${image}. Unless a node has it, ${remedy}`;
+    if (found !== undefined && !exact && !name.startsWith(builtImagePrefix)) namedByTag.add(found);
     if (found !== undefined) saved.add(found);
     else missing.push({ image, text, isLeftOut: contents?.leavesOutImage(image) === true });
   }
-  return { saved: [...saved], missing };
+  return { saved: [...saved], namedByTag, missing };
 }
 
 /** Whether the image came from a registry, so that a node can pull it if its snapshot does not load. */
