@@ -2,7 +2,7 @@
 // This module uses the default import of node:crypto, so that the test simulator can stub `crypto.scrypt`.
 import crypto from "node:crypto";
 import { composeEnvironmentLabel } from "../../wherry_api/deploy/compose_label.ts";
-import { ComposeError } from "./compose_error.ts";
+import { MissingFileError } from "./compose_error.ts";
 import { type ConversionContext, secretArgumentPrefix } from "./context.ts";
 import { coolifyGeneratorOf } from "./coolify.ts";
 import { parseEnvFile, parseRawEnvFile } from "./env_file.ts";
@@ -80,7 +80,7 @@ export class Environment {
       const text = await files.readText(path);
       const added = path === `${project.directory}/.env` ? project.addedToDotEnv : undefined;
       if (text === undefined && required && added === undefined)
-        throw new ComposeError(`env_file ${path} does not exist`);
+        throw new MissingFileError(path, `env_file ${path} does not exist`);
       if (text === undefined && added === undefined)
         environment.missingEnvFiles.push(path.replace(`${project.directory}/`, ""));
       const parse = format === "raw" ? parseRawEnvFile : parseEnvFile;

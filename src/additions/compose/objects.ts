@@ -1,5 +1,5 @@
 import { composeProjectLabel } from "../../wherry_api/storage/image_volumes.ts";
-import { ComposeError } from "./compose_error.ts";
+import { ComposeError, MissingFileError } from "./compose_error.ts";
 import type {
   BuiltImages,
   ComposedObject,
@@ -142,7 +142,7 @@ async function withLabelFiles(files: ProjectFiles, spec: ServiceSpec): Promise<S
   const labels: Record<string, string> = {};
   for (const path of spec.label_file ?? []) {
     const text = await files.readText(path);
-    if (text === undefined) throw new ComposeError(`label_file ${path} does not exist`);
+    if (text === undefined) throw new MissingFileError(path, `label_file ${path} does not exist`);
     Object.assign(labels, parseEnvFile(text, path, {}));
   }
   return { ...spec, labels: { ...labels, ...spec.labels } };

@@ -1,5 +1,5 @@
 import { isRecord } from "../../lib/record.ts";
-import { ComposeError } from "./compose_error.ts";
+import { ComposeError, MissingFileError } from "./compose_error.ts";
 import { derivedDomainVariables, isCoolifyTemplate, variableAliasesIn } from "./coolify.ts";
 import { parseEnvFile } from "./env_file.ts";
 import { type InterpolationContext, interpolate, interpolateAll, VariableResolutions } from "./interpolation.ts";
@@ -102,7 +102,7 @@ export async function readProject(sources: readonly Source[], options: ProjectOp
   for (const path of options.envFiles ?? [`${directory}/.env`]) {
     const text = await options.files.readText(path);
     if (text === undefined && options.envFiles !== undefined)
-      throw new ComposeError(`the environment file ${path} does not exist`);
+      throw new MissingFileError(path, `the environment file ${path} does not exist`);
     Object.assign(dotEnv, parseEnvFile(text ?? "", path, shellVariables, { earlierValues: dotEnv, onUnset }));
   }
   const inputVariables = { ...dotEnv, ...shellVariables };
@@ -377,7 +377,7 @@ class Reader {
 
   async #readSource(path: string, referenceNote: string): Promise<Source> {
     const text = await this.#files.readText(path);
-    if (text === undefined) throw new ComposeError(`file ${path} does not exist (${referenceNote})`);
+    if (text === undefined) throw new MissingFileError(path, `file ${path} does not exist (${referenceNote})`);
     return { path, text };
   }
 

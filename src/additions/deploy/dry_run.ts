@@ -26,7 +26,7 @@ import { type Hazard, hazardText } from "./plan/hazard.ts";
 import type { ClusterSnapshot, LiveObject, Plan, Step } from "./plan/plan.ts";
 import { serviceOutcomes } from "./plan/service_outcomes.ts";
 import { podTemplateOf } from "./plan/usage.ts";
-import type { Change, Preview, PreviewOptions } from "./preview_types.ts";
+import type { Change, Preview, PreviewOptions, ProblemKind } from "./preview_types.ts";
 import { appliedByAnnotationToAdd } from "./record/membership.ts";
 import { isComposeWorkloadKind } from "./record/workloads.ts";
 import { hasJobFailed } from "./workload_status.ts";
@@ -100,8 +100,11 @@ interface StepResult {
   readonly change?: Change;
   readonly decision?: Decision;
   readonly after?: AnyObject;
-  readonly problems?: readonly string[];
+  readonly problems?: readonly Problem[];
 }
+
+type Problem = readonly [text: string, kind: ProblemKind];
+const problemsOf = (kind: ProblemKind, texts: readonly string[]) => texts.map((text): Problem => [text, kind]);
 
 const concurrency = 8;
 
@@ -137,12 +140,16 @@ class DryRun {
     ];
     const failedChecks = [
       ...results.flatMap((one) => one.problems ?? []),
-      ...(await describeMissingPermissions(this.#context.api, permissions)),
+      ...problemsOf("forbidden", await describeMissingPermissions(this.#context.api, permissions)),
     ];
     const open = plan.hazards.filter(({ id }) => !this.#options.allow?.includes(id));
     const mayAsk = open.length > 0 && plan.problems.length + failedChecks.length === 0;
     const unconfirmed = mayAsk && (await this.#context.confirm?.(open)) ? [] : open;
-    const problems = [...plan.problems, ...unconfirmed.map(hazardText), ...failedChecks];
+    const problems = new Map([
+      ...problemsOf("invalid", plan.problems),
+      ...problemsOf("hazard", unconfirmed.map(hazardText)),
+      ...failedChecks,
+    ]);
     const changes = this.#changesOf(results);
     const decisions = new Map<Step, Decision>();
     for (const [step, { decision }] of resultsByStep) if (decision !== undefined) decisions.set(step, decision);
@@ -158,7 +165,8 @@ class DryRun {
       changes,
       services: bundle && serviceOutcomes(observed, plan, bundle, checkedSteps),
       notes: [...new Set([...(bundle?.notes ?? []), ...plan.notes, ...[...this.#warnings].sort()])],
-      problems: [...new Set(problems)],
+      problems: [...problems.keys()],
+      problemKinds: [...problems.values()],
       hazards: plan.hazards,
       kept: plan.kept,
       digest: digestOf(observed, plan, changes),
@@ -218,7 +226,9 @@ class DryRun {
       const error = unwrapApplyFailure(failure);
       const isRejection = error instanceof StatusError && error.code < 502 && error.code !== 429;
       if (!isRejection && !(error instanceof DeployError)) throw error;
-      return { problems: failureTexts(targetOf(step), error) };
+      return {
+        problems: problemsOf(isForbidden(error) ? "forbidden" : "invalid", failureTexts(targetOf(step), error)),
+      };
     }
   }
 

@@ -36,6 +36,8 @@ export interface Edit {
   readonly lines: readonly DiffLine[];
 }
 
+export type ProblemKind = "forbidden" | "invalid" | "hazard";
+
 export interface Preview {
   readonly namespace: string;
   readonly project?: string | undefined;
@@ -51,6 +53,8 @@ export interface Preview {
   readonly notes: readonly string[];
   /** Missing permissions, invalid objects and unconfirmed hazards. The deploy proceeds only if this list is empty. */
   readonly problems: readonly string[];
+  /** The kind of each of `problems`, in their order. Undefined from a server of an earlier release. */
+  readonly problemKinds?: readonly ProblemKind[] | undefined;
   /** All hazards, including the confirmed ones. */
   readonly hazards: readonly Hazard[];
   /** Objects that are no longer in the files but will not be deleted, each with the reason. */

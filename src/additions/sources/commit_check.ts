@@ -42,13 +42,11 @@ export class NeedsApproval extends SourceError {
  * project (see `projectSwitchHazards`). The error message lists them first, because such a switch is often the cause of
  * the other problems, such as invalid selectors.
  */
-export function requireNoProblems({ problems, hazards }: Preview, switchHazards: readonly Hazard[] = []): void {
-  const texts = hazards.map(hazardText);
-  const otherProblems = problems.filter((problem) => !texts.some((text) => problem.includes(text)));
+export function requireNoProblems({ problems, problemKinds }: Preview, switchHazards: readonly Hazard[] = []): void {
+  const otherProblems = problems.filter((_, at) => problemKinds?.[at] !== "hazard");
   if (otherProblems.length === 0) return;
-  const isDenied = otherProblems.some((problem) => /is forbidden|do not have the right/.test(problem));
   throw new SourceError(
-    isDenied ? "Forbidden" : "Invalid",
+    problemKinds?.includes("forbidden") ? "Forbidden" : "Invalid",
     [...switchHazards.map(hazardText), ...otherProblems].join("\n"),
   );
 }

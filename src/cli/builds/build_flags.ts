@@ -1,7 +1,6 @@
 /** Prepares an image build from the flags of `wherry build`. */
-import { BuildFailed } from "../../additions/builds/protocol.ts";
 import type { BuildSecret } from "../../additions/compose/service_builds.ts";
-import { type PreparedBuild, prepareBuild } from "../../additions/deploy/builds/prepare.ts";
+import { InvalidBuildSetting, type PreparedBuild, prepareBuild } from "../../additions/deploy/builds/prepare.ts";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
 import { absolutePath, baseName } from "../path.ts";
@@ -41,8 +40,7 @@ export async function prepareBuildFromFlags(cli: Cli, contextPath: string, flags
   try {
     return await prepareBuild(diskBuildFiles(cli), flags.name ?? defaultImageName(context), { build, secrets });
   } catch (error) {
-    const isUsageError = error instanceof BuildFailed && /^(invalid build|the build context)/.test(error.message);
-    throw isUsageError ? new UsageError(error.message) : error;
+    throw error instanceof InvalidBuildSetting ? new UsageError(error.message) : error;
   }
 }
 

@@ -33,12 +33,8 @@ export async function planAnonymousVolumeRenewal(
   const affected: string[] = [];
   for (const name of names) {
     const preview = await withAllowFlagHints(checkRemoval(cli, requestFor([name])));
-    // Fail if an anonymous volume cannot be removed. `preview.kept` lists the objects that would survive the removal.
-    // Named and external volumes are expected there, and are recognized by their `reason`. Any other PVC in the list is
-    // an anonymous volume.
-    const keptClaim = preview.kept.find(
-      ({ object, reason }) => isClaim(object) && !/Compose file|external/.test(reason),
-    );
+    // The request declares only the anonymous volumes, so the named and external ones are expected to stay.
+    const keptClaim = preview.kept.find(({ object, isUnrequested }) => isClaim(object) && !isUnrequested);
     if (keptClaim !== undefined)
       throw new Error(
         `nothing was changed: -V cannot replace the volume ${keptClaim.object.name}, because ${keptClaim.reason}`,

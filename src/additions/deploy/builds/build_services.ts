@@ -162,7 +162,7 @@ async function buildInNamespace(
   } catch (error) {
     const namespace = implicitNamespace(bundle);
     const isNamespaceMissing =
-      error instanceof StatusError && error.message.startsWith("namespaces ") && isNotFound(error);
+      error instanceof StatusError && error.details?.kind === "namespaces" && isNotFound(error);
     if (!isNamespaceMissing || namespace === undefined) throw error;
     await createObject(api, namespace).catch((cause: unknown) => isAlreadyExists(cause) || Promise.reject(cause));
     return build();

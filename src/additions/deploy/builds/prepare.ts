@@ -1,7 +1,7 @@
 /** Reads a service's Dockerfile and secrets, and lists the files of its contexts. */
 import { posix } from "node:path";
 import { type ContextFiles, findRestoreData, type PackedContext, packContext } from "../../builds/context/pack.ts";
-import { BuildSpec, buildFailedError } from "../../builds/protocol.ts";
+import { BuildFailed, BuildSpec, buildFailedError } from "../../builds/protocol.ts";
 import type { BuildSecret, ServiceBuild } from "../../compose/service_builds.ts";
 import { isLocalContext } from "../../compose/short_syntax.ts";
 import type { BuildFiles } from "./build_files.ts";
@@ -15,6 +15,13 @@ export interface PreparedBuild {
 
 const imagePrefix = "docker-image://";
 export const servicePrefix = "service:";
+
+/** A setting of the build has an invalid value. For a command whose flags gave it, that is a usage error. */
+export class InvalidBuildSetting extends BuildFailed {
+  constructor(message: string) {
+    super({ reason: "InvalidContext", message });
+  }
+}
 
 const invalidContextError = (message: string) => buildFailedError("InvalidContext", message);
 
@@ -67,7 +74,7 @@ export async function prepareBuild(
   const problems = parsed.error.issues.map(
     (issue) => `${issue.path.join(".")}: ${issue.code === "invalid_key" ? issue.issues[0]?.message : issue.message}`,
   );
-  throw invalidContextError(`invalid build: ${problems.join("; ")}`);
+  throw new InvalidBuildSetting(`invalid build: ${problems.join("; ")}`);
 }
 
 /** Returns the work directory of a restore that `docker build` would read, because only .dockerignore keeps it out. */
@@ -117,7 +124,7 @@ async function contextFiles(
   preferredIgnoreFiles: readonly string[] = [],
 ): Promise<ContextFiles> {
   if ((await files.kindOf(directory)) !== "directory")
-    throw invalidContextError(`the build context "${directory || "."}" is not a directory`);
+    throw new InvalidBuildSetting(`the build context "${directory || "."}" is not a directory`);
   const ignorePath = await firstExistingFile(files, [...preferredIgnoreFiles, posix.join(directory, ".dockerignore")]);
   return {
     dockerignoreText: ignorePath === undefined ? "" : Buffer.from(await files.readFile(ignorePath)).toString(),

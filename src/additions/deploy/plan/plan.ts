@@ -93,6 +93,8 @@ export interface KeptObject {
   readonly object: ObjectRef;
   /** The reason why the object is not deleted. It completes the sentence "it is kept, because ...". */
   readonly reason: string;
+  /** True for a volume that the removal does not ask for, because it is external or not among the declared mounts. */
+  readonly isUnrequested?: boolean;
 }
 
 export interface Plan {

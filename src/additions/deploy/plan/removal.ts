@@ -209,9 +209,9 @@ function savedFilesSecrets(
 function claimsToDelete(scope: Scope): Selection {
   const [deleted, kept]: [LiveObject[], KeptObject[]] = [[], []];
   for (const claim of ofKinds(scope.objects, "PersistentVolumeClaim").filter((one) => isClaimInScope(scope, one))) {
-    const reason = reasonToKeepClaim(scope, claim);
-    if (reason === undefined) deleted.push(claim);
-    else kept.push({ object: refOf(claim), reason });
+    const why = reasonToKeepClaim(scope, claim);
+    if (why === undefined) deleted.push(claim);
+    else kept.push({ object: refOf(claim), ...why });
   }
   return { deleted, kept };
 }
@@ -254,18 +254,22 @@ function isClaimInScope(scope: Scope, claim: LiveObject): boolean {
   );
 }
 
-function reasonToKeepClaim(scope: Scope, claim: LiveObject): string | undefined {
+function reasonToKeepClaim(scope: Scope, claim: LiveObject): Omit<KeptObject, "object"> | undefined {
   const { request, record, project, workloads } = scope;
   const owners = project === undefined ? workloads.map(projectOf) : [project];
   const declared = declarationsOf(scope, claim);
   const recorded = mountsIn(record?.services).filter((mount) => mountsClaim(mount, claim));
   if (!owners.includes(projectOf(claim)) || (declared.length > 0 ? declared : recorded).some(isExternal))
-    return "it is an external volume";
+    return { reason: "it is an external volume", isUnrequested: true };
   if (request.declaredMounts !== undefined && declared.length === 0 && imageVolumeOf(claim.object) === undefined)
-    return "it is not in the Compose file";
+    return { reason: "it is not in the Compose file", isUnrequested: true };
   if (request.keepsBindMounts && [...declared, ...recorded].some(({ identity }) => identity?.type === "path"))
-    return `it holds a bind mount's data. To delete it, run: wherry delete pvc ${claim.name} -n ${request.namespace}`;
-  return request.onlyToTrash && !goesToTrash(claim.object) ? "its data would not go to the trash" : undefined;
+    return {
+      reason: `it holds a bind mount's data. To delete it, run: wherry delete pvc ${claim.name} -n ${request.namespace}`,
+    };
+  return request.onlyToTrash && !goesToTrash(claim.object)
+    ? { reason: "its data would not go to the trash" }
+    : undefined;
 }
 
 /**

@@ -1,5 +1,5 @@
 import { posix } from "node:path";
-import { ComposeError } from "../../compose/compose_error.ts";
+import { ComposeError, MissingFileError } from "../../compose/compose_error.ts";
 import { dockerfileProject } from "../../compose/dockerfile_app.ts";
 import { normalisedProjectName } from "../../compose/namespace.ts";
 import { type Project, readProject } from "../../compose/project.ts";
@@ -32,12 +32,13 @@ export async function readCompose(input: DeployInput, paths: readonly string[]):
     const project = withRunningGuests(await readNamedProject(input, texts, files), input.running ?? []);
     return convert(input, project, paths.join(", "), files);
   };
+  const missingRequiredFiles: string[] = [];
   const result = await read().catch((error: unknown) => {
     if (!(error instanceof ComposeError || error instanceof DeployError)) throw error;
+    if (error instanceof MissingFileError) missingRequiredFiles.push(posix.relative(files.root, error.path));
     return failedRead(withFileLocation(withRelativePaths(error.message).replace(/:$/, ""), texts));
   });
   const includedYamlTexts = [...files.texts].flatMap(([path, text]) => (/\.ya?ml$/.test(path) ? [text] : []));
-  const missingRequiredFiles = [...files.missingTextPaths].filter((path) => result.problem?.includes(path));
   return {
     ...result,
     variables: variablesIn([...texts.values(), ...includedYamlTexts], files.texts.get(envFile) ?? "").map((one) =>

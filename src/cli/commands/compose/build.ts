@@ -1,4 +1,5 @@
 import { withDependencies } from "../../../additions/compose/selection.ts";
+import { readService } from "../../../additions/compose/service_spec.ts";
 import { findEndedFork } from "../../../additions/deploy/fork/ended.ts";
 import { parseBuildArgs } from "../../builds/build_flags.ts";
 import type { Cli } from "../../cli.ts";
@@ -52,8 +53,11 @@ export function define(cli: Cli) {
         throw new Error(
           `nothing was built, because the fork ${namespace} has expired or was deleted. Fork again, or for an app that is not isolated, run: wherry create namespace ${namespace}`,
         );
-      for (const note of deployment.converted.notes.filter((text) => /\.build\b|^the variable /.test(text)))
-        await cli.warn(`note: ${note}`);
+      // The notes on how the services run have no bearing on a build.
+      const notes = [...project.notes];
+      for (const { service } of builds)
+        readService(service, { build: project.services[service]?.build }, (note) => notes.push(note));
+      for (const note of notes) await cli.warn(`note: ${note}`);
       await buildAndRecord(cli, deployment, builds, { builder: flags.builder, quietBuild: flags.quiet });
     });
 }
