@@ -1,5 +1,7 @@
 /** Waits for the verdict on a fork, and tells a bad backup from a lack of room. */
 
+import { readList } from "../../../client/rest/object.ts";
+import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
 import type { Drill } from "../../../wherry_api/storage/drills.ts";
 import type { LiveWorkload } from "../../deploy/readiness/workloads.ts";
 import type { Baseline } from "../../deploy/releases/release.ts";
@@ -30,6 +32,7 @@ export async function waitForVerdict(
     return { result: "skipped", reason: "its data was restored, but none of its services runs in the backup" };
   if (lostNode !== undefined) return { result: "skipped", reason: failureText(lostNode) };
   if (own.length === 0) return { result: "passed" };
+  const claims = (await readList(api, persistentVolumeClaimKind, fork)).map(({ metadata }) => metadata.name);
   const failures: string[] = [];
   const notStarted: string[] = [];
   for (const workload of workloads) {
@@ -39,16 +42,18 @@ export async function waitForVerdict(
     const log = await lastLogLines(loopContext, workload.ref, {});
     for (const line of log) print(`  ${workload.ref.name} | ${line}`);
     const { name } = workload.ref;
-    if (lacksRoom(workload)) return { result: "skipped", reason: `there is no room for ${name}: ${issue.message}` };
+    if (lacksRoom(workload, claims))
+      return { result: "skipped", reason: `there is no room for ${name}: ${issue.message}` };
     failures.push(`${name} does not start: ${issue.message}`);
   }
   if (failures.length === 0) return { result: "skipped", reason: `the fork is not served: ${own[0]?.message}` };
   return { result: "failed", reason: failures.join("; "), notStarted };
 }
 
-const lacksRoom = ({ health }: LiveWorkload) =>
+/** Whether a node has evicted a pod, or none can take it. A pod that waits for a missing claim is the backup's fault. */
+const lacksRoom = ({ health }: LiveWorkload, claims: readonly string[]) =>
   health?.pods.some(
-    ({ status }) =>
-      /low on resource/.test(status.message ?? "") ||
-      status.conditions?.some(({ message = "" }) => /Insufficient|Too many pods/.test(message)),
+    ({ spec: { volumes = [] }, status }) =>
+      status.conditions?.some(({ reason }) => reason === "TerminationByKubelet" || reason === "Unschedulable") &&
+      volumes.every(({ persistentVolumeClaim: claim }) => claim === undefined || claims.includes(claim.claimName)),
   ) === true;

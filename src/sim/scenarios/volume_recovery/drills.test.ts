@@ -206,3 +206,9 @@ scenario("a scheduled drill survives a restart, and an interrupted one leaves no
   expect(await run("backup schedule --keep 3", 0)).toContain("restore drills");
   expect(await run("backup schedule --no-drill", 0)).not.toContain("restore drills");
 });
+
+scenario("a drill is skipped if no node has room for a second copy", async (_, cluster) => {
+  const { stdout: cpus } = await cluster.wherry(onNode, ["get", "nodes", "-o", "jsonpath={..capacity.cpu}"], 10_000);
+  const { run } = await setUp(cluster, { deploy: { resources: { reservations: { cpus: `${Number(cpus) * 0.6}` } } } });
+  expect(await run("backup drill shop --timeout 20s", 3)).toContain("there is no room for db");
+});
