@@ -100,3 +100,9 @@ export function databaseService(name: string, database: Database, version: strin
     labels: { "wherry.io/backup-dump-command": database.dumpCommand },
   };
 }
+
+/**
+ * Returns the image's name without its patch level, which never changes the data's format. A variant such as "-alpine"
+ * stays, because it has another user and other collations. Since version 10, PostgreSQL's second number is that level.
+ */
+export const seriesOf = (image = ""): string => image.replace(/^(postgres:\d\d|\w+:\d+\.\d+)\.\d+/, "$1");

@@ -1,7 +1,7 @@
 /** Finds the changes to the services that a Dockerfile app's settings add: its databases and its release command. */
 
 import { equalJson } from "../../../../lib/json/fields.ts";
-import { databaseNames, isAddedDatabase } from "../../../compose/databases.ts";
+import { databaseNames, isAddedDatabase, seriesOf } from "../../../compose/databases.ts";
 import { releaseService } from "../../../compose/dockerfile_app.ts";
 import { databaseVersionOf } from "../../../compose/template/database_version.ts";
 import { templateFileOf } from "../../../compose/template/header.ts";
@@ -47,7 +47,7 @@ export function addedDatabaseHazards(comparison: Comparison): Hazard[] {
     bundle.fileNotes === undefined && !options.isAutomaticRollback && bundle.definition?.settings.databases;
   const databases = changes.filter(({ next }) => bundle.isDockerfileApp || Object.hasOwn(restored || {}, next.name));
   const upgrades = databases.flatMap(({ before, next }) =>
-    before?.name === next.name && hasData(before) && before.image !== next.image
+    before?.name === next.name && hasData(before) && seriesOf(before.image) !== seriesOf(next.image)
       ? hazard(
           "data",
           [next.name, "version"],
