@@ -2,6 +2,7 @@
 
 import type { Clock } from "../env/clock.ts";
 import { type CheckTarget, notChecked, notServed, type ServedRoute } from "../ingress/checks/target.ts";
+import { displayedServiceName } from "../wherry_api/deploy/image_ports.ts";
 import { type DomainCheck, domainText } from "../wherry_api/networking/checks.ts";
 import { describeForwardedPort } from "./port_holder.ts";
 import { type Probe, type ProbeResult, probeTimeoutMs, type RouteProbe } from "./probe.ts";
@@ -132,7 +133,7 @@ export class DomainChecker {
     query: DomainQuery,
   ) {
     const { backend } = served;
-    const [name, service] = [domainText(domain), `the service ${domain.service?.name}`];
+    const [name, service] = [domainText(domain), `the service ${displayedServiceName(domain.service?.name ?? "")}`];
     const candidate = query.candidate?.endpoints;
     const port = (candidate?.filter(({ backendKey }) => backendKey === backend.key) ?? backend.endpoints)[0]?.port;
     if (port === undefined) {
@@ -171,7 +172,8 @@ export class DomainChecker {
       timeout: `does not answer within ${probeTimeoutMs / 1000} s`,
     }[outcome];
     const isOwn = (lastBackendKey ?? backend.key) === backend.key;
-    const subject = isOwn ? `port ${port} of ${service}` : `it redirects to the service ${lastBackendKey}, which`;
+    const other = displayedServiceName(lastBackendKey?.split(":")[0] ?? "");
+    const subject = isOwn ? `port ${port} of ${service}` : `it redirects to the service ${other}, which`;
     const reason = `${name} does not reach the app: ${subject} ${why}`;
     return { result: "unreachable", cause: outcome, port: isOwn ? port : undefined, reason } as const;
   }

@@ -240,7 +240,6 @@ services:
   expect(notes).toEqual([
     "services.my_web.logging is not supported and is ignored: the node stores container logs; read them with wherry logs",
     "services.my_web.cpuset is not supported and is ignored: containers cannot be pinned to CPUs",
-    expect.stringContaining("files outside volumes are also lost"),
     expect.stringContaining("a port with a host IP is published on the node that runs the pod"),
   ]);
   expect(await errorOf("services: {web: {image: a, prots: []}}")).toContain(

@@ -121,7 +121,7 @@ export function routesOf(context: ConversionContext, service: string, spec: Serv
   for (const { host, port, tls } of domains) {
     const bypass = parsedRoutes.some((route) => route.unsupportedReason) ? undefined : bypassReason(host, parsedRoutes);
     if (bypass !== undefined)
-      throw new ComposeError(`services.${service}: the domain ${host} cannot be added, because ${bypass}`);
+      throw new ComposeError(`services.${service}: the domain ${host} cannot be served, because ${bypass}`);
     const isPortNamed = port !== undefined && port === namedDomainPort(context, service, spec);
     parsedRoutes.push({ hosts: [host], path: "/", port, isPortNamed, tls, unsupportedReason: undefined });
   }
@@ -161,7 +161,7 @@ export function routesOf(context: ConversionContext, service: string, spec: Serv
     return domain === undefined && isServedByHand(context, service, routes) ? [] : routes;
   if (domain !== undefined)
     throw new ComposeError(
-      `services.${service}: the domain ${domain.host} cannot be added, because ${unsupportedRoutes[0]?.unsupportedReason}`,
+      `services.${service}: the domain ${domain.host} cannot be served, because ${unsupportedRoutes[0]?.unsupportedReason}`,
     );
   const reason = [...new Set(unsupportedRoutes.map(({ unsupportedReason }) => unsupportedReason))].join("; ");
   // A project with its own proxy gets no domain from Wherry, whatever its labels say.

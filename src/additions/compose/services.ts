@@ -149,15 +149,6 @@ function builtImagePorts({ specs, builtImages }: ConversionContext, service: str
 
 function noteDnsDifferences(context: ConversionContext, service: string, spec: ServiceSpec): void {
   const { specs, note } = context;
-  if (
-    (spec.deploy?.replicas ?? spec.scale ?? 1) > 1 &&
-    spec.deploy?.endpoint_mode !== "dnsrr" &&
-    !context.project.dockerfile &&
-    specs.size > 1
-  )
-    note(
-      `services.${service}.deploy.replicas: the service's name is one address for all replicas, which have no numbered names. For one address per replica, set deploy.endpoint_mode: dnsrr`,
-    );
   const networksOf = (name: string, serviceSpec: ServiceSpec) => networkNames(context, name, serviceSpec).sort().join();
   for (const alias of aliasesOf(context, service, spec))
     for (const [other, otherSpec] of specs) {

@@ -110,7 +110,7 @@ export async function workloadOf(
       ...(podServiceSpec.command ?? []),
     ].join("\n");
     warnIfUsesDockerDns(context, `services.${podService}.environment or command`, text);
-    if (!isJob) noteLostFiles(context, podService, podServiceSpec, info);
+    if (!isJob) noteLostFiles(context, info);
     else if (podServiceSpec.restart === "on-failure")
       context.note(`services.${podService}.restart: the service is retried at most 6 times`);
     configTexts.push(text);
@@ -218,15 +218,11 @@ function dependenciesOf(
   return conditions;
 }
 
-/** Warns about a service that has nowhere to keep files. One that has a volume is assumed to keep its data there. */
-function noteLostFiles({ note, project }: ConversionContext, service: string, spec: ServiceSpec, info: ServiceInfo) {
-  // The author of a template, or of a Compose file with volumes, has chosen what to keep.
-  if (project.isCoolify || (project.dockerfile === undefined && Object.keys(project.volumes).length > 0)) return;
-  if (spec.read_only === true || info.imageVolumes?.length || info.mounts.some(({ isWritable }) => isWritable)) return;
+/** Warns about a Dockerfile app that has nowhere to keep files. The author of a Compose file has chosen what to keep. */
+function noteLostFiles({ note, project }: ConversionContext, { imageVolumes, mounts }: ServiceInfo) {
+  if (project.dockerfile === undefined || imageVolumes?.length || mounts.some(({ isWritable }) => isWritable)) return;
   note(
-    project.dockerfile === undefined
-      ? `services.${service}.volumes: unlike in Docker, files outside volumes are also lost when the container or the node restarts`
-      : "the app has no volume, so the files that it writes are lost when it restarts. To keep a directory, add --volume PATH",
+    "the app has no volume, so the files that it writes are lost when it restarts. To keep a directory, add --volume PATH",
   );
 }
 

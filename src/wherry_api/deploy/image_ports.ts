@@ -8,6 +8,9 @@ export const imagePortsCondition = "compose.wherry.io/ImagePorts";
 /** The `targetPort` name for the image's lowest exposed TCP port that may serve HTTP. */
 export const imagePortName = "image-port";
 
+/** Returns the name by which the owner knows a Service: "web" for the extra Service "web-image-port". */
+export const displayedServiceName = (name: string): string => name.replace(/-image-port$/, "");
+
 /** SSH, mail, DNS, databases and Node.js's debugger. */
 const otherProtocolPorts = [22, 2222, 25, 465, 587, 1025, 53, 3306, 5432, 6379, 27017, 9229];
 

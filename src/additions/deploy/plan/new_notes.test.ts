@@ -34,7 +34,7 @@ test.each(["wordpress", "gitea", "node-red", "wagtail"])("%s deploys a second ti
   );
   for (const place of [{}, { node: "n1" }]) {
     const version = { services, volumes, networks, files: { ".env": "DB_PASSWORD=x" }, ...place };
-    expect((await planAfter([version])).notes.join()).not.toMatch(/files outside volumes|IPv4/);
+    expect((await planAfter([version])).notes.join()).not.toMatch(/IPv4/);
     expect((await planAfter([version, version])).notes).toEqual([]);
   }
 });
