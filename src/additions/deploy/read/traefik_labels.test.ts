@@ -227,3 +227,14 @@ test("a listed restriction that no router gets is refused, also beside one that 
   expect((await convert({ ...labels, "coolify.traefik.middlewares": "vpn@file" })).problem).toContain("vpn");
   expect((await convert({ ...labels, "coolify.traefik.middlewares": "login" })).problem).toBeUndefined();
 });
+
+test("projects can share middlewares in a label_file, and use only some of them", async () => {
+  const shared = Object.entries(defined).map(([key, value]) => `traefik.http.${key}=${value}`);
+  const labels = { "traefik.http.routers.a.rule": host, "traefik.http.routers.a.middlewares": "login" };
+  const services = { web: { image: "a", expose: [80], label_file: "shared", labels } };
+  const files = new Map([["compose.yaml", { bytes: Buffer.from(JSON.stringify({ services })) }]]);
+  expect((await readInThisProcess({ files, project: "shop" })).missingFiles).toEqual(["shared"]);
+  files.set("shared", { bytes: Buffer.from(shared.join("\n")) });
+  const { problem, filtersAt } = await convert({}, { files });
+  expect([problem, filtersAt("/")[0]]).toEqual([undefined, "basicAuth"]);
+});
