@@ -40,10 +40,8 @@ export function describeMigrationRisk(
   fallbackObjects: readonly AnyObject[],
   objects: readonly LiveObject[],
 ): string | undefined {
-  const harmless = servedBesideCommand(trial, fallback, objects);
-  const suspects = trial.workloads.filter((one) => !harmless.includes(kindAndName(one)));
-  if (isHeldAtGate(trial, objects)) return describeNewImageWithVolume(suspects, fallback, objects);
-  for (const { kind, namespace, name } of suspects) {
+  const steps = trial.workloads.filter((step) => !hasServedBeside(step, trial, fallback, objects));
+  for (const { kind, namespace, name } of steps) {
     const workload = findByKindAndName(objects, kind, namespace, name);
     const isSinceTrialStart = (time: unknown) => typeof time === "string" && time >= trial.startedAt;
     const allPods = workload === undefined ? [] : podsOf(objects, workload);
@@ -80,34 +78,39 @@ export function describeMigrationRisk(
         return `${step} with a new command, variable or file`;
     }
   }
-  return describeNewImageWithVolume(suspects, fallback, objects);
+  // If the database is a service of its own, the volumes of the services with the release command's image hold none.
+  const commands = objects.filter(
+    (one) => usesDatabaseService(one, fallback) && hasServedBeside(refOf(one), trial, fallback, objects),
+  );
+  const imageOf = ({ object }: LiveObject) => containersOf(object)[0]?.image;
+  const mayHoldDatabase = (one: LiveObject) =>
+    !commands.some((job) => job.name in dependenciesOf(one.object) && imageOf(one) === imageOf(job));
+  const writers = liveWorkloads(trial.workloads, objects).filter(mayHoldDatabase);
+  return describeNewImageWithVolume(writers.map(refOf), fallback, objects);
 }
 
 /**
- * Lists the steps beside which the previous version has kept serving, and has thus run on the migrated data already. If
- * the database is a service of its own, it adds the services with that step's image, whose volumes hold no database.
+ * Whether the previous version has kept serving beside the step, and has thus run on the migrated data already. That
+ * must be true of every service whose new version comes after the step: by `depends_on`, or because the gate holds it.
  */
-function servedBesideCommand({ servers = [] }: Trial, fallback: Release, objects: readonly LiveObject[]): string[] {
-  const titleOf = (one: LiveObject) => kindAndName(refOf(one));
-  const imageOf = ({ object }: LiveObject) => containersOf(object)[0]?.image;
-  return objects.flatMap((job) => {
-    const database = databaseServiceOf(job.object);
-    const served = objects.filter((one) => job.name in dependenciesOf(one.object) && servers.includes(titleOf(one)));
-    if (!database || !fallback.images.some(({ workload }) => workload === `Deployment/${database}`))
-      return job.kind.kind === "Job" && served.length > 0 && served.every(usesRollingUpdate) ? titleOf(job) : [];
-    const services = objects.filter((one) => job.name in dependenciesOf(one.object) && imageOf(one) === imageOf(job));
-    return served.length > 0 ? [job, ...services].map(titleOf) : [];
+function hasServedBeside(step: ObjectRef, trial: Trial, fallback: Release, objects: readonly LiveObject[]): boolean {
+  const followers = liveWorkloads(trial.workloads, objects).filter((service) => {
+    const current = currentPodsOf(objects, service);
+    if (current.length > 0 && current.every(isCandidate) && podsOf(objects, service).some(isPodReady)) return true;
+    const wasServing = trial.servers?.includes(kindAndName(refOf(service)));
+    return wasServing && step.kind === "Job" && step.name in dependenciesOf(service.object);
   });
+  const stopsNothing = liveWorkloads([step], objects).some((job) => usesDatabaseService(job, fallback));
+  return followers.length > 0 && (stopsNothing || followers.every(usesRollingUpdate));
 }
 
-/** Whether a service's old pod still serves in place of a candidate. It then runs on any migrated data already. */
-function isHeldAtGate({ workloads }: Trial, objects: readonly LiveObject[]): boolean {
-  return workloads.some(({ kind, namespace, name }) => {
-    const workload = findByKindAndName(objects, kind, namespace, name);
-    if (workload === undefined) return false;
-    const current = currentPodsOf(objects, workload);
-    return current.length > 0 && current.every(isCandidate) && podsOf(objects, workload).some(isPodReady);
-  });
+const liveWorkloads = (refs: readonly ObjectRef[], objects: readonly LiveObject[]) =>
+  refs.flatMap(({ kind, namespace, name }) => findByKindAndName(objects, kind, namespace, name) ?? []);
+
+/** Whether a release command waits for a database service that the fallback had too. */
+function usesDatabaseService({ object }: LiveObject, fallback: Release): boolean {
+  const database = databaseServiceOf(object);
+  return database !== undefined && fallback.images.some(({ workload }) => workload === `Deployment/${database}`);
 }
 
 /** Whether a release command has the image name, command and files that it had in the fallback. */
