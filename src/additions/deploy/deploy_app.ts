@@ -14,8 +14,11 @@ import { checkBundle, type Preview, preview } from "./preview.ts";
 import { readinessOf } from "./readiness/judge.ts";
 import { readWorkloads } from "./readiness/workloads.ts";
 import { requireNoDataRollback } from "./record/marks.ts";
+import type { DeploymentId } from "./record/record.ts";
 import { RehearsalError, rehearse } from "./rehearsal/rehearse.ts";
+import { updateRelease } from "./releases/ledger.ts";
 import { type ReleaseOrigin, recordFailedBuild } from "./releases/recorder.ts";
+import { maxTrialWorkloads } from "./releases/release.ts";
 import type { PolicyChange } from "./route/protocol.ts";
 import { type Conclusion, failedApplyText, type TrialRequest } from "./trial/conclusion.ts";
 import { type Policy, resolvePolicy } from "./updates/policy.ts";
@@ -96,7 +99,7 @@ export async function deployApp(context: DeployContext, app: App): Promise<Deplo
       );
     const result = await (app.attach?.(apply) ?? apply());
     await policy.save();
-    const conclusion = await withUnreplaced(context, await trial.conclude(result), result, applied);
+    const conclusion = await withUnreplaced(context, id, await trial.conclude(result), result, applied);
     const canUndo = conclusion?.outcome === "failed" && undoCommand !== undefined;
     return { ...result, bundle, conclusion: canUndo ? { ...conclusion, undoCommand } : conclusion };
   } finally {
@@ -106,11 +109,12 @@ export async function deployApp(context: DeployContext, app: App): Promise<Deplo
 
 type ObjectEvent = Extract<DeployEvent, { readonly type: "object" }>;
 
-/** Says what runs after an incomplete apply that was not rolled back. */
+/** Says what runs after an incomplete apply that was not rolled back, and stores that for `wherry status`. */
 async function withUnreplaced(
   { api, clock }: DeployContext,
+  id: DeploymentId | undefined,
   conclusion: Conclusion | undefined,
-  { isComplete, preview }: ApplyResult,
+  { isComplete, preview, release }: ApplyResult,
   applied: readonly ObjectEvent[],
 ): Promise<Conclusion | undefined> {
   if (isComplete || conclusion?.outcome !== "failed" || conclusion.rolledBackTo !== undefined) return conclusion;
@@ -127,6 +131,11 @@ async function withUnreplaced(
   const starting = live.flatMap((one) =>
     readinessOf(one, clock.now()).hasReadyPod || isStopped(one.object) ? [] : one.ref.name,
   );
+  // An error here must not take the place of the deploy's own.
+  if (id !== undefined && release !== undefined && unreplaced.length > 0)
+    await updateRelease(api, id, release, { unreplaced: unreplaced.slice(0, maxTrialWorkloads) }).catch(
+      () => undefined,
+    );
   // If no service has the new version, the reason against a rollback would suggest that one does.
   const isOnlyPrevious =
     unreplaced.length > 0 && applied.every(({ object, action }) => !isService(object) || action === "unchanged");

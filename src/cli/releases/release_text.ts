@@ -42,11 +42,11 @@ export function releaseTable(releases: readonly Release[], nowMs: number): strin
 }
 
 export function releaseDetails(release: Release, { log, buildLog, containerLogs }: ReleaseLog): string {
-  const { commit, images, changes } = release;
+  const { commit, images, changes, failure = release.applyFailure } = release;
   const rows: [title: string, lines: readonly string[]][] = [
     ["Release", [String(release.number)]],
     ["Outcome", [release.outcome]],
-    ["Failure", release.failure === undefined ? [] : [release.failure]],
+    ["Failure", failure === undefined ? [] : [failure]],
     ["Not rolled back", release.notRolledBack === undefined ? [] : [release.notRolledBack]],
     ["Started", [release.at]],
     ["User", [release.user]],

@@ -132,19 +132,23 @@ export async function readDiskFindings(cli: Cli): Promise<Finding[]> {
     : [];
 }
 
-const stateDisplayOrder: readonly HealthState[] = [
+const stateDisplayOrder: readonly (HealthState | "idle")[] = [
   "down",
   "degraded",
   "failed",
   "starting",
   "healthy",
   "completed",
+  "idle",
   "stopped",
 ];
 
 /** Counts apps by state, such as "1 down, 3 healthy". */
 export function formatAppCounts(apps: readonly ClusterApp[]): string {
-  const byState = Map.groupBy(apps, ({ status }) => status.state);
+  // Nobody has stopped a scheduled command that has not run yet. The console calls it idle too.
+  const byState = Map.groupBy(apps, ({ kind, status: { state } }) =>
+    kind === "CronJob" && state === "stopped" ? "idle" : state,
+  );
   return (
     stateDisplayOrder
       .flatMap((state) => (byState.has(state) ? `${byState.get(state)?.length} ${state}` : []))

@@ -110,6 +110,8 @@ export const Release = z.object({
   applyFailure: z.optional(boundedString(maxFailureLength)),
   /** Why a failed release was not rolled back, as a clause that follows "because". */
   notRolledBack: z.optional(boundedString(maxFailureLength)),
+  /** The services that a failed deploy did not get to, and that therefore keep their previous version. */
+  unreplaced: z.optional(z.array(boundedString(253)).check(z.maxLength(maxTrialWorkloads))),
   images: z.array(ReleaseImage),
   /** The Compose services, other than Jobs, that ran to completion (exit code 0) during this release. */
   completed: z.optional(z.array(boundedString(300))),

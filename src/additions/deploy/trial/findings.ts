@@ -25,7 +25,9 @@ export function rollbackFindings(records: readonly AnyObject[], nowMs: number): 
     if (id === undefined || failed === undefined) return [];
     const result = isRolledBack
       ? `release ${current.restores} runs again`
-      : `was not rolled back, because ${failed.notRolledBack}`;
+      : failed.unreplaced
+        ? `the previous version of ${failed.unreplaced.join(", ")} still runs`
+        : `was not rolled back, because ${failed.notRolledBack}`;
     // A deploy that reaches its end saves its log, which has the error.
     const cause =
       failed.failure ?? failed.applyFailure ?? (failed.isSaved === undefined ? interruptedApplyText : failedApplyText);
@@ -36,7 +38,10 @@ export function rollbackFindings(records: readonly AnyObject[], nowMs: number): 
         severity: "medium",
         // The editors of the namespace can write these texts.
         finding: `release ${failed.number} of ${id.name} has failed (${cause}), and ${result}`.replace(/\p{Cc}/gu, " "),
-        risk: isRolledBack ? "the newest changes are not deployed" : "the failed release stays in place",
+        risk:
+          isRolledBack || failed.unreplaced
+            ? "the newest changes are not deployed"
+            : "the failed release stays in place",
         command: wherryCommand(["releases", id.name, String(failed.number)], id.namespace),
         autoFixable: false,
       },

@@ -37,7 +37,9 @@ scenario("a database keeps its version and password for as long as its data exis
   const url = await databaseUrl(cluster);
   expect(url).toMatch(/^postgresql:\/\/app:\w{32}@postgres:5432\/app$/);
   expect(await shop.mustRun("deploy")).toContain("up to date");
-  expect(await failureOf(shop, "deploy --with postgres:17")).toContain("--allow data:postgres:version");
+  await shop.mustRun("deploy --with postgres:15.1 --dry-run");
+  for (const version of ["17", "15.1-alpine"])
+    expect(await failureOf(shop, `deploy --with postgres:${version}`)).toContain("--allow data:postgres:version");
   expect(await failureOf(shop, "deploy --with postgres-")).toContain("--allow data:postgres");
   await shop.mustRun("deploy --with postgres- --allow data:postgres");
   expect(await field(shop, "deployments,services,pvc", ".items[*].metadata.name")).toBe("web web postgres-data");
@@ -112,6 +114,7 @@ scenario(
     await prepare(cluster);
     await shop.mustRun(`deploy --release-command ${exitsWith(0)}`);
     await schedule(shop, "tidy=@daily tidy");
+    expect((await shop.run("status")).stdout).toMatch(/Apps: .*1 idle$/m);
     const image = () => field(shop, "cronjob/web-tidy", "..image");
     const first = await image();
     await cluster.writeProjectFiles(projectDir, dockerfile(2));
@@ -133,6 +136,8 @@ for (const code of [0, 1])
       await cluster.writeProjectFiles(projectDir, dockerfile(2));
       expect((await shop.run(`deploy --release-command ${exitsWith(code)}`)).code).toBe(code);
       if (code === 0) await shop.mustRun("rollback shop");
+      else
+        expect((await shop.run("status")).stdout.replace(/\s+/g, " ")).toContain("previous version of web still runs");
       const run = await field(shop, "job/release", ".metadata.uid");
       for (const command of ["stop", "start", "restart", "stop web", "start web"])
         await shop.mustRun(`compose -p shop ${command}`);

@@ -19,7 +19,9 @@ scenario("a release command that hangs is ended at its limit, and the old versio
   expect(stderr).toMatch(/has failed: .*time limit of 40s[\s\S]*Rolled back/);
   expect(await shop.levelEnvByService()).toEqual({ web: "1" });
   expect(await shop.mustRun("why release -n shop")).toContain("time limit of 40s");
-  expect(await shop.mustRun("releases shop 2")).toMatch(/failed container release \(.*\n {2}migrating/);
+  expect(await shop.mustRun("releases shop 2")).toMatch(
+    /Failure: .*time limit[\s\S]*failed container release \(.*\n {2}migrating/,
+  );
   // The client is killed while the command runs.
   await cluster.wherry(projectDir, ["deploy", "-e", "LEVEL=2", "--timeout", "40s"], 20_000);
   await cluster.sleep(60_000);
