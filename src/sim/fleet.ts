@@ -11,6 +11,12 @@ import type { Simulation } from "./simulation.ts";
 
 export const joinToken = { id: "abc123", secret: "0123456789abcdef" };
 
+export const createJoinToken = ({ server }: SimulatedNode) =>
+  server.client.create(
+    secretKind,
+    bootstrapTokenSecret(joinToken.id, joinToken.secret, "2026-01-02T00:00:00Z", "the test"),
+  );
+
 /**
  * Starts the first server, and waits until it is ready. Returns the server, and the flags with which other nodes join
  * it.
@@ -24,8 +30,7 @@ export async function startFirstServer(
   const first = new SimulatedNode(sim, { ...options, name: "n1", address: "192.0.2.1", sharedNetwork });
   await clock.complete(first.start(), 10_000, "the first server");
   await clock.complete(first.server.ready, 60_000, "the first node's readiness");
-  const secret = bootstrapTokenSecret(joinToken.id, joinToken.secret, "2026-01-02T00:00:00Z", "the test");
-  await clock.complete(first.server.client.create(secretKind, secret), 1000);
+  await clock.complete(createJoinToken(first), 1000);
   const caPem = new TextDecoder().decode(await first.disk.readFile("/var/lib/wherry/pki/ca.crt"));
   const token = formatJoinToken({ ...joinToken, caSha256: caHash(caPem) });
   return { first, flags: ["--server", "https://192.0.2.1:6443", "--token", token] };

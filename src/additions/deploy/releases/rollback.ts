@@ -58,6 +58,8 @@ export interface Rollback {
   readonly bundle: Bundle;
   /** True if the current release has failed, and this one is the last that worked. */
   readonly undoesFailedRelease: boolean;
+  /** True if a file that is mounted in place has changed since the release. No rollback restores it. */
+  readonly hasChangedServerFiles: boolean;
   /** Must be passed to the planner together with `bundle`. */
   readonly options: {
     readonly only: (manifest: Manifest) => boolean;
@@ -91,9 +93,11 @@ export async function prepareRollback(
     skippedJobs.filter(({ object }) => !isReleaseCommand(object)),
     content,
   );
+  let changedFiles: string[] = [];
   if (services.some(({ mounts }) => mounts.some(({ backing }) => backing.type === "hostPath"))) {
     const current = { record: await readRecord(api, id), workloads: live.objects, directories: request.directories };
-    notes.push(...(await changedServerFileNotes(content, release.number, current)));
+    changedFiles = await changedServerFileNotes(content, release.number, current);
+    notes.push(...changedFiles);
   }
   if (release.failure !== undefined) notes.push(`release ${release.number} failed when it ran: ${release.failure}`);
   // Restart the workloads whose ConfigMaps or Secrets change. A Compose project does not need this, because its pod
@@ -141,6 +145,7 @@ export async function prepareRollback(
     id,
     release,
     content,
+    hasChangedServerFiles: changedFiles.length > 0,
     bundle: request.usesTags ? (await resolveImages(context, bundle, {}, { isDryRun: true })).bundle : bundle,
     undoesFailedRelease:
       appliedReleases(releases)[0]?.failure !== undefined && release === defaultRollbackTarget(releases),

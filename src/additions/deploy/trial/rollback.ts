@@ -78,7 +78,9 @@ export async function rollBackTrial(
       requireTrialIsCurrent(await readAppliedReleases(context, id));
       await context.report({ type: "progress", text: `rolling back to release ${number}` });
     };
-    const automatic = { ...origin, isAutomatic: true, resumes: fallback.trial };
+    // If the fallback fails with a file that it never had, that says nothing about it, and no earlier release would help.
+    const resumes = rollback.hasChangedServerFiles ? undefined : fallback.trial;
+    const automatic = { ...origin, isAutomatic: true, resumes };
     const applyOptions = { ...options, onChecked, undoesFailedRelease: true, isAutomaticRollback: true };
     try {
       return { result: await applyRollback(context, rollback, automatic, applyOptions), release: number };

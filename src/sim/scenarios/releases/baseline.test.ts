@@ -43,3 +43,38 @@ for (const volumes of [[], ["./data:/data"]])
     expect(await shop.levelEnvByService()).toEqual({ web: "2" });
     expect((await shop.releaseOutcomes()).join()).not.toContain("failed");
   });
+
+scenario("a node that is lost during a trial causes no rollback", async (shop, cluster) => {
+  const agent = await cluster.addAgent();
+  await shop.mustRun(`cordon ${cluster.node.config.nodeName}`);
+  const deploy = async (status: number) => {
+    await cluster.writeProjectFiles(projectDir, composeFile(listening("web", status)));
+    return shop.mustRun("deploy --host web:80=shop.example.com --timeout 30s");
+  };
+  await deploy(200);
+  expect(await deploy(204)).toContain("goes back to release 1");
+  agent.cutPower();
+  await cluster.sleep(120_000);
+  expect(await shop.releaseOutcomes()).toEqual(["2 deployed", "1 deployed"]);
+  await agent.start();
+  await cluster.sleep(100_000);
+  expect(await shop.releaseOutcomes()).toEqual(["2 deployed", "1 deployed"]);
+  expect(await shop.mustRun("releases shop -o json")).not.toContain('"onTrial"');
+});
+
+scenario("a broken file that is mounted in place is named, and fails no earlier release", async (shop, cluster) => {
+  const onNode = { host: "node", project: "shop" } as const;
+  const { docker, files } = cluster.node;
+  cluster.onStart(({ id }) => {
+    if (files.text("/srv/shop/app.conf") === "broken") void cluster.sleep(200).then(() => docker.kill(id, 1));
+  });
+  const deploy = async (level: number, text: string) => {
+    const web = service("web", { environment: { level }, volumes: ["/srv/shop/app.conf:/app.conf:ro"] });
+    await cluster.writeProjectFiles(onNode, { ...composeFile(web), "app.conf": text });
+    return (await cluster.wherry(onNode, ["deploy"], 600_000)).stderr;
+  };
+  await deploy(1, "good");
+  await deploy(2, "good");
+  expect(await deploy(2, "broken")).toContain("edit /srv/shop/app.conf");
+  expect(await shop.releaseOutcomes()).toEqual(["4 failed", "3 failed", "2 deployed", "1 deployed"]);
+});

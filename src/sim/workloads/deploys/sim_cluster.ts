@@ -6,6 +6,7 @@ import { type CommandResult, runWherry } from "../../command_line.ts";
 import { SimDockerVolumes, volumeDirectory } from "../../devices/docker_volumes.ts";
 import { SimGit } from "../../devices/git.ts";
 import { SimPodFiles } from "../../devices/host.ts";
+import { createAgent, createJoinToken } from "../../fleet.ts";
 import { SimulatedNode } from "../../node.ts";
 import type { Simulation } from "../../simulation.ts";
 import type { Checkout, Container, DeployCluster, Endpoint, Files } from "./cluster.ts";
@@ -60,6 +61,14 @@ export class SimCluster implements DeployCluster {
   async start(): Promise<void> {
     await this.node.start();
     await this.node.server.ready;
+  }
+
+  /** Joins the agent a1. `containers` lists only those of the server. */
+  async addAgent(): Promise<SimulatedNode> {
+    await createJoinToken(this.node);
+    const agent = await createAgent(this.#sim, this.node, 1, { registry: images.map(imageName) });
+    await agent.start();
+    return agent;
   }
 
   restartServer(): Promise<void> {
