@@ -218,7 +218,7 @@ function dependenciesOf(
   return conditions;
 }
 
-/** Warns about a Dockerfile app that has nowhere to keep files. The author of a Compose file has chosen what to keep. */
+/** Warns about a Dockerfile app that has nowhere to keep files. A Compose file's author has chosen what to keep. */
 function noteLostFiles({ note, project }: ConversionContext, { imageVolumes, mounts }: ServiceInfo) {
   if (project.dockerfile === undefined || imageVolumes?.length || mounts.some(({ isWritable }) => isWritable)) return;
   note(

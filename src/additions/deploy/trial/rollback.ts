@@ -78,7 +78,7 @@ export async function rollBackTrial(
       requireTrialIsCurrent(await readAppliedReleases(context, id));
       await context.report({ type: "progress", text: `rolling back to release ${number}` });
     };
-    // If the fallback fails with a file that it never had, that says nothing about it, and no earlier release would help.
+    // If the fallback fails with a file that it never had, that says nothing about it, and no older release helps.
     const resumes = rollback.hasChangedServerFiles ? undefined : fallback.trial;
     const automatic = { ...origin, isAutomatic: true, resumes };
     const applyOptions = { ...options, onChecked, undoesFailedRelease: true, isAutomaticRollback: true };

@@ -50,7 +50,7 @@ export async function waitForVerdict(
   return { result: "failed", reason: failures.join("; "), notStarted };
 }
 
-/** Whether a node has evicted a pod, or none can take it. A pod that waits for a missing claim is the backup's fault. */
+/** Whether a node has evicted a pod, or none can take it. A missing claim, though, is the backup's fault. */
 const lacksRoom = ({ health }: LiveWorkload, claims: readonly string[]) =>
   health?.pods.some(
     ({ spec: { volumes = [] }, status }) =>
