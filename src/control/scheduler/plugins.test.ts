@@ -45,7 +45,7 @@ function scheduleOrExplain(
     const node: Observed<Node> = {
       apiVersion: nodeKind.apiVersion,
       kind: nodeKind.kind,
-      metadata: { ...baseMetadata(name), labels: { host: name, zone } },
+      metadata: { ...baseMetadata(name), labels: { host: name, zone, ...(name === "a" ? {} : { row: name }) } },
       spec: specs[name] ?? {},
       status: {
         allocatable: { cpu: "4", memory: "8Gi", pods: "110" },
@@ -170,6 +170,10 @@ test("topology spread keeps the difference between domains within maxSkew", () =
   const softSpreadPod = pod({ whenUnsatisfiable: "ScheduleAnyway" });
   expect(scheduleOrExplain(softSpreadPod, { ...eastPods, c: [aPod("z", {}), aPod("w", {}), aPod("v", {})] })).toBe("c");
   expect(scheduleOrExplain(softSpreadPod, eastPods, { c: { unschedulable: true } })).toBe("a");
+  // Node a has no row, which does not make it an empty one.
+  const rowSpreadPod = pod({ whenUnsatisfiable: "ScheduleAnyway", topologyKey: "row" });
+  expect(scheduleOrExplain(rowSpreadPod, { b: [aPod("x", db)] })).toBe("c");
+  expect(scheduleOrExplain(rowSpreadPod, { b: [aPod("x", db)], c: [aPod("y", db)] })).toBe("b");
   // The node selector excludes zone west, so that zone counts towards the skew only with nodeAffinityPolicy Ignore.
   const eastSelector = { nodeSelector: { zone: "east" } };
   expect(scheduleOrExplain(pod({}, eastSelector), eastPods)).toBe("a");

@@ -19,12 +19,15 @@ export function bestNode(
   labelsOf: NamespaceLabels = () => undefined,
 ): NodeView | undefined {
   if (feasibleNodes.length < 2) return feasibleNodes[0];
-  const spreadPenaltyOf = topologySpreadScorer(pod, allNodes) ?? ((view: NodeView) => siblingCount(pod, view));
+  const spreadPenaltyOf = topologySpreadScorer(pod, allNodes);
+  const spreadScores = spreadPenaltyOf
+    ? constraintScores(feasibleNodes.map(spreadPenaltyOf))
+    : scaleAndInvert(feasibleNodes.map((view) => siblingCount(pod, view)));
   const podAffinityScoreOf = affinityScores(pod, allNodes, labelsOf);
   const components: readonly [weight: number, values: readonly number[]][] = [
     [1, feasibleNodes.map((view) => resourceScore(pod, view))],
     [1, imageLocalityScores(pod, feasibleNodes, allNodes)],
-    [2, scaleAndInvert(feasibleNodes.map(spreadPenaltyOf))],
+    [2, spreadScores],
     [3, scaleAndInvert(feasibleNodes.map((view) => untoleratedSoftTaintCount(pod, view)))],
     [2, scaleTo100(feasibleNodes.map((view) => nodeAffinityScore(pod, view)))],
     [2, podAffinityScoreOf ? minMaxScaled(feasibleNodes.map(podAffinityScoreOf)) : []],
@@ -109,6 +112,13 @@ function imageSizesOf(node: Observed<Node>): ReadonlyMap<string, number> {
 function normalizeImageName(name: string): string {
   const plain = name.replace(/^docker\.io\/(library\/)?/, "");
   return /[:@][^/]*$/.test(plain) ? plain : `${plain}:latest`;
+}
+
+/** Gives 100 to the smallest penalty, and 0 to a node that has none because it lacks a topology label. */
+function constraintScores(penalties: readonly (number | undefined)[]): number[] {
+  const known = penalties.filter((penalty) => penalty !== undefined);
+  const [min, max] = [Math.min(...known), Math.max(...known)];
+  return penalties.map((penalty) => (penalty === undefined ? 0 : 100 - (100 * (penalty - min)) / (max || 1)));
 }
 
 /** The number of pods on the node that have the same controller. */

@@ -54,7 +54,7 @@ export const topologySpread: SchedulerPlugin = {
 export function topologySpreadScorer(
   pod: ObservedPod,
   nodes: readonly NodeView[],
-): ((view: NodeView) => number) | undefined {
+): ((view: NodeView) => number | undefined) | undefined {
   const constraints = constraintsOf(pod, "ScheduleAnyway");
   if (constraints.length === 0) return undefined;
   const rules = constraints.map((constraint) => {
@@ -62,11 +62,13 @@ export function topologySpreadScorer(
     // As in Kubernetes, each pod weighs more if there are many domains.
     return { ...constraint, counts, weight: Math.log(counts.size + 2) };
   });
-  return (view) =>
-    rules.reduce((sum, { topologyKey, counts, weight, maxSkew }) => {
+  return (view) => {
+    if (rules.some(({ topologyKey }) => domainOf(view, topologyKey) === undefined)) return undefined;
+    return rules.reduce((sum, { topologyKey, counts, weight, maxSkew }) => {
       const count = counts.get(domainOf(view, topologyKey) ?? "") ?? 0;
       return sum + count * weight + maxSkew - 1;
     }, 0);
+  };
 }
 
 function constraintsOf({ spec }: ObservedPod, whenUnsatisfiable: string): readonly Constraint[] {
