@@ -161,6 +161,8 @@ export class FreshServer {
       for path in /shared/docker/*; do install $path "$(command -v $(basename $path))"; done
       install /shared/docker-buildx /shared/restic /usr/local/bin
       systemctl restart containerd docker
+      # Gitea mounts this file, and the host has no tzdata.
+      echo Etc/UTC >/etc/timezone
       mkdir -p /srv/backups /mnt/backups
       mount --bind /srv/backups /mnt/backups`);
   }
