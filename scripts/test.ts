@@ -21,10 +21,10 @@ Parts:
   quick     Run check, and the short unit and simulator tests that need neither root nor Docker
   check     Check types, formatting, lint and import rules
   unit      Run the unit and contract tests, including those that need root or Docker
-  sim       Run the simulator tests, fleet seeds 1 to 10 and volume sequences 1 to 35
+  sim       Run the simulator tests, four fleet seeds and volume sequences 1 to 15
   e2e       Build the executable and run the end-to-end tests, except those of "release"
   release   Build the executable and run the end-to-end tests of installation and of whole user journeys
-  long      Run fleet seeds 11 to 200, and volume sequences 36 to 2000
+  long      Run the other fleet seeds up to 200, and volume sequences 16 to 2000
 
 Options:
   --since=REF  Run only the test files that the changes since a commit or branch can affect, including uncommitted
@@ -176,10 +176,10 @@ async function quick(): Promise<void> {
 function simulate(): Promise<void> {
   if (filesOf("sim").length === 0) return Promise.resolve();
   const idle = { idle: true };
-  const fleets = [fleetTask("heavy", "8..10", idle), fleetTask("light", "1..7", idle)];
+  const fleets = [fleetTask("heavy", "8..8", idle), fleetTask("light", "1..3", idle)];
   const regressions = "197,244,316,416,422,604,816";
   const sequences = [
-    sequencesTask("volume", `1..35,${regressions}`, idle),
+    sequencesTask("volume", `1..15,${regressions}`, idle),
     sequencesTask("deploy", "1..8", idle),
     sequencesTask("tenant", "1..6", idle),
   ];
@@ -198,12 +198,15 @@ const installedDockerSuite = [runtimeContract, "test/e2e/crash.test.ts", "test/e
 /** These files take too long for CI. They test the packages, or combine features that other files test one by one. */
 const releaseSuite = [
   "application",
+  "backup_guide",
   "console_journey",
   "k3s_manifests",
   "packages",
   "push_journey",
+  "shop",
   "systemd",
   "tutorial",
+  "verdicts",
 ].map((name) => `test/e2e/${name}.test.ts`);
 
 /** Together with the runs on the host's daemon, these cover both image stores. */
@@ -308,8 +311,8 @@ if (parts.has("unit") || parts.has("e2e") || parts.has("release"))
   });
 await Promise.all(background);
 if (parts.has("long")) {
-  const fleets = [fleetTask("light", "11..105"), fleetTask("light", "106..200")];
-  const volumes = [sequencesTask("volume", "36..1000"), sequencesTask("volume", "1001..2000")];
+  const fleets = [fleetTask("heavy", "9..10"), fleetTask("light", "4..105"), fleetTask("light", "106..200")];
+  const volumes = [sequencesTask("volume", "16..1000"), sequencesTask("volume", "1001..2000")];
   await runTasks([...fleets, ...volumes, sequencesTask("deploy", "9..300"), sequencesTask("tenant", "7..100")], 2);
 }
 
