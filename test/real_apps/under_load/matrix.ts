@@ -38,7 +38,7 @@ const columns: readonly Column[] = [
   {
     title: "good database",
     needs: "database",
-    check: (app) => goodUpdate(app, ".", () => app.set("--with", "postgres:15.1", "--allow", "data:postgres:version")),
+    check: (app) => goodUpdate(app, ".", () => app.set("--with", "postgres:15.1")),
   },
   { title: "answers 404", check: badUpdate("404", /\b404\b/) },
   { title: "fails behind a redirect", check: badUpdate("redirect", /\b500\b/) },
