@@ -27,6 +27,14 @@ test.each<[string, PodState[], PodState[], string]>([
   expect(facts.filter(Boolean).join(", ")).toBe(expected);
 });
 
+test.each([
+  [{ reason: "Error" }, "exit code 1"],
+  [{ reason: "OOMKilled" }, "it ran out of memory"],
+  [{ reason: "ContainerCannotRun", message: "no such file" }, "Docker cannot start it: no such file"],
+])("a crash with %j names its cause", (exit, cause) => {
+  expect(readinessOf(deploymentWith([{ crashedAgo: 1, exit }]), nowMs).failure?.message).toContain(cause);
+});
+
 test("a node whose clock is ahead does not make its pods seem new", () => {
   expect(readinessOf(deploymentWith([{ readyFor: -3600 }]), nowMs).stableSinceMs).toBe(0);
 });

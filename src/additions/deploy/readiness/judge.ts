@@ -190,9 +190,15 @@ function lastFailedRun(job: LiveWorkload["object"], pods: readonly Observed<Pod>
     .filter(({ exitCode }) => exitCode)
     .toSorted((a, b) => (timeMs(b.finishedAt) ?? 0) - (timeMs(a.finishedAt) ?? 0))[0];
   if (last === undefined || describeOverrun(pods) !== undefined) return {};
-  const { exitCode, reason } = last;
-  const cause = reason === "OOMKilled" ? ", because it ran out of memory" : "";
-  return { exitCode, message: `it failed with exit code ${exitCode}${cause}` };
+  const { exitCode } = last;
+  const cause = causeOfExit(last);
+  return { exitCode, message: `it failed with exit code ${exitCode}${cause ? `, because ${cause}` : ""}` };
+}
+
+/** The causes that leave nothing in the container's log. */
+function causeOfExit(exit: ReturnType<typeof lastTermination>): string | undefined {
+  if (exit?.reason === "ContainerCannotRun") return `Docker cannot start it: ${exit.message}`;
+  return exit?.reason === "OOMKilled" ? "it ran out of memory" : undefined;
 }
 
 const isServer = (object: LiveWorkload["object"]) =>
@@ -207,10 +213,10 @@ function lastCrash(pods: readonly Observed<Pod>[], nowMs: number): Failure | und
       : containerStatusesOf(pod).filter((one) => !wasInterrupted(pod, one)),
   );
   const crashes = statuses.filter(hasCrashed).flatMap((status): Failure[] => {
-    const { exitCode, reason, finishedAt } = lastTermination(status) ?? {};
+    const { exitCode, finishedAt } = lastTermination(status) ?? {};
     const running = status.state?.running;
     if (running && nowMs - pastTimeMs(running.startedAt, nowMs) >= stableAfterCrashMs) return [];
-    const cause = reason === "OOMKilled" ? "it ran out of memory" : `exit code ${exitCode}`;
+    const cause = causeOfExit(lastTermination(status)) ?? `exit code ${exitCode}`;
     const message = `it ${status.restartCount > 1 ? "keeps crashing" : "has crashed"} (${cause})`;
     return [{ type: "exited", exitCode, message, atMs: running ? pastTimeMs(finishedAt, nowMs) : nowMs }];
   });

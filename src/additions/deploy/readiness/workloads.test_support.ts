@@ -11,6 +11,7 @@ export interface PodState {
   readonly readyFor?: number;
   /** The container is waiting for its restart, unless it is ready. */
   readonly crashedAgo?: number;
+  readonly exit?: { readonly reason: string; readonly message?: string };
   readonly hasCompleted?: boolean;
   readonly waitingReason?: string;
   readonly isNodeLost?: boolean;
@@ -19,13 +20,16 @@ export interface PodState {
 const ago = (seconds: number) => new Date(nowMs - seconds * 1000).toISOString();
 const settings = JSON.stringify({ containers: { web: { staysExited: "on-success" } } });
 
-export function podWith({ readyFor, crashedAgo, hasCompleted, waitingReason, isNodeLost }: PodState): Observed<Pod> {
+export function podWith(state: PodState): Observed<Pod> {
+  const { readyFor, crashedAgo, exit, hasCompleted, waitingReason, isNodeLost } = state;
   const isReady = readyFor !== undefined;
   const reason = waitingReason ?? (crashedAgo === undefined || isReady ? undefined : "CrashLoopBackOff");
   const running = reason === undefined ? { running: { startedAt: ago(readyFor ?? 0) } } : { waiting: { reason } };
   const container = {
     state: hasCompleted ? { terminated: { exitCode: 0 } } : running,
-    ...(crashedAgo !== undefined && { lastState: { terminated: { exitCode: 1, finishedAt: ago(crashedAgo) } } }),
+    ...(crashedAgo !== undefined && {
+      lastState: { terminated: { exitCode: 1, finishedAt: ago(crashedAgo), ...exit } },
+    }),
     restartCount: Number(crashedAgo !== undefined),
   };
   const conditions = [
