@@ -73,6 +73,8 @@ export class ContainerStarter {
     sandboxReady: Promise<void>,
   ): Promise<PreparedContainer | { readonly retryMs: number } | undefined> {
     const { name } = start.container;
+    // Each sync would otherwise pull again, until the deploy deletes the pod in the middle of a pull.
+    if (this.#waitingStates.get(name)?.reason === imagePulledReason) return undefined;
     try {
       return await this.#create(pod, start, sandboxId, podIp, sandboxReady);
     } catch (error) {

@@ -1,5 +1,6 @@
 /** Tests that an app runs the images of its release, whatever happens to their tags. */
-import { expect } from "bun:test";
+import { expect, spyOn } from "bun:test";
+import { imagePullLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import { composeFile, image, projectDir, type Shop, scenario, service } from "../shop.test_support.ts";
 
 const runningId = async (shop: Shop, selector = "app.kubernetes.io/name=web") =>
@@ -38,4 +39,13 @@ scenario("only a deploy follows a moved tag, and only if the owner has moved it"
   await shop.mustRun("rollback shop");
   expect(await runningId(shop)).toBe(first);
   expect(await shop.mustRun("compose ps")).toContain(image);
+});
+
+scenario("a pod that only pulls an image asks the registry once", async (shop, cluster) => {
+  const name = "registry.example.com/web:latest";
+  cluster.node.docker.addRegistryImage(name);
+  const pull = spyOn(cluster.node.docker, "pull");
+  await shop.mustRun(`run pull -n default --image ${name} --labels ${imagePullLabel}=strict`);
+  await cluster.sleep(20_000);
+  expect(pull).toHaveBeenCalledTimes(1);
 });
