@@ -221,8 +221,9 @@ export class ContainerStarter {
     const config = withComposeSettings(baseConfig, { pod, container, image: pullResult.image, isEmptyVolume });
     if (start.previousExitMs !== undefined) this.#backOff.recordRetry(name, start.previousExitMs, clock.now());
     const id = await this.#podContext.runInStartQueue(async () => {
-      // The tag is used while it is right, so that `docker ps` shows it.
-      const hasMoved = exact !== undefined && (await runtime.imageStatus(exact.image))?.id !== pullResult.image.id;
+      // The tag is used while it is right, so that `docker ps` shows it. A restored image has lost its digest.
+      const mayDiffer = exact !== undefined || reference.includes("@");
+      const hasMoved = mayDiffer && (await runtime.imageStatus(reference))?.id !== pullResult.image.id;
       const imageId = hasMoved ? pullResult.image.id : undefined;
       return runtime.createContainer(sandboxId, { ...withDevices(config, devices), imageId });
     });

@@ -138,6 +138,12 @@ scenario("a drill proves another app's path and an image named by digest, but no
   expect(await run("backup drill blog", 0)).toContain("Restored bind mount /srv/db");
   docker.moveTag(tag);
   expect(await run("backup drill plain", 3)).toContain(`not proven: ${tag} is now another image`);
+  await run("delete namespace plain", 0);
+  await cluster.sleep(90_000);
+  expect(docker.removeImage(docker.image(digest)?.id ?? "")).toBe(true);
+  docker.pull = () => expect.unreachable("the registry is gone");
+  await run("restore /mnt/backups -n plain", 0);
+  await run("rollout status deployment/plain -n plain --timeout 60s", 0);
 });
 
 scenario("a drill reads back dumps, and checks an archive without its key", async (_, cluster) => {
