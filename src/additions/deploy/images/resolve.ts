@@ -177,8 +177,11 @@ async function askNodes(
   // Only a node that has the tag can tell that no registry has such an image.
   const mayBeLocal = use.current !== undefined && use.current.digest === undefined;
   if (asksRegistry && !policies.includes("Always") && mayBeLocal && (await pull("Never")).length === 0) return [];
-  if (asksRegistry && !isDryRun)
-    return pull("Always", pulls || uses.some(({ current, running }) => current ?? running[0]));
+  if (asksRegistry && !isDryRun) {
+    const answers = await pull("Always", pulls || uses.some(({ current, running }) => current ?? running[0]));
+    // Without a digest, the node has answered with its own tag, which may be older than the app's image.
+    return answers.filter(({ exact, isSettled }) => exact?.digest || !isSettled);
+  }
   const nodes = [...new Set(uses.flatMap((one) => one.nodes))];
   const lookedUp = nodes.length > 0 ? await lookUp(context, nodes, image) : undefined;
   return (lookedUp ?? (await pull("Never"))).filter(({ isSettled }) => !isSettled);

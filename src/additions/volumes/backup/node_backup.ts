@@ -40,7 +40,7 @@ import { formatTag, isConsistent, itemKeyOf, parseSnapshotLabels, tagsOf } from 
 
 export interface NodeBackupEffects extends GroupEffects {
   readonly runtime: Pick<ContainerRuntime, "list" | "exec" | "version" | "imageStatus" | "tagImage" | "saveImage">;
-  readonly imageOrigins: Pick<ImageOrigins, "policy" | "policyWithSourceLookup" | "imageIdForName">;
+  readonly imageOrigins: Pick<ImageOrigins, "policy" | "policyWithSourceLookup" | "imageIdForName" | "digestOf">;
   readonly disk: Pick<Disk, "exists">;
   readonly restic: Restic | undefined;
 }

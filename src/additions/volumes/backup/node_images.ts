@@ -10,7 +10,7 @@ import type { LocalImage, PreflightResult } from "./operations.ts";
 
 export interface ImageEffects {
   readonly runtime: Pick<ContainerRuntime, "imageStatus" | "tagImage">;
-  readonly imageOrigins: Pick<ImageOrigins, "policy" | "policyWithSourceLookup" | "imageIdForName">;
+  readonly imageOrigins: Pick<ImageOrigins, "policy" | "policyWithSourceLookup" | "imageIdForName" | "digestOf">;
 }
 
 /** An image that is needed both by its tag and as an exact image is listed once. */
@@ -61,12 +61,13 @@ async function findTagged(
 ): Promise<LocalImage | undefined> {
   const found = imageNameProblem(name) === undefined ? await findNamedImage(runtime, imageOrigins, name) : undefined;
   if (found === undefined) return undefined;
-  const { isPullable, isPublic, digest } = await imageOrigins.policy(found, name);
+  const { isPullable, isPublic, followsRegistry, digest } = await imageOrigins.policy(found, name);
   if (isPullable && !savesAll) return undefined;
   const image = found.tags.find((tag) => normalizedTag(tag) === normalizedTag(name));
   const details = {
     content: contentOf(found),
-    digest: isPullable ? digest : undefined,
+    // The restored tag must follow its registry too, even if it is behind.
+    digest: followsRegistry ? (digest ?? (await imageOrigins.digestOf(found))) : undefined,
     origin: isPublic ? "public" : undefined,
   } as const;
   if (savesAll && name.includes("@")) {

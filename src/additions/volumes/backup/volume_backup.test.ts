@@ -129,6 +129,7 @@ class TestCluster {
         policy: async (image, name) =>
           imagePolicy([{ id: image.id, name: normalizedName(name ?? ""), isPublic: true }], image, name),
         policyWithSourceLookup: failIfCalled,
+        digestOf: async () => undefined,
         imageIdForName: failIfCalled,
       },
       runtime: {

@@ -49,3 +49,17 @@ scenario("a pod that only pulls an image asks the registry once", async (shop, c
   await cluster.sleep(20_000);
   expect(pull).toHaveBeenCalledTimes(1);
 });
+
+scenario("--pull does not replace a restored image with the node's local tag", async (shop, cluster) => {
+  const { docker } = cluster.node;
+  docker.addImage("local:1");
+  await cluster.writeProjectFiles(projectDir, composeFile(service("web", { image: "local:1" })));
+  await shop.mustRun("deploy");
+  await shop.mustRun("backup schedule @yearly --to /mnt/backups");
+  await cluster.sleep(40_000);
+  const saved = await runningId(shop);
+  docker.moveTag("local:1");
+  await shop.mustRun("restore /mnt/backups -n shop --in-place");
+  await shop.mustRun("deploy --pull");
+  expect(await runningId(shop)).toBe(saved);
+});
