@@ -173,13 +173,23 @@ function failureOf(
   const crash = lastCrash(currentPods, nowMs);
   if (rollout?.state === "stalled") return { type: "stalled", message: crash?.message ?? rollout.reason, atMs: nowMs };
   if (crash !== undefined) return crash;
-  // Pods that run but are not ready may be slow to start. The caller's time limit decides.
-  const isRunning = ({ status }: Observed<Pod>) => status.containerStatuses?.every(({ state }) => state?.running);
-  const isStuck = currentPods.some((pod) => !isReady(pod) && pod.status.phase === "Pending" && !isRunning(pod));
-  const lacksPods = health !== undefined && health.ready < health.wanted && !currentPods.some(isRunning);
+  const isStuck = currentPods.some((pod) => !isReady(pod) && pod.status.phase === "Pending" && !mayBeSlow(pod));
+  const lacksPods = health !== undefined && health.ready < health.wanted && !currentPods.some(mayBeSlow);
   return health !== undefined && hasProblem(health.state) && (isStuck || lacksPods)
     ? { type: "broken", message: health.reason ?? "", atMs: nowMs }
     : undefined;
+}
+
+/**
+ * Whether a pod that is not ready may only need more time, which the caller's time limit decides. Its containers run,
+ * or wait without an error, for example for a download or an init container.
+ */
+function mayBeSlow(pod: Observed<Pod>): boolean {
+  const { phase, containerStatuses } = pod.status;
+  if (containerStatuses?.every(({ state }) => state?.running)) return true;
+  const waits = containerStatusesOf(pod).flatMap(({ state }) => state?.waiting ?? []);
+  const isOnItsWay = waits.every(({ reason }) => reason === "ContainerCreating" || reason === "PodInitializing");
+  return phase === "Pending" && waits.length > 0 && isOnItsWay;
 }
 
 /** The status of a Job that has used up its attempts does not say how they ended. */

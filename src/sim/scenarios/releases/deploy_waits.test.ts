@@ -112,3 +112,15 @@ scenario(
     expect(await shop.mustRun("get deployment web -n shop -o jsonpath={.spec.strategy.type}")).toBe("Recreate");
   },
 );
+
+scenario("a first deploy waits for a slow download until its own time limit", async (shop, cluster) => {
+  const { docker } = cluster.node;
+  const simulateCall = docker.simulateCall.bind(docker);
+  docker.simulateCall = (call, fromMs, toMs) =>
+    call === "pull" ? simulateCall(call, 240_000, 240_000) : simulateCall(call, fromMs, toMs);
+  const image = "registry.example.com/large:1";
+  docker.addRegistryImage(image);
+  await cluster.writeProjectFiles(projectDir, composeFile(service("web", { image })));
+  await shop.mustRun("deploy --timeout 8m");
+  expect(await shop.releaseOutcomes()).toEqual(["1 deployed"]);
+});
