@@ -22,7 +22,7 @@ import { isConfigMapOrSecret, replacesPodsOnUpdate, workloadsWithChangedConfig }
 import { type ReleaseContent, readContent } from "./content.ts";
 import { withReleaseImages } from "./images.ts";
 import { readReleases } from "./ledger.ts";
-import { isOneShotWorkload, listWorkloads } from "./pods.ts";
+import { isOneShotWorkload, listWorkloads, withPodStates } from "./pods.ts";
 import { currentUser, type ReleaseOrigin } from "./recorder.ts";
 import { appliedReleases, defaultRollbackTarget, neededImages, type Release } from "./release.ts";
 import { isAllowedInRelease, kindAndName } from "./scope.ts";
@@ -88,6 +88,8 @@ export async function prepareRollback(
   const storedBundle = await resolveBundle(api, readResult, namespace);
   const live = await listWorkloads(api, namespace);
   await live.list([{ kind: persistentVolumeClaimKind, namespace }]);
+  // A first deploy can finish before the leader has recorded the images that its pods pulled.
+  const ran = release === appliedReleases(releases)[0] ? withPodStates(release, live.objects) : release;
   const skippedJobs = request.runsJobs ? [] : storedBundle.manifests.filter((one) => isOneShotWorkload(one, release));
   const notes = skippedNotes(
     skippedJobs.filter(({ object }) => !isReleaseCommand(object)),
@@ -118,7 +120,7 @@ export async function prepareRollback(
       podTemplateOf(manifest.object) !== undefined && !skippedJobs.includes(manifest) && !request.usesTags;
     const pinned =
       shouldPinImages && request.shouldPinAndRestart?.(manifest) !== false
-        ? await withReleaseImages(manifest, release, mustRecreate(manifest) ? [] : live.objects, inspect)
+        ? await withReleaseImages(manifest, ran, mustRecreate(manifest) ? [] : live.objects, inspect)
         : undefined;
     manifests.push(pinned?.manifest ?? withCurrentClaimSize(manifest, live.objects));
     notes.push(...(pinned?.notes ?? []));

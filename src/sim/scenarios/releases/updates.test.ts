@@ -13,7 +13,7 @@ import { startThreeServers } from "../../fleet.ts";
 import { loadLazyModules } from "../../lazy_modules.test_support.ts";
 import { simulationTimeoutMs } from "../../limits.test_support.ts";
 import { simulate } from "../../simulation.ts";
-import { image, projectDir, type Shop, savedRequest, scenario, service } from "../shop.test_support.ts";
+import { composeFile, image, projectDir, type Shop, savedRequest, scenario, service } from "../shop.test_support.ts";
 
 const webImage = "registry.example.com/web:1";
 const services = {
@@ -100,6 +100,23 @@ scenario("a bad image is tried once, and the other services are still updated", 
   expect(await nextCheck(shop)).toMatch(failure);
   expect(await running(shop)).toBe("db 1, web 1");
   expect(await shop.mustRun("get rolebindings -n shop")).not.toContain("auto-update");
+});
+
+scenario("an app is updated although its first deploy ended before its images were recorded", async (shop) => {
+  publish(shop, { web: 1 });
+  const web = service("web", { image: webImage, command: "sim listen 0.0.0.0:80 200", expose: [80] });
+  await shop.cluster.writeProjectFiles(projectDir, composeFile(web));
+  await shop.mustRun("deploy --host shop.test --auto-update @daily");
+  const record = await clientOf(shop).get(configMapKind, { namespace: "shop", name: "wherry-project.shop" });
+  const releases = JSON.parse(record.data?.["releases.json"] ?? "", (key, value) =>
+    key === "exact" ? undefined : value,
+  );
+  const data = { ...record.data, "releases.json": JSON.stringify(releases) };
+  await clientOf(shop).update(configMapKind, { ...record, data });
+  expect(await nextCheck(shop)).toContain("never updated\n");
+  publish(shop, { web: 2 });
+  expect(await nextCheck(shop)).toMatch(/updated \w+ ago\n/);
+  expect(await running(shop)).toBe("web 2");
 });
 
 scenario("a rejected image is rehearsed again by a deploy, and after a change of the egress", async (shop, cluster) => {
