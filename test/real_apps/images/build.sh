@@ -85,5 +85,9 @@ all=(postgres postgres-next mariadb wordpress gitea node-red python mediawiki mo
 for name; do
   [[ " ${all[*]} " == *" $name "* ]] || { echo "unknown image \"$name\": choose from ${all[*]}" >&2; exit 2; }
 done
+# Two runs would share one scratch directory.
+mkdir -p "$WORK"
+exec 9>"$WORK/lock"
+flock 9
 trap unmount EXIT
 for name; do . "$here/$name.sh"; done
