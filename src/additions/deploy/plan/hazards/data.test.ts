@@ -48,6 +48,10 @@ const withPulledImage = (image: string, volumes: string[]) => ({
   services: service("db", "", image),
   imageVolumes: new Map([["db", volumes]]),
 });
+const withMountAndImage = (image: string, volumes: string[], mounts = "volumes: [data:/data]") => ({
+  ...withPulledImage(image, volumes),
+  services: service("db", mounts, image),
+});
 const dataLossHazard = ["data:db:/data"];
 
 const recreateClaim: ScenarioStep = (cluster) => {
@@ -163,6 +167,27 @@ const cases: HazardTestCase[] = [
       { services: service("db", "", "app:2") },
       withPulledImage("app:3", []),
     ],
+    [],
+  ],
+  [
+    "a pulled image that moves its mounted VOLUME",
+    [withNamedVolume, withMountAndImage("app:2", ["/new"])],
+    dataLossHazard,
+  ],
+  [
+    "a moved VOLUME that the mount follows",
+    [withNamedVolume, withMountAndImage("app:2", ["/new"], "volumes: [data:/new]")],
+    [],
+  ],
+  ["a new VOLUME beside the mounted one", [withNamedVolume, withMountAndImage("app:2", ["/data/sub", "/new"])], []],
+  [
+    "a new VOLUME beside a mount that never was one",
+    [withMountAndImage("app:1", []), withMountAndImage("app:2", ["/new"])],
+    [],
+  ],
+  [
+    "a VOLUME that is a tmpfs",
+    [withNamedVolume, withMountAndImage("app:2", ["/new"], "volumes: [data:/data], tmpfs: /new")],
     [],
   ],
   ["an added mount", [withoutVolumes, withNamedVolume], []],

@@ -7,7 +7,7 @@ import { builtImagePrefix } from "../../../builds/image_name.ts";
 import { objectName } from "../../../compose/names.ts";
 import { type RecordedMount, type RecordedService, titleOfRecord } from "../../record/record.ts";
 import { isSameBacking } from "../../record/services.ts";
-import { findByKindAndName, isKind, projectOf, replicasOf } from "../../record/workloads.ts";
+import { containersOf, findByKindAndName, isKind, projectOf, replicasOf } from "../../record/workloads.ts";
 import {
   type Comparison,
   hazard,
@@ -24,7 +24,9 @@ const claimKind = "PersistentVolumeClaim";
 export function dataHazards(comparison: Comparison): Hazard[] {
   return comparison.changes.flatMap((change) => [
     ...change.next.mounts.flatMap((mount) => missingClaimHazard(comparison, change, mount) ?? []),
-    ...(change.before?.mounts ?? []).flatMap((old) => lostMountHazard(comparison, change, old) ?? []),
+    ...(change.before?.mounts ?? []).flatMap(
+      (old) => lostMountHazard(comparison, change, old) ?? movedVolumeHazard(comparison, change, old) ?? [],
+    ),
     ...change.next.mounts.flatMap(
       (mount) =>
         sharedVolumeHazard(comparison, change, mount) ??
@@ -231,6 +233,23 @@ function remedy(
   if (backing.type !== "claim" || bundle.project === undefined)
     return `To keep the data, mount ${describeBacking(backing)} there`;
   return `To keep the data, mount a volume with "name: ${identity?.type === "volume" ? identity.name : backing.name}" at ${old.path}`;
+}
+
+/** Reports a new image that keeps its data at another path, and so would start without the data of the mount `old`. */
+function movedVolumeHazard(comparison: Comparison, change: ServiceChange, old: RecordedMount): Hazard | undefined {
+  const { manifest, before, next } = change;
+  const isWithin = (path: string, parent: string) => `${path}/`.startsWith(`${parent}/`);
+  const declared = next.imageVolumes ?? [];
+  if (!old.isWritable || old.isFile || !dropsImageVolume(before, next, old.path)) return undefined;
+  if (old.backing.type === "imageVolume" || declared.some((path) => isWithin(path, old.path))) return undefined;
+  const mounted = containersOf(manifest.object).flatMap(({ volumeMounts = [] }) => volumeMounts);
+  const known = [...(before?.imageVolumes ?? []), ...(before?.mounts ?? []).map(({ path }) => path)];
+  const added = declared.find(
+    (path) => !known.includes(path) && !mounted.some(({ mountPath }) => isWithin(path, mountPath)),
+  );
+  if (added === undefined) return undefined;
+  const message = `${next.name} has ${describeBacking(old.backing)} at ${old.path}, but its new image keeps its data at ${added}, which would start empty`;
+  return dataHazard(comparison, change, old.path, message, `If the image can read that data, mount it at ${added}`);
 }
 
 /** Reports a new mount inside an existing mount, because it would hide the files that the service has written there. */
