@@ -6,6 +6,7 @@ import { readRecord } from "../../additions/deploy/record/store.ts";
 import { savedRequestOf } from "../../additions/deploy/route/load_request.ts";
 import type { DeployRequest as FilesRequest } from "../../additions/deploy/route/protocol.ts";
 import type { AppDefinition } from "../../additions/deploy/settings/definition.ts";
+import { editsOf } from "../../additions/deploy/settings/edits.ts";
 import { mergeSettings, type SettingsChange } from "../../additions/deploy/settings/schema.ts";
 import { readDefinition } from "../../additions/deploy/settings/stored_definition.ts";
 import { movedToTemplate } from "../../additions/templates/newer_version.ts";
@@ -51,8 +52,10 @@ async function deploy(cli: Cli, templateName: string, request: DeployRequest): P
     await cli.warn(note);
   for (const note of moved.notes) await cli.warn(`note: ${note}`);
   const allow = request.allow?.filter((id) => id !== replacedFilesId);
-  if (moved.replacesFiles && !request.allow?.includes(replacedFilesId))
+  if (earlier && moved.replacesFiles && !request.allow?.includes(replacedFilesId)) {
+    await printFileEdits(cli, earlier, definition);
     await confirmReplacedFiles(cli, { ...files, saved }, request);
+  }
   const deployed = await deployFiles(cli, { ...files, saved: earlier && saved }, { ...request, allow });
   if (deployed === undefined) return;
   await reportDeploy(cli, deployed);
@@ -80,6 +83,12 @@ async function findEarlierDeploy(cli: Cli, app: TargetProject, template: Templat
       `nothing was changed, because the app ${app.name} exists and has the domain ${domain}. For a second site, add --name with a new name. To move ${app.name} instead, run: wherry deploy --name ${app.name}${namespaceFlagOf(app)} --saved-files --host ${change.host}`,
     );
   return earlier;
+}
+
+async function printFileEdits(cli: Cli, before: AppDefinition, after: AppDefinition): Promise<void> {
+  for (const { path, action, lines } of editsOf(before, after))
+    if (path !== undefined)
+      await cli.warn([`${path} would be ${action}`, ...lines.map(({ sign, text }) => `  ${sign} ${text}`)].join("\n"));
 }
 
 /** Shows what the template's files would change, and throws unless the owner agrees. */

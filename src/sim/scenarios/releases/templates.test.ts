@@ -76,6 +76,9 @@ scenario(
     await shop.mustRun("deploy --template team/shop --host a.example.com --no-probe -e LEVEL=1");
     await publish("new", "postgres:17");
     await shop.mustRun("template refresh team");
+    expect(await shop.mustRun("deploy --template team/shop --dry-run")).toMatch(
+      /- +hostname: old\n +\+ +hostname: new/,
+    );
     expect(await errorOf(shop, "deploy --template team/shop")).toMatch(/stays at postgres:15.*^web: .*data:files/ms);
     await shop.mustRun("deploy --template team/shop --allow data:files");
     expect(await shop.mustRun("get deployment db -n shop -o jsonpath={..image}")).toBe("postgres:15");
