@@ -47,7 +47,11 @@ export function UpdatesCard({ namespace, app, source, savedFiles, nowMs }: Updat
     <Card title={texts.title} actions={(source ?? savedFiles) && button}>
       <Failure failure={failure} />
       <p>{report ? texts.automatic(report.schedule ?? "", report.summary) : texts.manual}</p>
-      {!report && <Command line={wherryCommand(["deploy", "--name", app, "--auto-update", "@daily"], namespace)} />}
+      {!report && (
+        <Command
+          line={wherryCommand(["deploy", "--name", app, "--saved-files", "--auto-update", "@daily"], namespace)}
+        />
+      )}
       {report && (source ?? savedFiles) && (
         <label class="choice">
           <input type="checkbox" checked={skipRehearsal} onChange={() => setSkipRehearsal(!skipRehearsal)} />
