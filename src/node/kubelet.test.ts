@@ -459,8 +459,11 @@ describe("a pod that is bound to the node", () => {
     await expect(node.kubelet?.requestHandler.logs(request, new AbortController().signal)).rejects.toThrow(
       'container "main" in pod "far" is waiting to start: trying and failing to pull image',
     );
+    // The back-off has grown to minutes by now.
+    await node.clock.advance(400_000);
     node.docker.addImage("registry.invalid/far:1");
-    await node.until(() => node.isReady("far"), "a ready pod");
+    await node.clock.advance(20_000);
+    expect(node.isReady("far")).toBe(true);
   });
 
   test("reports InvalidImageName for an invalid image reference", async () => {

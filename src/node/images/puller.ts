@@ -37,6 +37,8 @@ export type ImageOutcome = (
 };
 
 const errorRetryMs = 2000;
+/** During a back-off, the image may arrive in another way, such as a restore or a push. */
+const localCheckIntervalMs = 15_000;
 
 function reportPresent(name: string, image: ObservedImage, recordEvent: ImageEventRecorder): ImageOutcome {
   recordEvent(
@@ -106,7 +108,7 @@ export class ImagePuller {
       recordEvent("Warning", "Failed", "Error: ImagePullBackOff");
       const reason = this.#lastError.get(backOffKey) ?? "";
       const message = `Back-off pulling image "${image}"${reason === "" ? "" : `: ErrImagePull: ${reason}`}`;
-      return { waiting: { reason: "ImagePullBackOff", message }, retryMs: waitMs };
+      return { waiting: { reason: "ImagePullBackOff", message }, retryMs: Math.min(waitMs, localCheckIntervalMs) };
     }
     recordEvent("Normal", "Pulling", `Pulling image "${image}"`);
     const fetched = policy === "Always" ? undefined : await this.#fetchFromPeer(backOffKey, image, recordEvent, signal);
