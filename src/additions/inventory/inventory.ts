@@ -40,6 +40,9 @@ export interface Group {
 
 export const inForkReason = "it is in a fork";
 
+export const forksOf = ({ namespaces = [] }: Pick<InventoryInput, "namespaces">): Set<string> =>
+  new Set(namespaces.filter(isFork).map(({ metadata }) => metadata.name));
+
 /** Returns all items, sorted by ID. */
 export function takeInventory(input: InventoryInput): Item[] {
   const workloads = workloadsOf(input);
@@ -50,7 +53,7 @@ export function takeInventory(input: InventoryInput): Item[] {
     ...withoutIdleDuplicates(paths, namespaces),
   ];
   const dumpsAndImages = [...dumpItems(input), ...imageItems(input.localImages ?? [])];
-  const forks = new Set(namespaces.filter(isFork).map(({ metadata }) => metadata.name));
+  const forks = forksOf(input);
   const isInFork = ({ namespace = "", volume }: Item) => forks.has(namespace) || isFork(volume);
   return [...assignGroups(storage), ...dumpsAndImages.map((item) => ({ ...item, group: item.id }))]
     .map((item): Item => (isInFork(item) ? { ...item, coverage: { action: "excluded", reason: inForkReason } } : item))

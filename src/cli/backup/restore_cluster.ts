@@ -11,6 +11,7 @@ import { restoredSettingsFile } from "../../additions/backup/restored_settings.t
 import { rangeConflict } from "../../additions/diagnosis/findings/preflight.ts";
 import { protectExistingEntries } from "../../additions/installation/data_directory.ts";
 import { findLocalNode } from "../../additions/installation/local_node.ts";
+import { forksOf } from "../../additions/inventory/inventory.ts";
 import { ResticError, type ResticRepository } from "../../additions/volumes/backup/restic.ts";
 import {
   chooseClusterData,
@@ -90,7 +91,8 @@ export async function restoreCluster(cli: Cli, source: RestoreSource, flags: Clu
     await withSizes(resticRepository, chosen.volumes),
     await withSizes(resticRepository, chosen.paths),
   ];
-  const savedObjects = allObjects(cli, backup, revision);
+  const forks = forksOf(inventoryInput);
+  const savedObjects = objectsOutside(forks, cli, backup, revision);
   const images = markRollbackImages(contents.images(imageUsagePredicate(() => savedObjects)), savedObjects);
   // A plan with host paths has version 2, so that an older release rejects it instead of ignoring the paths.
   const version = paths.length === 0 ? 1 : 2;
@@ -101,6 +103,10 @@ export async function restoreCluster(cli: Cli, source: RestoreSource, flags: Clu
   for (const line of describeSourceBackups(plan)) await cli.print(line);
   for (const { image, time, backup } of images) await cli.print(`  image ${image}: from ${time} (${backup})`);
   await warnAboutMissingData(cli, plan);
+  if (forks.size > 0)
+    await cli.warn(
+      `note: forks are not backed up, so these come back without their data: ${[...forks].join(", ")}. To remove one, run: wherry fork delete NAME`,
+    );
   for (const { text, isLeftOut } of imagesOfWorkloads(contents, savedObjects).missing)
     await cli.warn(`${isLeftOut ? "note" : "warning"}: ${text}`);
   await warnAboutHostPaths(cli, plan, unsaved, dataDir);
@@ -169,10 +175,10 @@ function rethrowWithNoVolumesHint(error: unknown): never {
   );
 }
 
-function allObjects({ env }: Cli, backup: Backup, revision: number | undefined) {
-  return objectNamesInBackup(backup, "namespaces", revision).flatMap(
-    (name) => readNamespaceFromBackup(backup, name, revision, env.random).objects,
-  );
+function objectsOutside(forks: ReadonlySet<string>, { env }: Cli, backup: Backup, revision: number | undefined) {
+  return objectNamesInBackup(backup, "namespaces", revision)
+    .filter((name) => !forks.has(name))
+    .flatMap((name) => readNamespaceFromBackup(backup, name, revision, env.random).objects);
 }
 
 async function withSizes<Pending extends PendingVolume | PendingPath>(
@@ -249,7 +255,7 @@ async function warnAboutMissingData(cli: Cli, { repository, volumes, paths }: Cl
   for (const item of [...volumes, ...paths])
     for (const warning of item.warnings) await cli.warn(`WARNING: ${titleOf(item)}: ${warning}`);
   const warnOfMissing = async (subject: string, items: readonly (PendingVolume | PendingPath)[], advice: string) => {
-    const missing = items.filter(({ snapshot }) => snapshot === undefined);
+    const missing = items.filter(({ snapshot, isInFork }) => snapshot === undefined && !isInFork);
     if (missing.length === 0) return;
     const names = missing.map(
       (each) => `${"volume" in each ? displayName(each.volume) : each.path} (on ${each.oldNode})`,

@@ -352,6 +352,22 @@ test("a bind mount that has no backup blocks its pod, instead of being re-create
     );
   }));
 
+test("a fork in the backup does not make a complete restore look incomplete", () =>
+  simulate(1, async (sim) => {
+    const old = await startShop(sim);
+    await old.wherry("backup schedule @yearly --to /mnt/backups");
+    await old.wherry("fork default copy");
+    await old.wherry("set image deployment/db db=only-in-the-fork:1 -n copy");
+    await old.wherry("backup now --to /mnt/backups --volumes");
+    old.cutPower();
+    const { wherry, waitForFileContents, start } = createHost(sim, "spare", old.node);
+    const output = await wherry("restore /mnt/backups");
+    expect(output).toContain("come back without their data: copy");
+    expect(output).not.toMatch(/NO DATA|only-in-the-fork/);
+    await start();
+    expect(await waitForFileContents(60_000)).toEqual(allSaved);
+  }));
+
 test("the server can finish a restore whose plan file was written by an older Wherry release", () =>
   simulate(1, async (sim) => {
     const { node, wherry, waitForFileContents, start } = await backUpShopAndReplaceHost(sim);

@@ -5,12 +5,11 @@
 
 import { nodeKind } from "../../../kinds/core/node.ts";
 import { normalizedTag } from "../../../node/images/exchange.ts";
-import { isFork } from "../../../wherry_api/storage/fork.ts";
 import { isMarkedAsCopy } from "../../../wherry_api/storage/namespace_copy.ts";
 import type { Encryption } from "../../backup/encryption.ts";
 import type { ItemStatuses } from "../../inventory/backup_status.ts";
 import { mountAnnotationProblems } from "../../inventory/host_path_items.ts";
-import { type InventoryInput, type LocalImageOnNode, takeInventory } from "../../inventory/inventory.ts";
+import { forksOf, type InventoryInput, type LocalImageOnNode, takeInventory } from "../../inventory/inventory.ts";
 import type { Item } from "../../inventory/item.ts";
 import { readOnlyItems } from "../../inventory/read_only_items.ts";
 import { workloadsOf } from "../../inventory/workloads.ts";
@@ -122,9 +121,6 @@ export async function prepareVolumeBackup(options: VolumeBackupOptions): Promise
   };
   return { hasVolumeData, save: (backup, sha256) => new VolumeBackup(options, plan, backup).run(sha256) };
 }
-
-const forksOf = ({ namespaces = [] }: InventoryInput) =>
-  new Set(namespaces.filter(isFork).map(({ metadata }) => metadata.name));
 
 async function checkNodes(options: VolumeBackupOptions, items: readonly Item[], images: readonly UsedImage[]) {
   const allNodes = images.length === 0 ? [] : (await options.client.listAll(nodeKind)).items;

@@ -6,7 +6,7 @@
 import { isReplicated } from "../../../../kinds/storage/replicated.ts";
 import { formatBytes } from "../../../../lib/byte_size.ts";
 import { isSystemPath, isWithin } from "../../../../wherry_api/storage/host_paths.ts";
-import { groupsOf, type InventoryInput, takeInventory } from "../../../inventory/inventory.ts";
+import { forksOf, groupsOf, type InventoryInput, takeInventory } from "../../../inventory/inventory.ts";
 import type { Item } from "../../../inventory/item.ts";
 import { outermost, readOnlyItems } from "../../../inventory/read_only_items.ts";
 import { workloadsOf } from "../../../inventory/workloads.ts";
@@ -40,6 +40,7 @@ export function chooseClusterData(input: InventoryInput, contents: BackupContent
   const isSaved = (item: Item) => isHostPath(item) && contents.chooseForGroup([item]).chosen.size > 0;
   const savedReadOnly = readOnlyItems(input, items).filter(isSaved);
   const readOnly = outermost(savedReadOnly, [...savedReadOnly, ...data.filter(isSaved)]);
+  const forks = forksOf(input);
   const volumes: PendingVolume[] = [];
   const paths: PendingPath[] = [];
   for (const { id: group, items: members } of groupsOf([...data, ...readOnly])) {
@@ -49,7 +50,7 @@ export function chooseClusterData(input: InventoryInput, contents: BackupContent
       const oldNode = node ?? snapshot?.label.node;
       if (oldNode === undefined) continue;
       const common = { oldNode, group, snapshot, backup, time, warnings, missing: missing.get(id)?.reason };
-      if (volume !== undefined) volumes.push({ ...common, volume });
+      if (volume !== undefined) volumes.push({ ...common, volume, ...(forks.has(namespace) && { isInFork: true }) });
       else if (path !== undefined) {
         const pathsOnNode = items
           .filter((other) => isHostPath(other) && other.node === node)

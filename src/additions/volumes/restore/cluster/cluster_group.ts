@@ -204,6 +204,7 @@ export async function restorePendingGroup(context: GroupContext, group: PendingG
       log.warn("the node already has this data, which is kept instead of the backup's", { item, node: nodeName });
     } else if (!toRestore.includes(member)) {
       await member.leaveWithoutData();
+      if (member.pending.isInFork) continue;
       log.error("the backup has NO DATA for this item; its pods wait rather than start empty", {
         item,
         backup: plan.source,
@@ -211,7 +212,7 @@ export async function restorePendingGroup(context: GroupContext, group: PendingG
     }
   }
   return members
-    .filter((each) => !kept.includes(each) && !toRestore.includes(each))
+    .filter((each) => !kept.includes(each) && !toRestore.includes(each) && !each.pending.isInFork)
     .map(({ pending }) => titleOf(pending));
 }
 

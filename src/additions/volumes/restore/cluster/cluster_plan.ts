@@ -29,6 +29,8 @@ const PendingItem = z.object({
    */
   snapshot: Snapshot.optional(),
   missing: z.string().optional(),
+  /** True if the item is a fork's. Backups leave those out, so its missing data is no fault. */
+  isInFork: z.boolean().optional(),
   /** The name of the backup that the snapshot belongs to. */
   backup: z.string().optional(),
   /** When that backup was taken. */
