@@ -205,7 +205,7 @@ function selectVariant(
   const missing = first ? `${missingLayerCount(first)} of its ${first.diffIds.length} layers` : "its configuration";
   throw new ArchiveError(
     "incomplete",
-    `the archive of the image ${name} is incomplete: it lacks ${missing}. The archive is damaged, or the Docker that wrote it does not have all of the image's blobs. Remove the image there, then pull or build it again`,
+    `the archive of the image ${name} is incomplete: it lacks ${missing}. The archive is damaged, or the Docker that wrote it does not have all of the image's blobs. Remove the image there, then pull or build it again. If that does not help, upgrade Docker: its containerd store used to skip the layers that it had in another compression`,
   );
 }
 
