@@ -179,6 +179,11 @@ const cases: HazardTestCase[] = [
     [withNamedVolume, withMountAndImage("app:2", ["/new"], "volumes: [data:/new]")],
     [],
   ],
+  [
+    "a mount that moves away from the image's VOLUME",
+    [withMountAndImage("app:1", ["/data"]), { services: serviceWithVolumes("db", "data:/new") }],
+    dataLossHazard,
+  ],
   ["a new VOLUME beside the mounted one", [withNamedVolume, withMountAndImage("app:2", ["/data/sub", "/new"])], []],
   [
     "a new VOLUME beside a mount that never was one",

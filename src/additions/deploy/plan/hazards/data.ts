@@ -87,7 +87,8 @@ function isLost(
   }
   if (isLeftInOldNamespace(old, before, next)) return true;
   const hasOldData = (one: RecordedMount) => isSameBacking(one.backing, old.backing) && one.subPath === old.subPath;
-  if (mount === undefined && next.mounts.some(hasOldData)) return false;
+  // The data may move to another path, unless the image still expects it at the old one.
+  if (mount === undefined && next.mounts.some(hasOldData)) return next.imageVolumes?.includes(old.path) === true;
   if (mount !== undefined && isSameBacking(old.backing, mount.backing)) {
     const dropsFiles = old.identity !== undefined && !old.omitsFiles && mount.omitsFiles === true && !mount.isWritable;
     return old.subPath !== mount.subPath || dropsFiles;
@@ -249,7 +250,8 @@ function movedVolumeHazard(comparison: Comparison, change: ServiceChange, old: R
   );
   if (added === undefined) return undefined;
   const message = `${next.name} has ${describeBacking(old.backing)} at ${old.path}, but its new image keeps its data at ${added}, which would start empty`;
-  return dataHazard(comparison, change, old.path, message, `If the image can read that data, mount it at ${added}`);
+  const remedy = `If the image can read that data, mount it at ${added}, and deploy with --pull`;
+  return dataHazard(comparison, change, old.path, message, remedy);
 }
 
 /** Reports a new mount inside an existing mount, because it would hide the files that the service has written there. */
