@@ -75,7 +75,7 @@ export async function deployApp(context: DeployContext, app: App): Promise<Deplo
       // The owner fixes the app and deploys again, perhaps without the flag.
       const isAppsFault =
         error instanceof ServiceBuildFailed || (error instanceof RehearsalError && error.failure !== undefined);
-      if (policy.rehearses && isAppsFault) await policy.save();
+      if (isAppsFault) await policy.save();
       throw error;
     });
   const bundle = await fitToFork(context.api, built);

@@ -234,6 +234,14 @@ scenario("an app from Git is updated without a build, and --pull refreshes its b
   expect(JSON.stringify(cluster.node.builder.builds.slice(1))).toContain('"pull":true');
 });
 
+scenario("a schedule survives a failed first build, as the other flags do", async (shop, cluster) => {
+  await cluster.writeProjectFiles(projectDir, { Dockerfile: `FROM ${image}\nRUN exit 1` });
+  expect((await shop.run("deploy --auto-update @daily")).stderr).toContain("cannot build");
+  await cluster.writeProjectFiles(projectDir, { Dockerfile: `FROM ${image}` });
+  await shop.mustRun("deploy");
+  expect(await entryOf(shop)).toMatchObject({ schedule: "@daily" });
+});
+
 const hasFork = async (shop: Shop) => JSON.stringify(await clientOf(shop).list(namespaceKind)).includes("-rehearsal-");
 const steps = {
   backup: hasFork,
