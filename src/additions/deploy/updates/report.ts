@@ -72,7 +72,7 @@ const tagsOf = ({ images }: { readonly images: readonly { readonly tag: string }
 const oneLine = (text: string) => text.replace(/\p{Cc}/gu, " ");
 
 const pullCommand = ({ app, namespace }: AppUpdates) =>
-  wherryCommand(["deploy", "--name", app, "--saved-files", "--pull", "--rehearse"], namespace);
+  wherryCommand(["deploy", "--name", app, "--saved-files", "--pull"], namespace);
 
 const productionTexts = {
   unchanged: "its rehearsal, so production was not changed",
