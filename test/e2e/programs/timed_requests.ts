@@ -23,8 +23,9 @@ async function repeat(request: () => Promise<TimedResponse>): Promise<void> {
 if (sendsPosts) {
   let deliveries = 0;
   const counter = Bun.serve({ hostname: new URL(url).hostname, port: 0, fetch: () => Response.json(++deliveries) });
+  // Following a redirect would turn the POST into a GET, whose success would look like a lost delivery.
   void repeat(async () => {
-    const response = { ...(await send({ method: "POST", body: counter.url.href })), deliveries };
+    const response = { ...(await send({ method: "POST", body: counter.url.href, redirect: "manual" })), deliveries };
     deliveries = 0;
     return response;
   });
