@@ -53,6 +53,15 @@ export interface PodFiles {
    */
   mountNetwork(type: "nfs", source: string, target: string, options: readonly string[]): Promise<void>;
   /**
+   * Creates `target` and mounts the file system of a block device there. Does nothing if something is already mounted
+   * there. A blank device is formatted first if `mayFormat` is true. After a failure, `target` does not exist.
+   */
+  mountDevice(
+    device: string,
+    target: string,
+    request: { readonly fsType: string | undefined; readonly options: readonly string[]; readonly mayFormat: boolean },
+  ): Promise<void>;
+  /**
    * Creates `target` and bind-mounts the directory `source` there. Mounts below `source` are not included. Does nothing
    * if `source` is already mounted at `target`. After a failure, `target` does not exist.
    */

@@ -6,7 +6,7 @@ import { KeyedMutex } from "../csi/keyed_mutex.ts";
 import type { PodFiles } from "../host.ts";
 import { fsGroupOf } from "./pod_volumes.ts";
 import type { StoragePlugin, VolumeRequest } from "./storage_plugin.ts";
-import { VolumeError } from "./volume_error.ts";
+import { ClaimError, VolumeError } from "./volume_error.ts";
 
 /**
  * The directory of in-use markers. A marker is an empty subdirectory, named after a volume that the pod's containers
@@ -23,6 +23,7 @@ const devicesDir = (podDirectory: string) => `${podDirectory}/volumeDevices/kube
 
 const pathOf = ({ persistent }: VolumeRequest) => persistent?.volume.spec.local?.path ?? "";
 const mountOptionsOf = ({ persistent }: VolumeRequest) => persistent?.volume.spec.mountOptions ?? [];
+const isRawBlock = ({ persistent }: VolumeRequest) => persistent?.volume.spec.volumeMode === "Block";
 
 /**
  * Creates the plugin for `local` volumes. A missing path is never created, because it may belong to a disk that is not
@@ -31,6 +32,8 @@ const mountOptionsOf = ({ persistent }: VolumeRequest) => persistent?.volume.spe
 export function localStorage(files: PodFiles): StoragePlugin {
   /** Serialises operations per pod directory, so that a pending mount finishes before the directory is cleaned up. */
   const podLocks = new KeyedMutex();
+  /** Keeps two pods from formatting the same device. */
+  const deviceLocks = new KeyedMutex();
 
   async function fileKindOrThrow(request: VolumeRequest) {
     const kind = await files.kindOf(pathOf(request));
@@ -39,17 +42,18 @@ export function localStorage(files: PodFiles): StoragePlugin {
     throw new VolumeError(request.name, `path "${pathOf(request)}" does not exist`, undefined, step);
   }
 
-  async function applyFsGroup(request: VolumeRequest): Promise<void> {
+  async function applyFsGroup(request: VolumeRequest, path: string, ignoredPodUid?: string): Promise<void> {
     const { pod, name, persistent, podDirectory, readOnly } = request;
     const group = fsGroupOf(pod);
     if (group === undefined || readOnly) return;
     // Do not change the group of a volume that another pod is using.
-    if (await isLocalVolumeInUse(files, podDirectory.slice(0, podDirectory.lastIndexOf("/")), name)) return;
+    const podsDir = podDirectory.slice(0, podDirectory.lastIndexOf("/"));
+    if (await isLocalVolumeInUse(files, podsDir, name, ignoredPodUid)) return;
     // Default to OnRootMismatch for local-path volumes, so that their permissions are changed only once. Some databases
     // fail to start if their files are made group-writable again.
     const isLocalPathVolume = persistent !== undefined && localPathLocation(persistent.volume) !== undefined;
     const { fsGroupChangePolicy = isLocalPathVolume ? "OnRootMismatch" : "Always" } = pod.spec.securityContext ?? {};
-    await files.applyFsGroup(pathOf(request), group, fsGroupChangePolicy === "OnRootMismatch");
+    await files.applyFsGroup(path, group, fsGroupChangePolicy === "OnRootMismatch");
   }
 
   /**
@@ -73,11 +77,38 @@ export function localStorage(files: PodFiles): StoragePlugin {
     });
   }
 
+  /** Mounts the file system of a device in the pod's directory, and returns the mount point. */
+  async function mountDevice(request: VolumeRequest): Promise<string> {
+    const { pod, name, podDirectory, persistent, readOnly, signal } = request;
+    const target = `${mountsDir(podDirectory)}/${name}`;
+    const fsType = persistent?.volume.spec.local?.fsType;
+    const mount = async () => {
+      signal.throwIfAborted();
+      await files.mountDevice(pathOf(request), target, {
+        fsType,
+        options: mountOptionsOf(request),
+        mayFormat: !readOnly,
+      });
+      await applyFsGroup(request, target, pod.metadata.uid);
+      await files.makeDirectory(`${markersDir(podDirectory)}/${name}`, 0o700);
+    };
+    await podLocks.run(podDirectory, async () => {
+      const isSetUp = (await files.list(markersDir(podDirectory))).includes(name) && (await files.isMounted(target));
+      if (!isSetUp) await deviceLocks.run(pathOf(request), mount);
+    });
+    return target;
+  }
+
   return {
     source: "local",
     async setUp(request) {
       const kind = await fileKindOrThrow(request);
-      if (kind === "directory") await applyFsGroup(request);
+      if (kind === "blockDevice" && !isRawBlock(request)) return mountDevice(request);
+      if (kind !== "blockDevice" && isRawBlock(request)) {
+        const problem = `PV ${request.name} has volumeMode Block, but "${pathOf(request)}" is not a block device`;
+        throw new ClaimError(request.volume.name, problem);
+      }
+      if (kind === "directory") await applyFsGroup(request, pathOf(request));
       const failure = await markAndMount(request, kind);
       // Without mountOptions, containers mount the volume's path directly. The pod can therefore start even if the bind
       // mount failed, and `refresh` reports the failure later.
@@ -110,8 +141,13 @@ export function localStorage(files: PodFiles): StoragePlugin {
 }
 
 /** Whether containers on this node may still be using the volume, even if their pod is gone from the API. */
-export async function isLocalVolumeInUse(files: PodFiles, podsDir: string, volumeName: string): Promise<boolean> {
-  for (const uid of await files.list(podsDir))
+export async function isLocalVolumeInUse(
+  files: PodFiles,
+  podsDir: string,
+  volumeName: string,
+  ignoredPodUid?: string,
+): Promise<boolean> {
+  for (const uid of (await files.list(podsDir)).filter((each) => each !== ignoredPodUid))
     for (const directoryOf of [markersDir, mountsDir])
       if ((await files.list(directoryOf(`${podsDir}/${uid}`))).includes(volumeName)) return true;
   return false;

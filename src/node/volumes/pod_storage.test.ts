@@ -97,6 +97,39 @@ test("fsGroupChangePolicy defaults to OnRootMismatch only for local-path volumes
   expect(onRootMismatchFlags).toEqual([true, false]);
 });
 
+test("a device with volumeMode Filesystem is mounted, gets the fsGroup, and is unmounted with the pod", async () => {
+  await startNode();
+  node.files.blockDevices.add("/dev/sdb");
+  await createBoundClaim({ local: { path: "/dev/sdb" } });
+  const securityContext = { fsGroup: 999 };
+  const uid = await node.createPod("web", {
+    securityContext,
+    containers: [containerWithMount],
+    volumes: [claimVolume],
+  });
+  await node.until(() => node.isReady("web"), "a ready pod");
+  const target = `/data/kubelet/pods/${uid}/volumes/kubernetes.io~local-volume/pv`;
+  expect(mainContainerMount()?.hostPath).toBe(target);
+  expect([node.files.mounts.get(target), node.files.fsGroups.get(target)]).toEqual(["/dev/sdb", 999]);
+  await node.deletePod("web");
+  expect(node.files.mounts.has(target)).toBe(false);
+});
+
+const containerWithDevice = { name: "main", image: "nginx", volumeDevices: [{ name: "v", devicePath: "/dev/xvda" }] };
+
+test.each([
+  ["volume v has volumeMode Block, but is specified in volumeMounts", "Block", containerWithMount],
+  ["volume v has volumeMode Filesystem, but is specified in volumeDevices", "Filesystem", containerWithDevice],
+  ['PV pv has volumeMode Block, but "/srv/data" is not a block device', "Block", containerWithDevice],
+])("a pod waits with the event: %s", async (message, volumeMode, container) => {
+  await startNode();
+  await node.files.makeDirectory("/srv/data", 0o755);
+  await createBoundClaim({ local: { path: "/srv/data" }, volumeMode });
+  await node.createPod("web", { containers: [container], volumes: [claimVolume] });
+  await node.until(() => node.events("web").some((event) => event.endsWith(message)), message);
+  expect(node.isReady("web")).toBe(false);
+});
+
 test("a claim with readOnly is mounted read-only in containers", async () => {
   await startNode();
   await node.files.makeDirectory("/srv/data", 0o755);

@@ -47,6 +47,7 @@ export class PodStorage {
     const request = { ...(await this.#resolve(pod, volume, podDirectory)), signal };
     const source = request.persistent?.volume.spec ?? volume;
     throwIfOnHold(request);
+    checkVolumeMode(request);
     if (request.persistent !== undefined) await this.#checkNodeAffinity(request.persistent.volume);
     const plugin = this.#pluginFor(source);
     if (plugin === undefined) throw new VolumeError(request.name, "no volume plugin matched");
@@ -150,6 +151,16 @@ export class PodStorage {
     const readOnly = volume.persistentVolumeClaim?.readOnly === true;
     return { pod, podDirectory, volume, name: volumeName, persistent: { volume: persistentVolume, claim }, readOnly };
   }
+}
+
+/** Throws if a container uses a Block volume as a directory, or a Filesystem volume as a device. */
+function checkVolumeMode({ pod, volume: { name }, persistent }: VolumeRequest): void {
+  if (persistent === undefined) return;
+  const { volumeMode = "Filesystem" } = persistent.volume.spec;
+  const wrongField = volumeMode === "Block" ? "volumeMounts" : "volumeDevices";
+  const containers = [...pod.spec.containers, ...(pod.spec.initContainers ?? [])];
+  if (containers.some((container) => container[wrongField]?.some((use) => use.name === name)))
+    throw new ClaimError(name, `volume ${name} has volumeMode ${volumeMode}, but is specified in ${wrongField}`);
 }
 
 function throwIfOnHold({ name, persistent }: Pick<VolumeRequest, "name" | "persistent">): void {

@@ -83,7 +83,10 @@ export class SimPodFiles implements PodFiles {
     return path.replace(/\/+/g, "/").replace(/(?<=.)\/$/, "");
   }
 
+  readonly blockDevices = new Set<string>();
+
   async kindOf(path: string): Promise<Kind | undefined> {
+    if (this.blockDevices.has(path)) return "blockDevice";
     if (this.files.has(path)) return "file";
     return this.directories.has(path) ? "directory" : undefined;
   }
@@ -94,6 +97,10 @@ export class SimPodFiles implements PodFiles {
 
   async mountNetwork(_type: string, _source: string, target: string): Promise<void> {
     await this.makeDirectory(target, 0o755);
+  }
+
+  mountDevice(device: string, target: string): Promise<void> {
+    return this.bindMount(device, target, []);
   }
 
   async bindMount(source: string, target: string, _options: readonly string[]): Promise<void> {

@@ -63,6 +63,35 @@ test("shareMounts fails if its bind mount would hide existing mounts below the d
   }
 });
 
+test("mountDevice formats only a blank device, and only once (needs root)", async () => {
+  const tempDir = mkdtempSync(join(tmpdir(), "wherry-pod-files-"));
+  const [image, target] = [join(tempDir, "image"), join(tempDir, "target")];
+  writeFileSync(image, Buffer.alloc(8 * 2 ** 20));
+  const device = spawnSync("losetup", ["--find", "--show", image], { encoding: "utf8" }).stdout.trim();
+  expect(device).toStartWith("/dev/loop");
+  const overwrite = (bytes: Buffer) => writeFileSync(device, bytes, { flag: "r+" });
+  const mountDevice = (mayFormat: boolean) =>
+    realPodFiles.mountDevice(device, target, { fsType: undefined, options: ["noexec"], mayFormat });
+  try {
+    await expect(mountDevice(false)).rejects.toThrow("a read-only volume is not formatted");
+    overwrite(Buffer.from("raw data"));
+    await expect(mountDevice(true)).rejects.toThrow("is not blank");
+    expect(existsSync(target)).toBe(false);
+    overwrite(Buffer.alloc(8));
+    await mountDevice(true);
+    writeFileSync(join(target, "file"), "kept");
+    await realPodFiles.unmount(target);
+    await mountDevice(true);
+    await mountDevice(true);
+    expect(mountsAt(target)).toEqual([expect.stringMatching(/noexec.* - ext4 /)]);
+    expect(readFileSync(join(target, "file"), "utf8")).toBe("kept");
+  } finally {
+    spawnSync("umount", [target]);
+    spawnSync("losetup", ["--detach", device]);
+    rmSync(tempDir, { recursive: true });
+  }
+});
+
 test("a directory is moved together with the mounts below it (needs root)", async () => {
   const tempDir = mkdtempSync(join(tmpdir(), "wherry-pod-files-"));
   const [from, to] = [join(tempDir, "pods"), join(tempDir, "kubelet")];

@@ -18,6 +18,7 @@ import {
 } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { type DirectoryFile, writeDirectory } from "./atomic_directory.ts";
+import { type DeviceMount, formatAndMount } from "./block_device.ts";
 import { applyFsGroup } from "./group_ownership.ts";
 import { isolate, onlyParent } from "./isolation/isolate.ts";
 import { removeUnlessMounted } from "./mount_safe_remove.ts";
@@ -188,6 +189,17 @@ const podFiles = {
     await mount(["-t", type, ...optionArgs, source], target);
   },
 
+  async mountDevice(device: string, target: string, request: DeviceMount): Promise<void> {
+    if (await isMountPoint(target)) return;
+    await makeDirectory(target);
+    try {
+      await formatAndMount(device, target, request);
+    } catch (error) {
+      await this.unmount(target);
+      throw error;
+    }
+  },
+
   async bindMount(source: string, target: string, options: readonly string[]): Promise<void> {
     if (await isMountPoint(target)) {
       const [sourceStats, targetStats] = await Promise.all([
@@ -291,6 +303,7 @@ export const realPodFiles = isolate("podFiles", podFiles, {
     unmount: onlyParent,
     receivesMountPropagation: onlyParent,
     mountNetwork: (_type, _source, target) => dirname(target),
+    mountDevice: (_device, target) => dirname(target),
     readInside: (base, path) => `${base}/${path}`,
     mountSubPath: (base, path) => `${base}/${path}`,
   },
