@@ -351,6 +351,32 @@ describe("a pod that is bound to the node", () => {
     expect(node.containers()).toContain("a/0 running");
   });
 
+  test("grants a Guaranteed pod's deferred resize first, and then the one that has waited longest", async () => {
+    await startNode();
+    const resourcesOf = (name: string, cpu: number) => {
+      const requests = { cpu: String(cpu), memory: "64Mi" };
+      return name === "guaranteed" ? { requests, limits: requests } : { requests };
+    };
+    const large = simHostInfo.cpus - 1;
+    const waiters = ["early", "guaranteed", "late"];
+    for (const name of ["big", ...waiters.toReversed()]) {
+      const container = { name, image: "busybox", resources: resourcesOf(name, name === "big" ? large : 0.25) };
+      await node.createPod(name, { containers: [container] }, name === "guaranteed" ? "Guaranteed" : "Burstable");
+      await node.until(() => node.isReady(name), "a ready pod");
+    }
+    const isDeferred = (name: string) => node.pod(name)?.status.conditions?.some(({ reason }) => reason === "Deferred");
+    for (const name of waiters) {
+      await node.resize(name, resourcesOf(name, large));
+      await node.until(() => isDeferred(name) === true, "a deferred resize");
+    }
+    await node.deletePod("big");
+    await node.clock.advance(5000);
+    expect(waiters.filter(isDeferred)).toEqual(["early", "late"]);
+    await node.deletePod("guaranteed");
+    await node.clock.advance(5000);
+    expect(waiters.filter(isDeferred)).toEqual(["late"]);
+  });
+
   test("restarts a container for a resize, even if the container exits with 0 and the restart policy is OnFailure", async () => {
     await startNode();
     const resourcesOf = (memory: string) => ({ requests: { memory } });

@@ -133,11 +133,15 @@ export class TestNode {
     await this.clock.complete(this.#running, 120_000, "the kubelet to stop");
   }
 
-  async createPod(name: string, spec: Partial<PodSpec> & Pick<PodSpec, "containers">): Promise<string> {
+  async createPod(
+    name: string,
+    spec: Partial<PodSpec> & Pick<PodSpec, "containers">,
+    qosClass = "BestEffort",
+  ): Promise<string> {
     const pod: Pod = {
       metadata: { name, namespace: "default" },
       spec: { nodeName: "boat", restartPolicy: "Always", terminationGracePeriodSeconds: 30, ...spec },
-      status: { phase: "Pending", qosClass: "BestEffort" },
+      status: { phase: "Pending", qosClass },
     };
     const created = await this.clock.complete(this.client.create(podKind, pod), 1000);
     return created.metadata.uid;

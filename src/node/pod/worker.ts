@@ -418,7 +418,7 @@ export class PodWorker {
     return grantResources(pod, appliedResourcesOf, {
       allocatable,
       podAllocated: allocations.allocationOf(uid),
-      otherPodsAllocated: allocations.totalOfOtherPods(uid),
+      otherPodsAllocated: allocations.totalOfOtherPods(uid, allocatable),
     });
   }
 
@@ -426,11 +426,17 @@ export class PodWorker {
    * Records the pod's resource allocation. If a resize is deferred for lack of resources, also arranges a new sync for
    * when resources are freed.
    */
-  #allocate({ pod, pending }: ResourceGrant): Observed<Pod> {
+  #allocate(desiredPod: Observed<Pod>, observed: PodObservation): Observed<Pod> {
+    const { pod, pending } = this.#grantResources(desiredPod, observed);
     const { allocations } = this.#context;
     const { uid } = this.#podContext.identity;
     if (pending?.reason === "Deferred")
-      allocations.addResizeWaiter(uid, { priority: pod.spec.priority ?? 0, wake: () => this.requestSync() });
+      allocations.addResizeWaiter(uid, {
+        priority: pod.spec.priority ?? 0,
+        isGuaranteed: pod.status.qosClass === "Guaranteed",
+        desired: podAllocation(desiredPod.spec),
+        wake: () => this.requestSync(),
+      });
     else allocations.removeResizeWaiter(uid);
     allocations.allocate(uid, podAllocation(pod.spec));
     return pod;
@@ -440,7 +446,7 @@ export class PodWorker {
     const nowMs = this.#context.clock.now();
     const observed = this.#podContext.observation();
     return planPod({
-      pod: this.#allocate(this.#grantResources(pod, observed)),
+      pod: this.#allocate(pod, observed),
       observed,
       probeStateOf: (container) => this.#probeState(container),
       appliedResources: (container) => this.#resizer.appliedResources(container),
