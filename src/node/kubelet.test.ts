@@ -150,6 +150,19 @@ describe("a pod that is bound to the node", () => {
     expect(node.containers()).toEqual(["main/3 exited", "main/4 exited"]);
   });
 
+  test.each([
+    ["image", () => node.setImage("crash", "nginx")],
+    ["resources", () => node.resize("crash", { limits: { memory: "64Mi" } })],
+  ])("ends a container's back-off if its %s changed", async (_, change) => {
+    await startNode();
+    await node.createPod("crash", { containers: [scriptedContainer("exit", "3")] });
+    const status = () => node.pod("crash")?.status.containerStatuses?.[0];
+    await node.until(() => status()?.state?.waiting?.message?.startsWith("back-off 20s") === true, "a crash loop");
+    const restarts = status()?.restartCount ?? 0;
+    await change();
+    await node.until(() => (status()?.restartCount ?? 0) > restarts, "an immediate restart", 5000);
+  });
+
   test("is not reported as ContainerCreating if the kubelet restarts during CrashLoopBackOff", async () => {
     await startNode();
     await node.createPod("crash", { containers: [scriptedContainer("sleep", "1000", "exit", "3")] });

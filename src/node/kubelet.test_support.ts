@@ -168,6 +168,13 @@ export class TestNode {
     }));
   }
 
+  /** Sets this image on all containers of the pod. */
+  setImage(name: string, image: string): Promise<void> {
+    return this.#updatePodSpec(name, ({ containers }) => ({
+      containers: containers.map((each) => ({ ...each, image })),
+    }));
+  }
+
   async #updatePodSpec(
     name: string,
     change: (spec: DeepReadonly<PodSpec>) => DeepReadonly<Partial<PodSpec>>,

@@ -10,6 +10,7 @@ export class BackOff {
   readonly #maxMs: number;
   readonly #resetAfterMs: number;
   readonly #entries = new Map<string, { delayMs: number; updatedMs: number }>();
+  readonly #inputs = new Map<string, string>();
 
   constructor(firstMs = 10_000, maxMs = 300_000, resetAfterMs = 2 * maxMs) {
     this.#resetAfterMs = resetAfterMs;
@@ -35,6 +36,12 @@ export class BackOff {
     const shouldReset = entry === undefined || failedAtMs - entry.updatedMs > this.#resetAfterMs;
     const delayMs = shouldReset ? this.#firstMs : nextBackoffMs(entry.delayMs, this.#maxMs);
     this.#entries.set(key, { delayMs, updatedMs: nowMs });
+  }
+
+  /** Resets the key's delay if `input` differs from the previous call's, because the change may be the fix. */
+  resetIfChanged(key: string, input: string): void {
+    if (this.#inputs.get(key) !== input) this.forget(key);
+    this.#inputs.set(key, input);
   }
 
   forget(key: string): void {

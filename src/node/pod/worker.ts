@@ -445,8 +445,11 @@ export class PodWorker {
   #plan(pod: Observed<Pod>): PodPlan {
     const nowMs = this.#context.clock.now();
     const observed = this.#podContext.observation();
+    const grantedPod = this.#allocate(pod, observed);
+    for (const { name, image, resources } of [...(grantedPod.spec.initContainers ?? []), ...grantedPod.spec.containers])
+      this.#restartBackOff.resetIfChanged(name, JSON.stringify([image, resources?.requests, resources?.limits]));
     return planPod({
-      pod: this.#allocate(pod, observed),
+      pod: grantedPod,
       observed,
       probeStateOf: (container) => this.#probeState(container),
       appliedResources: (container) => this.#resizer.appliedResources(container),
