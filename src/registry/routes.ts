@@ -180,6 +180,7 @@ export const routes: readonly Route[] = [
     ["GET /readyz/*", "admins", getOnUrl, "One readiness check"],
     ["GET /", "admins", getOnUrl, "The list of paths"],
     ["GET /metrics", "admins", getOnUrl, "The server's metrics"],
+    ["GET /metrics/slis", "admins", getOnUrl, "The results of its health checks, as metrics"],
     ["GET /.well-known/openid-configuration", "users", getOnUrl, "The issuer of ServiceAccount tokens"],
     ["GET /openid/v1/jwks", "users", getOnUrl, "Its public keys"],
     ["GET /api", "signed-in", getOnUrl, "Discovery"],

@@ -10,7 +10,7 @@ import { negotiate } from "./codec/negotiate.ts";
 import { prettyPrinted } from "./codec/pretty_json.ts";
 import { Discovery } from "./discovery.ts";
 import { withEtag } from "./etag.ts";
-import { type HealthPath, healthCheckResponse, healthResponse } from "./health.ts";
+import { type HealthPath, healthCheckMetrics, healthCheckResponse, healthResponse } from "./health.ts";
 import { impersonatedIdentity } from "./impersonation.ts";
 import { OpenApiRoutes } from "./openapi/routes.ts";
 import { jwksResponse, openidConfigResponse } from "./openid_routes.ts";
@@ -124,6 +124,7 @@ export function createHttpHandler(httpOptions: HttpOptions): ApiHandler {
   addGetRoute("/metrics", async () =>
     textResponse(200, metrics.text(version) + requestControl.metricsText() + ((await options.metrics?.()) ?? "")),
   );
+  addGetRoute("/metrics/slis", async () => textResponse(200, await healthCheckMetrics(options.checks ?? [])));
   addGetRoute("/.well-known/openid-configuration", (context) => openidConfigResponse(options, context.env.url.host));
   addGetRoute("/openid/v1/jwks", () => jwksResponse(options));
   const acceptHeaderOf = (context: Context<HonoEnv>) => context.req.header("accept") ?? null;
@@ -344,6 +345,7 @@ function rootPaths(discovery: Discovery): string[] {
     "/healthz",
     "/livez",
     "/metrics",
+    "/metrics/slis",
     "/openapi/v2",
     "/openapi/v3",
     "/openid/v1/jwks",

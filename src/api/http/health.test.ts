@@ -37,6 +37,14 @@ test("the endpoint for a single check reports the failure's reason, and requires
   expect((await server.fetchWithoutCredentials("/readyz/poststarthook/leader")).status).toBe(401);
 });
 
+test("/metrics/slis has the result of each check, and requires authentication", async () => {
+  const server = testServer({ checks: [{ name: "leader", affectsLiveness: false, check: () => "not elected yet" }] });
+  const text = await (await server.fetch("/metrics/slis")).text();
+  expect(text).toContain('kubernetes_healthcheck{name="ping",type="livez"} 1\n');
+  expect(text.match(/.*"leader".*/g)).toEqual(['kubernetes_healthcheck{name="leader",type="readyz"} 0']);
+  expect((await server.fetchWithoutCredentials("/metrics/slis")).status).toBe(401);
+});
+
 test("/version reports the Kubernetes version and the Wherry version", async () => {
   const version = await (await testServer().fetchWithoutCredentials("/version")).json();
   expect(version).toMatchObject({ major: "1", minor: "37", gitVersion: "v1.37.0+wherry.0.1.0" });

@@ -58,6 +58,20 @@ export async function healthCheckResponse(
   return problem === undefined ? textResponse(200, "ok") : textResponse(500, `internal server error: ${problem}\n`);
 }
 
+/** The body of /metrics/slis: the current result of each check of /healthz, /livez and /readyz. */
+export async function healthCheckMetrics(checks: readonly HealthCheck[]): Promise<string> {
+  const lines = [
+    "# HELP kubernetes_healthcheck [STABLE] This metric records the result of a single healthcheck.",
+    "# TYPE kubernetes_healthcheck gauge",
+  ];
+  for (const check of checksOf("readyz", checks).filter(({ isOnRequest }) => !isOnRequest)) {
+    const value = (await runCheck(check)) === undefined ? 1 : 0;
+    for (const type of check.affectsLiveness ? ["healthz", "livez", "readyz"] : ["readyz"])
+      lines.push(`kubernetes_healthcheck{name="${check.name}",type="${type}"} ${value}`);
+  }
+  return `${lines.join("\n")}\n`;
+}
+
 const checksOf = (path: HealthPath, checks: readonly HealthCheck[]) =>
   [ping, ...checks].filter(({ affectsLiveness }) => affectsLiveness || path === "readyz");
 
