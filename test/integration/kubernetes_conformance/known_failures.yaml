@@ -47,4 +47,20 @@
 - cause: limit
   reason: Wherry has no dynamic resource allocation
   run: false
-  tests: ["[sig-node] [DRA]"]
+  tests: ["[sig-node] [DRA] control plane", "[sig-node] [DRA] ResourceSlice Controller"]
+
+- cause: machine
+  reason: Needs dummy network interfaces in the kernel
+  tests: [PrivilegedPod should enable privileged commands]
+
+- cause: limit
+  reason: The kubelet does not serve the host's logs
+  tests: [Proxy version v1 should proxy logs on node]
+
+- cause: difference
+  reason: The health checks have the names of Wherry's own startup steps, not those of kube-apiserver's
+  tests: [health handlers should contain necessary checks]
+
+- cause: difference
+  reason: DNS is built in, so there is no CoreDNS pod to reconfigure and restart
+  tests: ["[sig-network] DNS configMap nameserver"]

@@ -84,7 +84,13 @@ async function main(options: Options): Promise<void> {
   if (options.list) return console.log(selected.map((name) => (isRun(name) ? name : `(not run) ${name}`)).join("\n"));
   if (!selected.some(isRun)) throw new UsageError("Every selected test is listed as not run in known_failures.yaml");
 
-  const skips = known.flatMap(({ run, tests }) => (run ? [] : tests.map((part) => `skip=${literalPattern(part)}`)));
+  const omitted = known.flatMap(({ run, tests }) => (run ? [] : tests));
+  const overreach = omitted.find((part) => selected.some((name) => isRun(name) && name.includes(part)));
+  if (overreach !== undefined)
+    throw new UsageError(
+      `"${overreach}" in known_failures.yaml would skip a test that must run: make it more specific`,
+    );
+  const skips = omitted.map((part) => `skip=${literalPattern(part)}`);
   const flags = [...filters, ...skips, `procs=${options.procs}`, `seed=${options.seed}`];
   const plan = { threeServers: options.threeServers, ginkgoFlags: flags.map((flag) => `--${flag}`) };
   const { isSuccess, text } = summarize(selected, await runOnNewCluster(options.name, plan), known);
