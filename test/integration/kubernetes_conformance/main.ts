@@ -1,4 +1,4 @@
-/** Runs Kubernetes' end-to-end suite against dist/wherry. It is run by hand: `bun run kubernetes-conformance --help`. */
+/** Runs Kubernetes' end-to-end suite against dist/wherry, by hand: `bun run kubernetes-conformance --help`. */
 import { copyFileSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
