@@ -37,6 +37,8 @@ export type DeployEvent =
       readonly isFailedJob?: true;
       /** True for a line that a release command has printed. */
       readonly isOutput?: true;
+      /** True for the progress of a rehearsal. */
+      readonly isRehearsal?: true;
     }
   | {
       readonly type: "object";

@@ -65,6 +65,9 @@ interface Subject {
   readonly allowEgress: readonly string[];
 }
 
+const reportProgress = (context: DeployContext, text: string) =>
+  context.report({ type: "progress", text, isRehearsal: true });
+
 /** Returns undefined if there is nothing to rehearse. Throws RehearsalError unless the new version serves. */
 export async function rehearse(
   context: DeployContext,
@@ -75,7 +78,7 @@ export async function rehearse(
 ): Promise<Rehearsed | undefined> {
   const checked = requireApproved(await checkBundle(context, bundle, options), options.digest);
   const { observed } = checked;
-  const say = (text: string) => context.report({ type: "progress", text });
+  const say = (text: string) => reportProgress(context, text);
   const isStateful = hasData(observed, bundle);
   const isDeployed = observed.objects.some(
     (one) => isTopLevelWorkload(one) && observed.record?.services.some(({ workload }) => workload === one.name),
@@ -140,9 +143,9 @@ async function tryOnFork(context: DeployContext, subject: Subject, isStateful: b
     unattended: context.unattended,
     ...(context.manager !== undefined && { manager: context.manager }),
     report: (event) =>
-      event.type === "progress" ? context.report({ ...event, text: `  ${withDomains(event.text)}` }) : undefined,
+      event.type === "progress" ? reportProgress(context, `  ${withDomains(event.text)}`) : undefined,
   };
-  await context.report({ type: "progress", text: `Rehearsing on a copy of ${id.name}, in the fork ${name}` });
+  await reportProgress(context, `Rehearsing on a copy of ${id.name}, in the fork ${name}`);
   const request = { id, name, isStateful, allowEgress, hosts: standIns.map(({ host }) => host) };
   return withFork(forkContext, request, async (fork) => {
     await requireConsistentBackup(context, fork, bundle, options.allow);

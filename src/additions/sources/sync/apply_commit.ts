@@ -171,15 +171,18 @@ export async function applyCommit(
   log.info("applied a commit", { source: name, commit: commit.id, user: definition.user.name });
 }
 
-/** Appends the release command's output to the log of the last build, which is stored with the next status. */
+/** Appends rehearsals and release commands to the log of the last build, which is stored with the next status. */
 function outputLogger(state: SyncState, source: StoredSource, commit: Commit): DeployContext["report"] {
   const masker = SecretMasker.forLogs(Object.values(state.valuesToMask(source).variables));
   let heading = `running the release command of ${shortCommit(commit)}\n`;
   return (event) => {
-    if (event.type === "object" || !event.isOutput) return;
+    if (event.type === "object" || !(event.isOutput || event.isRehearsal)) return;
     const log = state.builds.log ?? { build: withoutBuild, start: 0, text: "", isRunning: false };
-    state.builds = { ...state.builds, log: finishLog(log, `${heading}${masker.mask(event.text)}\n`) };
-    heading = "";
+    state.builds = {
+      ...state.builds,
+      log: finishLog(log, `${event.isOutput ? heading : ""}${masker.mask(event.text)}\n`),
+    };
+    if (event.isOutput) heading = "";
   };
 }
 

@@ -189,6 +189,7 @@ scenario("a source rehearses each commit once", async (shop, cluster) => {
   expect(starts.filter((start) => start.startsWith("migrate 2"))).toHaveLength(1);
   await cluster.push("shop", files("3"));
   await shop.mustRun("source sync shop");
+  expect(await shop.mustRun("source logs shop")).toMatch(/Rehearsing on a copy.*The rehearsal has passed/s);
   expect(await shop.mustRun("rollback shop --with-data")).toContain("the source shop is paused");
   expect(await state(shop)).toBe("version 1 on old rows");
 });
