@@ -107,12 +107,13 @@ scenario("an app is updated although its first deploy ended before its images we
   const web = service("web", { image: webImage, command: "sim listen 0.0.0.0:80 200", expose: [80] });
   await shop.cluster.writeProjectFiles(projectDir, composeFile(web));
   await shop.mustRun("deploy --host shop.test --auto-update @daily");
-  const record = await clientOf(shop).get(configMapKind, { namespace: "shop", name: "wherry-project.shop" });
+  const ref = { namespace: "shop", name: "wherry-project.shop" };
+  const record = await clientOf(shop).get(configMapKind, ref);
   const releases = JSON.parse(record.data?.["releases.json"] ?? "", (key, value) =>
     key === "exact" ? undefined : value,
   );
-  const data = { ...record.data, "releases.json": JSON.stringify(releases) };
-  await clientOf(shop).update(configMapKind, { ...record, data });
+  const data = { "releases.json": JSON.stringify(releases) };
+  await clientOf(shop).patch(configMapKind, ref, "application/merge-patch+json", { data });
   expect(await nextCheck(shop)).toContain("never updated\n");
   publish(shop, { web: 2 });
   expect(await nextCheck(shop)).toMatch(/updated \w+ ago\n/);
