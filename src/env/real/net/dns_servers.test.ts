@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { VirtualClock } from "../../../sim/clock.ts";
-import { hostDnsServers } from "./dns_servers.ts";
+import { hostDnsServers, nameserversBehindStub } from "./dns_servers.ts";
 
 let directory = "";
 beforeEach(() => {
@@ -43,4 +43,21 @@ test.each([
   for (const [at, path] of paths.entries()) writeFileSync(path, texts[at] ?? "");
   const servers = hostDnsServers(new VirtualClock(), paths)(name, new Set(["10.43.0.10:53"]));
   expect(servers).toEqual(expected.map((address) => `${address}:53`));
+});
+
+test.each([
+  ["the host's own name", "127.0.0.53", "shop.example.com", ["192.0.2.2", "2001:db8::2"]],
+  ["a name below it", "127.0.0.53", "www.shop.example.com", ["192.0.2.2", "2001:db8::2"]],
+  ["a name that only ends like it", "127.0.0.53", "workshop.example.com", []],
+  ["a name below its short name", "127.0.0.53", "corner.shop", []],
+  ["the host's own name, without the stub", "192.0.2.9", "shop.example.com", []],
+])("the servers behind systemd-resolved's stub for %s", (_, configured, name, expected) => {
+  const texts = [
+    `nameserver ${configured}\n`,
+    "nameserver 192.0.2.2\nnameserver 2001:db8::2\nnameserver fe80::1%2\n",
+    "127.0.1.1 shop.example.com shop\n",
+  ];
+  const paths = texts.map((_, at) => join(directory, String(at)));
+  for (const [at, path] of paths.entries()) writeFileSync(path, texts[at] ?? "");
+  expect(nameserversBehindStub(name, paths)).toEqual(expected);
 });

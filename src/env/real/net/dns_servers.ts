@@ -35,6 +35,20 @@ export function upstreamNameservers(): string[] {
   return addresses.filter((address) => !/^(127\.|::1$)/.test(address));
 }
 
+/**
+ * The addresses to ask for the public records of `name`, if systemd-resolved's stub would answer it or a parent domain
+ * from /etc/hosts. Otherwise the list is empty, and the host's usual servers apply.
+ */
+export function nameserversBehindStub(name: string, paths = defaultPaths): string[] {
+  const files = parseFiles(paths.map(readOrEmpty));
+  const shadowed = [...files.loopbackNames].find((one) => one.includes(".") && `.${name}`.endsWith(`.${one}`));
+  if (shadowed === undefined || !files.configured.some(isStub)) return [];
+  return serversFor(shadowed, new Set(), files).flatMap((server) =>
+    // A resolver's configuration cannot name the interface of a link-local address.
+    isStub(server) || server.includes("%") ? [] : server.replace(/:53$/, ""),
+  );
+}
+
 interface HostFiles {
   readonly configured: readonly string[];
   readonly upstream: readonly string[];

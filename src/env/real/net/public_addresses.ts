@@ -1,4 +1,5 @@
 import { Resolver } from "node:dns/promises";
+import { nameserversBehindStub } from "./dns_servers.ts";
 
 interface AddressResolver {
   resolve4(host: string): Promise<string[]>;
@@ -8,13 +9,20 @@ interface AddressResolver {
 
 const missingRecordCodes: ReadonlySet<string> = new Set(["ENOTFOUND", "ENODATA", "NXDOMAIN"]);
 
+function resolverFor(host: string): Resolver {
+  const resolver = new Resolver({ timeout: 3000, tries: 2 });
+  const servers = nameserversBehindStub(host);
+  if (servers.length > 0) resolver.setServers(servers);
+  return resolver;
+}
+
 /**
  * Looks up the A and AAAA records of `host`. /etc/hosts is not consulted, because the result must match what clients on
  * other hosts resolve. Throws if no address is found and a lookup failed for a reason other than a missing record.
  */
 export async function publicAddressesOf(
   host: string,
-  resolver: AddressResolver = new Resolver({ timeout: 3000, tries: 2 }),
+  resolver: AddressResolver = resolverFor(host),
 ): Promise<readonly string[]> {
   const results = await Promise.allSettled([resolver.resolve4(host), resolver.resolve6(host)]);
   const addresses = results.flatMap((result) => (result.status === "fulfilled" ? result.value : []));

@@ -6,6 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Pki } from "../../../../env/pki.ts";
 import { findProgram } from "../../../../env/real/host/find_program.ts";
+import { nameserversBehindStub } from "../../../../env/real/net/dns_servers.ts";
 import type { DnsChallenge, Lego } from "../dns_challenges.ts";
 import { startStandIn } from "./stand_in_ca.ts";
 
@@ -41,10 +42,12 @@ export const realLego =
       const noCheckFlags = isVersion5
         ? ["--dns.propagation.disable-ans", "--dns.propagation.disable-rns"]
         : ["--dns.disable-cp"];
+      const behindStub = nameserversBehindStub(domain).map((ip) => (ip.includes(":") ? `[${ip}]:53` : `${ip}:53`));
+      const resolvers = zone.resolvers.length > 0 ? zone.resolvers : behindStub;
       const flags = [
         ...[`--server=${standIn.url}/directory`, `--path=${directory}`, `--email=${account}`, "--accept-tos"],
         ...[`--domains=${domain}`, `--dns=${zone.provider}`],
-        ...zone.resolvers.map((resolver) => `--dns.resolvers=${resolver}`),
+        ...resolvers.map((resolver) => `--dns.resolvers=${resolver}`),
         ...(zone.propagationCheck ? [] : noCheckFlags),
       ];
       // lego always fails in the end, because the stand-in issues no certificate.
