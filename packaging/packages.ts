@@ -13,6 +13,12 @@ const shells = {
   fish: "fish/vendor_completions.d/wherry.fish",
 };
 
+/**
+ * apt installs the first alternative that it can get. docker.com's packages come first, because they exist only if the
+ * owner has added that repository, and Debian's buildx would remove them.
+ */
+export const recommendedDocker = "docker-ce | docker.io, docker-buildx-plugin | docker-buildx";
+
 /** For dpkg, a tilde marks a version that comes before its release. */
 const control = (version: string, architecture: Architecture, kilobytes: number) => `Package: wherry
 Version: ${version.replace("-", "~")}
@@ -20,7 +26,7 @@ Architecture: ${architecture}
 Maintainer: The Wherry project
 Installed-Size: ${kilobytes}
 Depends: nftables, iproute2, util-linux
-Recommends: docker.io | docker-ce, docker-buildx | docker-buildx-plugin, restic (>= 0.14), git, openssh-client
+Recommends: ${recommendedDocker}, restic (>= 0.14), git, openssh-client
 Suggests: btrfs-progs, lego
 Section: admin
 Priority: optional
