@@ -90,9 +90,9 @@ const apply = (file: string) =>
 
 test("a test message reaches every target", async () => {
   expect((await node.wherry(["alerts", "test"])).stderr).toContain("alerts are not configured");
-  await apply(join(node.directory, "alerts.yaml"));
-  const out = await node.mustWherry(["alerts", "test"]);
-  expect(out.match(/^Sent: /gm)).toHaveLength(3);
+  const out = await node.mustWherry(["alerts", "set", "-f", join(node.directory, "alerts.yaml")]);
+  expect(out.match(/^Sent: /gm)).toHaveLength(4);
+  expect(out).toContain("Sent: heartbeat to ");
   expect(requestsTo("/hook")[0]).toMatchObject({
     authorization: "Bearer of-the-hook",
     body: { status: "test", cluster: "harbour" },

@@ -18,7 +18,7 @@ const credentials = { user: z.string().optional(), password: z.string().optional
 const Ntfy = z.strictObject({
   /** The URL, including the topic: "https://ntfy.sh/harbour-7f3a". */
   ntfy: url.refine(
-    (text) => /^\/[\w-]+$/.test(new URL(text).pathname),
+    (text) => !URL.canParse(text) || /^\/[\w-]+$/.test(new URL(text).pathname),
     "must end with the topic, as in https://ntfy.sh/TOPIC",
   ),
   token: z.string().optional(),

@@ -120,10 +120,15 @@ export const adminCommands: readonly CommandEntry[] = [
   },
   {
     name: "alerts",
-    example: "wherry alerts test",
+    example: "wherry alerts set --ntfy https://ntfy.sh/TOPIC",
     group: "node",
-    summary: "Test alert notifications",
+    summary: "Set up and test alerts",
     subcommands: [
+      {
+        name: "set",
+        summary: "Set up alerts and the heartbeat, and send a test message",
+        load: () => import("../commands/admin/set_alerts.ts"),
+      },
       {
         name: "test",
         summary: "Send a test alert to every receiver",

@@ -227,7 +227,11 @@ test("a test message is sent once and reported, even if its target is slow", () 
     });
     await harness.advanceMinutes(0.5);
     const { testResult } = readReport((await client.get(configMapKind, alertsObjectRef)).data);
-    expect(testResult?.results).toEqual([{ to: "webhook at hooks.example.com" }, { to: "mail to ops@example.com" }]);
+    expect(testResult?.results).toEqual([
+      { to: "webhook at hooks.example.com" },
+      { to: "mail to ops@example.com" },
+      { to: "heartbeat to alive.example.com" },
+    ]);
     expect(harness.requestsTo("hooks")).toHaveLength(1);
   }));
 

@@ -1,7 +1,14 @@
 import { createHash } from "node:crypto";
-import { type AlertPayload, type DeliveryContext, DeliveryRejected, deliver } from "../../additions/alerts/deliver.ts";
+import {
+  type AlertPayload,
+  type DeliveryContext,
+  DeliveryRejected,
+  deliver,
+  sendHeartbeat,
+} from "../../additions/alerts/deliver.ts";
 import { messageText } from "../../additions/alerts/message_text.ts";
 import { isWithinQuietHours, type Message, messageFor, recordDelivery } from "../../additions/alerts/plan.ts";
+import type { TestAlertResult } from "../../additions/alerts/report.ts";
 import { type AlertSettings, addressOf, type Target, targetDisplayName } from "../../additions/alerts/settings.ts";
 import type { AlertState } from "../../additions/alerts/state.ts";
 import { rfc3339 } from "../../env/clock.ts";
@@ -120,8 +127,8 @@ export class Notifier {
     }
   }
 
-  /** Sends a test message to every target. */
-  async sendTest({ to, name: cluster }: AlertSettings) {
+  /** Sends a test message to every target, and one heartbeat. */
+  async sendTest({ to, heartbeat, name: cluster }: AlertSettings): Promise<TestAlertResult["results"]> {
     const payload: AlertPayload = {
       cluster,
       status: "test",
@@ -130,18 +137,20 @@ export class Notifier {
       body: "This is a test. Alerts for this cluster will be delivered here. No action is needed.",
       alerts: [],
     };
-    return Promise.all(
-      to.map(async (target) => {
-        const name = targetDisplayName(target);
-        return deliver(target, payload, this.#context).then(
-          () => {
-            this.#failures.delete(this.idOf(target));
-            return { to: name };
-          },
-          (error: unknown) => ({ to: name, problem: describeError(error) }),
-        );
-      }),
-    );
+    const resultOf = (name: string, delivery: Promise<unknown>) =>
+      delivery.then(
+        () => ({ to: name }),
+        (error: unknown) => ({ to: name, problem: describeError(error) }),
+      );
+    const results = to.map((target) => {
+      const delivery = deliver(target, payload, this.#context).then(() => this.#failures.delete(this.idOf(target)));
+      return resultOf(targetDisplayName(target), delivery);
+    });
+    if (heartbeat !== undefined)
+      results.push(
+        resultOf(`heartbeat to ${new URL(heartbeat.url).host}`, sendHeartbeat(heartbeat.url, this.#context)),
+      );
+    return Promise.all(results);
   }
 }
 

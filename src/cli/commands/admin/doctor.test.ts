@@ -44,6 +44,8 @@ interface Fault {
   readonly lists?: Readonly<Record<string, readonly object[]>>;
   readonly members?: readonly object[];
   readonly backup?: object | "none";
+  /** The text of alerts.yaml. */
+  readonly alerts?: string;
 }
 
 function withFault(fault: Fault, overrides: CliTestOptions = {}): CliTestOptions {
@@ -61,6 +63,10 @@ function withFault(fault: Fault, overrides: CliTestOptions = {}): CliTestOptions
         ...(fault.backup as object),
       };
       return fault.backup === "none" ? undefined : { metadata: {}, data };
+    }
+    if (path.endsWith("/secrets/wherry-alerts")) {
+      const { alerts = "{ to: [{ ntfy: https://ntfy.example/a }], heartbeat: { url: https://up.example } }" } = fault;
+      return alerts === "" ? undefined : { metadata: {}, data: { "alerts.yaml": btoa(alerts) } };
     }
     const kind = /\/([a-z]+)\?/.exec(path)?.[1] ?? "";
     return { items: fault.lists?.[kind] ?? healthyObjects[kind] ?? [] };
@@ -197,6 +203,14 @@ test("doctor reports a down app once in text output, but lists both the app and 
 test("doctor does not report Wherry's own port as taken if the executable was renamed", async () => {
   const listening = [{ protocol: "TCP", port: 6443, program: "k8s", isWherry: true }] as const;
   expect((await wherry(["doctor"], withFault({ host: { listening } }))).code).toBe(0);
+});
+
+test.each([
+  ["a receiver", "", "wherry alerts set --ntfy"],
+  ["a heartbeat", "to: [{ ntfy: https://ntfy.example/a }]", "wherry alerts set --heartbeat"],
+])("doctor suggests alerts while they lack %s, and still exits with 0", async (_, alerts, command) => {
+  const { code, out } = await wherry(["doctor", "-o", "json"], withFault({ alerts }));
+  expect([code, JSON.parse(out)]).toMatchObject([0, [{ id: "NoAlerts", command: expect.stringContaining(command) }]]);
 });
 
 test("doctor reports no problems for a healthy cluster", async () => {

@@ -28,6 +28,7 @@ import { configMapKind } from "../../../kinds/core/config_map.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { Cli } from "../../cli.ts";
 import { localAgentFindings } from "../../doctor/agent_findings.ts";
+import { readAlertSetupFindings } from "../../doctor/alert_setup.ts";
 import { applyFixes } from "../../doctor/auto_fix.ts";
 import { readClosedRoutes } from "../../doctor/closed_routes.ts";
 import { nodeCertificates, readClusterInfo } from "../../doctor/cluster_info.ts";
@@ -102,6 +103,7 @@ export function define(cli: Cli) {
         ...diskFindings.filter(({ id }) => id === "DiskFills" || hostInfo === undefined),
         ...outsideForks([...unfinishedRollbackFindings(records), ...closedRouteFindings(closedRoutes)], namespaces),
         ...outsideForks(await readTemplateFindings(cli, records), namespaces),
+        ...(canListObjects ? await readAlertSetupFindings((await cli.session()).api) : []),
         ...plainHttpFindings(appsReport?.ingresses ?? []),
         ...manifestFindings(manifestsReports),
         ...buildxFindings(hostInfo?.hasBuildx),
