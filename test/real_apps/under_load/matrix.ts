@@ -3,6 +3,7 @@
  * and bad updates. ONLY selects cells with a regular expression for their titles, such as "cli-volume, crashes".
  */
 import assert from "node:assert/strict";
+import { eventually } from "../../e2e/support/command.ts";
 import type { DockerInNamespace } from "../../e2e/support/docker_in_namespace.ts";
 import { GitServer } from "../../e2e/support/git_server.ts";
 import { assertNoFailedRequest, type Feature, Guestbook, goodUpdate, report, shapes, summaryOf } from "./guestbook.ts";
@@ -17,7 +18,7 @@ interface Column {
 const badUpdate =
   (fault: string, cause: RegExp, from: "variable" | "image" = "variable") =>
   async (app: Guestbook) => {
-    const page = await app.page();
+    const page = await eventually("the site", async () => (await app.page()) || undefined, 60_000);
     const update = await app.underLoad(() =>
       from === "image" ? app.deploy("bad", fault) : app.set("-e", `FAULT=${fault}`),
     );
@@ -25,9 +26,14 @@ const badUpdate =
     assert.match(update.output, cause);
     const hasVolume = app.features.includes("volume");
     if (!hasVolume || fault === "release") assertNoFailedRequest(update);
-    // A new image may have migrated a database in the volume, so the owner decides about the rollback.
-    const mayStay = from === "image" && hasVolume && !app.features.includes("database");
-    const isBack = (await app.page()) === page;
+    // A new image on a volume may have migrated data at its start, so the owner decides about the rollback. That is
+    // ruled out only if a release command migrates a database service.
+    const migratesBefore = app.features.includes("database") && app.features.includes("release");
+    const mayStay = from === "image" && hasVolume && !migratesBefore;
+    // A source's sync does not wait for the restored pods.
+    const isBack = await eventually("the previous page", async () => (await app.page()) === page, 30_000).catch(
+      () => false,
+    );
     assert(isBack || mayStay, `the previous version does not serve\n${update.output}`);
     return `${summaryOf(update)}${isBack ? "" : ", not rolled back"}`;
   };
