@@ -3,6 +3,7 @@
  * must confirm. A mount's `identity` is the data that the Compose file refers to (a named volume, an anonymous volume
  * or a bind source). Its `backing` is where the cluster stores that data. The "record" describes the previous deploy.
  */
+import { isWithin } from "../../../../wherry_api/storage/host_paths.ts";
 import { builtImagePrefix } from "../../../builds/image_name.ts";
 import { objectName } from "../../../compose/names.ts";
 import { type RecordedMount, type RecordedService, titleOfRecord } from "../../record/record.ts";
@@ -239,7 +240,6 @@ function remedy(
 /** Reports a new image that keeps its data at another path, and so would start without the data of the mount `old`. */
 function movedVolumeHazard(comparison: Comparison, change: ServiceChange, old: RecordedMount): Hazard | undefined {
   const { manifest, before, next } = change;
-  const isWithin = (path: string, parent: string) => `${path}/`.startsWith(`${parent}/`);
   const declared = next.imageVolumes ?? [];
   if (!old.isWritable || old.isFile || !dropsImageVolume(before, next, old.path)) return undefined;
   if (old.backing.type === "imageVolume" || declared.some((path) => isWithin(path, old.path))) return undefined;
