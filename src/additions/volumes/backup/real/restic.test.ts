@@ -171,18 +171,19 @@ describe.skipIf(Bun.which(resticBinary) === null)("a repository (needs restic)",
   test("removes the stale lock of a killed restic, and detects a corrupted pack file", async () => {
     const location = repositoryLocation({ to: destination, password });
     const env = { RESTIC_REPOSITORY: location, RESTIC_PASSWORD: password };
-    const locksBefore = await readdir(`${location}/locks`);
+    // A restic that is killed while it writes a lock leaves a temporary file, which is not a lock.
+    const locks = async () => (await readdir(`${location}/locks`)).filter((name) => /^[0-9a-f]{64}$/.test(name));
+    const locksBefore = await locks();
     const resticProcess = Bun.spawn([Bun.which(resticBinary) ?? "", "--no-cache", "backup", "--stdin"], {
       env,
       stdin: "pipe",
     });
-    const isNewLock = (name: string) => /^[0-9a-f]{64}$/.test(name) && !locksBefore.includes(name);
-    while (!(await readdir(`${location}/locks`)).some(isNewLock) && resticProcess.exitCode === null)
+    while ((await locks()).every((name) => locksBefore.includes(name)) && resticProcess.exitCode === null)
       await Bun.sleep(20);
     resticProcess.kill("SIGKILL");
     await resticProcess.exited;
     await openRepository().forget([snapshot.id]);
-    expect(await readdir(`${location}/locks`)).toEqual([]);
+    expect(await locks()).toEqual([]);
     for (const name of await readdir(`${location}/data`, { recursive: true })) {
       if (!/[0-9a-f]{64}$/.test(name)) continue;
       const pack = await readFile(`${location}/data/${name}`);
