@@ -153,6 +153,7 @@ export const registeredKeys: readonly Key[] = [
     ["wherry.io/other-addresses", "node", "Lists the host's other IPs, whose used ports `externalIPs` cannot take"],
     ["wherry.io/networks", "node", "Lists the host's networks, on which it can announce load balancer IPs"],
     ["wherry.io/pod-network", "cluster", "Selects how other nodes reach this node's pods"],
+    ["wherry.io/pod-network-default", "cluster", "Makes `--pod-network auto` use VXLAN for this node: `vxlan`"],
     ["wherry.io/wireguard-key", "node", "Holds the node's WireGuard public key"],
     ["wherry.io/wireguard-roaming", "node", "Marks an agent whose WireGuard endpoint can change"],
   ]),

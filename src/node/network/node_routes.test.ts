@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { routesOf } from "./node_routes.ts";
+import { preferredMode, routesOf } from "./node_routes.ts";
 import type { PodNetworkMode } from "./pod_network_mode.ts";
 
 const node = (name: string, podCIDR: string | undefined, address: string | undefined) => ({
@@ -39,4 +39,29 @@ test("two nodes that prefer different network modes agree on one mode", () => {
   expect(modes("n1", "vxlan")).toEqual(["wireguard", "vxlan", "vxlan"]);
   expect(modes("n2", "wireguard")).toEqual(["wireguard", "wireguard", "wireguard"]);
   expect(modes("n3", "auto")).toEqual(["vxlan", "wireguard", "auto"]);
+});
+
+test("both ends of a path choose VXLAN if either node is new, unless the owner has chosen otherwise", () => {
+  /** The mode of the path as each end sees it. A node of an earlier release is never new. */
+  const modesOf = (...pair: { isNew: boolean; configured: PodNetworkMode }[]) => {
+    const nodesWith = (published: readonly PodNetworkMode[]) =>
+      pair.map(({ isNew }, at) => {
+        const plain = node(`n${at}`, `10.42.${at}.0/24`, `192.0.2.${at + 1}`);
+        const annotations = {
+          "wherry.io/pod-network": published[at] ?? "auto",
+          ...(isNew && { "wherry.io/pod-network-default": "vxlan" }),
+        };
+        return { ...plain, metadata: { ...plain.metadata, annotations } };
+      });
+    const before = nodesWith(pair.map(({ configured }) => configured));
+    const preferred = pair.map(({ configured }, at) => preferredMode(before, `n${at}`, configured));
+    return preferred.flatMap((mode, at) => routesOf(nodesWith(preferred), `n${at}`, mode).map((route) => route.mode));
+  };
+  const existing = { isNew: false, configured: "auto" } as const;
+  const added = { isNew: true, configured: "auto" } as const;
+  expect(modesOf(existing, existing)).toEqual(["auto", "auto"]);
+  expect(modesOf(existing, added)).toEqual(["vxlan", "vxlan"]);
+  expect(modesOf(added, added)).toEqual(["vxlan", "vxlan"]);
+  for (const configured of ["routes", "vxlan", "wireguard"] as const)
+    for (const isNew of [false, true]) expect(modesOf({ isNew, configured }, added)).toEqual([configured, configured]);
 });

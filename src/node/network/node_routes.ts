@@ -5,6 +5,7 @@ import { describeError, type Log } from "../../env/log.ts";
 import type { Random } from "../../env/random.ts";
 import { type Node, nodeKind } from "../../kinds/core/node.ts";
 import type { Observed } from "../../kinds/kind.ts";
+import { defaultModeAnnotation, modeAnnotation } from "../../wherry_api/node/pod_network.ts";
 import type { LocalEndpoint, NodeRoute, PodNetwork } from "./pod_network_link.ts";
 import { commonMode, type PodNetworkMode, podNetworkModes } from "./pod_network_mode.ts";
 
@@ -27,8 +28,6 @@ export interface NodeRoutesOptions {
 const retryMs = 5000;
 /** The interval at which routes are reapplied, because the network between nodes can change without any event. */
 const resyncMs = 600_000;
-/** The Node annotation for the preferred mode. It is absent for "auto". */
-const modeAnnotation = "wherry.io/pod-network";
 /** The Node annotation for the WireGuard public key. */
 const keyAnnotation = "wherry.io/wireguard-key";
 /**
@@ -37,7 +36,26 @@ const keyAnnotation = "wherry.io/wireguard-key";
  */
 export const roamingAnnotation = "wherry.io/wireguard-roaming";
 
-/** The routes to the pods of all other nodes, sorted by pod CIDR. `ownMode` is the local node's configured mode. */
+/**
+ * The mode that the local node asks for. With "auto", that is VXLAN if its Node has that default, unless the owner has
+ * chosen direct routes on another node.
+ */
+export function preferredMode(
+  nodes: readonly Observed<Node>[],
+  localNodeName: string,
+  configuredMode: PodNetworkMode,
+): PodNetworkMode {
+  if (configuredMode !== "auto") return configuredMode;
+  const prefersVxlan = nodes.some(
+    ({ metadata: { name, annotations } }) => name === localNodeName && annotations?.[defaultModeAnnotation] === "vxlan",
+  );
+  const areRoutesChosen = nodes.some(
+    ({ metadata: { name, annotations } }) => name !== localNodeName && annotations?.[modeAnnotation] === "routes",
+  );
+  return prefersVxlan && !areRoutesChosen ? "vxlan" : "auto";
+}
+
+/** The routes to the pods of all other nodes, sorted by pod CIDR. `ownMode` is the local node's preferred mode. */
 export function routesOf(
   nodes: readonly Observed<Node>[],
   localNodeName: string,
@@ -58,7 +76,7 @@ export function routesOf(
 
 /** Reconciles the routes to other nodes' pods with the Node objects. A failure is retried, and logged once. */
 export async function runNodeRoutes(options: NodeRoutesOptions, signal: AbortSignal): Promise<void> {
-  const { networkClient, podNetwork, clock, random, log, nodeName, localEndpoint, mode, networkReady } = options;
+  const { networkClient, podNetwork, clock, random, log, nodeName, localEndpoint, networkReady } = options;
   const nodes = new Informer(nodeKind, { client: networkClient, clock, random, log });
   let wake = () => {};
   const onChange = () => wake();
@@ -74,14 +92,17 @@ export async function runNodeRoutes(options: NodeRoutesOptions, signal: AbortSig
     const woken = new Promise<void>((resolve) => {
       wake = resolve;
     });
+    const mode = preferredMode(nodes.list(), nodeName, options.mode);
     const routes = routesOf(nodes.list(), nodeName, mode);
-    const routesJson = JSON.stringify(routes);
+    const ownNode = nodes.get(undefined, nodeName);
+    // A Node that was created after the routes were set lacks this node's settings.
+    const routesJson = JSON.stringify([routes, routes.length > 0 && [mode, ownNode?.metadata.uid]]);
     if (routesJson === appliedRoutesJson) {
       await woken;
       continue;
     }
     try {
-      await publishSettings(options, routes, nodes.get(undefined, nodeName));
+      await publishSettings({ ...options, mode }, routes, ownNode);
       await podNetwork.setRoutes(routes, localEndpoint);
       appliedRoutesJson = routesJson;
       resyncTimer?.cancel();

@@ -11,6 +11,7 @@ import { type Lease, leaseKind } from "../../kinds/coordination/lease.ts";
 import { type Node, nodeKind } from "../../kinds/core/node.ts";
 import { mutableCopy, type Observed } from "../../kinds/kind.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
+import { defaultModeAnnotation } from "../../wherry_api/node/pod_network.ts";
 import type { ContainerRuntime, RuntimeVersion } from "../container/runtime.ts";
 import type { PressureCondition } from "../eviction/pressure.ts";
 import type { HostInfo } from "../host.ts";
@@ -64,6 +65,8 @@ const notReadyTaint = "node.kubernetes.io/not-ready";
 const leaseNamespace = "kube-node-lease";
 const leaseSeconds = 40;
 const renewIntervalMs = 10_000;
+/** Many providers drop packets with a pod's address, so new nodes use a tunnel. Existing nodes keep their routes. */
+const newNodeAnnotations = { [defaultModeAnnotation]: "vxlan" };
 
 interface ReportResult {
   readonly node: Observed<Node>;
@@ -220,7 +223,7 @@ export class NodeRegistration {
       const declared = declaredMetadata({}, settings, adminClient !== undefined);
       const labels = { ...declared.labels, ...nodeLabels(nodeName, hostInfo) };
       const created = await (adminClient ?? client).create(nodeKind, {
-        metadata: { name: nodeName, labels, annotations: declared.annotations },
+        metadata: { name: nodeName, labels, annotations: { ...declared.annotations, ...newNodeAnnotations } },
         spec: { podCIDR: podCidr, podCIDRs: [podCidr], taints: declared.taints },
         status,
       });
@@ -251,8 +254,12 @@ export class NodeRegistration {
     }
     if (this.#flagsAppliedToNodeUid !== node.metadata.uid) node = await this.#applyDeclaredMetadata(node);
     const missing = Object.entries(labels).filter(([key, value]) => node.metadata.labels?.[key] !== value);
-    if (missing.length === 0) return node;
-    const body = { metadata: { labels: Object.fromEntries(missing) } };
+    // The server creates an agent's Node, which has no address until the agent's first report.
+    const isNew = (node.status.addresses ?? []).length === 0;
+    if (missing.length === 0 && !isNew) return node;
+    const body = {
+      metadata: { labels: Object.fromEntries(missing), ...(isNew && { annotations: newNodeAnnotations }) },
+    };
     return client.patch(nodeKind, { name: nodeName }, "application/merge-patch+json", body);
   }
 

@@ -29,7 +29,7 @@ export const networkFlags: readonly Setting[] = [
   {
     name: "pod-network",
     value: "MODE",
-    help: "Transport for pod traffic between nodes: auto, routes, vxlan or wireguard; auto uses routes between nodes on the same network, and VXLAN otherwise",
+    help: "Transport for pod traffic between nodes: auto, routes, vxlan or wireguard; auto uses VXLAN, but keeps the routes between nodes that an earlier release added",
     default: "auto",
   },
   {

@@ -41,7 +41,8 @@ const vxlanPeersOf = (nodePaths: readonly NodePath[]) =>
 
 /**
  * Returns an nftables script that drops VXLAN packets unless they come from one of the given nodes. The rule matches
- * only Wherry's VNI, so other software's tunnels are not affected.
+ * only Wherry's VNI, so other software's tunnels are not affected. The script also lowers the MSS of forwarded
+ * connections to fit the tunnel, because a client outside the cluster may never get the ICMP error for a large packet.
  */
 function vxlanFilterRules(nodePaths: readonly NodePath[]): string {
   const peers = vxlanPeersOf(nodePaths);
@@ -53,6 +54,10 @@ function vxlanFilterRules(nodePaths: readonly NodePath[]): string {
     "  chain input {",
     "    type filter hook input priority -10; policy accept;",
     `    ${wherryVxlanMatch} ip saddr != { ${peers.join(", ")} } drop`,
+    "  }",
+    "  chain forward {",
+    "    type filter hook forward priority mangle; policy accept;",
+    `    oifname "${vxlan.device}" tcp flags & (syn | rst) == syn tcp option maxseg size set rt mtu`,
     "  }",
     "}",
   ]);
