@@ -73,6 +73,14 @@ describe.each([
     expect(await responseTextFor(dial(fixture, false, secondClient), forwardedRequest)).toBe("127.0.0.2 http 0 a");
   });
 
+  test("ignores the host and the port that a visitor claims through a CDN", async () => {
+    fixture.settings = { trustedProxies: [address] };
+    await fixture.apply({ a: [{ to: [startEchoBackend()] }] });
+    const claims = "X-Forwarded-Host: evil.example\r\nX-Forwarded-Port: 666\r\n";
+    const ofCdn = "X-Forwarded-For: 192.0.2.7\r\nX-Forwarded-Proto: https\r\nCDN-Loop: cloudflare; loops=1\r\n";
+    expect(await responseTextFor(dial(fixture), rawGetRequest(claims + ofCdn))).toBe("192.0.2.7 https 443 a");
+  });
+
   test("serves the HTTPS routes of an Ingress if a trusted proxy has terminated TLS", async () => {
     const path = { type: "prefix", value: "/" } as const;
     const hostWithRoute = (key: string, body: string) => {

@@ -19,11 +19,13 @@ export function originOf(headers: Headers, peer: ClientOrigin, trusted: CidrSet)
   const scheme = valuesOf("x-forwarded-proto").at(-1)?.toLowerCase();
   const hasScheme = scheme !== undefined && /^(http|ws)s?$/.test(scheme);
   const isSecure = hasScheme ? scheme.endsWith("s") : peer.publicListener.isSecure;
-  const reportedPort = valuesOf("x-forwarded-port").at(-1) ?? "";
+  // CDNs, which name themselves in CDN-Loop (RFC 8586), pass on the host and the port that a visitor claims.
+  const lastUnlessCdn = (name: string) => (valuesOf("cdn-loop").length > 0 ? undefined : valuesOf(name).at(-1));
+  const reportedPort = lastUnlessCdn("x-forwarded-port") ?? "";
   const hasPort = /^[1-9]\d{0,4}$/.test(reportedPort) && Number(reportedPort) <= 65_535;
   const defaultPort = hasScheme ? (isSecure ? 443 : 80) : peer.publicListener.port;
   const port = hasPort ? Number(reportedPort) : defaultPort;
-  const host = valuesOf("x-forwarded-host").at(-1);
+  const host = lastUnlessCdn("x-forwarded-host");
   return {
     address: findClientAddress(valuesOf("x-forwarded-for"), peer.address, trusted),
     publicListener: {
