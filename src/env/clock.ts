@@ -56,6 +56,12 @@ export function abortAfter(clock: Clock, delayMs: number): Timer & { readonly si
   return { signal: abort.signal, cancel: () => timer.cancel() };
 }
 
+/** Resolves to undefined if `work` takes longer than `delayMs`. The work itself goes on. */
+export function withinTime<T>(clock: Clock, delayMs: number, work: Promise<T>): Promise<T | undefined> {
+  const done = new AbortController();
+  return Promise.race([work, sleep(clock, delayMs, done.signal).then(() => undefined)]).finally(() => done.abort());
+}
+
 /** Caches the last result of `rfc3339`, because most calls format the current second. */
 let lastFormatted = { seconds: Number.NaN, text: "" };
 

@@ -81,6 +81,7 @@ export const routes: readonly Route[] = [
     ["GET /wherry/v1/domain-checks", "signed-in", "`list` on `ingresses`, and on each kind of route shown", "Sends a GET to the pods behind each domain, and returns the status codes"],
     ["GET /wherry/v1/port-checks", "signed-in", "`list` on `pods`", "Returns whether pods listen on their ports"],
 
+    ["GET /wherry/v1/survival", "users", "`list` on `nodes`, `pods`, `persistentvolumes` and `ingresses`", "Returns whether each app survives the loss of a server"],
     ["POST /wherry/v1/holds", "users", "`patch` on `deployments` and `services` in the namespace", "Holds the requests to Services while a Deployment's pods are swapped"],
     ["POST /wherry/v1/deploy/inspect", "users", "Nothing", "Parses the uploaded files"],
     ["POST /wherry/v1/deploy/preview", "users", callerRights, "Plans a deploy"],

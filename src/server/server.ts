@@ -15,6 +15,7 @@ import { serveKubelet } from "./api/kubelet_port.ts";
 import { createRequestFilters } from "./api/request_filters.ts";
 import { openApiAddress, startApiAddress } from "./api_address/api_address.ts";
 import { imageBuildRoutes } from "./builds/open_builds.ts";
+import { survivalRoute } from "./checks/survival_route.ts";
 import type { Config } from "./config/config.ts";
 import { dataRoute } from "./console/data/data_route.ts";
 import { saveClusterUid } from "./datastore/cluster_uid.ts";
@@ -37,6 +38,7 @@ import {
 import { runWhileLeader } from "./leadership.ts";
 import type { Lifecycle } from "./lifecycle.ts";
 import { startManifests } from "./manifests/start_manifests.ts";
+import { listMembers } from "./members/member_list.ts";
 import { serverAccess } from "./node/server_access.ts";
 import { serveImages } from "./node/server_images.ts";
 import { type RunningNode, startNode } from "./node/start_node.ts";
@@ -136,6 +138,19 @@ async function startComponents(config: Config, env: ServerEnv, lifecycle: Lifecy
           clock: env.clock,
           signal: lifecycle.stopSignal,
         }),
+        survivalRoute(
+          {
+            client: api.admin,
+            nodeRpc: rpc.nodeRpc,
+            nodeName: config.nodeName,
+            clock: env.clock,
+            floatingAddress: config.apiAddress,
+            membership: () => datastore.cluster && listMembers(datastore.cluster, env.clock),
+            serverNames: () => [config.nodeName, ...datastore.servers.otherNames()],
+            resolveHost: (host) => env.resolveHost(host),
+          },
+          api.core.authorizer,
+        ),
         dataRoute(api, datastore, rpc.nodeRpc, config, env, lifecycle),
       ],
       receiveWebhook: gitSources.receiveWebhook,

@@ -118,6 +118,8 @@ export class SimulatedNode {
   commandRunner: CommandRunner | undefined;
   /** Simulates the internet: it handles the node's HTTP requests to hosts outside the cluster. */
   internet: HttpClient | undefined;
+  /** The public A and AAAA records that the node finds, by hostname. */
+  readonly dnsRecords = new Map<string, readonly string[]>();
   /** The console's files. A test that needs the console sets this before `start`. */
   consoleApp: AppFiles | undefined;
   /** Handles upgrades of the node's Wherry binary. A test that needs the upgrade routes sets this before `start`. */
@@ -315,7 +317,7 @@ export class SimulatedNode {
         listeningPorts: async () => [],
         hostRoutes: async () => this.routes,
         localNetworks: () => ["192.0.2.0/24"],
-        resolveHost: async () => [],
+        resolveHost: async (host) => this.dnsRecords.get(host) ?? [],
         connectProxy: async () => lifetime.bind(this.proxy),
         onFatalError: (error) => {
           if (!lifetime.hasEnded) this.#handleFailure(error);

@@ -5,7 +5,7 @@ import { builtImagesIn } from "../../additions/builds/image_name.ts";
 import { copyImage } from "../../additions/builds/operations.ts";
 import { callAll } from "../../additions/rpc/call_all.ts";
 import type { NodeRpcClient } from "../../additions/rpc/operation.ts";
-import { readImagesInUse } from "../../additions/volumes/backup/images_in_use.ts";
+import { readImagesInUse, type UsedImage } from "../../additions/volumes/backup/images_in_use.ts";
 import { readInventoryInput } from "../../additions/volumes/groups/read_inventory.ts";
 import type { Client } from "../../client/client.ts";
 import { describeError, type Log } from "../../env/log.ts";
@@ -22,13 +22,14 @@ export interface SpreadOptions {
 
 const [findTimeoutMs, copyTimeoutMs] = [30_000, 30 * 60_000];
 
+/** The images of apps. A plain workload's tag means whatever its registry has. */
+export const isSpreadImage = ({ name, exact }: UsedImage) => exact !== undefined || builtImagesIn(name)[0] === name;
+
 /** Returns false if a server may still lack an image that another node has. */
 export async function spreadImages({ client, nodeRpc, log, serverNames }: SpreadOptions, signal: AbortSignal) {
   const { items: nodes } = await client.listAll(nodeKind);
   const architectures = new Map(nodes.map(({ metadata, status }) => [metadata.name, status.nodeInfo?.architecture]));
-  const images = (await readImagesInUse(client, await readInventoryInput(client))).filter(
-    ({ name, exact }) => exact !== undefined || builtImagesIn(name)[0] === name,
-  );
+  const images = (await readImagesInUse(client, await readInventoryInput(client))).filter(isSpreadImage);
   const problems = new Map(
     nodes.map(({ metadata }) => [metadata.name, metadata.annotations?.[imageCopyProblemAnnotation]]),
   );

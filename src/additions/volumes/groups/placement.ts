@@ -198,12 +198,25 @@ function uncordoned(node: Observed<Node>): Observed<Node> {
 const syncTimeoutMs = 30_000;
 
 /** Returns, by node name, why the group cannot move to that node. Suitable nodes are absent from the result. */
-export async function unschedulableReasonsByNode(
-  { client, clock }: { readonly client: Client; readonly clock: Clock },
+export function unschedulableReasonsByNode(
+  context: { readonly client: Client; readonly clock: Clock },
   group: GroupContents,
   nodeNames: readonly string[],
   options: PlacementOptions = {},
 ): Promise<Map<string, string>> {
+  const entriesOf = (placement: PlacementChecker) =>
+    nodeNames.flatMap((name) => {
+      const reason = placement.whyUnschedulable(group, name, options);
+      return reason === undefined ? [] : [[name, reason] as const];
+    });
+  return withPlacementChecker(context, (placement) => new Map(entriesOf(placement)));
+}
+
+/** Reads the cluster once for `check`, which must not keep the checker. */
+export async function withPlacementChecker<T>(
+  { client, clock }: { readonly client: Client; readonly clock: Clock },
+  check: (placement: PlacementChecker) => T,
+): Promise<T> {
   const stop = new AbortController();
   const timeout = abortAfter(clock, syncTimeoutMs);
   let cause = `no response within ${syncTimeoutMs / 1000}s`;
@@ -219,12 +232,7 @@ export async function unschedulableReasonsByNode(
     await syncedOrAborted([informers.synced()], signal);
     if (signal.aborted)
       throw new StatusError(503, "ServiceUnavailable", `cannot check where the pods can run: ${cause}`);
-    return new Map(
-      nodeNames.flatMap((name) => {
-        const reason = placement.whyUnschedulable(group, name, options);
-        return reason === undefined ? [] : [[name, reason]];
-      }),
-    );
+    return check(placement);
   } finally {
     timeout.cancel();
     stop.abort();

@@ -41,6 +41,7 @@ import { manifestCounts, readManifestsReports } from "../../status/manifests.ts"
 import { faultToleranceText, fullDisksText, readMembers, unreachableMembersText } from "../../status/members.ts";
 import { backupNoteLines, otherDataLines, otherDataReport } from "../../status/other_data.ts";
 import { readOwnApps } from "../../status/own_apps.ts";
+import { readSurvivalSection } from "../../status/survival.ts";
 import { updateLines } from "../../status/updates.ts";
 import { readVolumesReport, volumeLines, volumeProblemsOf } from "../../status/volumes.ts";
 
@@ -58,7 +59,7 @@ function statusCommand(cli: Cli, checkOptions: { readonly isFresh: boolean }) {
     .addOption(new Option("-o, --output <format>", "Output format").choices(["json"]).conflicts("watch"))
     .addHelpText(
       "after",
-      "\nThe Cluster line shows how many more server failures the cluster tolerates. Writes require a quorum: a majority of the voting members (servers and witnesses).\n\nExits with 1 if the cluster cannot write, if the API, a member, a node, the backups, a restore drill, a volume, a file in the manifests directory or the alert configuration has a problem, if an app is down, or if a disk is about to be full. Warnings do not affect the exit code, and neither do apps that are starting, completed, scaled to zero or in a fork.\n\nExamples:\n  wherry status\n  wherry status --watch",
+      "\nThe Cluster line shows how many more server failures the cluster tolerates. Writes require a quorum: a majority of the voting members (servers and witnesses). With several servers, the Survival line says whether each app would answer after the loss of any one of them, or what is missing.\n\nExits with 1 if the cluster cannot write, if the API, a member, a node, the backups, a restore drill, a volume, a file in the manifests directory or the alert configuration has a problem, if an app is down, or if a disk is about to be full. Warnings do not affect the exit code, and neither do apps that are starting, completed, scaled to zero or in a fork.\n\nExamples:\n  wherry status\n  wherry status --watch",
     )
     .action(async ({ watch, output }) => {
       if (watch === true) {
@@ -226,13 +227,14 @@ function statusCommand(cli: Cli, checkOptions: { readonly isFresh: boolean }) {
         `Pods:\t${ready} ready, ${completed} completed, ${notReady} not ready`,
         `Workloads:\t${pluralize(outsideForks(deployments, namespaces).length, "deployment")}, ${pluralize(outsideForks(services, namespaces).length, "service")}`,
       );
-      const [apps, diskFindings, sources] = await Promise.all([
+      const [apps, diskFindings, sources, survival] = await Promise.all([
         // "Closed routes" are the routes that the ingress proxy refuses to serve.
         readClosedRoutes(cli).then((closedRoutes) =>
           readApps(cli, { pods, services, closedRoutes, namespaces }, checkOptions),
         ),
         readDiskFindings(cli),
         listSourcesOrEmpty(cli),
+        nodes.length > 1 ? readSurvivalSection(api, checkOptions.isFresh) : undefined,
       ]);
       if (apps instanceof StatusError) {
         lines.push(`Apps:\tcannot be checked: ${apps.message}`);
@@ -244,6 +246,8 @@ function statusCommand(cli: Cli, checkOptions: { readonly isFresh: boolean }) {
         report.appProblems = apps.findings;
         areAppsUp = !apps.findings.some(({ severity }) => severity === "high");
       }
+      lines.push(...(survival?.lines ?? []));
+      Object.assign(report, survival?.report);
       const records = await readList(api, configMapKind, undefined, { labelSelector: recordLabel }).catch(() => []);
       const rollbacks = outsideForks(
         [...unfinishedRollbackFindings(records), ...rollbackFindings(records, now)],

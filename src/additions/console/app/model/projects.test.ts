@@ -1,6 +1,7 @@
 import { expect, test } from "bun:test";
+import { projectOf } from "../../../diagnosis/project_of.ts";
 import type { App } from "./apps.ts";
-import { projectOf, projectsOf } from "./projects.ts";
+import { projectsOf } from "./projects.ts";
 
 const app = (name: string, labels = {}, rest = {}) =>
   ({ name, namespace: "default", health: "good", labels: {}, metadata: { labels }, ...rest }) as App;

@@ -3,34 +3,18 @@
  * All other apps are grouped by namespace. The functions here are pure.
  */
 
-import { composeProjectLabel } from "../../../../wherry_api/deploy/compose_label.ts";
 import type { ObjectRef } from "../../../deploy/manifest.ts";
+import { type ProjectName, projectOf } from "../../../diagnosis/project_of.ts";
 import { resourceOf } from "./actions.ts";
 import type { App } from "./apps.ts";
 
-export interface Project {
+export interface Project extends ProjectName {
   readonly key: string;
-  readonly name: string;
   readonly namespace: string;
-  /** Where the name comes from. */
-  readonly origin: "compose" | "helm" | "label" | "namespace";
   readonly apps: readonly App[];
 }
 
 type AppIdentity = Pick<App, "metadata" | "labels" | "namespace">;
-
-export function projectOf({ metadata, labels: podLabels, namespace }: AppIdentity): Pick<Project, "name" | "origin"> {
-  const labels = { ...podLabels, ...metadata.labels };
-  const isFromHelm = labels["app.kubernetes.io/managed-by"] === "Helm";
-  const candidates = [
-    ["compose", labels[composeProjectLabel]],
-    ["helm", metadata.annotations?.["meta.helm.sh/release-name"]],
-    ["helm", isFromHelm ? labels["app.kubernetes.io/instance"] : undefined],
-    ["label", labels["app.kubernetes.io/part-of"]],
-  ] as const;
-  const [origin, name] = candidates.find(([, value]) => value) ?? [];
-  return origin && name ? { origin, name } : { origin: "namespace", name: namespace };
-}
 
 const isFailing = ({ health }: App) => health === "bad";
 

@@ -1,5 +1,6 @@
 import { useState } from "preact/hooks";
 import { formatBytes } from "../../../../lib/byte_size.ts";
+import { projectOf } from "../../../diagnosis/project_of.ts";
 import { stateText } from "../../../sources/source_text.ts";
 import { AppStatus, Search, useShowMore } from "../components.tsx";
 import { ForkBadge } from "../fork_badge.tsx";
@@ -8,7 +9,7 @@ import type { Address } from "../model/addresses.ts";
 import type { App } from "../model/apps.ts";
 import { cpuPercentText, type Usage } from "../model/metrics/usage.ts";
 import { type OriginCandidates, originOf } from "../model/origins.ts";
-import { type Project, projectOf, projectsOf } from "../model/projects.ts";
+import { type Project, projectsOf } from "../model/projects.ts";
 import { useOrigins } from "../origins.ts";
 import { useAppUsage } from "../pod_usage.ts";
 import { strings } from "../strings.ts";

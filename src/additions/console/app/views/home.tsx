@@ -27,6 +27,7 @@ import type { ViewProps } from "../view_props.ts";
 import { NoApps, ProjectCards } from "./apps.tsx";
 import { Findings, HealthBanner } from "./findings.tsx";
 import { ForecastStats, ForecastTables } from "./forecast.tsx";
+import { SurvivalNotice } from "./survival.tsx";
 
 const { home: texts } = strings;
 /** The ConfigMap with the backup status of items other than volumes: host paths, database dumps and local images. */
@@ -113,6 +114,7 @@ export function Home({ cluster, members, nowMs }: ViewProps) {
     <>
       <HealthBanner findings={findings} isComplete={areChecksComplete} />
       <Findings findings={findings} />
+      {nodes.items.length > 1 && <SurvivalNotice />}
       <dl class="facts">
         <Stat name={texts.appsRunning} tone={activeApps.some(({ health }) => health === "bad") ? "bad" : undefined}>
           {activeApps.filter(({ health }) => health === "good").length}/{activeApps.length}

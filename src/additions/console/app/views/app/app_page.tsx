@@ -6,12 +6,13 @@ import type { PersistentVolume } from "../../../../../kinds/core/persistent_volu
 import type { PersistentVolumeClaim } from "../../../../../kinds/core/persistent_volume_claim.ts";
 import type { Observed } from "../../../../../kinds/kind.ts";
 import { historyPath } from "../../../../../wherry_api/cluster/event_history.ts";
+import { projectOf } from "../../../../diagnosis/project_of.ts";
 import { AppStatus } from "../../components.tsx";
 import { linkTo, useLiveObjects, usePolled } from "../../hooks.ts";
 import { observationOf } from "../../model/observation.ts";
 import { originOf } from "../../model/origins.ts";
 import { pathOf } from "../../model/paths.ts";
-import { linkToProject, projectOf } from "../../model/projects.ts";
+import { linkToProject } from "../../model/projects.ts";
 import { controllerRevisionsOf, deploymentRevisionsOf } from "../../model/revisions.ts";
 import { useOrigins } from "../../origins.ts";
 import { strings } from "../../strings.ts";

@@ -1,10 +1,11 @@
 import { useState } from "preact/hooks";
+import { projectOf } from "../../../../diagnosis/project_of.ts";
 import type { Source } from "../../../../sources/source.ts";
 import { Failure } from "../../components.tsx";
 import { linkTo } from "../../hooks.ts";
 import { consoleActionsOf, resourceOf } from "../../model/actions.ts";
 import type { App, ClusterObjects } from "../../model/apps.ts";
-import { externalAddressesOf, type Project, projectOf, workloadRef } from "../../model/projects.ts";
+import { externalAddressesOf, type Project, workloadRef } from "../../model/projects.ts";
 import { hasEditableContainers, isAppStopped, stopOrStartPatch } from "../../model/settings/workload.ts";
 import { strings as sharedStrings } from "../../strings.ts";
 import { confirmAction, Icon, Notice, PageHeader, useAction } from "../../ui/index.ts";

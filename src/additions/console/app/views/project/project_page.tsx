@@ -30,6 +30,7 @@ import { useReleases } from "../releases/use_releases.ts";
 import { useConfigObjects } from "../settings/config_objects.ts";
 import { DomainsCard } from "../settings/domains_tab.tsx";
 import { Commits, SourceLine, StateNotice } from "../sources/source_parts.tsx";
+import { SurvivalNotice } from "../survival.tsx";
 import { LoginOnRequest } from "../templates/login.tsx";
 import { BackupsCard, NoBackupNotice } from "./backups.tsx";
 import { ProjectHeader } from "./project_header.tsx";
@@ -114,6 +115,7 @@ function ProjectView({ project, cluster, nowMs }: ProjectProps & Pick<ViewProps,
         isLoaded={isLoaded}
       />
       <Verdict project={project} isKnown={cluster.isHealthKnown} />
+      <SurvivalNotice project={project} />
       {!isInFork && <NoBackupNotice project={project} overview={backups} volumes={data.volumes ?? []} />}
       <section class="card project">
         <div class="project-header">

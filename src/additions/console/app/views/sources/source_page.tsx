@@ -1,4 +1,5 @@
 import { useEffect, useRef } from "preact/hooks";
+import { projectOf } from "../../../../diagnosis/project_of.ts";
 import type { Source } from "../../../../sources/source.ts";
 import { objectText } from "../../../../sources/source_text.ts";
 import { loadCurrentUser } from "../../api.ts";
@@ -6,7 +7,7 @@ import { AppStatus, Card, Command, Failure } from "../../components.tsx";
 import { linkTo, usePolled } from "../../hooks.ts";
 import type { App } from "../../model/apps.ts";
 import { originOf } from "../../model/origins.ts";
-import { linkToProject, projectOf, projectsOf } from "../../model/projects.ts";
+import { linkToProject, projectsOf } from "../../model/projects.ts";
 import { changedFieldsOf, sourceFormValuesOf } from "../../model/source_form.ts";
 import { confirmAction, Field, Icon, PageHeader, useAction } from "../../ui/index.ts";
 import type { ViewProps } from "../../view_props.ts";
