@@ -1,6 +1,6 @@
 /** kube-proxy's health endpoints, with which an external load balancer chooses the nodes that get traffic. */
 
-import { type Clock, rfc3339 } from "../env/clock.ts";
+import { type Clock, rfc3339, withinTime } from "../env/clock.ts";
 import type { HttpHandler } from "../env/http.ts";
 import type { Node } from "../kinds/core/node.ts";
 import type { Observed } from "../kinds/kind.ts";
@@ -17,20 +17,44 @@ function isEligible(node: Observed<Node> | undefined): boolean {
   return !node.spec.taints?.some(({ key }) => key === "ToBeDeletedByClusterAutoscaler");
 }
 
-/** `/livez` reports whether the proxy's rules are current. `/healthz` also fails on a node that is being removed. */
-export function createHealthHandler(health: () => ProxyHealth, clock: Pick<Clock, "now">): HttpHandler {
+/** Longer than an election, and shorter than load balancers wait for a response. */
+const quorumTimeoutMs = 1500;
+
+/**
+ * `/livez` reports whether the proxy's rules are current. `/healthz` also fails on a node that is being removed.
+ * `/readyz`, which kube-proxy lacks, also fails on a node that is cut off, because its rules may lead to lost pods.
+ */
+export function createHealthHandler(
+  health: () => ProxyHealth,
+  confirmQuorum: () => Promise<unknown>,
+  clock: Clock,
+): HttpHandler {
+  // Anyone may send a check, so concurrent checks share one read.
+  let confirming: Promise<boolean | undefined> | undefined;
+  const hasQuorum = () => {
+    const confirm = () =>
+      confirmQuorum().then(
+        () => true,
+        () => false,
+      );
+    confirming ??= withinTime(clock, quorumTimeoutMs, confirm()).finally(() => {
+      confirming = undefined;
+    });
+    return confirming;
+  };
   const respond = async (request: Request) => {
     const { pathname } = new URL(request.url);
-    if (pathname !== "/healthz" && pathname !== "/livez") return new Response("404 page not found\n", { status: 404 });
+    if (!/^\/(health|live|ready)z$/.test(pathname)) return new Response("404 page not found\n", { status: 404 });
+    const quorum = pathname === "/readyz" ? (await hasQuorum()) === true : undefined;
     const { updatedAtMs, isFailing, node } = health();
     const healthy = updatedAtMs !== undefined && !isFailing;
-    const nodeEligible = pathname === "/healthz" ? isEligible(node) : undefined;
-    const isOk = healthy && nodeEligible !== false;
+    const nodeEligible = pathname === "/livez" ? undefined : isEligible(node);
+    const isOk = healthy && nodeEligible !== false && quorum !== false;
     const currentTime = rfc3339(clock.now());
     const lastUpdated = updatedAtMs === undefined ? "0001-01-01T00:00:00Z" : rfc3339(updatedAtMs);
     const status = { IPv4: { lastUpdated, healthy } };
     return Response.json(
-      { lastUpdated: isOk ? currentTime : lastUpdated, currentTime, nodeEligible, healthy, status },
+      { lastUpdated: isOk ? currentTime : lastUpdated, currentTime, nodeEligible, quorum, healthy, status },
       {
         status: isOk ? 200 : 503,
         headers: { "content-type": "application/json", "x-content-type-options": "nosniff" },

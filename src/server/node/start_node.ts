@@ -71,7 +71,7 @@ export async function startNode(
     httpMetrics = proxyLink.httpMetrics;
     lifecycle.onStop(() => proxyConnection.close());
     const health = () => proxy?.health() ?? { updatedAtMs: undefined, isFailing: false, node: undefined };
-    const listeningPorts = serveProxyHealth(health, config, env, lifecycle);
+    const listeningPorts = serveProxyHealth(health, access, config, env, lifecycle);
     const proxyEnv = { ...env, listeningPorts: excludingProxyHttpPorts(listeningPorts, proxyLink) };
     proxy = startProxy(access, pods, proxyLink, config, proxyEnv, lifecycle);
     const checker = new DomainChecker({ link: proxyConnection, clock: env.clock, nodeIp: config.nodeIp });

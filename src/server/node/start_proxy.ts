@@ -78,12 +78,13 @@ export function startProxy(
  */
 export function serveProxyHealth(
   health: () => ProxyHealth,
+  access: Pick<NodeAccess, "confirmQuorum">,
   { bindAddress: address, proxyHealthPort: port }: Config,
   env: ServerEnv,
   lifecycle: Lifecycle,
 ): ServerEnv["listeningPorts"] {
   if (port === 0) return env.listeningPorts;
-  const handler = createHealthHandler(health, env.clock);
+  const handler = createHealthHandler(health, () => access.confirmQuorum(), env.clock);
   const options = { flag: "--proxy-health-port", purpose: "health checks for load balancers", address, port, handler };
   let isListening = false;
   const listening = listenWhenFree(options, env, lifecycle).then((listener) => {
