@@ -19,7 +19,7 @@ test("an HTTP probe follows redirects only on the same host", async () => {
       const response = responses[new URL(url).pathname] ?? 404;
       return typeof response === "number"
         ? new Response("", { status: response })
-        : new Response("", { status: 302, headers: { location: response } });
+        : new Response("Found.", { status: 302, headers: { location: response } });
     },
   };
   const clock = new VirtualClock();
@@ -29,7 +29,8 @@ test("an HTTP probe follows redirects only on the same host", async () => {
     runHandler({ http, clock, runtime, dialer: new SimDialer() }, { httpGet: { path, port: 8080 } }, target, 1000);
   expect(await probe("/moved")).toEqual({ ok: true, message: "" });
   expect(await probe("/broken")).toEqual({ ok: false, message: "HTTP probe failed with statuscode: 500" });
-  expect(await probe("/away")).toEqual({ ok: true, message: "Probe terminated redirects", isWarning: true });
+  const message = "Probe terminated redirects, Response body: Found.";
+  expect(await probe("/away")).toEqual({ ok: true, message, isWarning: true });
   expect((await probe("/round")).message).toContain("stopped after 10 redirects");
 });
 

@@ -1,6 +1,6 @@
 /** Runs a probe or lifecycle hook handler once, and returns its result. */
 import { abortAfter, type Clock } from "../../env/clock.ts";
-import type { HttpClient } from "../../env/http.ts";
+import { type HttpClient, readBodyText } from "../../env/http.ts";
 import { describeError } from "../../env/log.ts";
 import type { LifecycleHandler, Probe } from "../../kinds/core/pod/container.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
@@ -148,15 +148,21 @@ async function tryHttp(
         signal: timeout.signal,
         ...(current.protocol === "https:" ? { tls: { insecureSkipVerify: true } } : {}),
       });
-      await response.body?.cancel();
       const { status } = response;
-      if (status < 200 || status >= 400) return { ok: false, message: `HTTP probe failed with statuscode: ${status}` };
-      if (status < 300) return { ok: true, message: "" };
+      if (status < 300 || status >= 400) {
+        await response.body?.cancel();
+        const ok = status >= 200 && status < 300;
+        return { ok, message: ok ? "" : `HTTP probe failed with statuscode: ${status}` };
+      }
       const location = response.headers.get("location");
       const next = location === null || status === 304 ? undefined : new URL(location, current);
       // Do not follow a redirect to another host, whose response would not reflect this container's health.
-      if (next?.hostname !== current.hostname)
-        return { ok: true, message: "Probe terminated redirects", isWarning: true };
+      if (next?.hostname !== current.hostname) {
+        // The status alone decides the result, so a body that is too long or too slow is left out.
+        const body = await readBodyText(response.body, maxOutputLength).catch(() => "");
+        return { ok: true, message: `Probe terminated redirects, Response body: ${body}`, isWarning: true };
+      }
+      await response.body?.cancel();
       current = next;
     }
     return { ok: false, message: `Get "${current.href}": stopped after ${maxRedirects} redirects` };
