@@ -243,13 +243,11 @@ export function containerConfig(input: ContainerConfigInput): ContainerConfig {
  * because ephemeral containers can be added later.
  */
 function rejectUnenforceable({ container, hasAppArmor }: ContainerConfigInput): void {
-  const { appArmorProfile, procMount, windowsOptions } = container.securityContext ?? {};
+  const { appArmorProfile, procMount } = container.securityContext ?? {};
   if (!hasAppArmor && appArmorProfile !== undefined && appArmorProfile.type !== "Unconfined")
     throw new ConfigError("Cannot enforce AppArmor: AppArmor is not enabled on the host");
   if (procMount === "Unmasked")
     throw new ConfigError("procMount: Unmasked is not supported, because it needs a user namespace. Remove it");
-  if (windowsOptions?.hostProcess)
-    throw new ConfigError("windowsOptions.hostProcess is not supported: it needs a Windows node");
 }
 
 /**

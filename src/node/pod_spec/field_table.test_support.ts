@@ -153,8 +153,7 @@ function securityContextEntries(path: string): FieldHandling[] {
     unsupported(`${path}.appArmorProfile.localhostProfile`, "a", /Cannot enforce AppArmor/, {
       [`${path}.appArmorProfile.type`]: "Localhost",
     }),
-    unsupported(`${path}.windowsOptions.hostProcess`, true, /hostProcess is not supported/),
-    ...["gmsaCredentialSpec", "gmsaCredentialSpecName", "runAsUserName"].map(
+    ...["gmsaCredentialSpec", "gmsaCredentialSpecName", "hostProcess", "runAsUserName"].map(
       (name): FieldHandling => ({ kind: "windows", path: `${path}.windowsOptions.${name}` }),
     ),
   ];

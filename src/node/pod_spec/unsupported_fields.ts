@@ -15,7 +15,5 @@ export function unsupportedFieldMessage(spec: DeepReadonly<PodSpec>): string | u
     );
   if (spec.workloadRef !== undefined)
     return `spec.workloadRef (${spec.workloadRef.name}) is not supported: Wherry has no gang scheduling. Remove it`;
-  if (spec.securityContext?.windowsOptions?.hostProcess)
-    return "windowsOptions.hostProcess is not supported: it needs a Windows node";
   return undefined;
 }
