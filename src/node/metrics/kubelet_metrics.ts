@@ -61,6 +61,7 @@ export async function kubeletMetrics(sources: KubeletMetricsSources): Promise<re
     metrics.podSyncDurations.family(),
     metrics.podStartDurations.family(),
     metrics.evictions.family(),
+    metrics.terminations.family(),
     storage.operationDurations.family(),
     gauge("volume_manager_total_volumes", "Number of volumes in Volume Manager", ...volumeCounts(sources)),
     ...(await claimMetrics(sources)),

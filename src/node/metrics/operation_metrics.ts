@@ -10,6 +10,12 @@ const podStartBucketsSeconds = [
   0.5, 1, 2, 3, 4, 5, 6, 8, 10, 20, 30, 45, 60, 120, 180, 240, 300, 360, 480, 600, 900, 1200, 1800, 2700, 3600,
 ];
 
+const statusFields = [
+  ["init_container", "initContainerStatuses"],
+  ["container", "containerStatuses"],
+  ["ephemeral_container", "ephemeralContainerStatuses"],
+] as const;
+
 export class KubeletOperationMetrics {
   readonly runtime = new RuntimeMetrics();
   readonly podSyncDurations = new Histogram(
@@ -22,6 +28,10 @@ export class KubeletOperationMetrics {
     podStartBucketsSeconds,
   );
   readonly evictions = new Counter("kubelet_evictions", "Cumulative number of pod evictions by eviction signal");
+  readonly terminations = new Counter(
+    "kubelet_terminated_containers_total",
+    "Cumulative number of container terminations.",
+  );
   readonly probeResults = new Counter(
     "prober_probe_total",
     "Cumulative number of a liveness, readiness or startup probe for a container by result.",
@@ -45,6 +55,17 @@ export class KubeletOperationMetrics {
     if (seenAt !== undefined && status.phase === "Running")
       this.podStartDurations.observe((this.#clock.monotonicMs() - seenAt) / 1000);
     this.#pendingSinceMs.delete(uid);
+  }
+
+  /** Counts the containers whose termination `pod` reports, and `previous` did not. */
+  countTerminations({ status }: Observed<Pod>, previous: Observed<Pod>): void {
+    for (const [type, field] of statusFields)
+      for (const { name, state } of status[field] ?? []) {
+        const wasTerminated = previous.status[field]?.some((old) => old.name === name && old.state?.terminated);
+        if (state?.terminated === undefined || wasTerminated) continue;
+        const { exitCode = 0, reason = "" } = state.terminated;
+        this.terminations.add({ container_type: type, exit_code: `${exitCode}`, reason });
+      }
   }
 
   forget(uid: string): void {

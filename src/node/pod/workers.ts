@@ -61,7 +61,8 @@ export class PodWorkers {
         this.#context.metrics.observePod(pod);
         this.#startOrUpdateWorker(pod);
       },
-      update: (pod) => {
+      update: (pod, previous) => {
+        this.#context.metrics.countTerminations(pod, previous);
         if (isMirrorPod(pod)) return this.#staticPods.mirrorUpdated(pod);
         this.#context.metrics.observePod(pod);
         this.#workers.get(pod.metadata.uid)?.update(pod);
