@@ -31,6 +31,7 @@ import { MutatingPolicies } from "./mutating_policies.ts";
 import { MutatingWebhooks } from "./mutating_webhooks.ts";
 import { NamespaceLifecycle } from "./namespace_lifecycle.ts";
 import { defaultTolerationSecondsPlugin, taintNewNodes } from "./node_taints.ts";
+import { podResizeValidator } from "./pod_resize.ts";
 import { PodSecurity } from "./pod_security/pod_security.ts";
 import { Priority } from "./priority.ts";
 import { RuntimeClassAdmission } from "./runtime_class.ts";
@@ -93,6 +94,7 @@ export function standardPlugins(
     new ClaimFailover(storageClasses),
     new RuntimeClassAdmission(watchObjects(runtimeClassKind)),
     new DefaultClass(defaultIngressClassConfig, watchObjects(ingressClassKind)),
+    podResizeValidator(storage),
     traefikClientAuth(storage),
     ...extraPlugins,
     new ExpressionCheck(options.kinds),
