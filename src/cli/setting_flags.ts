@@ -30,6 +30,7 @@ interface SettingFlags extends DomainFlags {
   schedule?: string[];
   releaseTimeout?: string;
   scale?: string[];
+  failover?: boolean;
 }
 
 /** Adds the flags to the command, whose type does not change. */
@@ -83,9 +84,14 @@ export function withSettingFlags<
       "--schedule <name=line>",
       'Run a command as in a crontab: "[SERVICE/]NAME=0 3 * * * COMMAND", or remove it with NAME-',
     ),
+    new Option(
+      "--failover",
+      "Keep the app running if a server is lost: replicate its volumes, and move its services. Commits become slower, and a failover loses the last seconds of writes",
+    ),
+    new Option("--no-failover", "Turn failover off, and keep the data"),
   ];
   // Commander would let the last flag win, and `--host a --no-host` would remove the domain.
-  for (const name of ["host", "port", "probe", "password", "allow-from", "https-redirect"]) {
+  for (const name of ["host", "port", "probe", "password", "allow-from", "https-redirect", "failover"]) {
     const given = new Set<string>();
     for (const flag of [name, `no-${name}`])
       command.on(`option:${flag}`, () => {
@@ -120,6 +126,7 @@ export async function settingsChangeOf(cli: Cli, parsedFlags: object): Promise<S
     releaseTimeout: orRemoved(flags.releaseTimeout),
     scale: flags.scale && entriesOnce("--scale", flags.scale, parseScale),
     schedules: flags.schedule && entriesOnce("--schedule", flags.schedule, parseSchedule),
+    failover: orRemoved(flags.failover),
   };
 }
 

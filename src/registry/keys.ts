@@ -89,8 +89,12 @@ export const registeredKeys: readonly Key[] = [
   ]),
   ...group("annotation", "PersistentVolumeClaim", "editor", [
     ["wherry.io/failover-after", "object", "Overrides the `failoverAfter` of a replicated volume's class with a duration or `never`. Wherry copies it to the volume, and to the pods of a Compose service", "30s"],
+    ["wherry.io/failover-armed", "object", "Shows that a replicated volume would fail over now", "true"],
     ["wherry.io/holder", "object", "Shows the node that holds a replicated volume", "n1"],
     ["wherry.io/standby-obstacle", "object", "Shows why a replicated volume's workloads would not start on its standby", "none"],
+  ]),
+  ...group("annotation", "Deployment, PersistentVolumeClaim", "editor", [
+    ["wherry.io/failover", "namespace", "Marks an app with `--failover`, whose services without data leave a lost node after 30 s", "true"],
   ]),
   ...group("annotation", "PersistentVolumeClaim, PersistentVolume, Pod", "editor", [
     ["wherry.io/backup-exclude", "object", "Leaves files of the volume, or of the pod's host paths, out of backups", "*"],
@@ -194,6 +198,7 @@ export const registeredKeys: readonly Key[] = [
     ["wherry.io/upgrade-oldest-version", "cluster", "Blocks newer stored formats during an upgrade"],
   ]),
   ...group("label", "ConfigMap in kube-system", "admin", [["wherry.io/manifests-report", "cluster", "Marks a server's report on its manifests directory"]]),
+  ...group("label", "ConfigMap in kube-system", "admin", [["wherry.io/conversion", "cluster", "Marks a conversion of local volumes to replicated ones"]]),
   ...group("annotation", "Lease in kube-system", "admin", [
     ["wherry.io/standby", "cluster", "Names the node that takes over a load balancer IP"],
   ]),

@@ -56,6 +56,11 @@ export const operations: readonly NodeOperation[] = [
   ...operationsFor("servers", {
     "move-read": "Streams a volume's files",
     "move-summarize": "Returns the checksums of a volume's files",
+    "convert-room": "Reports whether the node can have a pool, and its free space",
+    "convert-copy": "Copies a local volume into the node's pool",
+    "convert-finish": "Completes and verifies that copy",
+    "convert-discard": "Deletes the copy of a volume that has stayed local",
+    "convert-trash": "Puts a converted volume's former directory into the trash",
     "replica-sync": "Makes a standby fetch a volume's changes",
     "replica-stream": "Streams a volume's changes",
     upgrade: "Replaces the node's executable",

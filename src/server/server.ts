@@ -49,6 +49,7 @@ import type { ServerEnv } from "./server_env.ts";
 import { openSources } from "./sources/open_sources.ts";
 import { startAutomaticUpdates } from "./updates/start_updates.ts";
 import { startUpgrades } from "./upgrade/start_upgrades.ts";
+import { conversionRoute, startConversions } from "./volumes/start_conversions.ts";
 import { startReplicaController } from "./volumes/start_replication.ts";
 import { resumeClusterRestore } from "./volumes/start_restore.ts";
 
@@ -151,6 +152,7 @@ async function startComponents(config: Config, env: ServerEnv, lifecycle: Lifecy
           },
           api.core.authorizer,
         ),
+        conversionRoute(api, datastore, rpc.nodeRpc, config, env),
         dataRoute(api, datastore, rpc.nodeRpc, config, env, lifecycle),
       ],
       receiveWebhook: gitSources.receiveWebhook,
@@ -192,6 +194,7 @@ async function startComponents(config: Config, env: ServerEnv, lifecycle: Lifecy
   await api.defaultRolesReady;
   startControlLoops(api, requestFilters, datastore, agents, controllerMetrics, config, env, lifecycle);
   startReleaseTasks(api, datastore, clientAs, rpc.nodeRpc, config, env, lifecycle);
+  startConversions(api, datastore, rpc.nodeRpc, env, lifecycle, backupsUnblocked);
   startForkExpiry(api, datastore, rpc.nodeRpc, env, lifecycle);
   startAutomaticUpdates(api, datastore, clientAs, env, lifecycle, backupsUnblocked);
   gitSources.start(clientAs);

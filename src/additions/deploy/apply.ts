@@ -9,6 +9,7 @@ import { type Bundle, implicitNamespace } from "./bundle.ts";
 import { type DeployContext, DeployError, HazardError } from "./context.ts";
 import type { CheckedPlan } from "./dry_run.ts";
 import { type ExecuteOptions, execute } from "./execute/execute.ts";
+import { convertVolumes, reportWhenArmed } from "./execute/failover.ts";
 import { withLock } from "./execute/lock.ts";
 import { isLoadBalancerService, reportHostAndPortConflicts, reportOutcomes } from "./execute/outcome.ts";
 import { waitForOldPodsToStop } from "./execute/rollout.ts";
@@ -99,9 +100,22 @@ async function checkAndExecute(
   bundle: Bundle,
   options: ApplyBundleOptions,
   recorder: ReleaseRecorder | undefined,
+  conversionsLeft = 3,
 ): Promise<ApplyResult> {
   const { context, errors } = withErrorCollection(baseContext);
   const firstCheck = requireApproved(await checkBundle(context, bundle, options), options.digest);
+  const { failover } = firstCheck.plan;
+  if (failover !== undefined && failover.conversions.length > 0) {
+    if (conversionsLeft === 0) throw new DeployError('the volumes are still not replicated. Run "wherry doctor"');
+    const { notes } = firstCheck.preview;
+    for (const text of notes) await context.report({ type: "note", text });
+    await convertVolumes(context, bundle.namespace, failover);
+    const report: DeployContext["report"] = (event) =>
+      event.type === "note" && notes.includes(event.text) ? undefined : baseContext.report(event);
+    // The approved plan has passed its check, and the conversion has made its digest stale.
+    const approved = { ...options, digest: undefined };
+    return checkAndExecute({ ...baseContext, report }, bundle, approved, recorder, conversionsLeft - 1);
+  }
   await options.onPreviewed?.(firstCheck.preview);
   const executePlan = async (
     lockedContext: DeployContext,
@@ -168,6 +182,7 @@ async function checkAndExecute(
       ),
       reportHostAndPortConflicts(context, objectsToCheckForConflicts, (one) => changedKeys.includes(keyOf(refOf(one)))),
     ]);
+    if (errors.length === 0 && failover?.isTurnedOn) await reportWhenArmed(context, manifestsOf(checked));
     if (errors.length === 0) await reportStandbyObstacles(context, checked.observed, [...lastManifestByKey.values()]);
     if (isComposeProject && options.waitsForOldPodsToStop && errors.length === 0)
       await Promise.all(

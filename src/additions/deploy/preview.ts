@@ -7,6 +7,7 @@ import type { RestClient } from "../../client/rest/api_connection.ts";
 import type { Bundle } from "./bundle.ts";
 import type { DeployContext } from "./context.ts";
 import { type CheckedPlan, checkPlan } from "./dry_run.ts";
+import { requestConversion } from "./execute/failover.ts";
 import { findEndedFork } from "./fork/ended.ts";
 import { fitToFork } from "./fork/fit_bundle.ts";
 import { deploymentIdOf } from "./plan/comparison.ts";
@@ -50,7 +51,13 @@ export async function checkBundle(
     hostPathHasFiles: await inspectChangedHostPaths(context, bundle, inCluster),
     hostFirewall: await context.hostFirewall?.(),
   };
-  const plan = planDeploy(observed, bundle, { ...options, recreatedJobs: await findJobsToRecreate(bundle, options) });
+  const planned = planDeploy(observed, bundle, {
+    ...options,
+    recreatedJobs: await findJobsToRecreate(bundle, options),
+  });
+  const { problems = [], notes = [] } =
+    (planned.failover && (await requestConversion(context, bundle.namespace, planned.failover, true))) ?? {};
+  const plan = { ...planned, problems: [...problems, ...planned.problems], notes: [...planned.notes, ...notes] };
   return checkPlan(context, { observed, plan, bundle, namespace: bundle.namespace, project: bundle.project }, options);
 }
 

@@ -48,6 +48,7 @@ export async function withSettingsSecret(
     schedules,
     scale,
     releaseTimeout,
+    request.failover,
   ].some(isSet);
   if (secret === "forbidden" || !(creates || secret || hasSettings || readResult.isDockerfileApp)) return bundle;
   const stored = parseSettingsSecret(secret);

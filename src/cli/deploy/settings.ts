@@ -81,7 +81,7 @@ export function describeReusedSettings(settings: SavedSettings, { change, files 
       | "passwords"
       | "allowFrom",
   ) => Object.entries(settings[name] ?? {}).filter(([key]) => !Object.hasOwn(change[name] ?? {}, key));
-  const valuesOf = (name: Exclude<SettingName, "variables" | "httpsRedirect">) => {
+  const valuesOf = (name: Exclude<SettingName, "variables" | "httpsRedirect" | "failover">) => {
     if (name === "databases") return reusedEntries(name).map(databaseText);
     if (name === "releaseCommand")
       return change[name] === undefined && settings[name] ? [JSON.stringify(settings[name])] : [];
@@ -96,11 +96,12 @@ export function describeReusedSettings(settings: SavedSettings, { change, files 
   };
   const flags = [
     ...settingNames.flatMap((name) =>
-      name === "variables" || name === "httpsRedirect"
+      name === "variables" || name === "httpsRedirect" || name === "failover"
         ? []
         : valuesOf(name).map((value) => `${settingRules[name].flag} ${value}`),
     ),
     ...(settings.httpsRedirect === "off" && change.httpsRedirect === undefined ? ["--no-https-redirect"] : []),
+    ...(settings.failover && change.failover === undefined ? ["--failover"] : []),
     ...(files === undefined ? (settings.files ?? []) : []).map((file) => `--file ${file}`),
   ];
   const names = reusedEntries("variables").map(([name]) => name);

@@ -169,6 +169,7 @@ export function sourceDetails(source: Source, nowMs: number): string {
     ["Rehearse", spec.rehearse ? "yes" : undefined],
     ["Release command", spec.releaseCommand],
     ["Release timeout", spec.releaseTimeout],
+    ["Failover", spec.failover ? "yes" : undefined],
     ["Scale", scaleText(spec.scale)],
     [
       "Schedules",

@@ -12,6 +12,7 @@ import { podDisruptionBudgetKind } from "../../kinds/policy/pod_disruption_budge
 import type { ControlContext } from "../context.ts";
 import { jsonEqual } from "../json_equal.ts";
 import { isPodTerminal, type ObservedPod, podCondition } from "../pod_state.ts";
+import { appLocality } from "./app_locality.ts";
 import { ClusterState } from "./cluster_state.ts";
 import { findFeasibleNodes, type Unschedulable } from "./filter.ts";
 import { Nominations } from "./nominations.ts";
@@ -53,6 +54,7 @@ export async function runScheduler(context: ControlContext, signal: AbortSignal)
   const nodes = informers.of(nodeKind);
   const namespaces = informers.of(namespaceKind);
   const budgets = informers.of(podDisruptionBudgetKind);
+  const nearApp = appLocality(informers);
   const state = new ClusterState();
   const queue = new SchedulingQueue(clock);
   const nominations = new Nominations();
@@ -209,7 +211,7 @@ export async function runScheduler(context: ControlContext, signal: AbortSignal)
       const nominatedNode = nominations.nodeOf(pod);
       const best =
         feasibleNodes.find(({ node }) => node.metadata.name === nominatedNode) ??
-        bestNode(pod, feasibleNodes, views, labelsOf);
+        bestNode(pod, nearApp(pod, feasibleNodes, views), views, labelsOf);
       if (best) void assumeAndBind(pod, best.node.metadata.name);
     }
     if (attemptCount % podsPerYield === 0) await sleep(clock, 0, signal);

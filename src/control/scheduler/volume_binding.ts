@@ -65,7 +65,7 @@ export function volumeBinding(host: PluginHost): SchedulerPlugin {
   volumes.on({
     add: () => host.retry(usesClaims),
     update: (volume, old) => {
-      if (isRelocating(old) && !isRelocating(volume)) host.retry(usesClaims);
+      if (isRelocating(old) && !isRelocating(volume)) host.retry(usesClaims, { skipBackoff: true });
       const replicationStateOf = ({ metadata }: StoredVolume) => metadata.annotations?.[replicaAnnotation];
       if (volume.status.phase === old.status.phase && replicationStateOf(volume) === replicationStateOf(old)) return;
       // If a replicated volume has just become usable after a failover, retry the pods without back-off. They failed to

@@ -6,7 +6,8 @@ import { ObjectMeta } from "../meta/meta.ts";
 import { forbiddenValue, invalidValue } from "../meta/status_error.ts";
 import { formatTime } from "../meta/timestamp.ts";
 import { type Infer, message, optional, string, time } from "../schema.ts";
-import { isRelocating } from "../storage/volume_hold.ts";
+import { replicatedDriver } from "../storage/failover_setting.ts";
+import { holdOf, isRelocating } from "../storage/volume_hold.ts";
 import { nodeSelectorTermWarnings } from "./node_label_warnings.ts";
 import { accessModesText, storageClassAnnotation } from "./persistent_volume_claim.ts";
 import { PersistentVolumeSpec, validatePersistentVolumeSpec, volumeSourceOf } from "./persistent_volume_spec.ts";
@@ -158,6 +159,15 @@ export const persistentVolumeKind = defineKind<typeof PersistentVolume>({
     if (old === undefined) return errors;
     // Allow the path and node affinity to change while Wherry moves a local volume to another node. The move then takes
     // one atomic update. The alternative, deleting and re-creating the PersistentVolume, could be interrupted halfway.
+    // A conversion likewise replaces the directory with a replicated volume.
+    if (
+      holdOf(old)?.operation === "convert" &&
+      old.spec.local !== undefined &&
+      spec?.csi?.driver === replicatedDriver
+    ) {
+      const { local: _, nodeAffinity: _affinity, ...kept } = old.spec;
+      return [...errors, ...validateVolumeUpdate(spec, { ...kept, csi: spec.csi })];
+    }
     const relocatedSource = isRelocating(old) && old.spec.local !== undefined ? spec?.local : undefined;
     const baselineSpec =
       relocatedSource === undefined ? old.spec : { ...old.spec, local: relocatedSource, nodeAffinity: undefined };

@@ -153,18 +153,22 @@ export function validateClaimSpec(spec: DeepReadonly<PersistentVolumeClaimSpec>,
   return errors;
 }
 
+/** Lets a claim follow its converted volume to another class. It is in the status, which a claim's users cannot write. */
+export const convertingCondition = "Converting";
+
 /**
  * Checks that a claim's spec is unchanged, except that a bound claim may change its size and its VolumeAttributesClass.
  */
 function validateClaimUpdate(claim: PersistentVolumeClaim, old: Observed<PersistentVolumeClaim>): Errors {
   const spec = claim.spec ?? {};
   const isBound = claim.status?.phase === "Bound";
+  const isConverting = old.status.conditions?.some(({ type }) => type === convertingCondition);
   const immutableFields = (claimSpec: DeepReadonly<PersistentVolumeClaimSpec>) => ({
     ...claimSpec,
     // The volume name may be set once, when the claim is bound.
     volumeName: old.spec.volumeName ? claimSpec.volumeName : undefined,
     // The class may also be set once, when a default class is assigned retroactively.
-    storageClassName: old.spec.storageClassName === undefined ? undefined : claimSpec.storageClassName,
+    storageClassName: old.spec.storageClassName === undefined || isConverting ? undefined : claimSpec.storageClassName,
     volumeAttributesClassName: isBound ? undefined : claimSpec.volumeAttributesClassName,
     resources: {
       ...claimSpec.resources,

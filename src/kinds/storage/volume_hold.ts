@@ -67,5 +67,5 @@ export function describeHold({ operation, reason, finish: finishCommand, cancel 
  */
 export function isRelocating(volume: AnnotatedObject): boolean {
   const operation = holdOf(volume)?.operation;
-  return operation === "move" || operation === "adopt" || operation === "restore";
+  return operation === "move" || operation === "adopt" || operation === "restore" || operation === "convert";
 }

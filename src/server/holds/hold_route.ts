@@ -1,4 +1,5 @@
 /** Starts a hold on every node, and follows the swap, so that its end does not depend on the deploying client. */
+
 import type { NodeRpcClient } from "../../additions/rpc/operation.ts";
 import { type Authorizer, authorize } from "../../api/authorization.ts";
 import { readJson } from "../../api/http/wherry/json_body.ts";
@@ -6,21 +7,27 @@ import type { Client } from "../../client/client.ts";
 import { type Clock, sleep } from "../../env/clock.ts";
 import { deploymentKind } from "../../kinds/apps/deployment.ts";
 import { type Pod, podKind } from "../../kinds/core/pod.ts";
+import { serviceKind } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { isNotFound, StatusError } from "../../kinds/meta/status_error.ts";
+import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
 import { type HoldRequest, holdsPath, maxDrainMs, maxHoldMs } from "../../wherry_api/networking/holds.ts";
+import { composeServiceOf } from "../../wherry_api/storage/image_volumes.ts";
 import type { CallerRoute } from "../api/caller_routes.ts";
 import { readyNodeNames } from "../checks/cluster_checks.ts";
 import { checkPortsOperation } from "../checks/operations.ts";
 import { HoldRequestSchema, holdOperation } from "./operation.ts";
 import { readyPodOf, type SwappedService, swapState } from "./swap_state.ts";
 
-export interface HoldRouteOptions {
+interface SwapOptions {
   readonly client: Client;
-  readonly authorizer: Authorizer;
   readonly nodeRpc: NodeRpcClient;
   readonly clock: Clock;
   readonly signal: AbortSignal;
+}
+
+export interface HoldRouteOptions extends SwapOptions {
+  readonly authorizer: Authorizer;
 }
 
 const pollMs = { drain: 20, swap: 100, released: 1000 };
@@ -56,6 +63,22 @@ export function holdRoute(options: HoldRouteOptions): CallerRoute {
   };
 }
 
+/** Holds the requests to the apps of pods that the caller is about to delete, until their replacements are ready. */
+export async function holdForRestart(options: SwapOptions, pods: readonly Observed<Pod>[]): Promise<void> {
+  const { client } = options;
+  const holdFor = async (pod: Observed<Pod>) => {
+    const service = composeServiceOf(pod);
+    if (service === undefined) return;
+    const { namespace, project } = service;
+    const { items } = await client.list(serviceKind, { namespace, labelSelector: `${composeProjectLabel}=${project}` });
+    const hold = { namespace, deployment: service.service, services: items.map(({ metadata }) => metadata.name) };
+    const swap = new Swap(options, hold, { ...(await readService(client, hold)), keepsTemplate: true });
+    await swap.begin(pod).finally(() => void swap.follow(() => true));
+  };
+  // The restart must not fail for want of a hold.
+  await Promise.allSettled(pods.map(holdFor));
+}
+
 async function readService(client: Client, { namespace, deployment: name }: HoldRequest): Promise<SwappedService> {
   const deployment = await client.get(deploymentKind, { namespace, name });
   const labels = Object.entries(deployment.spec.selector?.matchLabels ?? {}).map((label) => label.join("="));
@@ -63,13 +86,13 @@ async function readService(client: Client, { namespace, deployment: name }: Hold
 }
 
 class Swap {
-  readonly #options: HoldRouteOptions;
+  readonly #options: SwapOptions;
   readonly #hold: HoldRequest;
   readonly #before: SwappedService;
   readonly #nodes: string[] = [];
   #didListen = false;
 
-  constructor(options: HoldRouteOptions, hold: HoldRequest, before: SwappedService) {
+  constructor(options: SwapOptions, hold: HoldRequest, before: SwappedService) {
     this.#options = options;
     this.#hold = hold;
     this.#before = before;

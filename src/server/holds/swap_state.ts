@@ -7,6 +7,8 @@ import { isStoppedByDeploy } from "../../wherry_api/deploy/compose_label.ts";
 export interface SwappedService {
   readonly deployment: Observed<Deployment>;
   readonly pods: readonly Observed<Pod>[];
+  /** True if the pods are deleted, and the Deployment stays as it is. */
+  readonly keepsTemplate?: boolean;
 }
 
 export const readyPodOf = (pods: SwappedService["pods"]) =>
@@ -27,6 +29,9 @@ export function swapState(
 ): Observed<Pod> | "unchanged" | "swapping" | "down" {
   if (metadata.deletionTimestamp || (spec.replicas === 0 && !isStoppedByDeploy(metadata.annotations))) return "down";
   const newPods = pods.filter((pod) => !before.pods.some((old) => old.metadata.uid === pod.metadata.uid));
-  if (metadata.generation === before.deployment.metadata.generation || spec.paused) return "unchanged";
+  const hasBegun = before.keepsTemplate
+    ? !pods.some((pod) => !newPods.includes(pod) && pod.metadata.deletionTimestamp === undefined)
+    : metadata.generation !== before.deployment.metadata.generation && !spec.paused;
+  if (!hasBegun) return "unchanged";
   return readyPodOf(newPods) ?? (newPods.some(cannotRun) ? "down" : "swapping");
 }

@@ -7,6 +7,7 @@ import { takeGroupSnapshot } from "../../additions/volumes/replication/group_sna
 import type { NodeContext } from "../../additions/volumes/replication/node_context.ts";
 import { NodeReplicas } from "../../additions/volumes/replication/node_replicas.ts";
 import { createRoundTimeSource } from "../../additions/volumes/replication/snapshot_names.ts";
+import { moveStatelessPods } from "../../additions/volumes/replication/stateless_pods.ts";
 import type { Trash } from "../../additions/volumes/trash/trash.ts";
 import { EventRecorder } from "../../client/events.ts";
 import type { Informer } from "../../client/informer.ts";
@@ -87,15 +88,15 @@ export function startReplicaController(
       if (servers.isReachable(nodeName) !== undefined) return 10_000;
       return servers.urlOf(nodeName) === undefined ? 25_000 : 60_000;
     },
-    // True if the cluster keeps its quorum when one server fails. That takes three voting members, or an external etcd,
-    // whose quorum does not depend on the servers.
-    toleratesServerFailure: () =>
-      cluster === undefined || cluster.members().filter(({ role }) => role !== "learner").length >= 3,
+    toleratesServerFailure: () => toleratesServerFailure(cluster),
   };
-  const runController = (term: number, signal: AbortSignal) =>
-    runVolumeReplicaController(
-      { ...options, client: api.leaderClient("system:kube-controller-manager", term) },
-      signal,
-    );
+  const runController = async (term: number, signal: AbortSignal) => {
+    const asLeader = { ...options, client: api.leaderClient("system:kube-controller-manager", term) };
+    await Promise.all([runVolumeReplicaController(asLeader, signal), moveStatelessPods(asLeader, signal)]);
+  };
   lifecycle.trackTask("replica controller", runWhileLeader(store, lifecycle.stopSignal, runController));
 }
+
+/** That takes three voting members, or an external etcd, whose quorum does not depend on the servers. */
+export const toleratesServerFailure = (cluster: Datastore["cluster"]): boolean =>
+  cluster === undefined || cluster.members().filter(({ role }) => role !== "learner").length >= 3;

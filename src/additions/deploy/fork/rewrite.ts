@@ -2,6 +2,7 @@
  * The one rewrite of an app's objects for a fork. It runs when the fork is restored, and at every deploy into it. It is
  * pure, and changes nothing the second time. See additions/forks/DESIGN.md.
  */
+
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { fieldOf, isRecord, listAt } from "../../../lib/record.ts";
 import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
@@ -15,6 +16,7 @@ import { forbiddenInFork, isHostCapability } from "../../../wherry_api/storage/f
 import { imageVolumeOf } from "../../../wherry_api/storage/image_volumes.ts";
 import type { ServiceInfo } from "../../compose/mounts.ts";
 import { routesOf } from "../record/exposure.ts";
+import { withFailoverMark } from "../settings/failover_mark.ts";
 import { moveAddresses } from "./addresses.ts";
 import { ingressInFork } from "./routes.ts";
 import {
@@ -64,7 +66,10 @@ export function rewriteForFork(original: AnyObject, input: RewriteInput): Rewrit
   if (original.kind === "CronJob") return leftOut(`the fork does not run the schedule ${original.metadata?.name}`);
   if (!isForkedKind(original) || (original.metadata?.namespace ?? input.namespace) !== input.namespace)
     return leftOut(`the fork does not get the ${title}`);
-  const object = original.kind === "Ingress" ? ingressInFork(original, input.fork) : structuredClone(original);
+  const object =
+    original.kind === "Ingress"
+      ? ingressInFork(original, input.fork)
+      : structuredClone(withFailoverMark(original, false));
   if (object === undefined) {
     const domains = new Set(routesOf(original).map((route) => route.replace(/\/.*/, "")));
     return leftOut(`the fork does not serve ${[...domains].join(", ")}`);

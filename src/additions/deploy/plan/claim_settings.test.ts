@@ -7,6 +7,8 @@ const version = (options: string) => ({
   volumes: `data: {driver_opts: {class: replicated, ${options}}}`,
 });
 const [on, off] = [version('failover: "true"'), version("")];
+const plain = { services: on.services };
+const withSetting = { ...plain, failover: true };
 const key = "wherry.io/failover-after";
 
 async function applied(history: Parameters<typeof planAfter>[0]) {
@@ -24,6 +26,10 @@ test.each([
   ["turned on, and deployed again", [off, on, on], "replicated", "30s", "data=30s"],
   ["turned on and off", [off, on, off], "replicated", undefined, undefined],
   ["turned off", [on, off], "replicated-failover", "never", undefined],
+  ["turned off and on", [on, off, on, on], "replicated-failover", "30s", "data=30s"],
+  ["as a setting", [withSetting, withSetting], "replicated-failover", undefined, undefined],
+  ["as a setting that is removed", [withSetting, plain, plain], "replicated-failover", "never", undefined],
+  ["as a setting for a replicated volume", [off, { ...off, failover: true }], "replicated", "30s", "data=30s"],
 ] as const)("a claim keeps its class with failover %s", async (_, history, className, setting, onPods) => {
   const { claim, workload } = await applied(history);
   expect<unknown[]>([

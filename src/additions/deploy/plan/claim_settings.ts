@@ -1,33 +1,49 @@
-/** Fits a Compose project's claims to the ones that exist, because a claim can neither shrink nor change its class. */
+/** Fits a Compose project's claims to the ones that exist, because applying a claim can neither shrink it nor change its class. */
+
 import { compareQuantities, tryParseQuantity } from "../../../kinds/machinery/quantity.ts";
 import { failoverAfterAnnotation } from "../../../kinds/storage/replicated.ts";
 import { fieldOf, isRecord } from "../../../lib/record.ts";
+import { type ClaimToConvert, hasFailoverMark } from "../../../wherry_api/deploy/failover.ts";
+import { imageVolumeOf } from "../../../wherry_api/storage/image_volumes.ts";
+import { localPathClassName } from "../../../wherry_api/storage/local_path.ts";
 import {
   builtInFailoverAfter,
+  builtInReplicatedClass,
   failoverClassName,
-  replicatedClassName,
 } from "../../../wherry_api/storage/replicated_classes.ts";
 import type { Bundle } from "../bundle.ts";
 import type { Manifest } from "../manifest.ts";
+import { lastApplied } from "../patch/last_applied.ts";
 import { findByKindAndName, isKind } from "../record/workloads.ts";
 import type { ClusterSnapshot, LiveObject } from "./plan.ts";
 import { referencesObject } from "./usage.ts";
 
 const claimKind = "PersistentVolumeClaim";
-const classOf = ({ object }: LiveObject) => fieldOf(object, "spec", "storageClassName");
+const classPath = ["spec", "storageClassName"];
+const classOf = ({ object }: LiveObject) => fieldOf(object, ...classPath);
+/** The claim of an image's VOLUME has an empty class. */
+export const isLocalClaim = (claim: LiveObject): boolean =>
+  classOf(claim) === undefined || classOf(claim) === localPathClassName || imageVolumeOf(claim.object) !== undefined;
+const isBuiltInReplicated = (claim: LiveObject) => builtInReplicatedClass(String(classOf(claim))) !== undefined;
 const sizeOf = ({ object }: LiveObject) => String(fieldOf(object, "spec", "resources", "requests", "storage"));
 
 export function withExistingClaimSettings(
   { objects }: ClusterSnapshot,
   bundle: Bundle,
-): { bundle: Bundle; notes: string[] } {
-  if (bundle.project === undefined) return { bundle, notes: [] };
+): { bundle: Bundle; notes: string[]; changedClasses: ClaimToConvert[] } {
+  if (bundle.project === undefined) return { bundle, notes: [], changedClasses: [] };
+  const changedClasses: ClaimToConvert[] = [];
   const notes: string[] = [];
   const fitted = bundle.manifests.map((manifest) => {
-    const live =
-      isKind(manifest, claimKind) && findByKindAndName(objects, claimKind, manifest.namespace, manifest.name);
-    if (!live) return manifest;
-    const claim = withExistingClass(manifest, live);
+    if (!isKind(manifest, claimKind)) return manifest;
+    const live = findByKindAndName(objects, claimKind, manifest.namespace, manifest.name);
+    const wanted = withWantedClass(manifest, live);
+    if (live === undefined) return wanted;
+    const mustConvert = classOf(live) !== undefined && isLocalClaim(live) && !isLocalClaim(wanted);
+    if (mustConvert) changedClasses.push({ claim: manifest.name, className: String(classOf(wanted)) });
+    const claim = mustConvert ? withField(wanted, classPath, classOf(live)) : withExistingClass(wanted, live);
+    if (isLocalClaim(wanted) && !isLocalClaim(claim))
+      notes.push(`the volume ${manifest.name} keeps its data and its copy on another server, but does not fail over`);
     const [size, liveSize] = [manifest, live].map((one) => tryParseQuantity(sizeOf(one)));
     if (size === undefined || liveSize === undefined || compareQuantities(size, liveSize) >= 0) return claim;
     notes.push(
@@ -46,16 +62,28 @@ export function withExistingClaimSettings(
     const path = ["spec", "template", "metadata", "annotations", failoverAfterAnnotation];
     return withField(manifest, path, claims.map((name) => `${name}=${builtInFailoverAfter}`).join());
   });
-  return { bundle: { ...bundle, manifests }, notes };
+  return { bundle: { ...bundle, manifests }, notes, changedClasses };
 }
 
-/** The two built-in classes differ only in failover, which an annotation can override. */
+/** The setting makes every volume fail over, except one that is on other storage than Wherry's. */
+function withWantedClass(claim: Manifest, live: LiveObject | undefined): Manifest {
+  const current = { ...claim, object: classOf(claim) === undefined && live ? live.object : claim.object };
+  const isWherrys = isLocalClaim(current) || isBuiltInReplicated(current);
+  return hasFailoverMark(claim.object) && isWherrys ? withField(claim, classPath, failoverClassName) : claim;
+}
+
+/** A volume stays replicated. The two built-in classes differ only in failover, which an annotation can override. */
 function withExistingClass(claim: Manifest, live: LiveObject): Manifest {
-  const classes = [classOf(claim), classOf(live)];
-  if (!classes.includes(replicatedClassName) || !classes.includes(failoverClassName)) return claim;
-  const setting = classOf(claim) === failoverClassName ? builtInFailoverAfter : "never";
-  const annotated = withField(claim, ["metadata", "annotations", failoverAfterAnnotation], setting);
-  return withField(annotated, ["spec", "storageClassName"], classOf(live));
+  const hasDefaultClass = classOf(claim) === undefined && fieldOf(lastApplied(live.object), ...classPath) === undefined;
+  if (hasDefaultClass || !isBuiltInReplicated(live) || !(isLocalClaim(claim) || isBuiltInReplicated(claim)))
+    return claim;
+  const kept = withField(claim, classPath, classOf(live));
+  const [isOn, isOnByClass] = [claim, live].map((one) => classOf(one) === failoverClassName);
+  // If failover has been off, the pods may have started without fencing.
+  const wasOverridden =
+    fieldOf(lastApplied(live.object), "metadata", "annotations", failoverAfterAnnotation) !== undefined;
+  if (isOn === isOnByClass && !(isOn && wasOverridden)) return kept;
+  return withField(kept, ["metadata", "annotations", failoverAfterAnnotation], isOn ? builtInFailoverAfter : "never");
 }
 
 function withField(manifest: Manifest, path: readonly string[], value: unknown): Manifest {

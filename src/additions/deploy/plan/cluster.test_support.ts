@@ -21,6 +21,7 @@ import { lastAppliedAnnotation, withLastApplied } from "../patch/last_applied.ts
 import { appliedByAnnotation, appliedByAnnotationToAdd } from "../record/membership.ts";
 import { observe } from "../record/observe.ts";
 import { writeRecord } from "../record/store.ts";
+import { withFailoverMark } from "../settings/failover_mark.ts";
 import { planDeploy } from "./deploy.ts";
 import type { Plan, PlanOptions } from "./plan.ts";
 
@@ -33,6 +34,7 @@ export interface AppVersion extends PlanOptions {
   readonly images?: BuiltImages;
   /** The domain, as with `--host`. */
   readonly host?: string;
+  readonly failover?: boolean;
   readonly manifests?: readonly string[];
   readonly name?: string;
   readonly namespace?: string;
@@ -197,7 +199,8 @@ async function composeBundleOf(api: RestClient, version: AppVersion): Promise<Bu
   const guessed = await projectToObjects(parsed, effects, version);
   const earlier = await findEarlierChoices(api, async () => ({ name, namespace }), guessed);
   const converted = earlier === undefined ? guessed : await projectToObjects(parsed, effects, { ...version, earlier });
-  return { ...composeBundle(converted, namespace, "compose.yaml"), projectName: name };
+  const objects = converted.objects.map((one) => withFailoverMark(one, version.failover === true));
+  return { ...composeBundle({ ...converted, objects }, namespace, "compose.yaml"), projectName: name };
 }
 
 /** One step of a test scenario: a version to deploy, or a function that changes the cluster. */

@@ -12,6 +12,7 @@ import { bindMountNotes, hiddenCodeNotes, tooLargeProblems } from "./bind_mounts
 import { withExistingClaimSettings } from "./claim_settings.ts";
 import { type Comparison, serviceChanges } from "./comparison.ts";
 import { withRunningConfigMaps } from "./copied_files.ts";
+import { planFailover } from "./failover.ts";
 import { addedDatabaseHazards, droppedWorkloads } from "./hazards/added_services.ts";
 import { dataHazards, reusedVolumeNotes } from "./hazards/data.ts";
 import { volumeOnOtherNodeHazards } from "./hazards/data_node.ts";
@@ -43,7 +44,7 @@ import { belongsToAny } from "./usage.ts";
 
 /** Plans how to deploy a bundle (a set of manifests and settings) to the observed cluster. */
 export function planDeploy(observed: ClusterSnapshot, originalBundle: Bundle, options: PlanOptions = {}): Plan {
-  const { bundle, notes } = fitToCluster(observed, originalBundle);
+  const { bundle, notes, changedClasses } = fitToCluster(observed, originalBundle);
   const comparison = compare(observed, bundle, originalBundle, options);
   // Leftovers are the app's live objects that are not in the new files. They are removed automatically, except
   // for `orphans`, which are removed only on request.
@@ -95,7 +96,9 @@ export function planDeploy(observed: ClusterSnapshot, originalBundle: Bundle, op
       const keptReason = removalPlan.kept.find((other) => keyOf(other.object) === keyOf(object))?.reason;
       return { object, reason: whyNotPruned(comparison, one) ?? keptReason ?? "orphans are removed only on request" };
     });
+  const { failover, ...forFailover } = planFailover(comparison, changedClasses);
   const problems = [
+    ...forFailover.problems,
     ...tooLargeProblems(comparison),
     ...takenRouteProblems(comparison),
     ...labelProblems(comparison, deleted),
@@ -109,6 +112,7 @@ export function planDeploy(observed: ClusterSnapshot, originalBundle: Bundle, op
       problems.length > 0 ? [] : hazards.filter((one, index) => hazards.findIndex(({ id }) => id === one.id) === index),
     problems,
     notes: [
+      ...forFailover.notes,
       ...lasting.notes,
       ...bindMountNotes(comparison),
       ...hiddenCodeNotes(comparison),
@@ -116,21 +120,22 @@ export function planDeploy(observed: ClusterSnapshot, originalBundle: Bundle, op
       ...scaleNotes(comparison),
       ...removedRestrictionNotes(comparison),
     ],
+    failover,
     kept,
     record: record && { ...record, notes: lasting.digests },
   };
 }
 
 /** Rewrites the manifests so that they keep what is deployed: data, restrictions and unchanged pods. */
-function fitToCluster(observed: ClusterSnapshot, original: Bundle): { bundle: Bundle; notes: string[] } {
+function fitToCluster(observed: ClusterSnapshot, original: Bundle) {
   const withFinalTemplates = (input: Bundle) => {
     const reused = reuseExistingVolumes(observed, input);
-    const { bundle, notes } = withExistingClaimSettings(observed, reused.bundle);
-    return { bundle: withRollingUpdates(observed, bundle), notes: [...reused.notes, ...notes] };
+    const { bundle, notes, changedClasses } = withExistingClaimSettings(observed, reused.bundle);
+    return { bundle: withRollingUpdates(observed, bundle), notes: [...reused.notes, ...notes], changedClasses };
   };
   const fitted = withFinalTemplates(withRunningConfigMaps(observed, original, (one) => withFinalTemplates(one).bundle));
   const { bundle, notes } = withKeptRestrictions(observed, withStorageOfServices(fitted.bundle));
-  return { bundle: withoutIpv6Default(observed, bundle), notes: [...fitted.notes, ...notes] };
+  return { ...fitted, bundle: withoutIpv6Default(observed, bundle), notes: [...fitted.notes, ...notes] };
 }
 
 function compare(

@@ -11,6 +11,7 @@ import type { Original } from "../../../wherry_api/storage/namespace_copy.ts";
 import type { Mount } from "../../compose/mounts.ts";
 import type { Manifest, ObjectRef, Target } from "../manifest.ts";
 import type { DeploymentRecord, RecordedObject } from "../record/record.ts";
+import type { FailoverPlan } from "./failover.ts";
 import type { Hazard } from "./hazard.ts";
 
 /** The owner's rules in a node's chain DOCKER-USER, as `iptables-save` prints them. */
@@ -105,6 +106,8 @@ export interface Plan {
   /** Problems that block the deploy, and that no confirmation overrides. */
   readonly problems: readonly string[];
   readonly notes: readonly string[];
+  /** Undefined unless the deploy converts volumes or turns failover on. */
+  readonly failover?: FailoverPlan | undefined;
   /** Objects that are not deleted, although they were removed from the files or their removal was requested. */
   readonly kept: readonly KeptObject[];
   /**
@@ -147,7 +150,12 @@ export interface PlanOptions {
   readonly howToPrune?: string | undefined;
   /** The flags of `wherry deploy`. A password or an allow-list that they remove by name is no hazard. */
   readonly settingsChange?:
-    | { readonly passwords?: EntryEdits; readonly allowFrom?: EntryEdits; readonly scale?: EntryEdits }
+    | {
+        readonly passwords?: EntryEdits;
+        readonly allowFrom?: EntryEdits;
+        readonly scale?: EntryEdits;
+        readonly failover?: boolean | null | undefined;
+      }
     | undefined;
   /** The IDs of the hazards that the user has confirmed. */
   readonly allow?: readonly string[] | undefined;

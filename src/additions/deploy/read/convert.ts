@@ -11,6 +11,7 @@ import type { Project } from "../../compose/project.ts";
 import { withSchedules } from "../../compose/schedules.ts";
 import { externalPortsOf } from "../record/exposure.ts";
 import { hostsOf } from "../settings/domains.ts";
+import { withFailoverMark } from "../settings/failover_mark.ts";
 import { type ConversionSettings, isSet, settingRules } from "../settings/schema.ts";
 import { checkScalable, withReleaseTimeout, withScale } from "../settings/service_settings.ts";
 import { withDomainSettings } from "./domain_ingresses.ts";
@@ -57,7 +58,9 @@ export async function convertApp(
     dotEnvReaders.length > 0 && converted.services.some(({ fromEnvFiles }) => fromEnvFiles?.includes(name));
   return {
     ...converted,
-    objects: objects.map((object) => (probe && isIngress(object) ? withProbe(object, probe) : object)),
+    objects: objects.map((object) =>
+      probe && isIngress(object) ? withProbe(object, probe) : withFailoverMark(object, settings.failover === true),
+    ),
     notes: [
       ...converted.notes,
       ...domainNotes(settings, converted, idleHosts),

@@ -21,6 +21,7 @@ import { definitionIn } from "../settings/stored_definition.ts";
 import { isConfigMapOrSecret, replacesPodsOnUpdate, workloadsWithChangedConfig } from "./changed_config.ts";
 import { type ReleaseContent, readContent } from "./content.ts";
 import { withReleaseImages } from "./images.ts";
+import { withCurrentFailover } from "./keep_failover.ts";
 import { readReleases } from "./ledger.ts";
 import { isOneShotWorkload, listWorkloads, withPodStates } from "./pods.ts";
 import { currentUser, type ReleaseOrigin } from "./recorder.ts";
@@ -134,7 +135,7 @@ export async function prepareRollback(
     podTemplateOf(object) !== undefined
       ? !jobs.some(({ kind, metadata }) => kind === object.kind && metadata?.name === object.metadata?.name)
       : belongsToAny(object, restoredWorkloads) || !belongsToAny(object, jobs);
-  const bundle = {
+  const restored = {
     ...storedBundle,
     definition: definitionIn(content),
     manifests,
@@ -143,6 +144,7 @@ export async function prepareRollback(
     owner,
     name: project === undefined ? name : undefined,
   };
+  const bundle = await withCurrentFailover(api, restored, live.objects);
   return {
     id,
     release,

@@ -79,6 +79,7 @@ function settingLines({ settings, environment }: AppDefinition): string[] {
       passwords: Object.entries(passwords).flatMap(([key, users]) =>
         users.split("\n").map((user) => perDomainText([key, user])),
       ),
+      failover: settings.failover ? "on" : undefined,
       variables: { ...environment, ...variables },
       volumes: Object.entries(settings.volumes ?? {}).map(volumeText),
       databases: Object.entries(settings.databases ?? {}).map(databaseText),

@@ -51,6 +51,8 @@ export const AppSettings = z
     releaseTimeout: Text,
     /** The number of replicas, by service. */
     scale: Values,
+    /** Whether the app's volumes are replicated, and its services leave a lost server. */
+    failover: z.boolean(),
   })
   .partial();
 export type AppSettings = z.infer<typeof AppSettings>;
@@ -164,6 +166,7 @@ export const settingRules: Readonly<Record<SettingName, Rule>> = {
       kind === "dockerfile" && !releaseCommand && "applies only to a release command: add one with --release-command",
   },
   scale: { flag: "--scale" },
+  failover: { flag: "--failover" },
   schedules: {
     flag: "--schedule",
     whyIneffective: ({ schedules = {} }, kind) =>

@@ -1,4 +1,5 @@
-/** Copies the failover setting from a claim to its volume, and the holder and the standby's obstacle back. */
+/** Copies the failover setting from a claim to its volume, and what a deploy needs of the record back. */
+
 import type { Client } from "../../../client/client.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { type PersistentVolumeClaim, persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
@@ -8,6 +9,7 @@ import {
   holderAnnotation,
   standbyObstacleAnnotation,
 } from "../../../kinds/storage/replicated.ts";
+import { armedAnnotation } from "../../../wherry_api/deploy/failover.ts";
 import type { GroupMember } from "./groups.ts";
 
 const mergePatch = "application/merge-patch+json";
@@ -29,6 +31,7 @@ export async function syncClaim(
   const annotations = {
     [holderAnnotation]: record.holder,
     [standbyObstacleAnnotation]: record.standbyObstacle ?? null,
+    [armedAnnotation]: record.armed && record.state === "Protected" && !record.failoverBlocked ? "true" : null,
   };
   if (Object.entries(annotations).every(([key, value]) => (onClaim[key] ?? null) === value)) return;
   const metadata = { uid: claim.metadata.uid, annotations };

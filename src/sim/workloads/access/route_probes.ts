@@ -133,6 +133,11 @@ function variantsOf({ server }: AccessCluster, { method, path, listener }: Route
         setup: projectSetupRequests(namespace, name === "deploy/start"),
         body: { namespace, project: "project" },
       }));
+    case "conversions":
+      return perNamespace((namespace) => ({
+        query: `namespace=${namespace}&id=none`,
+        ...(method === "POST" && { body: { namespace, claims: [], needsFailover: false, isDryRun: true } }),
+      }));
     case "holds":
       return perNamespace((namespace) => ({
         setup: projectSetupRequests(namespace, true),

@@ -132,6 +132,7 @@ export function changedFieldsOf(form: SourceForm, initial: SourceForm): SourceCh
       target: null,
       releaseCommand: null,
       releaseTimeout: null,
+      failover: null,
     };
     return { ...removed, ...settings, ...Object.fromEntries(mapSettings.map((key) => [key, entries(key)])) };
   };

@@ -52,6 +52,7 @@ export interface DomainForm {
   readonly scale: string;
   /** Lines of NAME=SCHEDULE COMMAND. */
   readonly schedules: string;
+  readonly failover: "" | "on";
 }
 
 type FormSettings = Omit<AppSettings, "variables" | "profiles">;
@@ -96,6 +97,7 @@ export function domainFormOf(settings: FormSettings): DomainForm {
     releaseCommand: settings.releaseCommand ?? "",
     releaseTimeout: settings.releaseTimeout ?? "",
     scale: scaleText(settings.scale),
+    failover: settings.failover ? "on" : "",
     schedules: Object.entries(settings.schedules ?? {})
       .map((entry) => entry.join("="))
       .join("\n"),
@@ -191,6 +193,7 @@ export function domainOf(form: DomainForm): FormSettings {
     ...(target ? { target } : {}),
     ...(buildArgs.length > 0 ? { buildArgs: Object.fromEntries(buildArgs) } : {}),
     ...(volumes.length > 0 ? { volumes: Object.fromEntries(volumes) } : {}),
+    ...(form.failover ? { failover: true } : {}),
     ...addedServicesOf(form),
   };
 }

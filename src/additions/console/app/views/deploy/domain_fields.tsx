@@ -16,7 +16,7 @@ const { domain: texts } = strings;
 
 const textPropsOf =
   ({ values, onChange }: DomainFieldsProps) =>
-  (key: Exclude<keyof DomainForm, "passwords" | "tls" | "httpsRedirect">) => ({
+  (key: Exclude<keyof DomainForm, "passwords" | "tls" | "httpsRedirect" | "failover">) => ({
     ...plainTextInputProps,
     value: values[key],
     onInput: ({ currentTarget }: { readonly currentTarget: { readonly value: string } }) =>
@@ -98,6 +98,15 @@ export function ServiceFields({ values, onChange, isDockerfileApp }: DomainField
       )}
       <Field label={texts.scale}>
         <input {...textProps("scale")} placeholder="web=2" />
+      </Field>
+      <Field label={texts.failover} hint={texts.failoverHint}>
+        <select
+          value={values.failover}
+          onChange={({ currentTarget }) => onChange({ failover: currentTarget.value === "on" ? "on" : "" })}
+        >
+          <option value="">{texts.failoverChoices.off}</option>
+          <option value="on">{texts.failoverChoices.on}</option>
+        </select>
       </Field>
       <Field label={texts.schedules} hint={texts.schedulesHint}>
         <textarea

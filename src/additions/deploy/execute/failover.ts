@@ -1,0 +1,104 @@
+/** Asks the cluster to check and convert an app's volumes, and follows that (volumes/convert/DESIGN.md). */
+import { resourcePath } from "../../../client/rest/api_connection.ts";
+import { findObject } from "../../../client/rest/object.ts";
+import { sleep } from "../../../env/clock.ts";
+import { describeError } from "../../../env/log.ts";
+import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
+import { isForbidden, isNotFound } from "../../../kinds/meta/status_error.ts";
+import { replicatedDriver } from "../../../kinds/storage/replicated.ts";
+import { volumeAnnotations } from "../../../kinds/storage/volume_annotations.ts";
+import {
+  armedAnnotation,
+  type ConversionCheck,
+  type ConversionProgress,
+  type ConversionRequest,
+  conversionsPath,
+} from "../../../wherry_api/deploy/failover.ts";
+import { type DeployContext, DeployError } from "../context.ts";
+import type { Manifest } from "../manifest.ts";
+import type { FailoverPlan } from "../plan/failover.ts";
+import { podTemplateOf } from "../plan/usage.ts";
+import { isKind } from "../record/workloads.ts";
+
+const pollMs = 500;
+const conversionTimeoutMs = 6 * 3_600_000;
+/** Long enough for an election, or for a server to restart. */
+const outageMs = 120_000;
+const armingTimeoutMs = 120_000;
+
+/** Returns the obstacles that only the servers know. With `isDryRun` off, the conversion starts unless there are any. */
+export async function requestConversion(
+  { api, signal }: DeployContext,
+  namespace: string,
+  { conversions, isTurnedOn }: FailoverPlan,
+  isDryRun: boolean,
+): Promise<ConversionCheck> {
+  const body: ConversionRequest = { namespace, claims: conversions, needsFailover: isTurnedOn, isDryRun };
+  try {
+    // Safe cast: the route's response has this type.
+    return (await api.json({ method: "POST", path: conversionsPath, body }, signal)) as ConversionCheck;
+  } catch (error) {
+    if (isForbidden(error)) return { problems: [describeError(error)], notes: [] };
+    if (!isNotFound(error)) throw error;
+    return { problems: ["this server cannot convert volumes or turn on failover. Upgrade Wherry first"], notes: [] };
+  }
+}
+
+/** Throws DeployError if the conversion fails. The app then runs on, with all its data. */
+export async function convertVolumes(context: DeployContext, namespace: string, plan: FailoverPlan): Promise<void> {
+  const { api, clock, signal } = context;
+  const { problems, id } = await requestConversion(context, namespace, plan, false);
+  if (id === undefined) throw new DeployError(`nothing was changed, because ${problems.join("\n  ")}`);
+  const goesOn = "the conversion of the volumes continues on the servers. To finish the deploy, run it again";
+  const stopListening = context.onInterrupt?.(() => [goesOn]);
+  const read = () =>
+    api.json({ method: "GET", path: conversionsPath, query: Object.entries({ namespace, id }) }, signal);
+  const startMs = clock.monotonicMs();
+  let [shown, answeredAtMs] = ["", startMs];
+  try {
+    for (; clock.monotonicMs() - startMs < conversionTimeoutMs; await sleep(clock, pollMs, signal)) {
+      signal?.throwIfAborted();
+      // Safe cast: the route's response has this type.
+      const progress = (await read().catch((error: unknown) => {
+        if (clock.monotonicMs() - answeredAtMs > outageMs) throw new Error(`${describeError(error)}; ${goesOn}`);
+      })) as ConversionProgress | undefined;
+      if (progress === undefined) continue;
+      answeredAtMs = clock.monotonicMs();
+      const { state, message } = progress;
+      if (state === "failed")
+        throw new DeployError(
+          `cannot convert the volumes: ${message.replace(/\.$/, "")}. The app keeps its data and its version. Deploy again when that is fixed`,
+        );
+      if (message !== shown && message !== "") await context.report({ type: "progress", text: message });
+      shown = message;
+      if (state === "done") return;
+    }
+    throw new Error(`the volumes are not converted after ${conversionTimeoutMs / 3_600_000} hours; ${goesOn}`);
+  } finally {
+    stopListening?.();
+  }
+}
+
+/** Says that failover is on only when the volumes of the app's running services would fail over. */
+export async function reportWhenArmed(context: DeployContext, applied: readonly Manifest[]): Promise<void> {
+  const { api, clock, signal, report } = context;
+  const paths = new Map<string, string>();
+  for (const { namespace, object } of applied.filter((one) => isKind(one, "Deployment")))
+    for (const { persistentVolumeClaim: { claimName = "" } = {} } of podTemplateOf(object)?.spec.volumes ?? [])
+      if (claimName !== "") paths.set(claimName, resourcePath(persistentVolumeClaimKind, namespace, claimName));
+  const isWaiting = async (path: string) => {
+    const annotations = (await findObject(api, path))?.metadata?.annotations ?? {};
+    const provisioner = annotations[volumeAnnotations.provisioner] ?? replicatedDriver;
+    return provisioner === replicatedDriver && annotations[armedAnnotation] === undefined;
+  };
+  if (paths.size > 0) await report({ type: "progress", text: "copying the volumes to a second server" });
+  for (const deadlineMs = clock.monotonicMs() + armingTimeoutMs; ; await sleep(clock, pollMs, signal)) {
+    for (const [name, path] of paths) if (!(await isWaiting(path).catch(() => true))) paths.delete(name);
+    if (paths.size === 0) return report({ type: "progress", text: "failover is on" });
+    if (clock.monotonicMs() > deadlineMs || signal?.aborted) break;
+  }
+  await report({
+    type: "note",
+    text: `failover does not protect ${[...paths.keys()].join(", ")} yet: the first copy is still under way, or the server has no watchdog. To see which, run: wherry status`,
+  });
+}

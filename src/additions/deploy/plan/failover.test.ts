@@ -1,0 +1,80 @@
+import { expect, test } from "bun:test";
+import { planAfter, type ScenarioStep, service, serviceWithVolumes } from "./cluster.test_support.ts";
+
+const withClass = (name: string) => ({
+  services: serviceWithVolumes("db", "data:/data"),
+  volumes: `data: {driver_opts: {class: ${name}}}`,
+});
+const local = withClass("local-path");
+const on = <T extends object>(version: T) => ({ ...version, failover: true });
+const plain = { services: service("db") };
+const listed = { services: serviceWithVolumes("db", "/data") };
+const addImageVolume: ScenarioStep = (cluster) => cluster.addImageVolume("db", "/data");
+const external = { ...local, volumes: "data: {external: true}" };
+
+test.each<[string, ScenarioStep[], string[]]>([
+  ["the setting", [local, on(local)], ["data replicated-failover"]],
+  ["a changed class", [local, withClass("replicated")], ["data replicated"]],
+  ["an external volume", [local, on(external)], ["data replicated-failover"]],
+  [
+    "an image's volume that the file lists",
+    [plain, addImageVolume, listed, on(listed)],
+    ["db.image replicated-failover"],
+  ],
+  ["a new app", [on(local)], []],
+  ["another driver's volume", [withClass("nfs"), on(withClass("nfs"))], []],
+  ["a check that applies nothing", [local, { ...on(local), only: () => false }], []],
+])("the volumes to convert for %s", async (_, history, expected) => {
+  const { failover, problems } = await planAfter(history);
+  expect(problems).toEqual([]);
+  expect(failover?.conversions.map(({ claim, className }) => `${claim} ${className}`) ?? []).toEqual(expected);
+});
+
+test.each<[string, ScenarioStep[], RegExp]>([
+  [
+    "a bind mount",
+    [on({ services: serviceWithVolumes("db", "./pg:/data"), node: "n1" })],
+    /\.\/pg exists only on n1. Copy its files into a named volume/,
+  ],
+  [
+    "a port",
+    [on({ services: service("db", 'ports: ["127.0.0.1:5433:5432"]'), node: "n1" })],
+    /127.0.0.1:5433 ties it to n1. Publish/,
+  ],
+  [
+    "a placement",
+    [on({ services: service("db", "deploy: {placement: {constraints: [node.hostname==n2]}}") })],
+    /tie it to n2/,
+  ],
+  [
+    "a new image's volume",
+    [on({ ...plain, imageVolumes: new Map([["db", ["/data"]]]) })],
+    /Add "- \/data" to the service's volumes$/,
+  ],
+  ["an image's volume with data", [plain, addImageVolume, on(plain)], /deploy that with --no-failover/],
+  [
+    "an image's volume that the running pod does not list",
+    [plain, addImageVolume, on(listed)],
+    /deploy that with --no-failover/,
+  ],
+])("%s is an obstacle to failover, with a remedy", async (_, history, expected) => {
+  expect((await planAfter(history)).problems).toEqual([expect.stringMatching(expected)]);
+});
+
+test("the cost is named when failover is turned on, and only for an app with volumes", async () => {
+  const namesCost = async (...history: ScenarioStep[]) =>
+    (await planAfter(history)).notes.join().includes("has a cost");
+  expect([await namesCost(on(local)), await namesCost(on(local), on(local)), await namesCost(on(plain))]).toEqual([
+    true,
+    false,
+    false,
+  ]);
+});
+
+test("--no-failover names a volume for which the Compose file keeps failover on", async () => {
+  const inFile = withClass('replicated, failover: "true"');
+  const notesAfter = async (version: typeof local) =>
+    (await planAfter([on(version), { ...version, settingsChange: { failover: null } }])).notes.join();
+  expect(await notesAfter(inFile)).toContain("data still fails over");
+  expect(await notesAfter(local)).not.toContain("still fails over");
+});

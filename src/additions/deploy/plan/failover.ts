@@ -1,0 +1,126 @@
+/** What a deploy needs for failover and for a changed class: the volumes to convert, and the obstacles in the files. */
+import { failoverAfterAnnotation } from "../../../kinds/storage/replicated.ts";
+import { fieldOf, listAt } from "../../../lib/record.ts";
+import { type ClaimToConvert, hasFailoverMark } from "../../../wherry_api/deploy/failover.ts";
+import { failoverClassName } from "../../../wherry_api/storage/replicated_classes.ts";
+import { imageVolumeClaims } from "../record/services.ts";
+import { containersOf, findByKindAndName, hostnameLabel, isKind, projectOf } from "../record/workloads.ts";
+import { isLocalClaim } from "./claim_settings.ts";
+import type { Comparison, ServiceChange } from "./comparison.ts";
+import { podTemplateOf, referencesObject } from "./usage.ts";
+
+export interface FailoverPlan {
+  /** They are converted before the first step, and the deploy is then planned again. */
+  readonly conversions: readonly ClaimToConvert[];
+  /** True if the app gets the setting with this deploy. */
+  readonly isTurnedOn: boolean;
+}
+
+const claimKind = "PersistentVolumeClaim";
+
+/** `changedClasses` are the local claims to which the files or the setting give another class. */
+export function planFailover(comparison: Comparison, changedClasses: readonly ClaimToConvert[]) {
+  const { observed, bundle, manifestsToApply, changes } = comparison;
+  const isOn = manifestsToApply.some(({ object }) => hasFailoverMark(object));
+  const wasOn = observed.objects.some((one) => projectOf(one) === bundle.project && hasFailoverMark(one.object));
+  const isListed = (claims: typeof manifestsToApply, name: string) =>
+    findByKindAndName(claims, claimKind, bundle.namespace, name) !== undefined;
+  // An external volume, or one that began as an image's VOLUME, is only mounted.
+  const onlyMounted = observed.objects.filter(
+    (one) =>
+      isOn &&
+      isKind(one, claimKind) &&
+      one.namespace === bundle.namespace &&
+      isLocalClaim(one) &&
+      !isListed(bundle.manifests, one.name) &&
+      changes.some(({ manifest }) => referencesObject(manifest.object, one.object)),
+  );
+  const conversions = [
+    ...changedClasses.filter(({ claim }) => isListed(manifestsToApply, claim)),
+    ...onlyMounted.map(({ name }) => ({ claim: name, className: failoverClassName })),
+  ];
+  const isTurnedOn = isOn && !wasOn;
+  const obstacles = isOn ? [...new Set(changes.flatMap((change) => obstaclesOf(comparison, change)))] : [];
+  const hasVolumes = changes.some(({ next }) => next.mounts.some(({ backing }) => backing.type === "claim"));
+  // A rollback must work whatever the earlier release was like.
+  const isRollback = bundle.fileNotes === undefined;
+  return {
+    failover: isTurnedOn || conversions.length > 0 ? { conversions, isTurnedOn } : undefined,
+    problems: isRollback ? [] : obstacles,
+    notes: [
+      ...(isTurnedOn && hasVolumes ? [costNote] : []),
+      ...(isRollback ? obstacles : []),
+      ...stillOnNotes(comparison),
+    ],
+  };
+}
+
+const costNote =
+  "failover has a cost. A database's commits become slower, because its volume is on btrfs. The volumes are copied to a second server every 10 s, so a failover loses the writes since the last copy: usually up to 10 s of them, and at most 60 s";
+
+function stillOnNotes({ options, manifestsToApply }: Comparison): string[] {
+  if (options.settingsChange?.failover !== null) return [];
+  return manifestsToApply.flatMap(({ name, object }) => {
+    const isOnByClass = fieldOf(object, "spec", "storageClassName") === failoverClassName;
+    const delay = object.metadata?.annotations?.[failoverAfterAnnotation] ?? (isOnByClass ? "" : "never");
+    return delay === "never"
+      ? []
+      : `the volume ${name} still fails over, because its driver_opts in the Compose file say so`;
+  });
+}
+
+function obstaclesOf({ observed, bundle, liveOf }: Comparison, { manifest, next }: ServiceChange): string[] {
+  if (isKind(manifest, "DaemonSet")) return [];
+  const cannot = (cause: string, remedy: string) => `${next.name} cannot fail over, because ${cause}. ${remedy}`;
+  const bindMounts = next.mounts.flatMap(({ backing, isWritable, identity, path }) => {
+    if (backing.type !== "hostPath") return [];
+    const source = identity?.type === "path" ? identity.source : backing.path;
+    const remedy = isWritable
+      ? `Copy its files into a named volume while ${next.name} is stopped, and mount that at ${path}`
+      : "Put the files into the image, or list them under configs";
+    return cannot(`its bind mount ${source} exists only on ${backing.node ?? "one server"}`, remedy);
+  });
+  const node = podTemplateOf(manifest.object)?.spec.nodeSelector?.[hostnameLabel];
+  const containers = containersOf(manifest.object);
+  const [hostPort] = containers.flatMap(({ ports = [] }) => ports.filter((port) => fieldOf(port, "hostIP")));
+  const pin =
+    hostPort === undefined
+      ? cannot(`its placement or its devices tie it to ${node}`, "Remove that setting")
+      : cannot(
+          `its port ${fieldOf(hostPort, "hostIP")}:${hostPort.hostPort} ties it to ${node}`,
+          "Publish the port without a host IP, or not at all",
+        );
+  const isTiedByMount = bundle.services.some(
+    ({ workload, mounts }) => workload === next.workload && mounts.some(({ backing }) => backing.type === "hostPath"),
+  );
+  const ties = [...bindMounts, ...(node === undefined || isTiedByMount ? [] : [pin])];
+  if (!isKind(manifest, "Deployment")) return ties;
+
+  const mounts = listAt(
+    containers.find(({ name }) => name === next.name),
+    "volumeMounts",
+  );
+  const isMounted = (path: string) => mounts.some((one) => `${fieldOf(one, "mountPath")}`.replace(/\/$/, "") === path);
+  const claims = imageVolumeClaims(observed.objects, bundle.namespace, bundle.project).filter(
+    ({ workload, service }) => workload === next.workload && service === next.name,
+  );
+  // The running pod must mount the claim by name. After a conversion, it would otherwise get a new, empty volume.
+  const isNewlyListed = ({ claim }: (typeof claims)[number]) => {
+    const object = { kind: claimKind, metadata: { name: claim } };
+    return referencesObject(manifest.object, object) && !referencesObject(liveOf(manifest)?.object ?? {}, object);
+  };
+  const unlisted = [...new Set([...(next.imageVolumes ?? []), ...claims.map(({ path }) => path)])].filter(
+    (path) => !isMounted(path) || claims.some((one) => one.path === path && isNewlyListed(one)),
+  );
+  return [
+    ...ties,
+    ...unlisted.map((path) => {
+      const how = bundle.isDockerfileApp ? `Add --volume ${path}` : `Add "- ${path}" to the service's volumes`;
+      const hasData = claims.some((one) => one.path === path);
+      return cannot(
+        `its image keeps data in ${path}, which is not one of the app's volumes`,
+        hasData ? `${how}, and deploy that with --no-failover, which keeps the data. Then turn failover on` : how,
+      );
+    }),
+  ];
+}

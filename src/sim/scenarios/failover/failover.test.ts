@@ -1,0 +1,145 @@
+/** The setting `--failover` on three servers, from the command line. */
+
+import { expect, setDefaultTimeout, spyOn, test } from "bun:test";
+import { deployPath } from "../../../additions/deploy/route/protocol.ts";
+import { replicaRecordOf } from "../../../kinds/storage/replicated.ts";
+import { simulationTimeoutMs } from "../../limits.test_support.ts";
+import { composeFile, projectDir, scenario, service as shopService } from "../shop.test_support.ts";
+import { onSite, type Site, service, withVolume } from "./site.test_support.ts";
+
+setDefaultTimeout(simulationTimeoutMs);
+
+const nodesOf = (site: Site, namespace = "shop") => [
+  ...new Set(site.running(undefined, namespace).map(({ node }) => node.name)),
+];
+const idsOf = (site: Site, name?: string) => site.running(name).map(({ id }) => id);
+
+/** Returns how long visitors of `node` were held during `work`, and how long they got no answer. */
+async function visit(site: Site, work: Promise<unknown>) {
+  const { proxy } = site.api;
+  const seen = { heldMs: 0, downMs: 0 };
+  let isDone = false;
+  void Promise.allSettled([work]).then(() => {
+    isDone = true;
+  });
+  for (; !isDone; await site.sleep(50)) {
+    if (proxy.state?.http?.heldServices) seen.heldMs += 50;
+    else if (site.running("db").length === 0) seen.downMs += 50;
+  }
+  return seen;
+}
+
+test("an app whose volumes are on two servers is converted, and survives the loss of each", () =>
+  onSite(async (site) => {
+    const [n1, n2, n3] = site.nodes;
+    const volumes = { files: {}, data: {} };
+    await site.writeCompose({ db: withVolume("data") }, { data: {} });
+    await site.only(n1, () => site.mustRun("deploy"));
+    await site.writeCompose({ db: withVolume("data"), web: withVolume("files"), cache: service() }, volumes);
+    await site.only(n2, () => site.mustRun("deploy --host web=shop.example.com"));
+    const [cache, oldDirectory = ""] = [idsOf(site, "cache"), site.running("db")[0]?.directory];
+
+    const unsupported = spyOn(n3.pool, "unsupportedReason").mockResolvedValue("install btrfs-progs");
+    const refusal = await site.run("deploy --failover");
+    expect(refusal.text).toContain("nothing was changed, because n3 cannot store replicated volumes: install btrfs");
+    unsupported.mockRestore();
+
+    const deploy = site.mustRun("deploy --name shop --failover", "/home/ada");
+    const { heldMs, downMs } = await visit(site, deploy);
+    expect(await deploy).toMatch(/failover has a cost[\s\S]*after a stop[\s\S]*failover is on/);
+    expect(heldMs).toBeWithin(50, 10_000);
+    expect(downMs).toBe(0);
+    expect(await site.isArmed()).toBe(true);
+    expect(idsOf(site, "cache")).toEqual(cache);
+    await site.until("the trash", () => !n1.files.directories.has(oldDirectory));
+
+    const before = idsOf(site);
+    expect(await site.mustRun("deploy")).not.toContain("has a cost");
+    expect(idsOf(site)).toEqual(before);
+
+    site.mayLoseWrites = true;
+    for (const lost of [n2, n1]) {
+      site.powerOff(lost);
+      expect(await site.until("all services", () => site.running().length === 3)).toBeLessThan(45_000);
+      await site.powerOn();
+      await site.until("failover", () => site.isArmed());
+    }
+  }));
+
+test("a converted app can be rolled back, backed up, forked, restored and undeleted, and failover turned off", () =>
+  onSite(async (site) => {
+    await site.writeCompose({ db: withVolume("data", { environment: { LEVEL: "1" } }) }, { data: {} });
+    await site.mustRun("deploy");
+    await site.mustRun("backup now --to /mnt/backups");
+    await site.writeCompose({ db: withVolume("data", { environment: { LEVEL: "2" } }) }, { data: {} });
+    await site.mustRun("deploy --failover");
+
+    await site.mustRun("rollback shop");
+    await site.untilWriting("db");
+    expect(await site.mustRun("deploy --dry-run")).toContain("--failover");
+    await site.until("failover", () => site.isArmed());
+
+    site.mayLoseWrites = true;
+    const countBefore = site.countOf("db");
+    await site.mustRun("restore /mnt/backups -n shop --in-place");
+    await site.untilWriting("db");
+    expect(site.countOf("db")).toBeLessThan(countBefore);
+    await site.mustRun("backup schedule @yearly --to /mnt/backups");
+    await site.sleep(10_000);
+    expect(await site.mustRun("backup drill shop")).toContain("passed");
+    await site.mustRun("fork shop copy");
+    await site.mustRun("deploy -n copy");
+    expect(await site.mustRun("get pvc -n copy")).toContain("local-path");
+
+    site.mayLoseWrites = false;
+    await site.mustRun("delete namespace shop");
+    await site.until("the deletion", async () => (await site.volumes()).length === 0);
+    await site.mustRun("undelete namespace shop");
+    await site.untilWriting("db");
+    await site.until("failover", () => site.isArmed());
+
+    expect(await site.mustRun("deploy --no-failover")).toContain("the volume data keeps its data");
+    await site.until("the end of failover", async () => !(await site.isArmed()));
+    await site.mustRun("compose restart");
+    await site.mustRun("deploy --failover");
+    expect(await site.isArmed()).toBe(true);
+    await site.untilWriting("db");
+  }));
+
+test("an app stays on one server, and only one with failover leaves a lost server early", () =>
+  onSite(async (site) => {
+    const services = { a: service(), b: service(), db: withVolume("data"), z: service() };
+    await site.writeCompose(services, { data: {} });
+    await site.mustRun("deploy");
+    expect(nodesOf(site)).toHaveLength(1);
+    await site.writeCompose(services, { data: { driver_opts: { class: "replicated" } } });
+    await site.mustRun("compose up -d");
+    expect((await site.volumes()).map(replicaRecordOf)).toMatchObject([{ holder: nodesOf(site)[0] }]);
+    await site.untilWriting("db");
+
+    const lost = site.nodes.find(({ name }) => name !== "n3" && name !== nodesOf(site)[0]) ?? site.nodes[1];
+    await site.only(lost, async () => {
+      for (const name of ["plain", "marked"]) await site.writeCompose({ web: service() }, {}, name);
+      await site.mustRun("deploy", "/home/ada/plain");
+      await site.mustRun("deploy --failover", "/home/ada/marked");
+    });
+    site.powerOff(lost);
+    expect(await site.until("the move", () => nodesOf(site, "marked").length > 0)).toBeWithin(30_000, 45_000);
+    expect(nodesOf(site, "plain")).toEqual([]);
+  }));
+
+scenario("on one server, failover is refused with every obstacle, and nothing changes", async (shop, cluster) => {
+  const onNode = { ...projectDir, host: "node" } as const;
+  await cluster.writeProjectFiles(onNode, composeFile(shopService("db", { volumes: ["/srv/db:/data"] })));
+  const { code, stderr } = await cluster.wherry(onNode, ["deploy", "--failover"], 60_000);
+  expect(code).toBe(1);
+  for (const text of ["this cluster has one server", "wherry token create", "its bind mount /srv/db", "named volume"])
+    expect(stderr).toContain(text);
+  expect(await shop.mustRun("get namespaces")).not.toContain("shop");
+
+  const files = composeFile(shopService("web"));
+  const request = { files: [{ path: "compose.yaml", text: files["compose.yaml"] }], failover: true };
+  expect(await cluster.post(`${deployPath}/preview`, request)).toContain("this cluster has one server");
+  await shop.mustRun(`source add ${await cluster.push("app", files)}`);
+  expect(Object.values(await shop.run("source set app --failover")).join()).toContain("this cluster has one server");
+});
