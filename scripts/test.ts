@@ -24,7 +24,7 @@ Parts:
   sim       Run the simulator tests, four fleet seeds and volume sequences 1 to 15
   e2e       Build the executable and run the end-to-end tests, except those of "release"
   release   Build the executable and run the end-to-end tests of installation and of whole user journeys
-  long      Run the other fleet seeds up to 200, volume sequences 16 to 2000, and all power cuts of a conversion
+  long      Run the other fleet seeds up to 200, volume sequences 16 to 2000, and all failover scenarios
 
 Options:
   --since=REF  Run only the test files that the changes since a commit or branch can affect, including uncommitted
@@ -150,10 +150,10 @@ function sequencesTask(kind: "volume" | "deploy" | "tenant", seeds: string, opti
   return () => step(`simulated ${kind} sequences, seeds ${seeds}`, command, options);
 }
 
-const conversionCuts = () =>
-  step("a power cut at each step of a volume's conversion", [
-    ...[...simulationEnv, "CONVERSION_CUTS=all"],
-    ...[bun, "test", "./src/sim/scenarios/failover/power_cuts.test.ts"],
+const failoverScenarios = () =>
+  step("all failover scenarios, with a power cut at each step of a conversion", [
+    ...[...simulationEnv, "FAILOVER_TESTS=all"],
+    ...[bun, "test", "./src/sim/scenarios/failover/"],
   ]);
 
 const soak = () => runTasks(batchTasks("soak", 1), 1);
@@ -319,7 +319,7 @@ await Promise.all(background);
 if (parts.has("long")) {
   const fleets = [fleetTask("heavy", "9..10"), fleetTask("light", "4..105"), fleetTask("light", "106..200")];
   const volumes = [sequencesTask("volume", "16..1000"), sequencesTask("volume", "1001..2000")];
-  const others = [sequencesTask("deploy", "9..300"), sequencesTask("tenant", "7..100"), conversionCuts];
+  const others = [sequencesTask("deploy", "9..300"), sequencesTask("tenant", "7..100"), failoverScenarios];
   await runTasks([...fleets, ...volumes, ...others], 2);
 }
 

@@ -189,6 +189,7 @@ ui.test(
     await page.getByLabel("Databases").fill("postgres");
     await page.getByLabel("Release command").fill("./migrate");
     await page.getByLabel("Scheduled commands").fill("cleanup=0 3 * * * ./cleanup");
+    await page.getByLabel("Failover").selectOption("on");
     await ui.checkLayout("dockerfile");
     await ui.open("browse/v1/configmaps");
     await page.getByRole("link", { name: "Create" }).click();

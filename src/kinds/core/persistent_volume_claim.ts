@@ -153,7 +153,7 @@ export function validateClaimSpec(spec: DeepReadonly<PersistentVolumeClaimSpec>,
   return errors;
 }
 
-/** Lets a claim follow its converted volume to another class. It is in the status, which a claim's users cannot write. */
+/** Lets a claim follow its converted volume to another class. A claim's users cannot write its status. */
 export const convertingCondition = "Converting";
 
 /**

@@ -79,19 +79,19 @@ export function conversionRoute(
   return {
     path: conversionsPath,
     async handle(request, { identity }) {
-      const require = (verb: string, resource: string, namespace: string) =>
+      const requireRight = (verb: string, resource: string, namespace: string) =>
         authorize(core.authorizer, { identity, verb, group: "", resource, namespace });
       if (request.method === "GET") {
         const query = new URL(request.url).searchParams;
         const namespace = query.get("namespace") ?? "";
-        require("get", "persistentvolumeclaims", namespace);
+        requireRight("get", "persistentvolumeclaims", namespace);
         return Response.json(await progressOf(namespace, query.get("id")));
       }
       if (request.method !== "POST")
         throw new StatusError(405, "MethodNotAllowed", `${conversionsPath} takes only GET and POST`);
       const body = await readJson(request, Request);
-      require("patch", "persistentvolumeclaims", body.namespace);
-      if (body.claims.length > 0) require("delete", "pods", body.namespace);
+      requireRight("patch", "persistentvolumeclaims", body.namespace);
+      if (body.claims.length > 0) requireRight("delete", "pods", body.namespace);
       return Response.json(await start(body));
     },
   };

@@ -28,6 +28,8 @@ export function simDirectoryCopier(files: SimPodFiles): DirectoryCopier {
         );
       };
       return {
+        // Simulated files are small.
+        patchLargeFiles: async () => undefined,
         listUnchanged: () => encode(filteredTreeReader(false)),
         archiveChanges: () => encode(filteredTreeReader(true)),
       };

@@ -25,7 +25,7 @@ export function appKeyOf({ metadata }: Marked): string | undefined {
   return project && `${metadata?.namespace}/${project}`;
 }
 
-/** The keys of the apps whose services leave a lost server: those with the setting, or with a volume that fails over. */
+/** The apps whose services leave a lost server: those with the setting, or with a volume that fails over. */
 export function appsWithFailover(objects: {
   readonly deployments: readonly Marked[];
   readonly claims: readonly (Marked & { readonly spec: { readonly volumeName?: string | undefined } })[];

@@ -16,7 +16,7 @@ import {
 } from "../../../wherry_api/deploy/failover.ts";
 import { type DeployContext, DeployError } from "../context.ts";
 import type { Manifest } from "../manifest.ts";
-import type { FailoverPlan } from "../plan/failover.ts";
+import type { FailoverPlan } from "../plan/plan.ts";
 import { podTemplateOf } from "../plan/usage.ts";
 import { isKind } from "../record/workloads.ts";
 
@@ -26,7 +26,7 @@ const conversionTimeoutMs = 6 * 3_600_000;
 const outageMs = 120_000;
 const armingTimeoutMs = 120_000;
 
-/** Returns the obstacles that only the servers know. With `isDryRun` off, the conversion starts unless there are any. */
+/** Returns the obstacles that only the servers know. If there are none, only a dry run starts nothing. */
 export async function requestConversion(
   { api, signal }: DeployContext,
   namespace: string,
@@ -99,6 +99,6 @@ export async function reportWhenArmed(context: DeployContext, applied: readonly 
   }
   await report({
     type: "note",
-    text: `failover does not protect ${[...paths.keys()].join(", ")} yet: the first copy is still under way, or the server has no watchdog. To see which, run: wherry status`,
+    text: `failover does not protect ${[...paths.keys()].join(", ")} yet: the first copy is still in progress, or the server has no watchdog. To see which, run: wherry status`,
   });
 }

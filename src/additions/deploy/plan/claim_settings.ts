@@ -1,4 +1,4 @@
-/** Fits a Compose project's claims to the ones that exist, because applying a claim can neither shrink it nor change its class. */
+/** Fits a Compose project's claims to the ones that exist, because an apply cannot shrink one or change its class. */
 
 import { compareQuantities, tryParseQuantity } from "../../../kinds/machinery/quantity.ts";
 import { failoverAfterAnnotation } from "../../../kinds/storage/replicated.ts";

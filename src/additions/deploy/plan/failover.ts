@@ -9,13 +9,6 @@ import { isLocalClaim } from "./claim_settings.ts";
 import type { Comparison, ServiceChange } from "./comparison.ts";
 import { podTemplateOf, referencesObject } from "./usage.ts";
 
-export interface FailoverPlan {
-  /** They are converted before the first step, and the deploy is then planned again. */
-  readonly conversions: readonly ClaimToConvert[];
-  /** True if the app gets the setting with this deploy. */
-  readonly isTurnedOn: boolean;
-}
-
 const claimKind = "PersistentVolumeClaim";
 
 /** `changedClasses` are the local claims to which the files or the setting give another class. */

@@ -6,12 +6,12 @@
  */
 
 import type { AnyObject } from "../../../client/rest/object.ts";
+import type { ClaimToConvert } from "../../../wherry_api/deploy/failover.ts";
 import type { EndedFork } from "../../../wherry_api/storage/fork.ts";
 import type { Original } from "../../../wherry_api/storage/namespace_copy.ts";
 import type { Mount } from "../../compose/mounts.ts";
 import type { Manifest, ObjectRef, Target } from "../manifest.ts";
 import type { DeploymentRecord, RecordedObject } from "../record/record.ts";
-import type { FailoverPlan } from "./failover.ts";
 import type { Hazard } from "./hazard.ts";
 
 /** The owner's rules in a node's chain DOCKER-USER, as `iptables-save` prints them. */
@@ -96,6 +96,13 @@ export interface KeptObject {
   readonly reason: string;
   /** True for a volume that the removal does not ask for, because it is external or not among the declared mounts. */
   readonly isUnrequested?: boolean;
+}
+
+export interface FailoverPlan {
+  /** They are converted before the first step, and the deploy is then planned again. */
+  readonly conversions: readonly ClaimToConvert[];
+  /** True if the app gets the setting with this deploy. */
+  readonly isTurnedOn: boolean;
 }
 
 export interface Plan {

@@ -1,4 +1,4 @@
-/** Finds what stands in the way of a conversion or of failover, before anything changes. */
+/** Finds the obstacles to a conversion or to failover, before anything changes. */
 import { nodeKind } from "../../../kinds/core/node.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";

@@ -48,7 +48,7 @@ export class NodeConversions {
   readonly #mutex = new KeyedMutex();
   /** The finished first passes, by volume name. */
   readonly #staged = new Map<string, Copy & { readonly stage: string; readonly baseline: Baseline }>();
-  /** The volumes whose data in the pool this process has put there. Any other data may be the last copy of something. */
+  /** The volumes whose data in the pool this process has put there. Other data may be a last copy. */
   readonly #committed = new Set<string>();
 
   constructor(options: NodeConversionsOptions) {
@@ -111,6 +111,7 @@ export class NodeConversions {
         throw rejection(`the copy of ${path} differs from it. Check that no program on ${nodeName} writes there`);
     };
     try {
+      await baseline.patchLargeFiles(stage, signal);
       await copier.prune(stage, baseline.listUnchanged(signal), signal);
       await copier.extract(stage, baseline.archiveChanges(signal), signal);
       await verify();

@@ -18,6 +18,11 @@ export interface DirectorySummary {
 /** The state of a directory before the first pass, used to find the changes for the second pass. */
 export interface Baseline {
   /**
+   * Updates the changed blocks of large files in a copy on the same node, so that these files count as unchanged. Stop
+   * all writes before calling this, and call it before `listUnchanged`.
+   */
+  patchLargeFiles(copy: string, signal: AbortSignal): Promise<void>;
+  /**
    * Streams a list of all subdirectories and all unchanged entries. Stop all writes to the directory before calling
    * this.
    */

@@ -28,7 +28,11 @@ function inMemoryCopier({ directories }: MemoryDisk): DirectoryCopier {
   }
   return {
     archive,
-    recordBaseline: async (path) => ({ listUnchanged: () => archive(""), archiveChanges: () => archive(path) }),
+    recordBaseline: async (path) => ({
+      patchLargeFiles: async () => undefined,
+      listUnchanged: () => archive(""),
+      archiveChanges: () => archive(path),
+    }),
     summarize: async (path) => ({ entries: 1, digest: directories.get(path) ?? "missing" }),
     async extract(path, chunks) {
       for await (const chunk of chunks) directories.set(path, directories.get(path) + new TextDecoder().decode(chunk));

@@ -5,7 +5,7 @@ import { deployPath } from "../../../additions/deploy/route/protocol.ts";
 import { replicaRecordOf } from "../../../kinds/storage/replicated.ts";
 import { simulationTimeoutMs } from "../../limits.test_support.ts";
 import { composeFile, projectDir, scenario, service as shopService } from "../shop.test_support.ts";
-import { onSite, type Site, service, withVolume } from "./site.test_support.ts";
+import { onSite, runsAll, type Site, service, withVolume } from "./site.test_support.ts";
 
 setDefaultTimeout(simulationTimeoutMs);
 
@@ -14,7 +14,7 @@ const nodesOf = (site: Site, namespace = "shop") => [
 ];
 const idsOf = (site: Site, name?: string) => site.running(name).map(({ id }) => id);
 
-/** Returns how long visitors of `node` were held during `work`, and how long they got no answer. */
+/** Returns how long visitors were held during `work`, and how long they got no answer. */
 async function visit(site: Site, work: Promise<unknown>) {
   const { proxy } = site.api;
   const seen = { heldMs: 0, downMs: 0 };
@@ -29,7 +29,7 @@ async function visit(site: Site, work: Promise<unknown>) {
   return seen;
 }
 
-test("an app whose volumes are on two servers is converted, and survives the loss of each", () =>
+test("an app whose volumes are on two servers is converted with one short stop, and fails over", () =>
   onSite(async (site) => {
     const [n1, n2, n3] = site.nodes;
     const volumes = { files: {}, data: {} };
@@ -51,12 +51,13 @@ test("an app whose volumes are on two servers is converted, and survives the los
     expect(downMs).toBe(0);
     expect(await site.isArmed()).toBe(true);
     expect(idsOf(site, "cache")).toEqual(cache);
-    await site.until("the trash", () => !n1.files.directories.has(oldDirectory));
 
     const before = idsOf(site);
     expect(await site.mustRun("deploy")).not.toContain("has a cost");
     expect(idsOf(site)).toEqual(before);
+    if (!runsAll) return;
 
+    await site.until("the trash", () => !n1.files.directories.has(oldDirectory));
     site.mayLoseWrites = true;
     for (const lost of [n2, n1]) {
       site.powerOff(lost);
@@ -66,45 +67,46 @@ test("an app whose volumes are on two servers is converted, and survives the los
     }
   }));
 
-test("a converted app can be rolled back, backed up, forked, restored and undeleted, and failover turned off", () =>
-  onSite(async (site) => {
-    await site.writeCompose({ db: withVolume("data", { environment: { LEVEL: "1" } }) }, { data: {} });
-    await site.mustRun("deploy");
-    await site.mustRun("backup now --to /mnt/backups");
-    await site.writeCompose({ db: withVolume("data", { environment: { LEVEL: "2" } }) }, { data: {} });
-    await site.mustRun("deploy --failover");
+if (runsAll)
+  test("a converted app can be rolled back, backed up, forked, restored and undeleted, and failover turned off", () =>
+    onSite(async (site) => {
+      await site.writeCompose({ db: withVolume("data", { environment: { LEVEL: "1" } }) }, { data: {} });
+      await site.mustRun("deploy");
+      await site.mustRun("backup now --to /mnt/backups");
+      await site.writeCompose({ db: withVolume("data", { environment: { LEVEL: "2" } }) }, { data: {} });
+      await site.mustRun("deploy --failover");
 
-    await site.mustRun("rollback shop");
-    await site.untilWriting("db");
-    expect(await site.mustRun("deploy --dry-run")).toContain("--failover");
-    await site.until("failover", () => site.isArmed());
+      await site.mustRun("rollback shop");
+      await site.untilWriting("db");
+      expect(await site.mustRun("deploy --dry-run")).toContain("--failover");
+      await site.until("failover", () => site.isArmed());
 
-    site.mayLoseWrites = true;
-    const countBefore = site.countOf("db");
-    await site.mustRun("restore /mnt/backups -n shop --in-place");
-    await site.untilWriting("db");
-    expect(site.countOf("db")).toBeLessThan(countBefore);
-    await site.mustRun("backup schedule @yearly --to /mnt/backups");
-    await site.sleep(10_000);
-    expect(await site.mustRun("backup drill shop")).toContain("passed");
-    await site.mustRun("fork shop copy");
-    await site.mustRun("deploy -n copy");
-    expect(await site.mustRun("get pvc -n copy")).toContain("local-path");
+      site.mayLoseWrites = true;
+      const countBefore = site.countOf("db");
+      await site.mustRun("restore /mnt/backups -n shop --in-place");
+      await site.untilWriting("db");
+      expect(site.countOf("db")).toBeLessThan(countBefore);
+      await site.mustRun("backup schedule @yearly --to /mnt/backups");
+      await site.sleep(10_000);
+      expect(await site.mustRun("backup drill shop")).toContain("passed");
+      await site.mustRun("fork shop copy");
+      await site.mustRun("deploy -n copy");
+      expect(await site.mustRun("get pvc -n copy")).toContain("local-path");
 
-    site.mayLoseWrites = false;
-    await site.mustRun("delete namespace shop");
-    await site.until("the deletion", async () => (await site.volumes()).length === 0);
-    await site.mustRun("undelete namespace shop");
-    await site.untilWriting("db");
-    await site.until("failover", () => site.isArmed());
+      site.mayLoseWrites = false;
+      await site.mustRun("delete namespace shop");
+      await site.until("the deletion", async () => (await site.volumes()).length === 0);
+      await site.mustRun("undelete namespace shop");
+      await site.untilWriting("db");
+      await site.until("failover", () => site.isArmed());
 
-    expect(await site.mustRun("deploy --no-failover")).toContain("the volume data keeps its data");
-    await site.until("the end of failover", async () => !(await site.isArmed()));
-    await site.mustRun("compose restart");
-    await site.mustRun("deploy --failover");
-    expect(await site.isArmed()).toBe(true);
-    await site.untilWriting("db");
-  }));
+      expect(await site.mustRun("deploy --no-failover")).toContain("the volume data keeps its data");
+      await site.until("the end of failover", async () => !(await site.isArmed()));
+      await site.mustRun("compose restart");
+      await site.mustRun("deploy --failover");
+      expect(await site.isArmed()).toBe(true);
+      await site.untilWriting("db");
+    }));
 
 test("an app stays on one server, and only one with failover leaves a lost server early", () =>
   onSite(async (site) => {

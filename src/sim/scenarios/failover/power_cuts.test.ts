@@ -1,4 +1,4 @@
-/** Cuts the power at a step of a conversion. CI runs a few cuts; `CONVERSION_CUTS=all` runs every combination. */
+/** Cuts the power at a step of a conversion. CI runs a few of the cuts. */
 import { expect, spyOn, test } from "bun:test";
 import type { Client } from "../../../client/client.ts";
 import { configMapKind } from "../../../kinds/core/config_map.ts";
@@ -7,7 +7,7 @@ import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume
 import { podKind } from "../../../kinds/core/pod.ts";
 import type { Kind, KubeObject } from "../../../kinds/kind.ts";
 import { simulationTimeoutMs } from "../../limits.test_support.ts";
-import { onSite, type Site, withVolume } from "./site.test_support.ts";
+import { onSite, runsAll, type Site, withVolume } from "./site.test_support.ts";
 
 /** Calls `cut` right after the step. */
 type Step = (site: Site, cut: () => void) => void;
@@ -56,13 +56,12 @@ const victims = { "the data's server": [1], "the leader": [0], "all servers": [0
 
 type Cut = readonly [keyof typeof victims, keyof typeof steps];
 const keysOf = <T extends object>(object: T) => Object.keys(object) as (keyof T)[];
-const cuts: readonly Cut[] =
-  process.env.CONVERSION_CUTS === "all"
-    ? keysOf(victims).flatMap((victim) => keysOf(steps).map((step): Cut => [victim, step]))
-    : [
-        ["the data's server", "the second pass"],
-        ["all servers", "the switch of one volume"],
-      ];
+const cuts: readonly Cut[] = runsAll
+  ? keysOf(victims).flatMap((victim) => keysOf(steps).map((step): Cut => [victim, step]))
+  : [
+      ["the data's server", "the second pass"],
+      ["all servers", "the switch of one volume"],
+    ];
 
 test.each(cuts)(
   "a power cut of %s after %s leaves all data and one writer",

@@ -10,6 +10,9 @@ import { loadLazyModules } from "../../lazy_modules.test_support.ts";
 import type { SimulatedNode } from "../../node.ts";
 import { type Simulation, simulate } from "../../simulation.ts";
 
+/** `./scripts/test.sh long` sets this. CI has time for only a part of the scenarios. */
+export const runsAll = process.env.FAILOVER_TESTS === "all";
+
 export const service = (fields: object = {}) => ({
   ...{ image: "nginx:1", restart: "always", expose: [3000] },
   ...{ command: "sim sleep 500 listen 0.0.0.0:3000 200 sleep 86400000", ...fields },

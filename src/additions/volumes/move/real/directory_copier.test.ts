@@ -35,6 +35,7 @@ async function copyInTwoPasses(source: string, target: string, change: () => voi
   setSystemTime();
   await copier.extract(target, copier.archive(source, { isLive: true }, signal), signal);
   change();
+  await baseline.patchLargeFiles(target, signal);
   await copier.prune(target, baseline.listUnchanged(signal), signal);
   let size = 0;
   const countedChanges = async function* (): ByteStream {
@@ -67,6 +68,22 @@ test("the second pass sends only the changes, and the copy equals its source", a
   expect(statSync(`${target}/sparse`).blocks).toBeLessThan(1000);
   expect(statSync(target).mode & 0o7777).toBe(0o2750);
   expect(existsSync(`${root}/outside/f`)).toBe(false);
+});
+
+test("a large file that has changed is patched in place, and no link in the copy is followed", async () => {
+  const { root, source, target, shell } = setUp(`
+    for name in changed grown shrunk ../outside/f; do head -c 9000000 /dev/urandom > $name; done
+    ln -s ../outside link; sleep 0.02`);
+  const outside = readFileSync(`${root}/outside/f`);
+  const size = await copyInTwoPasses(source, target, () =>
+    shell(`
+      for at in 0 4194303 8999999; do printf xy | dd of=changed bs=1 seek=$at conv=notrunc status=none; done
+      truncate -s 20M grown; echo end >> grown; truncate -s 8500000 shrunk; chmod 600 changed
+      rm link; mkdir link; head -c 9000000 /dev/urandom > link/f`),
+  );
+  expect(size).toBeWithin(9_000_000, 9_200_000);
+  expect(shell(`diff -r . ${target}`)).toBe("");
+  expect(readFileSync(`${root}/outside/f`).equals(outside)).toBe(true);
 });
 
 test.skipIf(process.getuid?.() !== 0)("owners, setuid bits and extended attributes are kept (needs root)", async () => {

@@ -9,11 +9,12 @@ import { isolate } from "../../../../env/real/fs/isolation/isolate.ts";
 import { syncPath } from "../../../../env/real/fs/sync_path.ts";
 import type { Baseline, DirectoryCopier } from "../directory_copier.ts";
 import { digestBytes, digestOf, type Entry, listEntries } from "./directory_entries.ts";
+import { patchFile } from "./patch_file.ts";
 import { runTool, streamToolOutput } from "./tool_stream.ts";
 
 const removeEntry = (directory: string, path: string, isDirectory: boolean) =>
   (isDirectory ? rmdir : unlink)(Buffer.concat([Buffer.from(`${directory}/`), bytesOf([path])]));
-const files = isolate("directoryCopier", { removeEntry, rename, syncPath });
+const files = isolate("directoryCopier", { patchFile, removeEntry, rename, syncPath });
 
 /**
  * Options for both creating and extracting archives. `--xattrs` also preserves ACLs and file capabilities. The large
@@ -38,6 +39,10 @@ const extractOptions = [
  */
 const recentChangeWindowMs = 2000;
 
+/** A smaller file is copied again faster than it is compared. The path must also be usable as an argument. */
+const isWorthPatching = ({ fileBytes = 0, hardLinkCount, path }: Entry) =>
+  fileBytes >= 8 << 20 && hardLinkCount === 1 && /^[ -~]+$/.test(path);
+
 /** Returns a digest that changes whenever the entry is modified, replaced or renamed. */
 const versionDigestOf = ({ inode, ctime, path }: Entry) => digestOf(`${inode} ${ctime} ${path}`);
 /**
@@ -49,6 +54,13 @@ const comparisonDigestOf = (entry: Entry) => digestOf(entry.isDirectory ? entry.
 const bytesOf = (texts: readonly string[]) => Buffer.from(texts.join(""), "latin1");
 
 const sync = (directory: string, signal: AbortSignal) => runTool("sync", ["-f", "."], { directory, signal });
+
+async function largeFilesIn(directory: string, signal: AbortSignal): Promise<Entry[]> {
+  const found: Entry[] = [];
+  for await (const batch of listEntries(directory, { isLive: false }, signal))
+    found.push(...batch.filter(isWorthPatching));
+  return found;
+}
 
 async function recordBaseline(directory: string, signal: AbortSignal): Promise<Baseline> {
   const ctimeCutoffSeconds = (Date.now() - recentChangeWindowMs) / 1000;
@@ -66,6 +78,18 @@ async function recordBaseline(directory: string, signal: AbortSignal): Promise<B
   const isChanged = (entry: Entry) =>
     changedHardLinkInodes.has(entry.inode) || !baselineVersions.has(versionDigestOf(entry));
   return {
+    async patchLargeFiles(copy, signal) {
+      // Both lists are of trees that nothing changes, so no parent of a listed path is a symbolic link.
+      const [sources, copied] = await Promise.all([largeFilesIn(directory, signal), largeFilesIn(copy, signal)]);
+      const copiedPaths = new Set(copied.map(({ path }) => path));
+      for (const entry of sources.filter((one) => isChanged(one) && copiedPaths.has(one.path))) {
+        const { path } = entry;
+        await files.patchFile(`${directory}/${path}`, `${copy}/${path}`);
+        const attributes = ["--attributes-only", "--preserve=mode,ownership,timestamps,xattr"];
+        await runTool("cp", [...attributes, path, `${copy}/${path}`], { directory, signal });
+        baselineVersions.add(versionDigestOf(entry));
+      }
+    },
     async *listUnchanged(signal) {
       for await (const batch of listEntries(directory, { isLive: false }, signal))
         for (const entry of batch)

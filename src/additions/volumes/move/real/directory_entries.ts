@@ -13,6 +13,8 @@ export interface Entry {
   /** The relative path, which starts with ".". */
   readonly path: string;
   readonly isDirectory: boolean;
+  /** Undefined unless the entry is a regular file. */
+  readonly fileBytes: number | undefined;
   readonly inode: string;
   readonly hardLinkCount: number;
   /** The ctime in seconds, with a fraction. */
@@ -50,7 +52,8 @@ export async function* listEntries(
       const [type, inode = "", links, ctime = "", size, metadata] = statFields.split(" ");
       const isDirectory = type === "d";
       const attributes = [type, isDirectory ? "" : size, metadata, target, path].join("\0");
-      batch.push({ path, isDirectory, inode, hardLinkCount: Number(links), ctime, attributes });
+      const fileBytes = type === "f" ? Number(size) : undefined;
+      batch.push({ path, isDirectory, fileBytes, inode, hardLinkCount: Number(links), ctime, attributes });
     }
     yield batch;
   }
