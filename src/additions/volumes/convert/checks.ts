@@ -40,9 +40,13 @@ export async function checkConversion(context: CheckContext, request: Conversion
     .filter((name) => context.serverNames().includes(name));
   const found = await Promise.all(claims.map((claim) => memberOf(context, namespace, claim)));
   const members = found.filter((one) => typeof one !== "string");
-  const nodes = new Set([...(needsFailover ? servers : []), ...members.map(({ node }) => node)]);
+  const holders = members.map(({ node }) => node);
+  const answers = await Promise.all(
+    [...new Set([...servers, ...holders])].map(async (node) => [node, await roomOn(context, node)] as const),
+  );
+  // Any server can become the leader, so each must know conversions, also if it needs no pool.
   const rooms = new Map(
-    await Promise.all([...nodes].map(async (node) => [node, await roomOn(context, node)] as const)),
+    answers.filter(([node, room]) => needsFailover || holders.includes(node) || room === outdated(node)),
   );
   const problems = [
     ...(needsFailover ? serverCountProblems(servers.length, context.toleratesServerFailure()) : []),
@@ -61,16 +65,14 @@ function serverCountProblems(count: number, toleratesFailure: boolean): string[]
   return [`failover needs a third server or a witness, because the cluster stops if one of two is lost. ${join}`];
 }
 
+const outdated = (node: string) => `${node} runs an earlier release of Wherry. Upgrade it first`;
 const unreachable = (node: string) => `the server ${node} does not respond. Start it, or remove it from the cluster`;
 
 /** Returns the problem instead if the node cannot have a pool. */
 function roomOn({ nodeRpc }: CheckContext, node: string): Promise<Room | string> {
   return nodeRpc.call(node, poolRoomOperation, {}, callOptions).then(
     (room) => (room.unsupported === undefined ? room : `${node} cannot store replicated volumes: ${room.unsupported}`),
-    (error: unknown) =>
-      error instanceof StatusError && error.code === 501
-        ? `${node} runs an earlier release of Wherry. Upgrade it first`
-        : unreachable(node),
+    (error: unknown) => (error instanceof StatusError && error.code === 501 ? outdated(node) : unreachable(node)),
   );
 }
 

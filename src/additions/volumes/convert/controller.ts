@@ -13,6 +13,7 @@ import { nodeKind } from "../../../kinds/core/node.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { type Pod, podKind } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
+import { isNotFound } from "../../../kinds/meta/status_error.ts";
 import { timeMs } from "../../../kinds/meta/timestamp.ts";
 import { isReplicated } from "../../../kinds/storage/replicated.ts";
 import { holdAnnotation, holdOf } from "../../../kinds/storage/volume_hold.ts";
@@ -32,6 +33,7 @@ import {
   conversionOf,
   convertOperation,
   ignoreNotFound,
+  listConversions,
   type Member,
   objectNameOf,
 } from "./conversion.ts";
@@ -60,7 +62,10 @@ export async function runConversions(options: ConversionOptions, signal: AbortSi
   stored.on({ add: ({ metadata }) => queue.add(metadata.name) });
   const reconcile = async (name: string) => {
     const conversion = conversionOf(await client.get(configMapKind, { namespace: conversionNamespace, name }));
-    return conversion && { requeueAfterMs: await new Converter(options, conversion, signal).step() };
+    if (conversion === undefined) return undefined;
+    // No event repeats a step after a claim or a volume has vanished under it.
+    const retryIfGone = (error: unknown) => (isNotFound(error) ? 1000 : Promise.reject(error));
+    return { requeueAfterMs: await new Converter(options, conversion, signal).step().catch(retryIfGone) };
   };
   const controller = { name: "volume-conversion", clock, log, queue, synced: [stored.synced], workers: 4, reconcile };
   await Promise.all([stored.run(signal), runController(controller, signal)]);
@@ -262,7 +267,11 @@ class Converter {
       const isLocal = volume === undefined ? phase === "failed" : !isReplicated(volume);
       if (!isLocal && volume !== undefined && !provesData(await this.#podsOf([member]), sinceMs, clock.now())) continue;
       const options = { signal: this.#signal };
-      if (await client.get(nodeKind, { name: node }).catch(ignoreNotFound))
+      // A repeated conversion clears the earlier copy itself, and must not lose its own.
+      const isRepeated = (await listConversions(client)).some(
+        (other) => other.phase === "converting" && other.members.some((one) => nameOf(one) === nameOf(member)),
+      );
+      if (!(isLocal && isRepeated) && (await client.get(nodeKind, { name: node }).catch(ignoreNotFound)))
         await (isLocal
           ? nodeRpc.call(node, discardFromPool, { volumeName: nameOf(member) }, options)
           : nodeRpc.call(node, trashSource, { source, group: `move-${id}` }, options));
