@@ -25,9 +25,19 @@ async function startGateway(): Promise<TestNetwork> {
   return network;
 }
 
-/** Some tests allow a pod less time to start than the first pull of the large stand-ins takes. */
+/**
+ * Some tests allow a pod less time to start than the first pull of the large stand-ins takes. On a busy host, a copy
+ * from another node takes longer still, because it includes the layers that the node already has.
+ */
 async function pullImages(host: DockerInNamespace): Promise<void> {
-  for (const image of ["agnhost:2.66.1", "busybox:1.37.0-2", "nginx:1.27.0-2"])
+  for (const image of [
+    "agnhost:2.66.1",
+    "busybox:1.37.0-2",
+    "nginx:1.27.0-2",
+    "nginx:1.28.0-2",
+    "nautilus:1.8",
+    "kitten:1.8",
+  ])
     await must("docker", ["-H", `unix://${host.socket}`, "pull", `${registry}/${image}`], { timeoutMs });
 }
 
@@ -36,7 +46,9 @@ async function startHost(network: TestNetwork, index: number, classicStore: bool
   // A pod on the host's network expects its node's name as the hostname.
   const named = ["unshare", "--uts", "sh", "-c", 'hostname "$0" && exec "$@"', host.name];
   const mirror = [`--insecure-registry=${registry}`, `--registry-mirror=http://${registry}`];
-  await host.startDocker([...named, ...dockerdCommand("newest", { classicStore }), ...mirror]);
+  // The tests of RuntimeClasses expect the container runtime to have this handler.
+  const handler = "--add-runtime=test-handler=runc";
+  await host.startDocker([...named, ...dockerdCommand("newest", { classicStore }), ...mirror, handler]);
   await pullImages(host);
   return host;
 }

@@ -64,3 +64,23 @@
 - cause: difference
   reason: DNS is built in, so there is no CoreDNS pod to reconfigure and restart
   tests: ["[sig-network] DNS configMap nameserver"]
+
+- cause: difference
+  reason: There is no kube-proxy, so port 10249 does not serve its mode. Its health port, 10256, is served
+  tests: [Networking should check kube-proxy urls]
+
+- cause: difference
+  reason: A hostPath under /var/lib/kubelet is mapped to the data directory, where the test's host command does not look
+  tests: [Mount propagation should propagate mounts within defined scopes]
+
+- cause: difference
+  reason: A new cluster has a default IngressClass, and the test expects none
+  tests: [DefaultIngressClass should not set default value if no default IngressClass]
+
+- cause: limit
+  reason: The file system of a local volume on a block device does not grow with its claim
+  tests: [loopback local block volume should support online expansion on node]
+
+- cause: machine
+  reason: The stand-in for the agnhost image has no CoreDNS, which this test runs as its name server
+  tests: [DNS should support configurable pod resolv.conf]
