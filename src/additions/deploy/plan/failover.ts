@@ -64,7 +64,7 @@ function stillOnNotes({ options, manifestsToApply }: Comparison): string[] {
 
 function obstaclesOf({ observed, bundle, liveOf }: Comparison, { manifest, next }: ServiceChange): string[] {
   if (isKind(manifest, "DaemonSet")) return [];
-  const cannot = (cause: string, remedy: string) => `${next.name} cannot fail over, because ${cause}. ${remedy}`;
+  const cannot = (cause: string, remedy: string) => `${next.name} cannot fail over: ${cause}. ${remedy}`;
   const bindMounts = next.mounts.flatMap(({ backing, isWritable, identity, path }) => {
     if (backing.type !== "hostPath") return [];
     const source = identity?.type === "path" ? identity.source : backing.path;

@@ -62,7 +62,7 @@ function serverCountProblems(count: number, toleratesFailure: boolean): string[]
   if (count < 2)
     return [`failover needs three servers, or two and a witness, and this cluster has one server. ${join}`];
   if (toleratesFailure) return [];
-  return [`failover needs a third server or a witness, because the cluster stops if one of two is lost. ${join}`];
+  return [`failover needs a third server or a witness: the cluster stops if one of two is lost. ${join}`];
 }
 
 const outdated = (node: string) => `${node} runs an earlier release of Wherry. Upgrade it first`;
@@ -118,7 +118,7 @@ async function memberOf(
     builtInReplicatedClass(className);
   const parameters = storageClass?.parameters ?? {};
   if (storageClass?.provisioner !== replicatedDriver || checkReplicationParameters(parameters, "").length > 0)
-    return `the volume ${name} cannot get the class ${className}, because only a change to a replicated class keeps the data. Restore its class, or use a new volume`;
+    return `the volume ${name} cannot get the class ${className}: only a change to a replicated class keeps the data. Restore its class, or use a new volume`;
   const claim = await client.get(persistentVolumeClaimKind, { namespace, name });
   const { volumeName } = claim.spec;
   const source = volumeName && (await client.get(persistentVolumeKind, { name: volumeName }).catch(ignoreNotFound));
@@ -126,17 +126,16 @@ async function memberOf(
     return `the volume ${name} has no data yet, and cannot change its class. Delete it first: wherry delete pvc ${name} -n ${namespace}`;
   const [location, hold] = [locationOf(source), holdOf(source)];
   const cannot = `the volume ${name} cannot become replicated`;
-  if (location === undefined)
-    return `${cannot}, because Wherry did not create its directory. Copy its files into a new volume`;
+  if (location === undefined) return `${cannot}: Wherry did not create its directory. Copy its files into a new volume`;
   if (hold !== undefined) return `${cannot} now: ${describeHold(hold)}`;
-  if (claim.metadata.deletionTimestamp !== undefined) return `${cannot}, because it is being deleted`;
+  if (claim.metadata.deletionTimestamp !== undefined) return `${cannot}: it is being deleted`;
   const { nodeName: node, path } = location;
   const volumes = [{ name: source.metadata.name, path }];
   const sizes = await nodeRpc.call(node, volumeSizesOperation, { volumes }).catch(() => undefined);
   if (sizes === undefined) return unreachable(node);
   const usedBytes = sizes[source.metadata.name];
   if (usedBytes === undefined)
-    return `${cannot}, because its directory ${path} is missing on ${node}. Restore it from a backup first`;
+    return `${cannot}: its directory ${path} is missing on ${node}. Restore it from a backup first`;
   const size = sizeFor(source, usedBytes);
   const unsupported = whyUnsupported(
     { ...claim, spec: { ...claim.spec, resources: { requests: { storage: size } } } },
