@@ -17,6 +17,7 @@ import { imagesUsedBy } from "../../additions/volumes/backup/images_in_use.ts";
 import { withPlacementChecker } from "../../additions/volumes/groups/placement.ts";
 import { readInventoryInput } from "../../additions/volumes/groups/read_inventory.ts";
 import { obstacleOn } from "../../additions/volumes/replication/obstacles.ts";
+import { isMovableComposePod } from "../../additions/volumes/replication/volume_pods.ts";
 import { anyObject } from "../../client/rest/object.ts";
 import { type Clock, withinTime } from "../../env/clock.ts";
 import { replicaSetKind } from "../../kinds/apps/replica_set.ts";
@@ -26,6 +27,7 @@ import type { Pod } from "../../kinds/core/pod.ts";
 import { serviceKind } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { SurvivalReport } from "../../wherry_api/cluster/survival.ts";
+import { appKeyOf, appsWithFailover } from "../../wherry_api/deploy/failover.ts";
 import { findImages } from "../images/operations.ts";
 import { isSpreadImage } from "../images/spread.ts";
 import { type ClusterCheckOptions, clusterChecks } from "./cluster_checks.ts";
@@ -66,11 +68,13 @@ export async function readSurvival(options: SurvivalOptions): Promise<SurvivalRe
     findImageCopies(options, toCheck),
   ]);
   const apps = deployRecords.items.map((configMap) => parseRecord(anyObject(configMap)));
+  const withFailover = appsWithFailover({ deployments, claims: input.claims ?? [], volumes: input.volumes ?? [] });
   return withPlacementChecker({ client, clock }, (placement) =>
     judgeSurvival({
       ...{ membership, workloads, floatingAddress, records, lacksImageElsewhere },
       nodes: allNodes.items.filter(isReady),
       items: takeInventory(input),
+      movesWithApp: (pod) => withFailover.has(appKeyOf(pod) ?? "") && isMovableComposePod(pod),
       sourceOf: (namespace, name) => {
         const { owner } = apps.find((app) => app?.id.namespace === namespace && app.id.name === name) ?? {};
         return owner?.type === "source" ? owner.name : undefined;

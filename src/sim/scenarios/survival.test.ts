@@ -1,6 +1,7 @@
 /** Tests that `wherry status` promises an app's survival only if every part of it would survive. */
 import { expect, setDefaultTimeout, test } from "bun:test";
 import type { SurvivalReport } from "../../wherry_api/cluster/survival.ts";
+import { failoverAnnotation } from "../../wherry_api/deploy/failover.ts";
 import { loadLazyModules } from "../lazy_modules.test_support.ts";
 import { simulationTimeoutMs } from "../limits.test_support.ts";
 import type { SimulatedNode } from "../node.ts";
@@ -88,21 +89,23 @@ test("local data is named with the command that protects it, and does not change
     });
   }));
 
-test("a built image that no other server has is named", () =>
+test("a service without data needs its app's failover, and its built image on another server", () =>
   simulate(1, async (sim) => {
-    const { nodes, apply, wherry, clock } = await boot(sim, 3, {
-      flags: ["--default-unreachable-toleration-seconds=30"],
-    });
+    const { nodes, apply, wherry, clock } = await boot(sim, 3);
     const [first, ...others] = nodes as [SimulatedNode, ...SimulatedNode[]];
     const image = `wherry.invalid/default/web:${"a".repeat(32)}`;
     for (const { docker } of nodes) docker.addImage(image);
     for (const { name } of others) await wherry(`cordon ${name}`);
-    await apply(workload([], { spec: { containers: [{ name: "web", image }] } }));
+    await apply(workload([], { labels: composeLabels, spec: { containers: [{ name: "web", image }] } }));
     await clock.advance(5000);
     for (const { name } of others) await wherry(`uncordon ${name}`);
-    expect(sectionOf(await wherry("status"))).toEqual(["default survives the loss of any one server"]);
+    expect(sectionOf(await wherry("status"))[1]).toBe(
+      `default/shop: db would not move from ${first.name} within a minute`,
+    );
+    await wherry(`annotate deployment db ${failoverAnnotation}=true`);
+    expect(sectionOf(await wherry("status"))).toEqual(["default/shop survives the loss of any one server"]);
     for (const { docker } of others) docker.removeImage(image);
-    expect(sectionOf(await wherry("status"))[1]).toBe(`default: only ${first.name} has the image of db`);
+    expect(sectionOf(await wherry("status"))[1]).toBe(`default/shop: only ${first.name} has the image of db`);
   }));
 
 test("a single server says nothing about it", () =>

@@ -6,7 +6,7 @@ import { isReplicated, replicaRecordOf, replicationParameters } from "../../../k
 import { type SurvivalGap, shortList } from "../../../wherry_api/cluster/survival.ts";
 import type { Group } from "../../inventory/inventory.ts";
 import type { Item } from "../../inventory/item.ts";
-import { workloadOfPod } from "../../inventory/workloads.ts";
+import { pinnedNodeOf, workloadOfPod } from "../../inventory/workloads.ts";
 import type { ClusterApp } from "../apps.ts";
 import { wherryCommand } from "../command_text.ts";
 import { isReady, isSucceededOrDeleting } from "../pod_view.ts";
@@ -20,6 +20,8 @@ export interface ServiceInput {
     group: Pick<Group, "items" | "workloads">,
     node: Observed<Node>,
   ) => { readonly cause: string; readonly remedy: string } | undefined;
+  /** Whether the pod's app has failover, which replaces the pod soon after its node is lost. */
+  readonly movesWithApp: (pod: Observed<Pod>) => boolean;
   /** Whether the pod needs an image that no registry is known to have, and that no other server has. */
   readonly lacksImageElsewhere: (pod: Observed<Pod>) => boolean;
 }
@@ -75,8 +77,12 @@ function gapsOnNode(
   if (data.length > 0) return data;
 
   // A failover replaces the pods that use its volumes, whatever their tolerations.
-  const slow = movers.filter((mover) => itemsOf(mover).length === 0 && !movesSoon(mover));
-  if (slow.length > 0) {
+  const slow = movers.filter(
+    (mover) => itemsOf(mover).length === 0 && !mover.pods.every(input.movesWithApp) && !hasShortToleration(mover),
+  );
+  const isTied = ({ pods }: Mover) => pods.some(({ spec }) => pinnedNodeOf(spec) !== undefined);
+  // A service that is tied to its node is an obstacle, which has its own remedy.
+  if (slow.length > 0 && !slow.some(isTied)) {
     const problem = `${namesOf(slow)} would not move from ${node} within a minute`;
     return [{ part: "service", problem, remedy: failoverCommand ?? "run two replicas, on different servers" }];
   }
@@ -102,7 +108,7 @@ function gapsOnNode(
 const namesOf = (movers: readonly Mover[]) => shortList(movers.map(({ service }) => service.name));
 
 /** A StatefulSet does not replace a pod that may still run, and nothing replaces a pod without a controller. */
-const movesSoon = ({ service: { kind }, pods }: Mover): boolean =>
+const hasShortToleration = ({ service: { kind }, pods }: Mover): boolean =>
   (kind === "Deployment" || kind === "ReplicaSet") &&
   pods.every(({ spec: { tolerations = [] } }) =>
     tolerations.some(
