@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { z } from "zod";
 import { dockerdCommand } from "../../../scripts/docker_releases.ts";
 import { ArchiveRegistry } from "../../e2e/support/archive_registry.ts";
-import { eventually, must } from "../../e2e/support/command.ts";
+import { eventually } from "../../e2e/support/command.ts";
 import { DockerInNamespace, TestNetwork } from "../../e2e/support/docker_in_namespace.ts";
 import { gateway } from "./enclosure.ts";
 import { imageArchive } from "./images.ts";
@@ -25,20 +25,38 @@ async function startGateway(): Promise<TestNetwork> {
   return network;
 }
 
+const largeImages = [
+  "agnhost:2.66.1",
+  "busybox:1.37.0-2",
+  "nginx:1.27.0-2",
+  "nginx:1.28.0-2",
+  "nautilus:1.8",
+  "kitten:1.8",
+];
+
 /**
- * Some tests allow a pod less time to start than the first pull of the large stand-ins takes. On a busy host, a copy
- * from another node takes longer still, because it includes the layers that the node already has.
+ * On a busy host, some tests allow a pod less time to start than a large stand-in takes to arrive. A pod pulls them,
+ * because a node may have to read all of an image from `docker pull` to learn its origin.
  */
-async function pullImages(host: DockerInNamespace): Promise<void> {
-  for (const image of [
-    "agnhost:2.66.1",
-    "busybox:1.37.0-2",
-    "nginx:1.27.0-2",
-    "nginx:1.28.0-2",
-    "nautilus:1.8",
-    "kitten:1.8",
-  ])
-    await must("docker", ["-H", `unix://${host.socket}`, "pull", `${registry}/${image}`], { timeoutMs });
+async function pullImages(server: DockerInNamespace, nodeName: string): Promise<void> {
+  const containers = largeImages.map((image, at) => ({
+    name: `image-${at}`,
+    image: `${registry}/${image}`,
+    imagePullPolicy: "Always",
+    command: ["true"],
+  }));
+  const name = `pull-${nodeName}`;
+  const pod = {
+    apiVersion: "v1",
+    kind: "Pod",
+    metadata: { name },
+    spec: { nodeName, restartPolicy: "Never", containers },
+  };
+  const { code, stderr } = await server.kubectl(["create", "-f", "-"], JSON.stringify(pod));
+  if (code !== 0) throw new Error(`Cannot create the pod ${name}: ${stderr}`);
+  const phase = () => wherry(server, "get", "pod", name, "-o", "jsonpath={.status.phase}");
+  await eventually(`the images on ${nodeName}`, async () => (await phase()) === "Succeeded", timeoutMs);
+  await wherry(server, "delete", "pod", name);
 }
 
 async function startHost(network: TestNetwork, index: number, classicStore: boolean): Promise<DockerInNamespace> {
@@ -49,7 +67,6 @@ async function startHost(network: TestNetwork, index: number, classicStore: bool
   // The tests of RuntimeClasses expect the container runtime to have this handler.
   const handler = "--add-runtime=test-handler=runc";
   await host.startDocker([...named, ...dockerdCommand("newest", { classicStore }), ...mirror, handler]);
-  await pullImages(host);
   return host;
 }
 
@@ -73,6 +90,7 @@ export class Cluster {
     }
     const hasThreeVoters = async () => (await wherry(this.#first, "member", "list")).includes("the loss of 1 more");
     if (threeServers) await eventually("three voters", hasThreeVoters, timeoutMs);
+    await Promise.all(this.hosts.map(({ name }) => pullImages(this.#first, name)));
   }
 
   get #first(): DockerInNamespace {
