@@ -59,6 +59,10 @@ test("the node's IngressReady condition reports which HTTP ports are in use by a
     await clock.runUntil(() => condition() === "True PortTaken", 1000, "a route needs it again");
     problemsByPort.clear();
     await clock.runUntil(() => condition() === "True PortsOpen", 60_000, "both are served");
+    const overwrite = { status: { conditions: [] } };
+    await client.patch(nodeKind, { name: "a" }, "application/merge-patch+json", overwrite, { subresource: "status" });
+    await clock.runUntil(() => condition() === undefined, 1000, "another writer drops the condition");
+    await clock.runUntil(() => condition() === "True PortsOpen", 60_000, "it is restored");
     await reportingLink.apply(stateWithHttpPorts());
     await clock.runUntil(() => condition() === undefined, 1000, "the ports are closed");
   }));

@@ -31,28 +31,27 @@ export function withHttpPortStatus(link: ProxyLink, options: HttpPortsOptions, s
   const { log, clock } = options;
   // The ports in the last applied state, joined into a string to detect changes. Empty if there are no ports.
   let portsKey: string | undefined;
-  let lastReportedKey: string | undefined;
+  let isConditionRemoved = false;
   let inFlight: Promise<void> | undefined;
   const check = async () => {
     if (portsKey === undefined) return;
     if (portsKey === "") {
-      if (lastReportedKey !== "") await removeCondition(options);
-      lastReportedKey = "";
+      if (!isConditionRemoved) await removeCondition(options);
+      isConditionRemoved = true;
       return;
     }
     const { http } = (await link.status?.()) ?? {};
     const listeners = http?.listeners ?? [];
     const problems = listeners.flatMap(({ problem }) => problem ?? []);
-    const statusKey = [portsKey, ...problems].join("\n");
-    if (statusKey === lastReportedKey) return;
     const isOnlyKept = listeners.every(({ port, problem }) => [undefined, keptPortProblem(port)].includes(problem));
+    isConditionRemoved = false;
+    // Compare with the Node every time, because a concurrent report of the kubelet can overwrite the condition.
     await updateCondition(
       options,
       problems,
       isOnlyKept ? "" : portAdvice,
       problems.length < listeners.length || listeners.length === 0,
     );
-    lastReportedKey = statusKey;
   };
   const tryCheck = () => {
     inFlight ??= check()
