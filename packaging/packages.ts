@@ -26,7 +26,7 @@ Architecture: ${architecture}
 Maintainer: The Wherry project
 Installed-Size: ${kilobytes}
 Depends: nftables, iproute2, util-linux
-Recommends: ${recommendedDocker}, restic (>= 0.14), git, openssh-client
+Recommends: ${recommendedDocker}, restic (>= 0.14), btrfs-progs, git, openssh-client
 Suggests: btrfs-progs, lego
 Section: admin
 Priority: optional

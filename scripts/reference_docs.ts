@@ -22,6 +22,7 @@ import {
   unsupportedKubectlGlobalFlags,
 } from "../src/cli/kubectl_exceptions.ts";
 import { wrapText } from "../src/cli/output/word_wrap.ts";
+import { joinPage } from "../src/server/config/join_command.ts";
 import { flagUsage, type ServerCommand, type Setting, settingHelp } from "../src/server/config/settings.ts";
 import { upCommand } from "../src/server/config/up_command.ts";
 import { witnessCommand } from "../src/server/config/witness_config.ts";
@@ -162,6 +163,7 @@ export async function cliReference(): Promise<string> {
       `## ${title}`,
       sectionTable({ title: "Commands", items }, "wherry"),
       ...(isFirst ? serverCommands.flatMap(serverBlocks) : []),
+      ...(isFirst ? commandBlocks({ path: "wherry join", aliases: [], page: joinPage }) : []),
       ...(await documented(isFirst ? [manualEntry, ...entries] : entries)).flatMap(commandBlocks),
     );
   }
@@ -177,7 +179,7 @@ ${commandGroups.map(([, title]) => `- [${title}](${anchor(title.toLowerCase())})
 
 ## Global flags
 
-Every command except \`up\` and \`witness\` accepts these flags, unless it has its own flag of the same name.
+Every command except \`up\`, \`join\` and \`witness\` accepts these flags, unless it has its own flag of the same name.
 
 ${sectionTable(globalFlagSection, "wherry")}
 

@@ -14,6 +14,8 @@ async function run(): Promise<number> {
     case "witness":
       // A witness is a cluster member that votes but stores no cluster data.
       return (await import("./server/process/witness.ts")).runWitness(args, version);
+    case "join":
+      return (await import("./server/process/join.ts")).runJoin(args);
     case "data-plane":
       return runDataPlaneCommand(args);
     case "relay-thread":
@@ -167,6 +169,7 @@ async function runCli(): Promise<number> {
     version,
     isNodeLockHeld: async () => (await import("./server/process/host.ts")).isNodeLockHeld(),
     runningNodeDataDir: async () => (await import("./server/process/host.ts")).runningNodeDataDir(),
+    serviceAgeMs: async () => (await import("./server/process/host.ts")).serviceAgeMs(),
     listeningPorts: async () => (await import("./env/real/net/listening_ports.ts")).readListeningPorts(),
     dockerUserRules: async () => (await import("./env/real/net/iptables.ts")).dockerUserRules(),
     onSignal: (signals, callback) => {

@@ -11,6 +11,7 @@ export const isRealIo = (path: string): boolean => /\/real\/|^src\/proxy\/datapl
 export const compositionRoots: readonly string[] = [
   "src/main.ts",
   "src/server/process/up.ts",
+  "src/server/process/join.ts",
   "src/server/process/witness.ts",
   "src/server/process/outside_files.ts",
   "src/server/process/uninstall.ts",

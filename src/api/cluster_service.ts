@@ -15,6 +15,8 @@ export interface ClusterService {
    * member that only votes in Raft) receives no secrets.
    */
   admit(token: string, readJoiningMember: () => Promise<JoiningMember>): Promise<ServerJoinResponse | BaseJoinResponse>;
+  /** Checks a join token without adding a member, and says how the host must start. Absent with an external etcd. */
+  prepareJoin?(token: string, readRequest: () => Promise<PrepareJoinRequest>): Promise<JoinSettings>;
   /** Creates a join token. */
   createToken(tokenRequest: JoinTokenRequest): Promise<GrantedToken>;
   members(): Promise<ClusterMembers>;
@@ -89,6 +91,17 @@ export const JoiningMember = z
   .refine(({ clientUrls: [api] }) => api?.startsWith("https://") !== false, "the first of clientUrls must use https")
   .refine(({ role, settings }) => role === "witness" || settings !== undefined, "a server must specify settings");
 export type JoiningMember = z.infer<typeof JoiningMember>;
+
+export const PrepareJoinRequest = z.object({
+  role: z.enum(joinRoles),
+  /** The private address at which the host has reached the server. A cluster of one node moves to that network. */
+  address: z.ipv4().optional(),
+});
+export type PrepareJoinRequest = z.infer<typeof PrepareJoinRequest>;
+
+/** The responding server's node IP, and the flags that the new node should share with it. */
+export const JoinSettings = z.object({ nodeIp: z.string(), settings: z.record(z.string(), z.string()) });
+export type JoinSettings = z.infer<typeof JoinSettings>;
 
 export const JoinTokenRequest = z.strictObject({
   /** Default: one day. Maximum: one year. */

@@ -49,6 +49,8 @@ export interface CliEnv {
   runningNodeDataDir(): Promise<string | undefined>;
   /** Whether a node seems to run on this host, whichever user it belongs to. */
   isNodeLockHeld?(): Promise<boolean>;
+  /** How long ago systemd started wherry.service. Undefined if it is not running. */
+  serviceAgeMs?(): Promise<number | undefined>;
   /** Inspects this host's files and free space before a cluster is restored here. */
   readonly restoreFiles?: Pick<RestoreFiles, "freeBytes" | "list" | "kindOf" | "resolve">;
   /** The ports on which this host's processes listen. */

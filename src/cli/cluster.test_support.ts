@@ -115,6 +115,7 @@ export interface CliTestOptions {
    */
   readonly maxTimerMs?: number;
   readonly runningNodeDataDir?: string;
+  readonly serviceAgeMs?: number | undefined;
   readonly localFiles?: CliEnv["files"];
   readonly hostInspector?: CliEnv["hostInspector"];
   readonly commandRunner?: CliEnv["commandRunner"];
@@ -206,6 +207,7 @@ export async function wherry(argv: readonly string[], options: CliTestOptions = 
       },
     },
     environment: options.environment ?? { KUBECONFIG: "/home/me/config" },
+    serviceAgeMs: async () => options.serviceAgeMs,
     runningNodeDataDir: async () => options.runningNodeDataDir,
     workingDirectory: "/home/me",
     version: "0.1.0",

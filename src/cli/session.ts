@@ -9,6 +9,7 @@ import { httpConnection } from "./client/http_connection.ts";
 import { UsageError } from "./errors.ts";
 import { type KubeconfigSource, resolveClusterAccess } from "./kubeconfig/parse.ts";
 import { absolutePath, directoryOf } from "./path.ts";
+import { waitForStartingService } from "./starting_service.ts";
 
 /**
  * Finds the kubeconfig. Tries --kubeconfig, then the first existing file in KUBECONFIG, then the local node's
@@ -69,6 +70,17 @@ export async function readKubeconfig(env: CliEnv, flags: GlobalFlags): Promise<O
 }
 
 export async function openSession(env: CliEnv, flags: GlobalFlags, warn: (text: string) => void): Promise<Session> {
+  if (flags.kubeconfig === undefined && flags.server === undefined && !env.environment.KUBECONFIG)
+    await waitForStartingService(env, async () => {
+      for (const kubeconfig of await nodeKubeconfigPaths(env))
+        if (await env.disk.exists(kubeconfig))
+          return (await connect(env, { kubeconfig, requestTimeoutMs: 3000 }, () => {})).api;
+      return undefined;
+    });
+  return connect(env, flags, warn);
+}
+
+async function connect(env: CliEnv, flags: GlobalFlags, warn: (text: string) => void): Promise<Session> {
   const found = await resolveClusterAccess({ ...(await readKubeconfig(env, flags)), overrides: flags });
   const access =
     flags.insecureSkipTlsVerify === true ? { ...found, tls: { ...found.tls, insecureSkipVerify: true } } : found;

@@ -35,3 +35,9 @@ export function cidrsOverlap(a: string, b: string): boolean {
   });
   return rangeA !== undefined && rangeB !== undefined && rangeA.first <= rangeB.last && rangeB.first <= rangeA.last;
 }
+
+const privateRanges = ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10"];
+
+/** Whether the address belongs to a private network (RFC 1918), or to the range that VPNs borrow from RFC 6598. */
+export const isPrivateIpv4 = (address: string): boolean =>
+  parseIpv4(address) !== undefined && privateRanges.some((range) => cidrsOverlap(range, `${address}/32`));

@@ -31,6 +31,7 @@ import { KubeletOperationMetrics } from "./metrics/operation_metrics.ts";
 import { NetworkRepair } from "./network/network_repair.ts";
 import { NetworkSetup } from "./network/network_setup.ts";
 import { runNodeRoutes } from "./network/node_routes.ts";
+import { PathMonitor } from "./network/path_monitor.ts";
 import { noPolicyGate } from "./network/policy_gate.ts";
 import { runningSandbox } from "./pod/actions.ts";
 import { RuntimeCache } from "./pod/runtime_cache.ts";
@@ -127,6 +128,7 @@ export function createKubelet(options: KubeletOptions): Kubelet {
   ]);
   const network = new NetworkSetup({ ...options, log, onProblemChanged: triggerNodeStatusUpdate });
   const networkRepair = new NetworkRepair({ ...options, policies, log, onProblemsChanged: triggerNodeStatusUpdate });
+  const pathMonitor = new PathMonitor({ ...options, log, onProblemsChanged: triggerNodeStatusUpdate });
 
   // Pods
   const shutdown = new GracefulShutdown({
@@ -192,7 +194,7 @@ export function createKubelet(options: KubeletOptions): Kubelet {
     adminClient: options.adminClient,
     problems: () =>
       [runtimeProblem, network.problem, shutdown.notReadyReason].filter((problem) => problem !== undefined),
-    networkProblems: () => networkRepair.problems,
+    networkProblems: () => [...networkRepair.problems, ...pathMonitor.problems],
     devices: (capacity) => devices.refreshDeviceCounts(capacity),
     onReady: () => ready.resolve(),
   });
@@ -249,7 +251,7 @@ export function createKubelet(options: KubeletOptions): Kubelet {
       networkRepair.run(signal),
       registration.run(signal),
       workers.start(directoryCreated),
-      runNodeRoutes({ ...options, log, localEndpoint, mode, networkReady: () => network.ready }, signal),
+      runNodeRoutes({ ...options, log, localEndpoint, mode, pathMonitor, networkReady: () => network.ready }, signal),
     ]);
     await workers.stopped();
   }

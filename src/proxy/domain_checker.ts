@@ -37,6 +37,8 @@ interface DomainCheckerOptions {
   readonly link: ProxyLink;
   readonly clock: Clock;
   readonly nodeIp: string;
+  /** Says why the pod network does not reach one of these pod IPs, if it does not. */
+  readonly findPodNetworkProblem?: (addresses: readonly string[]) => Promise<string | undefined>;
 }
 
 /** How long a result is reused. An answer is kept for just under two passes of the alert loop. */
@@ -135,7 +137,8 @@ export class DomainChecker {
     const { backend } = served;
     const [name, service] = [domainText(domain), `the service ${displayedServiceName(domain.service?.name ?? "")}`];
     const candidate = query.candidate?.endpoints;
-    const port = (candidate?.filter(({ backendKey }) => backendKey === backend.key) ?? backend.endpoints)[0]?.port;
+    const endpoints = candidate?.filter(({ backendKey }) => backendKey === backend.key) ?? backend.endpoints;
+    const port = endpoints[0]?.port;
     if (port === undefined) {
       const reason = `${name} does not reach the app: ${service} has no ready container`;
       return { result: "unreachable", cause: "noPods", reason } as const;
@@ -165,6 +168,12 @@ export class DomainChecker {
       const result = (status ?? 0) >= 500 ? "serverError" : "answered";
       const reason = `${name} answers with status ${status}${redirects ? " after a redirect" : ""}`;
       return { result, status, port, traffic, redirects, redirectsTo, reason } as const;
+    }
+    const addresses = outcome === "notHttp" ? [] : endpoints.map(({ address }) => address);
+    const networkProblem = await this.#options.findPodNetworkProblem?.(addresses);
+    if (networkProblem !== undefined) {
+      const reason = `${name} does not reach the app: ${networkProblem}`;
+      return { result: "unreachable", cause: outcome, isNetworkFault: true, reason } as const;
     }
     const why = {
       connectionFailed: "accepts no connection",

@@ -28,6 +28,7 @@ export const operations: readonly NodeOperation[] = [
     "restore-stage": "Writes a saved volume beside its target",
     "restore-dump": "Returns a saved dump",
     health: "Reports the state of the node's storage",
+    "check-node": "Checks the node's pod network, backup directory, btrfs and watchdog",
     "volume-use": "Lists the containers that use a volume",
     "volume-sizes": "Measures volumes",
     "directory-inspect": "Describes a directory",

@@ -61,7 +61,7 @@ export const routes: readonly Route[] = [
     ["GET /console/oidc", "anyone", "Nothing", "Redirects to the OIDC provider"],
     ["GET /console/oidc/callback", "anyone", "The provider's code", "Starts a console session"],
 
-    ["POST /wherry/v1/join", "join-token", "A join token for the member's role", "Adds a server or a witness. A server receives the cluster's keys"],
+    ["POST /wherry/v1/join", "join-token", "A join token for the member's role", "Adds a server or a witness. A server receives the cluster's keys. With `?prepare`, it adds nothing and returns the shared flags, and a single server may move to the private address that was called"],
     ["POST /wherry/v1/agent/join", "join-token", "A join token for agents", "Adds an agent, and returns its certificate"],
     ["GET /wherry/v1/agent/tunnel", "agents", agentCertificate, "Opens the agent's tunnel"],
     ["POST /wherry/v1/agent/sync", "agents", agentCertificate, "Returns the agent's settings"],

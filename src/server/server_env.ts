@@ -62,6 +62,8 @@ export interface ServerEnv extends ApiAddressEnv, ApiPortEnv, EmbeddedDatastoreE
   readonly podNetwork: PodNetwork;
   /** The fencing process, which freezes a volume's pods when this node's lease on the volume expires. */
   readonly guard: Guard;
+  /** Says why this host has no watchdog for fencing. Absent if none is wanted. */
+  readonly findWatchdogProblem?: () => Promise<string | undefined>;
   /** Manages the load balancer addresses that this host announces. */
   readonly addressManager: HostAddressManager;
   /** Applies NetworkPolicies in the kernel. */
@@ -85,8 +87,6 @@ export interface ServerEnv extends ApiAddressEnv, ApiPortEnv, EmbeddedDatastoreE
   readonly listeningPorts: () => Promise<readonly HostListeningPort[]>;
   /** The networks that the host is attached to, such as "192.0.2.0/24", sorted. */
   readonly localNetworks: () => readonly string[];
-  /** The host's IPv4 addresses, sorted. */
-  readonly localAddresses?: () => readonly string[];
   /** The addresses at which other hosts reach this one over IPv6, the preferred one first. */
   readonly localIpv6Addresses?: () => readonly string[];
   /** See `HostReport`. */

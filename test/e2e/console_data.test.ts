@@ -214,7 +214,7 @@ ui.test("a join token is created and revoked, and a damaged archive is not uploa
   await ui.checkLayout("servers");
   await link("Add a node").click();
   await button("Create join command").click();
-  await shows(card("Run this"), /wherry up --agent --server https:\/\/192\.0\.2\.11:6443 --token w1\./);
+  await shows(card("Run this"), /wherry join --agent --server https:\/\/192\.0\.2\.11:6443 --token w1\./);
   await shows(card("Join tokens"), "Created in the console");
   await ui.checkLayout("add node");
   await button("Revoke").click();

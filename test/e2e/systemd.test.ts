@@ -84,13 +84,10 @@ const until = (what: string, condition: () => Promise<boolean>) =>
 const untilLogged = (host: SystemdHost, unit: string, text: string) =>
   until(`"${text}" in the log of ${unit}`, async () => (await host.run(`journalctl -u ${unit}`)).includes(text));
 
-/** Joins in the foreground, and stops the process once it is ready, as the guides describe. */
-async function joinCluster(host: SystemdHost, role: string, command: string): Promise<void> {
-  const token = (await first.run(`wherry token create --role ${role}`)).trim();
-  await host.run(`
-    wherry ${command} --server https://${first.address}:6443 --token ${token} >/tmp/${role}.log 2>&1 &
-    until grep -q '^ready' /tmp/${role}.log; do kill -0 $! || { cat /tmp/${role}.log; exit 1; }; sleep 0.2; done
-    kill $!; wait $!`);
+/** Runs the command that `token create` prints, with more flags. */
+async function joinCluster(host: SystemdHost, role: string, flags: string): Promise<string> {
+  const command = await first.run(`wherry token create --role ${role} 2>&1 | grep -o 'wherry join .*'`);
+  return host.run(`${command.trim()} ${flags}`);
 }
 
 async function untilHealthy(): Promise<void> {
@@ -196,19 +193,18 @@ describe.skipIf(obstacle !== undefined)(`hosts with systemd (needs ${obstacle ??
     for (const host of hosts) expect((await host.attempt("systemctl is-active wherry")).stdout).toBe("inactive\n");
     await first.run(`
       sed -i "s|wherry up$|& --data-dir /srv/wherry ${eviction}|" /etc/systemd/system/wherry.service
-      systemctl daemon-reload; ${installGuide.script("systemctl enable")}`);
+      systemctl daemon-reload; ${installGuide.script("systemctl enable")}
+      wherry get nodes | grep ' Ready '`);
     await untilLogged(first, "wherry", "ready https");
   });
 
   step("a server, an agent and a witness join, and their services keep their flags", async () => {
-    await joinCluster(second, "server", `up --data-dir /srv/wherry ${eviction}`);
-    await second.run("systemctl enable --now wherry");
-    await joinCluster(witness, "witness", "witness --name witness");
-    await witness.run("systemctl enable --now wherry-witness; systemctl start wherry");
+    expect(await joinCluster(second, "server", `--data-dir /srv/wherry ${eviction}`)).toContain("pods reach the other");
+    await joinCluster(witness, "witness", "--name witness");
+    await witness.run("systemctl start wherry");
     await untilLogged(witness, "wherry", "because this host is a witness");
     await witness.run("systemctl stop wherry; test ! -e /var/lib/wherry");
-    await joinCluster(worker, "agent", `up --agent --node-taint dedicated=shop:NoSchedule ${eviction}`);
-    await worker.run("systemctl enable --now wherry");
+    await joinCluster(worker, "agent", `--node-taint dedicated=shop:NoSchedule ${eviction}`);
     await untilLogged(worker, "wherry", "ready https");
     await deployShop();
     await untilPodsRun();

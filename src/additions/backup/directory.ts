@@ -16,7 +16,7 @@ export function directoryDestination(disk: Disk, path: string): Destination {
   const checkExists = async () => {
     if (!(await disk.exists(path)))
       throw new BackupError(
-        `Directory ${path} does not exist: mount the backup disk there, or create the directory (mkdir -p ${path})`,
+        `Directory ${path} does not exist: mount the backup disk there. With several servers, each needs the same share at that path; a single one can use a local directory`,
       );
   };
   return {

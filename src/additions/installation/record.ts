@@ -27,6 +27,8 @@ const InstallationRecord = z.looseObject({
   role: z.enum(["server", "agent", "witness"]).optional(),
   /** The name under which the node last ran. It is the default at the next start. */
   nodeName: z.string().optional(),
+  /** The node IP, if the cluster was joined through a private network that is not the default route's. */
+  privateAddress: z.string().optional(),
   /** The executable that was used for the last start. */
   executable: z.string().optional(),
   /** The version that was used for the last start. */

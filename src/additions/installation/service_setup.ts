@@ -44,7 +44,7 @@ export async function clusterCreationProblem(disk: DiskReader, dataDir: string):
   if (recordedDataDir !== undefined && isSamePath(recordedDataDir, dataDir))
     return (
       `${failure}, because this host has had a node or has tried to join a cluster. If the data is on another disk, ` +
-      `mount it. Otherwise join with "wherry up --server", or run "wherry restore". To create a new cluster, delete ${pointerFile}`
+      `mount it. Otherwise run "wherry join", or run "wherry restore". To create a new cluster, delete ${pointerFile}`
     );
   const otherDataDir = recordedDataDir ?? ((await containsNode(disk, defaultDataDir)) ? defaultDataDir : undefined);
   const createHint = `To create a new cluster, ${recordedDataDir === undefined ? 'run "wherry up" once' : `delete ${pointerFile}`}`;

@@ -17,11 +17,12 @@ export const commandGroups: readonly [CommandEntry["group"], string][] = [
 ];
 
 /**
- * Commands that are listed in the help but are not in the command table: `up` and `witness` run a server, and `manual`
- * is itself generated from the table.
+ * Commands that are listed in the help but are not in the command table: `up`, `join` and `witness` run a server, and
+ * `manual` is itself generated from the table.
  */
 export const commandsOutsideTable = [
   { name: "up", summary: "Run a node in the foreground" },
+  { name: "join", summary: "Add this host to a cluster, and start its service" },
   { name: "witness", summary: "Run a witness, the third vote of a two-server cluster" },
   { name: "manual", summary: "Print the manual page" },
 ];

@@ -6,6 +6,7 @@ import type { Random } from "../../env/random.ts";
 import { type Node, nodeKind } from "../../kinds/core/node.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { defaultModeAnnotation, modeAnnotation } from "../../wherry_api/node/pod_network.ts";
+import type { PathMonitor } from "./path_monitor.ts";
 import type { LocalEndpoint, NodeRoute, PodNetwork } from "./pod_network_link.ts";
 import { commonMode, type PodNetworkMode, podNetworkModes } from "./pod_network_mode.ts";
 
@@ -21,6 +22,7 @@ export interface NodeRoutesOptions {
   readonly nodeName: string;
   readonly localEndpoint: LocalEndpoint;
   readonly mode: PodNetworkMode;
+  readonly pathMonitor: Pick<PathMonitor, "run">;
   /** Resolves when this node's pod network is set up. */
   readonly networkReady: () => Promise<unknown>;
 }
@@ -84,6 +86,7 @@ export async function runNodeRoutes(options: NodeRoutesOptions, signal: AbortSig
   signal.addEventListener("abort", onChange, { once: true });
   const informerRun = nodes.run(signal);
   await Promise.race([Promise.all([nodes.synced, networkReady()]), informerRun]);
+  const monitorRun = options.pathMonitor.run(() => nodes.list(), signal);
   // The routes that were last applied, as JSON. Setting this to any other text forces the routes to be applied again.
   let appliedRoutesJson = "none yet";
   let resyncTimer: Timer | undefined;
@@ -120,7 +123,7 @@ export async function runNodeRoutes(options: NodeRoutesOptions, signal: AbortSig
     }
   }
   resyncTimer?.cancel();
-  await informerRun;
+  await Promise.all([informerRun, monitorRun]);
 }
 
 /** Publishes this node's mode and WireGuard settings as annotations, so that other nodes can configure their side. */

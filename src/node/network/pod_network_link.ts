@@ -1,3 +1,4 @@
+import type { PathCheck } from "../../wherry_api/node/pod_network.ts";
 import type { PodNetworkMode } from "./pod_network_mode.ts";
 
 /**
@@ -17,6 +18,8 @@ export interface PodNetwork {
    * the others: the error is thrown at the end. Idempotent.
    */
   setRoutes(routes: readonly NodeRoute[], localEndpoint: LocalEndpoint): Promise<void>;
+  /** Sends packets along the route to each other node. Takes two seconds at most, and never throws. */
+  checkPaths(): Promise<readonly PathCheck[]>;
   /** This node's WireGuard public key. The key pair is generated on first use. */
   publicKey(): Promise<string>;
   /**

@@ -1,7 +1,7 @@
 /**
  * How pods on different nodes reach each other. "routes": directly, over a network that all nodes share. "vxlan" and
- * "wireguard": through tunnels. "auto": by the node's default (see `preferredMode` in node_routes.ts). Between two nodes
- * without one, by a route if they share a network, and otherwise by VXLAN.
+ * "wireguard": through tunnels. "auto": by the node's default (see `preferredMode` in node_routes.ts). Between two
+ * nodes without one, by a route if they share a network, and otherwise by VXLAN.
  */
 export const podNetworkModes = ["auto", "routes", "vxlan", "wireguard"] as const;
 export type PodNetworkMode = (typeof podNetworkModes)[number];

@@ -35,6 +35,7 @@ import { readConsoleHost } from "../console/console_host.ts";
 import { externalEtcdClusterService } from "../datastore/external_etcd.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import { createClusterService, type Datastore } from "../members/membership.ts";
+import { type PrivateAddressEnv, prepareJoin } from "../members/prepare_join.ts";
 import type { Rpc } from "../rpc/open_rpc.ts";
 import { type ReceiveWebhook, withWebhooks } from "../sources/webhook_handler.ts";
 import { volumeMetricsText } from "../volumes/volume_metrics.ts";
@@ -48,7 +49,7 @@ import { type IdentityClientFactory, identityClient } from "./identity_client.ts
 import { writeKubeconfig } from "./kubeconfig_file.ts";
 import type { RequestFilters } from "./request_filters.ts";
 
-export interface ApiPortEnv extends CallerRoutesEnv {
+export interface ApiPortEnv extends CallerRoutesEnv, PrivateAddressEnv {
   /** Wherry's version, such as "0.1.0". */
   readonly version: string;
   /** Loads the console's static files. If absent, the console is not served. */
@@ -114,6 +115,7 @@ export async function serveApi(
       datastore.cluster === undefined
         ? externalEtcdClusterService(ca)
         : createClusterService({
+            prepareJoin: prepareJoin({ ...env, client: api.admin, config, servers: datastore.servers }),
             store: datastore.cluster,
             config,
             client: api.admin,

@@ -7,6 +7,8 @@ import {
   type BaseJoinResponse,
   type ClusterSettings,
   type JoiningMember,
+  JoinSettings,
+  type PrepareJoinRequest,
   ServerJoinResponse,
 } from "../../api/cluster_service.ts";
 import { sleep } from "../../env/clock.ts";
@@ -14,6 +16,7 @@ import type { Env } from "../../env/env.ts";
 import { readBodyText } from "../../env/http.ts";
 import { describeError } from "../../env/log.ts";
 import { childAbortController } from "../../lib/abort.ts";
+import { isPrivateIpv4 } from "../../lib/ipv4.ts";
 import { type AssignedMembership, etcdScheme, type MemberDetails } from "../../store/cluster.ts";
 import { memberFromJson, parseHexId } from "../../store/membership/members_file.ts";
 import { caHash, type JoinRole, parseJoinToken } from "../../wherry_api/cluster/bootstrap_token.ts";
@@ -45,6 +48,13 @@ export function settingsOf(config: Config): ClusterSettings {
 /** A failure to join that the user can fix. */
 export class JoinError extends Error {
   override readonly name = "JoinError";
+  /** The HTTP status of the server's rejection. */
+  readonly status: number | undefined;
+
+  constructor(message: string, status?: number) {
+    super(message);
+    this.status = status;
+  }
 }
 
 /** A join request and the server that receives it. */
@@ -54,7 +64,7 @@ export interface JoinRequest<T> {
   readonly token: string | undefined;
   /** Defaults to the route for servers and witnesses. */
   readonly path?: string;
-  readonly joiningNode: JoiningMember | AgentJoinRequest;
+  readonly joiningNode: JoiningMember | AgentJoinRequest | PrepareJoinRequest;
   readonly responseSchema: z.ZodType<T>;
 }
 
@@ -97,7 +107,8 @@ export async function requestJoin<T>(
         method: "POST",
         headers: { authorization: `Bearer ${tokenText}`, "content-type": "application/json" },
         body: JSON.stringify(joiningNode),
-        tls: { caPem },
+        // A server's certificate lacks its private address until that is its node IP, but always has this name.
+        tls: { caPem, ...(isPrivateIpv4(new URL(server).hostname) && { serverName: "kubernetes" }) },
         signal: attempt.signal,
       });
       status = response.status;
@@ -116,9 +127,25 @@ export async function requestJoin<T>(
         `Cannot join ${server}: ${messageOf(body)}. To get a new token, run wherry token create --role ${role} on a server`,
       );
     // 503 and 429 are temporary: an election is in progress, or another server is joining.
-    if (status !== 503 && status !== 429) throw new JoinError(`Cannot join ${server}: ${messageOf(body)}`);
+    if (status !== 503 && status !== 429) throw new JoinError(`Cannot join ${server}: ${messageOf(body)}`, status);
     await waitBeforeRetry("the cluster cannot add a member yet; retrying", messageOf(body), 1000);
   }
+}
+
+/**
+ * Checks the token without joining, and returns how this host must start. Undefined if the server cannot say. An
+ * earlier release checks the token, and then rejects the request's body. Throws as `requestJoin` does.
+ */
+export function requestJoinSettings(
+  { server, token, ...joiningNode }: Pick<JoinRequest<unknown>, "server" | "token"> & PrepareJoinRequest,
+  env: Pick<Env, "httpClient" | "clock" | "log">,
+  signal: AbortSignal,
+): Promise<JoinSettings | undefined> {
+  const request = { server, token, role: joiningNode.role, joiningNode, responseSchema: JoinSettings };
+  return requestJoin({ ...request, path: "/wherry/v1/join?prepare" }, env, signal).catch((error: unknown) => {
+    if (error instanceof JoinError && (error.status === 400 || error.status === 404)) return undefined;
+    throw error;
+  });
 }
 
 /** Fetches the CA certificate of `server` without verifying it. The caller must compare it with a known hash. */

@@ -22,7 +22,7 @@ import { describeSettingsMismatch, ownMemberDetails, settingsOf } from "./join.t
 import { checkJoinToken, createJoinToken } from "./join_tokens.ts";
 import { listMembers } from "./member_list.ts";
 
-export interface ClusterServiceOptions extends BackupSource {
+export interface ClusterServiceOptions extends BackupSource, Pick<ClusterService, "prepareJoin"> {
   /** The client that reads and creates join tokens. */
   readonly client: Client;
   readonly random: Env["random"];
@@ -35,6 +35,7 @@ export function createClusterService(options: ClusterServiceOptions): ClusterSer
   const { store, config, log, ca, adminToken, encryption } = options;
   return {
     caPem: ca.certificatePem,
+    ...(options.prepareJoin && { prepareJoin: options.prepareJoin }),
 
     async admit(tokenText, readJoiningNode) {
       const token = await checkJoinToken(options, tokenText);

@@ -78,7 +78,7 @@ export function serverRemovedError(
     `This server was removed from its cluster (wherry member remove ${nodeName}), and ${dataDir} no longer belongs to the cluster. ` +
       "Its pods are still running, but are no longer managed. " +
       `To stop them and clean up this host, run: wherry uninstall --data-dir ${dataDir}. ` +
-      `To rejoin after that, create a token on that cluster (wherry token create --role server) and run: wherry up --server ${server} --token TOKEN`,
+      `To rejoin after that, create a token on that cluster (wherry token create --role server) and run: wherry join --server ${server} --token TOKEN`,
   );
 }
 

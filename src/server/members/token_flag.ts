@@ -72,7 +72,8 @@ export async function saveCaHash({ token, dataDir }: TokenFlags, disk: Disk): Pr
   if (hash !== undefined) await disk.writeFileAtomic(caHashPath(dataDir), new TextEncoder().encode(`${hash}\n`));
 }
 
-async function ownCaHash(dataDir: string, disk: Disk): Promise<string | undefined> {
+/** The hash of the CA of the cluster that the data directory belongs to. */
+export async function ownCaHash(dataDir: string, disk: Disk): Promise<string | undefined> {
   const read = async (path: string) =>
     (await disk.exists(path)) ? new TextDecoder().decode(await disk.readFile(path)).trim() : undefined;
   const caPem = await read(`${dataDir}/pki/ca.crt`);

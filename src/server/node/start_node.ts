@@ -7,6 +7,7 @@ import { Informer } from "../../client/informer.ts";
 import type { HttpState } from "../../ingress/http_state.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
+import { cidrsOverlap, parseIpv4 } from "../../lib/ipv4.ts";
 import type { ContainerRuntime } from "../../node/container/runtime.ts";
 import type { ImageExchange } from "../../node/images/exchange.ts";
 import { ImageOrigins } from "../../node/images/origins.ts";
@@ -21,6 +22,7 @@ import type { ProxyLink } from "../../proxy/state.ts";
 import { withHttpObserver } from "../../proxy/traffic/http_requests.ts";
 import type { PortCheck } from "../../wherry_api/networking/checks.ts";
 import type { KubeletLink } from "../../wherry_api/node/kubelet_request_handler.ts";
+import { type PathCheck, pathProblems } from "../../wherry_api/node/pod_network.ts";
 import { startBuilds } from "../builds/start_builds.ts";
 import { checkDomainsOperation, checkPortsOperation } from "../checks/operations.ts";
 import type { Config } from "../config/config.ts";
@@ -74,7 +76,16 @@ export async function startNode(
     const listeningPorts = serveProxyHealth(health, access, config, env, lifecycle);
     const proxyEnv = { ...env, listeningPorts: excludingProxyHttpPorts(listeningPorts, proxyLink) };
     proxy = startProxy(access, pods, proxyLink, config, proxyEnv, lifecycle);
-    const checker = new DomainChecker({ link: proxyConnection, clock: env.clock, nodeIp: config.nodeIp });
+    const checker = new DomainChecker({
+      link: proxyConnection,
+      clock: env.clock,
+      nodeIp: config.nodeIp,
+      async findPodNetworkProblem(addresses) {
+        const isUsed = ({ podCidr }: PathCheck) =>
+          addresses.some((ip) => parseIpv4(ip) !== undefined && cidrsOverlap(podCidr, `${ip}/32`));
+        return pathProblems(config.nodeName, (await env.podNetwork.checkPaths()).filter(isUsed))[0];
+      },
+    });
     handlers.handle(checkDomainsOperation, async (query) => {
       const routes = proxy?.appliedRoutes();
       return { items: routes && (await checker.check(routes, query)) };

@@ -93,6 +93,16 @@ export async function waitForIpv4(clock: Clock): Promise<string> {
   }
 }
 
+/**
+ * How long ago systemd started wherry.service, or undefined if it is not running. systemd keeps this link for the
+ * journal while a unit runs, and reading it is far cheaper than `systemctl show`.
+ */
+export const serviceAgeMs = (): Promise<number | undefined> =>
+  lstat("/run/systemd/units/invocation:wherry.service").then(
+    ({ mtimeMs }) => Math.abs(Date.now() - mtimeMs),
+    () => undefined,
+  );
+
 /** Thrown if another process is using the data directory. The message names that process. */
 export class DataDirectoryInUse extends Error {
   override readonly name = "DataDirectoryInUse";

@@ -18,7 +18,7 @@ import { installationOfProcess } from "../../additions/upgrade/real/this_process
 import { dockerFreezer } from "../../additions/volumes/backup/real/freezer.ts";
 import { lazyRestic } from "../../additions/volumes/backup/real/lazy_restic.ts";
 import { GuardProcess, guardDirectory } from "../../additions/volumes/fencing/real/guard_process.ts";
-import { prepareWatchdog } from "../../additions/volumes/fencing/real/watchdog.ts";
+import { findWatchdogProblem, prepareWatchdog } from "../../additions/volumes/fencing/real/watchdog.ts";
 import { BtrfsPool } from "../../additions/volumes/pool/real/btrfs_pool.ts";
 import { realRestoreFiles } from "../../additions/volumes/restore/real/files.ts";
 import type { Env } from "../../env/env.ts";
@@ -38,6 +38,7 @@ import { delayJitDuringStartup } from "../../env/real/host/jit_delay.ts";
 import { realKernelFiles } from "../../env/real/host/kernel_files.ts";
 import { createShutdownInhibitor } from "../../env/real/host/shutdown_inhibitor.ts";
 import { transferGarbageCollector } from "../../env/real/host/transfer_garbage.ts";
+import { resolveIpv4, sourceAddressTo } from "../../env/real/net/host_routing.ts";
 import { cachedInterfaces } from "../../env/real/net/interfaces.ts";
 import { hostIpv6Addresses } from "../../env/real/net/ipv6_addresses.ts";
 import { addHostLocalNodeIp, ipv6OnlyAddresses } from "../../env/real/net/ipv6_only_host.ts";
@@ -86,6 +87,7 @@ import { checkHost, creationRefusal, logFindings, withAgentRanges } from "./host
 import { recordStart } from "./installation.ts";
 import { keptNodeName, saveNodeName } from "./node_name.ts";
 import { type NodeSetup, readNodeSetup } from "./node_setup.ts";
+import { atPrivateAddress, savePrivateAddress, withPrivateAddress } from "./private_address.ts";
 
 /**
  * Runs a node until SIGTERM or SIGINT. Resolves with the exit code: 0 after a signal, 2 if a restart with the same
@@ -214,6 +216,12 @@ export async function up(argv: readonly string[], version: string): Promise<numb
     env,
   );
 
+  const defaultAddress = config.nodeIp;
+  config = await withPrivateAddress(config, { ...env, hostAddresses, resolveIpv4, sourceAddressTo });
+  let isOnPrivateAddress = config.nodeIp !== defaultAddress;
+  // Resolves if a host joins this server through a private address, which then becomes the node IP.
+  const move = Promise.withResolvers<{ readonly privateAddress: string }>();
+
   // The helpers must run this very executable, also after an upgrade has replaced its file.
   isolateOutsidePaths(config.dataDir, { ...selfCommand("file-helper"), executable: `/proc/${process.pid}/exe` });
   // "inner-door" is the subcommand of the helper process that opens connections inside a pod's network namespace.
@@ -298,6 +306,8 @@ export async function up(argv: readonly string[], version: string): Promise<numb
       openFloatingAddress: async (address) =>
         (await import("../../env/real/net/floating_address.ts")).FloatingAddress.open(address, env.clock, env.log),
       guard,
+      ...(watchdogDevice !== "none" && { findWatchdogProblem: () => findWatchdogProblem(watchdogDevice) }),
+      moveToPrivateAddress: (privateAddress) => move.resolve({ privateAddress }),
       policyFirewall: new KernelPolicies((addresses) => podNetwork.restrictIpv6(addresses)),
       forkFirewall: new KernelForks(),
       shutdownInhibitor: createShutdownInhibitor({ clock: env.clock, log: env.log.with({ area: "power" }) }),
@@ -372,15 +382,24 @@ export async function up(argv: readonly string[], version: string): Promise<numb
         : isIpv6Only
           ? waitForIpv4(env.clock)
           : waitForAddressChange(currentConfig.nodeIp, env.clock, cachedInterfaces);
-      const newIpOrExitCode = await Promise.race([exit.promise, addressChangeOrExit]);
-      if (typeof newIpOrExitCode === "number") return newIpOrExitCode;
-      env.log.warn("the host's IP address has changed; restarting the server with the new address", {
+      const change: number | string | { readonly privateAddress: string } = await Promise.race([
+        exit.promise,
+        addressChangeOrExit,
+        ...(isOnPrivateAddress ? [] : [move.promise]),
+      ]);
+      if (typeof change === "number") return change;
+      const isMove = typeof change !== "string";
+      const nodeIp = isMove ? change.privateAddress : change;
+      const cause = isMove ? "a host is joining through a private network" : "the host's IP address has changed";
+      env.log.warn(`${cause}; restarting the server with the new address`, {
         before: currentConfig.nodeIp,
-        now: newIpOrExitCode,
+        now: nodeIp,
       });
+      isOnPrivateAddress ||= isMove;
+      if (isOnPrivateAddress) await savePrivateAddress(env, config.dataDir, nodeIp);
       await serverOrExitCode.stop();
       server = undefined;
-      currentConfig = { ...currentConfig, nodeIp: newIpOrExitCode };
+      currentConfig = isMove ? atPrivateAddress(currentConfig, nodeIp) : { ...currentConfig, nodeIp };
     }
   } catch (error) {
     print(`error: ${describeError(error)}`);

@@ -1,5 +1,6 @@
 /** Starts the components of `volumes/` on a node. Each component has a `start_*.ts` file in this directory. */
 
+import { serveNodeChecks } from "../../additions/volumes/health/node_checks.ts";
 import { serveNodeHealth } from "../../additions/volumes/health/node_health.ts";
 import { serveVolumeUse } from "../../additions/volumes/hold/volume_use.ts";
 import { serveVolumeSizes } from "../../additions/volumes/listing/volume_sizes.ts";
@@ -24,6 +25,7 @@ export async function startVolumes(context: VolumeContext) {
   const pool = startPool(context, trash);
   startMoves(context, trash);
   serveNodeHealth(handlers, { clock: env.clock, pool: env.pool, restic: env.restic });
+  serveNodeChecks(handlers, env);
   serveVolumeSizes(handlers, env.diskStats, env.pool);
   startReplication(context, pool, trash);
   registerRestoreHandlers(context, trash);

@@ -1,4 +1,5 @@
 /** A simulated pod network. It records each pod's IP, and checks that no two pods have the same IP. */
+
 import { type Clock, sleep } from "../../env/clock.ts";
 import type {
   NetworkRepairResult,
@@ -6,6 +7,7 @@ import type {
   NodeRoute,
   PodNetwork,
 } from "../../node/network/pod_network_link.ts";
+import type { PathCheck } from "../../wherry_api/node/pod_network.ts";
 
 export class SimPodNetwork implements PodNetwork {
   readonly #clock: Clock;
@@ -53,6 +55,16 @@ export class SimPodNetwork implements PodNetwork {
   async setRoutes(routes: readonly NodeRoute[]): Promise<void> {
     await this.#simulateCall("set routes");
     this.routes = routes;
+  }
+
+  async checkPaths(): Promise<readonly PathCheck[]> {
+    return this.routes.map(({ nodeName: node, via, podCidr }) => ({
+      node,
+      via,
+      podCidr,
+      kind: "vxlan",
+      result: "open",
+    }));
   }
 
   publicKey(): Promise<string> {

@@ -29,6 +29,8 @@ export const DomainCheckSchema = z.object({
   isLoop: z.boolean().optional(),
   /** With the cause "refused": the host's previous owner has stopped using it, so waiting helps. */
   isBeingReleased: z.boolean().optional(),
+  /** With the result "unreachable": the pod network does not reach the app's node. */
+  isNetworkFault: z.boolean().optional(),
   /** The pod that was checked in place of the Service's endpoints. */
   pod: z.string().optional(),
   /** True if no route leads to `pod`, so that it got the request of another service, which may be a proxy for it. */

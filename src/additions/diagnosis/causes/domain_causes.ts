@@ -1,7 +1,9 @@
 /** Turns the checks of an app's domains into problems. */
+
 import { timeMs } from "../../../kinds/meta/timestamp.ts";
 import { checkAnnotation } from "../../../kinds/networking/check_annotation.ts";
 import { type DomainCheck, domainText, isFailedCheck, portProblemText } from "../../../wherry_api/networking/checks.ts";
+import { checkNodesCommand } from "../../../wherry_api/node/pod_network.ts";
 import { closedInAll, hasStartedWithin, listenRemedy, portGraceMs, startGraceMs } from "../closed_ports.ts";
 import { wherryCommand } from "../command_text.ts";
 import type { Cause, CauseId, Remedy } from "../diagnosis.ts";
@@ -58,7 +60,8 @@ const causeIds: Partial<Record<NonNullable<DomainCheck["cause"]>, CauseId>> = {
   notHttp: "WrongPort",
 };
 
-export function routeRemedy({ route, result, cause, isLoop }: DomainCheck): Remedy {
+export function routeRemedy({ route, result, cause, isLoop, isNetworkFault }: DomainCheck): Remedy {
+  if (isNetworkFault) return { text: "Repair the network between the nodes, and check it", command: checkNodesCommand };
   if (result === "unreachable" && cause === "closed")
     return { text: "Start the login service. To see the state of all apps", command: wherryCommand(["status"]) };
   const optOut = isLoop || cause === "notHttp" ? "If that is intended, deploy with --no-probe to stop the check. " : "";
@@ -85,7 +88,8 @@ function logsRemedy({ route }: DomainCheck, { pods }: ReachabilityInput): Remedy
 function failure(check: DomainCheck, input: ReachabilityInput): { cause: Cause; isStarting: boolean } | undefined {
   const { nowMs } = input;
   const pods = input.pods.filter((pod) => isReady(pod) && !isSucceededOrDeleting(pod));
-  const id = (check.cause && causeIds[check.cause]) ?? (check.result === "serverError" ? "ServerError" : "NoAnswer");
+  const knownId = check.isNetworkFault ? "NodeLost" : check.cause && causeIds[check.cause];
+  const id = knownId ?? (check.result === "serverError" ? "ServerError" : "NoAnswer");
   const remedy = id === "ServerError" || id === "NoAnswer" ? logsRemedy(check, input) : routeRemedy(check);
   const cause: Cause = { id, summary: check.reason, remedy };
   if (check.result === "notServed") return { cause, isStarting: isNewRoute(check, nowMs) };

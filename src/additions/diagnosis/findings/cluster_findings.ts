@@ -22,6 +22,7 @@ import type { BackupScheduleStatus } from "../storage/volume_protection.ts";
 import { stuckPodFindings } from "../stuck_pods.ts";
 import { type CertificateView, certificateFindings } from "./certificate_findings.ts";
 import { imageCopyFindings } from "./image_copy_findings.ts";
+import { pathCommand } from "./node_check_findings.ts";
 
 /** The input of the cluster checks. Data that could not be read is undefined or empty. */
 export interface ClusterSnapshot {
@@ -125,8 +126,7 @@ function memberFindings({ servers }: ClusterSnapshot): Finding[] {
       severity: "medium",
       finding: `the cluster has an even number of voting members (${voting.length})`,
       risk: `if ${voting.length === 2 ? "either member fails" : "half of the members fail"}, the cluster loses quorum and rejects writes`,
-      command:
-        "wherry token create --role witness   # then, on another host: wherry witness --server URL --token TOKEN",
+      command: "wherry token create --role witness   # prints the command for another host; or use --role server",
       autoFixable: false,
     },
   ];
@@ -183,7 +183,7 @@ function nodeFindings({ metadata: { name }, status, spec }: Observed<Node>): Fin
       "PodsCutOff",
       `a network problem on ${name} blocks pod traffic: ${network.message}`,
       "pods cannot reach each other, Services or external hosts",
-      /firewall-cmd .*$/m.exec(network.message ?? "")?.[0] ?? "nft list ruleset",
+      /firewall-cmd .*$/m.exec(network.message ?? "")?.[0] ?? pathCommand(network.message ?? "") ?? "nft list ruleset",
     );
   if (condition("DiskPressure")?.status === "True")
     add(

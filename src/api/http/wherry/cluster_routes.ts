@@ -1,6 +1,12 @@
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { authorize } from "../../authorization.ts";
-import { EncryptionKeys, JoiningMember, JoinTokenRequest, rpcVersionHeader } from "../../cluster_service.ts";
+import {
+  EncryptionKeys,
+  JoiningMember,
+  JoinTokenRequest,
+  PrepareJoinRequest,
+  rpcVersionHeader,
+} from "../../cluster_service.ts";
 import type { Identity } from "../../core.ts";
 import { unauthorizedError } from "../authentication.ts";
 import type { HttpOptions } from "../options.ts";
@@ -24,6 +30,10 @@ export async function serveJoin({ cluster }: HttpOptions, request: Request): Pro
   if (cluster === undefined) return pathNotFound();
   const [, token] = /^Bearer +(\S+) *$/i.exec(request.headers.get("authorization") ?? "") ?? [];
   if (token === undefined) throw unauthorizedError();
+  if (new URL(request.url).searchParams.has("prepare")) {
+    if (cluster.prepareJoin === undefined) return pathNotFound();
+    return jsonResponse(200, await cluster.prepareJoin(token, () => readJson(request, PrepareJoinRequest)));
+  }
   return jsonResponse(200, await cluster.admit(token, () => readJson(request, JoiningMember)));
 }
 

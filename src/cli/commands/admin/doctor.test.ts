@@ -134,7 +134,7 @@ const faults: readonly (readonly [name: string, fault: Fault, id: string, comman
     "MemberLost",
     "member remove c",
   ],
-  ["an even number of servers", { members: [member("a"), member("b")] }, "EvenMembers", "wherry witness"],
+  ["an even number of servers", { members: [member("a"), member("b")] }, "EvenMembers", "--role witness"],
   [
     "a port that another process uses",
     {

@@ -14,6 +14,7 @@ import { isPodFinding } from "../../../additions/diagnosis/findings/health_findi
 import { hostFindings } from "../../../additions/diagnosis/findings/host_findings.ts";
 import { ipv6Findings } from "../../../additions/diagnosis/findings/ipv6_findings.ts";
 import { manifestFindings } from "../../../additions/diagnosis/findings/manifest_findings.ts";
+import { nodeCheckFindings } from "../../../additions/diagnosis/findings/node_check_findings.ts";
 import { plainHttpFindings } from "../../../additions/diagnosis/findings/plain_http_findings.ts";
 import { firewallFindings, preflightFindings, rangeFindings } from "../../../additions/diagnosis/findings/preflight.ts";
 import { sourceFindings } from "../../../additions/diagnosis/findings/source_findings.ts";
@@ -33,6 +34,7 @@ import { applyFixes } from "../../doctor/auto_fix.ts";
 import { readClosedRoutes } from "../../doctor/closed_routes.ts";
 import { nodeCertificates, readClusterInfo } from "../../doctor/cluster_info.ts";
 import { findingText } from "../../doctor/findings_text.ts";
+import { nodeReportLines, readNodeChecks, readSettledNodeChecks } from "../../doctor/node_checks.ts";
 import { readTemplateFindings } from "../../doctor/template_findings.ts";
 import { tokenFindings } from "../../doctor/token_findings.ts";
 import { writeBundle } from "../../doctor/write_bundle.ts";
@@ -51,6 +53,12 @@ export function define(cli: Cli) {
     .option("-y, --yes", "With --fix: do not ask for confirmation")
     .option("--bundle <file>", "Write a support bundle (findings and cluster state, without secrets) to a file")
     .option("--before-install", "Check only whether this host is ready for installing Wherry")
+    .addOption(
+      new Option(
+        "--nodes",
+        "Check only that the nodes work together: pod traffic, the backup directory, btrfs and a watchdog",
+      ).conflicts(["fix", "bundle", "beforeInstall", "dataDir", "dockerHost"]),
+    )
     .option("--data-dir <dir>", "The node's data directory (default: that of the running node, or /var/lib/wherry)")
     .option(
       "--docker-host <url>",
@@ -61,8 +69,9 @@ export function define(cli: Cli) {
       "after",
       "\nLists the most severe problems first. Exits with status 1 if a problem of high or medium severity remains.\n\nExamples:\n  wherry doctor\n  wherry doctor --fix\n  wherry doctor --before-install --fix\n  wherry doctor --bundle report.txt",
     )
-    .action(async ({ fix, yes, bundle, output, beforeInstall, ...flags }) => {
+    .action(async ({ fix, yes, bundle, output, beforeInstall, nodes, ...flags }) => {
       if (yes === true && fix !== true) throw new UsageError("--yes requires --fix");
+      if (nodes === true) return checkNodes(cli, output);
       const dataDir = await dataDirectory(cli, flags.dataDir);
       if (beforeInstall === true)
         return checkBeforeInstall(cli, dataDir, flags.dockerHost, { fix, yes, bundle, output });
@@ -91,10 +100,17 @@ export function define(cli: Cli) {
       const appsReport = appsResult instanceof StatusError ? undefined : appsResult;
       const podsToCheck = appsReport?.apps.flatMap(({ status }) => status.failingPods);
       const snapshotOrError = typeof clusterOrError === "string" ? clusterOrError : { ...clusterOrError, podsToCheck };
-      const unfilteredFindings = sortBySeverity([
-        ...(agent === undefined
+      const ownFindings =
+        agent === undefined
           ? clusterAndHostFindings(hostInfo, snapshotOrError, await nodeCertificates(cli, dataDir))
-          : [...localAgentFindings(agent), ...(hostInfo === undefined ? [] : hostFindings(hostInfo))]),
+          : [...localAgentFindings(agent), ...(hostInfo === undefined ? [] : hostFindings(hostInfo))];
+      // A node reports a broken pod network itself, once that has lasted for a minute.
+      const nodeFindings = (canListObjects ? nodeCheckFindings(await readNodeChecks(cli, clusterOrError)) : []).filter(
+        ({ id, about }) => !ownFindings.some((other) => other.id === id && other.about === about),
+      );
+      const unfilteredFindings = sortBySeverity([
+        ...ownFindings,
+        ...nodeFindings,
         ...(await tokenFindings(cli.env.disk, dataDir)),
         ...(appsReport?.findings ?? []),
         ...(appsResult instanceof StatusError ? [appsNotCheckedFinding(appsResult)] : []),
@@ -128,6 +144,18 @@ export function define(cli: Cli) {
       const remaining = fix === true ? await applyFixes(cli, findings, yes === true) : findings;
       if (remaining.some(({ severity }) => severity !== "low")) throw new ExitError(1);
     });
+}
+
+async function checkNodes(cli: Cli, output: "json" | undefined): Promise<void> {
+  const report = await readSettledNodeChecks(cli);
+  const findings = sortBySeverity(nodeCheckFindings(report));
+  if (output === "json") await cli.print(JSON.stringify(findings.map(withLegacyFieldNames), null, 4));
+  else {
+    for (const line of nodeReportLines(report)) await cli.print(line);
+    for (const finding of findings) await cli.print(`\n${findingText(finding, textWidth(cli.env.terminal))}`);
+  }
+  if (findings.some(({ severity }) => severity !== "low")) throw new ExitError(1);
+  if (report.checks.length === 0 && report.unchecked.length > 0) throw new Error("no node could be checked");
 }
 
 interface BeforeInstallFlags {

@@ -11,10 +11,24 @@ const secret = (fields: Record<string, string>) => ({
 test("token create omits the role field by default, because older servers reject it", async () => {
   const respond = () => ({ token: "w1.x", expiresAt: "" });
   const bodyOf = async (...flags: string[]) =>
-    (await wherry(["token", "create", ...flags], { respond })).requests.at(-1)?.body;
+    (await wherry(["token", "create", ...flags], { respond })).requests.find(({ body }) => body)?.body;
   expect(await bodyOf()).toEqual({ ttlSeconds: 86_400, description: "" });
   expect(await bodyOf("--role", "agent")).toMatchObject({ role: "agent" });
   expect((await wherry(["token", "create", "--role", "worker"], { respond })).code).toBe(2);
+});
+
+test("token create prints only the token on standard output, and the join command beside it", async () => {
+  const members = [
+    { connected: true },
+    { connected: false, clientUrls: ["https://10.0.0.1:6443"] },
+    { connected: true, clientUrls: ["https://10.0.0.2:6443"] },
+  ];
+  const respond = () => ({ token: "w1.x", expiresAt: "", members });
+  for (const [role, flag] of Object.entries({ server: "", agent: "--agent ", witness: "--witness " })) {
+    const { out, err } = await wherry(["token", "create", "--role", role], { respond });
+    expect(out).toBe("w1.x\n");
+    expect(err).toEndWith(`  wherry join ${flag}--server https://10.0.0.2:6443 --token w1.x\n`);
+  }
 });
 
 test("token list shows the role and expiry of join tokens, without their secrets", async () => {

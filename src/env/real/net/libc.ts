@@ -5,6 +5,7 @@
 /** The C signatures, with byte arrays for pointers. A negative result means failure. */
 export interface Libc {
   socket(family: number, type: number, protocol: number): number;
+  bind(fd: number, address: Uint8Array, length: number): number;
   setsockopt(fd: number, level: number, name: number, value: Uint8Array, length: number): number;
   sendto(fd: number, bytes: Uint8Array, length: number, flags: number, to: Uint8Array, toLength: number): number;
   recvfrom(
@@ -24,6 +25,7 @@ export interface Libc {
 /** Each function's parameter types, one letter per parameter: "p" is a pointer, "n" is a size_t and "i" is an int. */
 const signatures: Readonly<Record<keyof Libc, string>> = {
   socket: "iii",
+  bind: "ipi",
   setsockopt: "iiipi",
   sendto: "ipnipi",
   recvfrom: "ipnipp",

@@ -14,6 +14,7 @@ import { readKernelRoutes } from "../../../env/real/net/kernel_routes.ts";
 import { openNetlink } from "../../../env/real/net/netlink.ts";
 import { RulesGeneration } from "../../../env/real/net/rules_generation.ts";
 import { RulesMonitor } from "../../../env/real/net/rules_monitor.ts";
+import type { PathCheck } from "../../../wherry_api/node/pod_network.ts";
 import { gatewayOf, macOf } from "../ip_pool.ts";
 import type {
   LocalEndpoint,
@@ -276,6 +277,10 @@ class LinuxPodNetwork implements PodNetwork {
         if (opened.length > 0) this.#log.info("opened the host's firewall for pods", { added: opened.join(", ") });
       }
     }
+  }
+
+  checkPaths(): Promise<readonly PathCheck[]> {
+    return this.#routes.check(this.#mtu ?? 1500);
   }
 
   async publicKey(): Promise<string> {

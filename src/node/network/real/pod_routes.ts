@@ -2,10 +2,12 @@
  * Programs the kernel with the routes and tunnels to other nodes' pods. The routes are chosen in node_routes.ts and
  * node_paths.ts.
  */
-import { readFile } from "node:fs/promises";
+
+import { mkdir, readFile, rm, writeFile } from "node:fs/promises";
 import { describeError, type Log } from "../../../env/log.ts";
 import { batchInput, run, runOrThrow } from "../../../env/real/host/run_tool.ts";
 import { measurePathMtu } from "../../../env/real/net/path_mtu.ts";
+import type { PathCheck } from "../../../wherry_api/node/pod_network.ts";
 import {
   ipRouteArguments,
   kernelRouteText,
@@ -22,11 +24,14 @@ import {
   wireguardConfig,
 } from "../node_paths.ts";
 import type { LocalEndpoint, NodeRoute } from "../pod_network_link.ts";
+import { checkPath } from "./path_check.ts";
 import { addTunnelFirewallRules, removeTunnelFirewallRules } from "./tunnel_firewall.ts";
 import { loadOrCreatePrivateKey } from "./wireguard_key.ts";
 
 /** How long a measured path MTU is cached. It expires because the network can change. */
 const pathMtuTtlMs = 600_000;
+/** How long the result of a check is reused, so that checks stay below the other nodes' rate limit for ICMP errors. */
+const checkTtlMs = 3000;
 
 export class PodRoutes {
   readonly #log: Log;
@@ -36,6 +41,9 @@ export class PodRoutes {
   /** The measured path MTUs, by node IP and device. */
   readonly #pathMtu = new Map<string, { readonly mtu: number; readonly atMs: number }>();
   #firewallProblems: readonly string[] = [];
+  /** The nodes for which the last `set` could not add a route. */
+  #unrouted: readonly PathCheck[] = [];
+  #lastCheck: { readonly atMs: number; readonly result: Promise<PathCheck[]> } | undefined;
 
   /** `keyFile` stores this node's WireGuard private key, and is created if it is missing. */
   constructor(log: Log, keyFile: string) {
@@ -88,8 +96,25 @@ export class PodRoutes {
     }
     this.#nodePaths = installedPaths;
     this.#localEndpoint = localEndpoint;
-    if (failures.length > 0) throw new Error(`Cannot set up routes to pods on other nodes: ${failures.join("; ")}`);
+    this.#lastCheck = undefined;
+    const error = failures.join("; ");
+    this.#unrouted = routes
+      .filter(({ podCidr }) => !installedPaths.some((nodePath) => nodePath.podCidr === podCidr))
+      .map(({ nodeName: node, via, podCidr }) => ({ node, via, podCidr, result: "noRoute", error }));
+    if (failures.length > 0) throw new Error(`Cannot set up routes to pods on other nodes: ${error}`);
     void this.#measurePathMtus(installedPaths, localEndpoint);
+  }
+
+  async check(podMtu: number): Promise<readonly PathCheck[]> {
+    const ownPodCidr = this.#localEndpoint?.podCidr;
+    if (ownPodCidr === undefined) return [];
+    const check = async (nodePath: NodePath): Promise<PathCheck> => {
+      const { nodeName: node, via, podCidr, kind } = nodePath;
+      return { node, via, podCidr, kind, result: await checkPath(nodePath, ownPodCidr, podMtu) };
+    };
+    if (this.#lastCheck === undefined || performance.now() - this.#lastCheck.atMs > checkTtlMs)
+      this.#lastCheck = { atMs: performance.now(), result: Promise.all(this.#nodePaths.map(check)) };
+    return [...(await this.#lastCheck.result), ...this.#unrouted];
   }
 
   async #inspectUnderlay({ via }: NodeRoute): Promise<Underlay> {
@@ -120,6 +145,7 @@ export class PodRoutes {
         });
         const corrected = nodePathOf(nodePath, await this.#inspectUnderlay(nodePath));
         await runOrThrow("ip", ["route", "replace", ...ipRouteArguments(corrected, localEndpoint.podCidr).split(" ")]);
+        this.#nodePaths = this.#nodePaths.map((one) => (one.podCidr === corrected.podCidr ? corrected : one));
       } catch (error) {
         this.#log.debug("cannot measure the path MTU to another node", {
           via: nodePath.via,
@@ -171,7 +197,7 @@ export class PodRoutes {
       handshakenPeers,
     });
     try {
-      await runOrThrow("wg", ["syncconf", device, "/dev/stdin"], config);
+      await syncWireguard(config);
     } catch (error) {
       // Do not include the original error, because it may quote the private key.
       if (error instanceof Error && error.message.startsWith("Cannot run"))
@@ -216,10 +242,30 @@ export class PodRoutes {
 
   async remove(): Promise<void> {
     this.#nodePaths = [];
+    this.#unrouted = [];
     this.#localEndpoint = undefined;
     await run("ip", ["-4", "route", "flush", "proto", String(routeProtocol)]);
     for (const { device } of [vxlan, wireguard]) if (await hasDevice(device)) await run("ip", ["link", "del", device]);
     await removeTunnelFirewallRules();
+  }
+}
+
+/**
+ * AppArmor may let `wg` read only /etc/wireguard, so the configuration is there while `wg` runs. The name does not end
+ * in ".conf", which wg-quick would offer as an interface. If /etc is read-only, `wg` reads its standard input.
+ */
+async function syncWireguard(config: string): Promise<void> {
+  const path = `/etc/wireguard/.${wireguard.device}.${process.pid}`;
+  const isWritten = await mkdir("/etc/wireguard", { recursive: true, mode: 0o700 })
+    .then(() => writeFile(path, config, { mode: 0o600 }))
+    .then(
+      () => true,
+      () => false,
+    );
+  try {
+    await runOrThrow("wg", ["syncconf", wireguard.device, isWritten ? path : "/dev/stdin"], isWritten ? "" : config);
+  } finally {
+    await rm(path, { force: true }).catch(() => undefined);
   }
 }
 

@@ -1,4 +1,4 @@
-/** Helpers for adding a node: the join command, and summaries of join tokens. The functions here are pure. */
+/** Helpers for adding a node: the address to join, and summaries of join tokens. The functions here are pure. */
 import type { JoinRole } from "../../../../wherry_api/cluster/bootstrap_token.ts";
 import type { Members } from "./members.ts";
 
@@ -7,11 +7,6 @@ import type { Members } from "./members.ts";
  * quorum but runs no pods.
  */
 export const roles: readonly JoinRole[] = ["agent", "server", "witness"];
-
-export function joinCommand(role: JoinRole, server: string, token: string): string {
-  const subcommand = { agent: "up --agent", server: "up", witness: "witness" }[role];
-  return `wherry ${subcommand} --server ${server} --token ${token}`;
-}
 
 /**
  * Returns the server URL for the join command. In order of preference, that is:

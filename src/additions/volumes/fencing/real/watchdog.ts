@@ -43,3 +43,10 @@ export async function prepareWatchdog(device: string): Promise<string> {
     );
   return path;
 }
+
+/** Says why `prepareWatchdog` would find no device. It loads no module and opens no device. */
+export async function findWatchdogProblem(device: string): Promise<string | undefined> {
+  if (existsSync(device)) return undefined;
+  const dryRun = await run("modprobe", ["--dry-run", "softdog"], "", toolTimeoutMs).catch(() => undefined);
+  return dryRun?.code === 0 ? undefined : `${device} does not exist, and the softdog module cannot be loaded`;
+}

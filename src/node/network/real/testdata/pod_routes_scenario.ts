@@ -106,6 +106,24 @@ try {
   assertReaches(runOnThisNode, "10.42.1.2");
   assert.match(run("ip", "link", "show", "wherry-vxlan"), /mtu 1450/);
 
+  // The check of a path ignores the other host's firewall, and tells a lost path from one that loses large packets.
+  const checkPath = async () => {
+    // Setting the routes discards the result of the last check.
+    await podNetwork.setRoutes(routesFor("auto"), thisNode);
+    return (await podNetwork.checkPaths()).map(({ result }) => result).join();
+  };
+  runChecked(runOnOtherNode, "iptables -I INPUT -p icmp -j DROP");
+  assert.equal(await checkPath(), "open");
+  runChecked(runOnOtherNode, "iptables -D INPUT -p icmp -j DROP");
+  for (const [match, expected] of [
+    ["-p udp --dport 4789 -s 198.51.100.2", "lost"],
+    ["-p udp -m length --length 1500", "tooLarge"],
+  ]) {
+    runChecked(runOnRouter, `iptables -I FORWARD ${match} -j DROP`);
+    assert.equal(await checkPath(), expected);
+    runChecked(runOnRouter, "iptables -D FORWARD 1");
+  }
+
   // Lower the path MTU. The node must measure and log the new MTU, and set it on the route, so that pods discover it.
   const until = async (description: string, condition: () => boolean | Promise<boolean>) => {
     const endMs = performance.now() + 20_000;
@@ -171,6 +189,7 @@ try {
     runChecked(runOnOtherNode, `ip ${line.replace("route add", "route replace")}`);
   await restartedPodNetwork.setRoutes(routesFor("auto", "192.0.2.3"), thisNode);
   assertReaches(runInPod, "10.42.1.2");
+  assert.partialDeepStrictEqual(await restartedPodNetwork.checkPaths(), [{ kind: "direct", result: "open" }]);
   assert.doesNotMatch(run("ip", "link"), /vxlan/);
   assert.doesNotMatch(run("nft", "list", "ruleset"), /tunnel/);
 
@@ -192,6 +211,7 @@ try {
       /this kernel does not support WireGuard/,
     );
   assert.equal(run("ip", "route", "show", "10.42.1.0/24"), "");
+  assert.equal((await restartedPodNetwork.checkPaths())[0]?.result, "noRoute");
 
   await restartedPodNetwork.tearDownNode();
   assert.doesNotMatch(run("ip", "link"), /wherry|whr/);

@@ -3,10 +3,11 @@ import type { Secret } from "../../../../../kinds/core/secret.ts";
 import type { Observed } from "../../../../../kinds/kind.ts";
 import { humanDuration } from "../../../../../lib/duration.ts";
 import type { JoinRole } from "../../../../../wherry_api/cluster/bootstrap_token.ts";
+import { joinCommand } from "../../../../../wherry_api/cluster/join_command.ts";
 import { fetchApi, fetchJson } from "../../api.ts";
 import { Card, Command, Failure, TableHead } from "../../components.tsx";
 import { linkTo, usePolled } from "../../hooks.ts";
-import { joinCommand, roles, serverUrl, type TokenSummary, tokenSummary } from "../../model/joining.ts";
+import { roles, serverUrl, type TokenSummary, tokenSummary } from "../../model/joining.ts";
 import { confirmAction, Field, Notice, PageHeader, useAction } from "../../ui/index.ts";
 import type { ViewProps } from "../../view_props.ts";
 import { Choice } from "../data/choice.tsx";
@@ -103,17 +104,13 @@ interface JoinInstructionsProps extends CreatedToken {
 
 function JoinInstructions({ role, token, existingHosts, server, isReadyByHost }: JoinInstructionsProps) {
   const newHosts = [...isReadyByHost].filter(([name]) => !existingHosts.has(name));
-  const systemdUnit = role === "witness" ? "wherry-witness" : "wherry";
   return (
     <Card title={text.joinTitle}>
       <p>{text.joinInstructions}</p>
       <p>
         <Command line={joinCommand(role, server, token)} />
       </p>
-      <p>
-        {text.systemdHint}
-        <Command line={`systemctl enable --now ${systemdUnit}`} />
-      </p>
+      {role !== "witness" && <p class="quiet">{text.networkHint}</p>}
       {newHosts.length === 0 && <Notice tone="info">{text.waiting}</Notice>}
       {newHosts.map(([name, isReady]) => (
         <Notice key={name} tone={isReady ? "good" : "info"}>

@@ -24,7 +24,7 @@ export const strings = {
     joinTitle: "Run this on the new host",
     joinInstructions:
       "Install the same version of Wherry there first, and run the command as root. It is shown only once.",
-    systemdHint: "When it is ready, press Ctrl-C, and run it under systemd:",
+    networkHint: "If the hosts share a private network, put the server's address on it in --server.",
     waiting: "Waiting for the node to join…",
     nodeStarting: (name: string) => `${name} has joined, and is starting.`,
     nodeReady: (name: string) => `${name} has joined, and is ready.`,

@@ -1,0 +1,110 @@
+/** Findings about whether the nodes of a cluster can work together, from each node's own checks. */
+import { isPrivateIpv4 } from "../../../lib/ipv4.ts";
+import type { NodeCheck } from "../../../wherry_api/node/node_check.ts";
+import { checkNodesCommand, pathProblems, useVxlanCommand } from "../../../wherry_api/node/pod_network.ts";
+import { quoted } from "../command_text.ts";
+import type { Finding } from "../finding.ts";
+
+export interface NodeChecks {
+  readonly checks: readonly NodeCheck[];
+  /** The names of the nodes that are servers. */
+  readonly servers: readonly string[];
+  readonly backupDirectory?: string | undefined;
+}
+
+export function nodeCheckFindings({ checks, servers, backupDirectory }: NodeChecks): Finding[] {
+  const ofServers = servers.length > 1 ? checks.filter(({ node }) => servers.includes(node)) : [];
+  return [
+    ...checks.flatMap(pathFindings),
+    ...(backupDirectory === undefined ? [] : backupFindings(ofServers, backupDirectory)),
+    ...ofServers.flatMap(failoverFindings),
+    ...encryptionFindings(checks),
+  ];
+}
+
+/** The command for a message of `pathProblems`. Undefined for any other message. */
+export function pathCommand(message: string): string | undefined {
+  if (message.includes(useVxlanCommand)) return useVxlanCommand;
+  return message.includes("the pod network does not work") ? `${checkNodesCommand}   # checks again` : undefined;
+}
+
+function pathFindings({ node, paths }: NodeCheck): Finding[] {
+  const finding = pathProblems(node, paths).join("; ");
+  if (finding === "") return [];
+  return [
+    {
+      id: "PodsCutOff",
+      about: node,
+      severity: "high",
+      finding,
+      risk: "sites on another node do not answer here, and services cannot reach each other across nodes",
+      command: pathCommand(finding) ?? checkNodesCommand,
+      autoFixable: false,
+    },
+  ];
+}
+
+function backupFindings(checks: readonly NodeCheck[], directory: string): Finding[] {
+  // If no server has the archive, it is gone, which the backup itself reports.
+  const reference = checks.find(({ backups }) => backups === "same")?.node;
+  return checks.flatMap(({ node, backups }): Finding[] => {
+    const problem =
+      (backups === "missing" && "does not exist") ||
+      (backups === "unreadable" && "cannot be read") ||
+      (backups === "different" && reference !== undefined && `is not the one that has the backups on ${reference}`);
+    if (!problem) return [];
+    return [
+      {
+        id: "BackupsNotShared",
+        about: node,
+        severity: "high",
+        finding: `the backup directory ${directory} on ${node} ${problem}`,
+        risk: `backups fail whenever ${node} is the leader or has a volume. Every server needs the same share at that path, also in /etc/fstab; or back up to an S3 bucket`,
+        command: `mount SHARE ${quoted(directory)}   # on ${node}`,
+        autoFixable: false,
+      },
+    ];
+  });
+}
+
+function failoverFindings({ node, poolProblem, watchdogProblem }: NodeCheck): Finding[] {
+  const findings: Finding[] = [];
+  const add = (id: Finding["id"], finding: string, risk: string, command: string) =>
+    findings.push({ id, about: node, severity: "low", finding, risk, command, autoFixable: false });
+  if (poolProblem !== undefined)
+    add(
+      "NoBtrfs",
+      `the server ${node} cannot keep a copy of an app's volumes: ${poolProblem}`,
+      "apps with volumes cannot fail over to it",
+      poolProblem.includes("btrfs-progs")
+        ? `apt-get install btrfs-progs   # on ${node}`
+        : `${checkNodesCommand}   # checks again`,
+    );
+  if (watchdogProblem !== undefined)
+    add(
+      "NoWatchdog",
+      `the server ${node} has no watchdog: ${watchdogProblem}`,
+      "apps with volumes do not fail over from it automatically",
+      `modprobe softdog   # on ${node}; if its kernel lacks the module, install the distribution's kernel`,
+    );
+  return findings;
+}
+
+function encryptionFindings(checks: readonly NodeCheck[]): Finding[] {
+  const exposed = checks
+    .flatMap(({ paths }) => paths)
+    .filter(({ kind, via }) => kind !== undefined && kind !== "wireguard" && !isPrivateIpv4(via));
+  if (exposed.length === 0) return [];
+  const nodes = [...new Set(exposed.map(({ node, via }) => `${node} (${via})`))].sort();
+  return [
+    {
+      id: "PodTrafficUnencrypted",
+      severity: "low",
+      finding: `pod traffic crosses a public network unencrypted, to ${nodes.join(", ")}`,
+      risk: "others on that network can read visitors' requests and database queries between nodes. Use WireGuard, or set --node-ip to addresses on a private network",
+      command:
+        "apt-get install wireguard-tools   # on every node; then on each in turn: echo WHERRY_POD_NETWORK=wireguard >>/etc/default/wherry && systemctl restart wherry",
+      autoFixable: false,
+    },
+  ];
+}

@@ -1,0 +1,60 @@
+/** The step before a join: the server checks the token, and tells the host how to start. See installation/DESIGN.md. */
+import { readInstallationRecord } from "../../additions/installation/record.ts";
+import type { ClusterService } from "../../api/cluster_service.ts";
+import type { Client } from "../../client/client.ts";
+import type { Env } from "../../env/env.ts";
+import { nodeKind } from "../../kinds/core/node.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
+import { isPrivateIpv4 } from "../../lib/ipv4.ts";
+import type { Config } from "../config/config.ts";
+import { readRestoredSettings } from "../config/restore_flags.ts";
+import { checkJoinToken } from "./join_tokens.ts";
+import type { Servers } from "./membership.ts";
+
+export interface PrivateAddressEnv {
+  /** The host's IPv4 addresses, sorted. */
+  readonly localAddresses?: () => readonly string[];
+  /** Restarts this server with another of the host's addresses as its node IP, and keeps that for later starts. */
+  readonly moveToPrivateAddress?: (address: string) => void;
+}
+
+export interface PrepareJoinOptions extends PrivateAddressEnv, Pick<Env, "clock" | "disk"> {
+  readonly client: Client;
+  readonly config: Config;
+  readonly servers: Pick<Servers, "otherNames">;
+}
+
+/** The settings that servers should agree on, and that name no file and hold no secret. */
+const serverSettings =
+  /^(cluster-(cidr|dns|domain)|service-(cidr|node-port-range)|api-address|tls-san|pod-network|load-balancer-pool|dns-forward|ingress-.*|acme-email|default-.*-toleration-seconds)$/;
+const sharedSettings = { server: serverSettings, agent: /^pod-network$/, witness: undefined };
+
+export function prepareJoin(options: PrepareJoinOptions): NonNullable<ClusterService["prepareJoin"]> {
+  const { config, disk } = options;
+  return async (tokenText, readRequest) => {
+    const token = await checkJoinToken(options, tokenText);
+    const { role, address } = await readRequest();
+    token.requireRole(role);
+    if (role !== "witness" && address !== undefined && (await shouldMove(options, address))) {
+      options.moveToPrivateAddress?.(address);
+      const message = `the server is moving to its private address ${address}`;
+      throw new StatusError(503, "ServiceUnavailable", message, { retryAfterSeconds: 1 });
+    }
+    const own = {
+      ...(await readRestoredSettings(disk, config.dataDir)),
+      ...(await readInstallationRecord(disk, config.dataDir))?.settings,
+    };
+    const settings = Object.fromEntries(Object.entries(own).filter(([name]) => sharedSettings[role]?.test(name)));
+    return { nodeIp: config.nodeIp, settings };
+  };
+}
+
+/** Only the first node moves, because other nodes may not reach the private address. */
+async function shouldMove(options: PrepareJoinOptions, address: string): Promise<boolean> {
+  const { config, client, servers, localAddresses, moveToPrivateAddress } = options;
+  const isFree = !config.isNodeIpGiven && config.bindAddress === "0.0.0.0" && !isPrivateIpv4(config.nodeIp);
+  const isFloating = address === config.apiAddress || config.loadBalancerPool?.overlaps(`${address}/32`);
+  const isOwn = isPrivateIpv4(address) && localAddresses?.().includes(address) && !isFloating;
+  if (!isFree || !isOwn || moveToPrivateAddress === undefined || servers.otherNames().length > 0) return false;
+  return (await client.list(nodeKind)).items.every(({ metadata }) => metadata.name === config.nodeName);
+}

@@ -1,0 +1,66 @@
+/** Keeps a node on the private network through which its cluster was joined. See installation/DESIGN.md. */
+import { readInstallationRecord, updateInstallationRecord } from "../../additions/installation/record.ts";
+import { containsNode } from "../../additions/installation/service_setup.ts";
+import { sleep } from "../../env/clock.ts";
+import type { Env } from "../../env/env.ts";
+import { isPrivateIpv4 } from "../../lib/ipv4.ts";
+import type { Config } from "../config/config.ts";
+import { JoinError, requestJoinSettings } from "../members/join.ts";
+
+export interface AddressEnv extends Env {
+  readonly hostAddresses: () => readonly string[];
+  readonly resolveIpv4: (host: string) => Promise<string | undefined>;
+  readonly sourceAddressTo: (address: string) => Promise<string | undefined>;
+}
+
+/** At boot, a second interface may get its address later than the first. */
+const addressWaitMs = 30_000;
+
+/** Makes `address` the node IP. A public address that it replaces stays the one for visitors. */
+export function atPrivateAddress(config: Config, address: string): Config {
+  const { externalIps = [] } = config.node;
+  const keepsPublic = !isPrivateIpv4(config.nodeIp) && externalIps.every((one) => one.includes(":"));
+  const node = keepsPublic ? { ...config.node, externalIps: [config.nodeIp, ...externalIps] } : config.node;
+  return { ...config, nodeIp: address, node };
+}
+
+export async function savePrivateAddress({ disk }: Env, dataDir: string, privateAddress: string): Promise<void> {
+  await updateInstallationRecord(disk, dataDir, (record) => ({ ...record, privateAddress }));
+}
+
+/** Applies the node's private address, if it has one. A node that is about to join asks its server first. */
+export async function withPrivateAddress(config: Config, env: AddressEnv): Promise<Config> {
+  const { disk, clock, log, hostAddresses } = env;
+  if (config.isNodeIpGiven) return config;
+  if (config.server !== undefined && !(await containsNode(disk, config.dataDir))) {
+    const chosen = await addressTowardsServer({ ...config, server: config.server }, env);
+    await updateInstallationRecord(disk, config.dataDir, (record) => ({ ...record, privateAddress: chosen }));
+  }
+  const address = (await readInstallationRecord(disk, config.dataDir))?.privateAddress;
+  if (address === undefined) return config;
+  for (const endMs = clock.monotonicMs() + addressWaitMs; clock.monotonicMs() < endMs; await sleep(clock, 500))
+    if (hostAddresses().includes(address)) return atPrivateAddress(config, address);
+  log.warn("this host has lost the private address that the other nodes use; restore it, or set --node-ip", {
+    address,
+    using: config.nodeIp,
+  });
+  return config;
+}
+
+/** The private address from which this host reaches the server's node IP. Undefined if that is its default address. */
+async function addressTowardsServer(config: Config & { readonly server: string }, env: AddressEnv) {
+  const { server, token, agent } = config;
+  const { hostAddresses, resolveIpv4, sourceAddressTo } = env;
+  const resolved = await resolveIpv4(new URL(server).hostname);
+  const address = resolved !== undefined && isPrivateIpv4(resolved) ? resolved : undefined;
+  if (address === undefined && !hostAddresses().some((one) => one !== config.nodeIp && isPrivateIpv4(one)))
+    return undefined;
+  const request = { server, token, role: agent ? "agent" : "server", address } as const;
+  // The join itself reports a rejection.
+  const response = await requestJoinSettings(request, env, new AbortController().signal).catch((error: unknown) => {
+    if (!(error instanceof JoinError)) throw error;
+  });
+  if (!response) return undefined;
+  const source = (await sourceAddressTo(response.nodeIp)) ?? config.nodeIp;
+  return source !== config.nodeIp && isPrivateIpv4(source) && hostAddresses().includes(source) ? source : undefined;
+}
