@@ -4,6 +4,7 @@ import { agentsGroup } from "../../api/rbac/node_authorizer.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { firstReplicaRecord, replicaAnnotation, replicatedDriver } from "../../kinds/storage/replicated.ts";
 import { holdAnnotation } from "../../kinds/storage/volume_hold.ts";
+import { imageVolumeKey } from "../../wherry_api/storage/image_volumes.ts";
 import { AgentRestriction, type AgentRestrictionOptions } from "./restriction.ts";
 
 /**
@@ -146,4 +147,9 @@ test("an agent can resize its local volume, but cannot change its hold annotatio
     "can only change the capacity",
   );
   expect(await validateUpdate(localVolume("n1"), localVolume("worker"))).toContain("on its own disk");
+  const ofImageOn = (node: string) => {
+    const record = { namespace: "a", project: "a", service: "db", slot: "0", path: "/data", node, dockerVolume: "v" };
+    return { ...old, metadata: { name: "pv", annotations: { [imageVolumeKey]: JSON.stringify(record) } } };
+  };
+  expect(await validateUpdate(ofImageOn("worker"), ofImageOn("n1"))).toContain("to another node");
 });

@@ -196,7 +196,8 @@ export class AgentRestriction implements AdmissionPlugin {
     // Reject Secret references, because an agent is allowed to read the Secrets that its volumes refer to.
     const hasSecret = Object.keys(csi ?? {}).some((field) => field.endsWith("SecretRef"));
     const hasHoldAnnotation = volume.metadata.annotations?.[holdAnnotation] !== undefined;
-    if (!isStoredOn(agent, volume) || hasHoldAnnotation || hasSecret || namespace === "" || name === "")
+    const isOwn = isStoredOn(agent, volume) && (imageVolumeOf(volume)?.node ?? agent) === agent;
+    if (!isOwn || hasHoldAnnotation || hasSecret || namespace === "" || name === "")
       return "can only create volumes on its own disk, each for a claim";
     const { standby, requested, group, promotion } = replicaRecordOf(volume) ?? {};
     if ((standby ?? requested ?? group ?? promotion) !== undefined)
@@ -308,6 +309,9 @@ function volumeProblem(agent: string, volume: Volume | undefined, old: Volume): 
   // those pods are later created with an administrator's rights.
   if (volume.metadata.annotations?.[holdAnnotation] !== old.metadata.annotations?.[holdAnnotation])
     return "cannot change the hold on a volume";
+  // A move or a conversion reads an image's volume on the node that its annotation names.
+  if (![undefined, agent, imageVolumeOf(old)?.node].includes(imageVolumeOf(volume)?.node))
+    return "cannot assign a volume to another node";
   const isSpecSameExceptCapacity = equalJson({ ...volume.spec, capacity: null }, { ...old.spec, capacity: null });
   return isSpecSameExceptCapacity ? undefined : "can only change the capacity and the metadata of a volume";
 }
