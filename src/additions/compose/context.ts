@@ -79,6 +79,7 @@ export interface ConversionContext {
   readonly builtImages: ReadonlyMap<string, ServiceImage>;
   readonly domains: readonly Domain[];
   readonly earlier: EarlierChoices;
+  readonly failsOver: boolean;
   /** See `ServiceInfo.labelError`. The keys are the services' object names. */
   readonly labelErrors: Map<string, string>;
   /** The text of the copied files that are not private. It is searched for ports, such as "app:9000". */

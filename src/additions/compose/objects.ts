@@ -58,6 +58,8 @@ export interface ConversionOptions extends DomainOptions {
    * Docker Compose would give it.
    */
   readonly images?: BuiltImages | undefined;
+  /** If true, configuration files are copied to the cluster, because a bind mount would tie a service to its node. */
+  readonly failsOver?: boolean | undefined;
 }
 
 /**
@@ -70,6 +72,7 @@ export async function projectToObjects(
   {
     isLenient = false,
     images = {},
+    failsOver = false,
     earlier = { routes: [], dataSources: [], copiedMounts: [] },
     ...domainOptions
   }: ConversionOptions = {},
@@ -96,6 +99,7 @@ export async function projectToObjects(
     builtImages,
     domains: resolveDomains({ project, specs, builtImages, objectNames: names, earlier, note }, domainOptions),
     earlier,
+    failsOver,
     labelErrors: new Map(),
     fileTexts: [],
     objectNames: names,

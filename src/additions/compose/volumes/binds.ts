@@ -73,8 +73,8 @@ export async function mountBind(
   const isApplicationData = readOnly !== true && files?.some((one) => one.bytes.includes(0)) === true;
   // The source is a socket, a pipe or a symbolic link.
   const isSpecialFile = isFile && files?.length === 0;
-  const mustMountInPlace =
-    !isFile || isSpecialFile || files === undefined || isApplicationData || !collector.mayRunOnOtherNodes;
+  const mayMove = collector.mayRunOnOtherNodes || context.failsOver;
+  const mustMountInPlace = !isFile || isSpecialFile || files === undefined || isApplicationData || !mayMove;
   // A writable mount leaves its copy, because a copy is read-only.
   const staysCopy = wasCopied && readOnly === true && files !== undefined && files.length > 0;
   if (localNode !== undefined && mustMountInPlace && !staysCopy) {

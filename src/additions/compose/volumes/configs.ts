@@ -40,7 +40,8 @@ export async function mountConfigOrSecret(
   // - The file is not world-readable, so its owner matters, and the pod runs only on this node.
   const needsOriginal =
     localContent !== undefined &&
-    (sourceFile === undefined || (!isWorldReadable(sourceFile.mode) && !collector.mayRunOnOtherNodes));
+    (sourceFile === undefined ||
+      (!isWorldReadable(sourceFile.mode) && !collector.mayRunOnOtherNodes && !context.failsOver));
   if (typeof file === "string" && needsOriginal && (await context.directories.nodeName()) !== undefined) {
     const names = { service, name: context.objectNames.get(service) ?? service };
     const volume = { type: "bind", source: file, target: mountPath, read_only: true } as const;

@@ -24,7 +24,7 @@ import {
  * The size that a PVC requests if the Compose file gives none. Local volumes use only the space that they need, but
  * other storage classes allocate the full size.
  */
-const defaultClaimSize = "10Gi";
+export const defaultClaimSize = "10Gi";
 
 export async function mountVolume(
   context: ConversionContext,

@@ -14,6 +14,7 @@ import {
   type ConversionRequest,
   conversionsPath,
 } from "../../../wherry_api/deploy/failover.ts";
+import { localPathProvisioner } from "../../../wherry_api/storage/local_path.ts";
 import { type DeployContext, DeployError } from "../context.ts";
 import type { Manifest } from "../manifest.ts";
 import type { FailoverPlan } from "../plan/plan.ts";
@@ -86,19 +87,27 @@ export async function reportWhenArmed(context: DeployContext, applied: readonly 
   for (const { namespace, object } of applied.filter((one) => isKind(one, "Deployment")))
     for (const { persistentVolumeClaim: { claimName = "" } = {} } of podTemplateOf(object)?.spec.volumes ?? [])
       if (claimName !== "") paths.set(claimName, resourcePath(persistentVolumeClaimKind, namespace, claimName));
-  const isWaiting = async (path: string) => {
+  const local: string[] = [];
+  const isWaiting = async (name: string, path: string) => {
     const annotations = (await findObject(api, path))?.metadata?.annotations ?? {};
     const provisioner = annotations[volumeAnnotations.provisioner] ?? replicatedDriver;
+    if (provisioner === localPathProvisioner) local.push(name);
     return provisioner === replicatedDriver && annotations[armedAnnotation] === undefined;
   };
   if (paths.size > 0) await report({ type: "progress", text: "copying the volumes to a second server" });
   for (const deadlineMs = clock.monotonicMs() + armingTimeoutMs; ; await sleep(clock, pollMs, signal)) {
-    for (const [name, path] of paths) if (!(await isWaiting(path).catch(() => true))) paths.delete(name);
-    if (paths.size === 0) return report({ type: "progress", text: "failover is on" });
-    if (clock.monotonicMs() > deadlineMs || signal?.aborted) break;
+    for (const [name, path] of paths) if (!(await isWaiting(name, path).catch(() => true))) paths.delete(name);
+    if (paths.size === 0 || clock.monotonicMs() > deadlineMs || signal?.aborted) break;
   }
-  await report({
-    type: "note",
-    text: `failover does not protect ${[...paths.keys()].join(", ")} yet: the first copy is still in progress, or the server has no watchdog. To see which, run: wherry status`,
-  });
+  if (local.length > 0)
+    await report({
+      type: "note",
+      text: `failover does not protect ${local.join(", ")}, whose class keeps the data on one server. To convert it, set driver_opts.class to replicated`,
+    });
+  if (paths.size > 0)
+    await report({
+      type: "note",
+      text: `failover does not protect ${[...paths.keys()].join(", ")} yet: the first copy is still in progress, or the server has no watchdog. To see which, run: wherry status`,
+    });
+  if (local.length + paths.size === 0) await report({ type: "progress", text: "failover is on" });
 }

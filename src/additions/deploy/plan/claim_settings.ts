@@ -11,6 +11,7 @@ import {
   builtInReplicatedClass,
   failoverClassName,
 } from "../../../wherry_api/storage/replicated_classes.ts";
+import { defaultClaimSize } from "../../compose/volumes/docker_volumes.ts";
 import type { Bundle } from "../bundle.ts";
 import type { Manifest } from "../manifest.ts";
 import { lastApplied } from "../patch/last_applied.ts";
@@ -30,6 +31,7 @@ const sizeOf = ({ object }: LiveObject) => String(fieldOf(object, "spec", "resou
 export function withExistingClaimSettings(
   { objects }: ClusterSnapshot,
   bundle: Bundle,
+  turnsFailoverOff: boolean,
 ): { bundle: Bundle; notes: string[]; changedClasses: ClaimToConvert[] } {
   if (bundle.project === undefined) return { bundle, notes: [], changedClasses: [] };
   const changedClasses: ClaimToConvert[] = [];
@@ -41,14 +43,18 @@ export function withExistingClaimSettings(
     if (live === undefined) return wanted;
     const mustConvert = classOf(live) !== undefined && isLocalClaim(live) && !isLocalClaim(wanted);
     if (mustConvert) changedClasses.push({ claim: manifest.name, className: String(classOf(wanted)) });
-    const claim = mustConvert ? withField(wanted, classPath, classOf(live)) : withExistingClass(wanted, live);
+    const claim = mustConvert
+      ? withField(wanted, classPath, classOf(live))
+      : withExistingClass(wanted, live, turnsFailoverOff);
     if (isLocalClaim(wanted) && !isLocalClaim(claim))
       notes.push(`the volume ${manifest.name} keeps its data and its copy on another server, but does not fail over`);
     const [size, liveSize] = [manifest, live].map((one) => tryParseQuantity(sizeOf(one)));
     if (size === undefined || liveSize === undefined || compareQuantities(size, liveSize) >= 0) return claim;
-    notes.push(
-      `the volume ${manifest.name} keeps its size of ${sizeOf(live)}, because a volume cannot shrink. Raise its driver_opts.size to match`,
-    );
+    // A conversion enlarges volumes whose files name no size.
+    if (!hasFailoverMark(manifest.object) || sizeOf(manifest) !== defaultClaimSize)
+      notes.push(
+        `the volume ${manifest.name} keeps its size of ${sizeOf(live)}, because a volume cannot shrink. Raise its driver_opts.size to match`,
+      );
     return withField(claim, ["spec", "resources", "requests", "storage"], sizeOf(live));
   });
   // A pod can be fenced only from its start, so turning failover on re-creates the pods.
@@ -73,8 +79,10 @@ function withWantedClass(claim: Manifest, live: LiveObject | undefined): Manifes
 }
 
 /** A volume stays replicated. The two built-in classes differ only in failover, which an annotation can override. */
-function withExistingClass(claim: Manifest, live: LiveObject): Manifest {
-  const hasDefaultClass = classOf(claim) === undefined && fieldOf(lastApplied(live.object), ...classPath) === undefined;
+function withExistingClass(claim: Manifest, live: LiveObject, turnsFailoverOff: boolean): Manifest {
+  // After an interrupted deploy, a converted claim looks as if it had its class by default.
+  const hasDefaultClass =
+    !turnsFailoverOff && classOf(claim) === undefined && fieldOf(lastApplied(live.object), ...classPath) === undefined;
   if (hasDefaultClass || !isBuiltInReplicated(live) || !(isLocalClaim(claim) || isBuiltInReplicated(claim)))
     return claim;
   const kept = withField(claim, classPath, classOf(live));

@@ -196,9 +196,12 @@ async function composeBundleOf(api: RestClient, version: AppVersion): Promise<Bu
     files: reader,
   });
   const effects = { files: reader, directories: { nodeName: async () => node, read } };
-  const guessed = await projectToObjects(parsed, effects, version);
+  const guessed = await projectToObjects(parsed, effects, { ...version, failsOver: version.failover });
   const earlier = await findEarlierChoices(api, async () => ({ name, namespace }), guessed);
-  const converted = earlier === undefined ? guessed : await projectToObjects(parsed, effects, { ...version, earlier });
+  const converted =
+    earlier === undefined
+      ? guessed
+      : await projectToObjects(parsed, effects, { ...version, earlier, failsOver: version.failover });
   const objects = converted.objects.map((one) => withFailoverMark(one, version.failover === true));
   return { ...composeBundle({ ...converted, objects }, namespace, "compose.yaml"), projectName: name };
 }

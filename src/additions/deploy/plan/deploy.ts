@@ -44,7 +44,7 @@ import { belongsToAny } from "./usage.ts";
 
 /** Plans how to deploy a bundle (a set of manifests and settings) to the observed cluster. */
 export function planDeploy(observed: ClusterSnapshot, originalBundle: Bundle, options: PlanOptions = {}): Plan {
-  const { bundle, notes, changedClasses } = fitToCluster(observed, originalBundle);
+  const { bundle, notes, changedClasses } = fitToCluster(observed, originalBundle, options);
   const comparison = compare(observed, bundle, originalBundle, options);
   // Leftovers are the app's live objects that are not in the new files. They are removed automatically, except
   // for `orphans`, which are removed only on request.
@@ -127,10 +127,14 @@ export function planDeploy(observed: ClusterSnapshot, originalBundle: Bundle, op
 }
 
 /** Rewrites the manifests so that they keep what is deployed: data, restrictions and unchanged pods. */
-function fitToCluster(observed: ClusterSnapshot, original: Bundle) {
+function fitToCluster(observed: ClusterSnapshot, original: Bundle, options: PlanOptions) {
   const withFinalTemplates = (input: Bundle) => {
     const reused = reuseExistingVolumes(observed, input);
-    const { bundle, notes, changedClasses } = withExistingClaimSettings(observed, reused.bundle);
+    const { bundle, notes, changedClasses } = withExistingClaimSettings(
+      observed,
+      reused.bundle,
+      options.settingsChange?.failover === null,
+    );
     return { bundle: withRollingUpdates(observed, bundle), notes: [...reused.notes, ...notes], changedClasses };
   };
   const fitted = withFinalTemplates(withRunningConfigMaps(observed, original, (one) => withFinalTemplates(one).bundle));

@@ -78,3 +78,23 @@ test("--no-failover names a volume for which the Compose file keeps failover on"
   expect(await notesAfter(inFile)).toContain("data still fails over");
   expect(await notesAfter(local)).not.toContain("still fails over");
 });
+
+test("a mounted configuration file is copied, and is no obstacle", async () => {
+  const files = { "my.cnf": "[mysqld]" };
+  const version = { services: serviceWithVolumes("db", "./my.cnf:/etc/my.cnf:ro"), files, node: "n1" };
+  expect((await planAfter([version, on(version)])).problems).toEqual([]);
+});
+
+test("--no-failover turns off a conversion whose deploy was interrupted, or says how", async () => {
+  const version = { services: local.services };
+  const convert: ScenarioStep = ({ objects }) => {
+    for (const [path, object] of objects)
+      if (object.kind === "PersistentVolumeClaim")
+        objects.set(path, { ...object, spec: { ...(object.spec as object), storageClassName: "replicated-failover" } });
+  };
+  const turnOff = { settingsChange: { failover: null } };
+  const { steps } = await planAfter([version, convert, { ...version, ...turnOff }]);
+  expect(JSON.stringify(steps)).toContain('"wherry.io/failover-after":"never"');
+  const { notes } = await planAfter([version, convert, { ...external, ...turnOff }]);
+  expect(notes.join()).toContain("wherry annotate pvc data -n shop");
+});

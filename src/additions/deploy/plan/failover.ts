@@ -7,6 +7,7 @@ import { imageVolumeClaims } from "../record/services.ts";
 import { containersOf, findByKindAndName, hostnameLabel, isKind, projectOf } from "../record/workloads.ts";
 import { isLocalClaim } from "./claim_settings.ts";
 import type { Comparison, ServiceChange } from "./comparison.ts";
+import type { LiveObject } from "./plan.ts";
 import { podTemplateOf, referencesObject } from "./usage.ts";
 
 const claimKind = "PersistentVolumeClaim";
@@ -21,16 +22,16 @@ export function planFailover(comparison: Comparison, changedClasses: readonly Cl
   // An external volume, or one that began as an image's VOLUME, is only mounted.
   const onlyMounted = observed.objects.filter(
     (one) =>
-      isOn &&
       isKind(one, claimKind) &&
       one.namespace === bundle.namespace &&
-      isLocalClaim(one) &&
       !isListed(bundle.manifests, one.name) &&
       changes.some(({ manifest }) => referencesObject(manifest.object, one.object)),
   );
   const conversions = [
     ...changedClasses.filter(({ claim }) => isListed(manifestsToApply, claim)),
-    ...onlyMounted.map(({ name }) => ({ claim: name, className: failoverClassName })),
+    ...onlyMounted
+      .filter((one) => isOn && isLocalClaim(one))
+      .map(({ name }) => ({ claim: name, className: failoverClassName })),
   ];
   const isTurnedOn = isOn && !wasOn;
   const obstacles = isOn ? [...new Set(changes.flatMap((change) => obstaclesOf(comparison, change)))] : [];
@@ -43,23 +44,33 @@ export function planFailover(comparison: Comparison, changedClasses: readonly Cl
     notes: [
       ...(isTurnedOn && hasVolumes ? [costNote] : []),
       ...(isRollback ? obstacles : []),
-      ...stillOnNotes(comparison),
+      ...stillOnNotes(comparison, onlyMounted),
     ],
   };
 }
 
 const costNote =
-  "failover has a cost. A database's commits become slower, because its volume is on btrfs. The volumes are copied to a second server every 10 s, so a failover loses the writes since the last copy: usually up to 10 s of them, and at most 60 s";
+  "failover has a cost. A database's commits become slower, because its volume is on btrfs. The volumes are copied to a second server every 10 s, so a failover loses the writes since the last copy: usually up to 10 s of them, and at most 60 s. A volume's size, by default 10 GiB, becomes a limit";
 
-function stillOnNotes({ options, manifestsToApply }: Comparison): string[] {
+function failsOver({ object }: Pick<LiveObject, "object">): boolean {
+  const isOnByClass = fieldOf(object, "spec", "storageClassName") === failoverClassName;
+  return (object.metadata?.annotations?.[failoverAfterAnnotation] ?? (isOnByClass ? "" : "never")) !== "never";
+}
+
+function stillOnNotes({ options, manifestsToApply }: Comparison, onlyMounted: readonly LiveObject[]): string[] {
   if (options.settingsChange?.failover !== null) return [];
-  return manifestsToApply.flatMap(({ name, object }) => {
-    const isOnByClass = fieldOf(object, "spec", "storageClassName") === failoverClassName;
-    const delay = object.metadata?.annotations?.[failoverAfterAnnotation] ?? (isOnByClass ? "" : "never");
-    return delay === "never"
-      ? []
-      : `the volume ${name} still fails over, because its driver_opts in the Compose file say so`;
-  });
+  const listed = manifestsToApply.filter(failsOver);
+  return [
+    ...listed.map(
+      ({ name }) => `the volume ${name} still fails over, because its driver_opts in the Compose file say so`,
+    ),
+    ...onlyMounted
+      .filter(failsOver)
+      .map(
+        ({ name, namespace }) =>
+          `the volume ${name} still fails over, because the app only mounts it. To turn that off, run: wherry annotate pvc ${name} -n ${namespace} --overwrite ${failoverAfterAnnotation}=never`,
+      ),
+  ];
 }
 
 function obstaclesOf({ observed, bundle, liveOf }: Comparison, { manifest, next }: ServiceChange): string[] {

@@ -39,7 +39,9 @@ export async function convertApp(
   const addedToDotEnv = extendsDotEnv && Object.keys(variables).length > 0 ? variables : undefined;
   const domainOptions = domainOptionsOf(settings, project);
   const complete = { ...withServiceSettings(project, settings), addedToDotEnv };
-  const convert = (domains: DomainOptions) => projectToObjects(complete, effects, { ...options, ...domains });
+  const failsOver = settings.failover === true;
+  const convert = (domains: DomainOptions) =>
+    projectToObjects(complete, effects, { ...options, ...domains, failsOver });
   // A template and a Dockerfile app take their domain from the settings alone.
   const mayHaveLabels = previewOf !== undefined && !project.mainDomain && !project.dockerfile;
   const onLabelDomain = mayHaveLabels ? await convertOnLabelDomain(convert, settings, previewOf) : undefined;
@@ -59,7 +61,7 @@ export async function convertApp(
   return {
     ...converted,
     objects: objects.map((object) =>
-      probe && isIngress(object) ? withProbe(object, probe) : withFailoverMark(object, settings.failover === true),
+      probe && isIngress(object) ? withProbe(object, probe) : withFailoverMark(object, failsOver),
     ),
     notes: [
       ...converted.notes,

@@ -17,7 +17,8 @@ test.each<[string, (typeof onN1)[], number[], RegExp[]]>([
 });
 
 test.each([
-  [7, "10Gi"],
+  [5, "10Gi"],
+  [7, "14Gi"],
   [9, "18Gi"],
   [30, "60Gi"],
 ])("a volume of 10Gi with %d GiB of data gets %s", (used, expected) => {

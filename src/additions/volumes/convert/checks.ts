@@ -151,10 +151,10 @@ async function memberOf(
   return { claim: name, className, node, usedBytes, size, epoch, source };
 }
 
-/** A local volume's size is rarely enforced, and a replicated one's always is. So one that would be full grows. */
+/** A local volume's size is rarely enforced, and a replicated one's always is. So it gets room to grow. */
 export function sizeFor(source: Member["source"], usedBytes: number): string {
   const isNominal = imageVolumeOf(source) !== undefined;
-  if (!isNominal && usedBytes * 1.25 <= capacityBytesOf(source)) return source.spec.capacity?.storage ?? "0";
+  if (!isNominal && 2 * usedBytes <= capacityBytesOf(source)) return source.spec.capacity?.storage ?? "0";
   return `${Math.ceil(Math.max(2 * usedBytes, isNominal ? defaultBytes : 0) / gibibyte)}Gi`;
 }
 

@@ -3,6 +3,7 @@ import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts"
 import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
+import { isSystemPath } from "../../../wherry_api/storage/host_paths.ts";
 import { pinnedNodeOf } from "../../inventory/workloads.ts";
 
 /**
@@ -28,7 +29,8 @@ export function isMovableComposePod({ metadata, spec }: Observed<Pod>): boolean 
     metadata.ownerReferences?.some(({ kind }) => kind === "ReplicaSet") === true &&
     pinnedNodeOf(spec) === undefined &&
     !spec.volumes?.some(
-      ({ persistentVolumeClaim, ephemeral, hostPath }) => persistentVolumeClaim ?? ephemeral ?? hostPath,
+      ({ persistentVolumeClaim, ephemeral, hostPath }) =>
+        persistentVolumeClaim ?? ephemeral ?? (hostPath && !isSystemPath(hostPath.path ?? "")),
     )
   );
 }

@@ -237,13 +237,17 @@ async function putHold(
 }
 
 /**
- * Throws if the volume was moved to another node while its data was being staged. That is possible because staging can
+ * Throws if the volume was moved or converted while its data was being staged. That is possible because staging can
  * take hours, and the volume has no hold during that time.
  */
 async function checkUnmoved(client: Client, before: Volume): Promise<void> {
   const { name, uid } = before.metadata;
   const latest = await client.get(persistentVolumeKind, { name });
-  if (latest.metadata.uid !== uid || nodeOfVolume(latest) !== nodeOfVolume(before))
+  if (
+    latest.metadata.uid !== uid ||
+    nodeOfVolume(latest) !== nodeOfVolume(before) ||
+    isReplicated(latest) !== isReplicated(before)
+  )
     throw new StatusError(409, "RestoreFailed", `volume ${name} was moved during the restore. Run the restore again`);
 }
 
