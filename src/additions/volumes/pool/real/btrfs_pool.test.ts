@@ -130,6 +130,8 @@ describe.skipIf(!canRun)("the btrfs pool (needs root) (needs btrfs)", () => {
     }
     await pool.adjustQuota("table", sizeBytes);
     expect((await pool.usage("table")).limitBytes).toBe(sizeBytes);
+    // A node does this regularly. Without it, the pool can be full before the volume is.
+    await pool.ensureHeadroom();
     await expect(shell(data, "head -c 50M /dev/urandom >other")).rejects.toThrow("quota exceeded");
     await pool.remove("table");
   });
