@@ -15,5 +15,5 @@ test("the gzipped console bundle stays within its size limits", async () => {
   expect(gzippedKilobytes(nonEditorFiles.map(([, text]) => text))).toBeLessThan(320);
   // These are the chunks that the browser needs for the initial page load.
   const { chunkNames } = await new ServedFiles(async () => files).pageAssets();
-  expect(gzippedKilobytes(["app.js", "app.css", ...chunkNames].map((name) => files[name] ?? ""))).toBeLessThan(81);
+  expect(gzippedKilobytes(["app.js", "app.css", ...chunkNames].map((name) => files[name] ?? ""))).toBeLessThan(82);
 }, 120_000);

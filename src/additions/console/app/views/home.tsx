@@ -17,6 +17,7 @@ import { sourcesPath } from "../../../sources/sources_path.ts";
 import { Age, Failure, Stat } from "../components.tsx";
 import { useNamespaces } from "../fork_badge.tsx";
 import { linkTo, useLiveObjects, usePolled } from "../hooks.ts";
+import { lazyView } from "../lazy.tsx";
 import { backupStatePath, mountFailuresPath } from "../model/first_requests.ts";
 import { overviewFindings } from "../model/overview.ts";
 import { pathOf } from "../model/paths.ts";
@@ -27,9 +28,9 @@ import type { ViewProps } from "../view_props.ts";
 import { NoApps, ProjectCards } from "./apps.tsx";
 import { Findings, HealthBanner } from "./findings.tsx";
 import { ForecastStats, ForecastTables } from "./forecast.tsx";
-import { SurvivalNotice } from "./survival.tsx";
 
 const { home: texts } = strings;
+const SurvivalNotice = lazyView(async () => (await import("./survival.tsx")).SurvivalNotice);
 /** The ConfigMap with the backup status of items other than volumes: host paths, database dumps and local images. */
 const itemStatusPath = pathOf("v1", "configmaps", itemStatusConfigMap.namespace, itemStatusConfigMap.name);
 
