@@ -93,10 +93,15 @@ test("another namespace cannot take over a hostname or a port, even during a fai
     await clock.advance(20_000);
     await expectOwnerServes([...servers, agent], 10);
     const { items: events } = await run(client.list(eventKind, { namespace: "thief" }));
-    for (const reason of ["HostTaken", "AllocationFailed", "PortConflict"])
+    for (const reason of ["HostTaken", "AllocationFailed"])
       expect(events.flatMap((event) => (event.reason === reason ? event.message : [])).join()).toContain(
         'namespace "shop"',
       );
+    // The event of a port conflict is sent once, and can die with the leader. Its condition cannot.
+    const { status } = await run(client.get(serviceKind, webRefIn("thief")));
+    expect(status.conditions).toContainEqual(
+      expect.objectContaining({ reason: "PortTaken", message: expect.stringContaining('namespace "shop"') }),
+    );
     expect((await run(client.list(secretKind, { namespace: "thief" }))).items).toEqual([]);
 
     await run(
