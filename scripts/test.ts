@@ -21,7 +21,7 @@ Parts:
   quick     Run check, and the short unit and simulator tests that need neither root nor Docker
   check     Check types, formatting, lint and import rules
   unit      Run the unit and contract tests, including those that need root or Docker
-  sim       Run the simulator tests, four fleet seeds and volume sequences 1 to 15
+  sim       Run the simulator tests, three fleet seeds and volume sequences 1 to 15
   e2e       Build the executable and run the end-to-end tests, except those of "release"
   release   Build the executable and run the end-to-end tests of installation and of whole user journeys
   long      Run the other fleet seeds up to 200, volume sequences 16 to 2000, and all failover scenarios
@@ -182,12 +182,12 @@ async function quick(): Promise<void> {
 function simulate(): Promise<void> {
   if (filesOf("sim").length === 0) return Promise.resolve();
   const idle = { idle: true };
-  const fleets = [fleetTask("heavy", "8..8", idle), fleetTask("light", "1..3", idle)];
+  const fleets = [fleetTask("light", "1..3", idle)];
   const regressions = "197,244,316,416,422,604,816";
   const sequences = [
     sequencesTask("volume", `1..15,${regressions}`, idle),
-    sequencesTask("deploy", "1..8", idle),
-    sequencesTask("tenant", "1..6", idle),
+    sequencesTask("deploy", "1..4", idle),
+    sequencesTask("tenant", "1..3", idle),
   ];
   return runTasks([...batchTasks("sim", 6, idle), ...fleets, ...sequences], 2);
 }
@@ -206,6 +206,7 @@ const releaseSuite = [
   "application",
   "backup_guide",
   "console_journey",
+  "deploy_sequences",
   "k3s_manifests",
   "packages",
   "push_journey",
@@ -213,6 +214,7 @@ const releaseSuite = [
   "systemd",
   "tutorial",
   "verdicts",
+  "volume_sequences",
 ].map((name) => `test/e2e/${name}.test.ts`);
 
 /** Together with the runs on the host's daemon, these cover both image stores. */
@@ -317,9 +319,9 @@ if (parts.has("unit") || parts.has("e2e") || parts.has("release"))
   });
 await Promise.all(background);
 if (parts.has("long")) {
-  const fleets = [fleetTask("heavy", "9..10"), fleetTask("light", "4..105"), fleetTask("light", "106..200")];
+  const fleets = [fleetTask("heavy", "8..10"), fleetTask("light", "4..105"), fleetTask("light", "106..200")];
   const volumes = [sequencesTask("volume", "16..1000"), sequencesTask("volume", "1001..2000")];
-  const others = [sequencesTask("deploy", "9..300"), sequencesTask("tenant", "7..100"), failoverScenarios];
+  const others = [sequencesTask("deploy", "5..300"), sequencesTask("tenant", "4..100"), failoverScenarios];
   await runTasks([...fleets, ...volumes, ...others], 2);
 }
 
