@@ -1,6 +1,6 @@
 /** Asks nodes whether they can work together. `wherry doctor` and `wherry join` request these checks. */
 import { z } from "zod";
-import { abortAfter, type Clock } from "../../../env/clock.ts";
+import { type Clock, withinTime } from "../../../env/clock.ts";
 import type { Disk } from "../../../env/disk.ts";
 import { describeError } from "../../../env/log.ts";
 import type { NodeCheck } from "../../../wherry_api/node/node_check.ts";
@@ -69,9 +69,5 @@ async function checkBackups(
     if (file === undefined) return "present";
     return (await disk.exists(`${directory}/${file}`)) ? "same" : "different";
   };
-  const { signal, cancel } = abortAfter(clock, shareTimeoutMs);
-  const timedOut = new Promise<never>((_, reject) => signal.addEventListener("abort", () => reject(signal.reason)));
-  return Promise.race([look(), timedOut])
-    .catch(() => "unreadable" as const)
-    .finally(cancel);
+  return (await withinTime(clock, shareTimeoutMs, look()).catch(() => undefined)) ?? "unreadable";
 }

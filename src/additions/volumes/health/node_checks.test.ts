@@ -1,0 +1,21 @@
+import { expect, test } from "bun:test";
+import { VirtualClock } from "../../../sim/clock.ts";
+import { checkNodeTimeoutMs, serveNodeChecks } from "./node_checks.ts";
+
+test.each<[string, (path: string) => Promise<boolean>]>([
+  ["same", async () => true],
+  ["different", async (path) => path === "/mnt/backups"],
+  ["missing", async () => false],
+  ["unreadable", () => Promise.reject(new Error("EIO"))],
+  ["unreadable", () => new Promise(() => {})],
+])("a node reports its backup directory as %s, within the caller's time limit", async (expected, exists) => {
+  const clock = new VirtualClock();
+  let check = async (_request: object): Promise<object> => ({});
+  const handle = (_operation: unknown, handler: typeof check) => {
+    check = handler;
+  };
+  const [pool, podNetwork] = [{ unsupportedReason: async () => undefined }, { checkPaths: async () => [] }];
+  serveNodeChecks({ handle } as never, { clock, disk: { exists }, pool, podNetwork });
+  const result = check({ backups: { directory: "/mnt/backups", file: "latest.tar.gz.age" } });
+  expect(await clock.complete(result, checkNodeTimeoutMs)).toMatchObject({ backups: expected });
+});
