@@ -2,7 +2,7 @@
 import { mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { passwordSecretRef } from "../src/additions/volumes/backup/password.ts";
+import { passwordSecretRef } from "../src/data/volumes/backup/password.ts";
 import { eventually, must } from "../test/e2e/support/command.ts";
 import { DockerInNamespace } from "../test/e2e/support/docker_in_namespace.ts";
 import { wherry } from "../test/e2e/support/volume_cluster.ts";

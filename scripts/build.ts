@@ -150,7 +150,7 @@ try {
   );
   const app = JSON.stringify(await bundleConsole());
   writeFileSync(
-    join(directory, "src/additions/console/app_files.ts"),
+    join(directory, "src/console/app_files.ts"),
     `export type AppFiles = Readonly<Record<string, string>>;\nexport const builtApp: AppFiles | undefined = ${app};\n`,
   );
   process.chdir(directory);

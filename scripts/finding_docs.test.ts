@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { findingCatalog } from "../src/additions/diagnosis/findings/finding_catalog.ts";
+import { findingCatalog } from "../src/health/diagnosis/findings/finding_catalog.ts";
 import { findingsPage, findingsPath } from "./finding_docs.ts";
 import { readRepository } from "./markdown_links.ts";
 

@@ -2,7 +2,7 @@
 
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { type FindingEntry, findingCatalog } from "../src/additions/diagnosis/findings/finding_catalog.ts";
+import { type FindingEntry, findingCatalog } from "../src/health/diagnosis/findings/finding_catalog.ts";
 
 export const findingsPath = join(import.meta.dirname, "../docs/reference/findings.md");
 
@@ -23,7 +23,7 @@ function section([topic, entries]: [string, Readonly<Record<string, FindingEntry
 export function findingsPage(): string {
   return `# Findings and alerts
 
-<!-- Generated from src/additions/diagnosis/findings/finding_catalog.ts by \`bun scripts/finding_docs.ts\`. Do not edit. -->
+<!-- Generated from src/health/diagnosis/findings/finding_catalog.ts by \`bun scripts/finding_docs.ts\`. Do not edit. -->
 
 This page lists every problem that [\`wherry doctor\`](../guides/troubleshooting.md), the console and
 [alerts](../guides/monitoring.md#alerts) report. Each report includes a command that fixes or investigates the problem.

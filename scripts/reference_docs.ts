@@ -2,7 +2,6 @@
 
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { environmentVariableOf } from "../src/additions/installation/service.ts";
 import type { Cli } from "../src/cli/cli.ts";
 import type { CommandEntry } from "../src/cli/command_table/entry.ts";
 import { commandTable } from "../src/cli/command_table.ts";
@@ -22,6 +21,7 @@ import {
   unsupportedKubectlGlobalFlags,
 } from "../src/cli/kubectl_exceptions.ts";
 import { wrapText } from "../src/cli/output/word_wrap.ts";
+import { environmentVariableOf } from "../src/cluster/installation/service.ts";
 import { joinPage } from "../src/server/config/join_command.ts";
 import { flagUsage, type ServerCommand, type Setting, settingHelp } from "../src/server/config/settings.ts";
 import { upCommand } from "../src/server/config/up_command.ts";

@@ -99,7 +99,7 @@ describe("tidy", () => {
       'src/node/a.ts: "cannot be had" is not the standard term: use "cannot be pulled" or "is unavailable"',
     ]);
     expect(violations("src/node/a.ts", `log(\`🙂 \${pod} starts anew\`);`)).toHaveLength(1);
-    expect(violations("src/additions/console/app/a.tsx", "const a = <p>{name} is away</p>;")).toHaveLength(1);
+    expect(violations("src/console/app/a.tsx", "const a = <p>{name} is away</p>;")).toHaveLength(1);
     expect(violations("src/node/a.ts", `const gravity = json["gravity"];`)).toEqual([]);
     expect(violations("src/node/a.test.ts", `fail("The image cannot be had");`)).toEqual([]);
   });
@@ -132,9 +132,9 @@ describe("tidy", () => {
 
   test("finds a cycle through a .tsx file", () => {
     const rules = rulesOf(
-      ["src/additions/console/app/main.tsx", `import "./parts.tsx";`],
-      ["src/additions/console/app/parts.tsx", `import type { A } from "./a.ts";\nconst b = <p>it's</p>;`],
-      ["src/additions/console/app/a.ts", `import { b } from "./parts.tsx";`],
+      ["src/console/app/main.tsx", `import "./parts.tsx";`],
+      ["src/console/app/parts.tsx", `import type { A } from "./a.ts";\nconst b = <p>it's</p>;`],
+      ["src/console/app/a.ts", `import { b } from "./parts.tsx";`],
     );
     expect(rules).toEqual([expect.stringContaining("import cycle")]);
   });

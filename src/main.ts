@@ -32,7 +32,7 @@ async function run(): Promise<number> {
       return runNetnsHelperCommand(args);
     case "read-deploy-input":
       // Hidden: a server runs this command to parse a user's files without blocking its own event loop.
-      return (await import("./additions/deploy/read/real/child.ts")).readFromStandardInput();
+      return (await import("./apps/deploy/read/real/child.ts")).readFromStandardInput();
     default:
       return runCli();
   }
@@ -91,7 +91,7 @@ async function runThawCommand([dockerHost, ...containerIds]: readonly string[]):
     process.stderr.write("error: wherry thaw-containers is an internal command that wherry up starts\n");
     return 2;
   }
-  const { thawContainers } = await import("./additions/volumes/backup/real/thaw.ts");
+  const { thawContainers } = await import("./data/volumes/backup/real/thaw.ts");
   const { realClock: clock } = await import("./env/real/clock.ts");
   await thawContainers({ dockerHost, clock }, containerIds, /* retryForMs */ 24 * 3_600_000);
   return 0;
@@ -157,7 +157,7 @@ async function runCli(): Promise<number> {
     },
     files: realLocalFiles,
     commandRunner: realCommandRunner,
-    restic: (await import("./additions/volumes/backup/real/lazy_restic.ts")).lazyRestic(),
+    restic: (await import("./data/volumes/backup/real/lazy_restic.ts")).lazyRestic(),
     hostRoutes: async () => (await import("./env/real/host/inspector.ts")).readHostRoutes(),
     hostInspector: {
       inspect: async (options) => (await import("./env/real/host/inspector.ts")).realHostInspector.inspect(options),
@@ -190,16 +190,15 @@ async function runCli(): Promise<number> {
       return () => void process.off("SIGINT", exit);
     },
     restoreFiles: {
-      list: async (path) => (await import("./additions/volumes/restore/real/files.ts")).realRestoreFiles.list(path),
-      kindOf: async (path) => (await import("./additions/volumes/restore/real/files.ts")).realRestoreFiles.kindOf(path),
-      resolve: async (path) =>
-        (await import("./additions/volumes/restore/real/files.ts")).realRestoreFiles.resolve(path),
+      list: async (path) => (await import("./data/volumes/restore/real/files.ts")).realRestoreFiles.list(path),
+      kindOf: async (path) => (await import("./data/volumes/restore/real/files.ts")).realRestoreFiles.kindOf(path),
+      resolve: async (path) => (await import("./data/volumes/restore/real/files.ts")).realRestoreFiles.resolve(path),
       freeBytes: async (path) =>
-        (await import("./additions/volumes/restore/real/files.ts")).realRestoreFiles.freeBytes(path),
+        (await import("./data/volumes/restore/real/files.ts")).realRestoreFiles.freeBytes(path),
     },
     rollBackLocally: async (dataDir) => {
       const { lockDataDirectory } = await import("./server/process/host.ts");
-      return (await import("./additions/upgrade/real/rollback.ts")).rollBackLocally(dataDir, lockDataDirectory);
+      return (await import("./cluster/upgrade/real/rollback.ts")).rollBackLocally(dataDir, lockDataDirectory);
     },
     uninstall: {
       list: async (node) => (await import("./server/process/uninstall.ts")).describeHostRemoval(node),

@@ -4,7 +4,7 @@
  */
 import { copyFileSync } from "node:fs";
 import { join } from "node:path";
-import { dockerGogc } from "../../src/additions/diagnosis/findings/docker_heap.ts";
+import { dockerGogc } from "../../src/health/diagnosis/findings/docker_heap.ts";
 import { must } from "../../test/e2e/support/command.ts";
 import { DockerInNamespace } from "../../test/e2e/support/docker_in_namespace.ts";
 import {

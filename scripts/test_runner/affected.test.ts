@@ -30,7 +30,7 @@ test.each([
   ["src/a/leaf.test.ts", ["src/a/leaf.test.ts"]],
   ["src/b/child.test_support.ts", ["src/b/spawn.test.ts"]],
   ["src/b/samples/one.yaml", ["src/b/data.test.ts", "test/e2e/node.test.ts"]],
-  ["src/additions/volumes/one.yaml", ["test/e2e/node.test.ts"]],
+  ["src/data/volumes/one.yaml", ["test/e2e/node.test.ts"]],
   ["docs/guides/tls.md", ["scripts/links.test.ts"]],
   ["test/e2e/programs/server.ts", ["test/e2e/node.test.ts"]],
   ["package-lock.json", tests.map(({ path }) => path)],

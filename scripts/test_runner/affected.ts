@@ -33,7 +33,7 @@ function namesOf(path: string): string[] {
   if (isModule(path)) return [basename(path)];
   if (path.endsWith(".md")) return [basename(path), ".md"];
   // Skip module names such as "api", because they are too common to identify a data directory.
-  return path.replace(/^(src\/(additions\/)?)?[^/]+\//, "").split("/");
+  return path.replace(/^(src\/((apps|data|health|cluster)\/)?)?[^/]+\//, "").split("/");
 }
 
 /** Maps each file to the modules that import it or, if there are none, to the test code that names it in a string. */

@@ -27,8 +27,8 @@ export const quickSimulations = [
 
 /** These take over ten seconds each: they simulate a fault at every step or weeks of time, or restart whole servers. */
 export const longUnitTests = [
-  "src/additions/deploy/execute/execute.test.ts",
-  "src/additions/deploy/route/route.test.ts",
+  "src/apps/deploy/execute/execute.test.ts",
+  "src/apps/deploy/route/route.test.ts",
   "src/control/ingress/certificates.test.ts",
   "src/server/api/api_failover.test.ts",
   "src/server/process/restored.test.ts",

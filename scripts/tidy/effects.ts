@@ -22,7 +22,7 @@ const otherIo = [
   /^src\/store\/etcd\//,
   /^src\/server\/process\/(host|bundled_console)\.ts$/,
   // It runs in a browser.
-  /^src\/additions\/console\/app\//,
+  /^src\/console\/app\//,
   /^src\/sim\/simulation\.ts$/,
   /^src\/sim\/clock\.ts$/,
 ];

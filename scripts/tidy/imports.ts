@@ -75,10 +75,10 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
   ],
 };
 const pureModules = ["lib", "raft", "kinds", "cel", "wherry_api"];
-const entryPoints = ["src/main.ts", "src/additions/console/app/main.tsx"];
+const entryPoints = ["src/main.ts", "src/console/app/main.tsx"];
 
-/** A module is a directory of src/ or of src/additions/. */
-const moduleOf = (path: string): string => /^src\/(?:additions\/)?([^/]+)\//.exec(path)?.[1] ?? path;
+/** A module is a directory of src/, or of its apps/, data/, health/ or cluster/. */
+const moduleOf = (path: string): string => /^src\/(?:(?:apps|data|health|cluster)\/)?([^/]+)\//.exec(path)?.[1] ?? path;
 
 function importViolation(from: string, to: string): string | undefined {
   const [source, target] = [moduleOf(from), moduleOf(to)];

@@ -5,7 +5,7 @@ import { dispatchers, isListedRoute, routes } from "../../src/registry/routes.ts
 import { isTest, lineAt, type SourceFile, type Violation } from "./source.ts";
 
 const isProduct = ({ path }: SourceFile) => !isTest(path) && !/^src\/(sim|registry)\//.test(path);
-const mayServe = ({ path }: SourceFile) => /^src\/(api|server|node|additions\/(rpc|console(?!\/app)))\//.test(path);
+const mayServe = ({ path }: SourceFile) => /^src\/(api|server|node|cluster\/rpc|console(?!\/app))\//.test(path);
 
 const at = ({ path, code }: SourceFile, index: number, rule: string): Violation => ({
   file: path,

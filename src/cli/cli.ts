@@ -1,6 +1,6 @@
-import type { Restic } from "../additions/volumes/backup/restic.ts";
-import type { RestoreFiles } from "../additions/volumes/restore/files.ts";
 import type { ApiConnection } from "../client/rest/api_connection.ts";
+import type { Restic } from "../data/volumes/backup/restic.ts";
+import type { RestoreFiles } from "../data/volumes/restore/files.ts";
 import type { Clock } from "../env/clock.ts";
 import type { CommandRunner } from "../env/command_runner.ts";
 import type { DiffTool } from "../env/diff_tool.ts";

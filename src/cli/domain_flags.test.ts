@@ -1,11 +1,6 @@
 import { expect, test } from "bun:test";
 import { compareSync } from "bcryptjs";
-import {
-  checkSettings,
-  mergeSettings,
-  type Settings,
-  type SettingsChange,
-} from "../additions/deploy/settings/schema.ts";
+import { checkSettings, mergeSettings, type Settings, type SettingsChange } from "../apps/deploy/settings/schema.ts";
 import { unsavedSettingNotes } from "./deploy/settings.ts";
 import { type DomainFlags, domainChangeNotes, domainChangeOf } from "./domain_flags.ts";
 

@@ -1,8 +1,8 @@
 /** Reads the flags for an app's domains, and describes what they change. */
-import { backendText, domainTexts, everyDomain, parseDomainText } from "../additions/compose/domain_text.ts";
-import { hostsOf } from "../additions/deploy/settings/domains.ts";
-import { passwordHash, passwordProblem, usersOf } from "../additions/deploy/settings/password_hash.ts";
-import type { ConversionSettings, SettingsChange } from "../additions/deploy/settings/schema.ts";
+import { backendText, domainTexts, everyDomain, parseDomainText } from "../apps/compose/domain_text.ts";
+import { hostsOf } from "../apps/deploy/settings/domains.ts";
+import { passwordHash, passwordProblem, usersOf } from "../apps/deploy/settings/password_hash.ts";
+import type { ConversionSettings, SettingsChange } from "../apps/deploy/settings/schema.ts";
 import { hostnameProblem } from "../wherry_api/networking/host_ingress.ts";
 import { UsageError } from "./errors.ts";
 

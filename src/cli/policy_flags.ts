@@ -1,7 +1,7 @@
 /** The flags for rehearsals and automatic updates that `wherry deploy` and the source commands share. */
 import { Option } from "@commander-js/extra-typings";
-import type { PolicyChange } from "../additions/deploy/route/protocol.ts";
-import { checkPolicyValues } from "../additions/deploy/updates/policy.ts";
+import type { PolicyChange } from "../apps/deploy/route/protocol.ts";
+import { checkPolicyValues } from "../apps/deploy/updates/policy.ts";
 import { collect } from "./flags.ts";
 
 /** Adds the flags to the command, whose type does not change (see `withSettingFlags`). */

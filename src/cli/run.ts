@@ -1,5 +1,5 @@
 import { CommanderError, type CommandUnknownOpts, Option } from "@commander-js/extra-typings";
-import { DeployError } from "../additions/deploy/context.ts";
+import { DeployError } from "../apps/deploy/context.ts";
 import { BrokenPipe } from "../env/terminal.ts";
 import { allKinds } from "../kinds/all.ts";
 import { KindRegistry } from "../kinds/registry.ts";

@@ -1,5 +1,5 @@
-import { findLocalNode, type LocalHost } from "../additions/installation/local_node.ts";
-import { nodeService } from "../additions/installation/service.ts";
+import { findLocalNode, type LocalHost } from "../cluster/installation/local_node.ts";
+import { nodeService } from "../cluster/installation/service.ts";
 import { DiskError } from "../env/disk.ts";
 import { describeError } from "../env/log.ts";
 import { yamlErrorMessage } from "../lib/yaml/error_message.ts";

@@ -1,8 +1,8 @@
 /** The flags for an app's settings, which `wherry deploy` and `wherry source` share. */
 import { InvalidArgumentError, Option } from "@commander-js/extra-typings";
-import { parseDatabaseText, parseScheduleText } from "../additions/deploy/settings/added_service_text.ts";
-import type { SettingsChange } from "../additions/deploy/settings/schema.ts";
-import { parseVolumeText } from "../additions/deploy/settings/volume_text.ts";
+import { parseDatabaseText, parseScheduleText } from "../apps/deploy/settings/added_service_text.ts";
+import type { SettingsChange } from "../apps/deploy/settings/schema.ts";
+import { parseVolumeText } from "../apps/deploy/settings/volume_text.ts";
 import { type TlsMode, tlsModes } from "../wherry_api/networking/tls_annotation.ts";
 import type { Cli } from "./cli.ts";
 import { type DomainFlags, domainChangeOf } from "./domain_flags.ts";

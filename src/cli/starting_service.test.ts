@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { unitFileText, unitPath } from "../additions/installation/disk.test_support.ts";
+import { unitFileText, unitPath } from "../cluster/installation/disk.test_support.ts";
 import { wherry } from "./cluster.test_support.ts";
 
 const kubeconfig = JSON.stringify({

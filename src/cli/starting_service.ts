@@ -1,7 +1,8 @@
 /** `systemctl start` returns before the node is ready, so a command that follows it at once waits here. */
-import { findLocalNode } from "../additions/installation/local_node.ts";
+
 import type { ApiConnection } from "../client/rest/api_connection.ts";
 import { ConnectionFailed, RequestTimedOut } from "../client/rest/errors.ts";
+import { findLocalNode } from "../cluster/installation/local_node.ts";
 import { sleep } from "../env/clock.ts";
 import { StatusError } from "../kinds/meta/status_error.ts";
 import { agentStateFile } from "../wherry_api/cluster/agent_state.ts";

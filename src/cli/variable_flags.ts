@@ -1,4 +1,4 @@
-import { parseEnvFile } from "../additions/compose/env_file.ts";
+import { parseEnvFile } from "../apps/compose/env_file.ts";
 import type { Cli } from "./cli.ts";
 import { UsageError } from "./errors.ts";
 import { absolutePath } from "./path.ts";

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { ApiFailure } from "../additions/console/app/api.ts";
+import { ApiFailure } from "../console/app/api.ts";
 import { StatusError } from "../kinds/meta/status_error.ts";
 import { retryOnConflict } from "./retry_on_conflict.ts";
 

@@ -1,17 +1,17 @@
 /** The tasks that run only on the leader. */
 
-import { keepGates } from "../additions/deploy/gate/keeper.ts";
-import { createRecordInformer, publishKeptImages } from "../additions/deploy/releases/publish_images.ts";
-import { monitorTrials } from "../additions/deploy/trial/monitor.ts";
-import type { NodeRpcClient } from "../additions/rpc/operation.ts";
-import { DeletionRecorder } from "../additions/volumes/trash/deletion_recorder.ts";
+import { keepGates } from "../apps/deploy/gate/keeper.ts";
+import { createRecordInformer, publishKeptImages } from "../apps/deploy/releases/publish_images.ts";
+import { monitorTrials } from "../apps/deploy/trial/monitor.ts";
 import { Client } from "../client/client.ts";
 import type { ControllerMetrics } from "../client/controller_meters.ts";
+import type { NodeRpcClient } from "../cluster/rpc/operation.ts";
 import type { CertificateAuthority } from "../control/access/certificate_signing.ts";
 import type { IssueSecretToken } from "../control/access/token_secrets.ts";
 import { runAllControllers } from "../control/controllers.ts";
 import type { CertificateOptions } from "../control/ingress/certificates.ts";
 import { startScheduler } from "../control/scheduler/scheduler.ts";
+import { DeletionRecorder } from "../data/volumes/trash/deletion_recorder.ts";
 import { describeError } from "../env/log.ts";
 import { formatHexId } from "../store/membership/members_file.ts";
 import type { AgentHub } from "./agent_hub/agent_hub.ts";

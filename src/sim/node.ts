@@ -1,14 +1,14 @@
 /** A complete node, running the unmodified `startServer` or `startAgent` on a simulated host. */
 
-import type { BuilderHost } from "../additions/builds/node/builder.ts";
-import type { AppFiles } from "../additions/console/app_files.ts";
-import type { Git } from "../additions/sources/git/git.ts";
-import type { NodeUpgradeHandler } from "../additions/upgrade/node_protocol.ts";
-import type { Restic } from "../additions/volumes/backup/restic.ts";
-import type { RestoreFiles } from "../additions/volumes/restore/files.ts";
+import type { BuilderHost } from "../apps/builds/node/builder.ts";
+import type { Git } from "../apps/sources/git/git.ts";
 import { Client } from "../client/client.ts";
 import { httpTransport } from "../client/http_transport.ts";
 import type { Transport } from "../client/transport.ts";
+import type { NodeUpgradeHandler } from "../cluster/upgrade/node_protocol.ts";
+import type { AppFiles } from "../console/app_files.ts";
+import type { Restic } from "../data/volumes/backup/restic.ts";
+import type { RestoreFiles } from "../data/volumes/restore/files.ts";
 import { sleep } from "../env/clock.ts";
 import type { CommandRunner } from "../env/command_runner.ts";
 import type { Disk } from "../env/disk.ts";

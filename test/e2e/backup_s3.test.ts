@@ -1,14 +1,14 @@
 /** Tests backups against a real S3-compatible store, SeaweedFS. Skipped unless `weed` or micromamba is on the PATH. */
 import { expect, test } from "bun:test";
 import { join } from "node:path";
-import { decryptBackup } from "../../src/additions/backup/encryption.ts";
-import { backupOwnerOf } from "../../src/additions/backup/names.ts";
-import { prune } from "../../src/additions/backup/prune.ts";
-import { type S3Access, s3Destination } from "../../src/additions/backup/s3.ts";
-import { listBackups, saveBackup } from "../../src/additions/backup/save.ts";
-import { quickKeyPrefix } from "../../src/additions/volumes/backup/real/quick_key.ts";
-import { realRestic } from "../../src/additions/volumes/backup/real/restic.ts";
-import { repositoryLocation } from "../../src/additions/volumes/backup/repository.ts";
+import { decryptBackup } from "../../src/data/backup/encryption.ts";
+import { backupOwnerOf } from "../../src/data/backup/names.ts";
+import { prune } from "../../src/data/backup/prune.ts";
+import { type S3Access, s3Destination } from "../../src/data/backup/s3.ts";
+import { listBackups, saveBackup } from "../../src/data/backup/save.ts";
+import { quickKeyPrefix } from "../../src/data/volumes/backup/real/quick_key.ts";
+import { realRestic } from "../../src/data/volumes/backup/real/restic.ts";
+import { repositoryLocation } from "../../src/data/volumes/backup/repository.ts";
 import { realHttpClient } from "../../src/env/real/http/client.ts";
 import { S3Server, weed } from "./support/s3_server.ts";
 

@@ -9,9 +9,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import fc from "fast-check";
 import { z } from "zod";
-import { ComposeError } from "../../src/additions/compose/compose_error.ts";
-import { projectToObjects } from "../../src/additions/compose/objects.ts";
-import { readProject } from "../../src/additions/compose/project.ts";
+import { ComposeError } from "../../src/apps/compose/compose_error.ts";
+import { projectToObjects } from "../../src/apps/compose/objects.ts";
+import { readProject } from "../../src/apps/compose/project.ts";
 import { installedCompose } from "./support/docker_compose.ts";
 
 const compose = await installedCompose();

@@ -10,7 +10,7 @@ import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import { createInterface } from "node:readline";
 import { writePackages } from "../../packaging/packages.ts";
-import { Upgrade } from "../../src/additions/upgrade/status.ts";
+import { Upgrade } from "../../src/cluster/upgrade/status.ts";
 import { eventually, must, noDiskEviction } from "./support/command.ts";
 import { DocPage } from "./support/doc_page.ts";
 import { TestNetwork } from "./support/docker_in_namespace.ts";

@@ -10,7 +10,7 @@ import { cp, mkdir, mkdtemp, readFile, rename, rm, symlink, writeFile } from "no
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
-import { Upgrade } from "../../src/additions/upgrade/status.ts";
+import { Upgrade } from "../../src/cluster/upgrade/status.ts";
 import { capture, eventually, must } from "./support/command.ts";
 import { DockerInNamespace, TestNetwork } from "./support/docker_in_namespace.ts";
 import { laterVersion as later, laterExecutable } from "./support/later_version.ts";

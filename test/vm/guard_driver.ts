@@ -1,7 +1,7 @@
 /** Runs in the VM of fencing.ts, in place of `wherry up`: `guard-driver POD-UID SECONDS|kill|release`. */
 
-import { GuardProcess, guardDirectory } from "../../src/additions/volumes/fencing/real/guard_process.ts";
-import { prepareWatchdog } from "../../src/additions/volumes/fencing/real/watchdog.ts";
+import { GuardProcess, guardDirectory } from "../../src/data/volumes/fencing/real/guard_process.ts";
+import { prepareWatchdog } from "../../src/data/volumes/fencing/real/watchdog.ts";
 import { realEnv } from "../../src/env/real/env.ts";
 
 const [podUid = "", instruction] = process.argv.slice(2);

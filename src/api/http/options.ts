@@ -1,4 +1,4 @@
-import type { UpgradeService } from "../../additions/upgrade/status.ts";
+import type { UpgradeService } from "../../cluster/upgrade/status.ts";
 import type { Clock } from "../../env/clock.ts";
 import type { HttpRelay, Peer } from "../../env/http.ts";
 import type { Log } from "../../env/log.ts";

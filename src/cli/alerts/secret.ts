@@ -1,6 +1,6 @@
-import { alertsObjectRef } from "../../additions/alerts/settings.ts";
 import { type RestClient, resourcePath } from "../../client/rest/api_connection.ts";
 import { readObject } from "../../client/rest/object.ts";
+import { alertsObjectRef } from "../../health/alerts/settings.ts";
 import { type Secret, secretKind } from "../../kinds/core/secret.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";

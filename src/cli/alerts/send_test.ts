@@ -1,5 +1,5 @@
-import { testAlertAnnotation } from "../../additions/alerts/report.ts";
 import { sleep } from "../../env/clock.ts";
+import { testAlertAnnotation } from "../../health/alerts/report.ts";
 import type { Cli } from "../cli.ts";
 import { ExitError } from "../errors.ts";
 import { findAlertReport } from "../status/alerts.ts";

@@ -1,4 +1,4 @@
-import { parseBackupName } from "../../additions/backup/names.ts";
+import { parseBackupName } from "../../data/backup/names.ts";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
 import { baseName } from "../path.ts";

@@ -1,9 +1,9 @@
 /** Resolves a backup destination (a local directory or an S3 bucket), and reads backups from it. */
-import { type Backup, readArchive } from "../../additions/backup/archive.ts";
-import type { Destination } from "../../additions/backup/destination.ts";
-import { type Decryption, decryptBackup } from "../../additions/backup/encryption.ts";
-import type { S3Access } from "../../additions/backup/s3.ts";
-import { destinationAt } from "../../additions/backup/schedule.ts";
+import { type Backup, readArchive } from "../../data/backup/archive.ts";
+import type { Destination } from "../../data/backup/destination.ts";
+import { type Decryption, decryptBackup } from "../../data/backup/encryption.ts";
+import type { S3Access } from "../../data/backup/s3.ts";
+import { destinationAt } from "../../data/backup/schedule.ts";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
 import { absolutePath, baseName, directoryOf } from "../path.ts";

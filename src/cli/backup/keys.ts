@@ -2,13 +2,8 @@
  * Reads a backup's passphrase or encryption keys from flags, the environment or a terminal prompt. Backups are
  * encrypted in the "age" format, which calls a public key a recipient and a private key an identity.
  */
-import { BackupError } from "../../additions/backup/backup_error.ts";
-import {
-  type Decryption,
-  type Encryption,
-  identitiesIn,
-  lowScryptWorkFactor,
-} from "../../additions/backup/encryption.ts";
+import { BackupError } from "../../data/backup/backup_error.ts";
+import { type Decryption, type Encryption, identitiesIn, lowScryptWorkFactor } from "../../data/backup/encryption.ts";
 import { DiskError } from "../../env/disk.ts";
 import { isSmallHost } from "../../lib/small_host.ts";
 import type { Cli } from "../cli.ts";

@@ -3,39 +3,39 @@
  * volumes to restore when it starts.
  */
 
-import type { Backup } from "../../additions/backup/archive.ts";
-import { BackupError } from "../../additions/backup/backup_error.ts";
-import { objectNamesInBackup, readNamespaceFromBackup } from "../../additions/backup/objects.ts";
-import { restoreBackup } from "../../additions/backup/restore.ts";
-import { restoredSettingsFile } from "../../additions/backup/restored_settings.ts";
-import { rangeConflict } from "../../additions/diagnosis/findings/preflight.ts";
-import { protectExistingEntries } from "../../additions/installation/data_directory.ts";
-import { findLocalNode } from "../../additions/installation/local_node.ts";
-import { forksOf } from "../../additions/inventory/inventory.ts";
-import { ResticError, type ResticRepository } from "../../additions/volumes/backup/restic.ts";
+import { readLines } from "../../client/rest/watch.ts";
+import { protectExistingEntries } from "../../cluster/installation/data_directory.ts";
+import { findLocalNode } from "../../cluster/installation/local_node.ts";
+import { forksOf } from "../../cluster/inventory/inventory.ts";
+import type { Backup } from "../../data/backup/archive.ts";
+import { BackupError } from "../../data/backup/backup_error.ts";
+import { objectNamesInBackup, readNamespaceFromBackup } from "../../data/backup/objects.ts";
+import { restoreBackup } from "../../data/backup/restore.ts";
+import { restoredSettingsFile } from "../../data/backup/restored_settings.ts";
+import { ResticError, type ResticRepository } from "../../data/volumes/backup/restic.ts";
 import {
   chooseClusterData,
   describeSourceBackups,
   findConflictingPaths,
   titleOf,
   type UnsavedPath,
-} from "../../additions/volumes/restore/cluster/cluster_choice.ts";
+} from "../../data/volumes/restore/cluster/cluster_choice.ts";
 import {
   type ClusterPlan,
   clusterPlanFile,
   encodeClusterPlan,
   type PendingPath,
   type PendingVolume,
-} from "../../additions/volumes/restore/cluster/cluster_plan.ts";
-import { BackupContents, imageUsagePredicate } from "../../additions/volumes/restore/contents.ts";
-import type { RestoreSource } from "../../additions/volumes/restore/context.ts";
-import { mappedNode, parseNodeMap } from "../../additions/volumes/restore/node_map.ts";
-import { nonDataFileNames } from "../../additions/volumes/restore/paths/host_path_restorer.ts";
-import { displayName } from "../../additions/volumes/restore/placement.ts";
-import { imagesOfWorkloads, markRollbackImages } from "../../additions/volumes/restore/saved_images.ts";
-import { savedInventoryInput } from "../../additions/volumes/restore/saved_inventory.ts";
-import { spaceNeeded } from "../../additions/volumes/restore/space.ts";
-import { readLines } from "../../client/rest/watch.ts";
+} from "../../data/volumes/restore/cluster/cluster_plan.ts";
+import { BackupContents, imageUsagePredicate } from "../../data/volumes/restore/contents.ts";
+import type { RestoreSource } from "../../data/volumes/restore/context.ts";
+import { mappedNode, parseNodeMap } from "../../data/volumes/restore/node_map.ts";
+import { nonDataFileNames } from "../../data/volumes/restore/paths/host_path_restorer.ts";
+import { displayName } from "../../data/volumes/restore/placement.ts";
+import { imagesOfWorkloads, markRollbackImages } from "../../data/volumes/restore/saved_images.ts";
+import { savedInventoryInput } from "../../data/volumes/restore/saved_inventory.ts";
+import { spaceNeeded } from "../../data/volumes/restore/space.ts";
+import { rangeConflict } from "../../health/diagnosis/findings/preflight.ts";
 import { isReplicated } from "../../kinds/storage/replicated.ts";
 import { formatBytes } from "../../lib/byte_size.ts";
 import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";

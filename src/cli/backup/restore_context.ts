@@ -1,6 +1,6 @@
 /** Builds the context for restoring a namespace or a volume. It prints messages and progress to the terminal. */
-import type { RestoreContext } from "../../additions/volumes/restore/context.ts";
-import { describeProgress } from "../../additions/volumes/restore/progress.ts";
+import type { RestoreContext } from "../../data/volumes/restore/context.ts";
+import { describeProgress } from "../../data/volumes/restore/progress.ts";
 import type { Cli } from "../cli.ts";
 import { formatError } from "../errors.ts";
 import { connectVolumeCluster } from "../volumes/volume_cluster.ts";

@@ -1,13 +1,13 @@
 /** Finds and decrypts the backup named on the `wherry restore` command line, and reads the key for its volume data. */
 import { InvalidArgumentError } from "@commander-js/extra-typings";
-import { type Backup, readArchive } from "../../additions/backup/archive.ts";
-import { BackupError } from "../../additions/backup/backup_error.ts";
-import type { Destination } from "../../additions/backup/destination.ts";
-import { type Decryption, decryptBackup, WrongKeyError } from "../../additions/backup/encryption.ts";
-import { parseBackupName } from "../../additions/backup/names.ts";
-import { type ArchiveReader, chooseBackup } from "../../additions/volumes/restore/choose.ts";
-import type { RestoreSource } from "../../additions/volumes/restore/context.ts";
-import { readSource, resticPasswordIn, tryReadManifest } from "../../additions/volumes/restore/source.ts";
+import { type Backup, readArchive } from "../../data/backup/archive.ts";
+import { BackupError } from "../../data/backup/backup_error.ts";
+import type { Destination } from "../../data/backup/destination.ts";
+import { type Decryption, decryptBackup, WrongKeyError } from "../../data/backup/encryption.ts";
+import { parseBackupName } from "../../data/backup/names.ts";
+import { type ArchiveReader, chooseBackup } from "../../data/volumes/restore/choose.ts";
+import type { RestoreSource } from "../../data/volumes/restore/context.ts";
+import { readSource, resticPasswordIn, tryReadManifest } from "../../data/volumes/restore/source.ts";
 import { DiskError } from "../../env/disk.ts";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";

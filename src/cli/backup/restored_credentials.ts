@@ -3,8 +3,8 @@
  * credentials that were revoked after the backup was taken.
  */
 import { z } from "zod";
-import type { Backup } from "../../additions/backup/archive.ts";
-import { agentsIn, readNamespaceFromBackup } from "../../additions/backup/objects.ts";
+import type { Backup } from "../../data/backup/archive.ts";
+import { agentsIn, readNamespaceFromBackup } from "../../data/backup/objects.ts";
 import type { Env } from "../../env/env.ts";
 import {
   bootstrapTokenNamespace,

@@ -1,9 +1,10 @@
 /** Asks the cluster which of a destination's archives belong to a backup that has not finished. */
-import { backupOwnerOf, parseBackupName } from "../../additions/backup/names.ts";
-import { isRunningBackup } from "../../additions/backup/schedule.ts";
-import { findBackupState } from "../../additions/volumes/backup/schedule_objects.ts";
+
 import { Client } from "../../client/client.ts";
 import { connectionTransport } from "../../client/rest/connection_transport.ts";
+import { backupOwnerOf, parseBackupName } from "../../data/backup/names.ts";
+import { isRunningBackup } from "../../data/backup/schedule.ts";
+import { findBackupState } from "../../data/volumes/backup/schedule_objects.ts";
 import { abortAfter } from "../../env/clock.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import type { Cli } from "../cli.ts";

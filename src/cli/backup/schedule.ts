@@ -1,8 +1,9 @@
 /** Reads the backup schedule and its state through the CLI's API connection. */
-import * as scheduleStore from "../../additions/volumes/backup/schedule_objects.ts";
+
 import { Client } from "../../client/client.ts";
 import type { ApiConnection } from "../../client/rest/api_connection.ts";
 import { connectionTransport } from "../../client/rest/connection_transport.ts";
+import * as scheduleStore from "../../data/volumes/backup/schedule_objects.ts";
 
 export const clientOf = (api: ApiConnection) => new Client(connectionTransport(api));
 

@@ -1,7 +1,7 @@
 /** Prints the backup schedule, its last result, and any backups kept longer than the retention policy specifies. */
-import { backupProblem } from "../../additions/backup/backup_problem.ts";
-import { describeRetention } from "../../additions/backup/retention.ts";
-import { type BackupSchedule, type BackupState, keptBackupsOf } from "../../additions/backup/schedule.ts";
+import { backupProblem } from "../../data/backup/backup_problem.ts";
+import { describeRetention } from "../../data/backup/retention.ts";
+import { type BackupSchedule, type BackupState, keptBackupsOf } from "../../data/backup/schedule.ts";
 import { formatQuantity, quantityOf } from "../../kinds/machinery/quantity.ts";
 import { humanDuration } from "../../lib/duration.ts";
 import type { Cli } from "../cli.ts";

@@ -1,14 +1,14 @@
 /** Verifies volume data for `wherry backup verify`. It runs restic on this host, so it needs no cluster. */
-import type { Manifest } from "../../additions/backup/archive.ts";
-import { BackupError } from "../../additions/backup/backup_error.ts";
-import type { Decryption } from "../../additions/backup/encryption.ts";
-import { keyFileName, manifestFileName } from "../../additions/backup/names.ts";
-import { hasRepository } from "../../additions/volumes/backup/destination_history.ts";
-import { type ManifestItem, readManifest } from "../../additions/volumes/backup/manifest.ts";
-import { describeExcludes, describeSkippedItems } from "../../additions/volumes/backup/report.ts";
-import { readKeyFile, repositoryLocation, repositoryName } from "../../additions/volumes/backup/repository.ts";
-import { ResticError, type Snapshot } from "../../additions/volumes/backup/restic.ts";
-import { isConsistent, type LabelledSnapshot, snapshotsOfBackup } from "../../additions/volumes/backup/tags.ts";
+import type { Manifest } from "../../data/backup/archive.ts";
+import { BackupError } from "../../data/backup/backup_error.ts";
+import type { Decryption } from "../../data/backup/encryption.ts";
+import { keyFileName, manifestFileName } from "../../data/backup/names.ts";
+import { hasRepository } from "../../data/volumes/backup/destination_history.ts";
+import { type ManifestItem, readManifest } from "../../data/volumes/backup/manifest.ts";
+import { describeExcludes, describeSkippedItems } from "../../data/volumes/backup/report.ts";
+import { readKeyFile, repositoryLocation, repositoryName } from "../../data/volumes/backup/repository.ts";
+import { ResticError, type Snapshot } from "../../data/volumes/backup/restic.ts";
+import { isConsistent, type LabelledSnapshot, snapshotsOfBackup } from "../../data/volumes/backup/tags.ts";
 import type { Cli } from "../cli.ts";
 import { baseName, directoryOf } from "../path.ts";
 import { isBucket, openDestination, resolveLocation, s3AccessOf } from "./destination.ts";

@@ -3,12 +3,12 @@
  * successfully.
  */
 
-import { backupStatusOfItem } from "../../additions/inventory/backup_status.ts";
-import { inForkReason, takeInventory } from "../../additions/inventory/inventory.ts";
-import type { Item } from "../../additions/inventory/item.ts";
-import { readItemStatuses } from "../../additions/volumes/backup/record_status.ts";
-import { readInventoryInput } from "../../additions/volumes/groups/read_inventory.ts";
 import type { Client } from "../../client/client.ts";
+import { backupStatusOfItem } from "../../cluster/inventory/backup_status.ts";
+import { inForkReason, takeInventory } from "../../cluster/inventory/inventory.ts";
+import type { Item } from "../../cluster/inventory/item.ts";
+import { readItemStatuses } from "../../data/volumes/backup/record_status.ts";
+import { readInventoryInput } from "../../data/volumes/groups/read_inventory.ts";
 import { formatBytes } from "../../lib/byte_size.ts";
 import { ageOf } from "../../lib/duration.ts";
 import { alignTabs, kubectlDescribeTabStops } from "../output/tab_writer.ts";

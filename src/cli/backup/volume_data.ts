@@ -3,16 +3,16 @@
  * error.
  */
 import { InvalidArgumentError, Option } from "@commander-js/extra-typings";
-import { addBackupToHistory } from "../../additions/volumes/backup/destination_history.ts";
-import { prepareVolumeBackup, type VolumeBackupOptions } from "../../additions/volumes/backup/prepare_backup.ts";
+import { addBackupToHistory } from "../../data/volumes/backup/destination_history.ts";
+import { prepareVolumeBackup, type VolumeBackupOptions } from "../../data/volumes/backup/prepare_backup.ts";
 import {
   describeMissingData,
   describeOutcome,
   describeProgress,
   type OverallResult,
   overallResultOf,
-} from "../../additions/volumes/backup/report.ts";
-import type { BackupProgress } from "../../additions/volumes/backup/volume_backup.ts";
+} from "../../data/volumes/backup/report.ts";
+import type { BackupProgress } from "../../data/volumes/backup/volume_backup.ts";
 import { describeError } from "../../env/log.ts";
 import { integerValue, tryParseQuantity } from "../../kinds/machinery/quantity.ts";
 import { parseGoDurationMs } from "../../kinds/meta/timestamp.ts";

@@ -1,6 +1,6 @@
 /** Prepares an image build from the flags of `wherry build`. */
-import type { BuildSecret } from "../../additions/compose/service_builds.ts";
-import { InvalidBuildSetting, type PreparedBuild, prepareBuild } from "../../additions/deploy/builds/prepare.ts";
+import type { BuildSecret } from "../../apps/compose/service_builds.ts";
+import { InvalidBuildSetting, type PreparedBuild, prepareBuild } from "../../apps/deploy/builds/prepare.ts";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
 import { absolutePath, baseName } from "../path.ts";

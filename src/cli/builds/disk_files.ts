@@ -1,4 +1,4 @@
-import type { BuildFiles } from "../../additions/deploy/builds/build_files.ts";
+import type { BuildFiles } from "../../apps/deploy/builds/build_files.ts";
 import type { Cli } from "../cli.ts";
 import { readUserFile } from "../read_file.ts";
 

@@ -1,6 +1,6 @@
 /** Writes a build's progress and log to standard error. */
-import type { PackedContext } from "../../additions/builds/context/pack.ts";
-import type { BuildEvent } from "../../additions/builds/protocol.ts";
+import type { PackedContext } from "../../apps/builds/context/pack.ts";
+import type { BuildEvent } from "../../apps/builds/protocol.ts";
 import { formatBytes } from "../../lib/byte_size.ts";
 import type { Cli } from "../cli.ts";
 import { clearProgress, withProgress } from "../images/progress.ts";

@@ -1,5 +1,5 @@
-import type { Target } from "../../additions/deploy/manifest.ts";
-import * as wait from "../../additions/deploy/wait.ts";
+import type { Target } from "../../apps/deploy/manifest.ts";
+import * as wait from "../../apps/deploy/wait.ts";
 import type { AnyObject } from "../../client/rest/object.ts";
 import type { Cli } from "../cli.ts";
 import { deployContext } from "../deploy_context.ts";

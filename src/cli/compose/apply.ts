@@ -1,10 +1,10 @@
 /** `wherry apply -f` for a Compose file: deploys as `compose up` does, but with kubectl's flags and output. */
 
-import type { DeployEvent } from "../../additions/deploy/context.ts";
-import { deployApp } from "../../additions/deploy/deploy_app.ts";
-import { keyOf, type Manifest, refOf } from "../../additions/deploy/manifest.ts";
-import type { ApplyObjectResult } from "../../additions/deploy/objects.ts";
-import { type Preview, preview } from "../../additions/deploy/preview.ts";
+import type { DeployEvent } from "../../apps/deploy/context.ts";
+import { deployApp } from "../../apps/deploy/deploy_app.ts";
+import { keyOf, type Manifest, refOf } from "../../apps/deploy/manifest.ts";
+import type { ApplyObjectResult } from "../../apps/deploy/objects.ts";
+import { type Preview, preview } from "../../apps/deploy/preview.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { imageNamesOf } from "../../wherry_api/deploy/exact_images.ts";
 import type { Cli } from "../cli.ts";

@@ -1,15 +1,15 @@
 /** Finds and reads a Compose project's files, following the same rules as Docker Compose. */
 
-import { ComposeError } from "../../additions/compose/compose_error.ts";
-import type { BuiltImages, EarlierChoices } from "../../additions/compose/context.ts";
-import { parseEnvFile } from "../../additions/compose/env_file.ts";
-import { composeFileNames, overrideFileNames } from "../../additions/compose/file_names.ts";
-import { normalisedProjectName } from "../../additions/compose/namespace.ts";
-import { type Project, type ProjectOptions, readProject, type Source } from "../../additions/compose/project.ts";
-import type { TreeFiles } from "../../additions/deploy/read/tree_files.ts";
-import type { Owner } from "../../additions/deploy/record/record.ts";
-import type { AppDefinition } from "../../additions/deploy/settings/definition.ts";
-import type { SavedSettings } from "../../additions/deploy/settings/schema.ts";
+import { ComposeError } from "../../apps/compose/compose_error.ts";
+import type { BuiltImages, EarlierChoices } from "../../apps/compose/context.ts";
+import { parseEnvFile } from "../../apps/compose/env_file.ts";
+import { composeFileNames, overrideFileNames } from "../../apps/compose/file_names.ts";
+import { normalisedProjectName } from "../../apps/compose/namespace.ts";
+import { type Project, type ProjectOptions, readProject, type Source } from "../../apps/compose/project.ts";
+import type { TreeFiles } from "../../apps/deploy/read/tree_files.ts";
+import type { Owner } from "../../apps/deploy/record/record.ts";
+import type { AppDefinition } from "../../apps/deploy/settings/definition.ts";
+import type { SavedSettings } from "../../apps/deploy/settings/schema.ts";
 import type { Cli } from "../cli.ts";
 import { absolutePath, directoryOf } from "../path.ts";
 import { projectFiles } from "./files.ts";

@@ -3,10 +3,10 @@
  * kubectl-style output.
  */
 
-import type { DeployEvent } from "../../additions/deploy/context.ts";
-import type { ObjectRef } from "../../additions/deploy/manifest.ts";
-import type { RemovalRequest } from "../../additions/deploy/plan/plan.ts";
-import { previewRemoval } from "../../additions/deploy/remove.ts";
+import type { DeployEvent } from "../../apps/deploy/context.ts";
+import type { ObjectRef } from "../../apps/deploy/manifest.ts";
+import type { RemovalRequest } from "../../apps/deploy/plan/plan.ts";
+import { previewRemoval } from "../../apps/deploy/remove.ts";
 import { readLines } from "../../client/rest/watch.ts";
 import { abortAfter } from "../../env/clock.ts";
 import type { Cli } from "../cli.ts";

@@ -2,27 +2,27 @@
  * Plans and applies all or some of a Compose project's services. Every command that deploys a project uses this module.
  */
 
-import type { BuiltImages, EarlierChoices } from "../../additions/compose/context.ts";
-import { objectName } from "../../additions/compose/names.ts";
-import { projectOfNamespace } from "../../additions/compose/namespace.ts";
-import { type ConversionOptions, projectToObjects } from "../../additions/compose/objects.ts";
-import type { Project } from "../../additions/compose/project.ts";
-import { inactiveGuests, withRunningGuests } from "../../additions/compose/selection.ts";
-import type { ApplyBundleOptions } from "../../additions/deploy/apply.ts";
-import { type Bundle, composeBundle, implicitNamespace } from "../../additions/deploy/bundle.ts";
-import { findEarlierChoices } from "../../additions/deploy/compose/earlier_choices.ts";
-import { deployedServiceNames } from "../../additions/deploy/compose/running_services.ts";
-import type { DeployContext } from "../../additions/deploy/context.ts";
-import { type App, type DeployResult, deployApp } from "../../additions/deploy/deploy_app.ts";
-import { previewWithImages } from "../../additions/deploy/images/resolve.ts";
-import type { Manifest } from "../../additions/deploy/manifest.ts";
-import { belongsToAny } from "../../additions/deploy/plan/usage.ts";
-import type { Preview } from "../../additions/deploy/preview.ts";
-import { type ConvertedApp, convertApp } from "../../additions/deploy/read/convert.ts";
-import { isComposeWorkloadKind } from "../../additions/deploy/record/workloads.ts";
-import { requireEditorsScope } from "../../additions/deploy/releases/scope.ts";
-import { settingsSecret } from "../../additions/deploy/settings/saved.ts";
-import { withReplicas } from "../../additions/deploy/settings/service_settings.ts";
+import type { BuiltImages, EarlierChoices } from "../../apps/compose/context.ts";
+import { objectName } from "../../apps/compose/names.ts";
+import { projectOfNamespace } from "../../apps/compose/namespace.ts";
+import { type ConversionOptions, projectToObjects } from "../../apps/compose/objects.ts";
+import type { Project } from "../../apps/compose/project.ts";
+import { inactiveGuests, withRunningGuests } from "../../apps/compose/selection.ts";
+import type { ApplyBundleOptions } from "../../apps/deploy/apply.ts";
+import { type Bundle, composeBundle, implicitNamespace } from "../../apps/deploy/bundle.ts";
+import { findEarlierChoices } from "../../apps/deploy/compose/earlier_choices.ts";
+import { deployedServiceNames } from "../../apps/deploy/compose/running_services.ts";
+import type { DeployContext } from "../../apps/deploy/context.ts";
+import { type App, type DeployResult, deployApp } from "../../apps/deploy/deploy_app.ts";
+import { previewWithImages } from "../../apps/deploy/images/resolve.ts";
+import type { Manifest } from "../../apps/deploy/manifest.ts";
+import { belongsToAny } from "../../apps/deploy/plan/usage.ts";
+import type { Preview } from "../../apps/deploy/preview.ts";
+import { type ConvertedApp, convertApp } from "../../apps/deploy/read/convert.ts";
+import { isComposeWorkloadKind } from "../../apps/deploy/record/workloads.ts";
+import { requireEditorsScope } from "../../apps/deploy/releases/scope.ts";
+import { settingsSecret } from "../../apps/deploy/settings/saved.ts";
+import { withReplicas } from "../../apps/deploy/settings/service_settings.ts";
 import { resourcePath } from "../../client/rest/api_connection.ts";
 import { readList } from "../../client/rest/object.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";

@@ -1,7 +1,7 @@
-import type { LocalDirectories, LocalFile } from "../../additions/compose/context.ts";
-import type { ProjectFiles } from "../../additions/compose/project.ts";
-import { findLocalNode } from "../../additions/installation/local_node.ts";
+import type { LocalDirectories, LocalFile } from "../../apps/compose/context.ts";
+import type { ProjectFiles } from "../../apps/compose/project.ts";
 import { readList } from "../../client/rest/object.ts";
+import { findLocalNode } from "../../cluster/installation/local_node.ts";
 import { DiskError } from "../../env/disk.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { fieldOf } from "../../lib/record.ts";

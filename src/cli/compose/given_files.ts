@@ -1,7 +1,7 @@
 /** Reads the Compose files among the `-f` arguments of `apply`, `delete` and the other kubectl commands. */
-import { ComposeError } from "../../additions/compose/compose_error.ts";
-import type { ComposedObject } from "../../additions/compose/context.ts";
-import type { Source } from "../../additions/compose/project.ts";
+import { ComposeError } from "../../apps/compose/compose_error.ts";
+import type { ComposedObject } from "../../apps/compose/context.ts";
+import type { Source } from "../../apps/compose/project.ts";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
 import { absolutePath } from "../path.ts";

@@ -4,10 +4,10 @@
  */
 
 import { Option } from "@commander-js/extra-typings";
-import { DeployError, HazardError } from "../../additions/deploy/context.ts";
-import type { Hazard } from "../../additions/deploy/plan/hazard.ts";
-import type { Preview } from "../../additions/deploy/preview.ts";
-import { noUndoHazardId } from "../../additions/deploy/rehearsal/undo.ts";
+import { DeployError, HazardError } from "../../apps/deploy/context.ts";
+import type { Hazard } from "../../apps/deploy/plan/hazard.ts";
+import type { Preview } from "../../apps/deploy/preview.ts";
+import { noUndoHazardId } from "../../apps/deploy/rehearsal/undo.ts";
 import type { Cli } from "../cli.ts";
 import { collect } from "../flags.ts";
 

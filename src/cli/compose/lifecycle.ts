@@ -1,5 +1,5 @@
 /** Helpers for the commands that stop, start and watch a project's services. */
-import { isFinished, isStopped } from "../../additions/deploy/execute/stopped.ts";
+import { isFinished, isStopped } from "../../apps/deploy/execute/stopped.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
 import { hasCompleted } from "../../wherry_api/deploy/compose_settings.ts";
 import { composeServiceLabel } from "../../wherry_api/storage/image_volumes.ts";

@@ -2,8 +2,8 @@
  * Finds the images that a Compose project's workloads currently run, so that restarting them does not switch to a newer
  * image with the same tag (see deploy/execute/pinned_images.ts).
  */
-import { type InspectImage, inspectThroughApi, pinnedImages } from "../../additions/deploy/execute/pinned_images.ts";
-import type { LiveObject } from "../../additions/deploy/plan/plan.ts";
+import { type InspectImage, inspectThroughApi, pinnedImages } from "../../apps/deploy/execute/pinned_images.ts";
+import type { LiveObject } from "../../apps/deploy/plan/plan.ts";
 import { sourceRepositoriesOf } from "../../lib/images/inspection.ts";
 import type { Cli } from "../cli.ts";
 import { deployContext } from "../deploy_context.ts";

@@ -1,15 +1,15 @@
 /** Waits until a project's services are running or healthy, with Compose's conditions on top of the one judge. */
 
-import { objectName } from "../../additions/compose/names.ts";
-import { durationSeconds } from "../../additions/compose/units.ts";
-import { refOf } from "../../additions/deploy/manifest.ts";
-import { comparePorts, noBaseline } from "../../additions/deploy/readiness/baseline.ts";
-import { readinessOf } from "../../additions/deploy/readiness/judge.ts";
-import { readSite } from "../../additions/deploy/readiness/site.ts";
-import { type LiveWorkload, readWorkloads } from "../../additions/deploy/readiness/workloads.ts";
-import { unattendedTimeoutMs } from "../../additions/deploy/trial/driver.ts";
-import { readAppliedReleases } from "../../additions/deploy/trial/rollback.ts";
-import { judgeTrial } from "../../additions/deploy/trial/rules.ts";
+import { objectName } from "../../apps/compose/names.ts";
+import { durationSeconds } from "../../apps/compose/units.ts";
+import { refOf } from "../../apps/deploy/manifest.ts";
+import { comparePorts, noBaseline } from "../../apps/deploy/readiness/baseline.ts";
+import { readinessOf } from "../../apps/deploy/readiness/judge.ts";
+import { readSite } from "../../apps/deploy/readiness/site.ts";
+import { type LiveWorkload, readWorkloads } from "../../apps/deploy/readiness/workloads.ts";
+import { unattendedTimeoutMs } from "../../apps/deploy/trial/driver.ts";
+import { readAppliedReleases } from "../../apps/deploy/trial/rollback.ts";
+import { judgeTrial } from "../../apps/deploy/trial/rules.ts";
 import { sleep } from "../../env/clock.ts";
 import { fieldOf } from "../../lib/record.ts";
 import type { Cli } from "../cli.ts";

@@ -3,21 +3,21 @@
  * they see neither this host's disk nor its shell.
  */
 
-import type { BuiltImages } from "../../additions/compose/context.ts";
-import { readInThisProcess } from "../../additions/deploy/bundle.ts";
-import { databaseImagesIn } from "../../additions/deploy/compose/earlier_choices.ts";
-import type { ProjectRef } from "../../additions/deploy/generated_values.ts";
-import { readDockerfileProject, readNamedProject } from "../../additions/deploy/read/compose.ts";
-import type { DeployInput } from "../../additions/deploy/read/input.ts";
-import { selectInput } from "../../additions/deploy/read/select.ts";
-import { TreeFiles } from "../../additions/deploy/read/tree_files.ts";
-import { readRecord } from "../../additions/deploy/record/store.ts";
-import { readReleases } from "../../additions/deploy/releases/ledger.ts";
-import { appliedReleases } from "../../additions/deploy/releases/release.ts";
-import { loadRequest, savedRequestOf, toDeployInput } from "../../additions/deploy/route/load_request.ts";
-import type { DeployRequest } from "../../additions/deploy/route/protocol.ts";
-import { readSettings } from "../../additions/deploy/settings/saved.ts";
-import { readDefinition } from "../../additions/deploy/settings/stored_definition.ts";
+import type { BuiltImages } from "../../apps/compose/context.ts";
+import { readInThisProcess } from "../../apps/deploy/bundle.ts";
+import { databaseImagesIn } from "../../apps/deploy/compose/earlier_choices.ts";
+import type { ProjectRef } from "../../apps/deploy/generated_values.ts";
+import { readDockerfileProject, readNamedProject } from "../../apps/deploy/read/compose.ts";
+import type { DeployInput } from "../../apps/deploy/read/input.ts";
+import { selectInput } from "../../apps/deploy/read/select.ts";
+import { TreeFiles } from "../../apps/deploy/read/tree_files.ts";
+import { readRecord } from "../../apps/deploy/record/store.ts";
+import { readReleases } from "../../apps/deploy/releases/ledger.ts";
+import { appliedReleases } from "../../apps/deploy/releases/release.ts";
+import { loadRequest, savedRequestOf, toDeployInput } from "../../apps/deploy/route/load_request.ts";
+import type { DeployRequest } from "../../apps/deploy/route/protocol.ts";
+import { readSettings } from "../../apps/deploy/settings/saved.ts";
+import { readDefinition } from "../../apps/deploy/settings/stored_definition.ts";
 import type { Cli } from "../cli.ts";
 import { deployContext } from "../deploy_context.ts";
 import { UsageError } from "../errors.ts";

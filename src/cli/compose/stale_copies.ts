@@ -1,10 +1,10 @@
 /** `compose restart` reads no files, but Docker Compose's containers see a changed secret or config after a restart. */
 
-import { resolvePath } from "../../additions/compose/project.ts";
-import { encodedFilesOf } from "../../additions/deploy/plan/copied_files.ts";
-import { withoutTrailingSlash } from "../../additions/deploy/record/services.ts";
-import { ignoreForbiddenOrNotFound, readRecord } from "../../additions/deploy/record/store.ts";
-import { containersOf } from "../../additions/deploy/record/workloads.ts";
+import { resolvePath } from "../../apps/compose/project.ts";
+import { encodedFilesOf } from "../../apps/deploy/plan/copied_files.ts";
+import { withoutTrailingSlash } from "../../apps/deploy/record/services.ts";
+import { ignoreForbiddenOrNotFound, readRecord } from "../../apps/deploy/record/store.ts";
+import { containersOf } from "../../apps/deploy/record/workloads.ts";
 import { resourcePath } from "../../client/rest/api_connection.ts";
 import { findObject } from "../../client/rest/object.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";

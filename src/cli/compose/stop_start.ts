@@ -1,9 +1,9 @@
 /** Implements `compose stop`, `start` and `restart`, and prints progress in Docker Compose's format. */
-import type { DeployContext } from "../../additions/deploy/context.ts";
-import { reportMissingImageVolumeData } from "../../additions/deploy/execute/outcome.ts";
-import type { RunRequest } from "../../additions/deploy/plan/run_state.ts";
-import { recordedServicesOf } from "../../additions/deploy/record/services.ts";
-import { changeRunState, planRunStateOrThrow, type RunOptions } from "../../additions/deploy/stop_start.ts";
+import type { DeployContext } from "../../apps/deploy/context.ts";
+import { reportMissingImageVolumeData } from "../../apps/deploy/execute/outcome.ts";
+import type { RunRequest } from "../../apps/deploy/plan/run_state.ts";
+import { recordedServicesOf } from "../../apps/deploy/record/services.ts";
+import { changeRunState, planRunStateOrThrow, type RunOptions } from "../../apps/deploy/stop_start.ts";
 import type { Cli } from "../cli.ts";
 import { deployContext } from "../deploy_context.ts";
 import { withAllowFlagHints } from "./hazards.ts";

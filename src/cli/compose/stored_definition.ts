@@ -1,11 +1,11 @@
 /** Collects the files and values that a project's conversion has used on this host, for the release to store. */
 
 import { posix } from "node:path";
-import type { BuiltImages, LocalDirectories } from "../../additions/compose/context.ts";
-import { variableAliasesIn } from "../../additions/compose/coolify.ts";
-import { parseEnvFile } from "../../additions/compose/env_file.ts";
-import type { Project, ProjectFiles } from "../../additions/compose/project.ts";
-import type { ConvertedApp } from "../../additions/deploy/read/convert.ts";
+import type { BuiltImages, LocalDirectories } from "../../apps/compose/context.ts";
+import { variableAliasesIn } from "../../apps/compose/coolify.ts";
+import { parseEnvFile } from "../../apps/compose/env_file.ts";
+import type { Project, ProjectFiles } from "../../apps/compose/project.ts";
+import type { ConvertedApp } from "../../apps/deploy/read/convert.ts";
 import {
   AppDefinition,
   type HostOrigin,
@@ -13,7 +13,7 @@ import {
   type StoredFile,
   toStoredFile,
   withoutBuildValues,
-} from "../../additions/deploy/settings/definition.ts";
+} from "../../apps/deploy/settings/definition.ts";
 import { listAt } from "../../lib/record.ts";
 import type { ProjectDefinition } from "./definition.ts";
 
@@ -120,7 +120,7 @@ async function usedEnvironment(
   { services }: ConvertedApp,
   texts: ReadonlyMap<string, string>,
 ): Promise<Record<string, string>> {
-  const { variablesIn } = await import("../../additions/deploy/read/variables.ts");
+  const { variablesIn } = await import("../../apps/deploy/read/variables.ts");
   const dotEnvPath = `${project.directory}/.env`;
   const inDotEnv = ignoresDotEnv ? {} : parseEnvFile(texts.get(dotEnvPath) ?? "", dotEnvPath, project.environment);
   const usesHome = [...texts.values()].some((text) => text.includes("~"));

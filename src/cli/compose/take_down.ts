@@ -1,16 +1,16 @@
 /** Removes a Compose project or some of its services. Used by `down`, `wait`, `up -V`, `import` and `delete -f`. */
-import { objectName } from "../../additions/compose/names.ts";
-import type { Project } from "../../additions/compose/project.ts";
-import type { DeployContext } from "../../additions/deploy/context.ts";
-import { refOf } from "../../additions/deploy/manifest.ts";
-import { removeAndWait } from "../../additions/deploy/objects.ts";
-import type { RemovalRequest } from "../../additions/deploy/plan/plan.ts";
-import { noTrashNote } from "../../additions/deploy/plan/removal.ts";
-import { gracePeriodProblems } from "../../additions/deploy/plan/run_state.ts";
-import type { Preview } from "../../additions/deploy/preview.ts";
-import { ignoreForbiddenOrNotFound } from "../../additions/deploy/record/store.ts";
-import { isComposeWorkloadKind } from "../../additions/deploy/record/workloads.ts";
-import { applyRemoval, previewRemoval } from "../../additions/deploy/remove.ts";
+import { objectName } from "../../apps/compose/names.ts";
+import type { Project } from "../../apps/compose/project.ts";
+import type { DeployContext } from "../../apps/deploy/context.ts";
+import { refOf } from "../../apps/deploy/manifest.ts";
+import { removeAndWait } from "../../apps/deploy/objects.ts";
+import type { RemovalRequest } from "../../apps/deploy/plan/plan.ts";
+import { noTrashNote } from "../../apps/deploy/plan/removal.ts";
+import { gracePeriodProblems } from "../../apps/deploy/plan/run_state.ts";
+import type { Preview } from "../../apps/deploy/preview.ts";
+import { ignoreForbiddenOrNotFound } from "../../apps/deploy/record/store.ts";
+import { isComposeWorkloadKind } from "../../apps/deploy/record/workloads.ts";
+import { applyRemoval, previewRemoval } from "../../apps/deploy/remove.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import type { Cli } from "../cli.ts";
 import { deployContext } from "../deploy_context.ts";

@@ -1,17 +1,17 @@
 /** Locates the Compose project that a command refers to: its exact name and its namespace. */
 
-import { objectName } from "../../additions/compose/names.ts";
-import { normalisedProjectName, projectNameAnnotation, projectNamespace } from "../../additions/compose/namespace.ts";
+import { objectName } from "../../apps/compose/names.ts";
+import { normalisedProjectName, projectNameAnnotation, projectNamespace } from "../../apps/compose/namespace.ts";
 import {
   findNamespaceWithRecord,
   findProjectNamespace,
   projectNameIn,
-} from "../../additions/deploy/compose/project_namespace.ts";
-import { DeployError } from "../../additions/deploy/context.ts";
-import { loadOrGenerateValues } from "../../additions/deploy/generated_values.ts";
-import { databaseVariables } from "../../additions/deploy/read/generated.ts";
-import { appsDeployedFrom, readSettings } from "../../additions/deploy/settings/saved.ts";
-import type { SavedSettings } from "../../additions/deploy/settings/schema.ts";
+} from "../../apps/deploy/compose/project_namespace.ts";
+import { DeployError } from "../../apps/deploy/context.ts";
+import { loadOrGenerateValues } from "../../apps/deploy/generated_values.ts";
+import { databaseVariables } from "../../apps/deploy/read/generated.ts";
+import { appsDeployedFrom, readSettings } from "../../apps/deploy/settings/saved.ts";
+import type { SavedSettings } from "../../apps/deploy/settings/schema.ts";
 import { resourcePath } from "../../client/rest/api_connection.ts";
 import { type AnyObject, findObject, readAnyList } from "../../client/rest/object.ts";
 import { describeError } from "../../env/log.ts";
@@ -144,7 +144,7 @@ export async function withGeneratedValues(cli: Cli, target: TargetWithFiles): Pr
   const { name, namespace, definition } = target;
   const passwords = definition.fullProject.dockerfile ? databaseVariables(definition.settings?.databases) : [];
   if (passwords.length === 0 && !definition.texts.some((text) => text.includes("SERVICE_"))) return target;
-  const { variablesIn } = await import("../../additions/deploy/read/variables.ts");
+  const { variablesIn } = await import("../../apps/deploy/read/variables.ts");
   const { api } = await cli.session();
   const givenVariables = definition.fullProject.environment;
   const values = await loadOrGenerateValues(

@@ -1,10 +1,10 @@
 /** Pulls and builds images for `up` and `run`, as Compose does before it changes a container. */
 
 import { Option } from "@commander-js/extra-typings";
-import { imageOf } from "../../additions/compose/container.ts";
-import { type ServiceBuild, shortImageName } from "../../additions/compose/service_builds.ts";
-import { inspectThroughApi } from "../../additions/deploy/execute/pinned_images.ts";
-import { ignoreForbiddenOrNotFound } from "../../additions/deploy/record/store.ts";
+import { imageOf } from "../../apps/compose/container.ts";
+import { type ServiceBuild, shortImageName } from "../../apps/compose/service_builds.ts";
+import { inspectThroughApi } from "../../apps/deploy/execute/pinned_images.ts";
+import { ignoreForbiddenOrNotFound } from "../../apps/deploy/record/store.ts";
 import { readList } from "../../client/rest/object.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import type { Cli } from "../cli.ts";

@@ -1,8 +1,8 @@
 /** Prints where a deployed app can be reached. */
-import type { Bundle } from "../../additions/deploy/bundle.ts";
-import { ignoreForbiddenOrNotFound } from "../../additions/deploy/record/store.ts";
-import { isKind } from "../../additions/deploy/record/workloads.ts";
-import { urlsOf } from "../../additions/deploy/urls.ts";
+import type { Bundle } from "../../apps/deploy/bundle.ts";
+import { ignoreForbiddenOrNotFound } from "../../apps/deploy/record/store.ts";
+import { isKind } from "../../apps/deploy/record/workloads.ts";
+import { urlsOf } from "../../apps/deploy/urls.ts";
 import { readList, readObject } from "../../client/rest/object.ts";
 import { type Node, nodeKind } from "../../kinds/core/node.ts";
 import { ipv4OnlyPortsOf, ipv6Annotation, ipv6ChoiceOf } from "../../kinds/core/service/annotations.ts";

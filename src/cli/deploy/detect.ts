@@ -1,8 +1,8 @@
 /** Finds out what `wherry deploy` should deploy from a directory. */
 import { posix } from "node:path";
-import { DeployError } from "../../additions/deploy/context.ts";
-import { type FileTree, limits, type TreeFile } from "../../additions/deploy/read/input.ts";
-import { type Selection, selectInput } from "../../additions/deploy/read/select.ts";
+import { DeployError } from "../../apps/deploy/context.ts";
+import { type FileTree, limits, type TreeFile } from "../../apps/deploy/read/input.ts";
+import { type Selection, selectInput } from "../../apps/deploy/read/select.ts";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
 import { absolutePath } from "../path.ts";

@@ -1,7 +1,7 @@
 /** Reviews what the flags of `wherry deploy` do to an app's domains. */
-import { isServedInFork, unservedDomainError } from "../../additions/deploy/fork/fit_bundle.ts";
-import { hostsOf } from "../../additions/deploy/settings/domains.ts";
-import type { ConversionSettings, SettingsChange } from "../../additions/deploy/settings/schema.ts";
+import { isServedInFork, unservedDomainError } from "../../apps/deploy/fork/fit_bundle.ts";
+import { hostsOf } from "../../apps/deploy/settings/domains.ts";
+import type { ConversionSettings, SettingsChange } from "../../apps/deploy/settings/schema.ts";
 import type { Fork } from "../../wherry_api/storage/fork.ts";
 import { domainChangeNotes } from "../domain_flags.ts";
 

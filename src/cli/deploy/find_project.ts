@@ -1,18 +1,18 @@
 /** Reads a local Compose project or Dockerfile for `wherry deploy`, and finds the matching app in the cluster. */
 
-import type { BuiltImages, EarlierChoices } from "../../additions/compose/context.ts";
-import { dockerfileProject } from "../../additions/compose/dockerfile_app.ts";
-import { composeFileNames } from "../../additions/compose/file_names.ts";
-import { normalisedProjectName } from "../../additions/compose/namespace.ts";
-import { findFork } from "../../additions/deploy/fork/find.ts";
-import { readRecord } from "../../additions/deploy/record/store.ts";
-import { appsDeployedFrom, readSettings } from "../../additions/deploy/settings/saved.ts";
-import type { SavedSettings } from "../../additions/deploy/settings/schema.ts";
-import { appKindOf, checkSettings } from "../../additions/deploy/settings/schema.ts";
+import type { BuiltImages, EarlierChoices } from "../../apps/compose/context.ts";
+import { dockerfileProject } from "../../apps/compose/dockerfile_app.ts";
+import { composeFileNames } from "../../apps/compose/file_names.ts";
+import { normalisedProjectName } from "../../apps/compose/namespace.ts";
+import { findFork } from "../../apps/deploy/fork/find.ts";
+import { readRecord } from "../../apps/deploy/record/store.ts";
+import { appsDeployedFrom, readSettings } from "../../apps/deploy/settings/saved.ts";
+import type { SavedSettings } from "../../apps/deploy/settings/schema.ts";
+import { appKindOf, checkSettings } from "../../apps/deploy/settings/schema.ts";
 import {
   findPendingSettings,
   readDefinition as readSavedDefinition,
-} from "../../additions/deploy/settings/stored_definition.ts";
+} from "../../apps/deploy/settings/stored_definition.ts";
 import type { Cli } from "../cli.ts";
 import {
   checkedProjectName,

@@ -1,13 +1,13 @@
 /** Applies a named set of manifests for `wherry deploy`. Unlike `wherry apply`, this records a release. */
 
-import { readInThisProcess, resolveBundle } from "../../additions/deploy/bundle.ts";
-import { fieldManagerForUser } from "../../additions/deploy/change_author.ts";
-import { deployApp } from "../../additions/deploy/deploy_app.ts";
-import { type Preview, preview, withEdits } from "../../additions/deploy/preview.ts";
-import { currentUser } from "../../additions/deploy/releases/recorder.ts";
-import { noPullForManifests } from "../../additions/deploy/route/protocol.ts";
-import { toStoredFiles } from "../../additions/deploy/settings/definition.ts";
-import { isSet, settingNames, settingRules } from "../../additions/deploy/settings/schema.ts";
+import { readInThisProcess, resolveBundle } from "../../apps/deploy/bundle.ts";
+import { fieldManagerForUser } from "../../apps/deploy/change_author.ts";
+import { deployApp } from "../../apps/deploy/deploy_app.ts";
+import { type Preview, preview, withEdits } from "../../apps/deploy/preview.ts";
+import { currentUser } from "../../apps/deploy/releases/recorder.ts";
+import { noPullForManifests } from "../../apps/deploy/route/protocol.ts";
+import { toStoredFiles } from "../../apps/deploy/settings/definition.ts";
+import { isSet, settingNames, settingRules } from "../../apps/deploy/settings/schema.ts";
 import type { Cli } from "../cli.ts";
 import { checkPreview, reportAllowedHazards } from "../compose/hazards.ts";
 import { deployContext } from "../deploy_context.ts";

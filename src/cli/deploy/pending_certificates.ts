@@ -1,11 +1,11 @@
 /** Tells the owner what the certificates of an app's domains wait for. */
 import { X509Certificate } from "node:crypto";
-import { ignoreForbiddenOrNotFound } from "../../additions/deploy/record/store.ts";
-import { certificateStatus, tlsSecretName } from "../../additions/diagnosis/app_settings/certificate_status.ts";
-import { tlsSecretSelector } from "../../additions/diagnosis/causes/ingress_causes.ts";
+import { ignoreForbiddenOrNotFound } from "../../apps/deploy/record/store.ts";
 import type { RestClient } from "../../client/rest/api_connection.ts";
 import { readList } from "../../client/rest/object.ts";
 import { sleep } from "../../env/clock.ts";
+import { certificateStatus, tlsSecretName } from "../../health/diagnosis/app_settings/certificate_status.ts";
+import { tlsSecretSelector } from "../../health/diagnosis/causes/ingress_causes.ts";
 import { matchesHost } from "../../ingress/certificates.ts";
 import { eventKind } from "../../kinds/core/event.ts";
 import { secretKind } from "../../kinds/core/secret.ts";

@@ -1,13 +1,13 @@
 /** Prints the Compose file that a deployed Dockerfile app stands for. */
 import { posix } from "node:path";
-import { dockerfileComposeFile } from "../../additions/compose/dockerfile_app.ts";
-import { normalisedProjectName } from "../../additions/compose/namespace.ts";
-import { databaseImagesIn } from "../../additions/deploy/compose/earlier_choices.ts";
-import { selectInput } from "../../additions/deploy/read/select.ts";
-import { readRecord } from "../../additions/deploy/record/store.ts";
-import { toFileTree } from "../../additions/deploy/settings/definition.ts";
-import { appsDeployedFrom } from "../../additions/deploy/settings/saved.ts";
-import { readDefinition } from "../../additions/deploy/settings/stored_definition.ts";
+import { dockerfileComposeFile } from "../../apps/compose/dockerfile_app.ts";
+import { normalisedProjectName } from "../../apps/compose/namespace.ts";
+import { databaseImagesIn } from "../../apps/deploy/compose/earlier_choices.ts";
+import { selectInput } from "../../apps/deploy/read/select.ts";
+import { readRecord } from "../../apps/deploy/record/store.ts";
+import { toFileTree } from "../../apps/deploy/settings/definition.ts";
+import { appsDeployedFrom } from "../../apps/deploy/settings/saved.ts";
+import { readDefinition } from "../../apps/deploy/settings/stored_definition.ts";
 import type { Cli } from "../cli.ts";
 import { findTarget } from "../compose/target.ts";
 import { UsageError } from "../errors.ts";

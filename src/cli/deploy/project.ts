@@ -1,14 +1,14 @@
 /** Checks, builds and applies a Compose project or a Dockerfile app for `wherry deploy`. */
 
-import type { BuiltImages } from "../../additions/compose/context.ts";
-import { databasesOf } from "../../additions/compose/databases.ts";
-import { objectName } from "../../additions/compose/names.ts";
-import type { BuiltServices } from "../../additions/deploy/builds/build_services.ts";
-import { type Preview, withEdits } from "../../additions/deploy/preview.ts";
-import { unusedVariablesNotes } from "../../additions/deploy/read/convert.ts";
-import { isClosedByLabels } from "../../additions/deploy/record/exposure.ts";
-import { readRecord } from "../../additions/deploy/record/store.ts";
-import { resolvePolicy } from "../../additions/deploy/updates/policy.ts";
+import type { BuiltImages } from "../../apps/compose/context.ts";
+import { databasesOf } from "../../apps/compose/databases.ts";
+import { objectName } from "../../apps/compose/names.ts";
+import type { BuiltServices } from "../../apps/deploy/builds/build_services.ts";
+import { type Preview, withEdits } from "../../apps/deploy/preview.ts";
+import { unusedVariablesNotes } from "../../apps/deploy/read/convert.ts";
+import { isClosedByLabels } from "../../apps/deploy/record/exposure.ts";
+import { readRecord } from "../../apps/deploy/record/store.ts";
+import { resolvePolicy } from "../../apps/deploy/updates/policy.ts";
 import { resourcePath } from "../../client/rest/api_connection.ts";
 import { findObject } from "../../client/rest/object.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";

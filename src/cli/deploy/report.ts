@@ -1,9 +1,9 @@
 /** Prints the outcome of `wherry deploy`. */
-import type { DeployResult } from "../../additions/deploy/deploy_app.ts";
-import type { Preview } from "../../additions/deploy/preview.ts";
-import { isComposeWorkloadKind } from "../../additions/deploy/record/workloads.ts";
-import { savedLogsHint } from "../../additions/deploy/releases/release.ts";
-import { continuationText, failureDetails } from "../../additions/deploy/trial/conclusion.ts";
+import type { DeployResult } from "../../apps/deploy/deploy_app.ts";
+import type { Preview } from "../../apps/deploy/preview.ts";
+import { isComposeWorkloadKind } from "../../apps/deploy/record/workloads.ts";
+import { savedLogsHint } from "../../apps/deploy/releases/release.ts";
+import { continuationText, failureDetails } from "../../apps/deploy/trial/conclusion.ts";
 import { SecretMasker } from "../../lib/secret_masker.ts";
 import type { Cli } from "../cli.ts";
 import { printableLines } from "../sources/source_details.ts";

@@ -1,21 +1,21 @@
 /** Deploys an app's saved files with changed settings, for a `wherry deploy` outside the app's directory. */
 
-import { composeFileNames } from "../../additions/compose/file_names.ts";
-import { normalisedProjectName } from "../../additions/compose/namespace.ts";
-import { readInThisProcess } from "../../additions/deploy/bundle.ts";
-import { deployApp } from "../../additions/deploy/deploy_app.ts";
-import { findFork } from "../../additions/deploy/fork/find.ts";
-import { previewWithImages } from "../../additions/deploy/images/resolve.ts";
-import { type Preview, withEdits } from "../../additions/deploy/preview.ts";
-import { readRecord } from "../../additions/deploy/record/store.ts";
-import { loadRequest, savedRequestOf } from "../../additions/deploy/route/load_request.ts";
-import type { DeployRequest as FilesRequest } from "../../additions/deploy/route/protocol.ts";
-import { runBuilds } from "../../additions/deploy/route/uploaded_builds.ts";
-import { appsDeployedFrom, readSettings } from "../../additions/deploy/settings/saved.ts";
-import { appKindOf, mergeSettings } from "../../additions/deploy/settings/schema.ts";
-import { readDefinition } from "../../additions/deploy/settings/stored_definition.ts";
-import { changePolicy } from "../../additions/deploy/updates/policy.ts";
-import { findOwningSource } from "../../additions/sources/owning_source.ts";
+import { composeFileNames } from "../../apps/compose/file_names.ts";
+import { normalisedProjectName } from "../../apps/compose/namespace.ts";
+import { readInThisProcess } from "../../apps/deploy/bundle.ts";
+import { deployApp } from "../../apps/deploy/deploy_app.ts";
+import { findFork } from "../../apps/deploy/fork/find.ts";
+import { previewWithImages } from "../../apps/deploy/images/resolve.ts";
+import { type Preview, withEdits } from "../../apps/deploy/preview.ts";
+import { readRecord } from "../../apps/deploy/record/store.ts";
+import { loadRequest, savedRequestOf } from "../../apps/deploy/route/load_request.ts";
+import type { DeployRequest as FilesRequest } from "../../apps/deploy/route/protocol.ts";
+import { runBuilds } from "../../apps/deploy/route/uploaded_builds.ts";
+import { appsDeployedFrom, readSettings } from "../../apps/deploy/settings/saved.ts";
+import { appKindOf, mergeSettings } from "../../apps/deploy/settings/schema.ts";
+import { readDefinition } from "../../apps/deploy/settings/stored_definition.ts";
+import { changePolicy } from "../../apps/deploy/updates/policy.ts";
+import { findOwningSource } from "../../apps/sources/owning_source.ts";
 import type { Cli } from "../cli.ts";
 import { composeContext } from "../compose/deployment.ts";
 import { checkPreview, reportAllowedHazards } from "../compose/hazards.ts";

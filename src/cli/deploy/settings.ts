@@ -1,10 +1,10 @@
 /** Merges the flags of `wherry deploy` with the settings saved by earlier deploys. Does no I/O. */
 
-import { entryText, perDomainText } from "../../additions/compose/domain_text.ts";
-import type { PolicyChange } from "../../additions/deploy/route/protocol.ts";
-import { databaseText } from "../../additions/deploy/settings/added_service_text.ts";
-import { usersOf } from "../../additions/deploy/settings/password_hash.ts";
-import type { ConversionSettings, SavedSettings } from "../../additions/deploy/settings/schema.ts";
+import { entryText, perDomainText } from "../../apps/compose/domain_text.ts";
+import type { PolicyChange } from "../../apps/deploy/route/protocol.ts";
+import { databaseText } from "../../apps/deploy/settings/added_service_text.ts";
+import { usersOf } from "../../apps/deploy/settings/password_hash.ts";
+import type { ConversionSettings, SavedSettings } from "../../apps/deploy/settings/schema.ts";
 import {
   appKindOf,
   mergeSettings,
@@ -12,8 +12,8 @@ import {
   type SettingsChange,
   settingNames,
   settingRules,
-} from "../../additions/deploy/settings/schema.ts";
-import { volumeText } from "../../additions/deploy/settings/volume_text.ts";
+} from "../../apps/deploy/settings/schema.ts";
+import { volumeText } from "../../apps/deploy/settings/volume_text.ts";
 import { isRecord } from "../../lib/record.ts";
 
 export interface DeployRequest {

@@ -1,16 +1,16 @@
 /** Deploys a template's files for `wherry deploy --template`. It reads nothing from the current directory. */
 
-import { templateFileOf } from "../../additions/compose/template/header.ts";
-import { HazardError } from "../../additions/deploy/context.ts";
-import { readRecord } from "../../additions/deploy/record/store.ts";
-import { savedRequestOf } from "../../additions/deploy/route/load_request.ts";
-import type { DeployRequest as FilesRequest } from "../../additions/deploy/route/protocol.ts";
-import type { AppDefinition } from "../../additions/deploy/settings/definition.ts";
-import { editsOf } from "../../additions/deploy/settings/edits.ts";
-import { mergeSettings, type SettingsChange } from "../../additions/deploy/settings/schema.ts";
-import { readDefinition } from "../../additions/deploy/settings/stored_definition.ts";
-import { movedToTemplate } from "../../additions/templates/newer_version.ts";
-import { composePath, type Template } from "../../additions/templates/protocol.ts";
+import { templateFileOf } from "../../apps/compose/template/header.ts";
+import { HazardError } from "../../apps/deploy/context.ts";
+import { readRecord } from "../../apps/deploy/record/store.ts";
+import { savedRequestOf } from "../../apps/deploy/route/load_request.ts";
+import type { DeployRequest as FilesRequest } from "../../apps/deploy/route/protocol.ts";
+import type { AppDefinition } from "../../apps/deploy/settings/definition.ts";
+import { editsOf } from "../../apps/deploy/settings/edits.ts";
+import { mergeSettings, type SettingsChange } from "../../apps/deploy/settings/schema.ts";
+import { readDefinition } from "../../apps/deploy/settings/stored_definition.ts";
+import { movedToTemplate } from "../../apps/templates/newer_version.ts";
+import { composePath, type Template } from "../../apps/templates/protocol.ts";
 import type { Cli } from "../cli.ts";
 import { withAllowFlagHints } from "../compose/hazards.ts";
 import { findTarget, type TargetProject } from "../compose/target.ts";

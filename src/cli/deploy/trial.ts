@@ -1,10 +1,10 @@
 /** Hands a release's trial to the server, and follows it until the app serves or has failed. */
 
-import type { App, FollowTrial } from "../../additions/deploy/deploy_app.ts";
-import { type ApplyEvent, deployPath, operationIdParameter } from "../../additions/deploy/route/protocol.ts";
-import type { Conclusion } from "../../additions/deploy/trial/conclusion.ts";
-import { withRetries } from "../../additions/deploy/trial/loop.ts";
-import { defaultTrialTimeoutMs, runTrial } from "../../additions/deploy/trial/run.ts";
+import type { App, FollowTrial } from "../../apps/deploy/deploy_app.ts";
+import { type ApplyEvent, deployPath, operationIdParameter } from "../../apps/deploy/route/protocol.ts";
+import type { Conclusion } from "../../apps/deploy/trial/conclusion.ts";
+import { withRetries } from "../../apps/deploy/trial/loop.ts";
+import { defaultTrialTimeoutMs, runTrial } from "../../apps/deploy/trial/run.ts";
 import { readLines } from "../../client/rest/watch.ts";
 import { nameSuffix } from "../../env/random.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";

@@ -1,6 +1,6 @@
-import { volumeOfClaim } from "../../additions/inventory/volume_items.ts";
 import type { ApiConnection } from "../../client/rest/api_connection.ts";
 import { type AnyMeta, readList, readObject } from "../../client/rest/object.ts";
+import { volumeOfClaim } from "../../cluster/inventory/volume_items.ts";
 import { type PersistentVolume, persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import {
   accessModesText,

@@ -2,7 +2,7 @@
  * Computes the `wherry doctor` findings on an agent (a worker node). They cover only the agent itself, because an agent
  * cannot read the rest of the cluster's state.
  */
-import type { Finding } from "../../additions/diagnosis/finding.ts";
+import type { Finding } from "../../health/diagnosis/finding.ts";
 import type { LocalAgent } from "../status/agents.ts";
 
 export function localAgentFindings({ nodeName, servers, ready: readyCondition }: LocalAgent): Finding[] {

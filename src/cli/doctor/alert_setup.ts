@@ -1,6 +1,6 @@
-import { parseAlertSettings } from "../../additions/alerts/settings.ts";
-import type { Finding } from "../../additions/diagnosis/finding.ts";
 import type { RestClient } from "../../client/rest/api_connection.ts";
+import { parseAlertSettings } from "../../health/alerts/settings.ts";
+import type { Finding } from "../../health/diagnosis/finding.ts";
 import { exampleSetup, findAlertsSecret } from "../alerts/secret.ts";
 
 const noAlerts = (finding: string, risk: string, command: string): Finding => ({

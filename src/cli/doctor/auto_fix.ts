@@ -1,5 +1,5 @@
-import type { Finding } from "../../additions/diagnosis/finding.ts";
 import { readLines } from "../../client/rest/watch.ts";
+import type { Finding } from "../../health/diagnosis/finding.ts";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
 

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
-import type { Diagnosis } from "../../additions/diagnosis/diagnosis.ts";
-import type { Finding } from "../../additions/diagnosis/finding.ts";
+import type { Diagnosis } from "../../health/diagnosis/diagnosis.ts";
+import type { Finding } from "../../health/diagnosis/finding.ts";
 import { type Responder, wherry } from "../cluster.test_support.ts";
 
 const metadata = (name: string, annotations = {}) => ({

@@ -1,5 +1,5 @@
-import type { ClosedRoute } from "../../additions/diagnosis/observation.ts";
 import { readList, readObject } from "../../client/rest/object.ts";
+import type { ClosedRoute } from "../../health/diagnosis/observation.ts";
 import { findClosedRoutes, type ObjectReader } from "../../ingress/closed_routes.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { Cli } from "../cli.ts";

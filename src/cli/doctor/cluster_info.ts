@@ -1,13 +1,13 @@
-import { backupProblem } from "../../additions/backup/backup_problem.ts";
-import { clusterCaName, isRenewedAutomatically } from "../../additions/diagnosis/findings/certificate_findings.ts";
+import { readList } from "../../client/rest/object.ts";
+import { backupProblem } from "../../data/backup/backup_problem.ts";
+import { readBackupObjects } from "../../data/volumes/backup/read_protection.ts";
+import { clusterCaName, isRenewedAutomatically } from "../../health/diagnosis/findings/certificate_findings.ts";
 import {
   type CertificateView,
   type ClusterSnapshot,
   mountFailureSelector,
-} from "../../additions/diagnosis/findings/cluster_findings.ts";
-import { outsideForks } from "../../additions/diagnosis/outside_forks.ts";
-import { readBackupObjects } from "../../additions/volumes/backup/read_protection.ts";
-import { readList } from "../../client/rest/object.ts";
+} from "../../health/diagnosis/findings/cluster_findings.ts";
+import { outsideForks } from "../../health/diagnosis/outside_forks.ts";
 import { leaseKind } from "../../kinds/coordination/lease.ts";
 import { eventKind } from "../../kinds/core/event.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";

@@ -1,4 +1,4 @@
-import type { Finding } from "../../additions/diagnosis/finding.ts";
+import type { Finding } from "../../health/diagnosis/finding.ts";
 import { printable } from "../output/table.ts";
 import { wrapText } from "../output/word_wrap.ts";
 

@@ -1,10 +1,11 @@
 /** Checks that the nodes of a cluster work together. */
-import type { ClusterSnapshot } from "../../additions/diagnosis/findings/cluster_findings.ts";
-import type { NodeChecks } from "../../additions/diagnosis/findings/node_check_findings.ts";
-import { checkNodeOperation, checkNodeTimeoutMs } from "../../additions/volumes/health/node_checks.ts";
+
 import { readList } from "../../client/rest/object.ts";
+import { checkNodeOperation, checkNodeTimeoutMs } from "../../data/volumes/health/node_checks.ts";
 import { sleep } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
+import type { ClusterSnapshot } from "../../health/diagnosis/findings/cluster_findings.ts";
+import type { NodeChecks } from "../../health/diagnosis/findings/node_check_findings.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { NodeCheck } from "../../wherry_api/node/node_check.ts";

@@ -1,7 +1,7 @@
-import { parseRecord } from "../../additions/deploy/record/store.ts";
-import { readDefinition } from "../../additions/deploy/settings/stored_definition.ts";
-import type { Finding } from "../../additions/diagnosis/finding.ts";
+import { parseRecord } from "../../apps/deploy/record/store.ts";
+import { readDefinition } from "../../apps/deploy/settings/stored_definition.ts";
 import type { AnyObject } from "../../client/rest/object.ts";
+import type { Finding } from "../../health/diagnosis/finding.ts";
 import type { Cli } from "../cli.ts";
 import { unsupportedImageFindings } from "./unsupported_images.ts";
 

@@ -1,6 +1,7 @@
 /** Reports a `--token` that the node on this host did not use at its last start. */
-import type { Finding } from "../../additions/diagnosis/finding.ts";
+
 import type { Disk } from "../../env/disk.ts";
+import type { Finding } from "../../health/diagnosis/finding.ts";
 import { tokenWarningFile } from "../../wherry_api/cluster/bootstrap_token.ts";
 
 export async function tokenFindings(disk: Pick<Disk, "readFile">, dataDir: string): Promise<Finding[]> {

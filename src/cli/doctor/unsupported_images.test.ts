@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { builtInTemplates, describeTemplate } from "../../additions/templates/catalog.ts";
+import { builtInTemplates, describeTemplate } from "../../apps/templates/catalog.ts";
 import { unsupportedImageFindings } from "./unsupported_images.ts";
 
 test("an app with an unsupported image gets a command that changes only that image", () => {

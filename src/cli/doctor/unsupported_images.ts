@@ -1,10 +1,10 @@
 /** Finds the apps from built-in templates whose image gets no more security fixes. */
-import { templateFileOf, withTemplateName } from "../../additions/compose/template/header.ts";
-import type { ProjectRef } from "../../additions/deploy/generated_values.ts";
-import type { AppDefinition } from "../../additions/deploy/settings/definition.ts";
-import { wherryCommand } from "../../additions/diagnosis/command_text.ts";
-import type { Finding } from "../../additions/diagnosis/finding.ts";
-import { builtInTemplates } from "../../additions/templates/catalog.ts";
+import { templateFileOf, withTemplateName } from "../../apps/compose/template/header.ts";
+import type { ProjectRef } from "../../apps/deploy/generated_values.ts";
+import type { AppDefinition } from "../../apps/deploy/settings/definition.ts";
+import { builtInTemplates } from "../../apps/templates/catalog.ts";
+import { wherryCommand } from "../../health/diagnosis/command_text.ts";
+import type { Finding } from "../../health/diagnosis/finding.ts";
 
 /** By template, the tags of its first image that are no longer updated. */
 const endedTags = new Map(

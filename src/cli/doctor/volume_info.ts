@@ -1,12 +1,12 @@
 /** Reads the storage state that `wherry doctor` and `wherry status` check for volume problems. */
 
-import { isUnreachable } from "../../additions/diagnosis/causes/node_causes.ts";
-import type { ClusterSnapshot } from "../../additions/diagnosis/findings/cluster_findings.ts";
-import type { KeptData } from "../../additions/diagnosis/storage/kept_data_findings.ts";
-import { describeKeepReason } from "../../additions/inventory/gate.ts";
-import { readNodeHealth } from "../../additions/volumes/health/node_health.ts";
-import { listDeletions } from "../../additions/volumes/trash/deletions.ts";
+import { describeKeepReason } from "../../cluster/inventory/gate.ts";
+import { readNodeHealth } from "../../data/volumes/health/node_health.ts";
+import { listDeletions } from "../../data/volumes/trash/deletions.ts";
 import { abortAfter } from "../../env/clock.ts";
+import { isUnreachable } from "../../health/diagnosis/causes/node_causes.ts";
+import type { ClusterSnapshot } from "../../health/diagnosis/findings/cluster_findings.ts";
+import type { KeptData } from "../../health/diagnosis/storage/kept_data_findings.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import type { Cli } from "../cli.ts";
 import { connectVolumeCluster } from "../volumes/volume_cluster.ts";

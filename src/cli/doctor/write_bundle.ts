@@ -1,9 +1,9 @@
-import type { Finding } from "../../additions/diagnosis/finding.ts";
-import type { ClusterSnapshot } from "../../additions/diagnosis/findings/cluster_findings.ts";
-import { containerStatusesOf, lastSeenMs } from "../../additions/diagnosis/pod_view.ts";
 import { readList } from "../../client/rest/object.ts";
 import { rfc3339 } from "../../env/clock.ts";
 import type { HostDiagnostics } from "../../env/host_inspector.ts";
+import type { Finding } from "../../health/diagnosis/finding.ts";
+import type { ClusterSnapshot } from "../../health/diagnosis/findings/cluster_findings.ts";
+import { containerStatusesOf, lastSeenMs } from "../../health/diagnosis/pod_view.ts";
 import { eventKind } from "../../kinds/core/event.ts";
 import type { Cli } from "../cli.ts";
 

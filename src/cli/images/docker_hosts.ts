@@ -1,6 +1,6 @@
 import { z } from "zod";
-import { findLocalNode } from "../../additions/installation/local_node.ts";
 import { readList } from "../../client/rest/object.ts";
+import { findLocalNode } from "../../cluster/installation/local_node.ts";
 import type { RunningCommand } from "../../env/command_runner.ts";
 import { describeError } from "../../env/log.ts";
 import { nodeKind } from "../../kinds/core/node.ts";

@@ -1,7 +1,7 @@
-import { inspectThroughApi } from "../../additions/deploy/execute/pinned_images.ts";
-import { ignoreForbiddenOrNotFound } from "../../additions/deploy/record/store.ts";
-import { replaceImageOperation } from "../../additions/volumes/groups/images.ts";
+import { inspectThroughApi } from "../../apps/deploy/execute/pinned_images.ts";
+import { ignoreForbiddenOrNotFound } from "../../apps/deploy/record/store.ts";
 import { readList } from "../../client/rest/object.ts";
+import { replaceImageOperation } from "../../data/volumes/groups/images.ts";
 import { describeError } from "../../env/log.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { controlPlaneLabel } from "../../kinds/core/node_labels.ts";

@@ -3,10 +3,10 @@
  * console/DESIGN.md.
  */
 
-import { lastSeenMs } from "../../additions/diagnosis/pod_view.ts";
 import { type ApiConnection, query, resourcePath } from "../../client/rest/api_connection.ts";
 import { readList, readObject } from "../../client/rest/object.ts";
 import { sleep } from "../../env/clock.ts";
+import { lastSeenMs } from "../../health/diagnosis/pod_view.ts";
 import { matchesHost, parseTlsSecret } from "../../ingress/certificates.ts";
 import { wherryClassName } from "../../ingress/ingress_classes.ts";
 import { tlsRetryAnnotation } from "../../ingress/managed_tls.ts";

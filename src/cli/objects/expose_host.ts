@@ -1,16 +1,16 @@
 import {
   ingressOrServiceOutcome,
   ingressOrServiceTimeoutMs,
-} from "../../additions/deploy/execute/ingress_service_outcome.ts";
-import { awaitOutcome } from "../../additions/deploy/execute/outcome.ts";
-import { accessRestrictionTypes } from "../../additions/deploy/record/exposure.ts";
-import { ignoreForbiddenOrNotFound } from "../../additions/deploy/record/store.ts";
-import { wherryCommand } from "../../additions/diagnosis/command_text.ts";
-import { lastSeenMs } from "../../additions/diagnosis/pod_view.ts";
-import { backendsOf } from "../../additions/diagnosis/routing.ts";
+} from "../../apps/deploy/execute/ingress_service_outcome.ts";
+import { awaitOutcome } from "../../apps/deploy/execute/outcome.ts";
+import { accessRestrictionTypes } from "../../apps/deploy/record/exposure.ts";
+import { ignoreForbiddenOrNotFound } from "../../apps/deploy/record/store.ts";
 import { type ApiConnection, query, resourcePath } from "../../client/rest/api_connection.ts";
 import { type AnyObject, anyObject, findObject, readList, readObject } from "../../client/rest/object.ts";
 import { sleep } from "../../env/clock.ts";
+import { wherryCommand } from "../../health/diagnosis/command_text.ts";
+import { lastSeenMs } from "../../health/diagnosis/pod_view.ts";
+import { backendsOf } from "../../health/diagnosis/routing.ts";
 import { eventKind } from "../../kinds/core/event.ts";
 import type { Event } from "../../kinds/core/event_versions.ts";
 import { podKind } from "../../kinds/core/pod.ts";

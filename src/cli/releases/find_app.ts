@@ -1,10 +1,10 @@
 /** Finds the app that is named in `wherry releases` or `wherry rollback`. */
 
-import { objectName } from "../../additions/compose/names.ts";
-import { projectNamespace } from "../../additions/compose/namespace.ts";
-import { findFork } from "../../additions/deploy/fork/find.ts";
-import type { DeploymentRecord } from "../../additions/deploy/record/record.ts";
-import { listRecords } from "../../additions/deploy/record/store.ts";
+import { objectName } from "../../apps/compose/names.ts";
+import { projectNamespace } from "../../apps/compose/namespace.ts";
+import { findFork } from "../../apps/deploy/fork/find.ts";
+import type { DeploymentRecord } from "../../apps/deploy/record/record.ts";
+import { listRecords } from "../../apps/deploy/record/store.ts";
 import type { Cli } from "../cli.ts";
 import { printable } from "../output/table.ts";
 

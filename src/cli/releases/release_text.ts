@@ -2,9 +2,9 @@
  * Formats the output of `wherry releases`, an app's deploy history. Control characters are removed from every field,
  * because any user with write access to the namespace can modify a stored release.
  */
-import type { Release } from "../../additions/deploy/releases/release.ts";
-import type { ReleaseLog } from "../../additions/deploy/route/protocol.ts";
-import { shortCommit } from "../../additions/sources/source_text.ts";
+import type { Release } from "../../apps/deploy/releases/release.ts";
+import type { ReleaseLog } from "../../apps/deploy/route/protocol.ts";
+import { shortCommit } from "../../apps/sources/source_text.ts";
 import { ageOf } from "../../lib/duration.ts";
 import { alignTabs, kubectlDescribeTabStops, kubectlTableTabStops } from "../output/tab_writer.ts";
 import { printable } from "../output/table.ts";

@@ -1,8 +1,8 @@
 /** Connects `wherry rollback --with-data` to the restore, and to the person who loses writes. */
-import type { DeployContext } from "../../additions/deploy/context.ts";
-import { planDataRollback, runDataRollback } from "../../additions/deploy/releases/data_rollback.ts";
-import type { ManualRollbackRequest, RunOptions } from "../../additions/deploy/releases/manual_rollback.ts";
-import { planReleaseData } from "../../additions/volumes/release_data.ts";
+import type { DeployContext } from "../../apps/deploy/context.ts";
+import { planDataRollback, runDataRollback } from "../../apps/deploy/releases/data_rollback.ts";
+import type { ManualRollbackRequest, RunOptions } from "../../apps/deploy/releases/manual_rollback.ts";
+import { planReleaseData } from "../../data/volumes/release_data.ts";
 import { isForbidden } from "../../kinds/meta/status_error.ts";
 import { createRestoreContext } from "../backup/restore_context.ts";
 import type { Cli } from "../cli.ts";

@@ -1,6 +1,6 @@
 /** Applies the flags of `cli/policy_flags.ts` to the app of a Git source. They outlive the source. */
-import type { PolicyChange } from "../../additions/deploy/route/protocol.ts";
-import { changePolicy } from "../../additions/deploy/updates/policy.ts";
+import type { PolicyChange } from "../../apps/deploy/route/protocol.ts";
+import { changePolicy } from "../../apps/deploy/updates/policy.ts";
 import type { Cli } from "../cli.ts";
 import { deployContext } from "../deploy_context.ts";
 import { hasPolicyFlags } from "../policy_flags.ts";

@@ -1,4 +1,4 @@
-import { BuildLogPage, sourcesPath } from "../../additions/sources/source.ts";
+import { BuildLogPage, sourcesPath } from "../../apps/sources/source.ts";
 import { query } from "../../client/rest/api_connection.ts";
 import { ConnectionFailed } from "../../client/rest/errors.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";

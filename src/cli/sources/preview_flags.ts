@@ -1,6 +1,6 @@
 /** The flags of `wherry source set` for previews, and their output. */
 import { InvalidArgumentError, Option } from "@commander-js/extra-typings";
-import { PreviewChange, type PreviewSummary } from "../../additions/sources/previews/previews.ts";
+import { PreviewChange, type PreviewSummary } from "../../apps/sources/previews/previews.ts";
 import type { Cli } from "../cli.ts";
 import { domainChangeOf } from "../domain_flags.ts";
 import { UsageError } from "../errors.ts";

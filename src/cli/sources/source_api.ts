@@ -3,11 +3,11 @@
  * their commits.
  */
 import { Option } from "@commander-js/extra-typings";
-import { hostsOf } from "../../additions/deploy/settings/domains.ts";
-import { withoutBuild } from "../../additions/sources/builds/build_log.ts";
-import type { PreviewChange } from "../../additions/sources/previews/previews.ts";
-import { Source, SourceList, sourcesPath } from "../../additions/sources/source.ts";
-import { shortCommit } from "../../additions/sources/source_text.ts";
+import { hostsOf } from "../../apps/deploy/settings/domains.ts";
+import { withoutBuild } from "../../apps/sources/builds/build_log.ts";
+import type { PreviewChange } from "../../apps/sources/previews/previews.ts";
+import { Source, SourceList, sourcesPath } from "../../apps/sources/source.ts";
+import { shortCommit } from "../../apps/sources/source_text.ts";
 import { sleep } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import { isForbidden, isNotFound } from "../../kinds/meta/status_error.ts";

@@ -3,13 +3,13 @@
  * polls and deploys from.
  */
 
-import { domainTexts, perDomainText } from "../../additions/compose/domain_text.ts";
-import { databaseText, scaleText } from "../../additions/deploy/settings/added_service_text.ts";
-import { usersOf } from "../../additions/deploy/settings/password_hash.ts";
-import { volumeText } from "../../additions/deploy/settings/volume_text.ts";
-import type { Commit } from "../../additions/sources/git/git.ts";
-import type { Source } from "../../additions/sources/source.ts";
-import { objectText, shortCommit, stateText } from "../../additions/sources/source_text.ts";
+import { domainTexts, perDomainText } from "../../apps/compose/domain_text.ts";
+import { databaseText, scaleText } from "../../apps/deploy/settings/added_service_text.ts";
+import { usersOf } from "../../apps/deploy/settings/password_hash.ts";
+import { volumeText } from "../../apps/deploy/settings/volume_text.ts";
+import type { Commit } from "../../apps/sources/git/git.ts";
+import type { Source } from "../../apps/sources/source.ts";
+import { objectText, shortCommit, stateText } from "../../apps/sources/source_text.ts";
 import { formatGoDuration } from "../../kinds/meta/timestamp.ts";
 import { ageOf } from "../../lib/duration.ts";
 import { alignTabs, kubectlDescribeTabStops, kubectlTableTabStops } from "../output/tab_writer.ts";

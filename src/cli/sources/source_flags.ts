@@ -1,7 +1,7 @@
 /** The flags that `wherry source add` and `wherry source set` share. */
 
 import { Command, Option } from "@commander-js/extra-typings";
-import type { Credentials, SourceChange } from "../../additions/sources/source.ts";
+import type { Credentials, SourceChange } from "../../apps/sources/source.ts";
 import { resourcePath } from "../../client/rest/api_connection.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { isRecord } from "../../lib/record.ts";

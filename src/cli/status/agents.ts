@@ -4,8 +4,8 @@
  */
 
 import { z } from "zod";
-import { findLocalNode } from "../../additions/installation/local_node.ts";
 import type { ApiConnection } from "../../client/rest/api_connection.ts";
+import { findLocalNode } from "../../cluster/installation/local_node.ts";
 import { abortAfter } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import { parseStatusError } from "../../kinds/meta/read_status.ts";

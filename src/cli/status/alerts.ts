@@ -1,7 +1,7 @@
-import { readReport } from "../../additions/alerts/report.ts";
-import { alertsObjectRef } from "../../additions/alerts/settings.ts";
 import { type ApiConnection, resourcePath } from "../../client/rest/api_connection.ts";
 import { findObject } from "../../client/rest/object.ts";
+import { readReport } from "../../health/alerts/report.ts";
+import { alertsObjectRef } from "../../health/alerts/settings.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import { isRecord } from "../../lib/record.ts";
 

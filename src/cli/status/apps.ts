@@ -2,15 +2,15 @@
  * Reads the health of all apps and the forecast of when disks will fill up, for `wherry status` and `wherry doctor`.
  */
 
-import { type ClusterApp, clusterApps } from "../../additions/diagnosis/apps.ts";
-import { wherryCommand } from "../../additions/diagnosis/command_text.ts";
-import type { HealthState } from "../../additions/diagnosis/diagnosis.ts";
-import type { Finding } from "../../additions/diagnosis/finding.ts";
-import { diskForecastFindings } from "../../additions/diagnosis/findings/forecast_findings.ts";
-import { healthFindings } from "../../additions/diagnosis/findings/health_findings.ts";
-import type { ClosedRoute } from "../../additions/diagnosis/observation.ts";
-import { outsideForks } from "../../additions/diagnosis/outside_forks.ts";
 import { readList } from "../../client/rest/object.ts";
+import { type ClusterApp, clusterApps } from "../../health/diagnosis/apps.ts";
+import { wherryCommand } from "../../health/diagnosis/command_text.ts";
+import type { HealthState } from "../../health/diagnosis/diagnosis.ts";
+import type { Finding } from "../../health/diagnosis/finding.ts";
+import { diskForecastFindings } from "../../health/diagnosis/findings/forecast_findings.ts";
+import { healthFindings } from "../../health/diagnosis/findings/health_findings.ts";
+import type { ClosedRoute } from "../../health/diagnosis/observation.ts";
+import { outsideForks } from "../../health/diagnosis/outside_forks.ts";
 import { lostAccessControl } from "../../ingress/lost_access_control.ts";
 import { daemonSetKind } from "../../kinds/apps/daemon_set.ts";
 import { deploymentKind } from "../../kinds/apps/deployment.ts";

@@ -1,5 +1,5 @@
 /** The backup status of a volume or other backed-up data, as shown by `wherry status`. */
-import type { BackupResult, ItemProtection } from "../../additions/diagnosis/storage/volume_protection.ts";
+import type { BackupResult, ItemProtection } from "../../health/diagnosis/storage/volume_protection.ts";
 import { formatTime } from "../../kinds/meta/timestamp.ts";
 import { humanDuration } from "../../lib/duration.ts";
 

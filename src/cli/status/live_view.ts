@@ -1,7 +1,7 @@
-import { isPodFailing, isSucceededOrDeleting, lastSeenMs } from "../../additions/diagnosis/pod_view.ts";
 import { resourcePath } from "../../client/rest/api_connection.ts";
 import { anyObject, readList } from "../../client/rest/object.ts";
 import { sleep } from "../../env/clock.ts";
+import { isPodFailing, isSucceededOrDeleting, lastSeenMs } from "../../health/diagnosis/pod_view.ts";
 import { eventKind } from "../../kinds/core/event.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { podSummary } from "../../kinds/core/pod/summary.ts";

@@ -2,14 +2,12 @@
  * Formats the "Other data" section of `wherry status`. It shows the backup status of data that is not in a bound
  * volume: bind mounts, host paths, dumps and images.
  */
-import type { Finding } from "../../additions/diagnosis/finding.ts";
-import { outsideForks } from "../../additions/diagnosis/outside_forks.ts";
-import {
-  isNotBackedUpFinding,
-  volumeBackupFindings,
-} from "../../additions/diagnosis/storage/volume_backup_findings.ts";
-import { listItemProtections, type ProtectionInput } from "../../additions/diagnosis/storage/volume_protection.ts";
-import type { Item } from "../../additions/inventory/item.ts";
+
+import type { Item } from "../../cluster/inventory/item.ts";
+import type { Finding } from "../../health/diagnosis/finding.ts";
+import { outsideForks } from "../../health/diagnosis/outside_forks.ts";
+import { isNotBackedUpFinding, volumeBackupFindings } from "../../health/diagnosis/storage/volume_backup_findings.ts";
+import { listItemProtections, type ProtectionInput } from "../../health/diagnosis/storage/volume_protection.ts";
 import { printable } from "../output/table.ts";
 import { type BackupStatus, backupStatus, backupSummary, backupText } from "./backup_status.ts";
 

@@ -1,12 +1,12 @@
 /** The part of `wherry status` that a user without rights on the nodes can see. */
 
-import { recordLabel } from "../../additions/deploy/record/keys.ts";
-import { rollbackFindings, unfinishedRollbackFindings } from "../../additions/deploy/trial/findings.ts";
-import { updateReports } from "../../additions/deploy/updates/report.ts";
-import { sourceFindings } from "../../additions/diagnosis/findings/source_findings.ts";
-import { outsideForks } from "../../additions/diagnosis/outside_forks.ts";
+import { recordLabel } from "../../apps/deploy/record/keys.ts";
+import { rollbackFindings, unfinishedRollbackFindings } from "../../apps/deploy/trial/findings.ts";
+import { updateReports } from "../../apps/deploy/updates/report.ts";
 import { resourcePath } from "../../client/rest/api_connection.ts";
 import { findObject, readList } from "../../client/rest/object.ts";
+import { sourceFindings } from "../../health/diagnosis/findings/source_findings.ts";
+import { outsideForks } from "../../health/diagnosis/outside_forks.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { podKind } from "../../kinds/core/pod.ts";

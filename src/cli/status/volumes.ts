@@ -3,12 +3,12 @@
  * the age of its last successful backup, and of its copy on the standby node.
  */
 
-import type { Finding } from "../../additions/diagnosis/finding.ts";
-import type { ClusterSnapshot } from "../../additions/diagnosis/findings/cluster_findings.ts";
-import { protectionFindings } from "../../additions/diagnosis/storage/protection_findings.ts";
-import { volumeFindings } from "../../additions/diagnosis/storage/volume_problems.ts";
-import { listVolumeProtections, type VolumeProtection } from "../../additions/diagnosis/storage/volume_protection.ts";
-import { readReplicationLagMs } from "../../additions/volumes/listing/replication_lag.ts";
+import { readReplicationLagMs } from "../../data/volumes/listing/replication_lag.ts";
+import type { Finding } from "../../health/diagnosis/finding.ts";
+import type { ClusterSnapshot } from "../../health/diagnosis/findings/cluster_findings.ts";
+import { protectionFindings } from "../../health/diagnosis/storage/protection_findings.ts";
+import { volumeFindings } from "../../health/diagnosis/storage/volume_problems.ts";
+import { listVolumeProtections, type VolumeProtection } from "../../health/diagnosis/storage/volume_protection.ts";
 import { type ReplicaState, replicationParameters } from "../../kinds/storage/replicated.ts";
 import { humanDuration } from "../../lib/duration.ts";
 import { shownReplicaState } from "../../wherry_api/storage/data_api.ts";

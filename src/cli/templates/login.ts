@@ -1,7 +1,7 @@
-import { parseDomainText } from "../../additions/compose/domain_text.ts";
-import { templateFileOf } from "../../additions/compose/template/header.ts";
-import type { AppDefinition } from "../../additions/deploy/settings/definition.ts";
-import { loginOf, loginUrlOf } from "../../additions/templates/login.ts";
+import { parseDomainText } from "../../apps/compose/domain_text.ts";
+import { templateFileOf } from "../../apps/compose/template/header.ts";
+import type { AppDefinition } from "../../apps/deploy/settings/definition.ts";
+import { loginOf, loginUrlOf } from "../../apps/templates/login.ts";
 import { printable } from "../output/table.ts";
 
 /** Returns no lines if the app has no generated login. */

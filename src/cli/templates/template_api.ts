@@ -5,7 +5,7 @@ import {
   type TemplateRepository,
   templateRepositoriesPath,
   templatesPath,
-} from "../../additions/templates/protocol.ts";
+} from "../../apps/templates/protocol.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
 import type { Cli } from "../cli.ts";
 import { printable } from "../output/table.ts";

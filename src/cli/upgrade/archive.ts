@@ -1,7 +1,7 @@
 /** Finds and verifies release archives on this host, and uploads them. */
 import { createHash } from "node:crypto";
 import { z } from "zod";
-import { type ArchiveInfo, archivePath, chunkBytes, Sha256 } from "../../additions/upgrade/status.ts";
+import { type ArchiveInfo, archivePath, chunkBytes, Sha256 } from "../../cluster/upgrade/status.ts";
 import { concatBytes } from "../../lib/bytes.ts";
 import { checksumInList } from "../../lib/checksum_list.ts";
 import type { Cli } from "../cli.ts";

@@ -6,7 +6,7 @@ import {
   type Upgrade,
   UpgradeOverview,
   upgradePath,
-} from "../../additions/upgrade/status.ts";
+} from "../../cluster/upgrade/status.ts";
 import { abortAfter, sleep } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";

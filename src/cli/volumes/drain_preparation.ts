@@ -3,22 +3,23 @@
  * eviction. A volume's live data is on its holder node, and its copy is on a standby node. The volumes of one workload
  * move together, as a group.
  */
-import { isReady } from "../../additions/diagnosis/pod_view.ts";
-import { takeInventory } from "../../additions/inventory/inventory.ts";
-import type { VolumeCluster } from "../../additions/volumes/cluster.ts";
-import { readInventoryInput } from "../../additions/volumes/groups/read_inventory.ts";
-import { queryStandbyProblem } from "../../additions/volumes/replication/copy_status.ts";
+
+import { takeInventory } from "../../cluster/inventory/inventory.ts";
+import type { VolumeCluster } from "../../data/volumes/cluster.ts";
+import { readInventoryInput } from "../../data/volumes/groups/read_inventory.ts";
+import { queryStandbyProblem } from "../../data/volumes/replication/copy_status.ts";
 import {
   displayNameOf,
   type GroupMember,
   type ReplicaGroup,
   replicaGroupOf,
-} from "../../additions/volumes/replication/groups.ts";
-import { checkStartOn } from "../../additions/volumes/replication/read_group.ts";
-import { prepareStandby } from "../../additions/volumes/replication/switchover.ts";
-import { waitForReplicationRound } from "../../additions/volumes/replication/wait_for_round.ts";
+} from "../../data/volumes/replication/groups.ts";
+import { checkStartOn } from "../../data/volumes/replication/read_group.ts";
+import { prepareStandby } from "../../data/volumes/replication/switchover.ts";
+import { waitForReplicationRound } from "../../data/volumes/replication/wait_for_round.ts";
 import { sleep } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
+import { isReady } from "../../health/diagnosis/pod_view.ts";
 import { type Node, nodeKind } from "../../kinds/core/node.ts";
 import { controlPlaneLabel } from "../../kinds/core/node_labels.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";

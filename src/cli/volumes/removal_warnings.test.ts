@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
-import { takeInventory } from "../../additions/inventory/inventory.ts";
-import { claim, pod, podSpec, volume } from "../../additions/inventory/objects.test_support.ts";
+import { takeInventory } from "../../cluster/inventory/inventory.ts";
+import { claim, pod, podSpec, volume } from "../../cluster/inventory/objects.test_support.ts";
 import {
   firstReplicaRecord,
   type ReplicaRecord,

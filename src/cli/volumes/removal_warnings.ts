@@ -1,5 +1,5 @@
 /** Builds the warnings that `wherry member remove` prints about data on the node that is being removed. */
-import type { Item } from "../../additions/inventory/item.ts";
+import type { Item } from "../../cluster/inventory/item.ts";
 import { replicaRecordOf } from "../../kinds/storage/replicated.ts";
 import { humanDuration } from "../../lib/duration.ts";
 import { printable } from "../output/table.ts";

@@ -3,9 +3,9 @@
  * confirmation.
  */
 
-import { volumeOfClaim } from "../../additions/inventory/volume_items.ts";
 import type { Client } from "../../client/client.ts";
 import { readLines } from "../../client/rest/watch.ts";
+import { volumeOfClaim } from "../../cluster/inventory/volume_items.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";

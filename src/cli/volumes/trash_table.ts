@@ -3,13 +3,13 @@
  * volumes and namespaces for a while, so that they can be restored.
  */
 
-import { describeKeepReason } from "../../additions/inventory/gate.ts";
+import { describeKeepReason } from "../../cluster/inventory/gate.ts";
 import {
   type Deletion,
   oneEntryPerVolume,
   type TrashContents,
   undeleteCommand,
-} from "../../additions/volumes/trash/deletions.ts";
+} from "../../data/volumes/trash/deletions.ts";
 import { rfc3339 } from "../../env/clock.ts";
 import { formatFileSize } from "../../lib/byte_size.ts";
 import { humanDuration } from "../../lib/duration.ts";

@@ -1,5 +1,5 @@
-import { isBoundTo } from "../../additions/inventory/volume_items.ts";
 import type { Client } from "../../client/client.ts";
+import { isBoundTo } from "../../cluster/inventory/volume_items.ts";
 import { type PersistentVolume, persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import type { Observed } from "../../kinds/kind.ts";

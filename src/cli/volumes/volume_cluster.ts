@@ -1,5 +1,5 @@
 /** Builds the `VolumeCluster` that the code in `volumes/` needs: a typed API client, and a way to call the nodes. */
-import { type VolumeCluster, volumeClusterFromApi } from "../../additions/volumes/cluster.ts";
+import { type VolumeCluster, volumeClusterFromApi } from "../../data/volumes/cluster.ts";
 import type { Cli } from "../cli.ts";
 
 export async function connectVolumeCluster(cli: Cli): Promise<VolumeCluster> {

@@ -1,9 +1,9 @@
-import type { ConfigObject, LastLogLines, Observation, WorkloadView } from "../../additions/diagnosis/observation.ts";
-import { containerStatusesOf, isPodFailing, lastTermination } from "../../additions/diagnosis/pod_view.ts";
-import { ingressesRoutingTo, servicesOfApp } from "../../additions/diagnosis/routing.ts";
 import { query, resourcePath } from "../../client/rest/api_connection.ts";
 import { type AnyObject, findObject, readAnyList, readList } from "../../client/rest/object.ts";
 import { readLines } from "../../client/rest/watch.ts";
+import type { ConfigObject, LastLogLines, Observation, WorkloadView } from "../../health/diagnosis/observation.ts";
+import { containerStatusesOf, isPodFailing, lastTermination } from "../../health/diagnosis/pod_view.ts";
+import { ingressesRoutingTo, servicesOfApp } from "../../health/diagnosis/routing.ts";
 import { replicaSetKind } from "../../kinds/apps/replica_set.ts";
 import { cronJobKind } from "../../kinds/batch/cron_job.ts";
 import { type Job, jobKind } from "../../kinds/batch/job.ts";

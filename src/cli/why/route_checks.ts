@@ -1,16 +1,16 @@
 /** Collects the evidence of whether an app is reachable: events, TLS Secrets and the checks of domains and ports. */
 
+import { type ApiConnection, query, resourcePath } from "../../client/rest/api_connection.ts";
+import { type CheckOptions, readDomainChecks, readPortChecks } from "../../client/rest/checks.ts";
+import { readList } from "../../client/rest/object.ts";
 import {
   hasIssuerAnnotation,
   ingressEventSelector,
   metadataListMediaType,
   tlsSecretSelector,
-} from "../../additions/diagnosis/causes/ingress_causes.ts";
-import type { NamedObject } from "../../additions/diagnosis/observation.ts";
-import type { ReachabilityEvidence } from "../../additions/diagnosis/reachability.ts";
-import { type ApiConnection, query, resourcePath } from "../../client/rest/api_connection.ts";
-import { type CheckOptions, readDomainChecks, readPortChecks } from "../../client/rest/checks.ts";
-import { readList } from "../../client/rest/object.ts";
+} from "../../health/diagnosis/causes/ingress_causes.ts";
+import type { NamedObject } from "../../health/diagnosis/observation.ts";
+import type { ReachabilityEvidence } from "../../health/diagnosis/reachability.ts";
 import { eventKind } from "../../kinds/core/event.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import type { Observed } from "../../kinds/kind.ts";

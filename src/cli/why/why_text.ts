@@ -1,4 +1,4 @@
-import { asSentence, type Diagnosis, type TimelineStep } from "../../additions/diagnosis/diagnosis.ts";
+import { asSentence, type Diagnosis, type TimelineStep } from "../../health/diagnosis/diagnosis.ts";
 import { humanDuration } from "../../lib/duration.ts";
 import { printable } from "../output/table.ts";
 import { wrapText } from "../output/word_wrap.ts";

@@ -1,6 +1,6 @@
-import type { Revision, WorkloadView } from "../../additions/diagnosis/observation.ts";
-import { rolloutOf } from "../../additions/diagnosis/rollout.ts";
 import type { AnyObject } from "../../client/rest/object.ts";
+import type { Revision, WorkloadView } from "../../health/diagnosis/observation.ts";
+import { rolloutOf } from "../../health/diagnosis/rollout.ts";
 import type { DaemonSet } from "../../kinds/apps/daemon_set.ts";
 import type { Deployment } from "../../kinds/apps/deployment.ts";
 import type { StatefulSet } from "../../kinds/apps/stateful_set.ts";

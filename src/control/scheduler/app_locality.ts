@@ -2,9 +2,10 @@
  * Keeps the services of a Compose project on one node, because an app that is spread stops with the loss of any of its
  * nodes. This is a preference of the scheduler, not an affinity, so it changes no pod template and blocks no pod.
  */
-import { nodeOfVolume } from "../../additions/inventory/volume_items.ts";
-import { pinnedNodeOf } from "../../additions/inventory/workloads.ts";
+
 import type { Informers } from "../../client/informers.ts";
+import { nodeOfVolume } from "../../cluster/inventory/volume_items.ts";
+import { pinnedNodeOf } from "../../cluster/inventory/workloads.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import { isReplicated, replicaRecordOf } from "../../kinds/storage/replicated.ts";

@@ -3,10 +3,10 @@
  * that lists the other claims in its group, so that the group is still known after the workload is gone.
  */
 
-import { groupsOf, takeInventory } from "../../additions/inventory/inventory.ts";
-import { workloadOfPod } from "../../additions/inventory/workloads.ts";
 import { runController } from "../../client/controller.ts";
 import { WorkQueue } from "../../client/workqueue.ts";
+import { groupsOf, takeInventory } from "../../cluster/inventory/inventory.ts";
+import { workloadOfPod } from "../../cluster/inventory/workloads.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import { type Pod, podKind } from "../../kinds/core/pod.ts";

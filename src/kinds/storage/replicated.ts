@@ -1,6 +1,6 @@
 /**
  * Defines volumes of the `replicated` StorageClass: the class parameters, the PersistentVolume, and the replica record
- * that stores the replication state. See src/additions/volumes/replication/DESIGN.md. Terms:
+ * that stores the replication state. See src/data/volumes/replication/DESIGN.md. Terms:
  * - Holder: the primary node, whose pods write to the volume.
  * - Standby: the node that receives copies.
  * - Epoch: the period during which one node is the holder.
@@ -209,7 +209,7 @@ export function firstReplicaRecord(holder: string, nowMs: number): ReplicaRecord
 
 /**
  * Returns a JSON merge patch that replaces the record with compare-and-swap semantics: it fails with 409 Conflict if
- * the volume has changed since it was read. `changeRecord` in src/additions/volumes/replication/change_record.ts sends
+ * the volume has changed since it was read. `changeRecord` in src/data/volumes/replication/change_record.ts sends
  * the patch and retries.
  */
 export function replicaRecordPatch(volume: Observed<PersistentVolume>, next: ReplicaRecord, nowMs: number): unknown {

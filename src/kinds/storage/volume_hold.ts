@@ -1,6 +1,6 @@
 /**
  * A hold is an annotation that prevents pods from starting on a PersistentVolume while its data is being replaced or
- * moved. See src/additions/volumes/hold/.
+ * moved. See src/data/volumes/hold/.
  */
 import * as z from "zod/mini";
 

@@ -3,11 +3,11 @@
  * module too, with a simulated clock, disk and network.
  */
 import { createHash } from "node:crypto";
-import { createNodeRpcClient } from "../../additions/rpc/client.ts";
-import { NodeRpcServer } from "../../additions/rpc/handlers.ts";
 import { Client } from "../../client/client.ts";
 import { ClientMetrics } from "../../client/metered_transport.ts";
 import type { Transport } from "../../client/transport.ts";
+import { createNodeRpcClient } from "../../cluster/rpc/client.ts";
+import { NodeRpcServer } from "../../cluster/rpc/handlers.ts";
 import { sleep, sleepUntilNextTick } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";

@@ -1,4 +1,4 @@
-import type { NodeRpcServer } from "../../additions/rpc/handlers.ts";
+import type { NodeRpcServer } from "../../cluster/rpc/handlers.ts";
 import type { TunnelStream } from "../../protocols/tunnel/tunnel_stream.ts";
 import type { KubeletLink } from "../../wherry_api/node/kubelet_request_handler.ts";
 import { HttpStreamHeader, serveHttpStream } from "../tunnel/http_stream.ts";

@@ -1,6 +1,5 @@
 /** Admits agents to the cluster, issues their certificates, and removes them. */
 
-import { rangeConflict } from "../../additions/diagnosis/findings/preflight.ts";
 import { agentsGroup } from "../../api/rbac/node_authorizer.ts";
 import type { Client } from "../../client/client.ts";
 import { markFormatInUse } from "../../client/stored_formats.ts";
@@ -9,6 +8,7 @@ import type { Env } from "../../env/env.ts";
 import type { Peer } from "../../env/http.ts";
 import type { KeyPair } from "../../env/pki.ts";
 import { nameSuffix } from "../../env/random.ts";
+import { rangeConflict } from "../../health/diagnosis/findings/preflight.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { badRequest, isAlreadyExists, StatusError } from "../../kinds/meta/status_error.ts";
 import type { Config } from "../config/config.ts";

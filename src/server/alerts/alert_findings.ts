@@ -4,30 +4,30 @@
  */
 
 import { z } from "zod";
-import { backupProblem } from "../../additions/backup/backup_problem.ts";
-import { BackupState, scheduleObjectRef } from "../../additions/backup/schedule.ts";
-import { marksKey, recordLabel, releasesKey } from "../../additions/deploy/record/keys.ts";
-import { isUnreachable } from "../../additions/diagnosis/causes/node_causes.ts";
-import type { Finding } from "../../additions/diagnosis/finding.ts";
-import { clusterCaName, isRenewedAutomatically } from "../../additions/diagnosis/findings/certificate_findings.ts";
+import type { CheckService } from "../../api/check_service.ts";
+import { marksKey, recordLabel, releasesKey } from "../../apps/deploy/record/keys.ts";
+import type { Client } from "../../client/client.ts";
+import type { NodeRpcClient } from "../../cluster/rpc/operation.ts";
+import { backupProblem } from "../../data/backup/backup_problem.ts";
+import { BackupState, scheduleObjectRef } from "../../data/backup/schedule.ts";
+import { readBackupObjects } from "../../data/volumes/backup/read_protection.ts";
+import { readNodeHealth } from "../../data/volumes/health/node_health.ts";
+import { abortAfter } from "../../env/clock.ts";
+import type { Env } from "../../env/env.ts";
+import { isUnreachable } from "../../health/diagnosis/causes/node_causes.ts";
+import type { Finding } from "../../health/diagnosis/finding.ts";
+import { clusterCaName, isRenewedAutomatically } from "../../health/diagnosis/findings/certificate_findings.ts";
 import {
   type CertificateView,
   type ClusterSnapshot,
   clusterFindings,
   mountFailureSelector,
-} from "../../additions/diagnosis/findings/cluster_findings.ts";
-import { diskFindings } from "../../additions/diagnosis/findings/host_findings.ts";
-import { manifestFindings } from "../../additions/diagnosis/findings/manifest_findings.ts";
-import { sourceFindings } from "../../additions/diagnosis/findings/source_findings.ts";
-import { originOfFork, outsideForks } from "../../additions/diagnosis/outside_forks.ts";
-import { drillFindings } from "../../additions/diagnosis/storage/drill_findings.ts";
-import type { NodeRpcClient } from "../../additions/rpc/operation.ts";
-import { readBackupObjects } from "../../additions/volumes/backup/read_protection.ts";
-import { readNodeHealth } from "../../additions/volumes/health/node_health.ts";
-import type { CheckService } from "../../api/check_service.ts";
-import type { Client } from "../../client/client.ts";
-import { abortAfter } from "../../env/clock.ts";
-import type { Env } from "../../env/env.ts";
+} from "../../health/diagnosis/findings/cluster_findings.ts";
+import { diskFindings } from "../../health/diagnosis/findings/host_findings.ts";
+import { manifestFindings } from "../../health/diagnosis/findings/manifest_findings.ts";
+import { sourceFindings } from "../../health/diagnosis/findings/source_findings.ts";
+import { originOfFork, outsideForks } from "../../health/diagnosis/outside_forks.ts";
+import { drillFindings } from "../../health/diagnosis/storage/drill_findings.ts";
 import { daemonSetKind } from "../../kinds/apps/daemon_set.ts";
 import { deploymentKind } from "../../kinds/apps/deployment.ts";
 import { statefulSetKind } from "../../kinds/apps/stateful_set.ts";
@@ -141,7 +141,7 @@ async function gitSourceFindings(client: Client): Promise<Finding[]> {
     isPreview,
     listStoredSources,
     toApiSource: publicSource,
-  } = await import("../../additions/sources/stored_source.ts");
+  } = await import("../../apps/sources/stored_source.ts");
   return sourceFindings(
     (await listStoredSources(client)).flatMap((source) => (isPreview(source) ? [] : publicSource(source))),
   );
@@ -149,7 +149,7 @@ async function gitSourceFindings(client: Client): Promise<Finding[]> {
 
 async function updateFindings(client: Client, namespaces: readonly UpdatedNamespace[], nowMs: number) {
   if (!namespaces.some(({ metadata }) => metadata?.annotations?.[updatesAnnotation])) return [];
-  const { updateReports } = await import("../../additions/deploy/updates/report.ts");
+  const { updateReports } = await import("../../apps/deploy/updates/report.ts");
   const { items } = await client.list(configMapKind, { labelSelector: recordLabel });
   return updateReports(namespaces, items, nowMs).flatMap(({ problems }) => problems);
 }
@@ -162,7 +162,7 @@ async function releaseFindings(client: Client, nowMs: number): Promise<Finding[]
       /"(isAutomatic|notRolledBack)"/.test(data?.[releasesKey] ?? "") || data?.[marksKey]?.includes('"dataRollback"'),
   );
   if (records.length === 0) return [];
-  const { rollbackFindings, unfinishedRollbackFindings } = await import("../../additions/deploy/trial/findings.ts");
+  const { rollbackFindings, unfinishedRollbackFindings } = await import("../../apps/deploy/trial/findings.ts");
   return [...unfinishedRollbackFindings(records), ...rollbackFindings(records, nowMs)];
 }
 

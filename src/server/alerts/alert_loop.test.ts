@@ -1,10 +1,10 @@
 import { expect, test } from "bun:test";
-import { readReport, testAlertAnnotation } from "../../additions/alerts/report.ts";
-import { alertsObjectRef, settingsKey } from "../../additions/alerts/settings.ts";
-import type { Finding } from "../../additions/diagnosis/finding.ts";
 import { type TestCluster, testCluster } from "../../control/cluster.test_support.ts";
 import { sleep } from "../../env/clock.ts";
 import type { Mail } from "../../env/mailer.ts";
+import { readReport, testAlertAnnotation } from "../../health/alerts/report.ts";
+import { alertsObjectRef, settingsKey } from "../../health/alerts/settings.ts";
+import type { Finding } from "../../health/diagnosis/finding.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import { eventKind } from "../../kinds/core/event.ts";
 import { secretKind } from "../../kinds/core/secret.ts";

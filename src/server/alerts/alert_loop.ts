@@ -2,21 +2,22 @@
  * The alert loop, which runs on the leader and executes the decisions of alerts/plan.ts. It reads its settings from a
  * Secret, and saves its state (the "report") in a ConfigMap of the same name.
  */
-import { type DeliveryContext, sendHeartbeat } from "../../additions/alerts/deliver.ts";
-import { mergeFindings, withOnlyTargets } from "../../additions/alerts/plan.ts";
-import { type AlertReport, readReport, testAlertAnnotation, toConfigMapData } from "../../additions/alerts/report.ts";
+
+import type { Client } from "../../client/client.ts";
+import { EventRecorder } from "../../client/events.ts";
+import { sleep, sleepUntilNextTick } from "../../env/clock.ts";
+import { describeError, type Log } from "../../env/log.ts";
+import { type DeliveryContext, sendHeartbeat } from "../../health/alerts/deliver.ts";
+import { mergeFindings, withOnlyTargets } from "../../health/alerts/plan.ts";
+import { type AlertReport, readReport, testAlertAnnotation, toConfigMapData } from "../../health/alerts/report.ts";
 import {
   type AlertSettings,
   alertsObjectRef,
   InvalidSettingsError,
   parseAlertSettings,
-} from "../../additions/alerts/settings.ts";
-import { noAlerts } from "../../additions/alerts/state.ts";
-import type { Finding } from "../../additions/diagnosis/finding.ts";
-import type { Client } from "../../client/client.ts";
-import { EventRecorder } from "../../client/events.ts";
-import { sleep, sleepUntilNextTick } from "../../env/clock.ts";
-import { describeError, type Log } from "../../env/log.ts";
+} from "../../health/alerts/settings.ts";
+import { noAlerts } from "../../health/alerts/state.ts";
+import type { Finding } from "../../health/diagnosis/finding.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import { type Secret, secretKind } from "../../kinds/core/secret.ts";
 import type { Observed } from "../../kinds/kind.ts";

@@ -1,13 +1,13 @@
 /** Collects the apps' verdicts for alerts, from the same evidence as `wherry status`. */
 
-import { type ClusterObjects, clusterApps } from "../../additions/diagnosis/apps.ts";
-import { ingressEventSelector, tlsSecretSelector } from "../../additions/diagnosis/causes/ingress_causes.ts";
-import type { Finding } from "../../additions/diagnosis/finding.ts";
-import { appAlertFindings } from "../../additions/diagnosis/findings/alert_findings.ts";
-import { orphanDomainFindings } from "../../additions/diagnosis/findings/health_findings.ts";
 import type { CheckService } from "../../api/check_service.ts";
 import type { Client } from "../../client/client.ts";
 import type { Clock } from "../../env/clock.ts";
+import { type ClusterObjects, clusterApps } from "../../health/diagnosis/apps.ts";
+import { ingressEventSelector, tlsSecretSelector } from "../../health/diagnosis/causes/ingress_causes.ts";
+import type { Finding } from "../../health/diagnosis/finding.ts";
+import { appAlertFindings } from "../../health/diagnosis/findings/alert_findings.ts";
+import { orphanDomainFindings } from "../../health/diagnosis/findings/health_findings.ts";
 import { replicaSetKind } from "../../kinds/apps/replica_set.ts";
 import { cronJobKind } from "../../kinds/batch/cron_job.ts";
 import { eventKind } from "../../kinds/core/event.ts";

@@ -1,18 +1,18 @@
 import { createHash } from "node:crypto";
+import { rfc3339 } from "../../env/clock.ts";
+import { describeError } from "../../env/log.ts";
 import {
   type AlertPayload,
   type DeliveryContext,
   DeliveryRejected,
   deliver,
   sendHeartbeat,
-} from "../../additions/alerts/deliver.ts";
-import { messageText } from "../../additions/alerts/message_text.ts";
-import { isWithinQuietHours, type Message, messageFor, recordDelivery } from "../../additions/alerts/plan.ts";
-import type { TestAlertResult } from "../../additions/alerts/report.ts";
-import { type AlertSettings, addressOf, type Target, targetDisplayName } from "../../additions/alerts/settings.ts";
-import type { AlertState } from "../../additions/alerts/state.ts";
-import { rfc3339 } from "../../env/clock.ts";
-import { describeError } from "../../env/log.ts";
+} from "../../health/alerts/deliver.ts";
+import { messageText } from "../../health/alerts/message_text.ts";
+import { isWithinQuietHours, type Message, messageFor, recordDelivery } from "../../health/alerts/plan.ts";
+import type { TestAlertResult } from "../../health/alerts/report.ts";
+import { type AlertSettings, addressOf, type Target, targetDisplayName } from "../../health/alerts/settings.ts";
+import type { AlertState } from "../../health/alerts/state.ts";
 import { nextBackoffMs } from "../../lib/backoff.ts";
 
 interface Failure {

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { clusterFindings } from "../../additions/diagnosis/findings/cluster_findings.ts";
+import { clusterFindings } from "../../health/diagnosis/findings/cluster_findings.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import { endpointsKind } from "../../kinds/core/endpoints.ts";
 import { eventKind } from "../../kinds/core/event.ts";

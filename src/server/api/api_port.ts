@@ -2,11 +2,6 @@
  * Serves the API over HTTPS with the cluster's credentials, and gives the API handler access to every node's kubelet.
  */
 
-import type { AppFiles } from "../../additions/console/app_files.ts";
-import { withConsole } from "../../additions/console/console.ts";
-import { withPublicHostRestrictions } from "../../additions/console/public_host.ts";
-import { createSessionCookie } from "../../additions/console/session_cookie.ts";
-import type { UpgradeService } from "../../additions/upgrade/status.ts";
 import {
   type CredentialOptions,
   certificateCheckIntervalMs,
@@ -19,6 +14,11 @@ import { createAuthenticator } from "../../api/http/authentication.ts";
 import type { ImageService } from "../../api/image_service.ts";
 import { createCachingJsonSerializer } from "../../api/registry/storage/json_serializer.ts";
 import type { ControllerMetrics } from "../../client/controller_meters.ts";
+import type { UpgradeService } from "../../cluster/upgrade/status.ts";
+import type { AppFiles } from "../../console/app_files.ts";
+import { withConsole } from "../../console/console.ts";
+import { withPublicHostRestrictions } from "../../console/public_host.ts";
+import { createSessionCookie } from "../../console/session_cookie.ts";
 import { sleep } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import type { HttpListener } from "../../env/http.ts";

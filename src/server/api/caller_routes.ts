@@ -1,9 +1,9 @@
 /** HTTP routes whose handlers call the API with the permissions of the requesting user, never with the server's own. */
 
-import type { Reader } from "../../additions/deploy/read/input.ts";
-import { deployPath } from "../../additions/deploy/route/protocol.ts";
 import type { Identity } from "../../api/core.ts";
 import type { AuthenticatedRoute } from "../../api/http/options.ts";
+import type { Reader } from "../../apps/deploy/read/input.ts";
+import { deployPath } from "../../apps/deploy/route/protocol.ts";
 import type { RestClient } from "../../client/rest/api_connection.ts";
 import type { Env } from "../../env/env.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";

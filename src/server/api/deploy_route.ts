@@ -3,7 +3,10 @@
  * progress events are streamed to the client.
  */
 
-import { maxRequestBytes, operationIdParameter } from "../../additions/deploy/route/protocol.ts";
+import type { Identity } from "../../api/core.ts";
+import { readBody } from "../../api/http/codec/body.ts";
+import { jsonResponse, methodNotAllowed, pathNotFound, streamResponse } from "../../api/http/respond.ts";
+import { maxRequestBytes, operationIdParameter } from "../../apps/deploy/route/protocol.ts";
 import {
   parseAppRequest,
   parseProjectRequest,
@@ -13,13 +16,10 @@ import {
   parseRollbackRequest,
   parseStartRequest,
   parseTrialRequest,
-} from "../../additions/deploy/route/request.ts";
-import { type Run, RunRegistry } from "../../additions/deploy/route/runs.ts";
-import { DeployService, type DeployServiceOptions } from "../../additions/deploy/route/service.ts";
-import { findOwningSource } from "../../additions/sources/owning_source.ts";
-import type { Identity } from "../../api/core.ts";
-import { readBody } from "../../api/http/codec/body.ts";
-import { jsonResponse, methodNotAllowed, pathNotFound, streamResponse } from "../../api/http/respond.ts";
+} from "../../apps/deploy/route/request.ts";
+import { type Run, RunRegistry } from "../../apps/deploy/route/runs.ts";
+import { DeployService, type DeployServiceOptions } from "../../apps/deploy/route/service.ts";
+import { findOwningSource } from "../../apps/sources/owning_source.ts";
 import type { RestClient } from "../../client/rest/api_connection.ts";
 import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
 

@@ -1,5 +1,5 @@
 /** Maps the IP addresses in the nodes' traffic reports to workloads and Services. Performs no I/O. */
-import { isSucceededOrDeleting } from "../../additions/diagnosis/pod_view.ts";
+import { isSucceededOrDeleting } from "../../health/diagnosis/pod_view.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Service } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";

@@ -1,17 +1,12 @@
 /** The HTTP routes for image builds. builds/cluster/coordinator.ts runs the builds. */
-import { type CoordinatorOptions, coordinateBuild, findImage } from "../../additions/builds/cluster/coordinator.ts";
-import { writeContext } from "../../additions/builds/operations.ts";
-import {
-  type BuildEvent,
-  BuildSpec,
-  ContextPiece,
-  ImageQuery,
-  maxRequestBytes,
-} from "../../additions/builds/protocol.ts";
+
 import { type Authorizer, authorize } from "../../api/authorization.ts";
 import type { Identity } from "../../api/core.ts";
 import { jsonResponse, methodNotAllowed, streamResponse } from "../../api/http/respond.ts";
 import { describeIssues, type JsonBodyOptions, readJson } from "../../api/http/wherry/json_body.ts";
+import { type CoordinatorOptions, coordinateBuild, findImage } from "../../apps/builds/cluster/coordinator.ts";
+import { writeContext } from "../../apps/builds/operations.ts";
+import { type BuildEvent, BuildSpec, ContextPiece, ImageQuery, maxRequestBytes } from "../../apps/builds/protocol.ts";
 import type { Clock, Timer } from "../../env/clock.ts";
 import type { Log } from "../../env/log.ts";
 import { type Random, uuid } from "../../env/random.ts";

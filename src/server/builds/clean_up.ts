@@ -1,7 +1,7 @@
 /** Connects the removal of built images to the releases and the trash, which decide what is still needed. */
-import { type RetentionOptions, removeUnneeded } from "../../additions/builds/cluster/retention.ts";
-import { neededImagesOf } from "../../additions/deploy/releases/built_images.ts";
-import { listDeletionRecords, readDeletionRecord } from "../../additions/volumes/trash/deletion_records.ts";
+import { type RetentionOptions, removeUnneeded } from "../../apps/builds/cluster/retention.ts";
+import { neededImagesOf } from "../../apps/deploy/releases/built_images.ts";
+import { listDeletionRecords, readDeletionRecord } from "../../data/volumes/trash/deletion_records.ts";
 import { describeError, type Log } from "../../env/log.ts";
 
 export interface CleanUpOptions extends Pick<RetentionOptions, "client" | "nodeRpc"> {

@@ -2,11 +2,11 @@
  * Sets up image builds on a node: creates the build queue and caches, and implements the RPC operations that servers
  * call.
  */
-import type { BuilderHost } from "../../additions/builds/node/builder.ts";
-import { BuiltImages } from "../../additions/builds/node/built_images.ts";
-import { BuildCaches } from "../../additions/builds/node/cache.ts";
-import { BuildQueue } from "../../additions/builds/node/queue.ts";
-import { diskShortageError, type NodeResources } from "../../additions/builds/node/resources.ts";
+import type { BuilderHost } from "../../apps/builds/node/builder.ts";
+import { BuiltImages } from "../../apps/builds/node/built_images.ts";
+import { BuildCaches } from "../../apps/builds/node/cache.ts";
+import { BuildQueue } from "../../apps/builds/node/queue.ts";
+import { diskShortageError, type NodeResources } from "../../apps/builds/node/resources.ts";
 import {
   checkImage,
   copyImage,
@@ -16,9 +16,9 @@ import {
   removeImages,
   runBuild,
   writeContext,
-} from "../../additions/builds/operations.ts";
-import { pieceBytes } from "../../additions/builds/protocol.ts";
-import type { NodeRpcClient, OperationContext } from "../../additions/rpc/operation.ts";
+} from "../../apps/builds/operations.ts";
+import { pieceBytes } from "../../apps/builds/protocol.ts";
+import type { NodeRpcClient, OperationContext } from "../../cluster/rpc/operation.ts";
 import type { ContainerRuntime } from "../../node/container/runtime.ts";
 import type { ImageExchange } from "../../node/images/exchange.ts";
 import { hostMemory } from "../../node/metrics/host_stats.ts";

@@ -1,6 +1,6 @@
 /** Registers a node's RPC operations for image builds. Their code and schemas are loaded on the first call. */
 import { z } from "zod";
-import type { NodeRpcClient, OperationHandlers } from "../../additions/rpc/operation.ts";
+import type { NodeRpcClient, OperationHandlers } from "../../cluster/rpc/operation.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { ContainerRuntime } from "../../node/container/runtime.ts";
 import type { EvictionOptions } from "../../node/eviction/eviction.ts";

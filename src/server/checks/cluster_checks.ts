@@ -1,9 +1,9 @@
 /** Asks the nodes to check domains and ports. A node that cannot answer, such as an older one, gives no checks. */
 
-import { serviceSelects } from "../../additions/diagnosis/routing.ts";
-import type { NodeRpcClient } from "../../additions/rpc/operation.ts";
 import type { CheckService } from "../../api/check_service.ts";
 import type { Client } from "../../client/client.ts";
+import type { NodeRpcClient } from "../../cluster/rpc/operation.ts";
+import { serviceSelects } from "../../health/diagnosis/routing.ts";
 import { type Node, nodeKind } from "../../kinds/core/node.ts";
 import { type Pod, podKind } from "../../kinds/core/pod.ts";
 import { type Service, serviceKind } from "../../kinds/core/service.ts";

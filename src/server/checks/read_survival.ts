@@ -1,25 +1,25 @@
 /** Collects what `judgeSurvival` needs: the objects, the servers' images, the DNS records and the scheduler's view. */
-import { isReady } from "../../additions/builds/cluster/placement.ts";
-import { recordLabel } from "../../additions/deploy/record/keys.ts";
-import { parseRecord } from "../../additions/deploy/record/store.ts";
-import { type ClusterApp, clusterApps } from "../../additions/diagnosis/apps.ts";
-import { outsideForks } from "../../additions/diagnosis/outside_forks.ts";
+import { isReady } from "../../apps/builds/cluster/placement.ts";
+import { recordLabel } from "../../apps/deploy/record/keys.ts";
+import { parseRecord } from "../../apps/deploy/record/store.ts";
+import { anyObject } from "../../client/rest/object.ts";
+import { takeInventory } from "../../cluster/inventory/inventory.ts";
+import { callAll } from "../../cluster/rpc/call_all.ts";
+import { imagesUsedBy } from "../../data/volumes/backup/images_in_use.ts";
+import { withPlacementChecker } from "../../data/volumes/groups/placement.ts";
+import { readInventoryInput } from "../../data/volumes/groups/read_inventory.ts";
+import { obstacleOn } from "../../data/volumes/replication/obstacles.ts";
+import { isMovableComposePod } from "../../data/volumes/replication/volume_pods.ts";
+import { type Clock, withinTime } from "../../env/clock.ts";
+import { type ClusterApp, clusterApps } from "../../health/diagnosis/apps.ts";
+import { outsideForks } from "../../health/diagnosis/outside_forks.ts";
 import {
   domainsOf,
   hasLostMember,
   isService,
   judgeSurvival,
   type Membership,
-} from "../../additions/diagnosis/survival/survival.ts";
-import { takeInventory } from "../../additions/inventory/inventory.ts";
-import { callAll } from "../../additions/rpc/call_all.ts";
-import { imagesUsedBy } from "../../additions/volumes/backup/images_in_use.ts";
-import { withPlacementChecker } from "../../additions/volumes/groups/placement.ts";
-import { readInventoryInput } from "../../additions/volumes/groups/read_inventory.ts";
-import { obstacleOn } from "../../additions/volumes/replication/obstacles.ts";
-import { isMovableComposePod } from "../../additions/volumes/replication/volume_pods.ts";
-import { anyObject } from "../../client/rest/object.ts";
-import { type Clock, withinTime } from "../../env/clock.ts";
+} from "../../health/diagnosis/survival/survival.ts";
 import { replicaSetKind } from "../../kinds/apps/replica_set.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import { nodeKind } from "../../kinds/core/node.ts";

@@ -1,6 +1,6 @@
 /** The flags of `wherry up` that limit the image builds on this node. */
 import { z } from "zod";
-import type { BuildSettings } from "../../additions/builds/settings.ts";
+import type { BuildSettings } from "../../apps/builds/settings.ts";
 import { integerValue, tryParseQuantity } from "../../kinds/machinery/quantity.ts";
 import { durationSchema } from "./eviction_flags.ts";
 import type { Setting } from "./settings.ts";

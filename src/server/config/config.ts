@@ -1,7 +1,7 @@
 /** A node's configuration. read_config.ts creates it from flags, environment variables and the configuration file. */
 
-import type { BuildSettings } from "../../additions/builds/settings.ts";
 import type { OidcSettings } from "../../api/authentication/oidc_verifier.ts";
+import type { BuildSettings } from "../../apps/builds/settings.ts";
 import type { TolerationSeconds } from "../../kinds/core/pod/admission.ts";
 import type { NodeSettings } from "../../node/node_settings.ts";
 import type { AcmeSettings } from "./acme_flags.ts";

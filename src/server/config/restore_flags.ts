@@ -1,6 +1,6 @@
 /** The flags of `wherry up` that restore a backup before the first start. */
 import { z } from "zod";
-import { restoredSettingsFile } from "../../additions/backup/restored_settings.ts";
+import { restoredSettingsFile } from "../../data/backup/restored_settings.ts";
 import type { Disk } from "../../env/disk.ts";
 import { absolutePathSchema, ConfigError, type Setting, stringList } from "./settings.ts";
 

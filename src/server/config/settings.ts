@@ -3,15 +3,15 @@
  * Raft member that votes but stores no cluster data.
  */
 import { z } from "zod";
+import { renderHelp, withDefault } from "../../cli/help/render.ts";
+import { textWidth } from "../../cli/output/word_wrap.ts";
+import { didYouMean } from "../../cli/suggestions.ts";
 import {
   environmentVariableOf,
   repeatableSettings,
   type Settings,
   settingText,
-} from "../../additions/installation/service.ts";
-import { renderHelp, withDefault } from "../../cli/help/render.ts";
-import { textWidth } from "../../cli/output/word_wrap.ts";
-import { didYouMean } from "../../cli/suggestions.ts";
+} from "../../cluster/installation/service.ts";
 
 /** A setting can be given as a flag, as an environment variable (WHERRY_NAME) or as a key in the configuration file. */
 export interface Setting {

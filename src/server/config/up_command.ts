@@ -3,7 +3,7 @@
  * their values.
  */
 
-import { defaultDockerHost } from "../../additions/installation/local_node.ts";
+import { defaultDockerHost } from "../../cluster/installation/local_node.ts";
 import { acmeFlags } from "./acme_flags.ts";
 import { addressFlags } from "./address_flags.ts";
 import { agentSetting } from "./agent_flags.ts";

@@ -1,5 +1,5 @@
-import { tlsSecretName } from "../../additions/diagnosis/app_settings/certificate_status.ts";
 import type { Client } from "../../client/client.ts";
+import { tlsSecretName } from "../../health/diagnosis/app_settings/certificate_status.ts";
 import { matchesHost, parseTlsSecret } from "../../ingress/certificates.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
-import { readArchive } from "../../additions/backup/archive.ts";
-import { restoreBackup } from "../../additions/backup/restore.ts";
+import { readArchive } from "../../data/backup/archive.ts";
+import { restoreBackup } from "../../data/backup/restore.ts";
 import { bodyChunks } from "../../env/http.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { SimulatedPki } from "../../sim/devices/pki.ts";

@@ -1,5 +1,5 @@
-import { type BackupInfo, type Credentials, writeArchive } from "../../additions/backup/archive.ts";
 import type { Client } from "../../client/client.ts";
+import { type BackupInfo, type Credentials, writeArchive } from "../../data/backup/archive.ts";
 import { type Clock, rfc3339 } from "../../env/clock.ts";
 import type { KeyPair } from "../../env/pki.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";

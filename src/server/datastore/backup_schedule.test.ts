@@ -1,14 +1,14 @@
 import { describe, expect, test } from "bun:test";
-import { BackupError } from "../../additions/backup/backup_error.ts";
-import { backupProblem } from "../../additions/backup/backup_problem.ts";
+import { type TestCluster, testCluster } from "../../control/cluster.test_support.ts";
+import { BackupError } from "../../data/backup/backup_error.ts";
+import { backupProblem } from "../../data/backup/backup_problem.ts";
 import {
   type BackupSchedule,
   BackupState,
   scheduleKey,
   scheduleObjectRef,
   serializeSchedule,
-} from "../../additions/backup/schedule.ts";
-import { type TestCluster, testCluster } from "../../control/cluster.test_support.ts";
+} from "../../data/backup/schedule.ts";
 import { rfc3339 } from "../../env/clock.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import { eventKind } from "../../kinds/core/event.ts";

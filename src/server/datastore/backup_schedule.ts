@@ -2,22 +2,18 @@
  * The backup scheduler: decides when a backup is due, supervises the attempt and records the result in a state
  * ConfigMap. A schedule's `to` field is the backup destination.
  */
-import { BackupError } from "../../additions/backup/backup_error.ts";
-import { lostBackupsPhrase } from "../../additions/backup/backup_problem.ts";
-import { parseBackupName } from "../../additions/backup/names.ts";
-import {
-  type BackupSchedule,
-  BackupState,
-  publicSettingsOf,
-  scheduleObjectRef,
-} from "../../additions/backup/schedule.ts";
-import { dumpAnnotation } from "../../additions/inventory/item.ts";
-import { lastArchive } from "../../additions/volumes/backup/destination_history.ts";
-import { findSchedule } from "../../additions/volumes/backup/schedule_objects.ts";
+
 import type { Client } from "../../client/client.ts";
 import { EventRecorder } from "../../client/events.ts";
+import { dumpAnnotation } from "../../cluster/inventory/item.ts";
 import { isPodReady, isPodTerminal } from "../../control/pod_state.ts";
 import { nextScheduledTime } from "../../control/workloads/cron_job/schedule_times.ts";
+import { BackupError } from "../../data/backup/backup_error.ts";
+import { lostBackupsPhrase } from "../../data/backup/backup_problem.ts";
+import { parseBackupName } from "../../data/backup/names.ts";
+import { type BackupSchedule, BackupState, publicSettingsOf, scheduleObjectRef } from "../../data/backup/schedule.ts";
+import { lastArchive } from "../../data/volumes/backup/destination_history.ts";
+import { findSchedule } from "../../data/volumes/backup/schedule_objects.ts";
 import { rfc3339, sleepUntilNextTick } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import { parseSchedule } from "../../kinds/batch/cron_schedule.ts";

@@ -3,11 +3,11 @@
  * as a member.
  */
 
-import { rangeConflict } from "../../additions/diagnosis/findings/preflight.ts";
 import { adoptCredentials, type CredentialOptions, loadPeerIdentity } from "../../api/credentials.ts";
 import type { Disk } from "../../env/disk.ts";
 import type { Env } from "../../env/env.ts";
 import type { HostRoute } from "../../env/host_inspector.ts";
+import { rangeConflict } from "../../health/diagnosis/findings/preflight.ts";
 import type { EmbeddedStoreOptions } from "../../store/embedded_store.ts";
 import type { RenameGuard } from "../../store/membership/peer_discovery.ts";
 import { containsStore, recoveryDirectory } from "../../store/recovery/recovery.ts";

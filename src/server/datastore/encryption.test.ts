@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
-import { callAll, type GroupCall } from "../../additions/rpc/call_all.ts";
-import { createNodeRpcClient } from "../../additions/rpc/client.ts";
 import { silentLog } from "../../api/registry/cluster.test_support.ts";
+import { callAll, type GroupCall } from "../../cluster/rpc/call_all.ts";
+import { createNodeRpcClient } from "../../cluster/rpc/client.ts";
 import { realRandom } from "../../env/real/random.ts";
 import { VirtualClock } from "../../sim/clock.ts";
 import { KeyRing } from "./encryption.ts";

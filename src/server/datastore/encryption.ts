@@ -3,10 +3,10 @@
  * first key encrypts, and every key decrypts. A joining server receives the keys with the cluster's other secrets.
  */
 
-import type { GroupCall } from "../../additions/rpc/call_all.ts";
 import { EncryptionKeys } from "../../api/cluster_service.ts";
 import type { CredentialOptions } from "../../api/credentials.ts";
 import { deriveClusterKey, type ValueCipher } from "../../api/registry/storage/encryption.ts";
+import type { GroupCall } from "../../cluster/rpc/call_all.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { adoptEncryptionKeys } from "../rpc/server_operations.ts";

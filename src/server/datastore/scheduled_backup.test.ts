@@ -1,9 +1,9 @@
 import { describe, expect, test } from "bun:test";
 import { generateX25519Identity, identityToRecipient } from "age-encryption";
-import { TestBucket, testAccess } from "../../additions/backup/bucket.test_support.ts";
-import { backupName } from "../../additions/backup/names.ts";
-import type { BackupSchedule } from "../../additions/backup/schedule.ts";
 import { Client } from "../../client/client.ts";
+import { TestBucket, testAccess } from "../../data/backup/bucket.test_support.ts";
+import { backupName } from "../../data/backup/names.ts";
+import type { BackupSchedule } from "../../data/backup/schedule.ts";
 import { type Clock, rfc3339 } from "../../env/clock.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { VirtualClock } from "../../sim/clock.ts";

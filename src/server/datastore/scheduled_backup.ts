@@ -1,20 +1,21 @@
 /**
  * Runs one scheduled backup: checks the destination, writes and verifies the archive, saves the volumes, then prunes.
  */
-import { lowScryptWorkFactor } from "../../additions/backup/encryption.ts";
-import { backupOwnerOf } from "../../additions/backup/names.ts";
-import type { PruneResult } from "../../additions/backup/prune.ts";
-import { saveBackup } from "../../additions/backup/save.ts";
+
+import type { Client } from "../../client/client.ts";
+import type { NodeRpcClient } from "../../cluster/rpc/operation.ts";
+import { lowScryptWorkFactor } from "../../data/backup/encryption.ts";
+import { backupOwnerOf } from "../../data/backup/names.ts";
+import type { PruneResult } from "../../data/backup/prune.ts";
+import { saveBackup } from "../../data/backup/save.ts";
 import {
   type BackupSchedule,
   destinationAt,
   type KeptBackup,
   scheduleIdOf,
   type VolumeState,
-} from "../../additions/backup/schedule.ts";
-import type { NodeRpcClient } from "../../additions/rpc/operation.ts";
-import { addBackupToHistory, checkDestination } from "../../additions/volumes/backup/destination_history.ts";
-import type { Client } from "../../client/client.ts";
+} from "../../data/backup/schedule.ts";
+import { addBackupToHistory, checkDestination } from "../../data/volumes/backup/destination_history.ts";
 import { sleep } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
@@ -106,7 +107,7 @@ export async function runScheduledBackup(
   // Read the schedule again before pruning, because --keep may have been raised during the upload.
   const currentSchedule = await attempt.rereadSchedule();
   if (currentSchedule === undefined) return { name };
-  const { maintainDestination } = await import("../../additions/volumes/backup/maintenance.ts");
+  const { maintainDestination } = await import("../../data/volumes/backup/maintenance.ts");
   // The state of the last integrity check of the volume data. Passing it as `previousCheck` enables further checks,
   // which are needed only if volumes are backed up or the last check failed.
   const { checked, checkedPart, checkProblem } = attempt.previousState ?? {};

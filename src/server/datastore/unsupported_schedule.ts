@@ -2,10 +2,11 @@
  * With an external etcd, Wherry takes no backups. New backup schedules are rejected, and an existing schedule is
  * reported as failing.
  */
-import { BackupState, publicSettingsOf, scheduleKey, scheduleObjectRef } from "../../additions/backup/schedule.ts";
-import { findBackupState, findSchedule, writeBackupState } from "../../additions/volumes/backup/schedule_objects.ts";
+
 import { type AdmissionPlugin, admissionForbidden } from "../../api/admission/admission.ts";
 import type { Client } from "../../client/client.ts";
+import { BackupState, publicSettingsOf, scheduleKey, scheduleObjectRef } from "../../data/backup/schedule.ts";
+import { findBackupState, findSchedule, writeBackupState } from "../../data/volumes/backup/schedule_objects.ts";
 import { sleepUntilNextTick } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";

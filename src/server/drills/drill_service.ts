@@ -1,18 +1,18 @@
 /** Runs restore drills: on request with the caller's rights, and on the leader by the schedule. */
 
 import { z } from "zod";
-import type { BackupSchedule } from "../../additions/backup/schedule.ts";
-import { unattendedTimeoutMs } from "../../additions/deploy/trial/driver.ts";
-import type { DrillContext } from "../../additions/forks/drills/context.ts";
-import { drill, listDrillTargets } from "../../additions/forks/drills/drill.ts";
-import type { DrillTarget } from "../../additions/forks/drills/targets.ts";
-import { findOriginal, objectsOfApp, readLiveNamespace } from "../../additions/forks/original.ts";
-import { findSchedule } from "../../additions/volumes/backup/schedule_objects.ts";
 import type { Authorizer } from "../../api/authorization.ts";
 import { readJson } from "../../api/http/wherry/json_body.ts";
+import { unattendedTimeoutMs } from "../../apps/deploy/trial/driver.ts";
 import type { RestClient } from "../../client/rest/api_connection.ts";
 import { anyObject } from "../../client/rest/object.ts";
 import { nextScheduledTime } from "../../control/workloads/cron_job/schedule_times.ts";
+import type { BackupSchedule } from "../../data/backup/schedule.ts";
+import type { DrillContext } from "../../data/forks/drills/context.ts";
+import { drill, listDrillTargets } from "../../data/forks/drills/drill.ts";
+import type { DrillTarget } from "../../data/forks/drills/targets.ts";
+import { findOriginal, objectsOfApp, readLiveNamespace } from "../../data/forks/original.ts";
+import { findSchedule } from "../../data/volumes/backup/schedule_objects.ts";
 import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
 import { parseSchedule } from "../../kinds/batch/cron_schedule.ts";

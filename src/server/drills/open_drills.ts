@@ -1,5 +1,5 @@
 /** Connects restore drills to a server. Their code is loaded on first use. */
-import type { BackupSchedule } from "../../additions/backup/schedule.ts";
+import type { BackupSchedule } from "../../data/backup/schedule.ts";
 import { drillsPath } from "../../wherry_api/storage/drills.ts";
 import type { CallerRoute } from "../api/caller_routes.ts";
 import type { IdentityClientFactory } from "../api/identity_client.ts";

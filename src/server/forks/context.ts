@@ -1,8 +1,9 @@
-/** Gives `additions/forks` what only a server has: the backup destination, and the schedule's key. */
-import { backupApiPath } from "../../additions/backup/archive.ts";
-import type { ForkContext } from "../../additions/forks/context.ts";
-import { volumeClusterFromApi } from "../../additions/volumes/cluster.ts";
+/** Gives `data/forks` what only a server has: the backup destination, and the schedule's key. */
+
 import type { RestClient } from "../../client/rest/api_connection.ts";
+import { backupApiPath } from "../../data/backup/archive.ts";
+import type { ForkContext } from "../../data/forks/context.ts";
+import { volumeClusterFromApi } from "../../data/volumes/cluster.ts";
 import type { Env } from "../../env/env.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { Destinations } from "../console/data/destinations.ts";

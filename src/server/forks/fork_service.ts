@@ -1,10 +1,10 @@
 /** Serves the route that creates a fork, with the caller's rights. */
 import { z } from "zod";
-import { NoRoomForFork } from "../../additions/forks/context.ts";
-import { createFork, removeFork } from "../../additions/forks/create.ts";
-import { keepForkAlive, leaseMs } from "../../additions/forks/lease.ts";
 import type { Authorizer } from "../../api/authorization.ts";
 import { readJson } from "../../api/http/wherry/json_body.ts";
+import { NoRoomForFork } from "../../data/forks/context.ts";
+import { createFork, removeFork } from "../../data/forks/create.ts";
+import { keepForkAlive, leaseMs } from "../../data/forks/lease.ts";
 import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";

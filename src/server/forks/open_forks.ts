@@ -1,6 +1,7 @@
 /** Connects forks to a server: the route, whose code is loaded on first use, and the leader's task. */
-import { deleteExpiredForks } from "../../additions/forks/lease.ts";
-import type { NodeRpcClient } from "../../additions/rpc/operation.ts";
+
+import type { NodeRpcClient } from "../../cluster/rpc/operation.ts";
+import { deleteExpiredForks } from "../../data/forks/lease.ts";
 import type { Env } from "../../env/env.ts";
 import { forksPath } from "../../wherry_api/storage/fork_api.ts";
 import type { ApiServer } from "../api/api_server.ts";

@@ -3,12 +3,12 @@
  * the user is known only during the request. Field values are omitted because they may be secret.
  */
 
-import type { HistoryEvent } from "../../additions/history/history_event.ts";
 import { equalJson } from "../../api/registry/object.ts";
 import type { ChangeListener } from "../../api/registry/registry.ts";
 import { TtlLeases } from "../../api/registry/storage/ttl_leases.ts";
 import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
+import type { HistoryEvent } from "../../health/history/history_event.ts";
 import { isRecord } from "../../lib/record.ts";
 import type { Store } from "../../store/store.ts";
 import { changeEventReason } from "../../wherry_api/cluster/event_history.ts";

@@ -3,18 +3,14 @@
  * servers have it even if the pod or the node is lost.
  */
 
-import { terminationText } from "../../additions/diagnosis/exit_code.ts";
-import {
-  containerStatusesOf,
-  lastTermination,
-  type ReadonlyContainerStatus,
-} from "../../additions/diagnosis/pod_view.ts";
-import type { HistoryEvent } from "../../additions/history/history_event.ts";
 import { TtlLeases } from "../../api/registry/storage/ttl_leases.ts";
 import type { Informer } from "../../client/informer.ts";
 import { abortAfter } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
+import { terminationText } from "../../health/diagnosis/exit_code.ts";
+import { containerStatusesOf, lastTermination, type ReadonlyContainerStatus } from "../../health/diagnosis/pod_view.ts";
+import type { HistoryEvent } from "../../health/history/history_event.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { timeMs } from "../../kinds/meta/timestamp.ts";

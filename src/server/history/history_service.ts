@@ -1,4 +1,5 @@
-import type { History } from "../../additions/history/history.ts";
+import type { HistoryService } from "../../api/history_service.ts";
+import type { History } from "../../health/history/history.ts";
 import {
   addOrMergeEvent,
   asEvent,
@@ -7,8 +8,7 @@ import {
   mergeServerCopies,
   type NamespaceIdentity,
   toHistoryEventWithLogLines,
-} from "../../additions/history/history_event.ts";
-import type { HistoryService } from "../../api/history_service.ts";
+} from "../../health/history/history_event.ts";
 import type { Rpc } from "../rpc/open_rpc.ts";
 import { readHistory } from "../rpc/server_operations.ts";
 

@@ -4,11 +4,11 @@
  * records for an hour.
  */
 
-import type { RecentEvents } from "../../additions/history/history.ts";
-import { HistoryEvent, type NamespaceIdentity, toHistoryEvent } from "../../additions/history/history_event.ts";
 import { objectKey } from "../../api/registry/storage/keys.ts";
 import type { TtlLeases } from "../../api/registry/storage/ttl_leases.ts";
 import type { Client } from "../../client/client.ts";
+import type { RecentEvents } from "../../health/history/history.ts";
+import { HistoryEvent, type NamespaceIdentity, toHistoryEvent } from "../../health/history/history_event.ts";
 import { eventKind } from "../../kinds/core/event.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { keyBytes } from "../../store/bytes.ts";

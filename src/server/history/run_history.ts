@@ -1,5 +1,5 @@
-import { History } from "../../additions/history/history.ts";
 import type { HistoryService } from "../../api/history_service.ts";
+import { History } from "../../health/history/history.ts";
 import type { ApiServer } from "../api/api_server.ts";
 import type { Config } from "../config/config.ts";
 import type { Lifecycle } from "../lifecycle.ts";

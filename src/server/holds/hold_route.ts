@@ -1,9 +1,9 @@
 /** Starts a hold on every node, and follows the swap, so that its end does not depend on the deploying client. */
 
-import type { NodeRpcClient } from "../../additions/rpc/operation.ts";
 import { type Authorizer, authorize } from "../../api/authorization.ts";
 import { readJson } from "../../api/http/wherry/json_body.ts";
 import type { Client } from "../../client/client.ts";
+import type { NodeRpcClient } from "../../cluster/rpc/operation.ts";
 import { type Clock, sleep } from "../../env/clock.ts";
 import { deploymentKind } from "../../kinds/apps/deployment.ts";
 import { type Pod, podKind } from "../../kinds/core/pod.ts";

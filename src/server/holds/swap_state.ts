@@ -1,4 +1,4 @@
-import { containerStatusesOf, isReady } from "../../additions/diagnosis/pod_view.ts";
+import { containerStatusesOf, isReady } from "../../health/diagnosis/pod_view.ts";
 import type { Deployment } from "../../kinds/apps/deployment.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";

@@ -1,12 +1,12 @@
 /** Makes the images that services run their exact images, without a restart. See deploy/images/DESIGN.md. */
-import { recordedImagesIfUnchanged } from "../../additions/deploy/execute/pinned_images.ts";
-import type { LiveObject } from "../../additions/deploy/plan/plan.ts";
-import { scheduledFor } from "../../additions/deploy/plan/usage.ts";
-import { containersOf, isKind, projectOf } from "../../additions/deploy/record/workloads.ts";
-import { imageIdOf, listWorkloads, podsOf } from "../../additions/deploy/releases/pods.ts";
-import { isPodReady } from "../../additions/deploy/workload_status.ts";
-import type { NodeRpcClient } from "../../additions/rpc/operation.ts";
+import { recordedImagesIfUnchanged } from "../../apps/deploy/execute/pinned_images.ts";
+import type { LiveObject } from "../../apps/deploy/plan/plan.ts";
+import { scheduledFor } from "../../apps/deploy/plan/usage.ts";
+import { containersOf, isKind, projectOf } from "../../apps/deploy/record/workloads.ts";
+import { imageIdOf, listWorkloads, podsOf } from "../../apps/deploy/releases/pods.ts";
+import { isPodReady } from "../../apps/deploy/workload_status.ts";
 import { type RestClient, resourcePath } from "../../client/rest/api_connection.ts";
+import type { NodeRpcClient } from "../../cluster/rpc/operation.ts";
 import { fieldOf } from "../../lib/record.ts";
 import { builtImagePrefix } from "../../wherry_api/deploy/built_images.ts";
 import {

@@ -1,6 +1,6 @@
 /** The calls with which the leader names and finds the apps' images on a node. */
 import { z } from "zod";
-import type { OperationHandlers } from "../../additions/rpc/operation.ts";
+import type { OperationHandlers } from "../../cluster/rpc/operation.ts";
 import type { ContainerRuntime } from "../../node/container/runtime.ts";
 import { findExactImage, identifyImage } from "../../node/images/exact_images.ts";
 import type { ImageOrigins } from "../../node/images/origins.ts";

@@ -1,13 +1,13 @@
 /** Copies the apps' images to every server that can run them. */
 
-import { isReady } from "../../additions/builds/cluster/placement.ts";
-import { builtImagesIn } from "../../additions/builds/image_name.ts";
-import { copyImage } from "../../additions/builds/operations.ts";
-import { callAll } from "../../additions/rpc/call_all.ts";
-import type { NodeRpcClient } from "../../additions/rpc/operation.ts";
-import { readImagesInUse, type UsedImage } from "../../additions/volumes/backup/images_in_use.ts";
-import { readInventoryInput } from "../../additions/volumes/groups/read_inventory.ts";
+import { isReady } from "../../apps/builds/cluster/placement.ts";
+import { builtImagesIn } from "../../apps/builds/image_name.ts";
+import { copyImage } from "../../apps/builds/operations.ts";
 import type { Client } from "../../client/client.ts";
+import { callAll } from "../../cluster/rpc/call_all.ts";
+import type { NodeRpcClient } from "../../cluster/rpc/operation.ts";
+import { readImagesInUse, type UsedImage } from "../../data/volumes/backup/images_in_use.ts";
+import { readInventoryInput } from "../../data/volumes/groups/read_inventory.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { imageCopyProblemAnnotation } from "../../wherry_api/deploy/exact_images.ts";

@@ -1,9 +1,9 @@
-import { prerequisiteKinds, resolveBundle } from "../../additions/deploy/bundle.ts";
-import { waitUntilEstablished } from "../../additions/deploy/definitions.ts";
-import { failureTexts } from "../../additions/deploy/failure_text.ts";
-import type { Manifest } from "../../additions/deploy/manifest.ts";
-import { serverSideApply } from "../../additions/deploy/patch/apply_on_server.ts";
-import type { ParsedObject } from "../../additions/deploy/read/input.ts";
+import { prerequisiteKinds, resolveBundle } from "../../apps/deploy/bundle.ts";
+import { waitUntilEstablished } from "../../apps/deploy/definitions.ts";
+import { failureTexts } from "../../apps/deploy/failure_text.ts";
+import type { Manifest } from "../../apps/deploy/manifest.ts";
+import { serverSideApply } from "../../apps/deploy/patch/apply_on_server.ts";
+import type { ParsedObject } from "../../apps/deploy/read/input.ts";
 import type { RestClient } from "../../client/rest/api_connection.ts";
 import type { AnyObject } from "../../client/rest/object.ts";
 import type { Clock } from "../../env/clock.ts";

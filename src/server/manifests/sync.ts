@@ -1,10 +1,10 @@
 /** Applies the units that have changed, and retries those that have failed. See DESIGN.md. */
 import { createHmac } from "node:crypto";
 import { posix } from "node:path";
-import { readInThisProcess } from "../../additions/deploy/bundle.ts";
-import type { ParsedObject, Reader } from "../../additions/deploy/read/input.ts";
-import { buildKustomization } from "../../additions/deploy/read/kustomize.ts";
-import { looksLikeComposeFile } from "../../additions/deploy/read/text.ts";
+import { readInThisProcess } from "../../apps/deploy/bundle.ts";
+import type { ParsedObject, Reader } from "../../apps/deploy/read/input.ts";
+import { buildKustomization } from "../../apps/deploy/read/kustomize.ts";
+import { looksLikeComposeFile } from "../../apps/deploy/read/text.ts";
 import type { RestClient } from "../../client/rest/api_connection.ts";
 import type { CommandRunner } from "../../env/command_runner.ts";
 import type { Env } from "../../env/env.ts";

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
-import { diskWith } from "../../additions/installation/disk.test_support.ts";
 import type { PrepareJoinRequest } from "../../api/cluster_service.ts";
 import type { Client } from "../../client/client.ts";
+import { diskWith } from "../../cluster/installation/disk.test_support.ts";
 import { describeError } from "../../env/log.ts";
 import { VirtualClock } from "../../sim/clock.ts";
 import { bootstrapTokenSecret, formatJoinToken } from "../../wherry_api/cluster/bootstrap_token.ts";

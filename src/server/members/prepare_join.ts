@@ -1,7 +1,8 @@
 /** The step before a join: the server checks the token, and tells the host how to start. See installation/DESIGN.md. */
-import { readInstallationRecord } from "../../additions/installation/record.ts";
+
 import type { ClusterService } from "../../api/cluster_service.ts";
 import type { Client } from "../../client/client.ts";
+import { readInstallationRecord } from "../../cluster/installation/record.ts";
 import type { Env } from "../../env/env.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";

@@ -1,10 +1,10 @@
-import type { OperationHandlers } from "../../additions/rpc/operation.ts";
+import type { Client } from "../../client/client.ts";
+import type { OperationHandlers } from "../../cluster/rpc/operation.ts";
 import {
   describeImageOperation,
   fetchImagesOperation,
   replaceImageOperation,
-} from "../../additions/volumes/groups/images.ts";
-import type { Client } from "../../client/client.ts";
+} from "../../data/volumes/groups/images.ts";
 import type { ImagePrefetcher, PrefetchState } from "../../node/images/prefetcher.ts";
 import { readPullCredentials } from "../../node/pod/sources.ts";
 

@@ -1,8 +1,8 @@
 /** Exchanges images between servers. An agent uses ../agent/image_peers.ts. */
 
-import { callAll } from "../../additions/rpc/call_all.ts";
-import type { OperationHandlers } from "../../additions/rpc/operation.ts";
 import type { ImageService } from "../../api/image_service.ts";
+import { callAll } from "../../cluster/rpc/call_all.ts";
+import type { OperationHandlers } from "../../cluster/rpc/operation.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { type ImagePeers, offerTimeoutMs, type PeerOffer } from "../../node/images/peers.ts";
 import type { Servers } from "../members/membership.ts";

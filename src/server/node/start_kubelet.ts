@@ -1,10 +1,10 @@
 /** Starts the kubelet, together with network policies, local volumes and the node's 24-hour statistics. */
 
-import type { Fence } from "../../additions/volumes/fencing/fence.ts";
-import { setUpImageVolumeTrash } from "../../additions/volumes/trash/image_volumes.ts";
-import type { NodeTrash } from "../../additions/volumes/trash/node_trash.ts";
 import { gitVersion } from "../../api/http/version.ts";
 import { Informer } from "../../client/informer.ts";
+import type { Fence } from "../../data/volumes/fencing/fence.ts";
+import { setUpImageVolumeTrash } from "../../data/volumes/trash/image_volumes.ts";
+import type { NodeTrash } from "../../data/volumes/trash/node_trash.ts";
 import type { HttpState } from "../../ingress/http_state.ts";
 import type { Namespace } from "../../kinds/core/namespace.ts";
 import { type Pod, podKind } from "../../kinds/core/pod.ts";

@@ -1,9 +1,9 @@
 /** Starts the components that every node runs, whether it is a server or an agent. */
 
-import { upgradeOperation } from "../../additions/upgrade/node_protocol.ts";
-import { describeImageOperation } from "../../additions/volumes/groups/images.ts";
 import type { ImageService } from "../../api/image_service.ts";
 import { Informer } from "../../client/informer.ts";
+import { upgradeOperation } from "../../cluster/upgrade/node_protocol.ts";
+import { describeImageOperation } from "../../data/volumes/groups/images.ts";
 import type { HttpState } from "../../ingress/http_state.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import type { Pod } from "../../kinds/core/pod.ts";

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { gzipSync } from "node:zlib";
-import { ServedFiles } from "../../additions/console/served_files.ts";
+import { ServedFiles } from "../../console/served_files.ts";
 import { bundleConsole } from "./bundled_console.ts";
 
 const gzippedKilobytes = (texts: readonly string[]) =>

@@ -1,8 +1,8 @@
 /** Bundles the web console. Used by the build, and by a server that runs from source on Bun. */
 import { basename, join } from "node:path";
-import type { AppFiles } from "../../additions/console/app_files.ts";
+import type { AppFiles } from "../../console/app_files.ts";
 
-const directory = join(import.meta.dirname, "../../additions/console/app");
+const directory = join(import.meta.dirname, "../../console/app");
 
 export async function bundleConsole(): Promise<AppFiles> {
   if (typeof Bun === "undefined")

@@ -1,12 +1,12 @@
 /** The installer's checks of the host, as `wherry up` runs them. */
 import { z } from "zod";
-import type { Finding } from "../../additions/diagnosis/finding.ts";
-import { preflightFindings, rangeFindings } from "../../additions/diagnosis/findings/preflight.ts";
-import { readText } from "../../additions/installation/files.ts";
-import { defaultDockerHost } from "../../additions/installation/local_node.ts";
+import { readText } from "../../cluster/installation/files.ts";
+import { defaultDockerHost } from "../../cluster/installation/local_node.ts";
 import type { Disk } from "../../env/disk.ts";
 import type { HostInspector } from "../../env/host_inspector.ts";
 import type { Log } from "../../env/log.ts";
+import type { Finding } from "../../health/diagnosis/finding.ts";
+import { preflightFindings, rangeFindings } from "../../health/diagnosis/findings/preflight.ts";
 import { agentStateFile } from "../../wherry_api/cluster/agent_state.ts";
 import type { Config } from "../config/config.ts";
 

@@ -7,8 +7,8 @@ import {
   type InstallationRecord,
   readInstallationRecord,
   updateInstallationRecord,
-} from "../../additions/installation/record.ts";
-import type { Settings } from "../../additions/installation/service.ts";
+} from "../../cluster/installation/record.ts";
+import type { Settings } from "../../cluster/installation/service.ts";
 import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
 

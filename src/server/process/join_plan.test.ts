@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
-import { diskWith, unitFileText, unitPath } from "../../additions/installation/disk.test_support.ts";
-import { nodeService, type Settings } from "../../additions/installation/service.ts";
+import { diskWith, unitFileText, unitPath } from "../../cluster/installation/disk.test_support.ts";
+import { nodeService, type Settings } from "../../cluster/installation/service.ts";
 import { describeError } from "../../env/log.ts";
 import { caHash, formatJoinToken } from "../../wherry_api/cluster/bootstrap_token.ts";
 import { planJoin } from "./join_plan.ts";

@@ -1,13 +1,13 @@
 /** Decides what `wherry join` must do on this host. It changes nothing. See installation/DESIGN.md. */
-import { isSamePath } from "../../additions/installation/local_node.ts";
-import { readInstallationRecord } from "../../additions/installation/record.ts";
+import { isSamePath } from "../../cluster/installation/local_node.ts";
+import { readInstallationRecord } from "../../cluster/installation/record.ts";
 import {
   readDataDirPointer,
   readService,
   type ServiceKind,
   type Settings,
-} from "../../additions/installation/service.ts";
-import { containsNode } from "../../additions/installation/service_setup.ts";
+} from "../../cluster/installation/service.ts";
+import { containsNode } from "../../cluster/installation/service_setup.ts";
 import type { Disk } from "../../env/disk.ts";
 import { parseJoinToken } from "../../wherry_api/cluster/bootstrap_token.ts";
 import { ConfigError } from "../config/settings.ts";

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { diskWith } from "../../additions/installation/disk.test_support.ts";
+import { diskWith } from "../../cluster/installation/disk.test_support.ts";
 import { VirtualClock } from "../../sim/clock.ts";
 import { SimulatedPki } from "../../sim/devices/pki.ts";
 import { keptNodeName } from "./node_name.ts";

@@ -3,9 +3,9 @@
  * default only until the node belongs to a cluster.
  */
 import { z } from "zod";
-import { readText } from "../../additions/installation/files.ts";
-import { readInstallationRecord, updateInstallationRecord } from "../../additions/installation/record.ts";
-import { containsNode } from "../../additions/installation/service_setup.ts";
+import { readText } from "../../cluster/installation/files.ts";
+import { readInstallationRecord, updateInstallationRecord } from "../../cluster/installation/record.ts";
+import { containsNode } from "../../cluster/installation/service_setup.ts";
 import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
 import { readMembersFile } from "../../store/membership/members_file.ts";

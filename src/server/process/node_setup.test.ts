@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
-import { diskWith, unitFileText, unitPath } from "../../additions/installation/disk.test_support.ts";
-import { readText } from "../../additions/installation/files.ts";
-import { nodeService } from "../../additions/installation/service.ts";
+import { diskWith, unitFileText, unitPath } from "../../cluster/installation/disk.test_support.ts";
+import { readText } from "../../cluster/installation/files.ts";
+import { nodeService } from "../../cluster/installation/service.ts";
 import type { Disk } from "../../env/disk.ts";
 import type { Log } from "../../env/log.ts";
 import { readConfig } from "../config/read_config.ts";

@@ -4,23 +4,23 @@
  * the service. A "pointer" file records which data directory the service uses. See installation/DESIGN.md.
  */
 
-import { readText } from "../../additions/installation/files.ts";
-import { isSamePath } from "../../additions/installation/local_node.ts";
-import { readInstallationRecord, updateInstallationRecord } from "../../additions/installation/record.ts";
+import { readText } from "../../cluster/installation/files.ts";
+import { isSamePath } from "../../cluster/installation/local_node.ts";
+import { readInstallationRecord, updateInstallationRecord } from "../../cluster/installation/record.ts";
 import {
   readDataDirPointer,
   readService,
   type ServiceKind,
   type Settings,
   type SystemdService,
-} from "../../additions/installation/service.ts";
+} from "../../cluster/installation/service.ts";
 import {
   clusterCreationProblem,
   containsNode,
   isInSystemdService,
   saveSettings,
   writeDataDirPointer,
-} from "../../additions/installation/service_setup.ts";
+} from "../../cluster/installation/service_setup.ts";
 import type { Disk } from "../../env/disk.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import { flagAndEnvSettings, givenSettings, type ServerCommand, type SettingSources } from "../config/settings.ts";

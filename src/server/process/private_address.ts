@@ -1,6 +1,6 @@
 /** Keeps a node on the private network through which its cluster was joined. See installation/DESIGN.md. */
-import { readInstallationRecord, updateInstallationRecord } from "../../additions/installation/record.ts";
-import { containsNode } from "../../additions/installation/service_setup.ts";
+import { readInstallationRecord, updateInstallationRecord } from "../../cluster/installation/record.ts";
+import { containsNode } from "../../cluster/installation/service_setup.ts";
 import { sleep } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { isPrivateIpv4 } from "../../lib/ipv4.ts";

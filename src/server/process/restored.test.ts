@@ -9,7 +9,7 @@ const main = join(import.meta.dir, "../../main.ts");
  * The directory with one backup from each release, taken with that release's `wherry backup now`. Never delete these
  * files.
  */
-const oldBackups = join(import.meta.dir, "../../additions/backup/testdata");
+const oldBackups = join(import.meta.dir, "../../data/backup/testdata");
 const environment = { ...process.env, WHERRY_BACKUP_PASSPHRASE: "a passphrase for tests" };
 
 const run = (args: readonly string[], extraEnv: Readonly<Record<string, string>> = {}) =>

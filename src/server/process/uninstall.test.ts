@@ -14,8 +14,8 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { protectExistingEntries } from "../../additions/installation/data_directory.ts";
-import { diskWith, unitFileText, unitPath } from "../../additions/installation/disk.test_support.ts";
+import { protectExistingEntries } from "../../cluster/installation/data_directory.ts";
+import { diskWith, unitFileText, unitPath } from "../../cluster/installation/disk.test_support.ts";
 import { realDisk } from "../../env/real/fs/disk.ts";
 import { dataDirsToRemove, describeNodeRemoval, removeEmptyDirectory, removeNode, unmountBelow } from "./uninstall.ts";
 

@@ -5,20 +5,16 @@
 import { existsSync, lstatSync, readdirSync, readFileSync, realpathSync } from "node:fs";
 import { rm, rmdir } from "node:fs/promises";
 import { dirname, join } from "node:path";
-import {
-  keepListFileName,
-  preexistingEntriesIn,
-  removablePathsIn,
-} from "../../additions/installation/data_directory.ts";
-import type { DiskReader } from "../../additions/installation/files.ts";
-import { defaultDockerHost, findLocalNode, isSamePath } from "../../additions/installation/local_node.ts";
-import { readInstallationRecord } from "../../additions/installation/record.ts";
-import { witnessService } from "../../additions/installation/service.ts";
-import { removeGuard } from "../../additions/volumes/fencing/real/guard_process.ts";
-import { poolImageName } from "../../additions/volumes/pool/pool_files.ts";
-import { unmountPoolImage } from "../../additions/volumes/pool/real/unmount_pool.ts";
-import { TrashIndex, trashDirectoryName, trashIndexName } from "../../additions/volumes/trash/node_trash.ts";
 import type { LocalNode } from "../../cli/cli.ts";
+import { keepListFileName, preexistingEntriesIn, removablePathsIn } from "../../cluster/installation/data_directory.ts";
+import type { DiskReader } from "../../cluster/installation/files.ts";
+import { defaultDockerHost, findLocalNode, isSamePath } from "../../cluster/installation/local_node.ts";
+import { readInstallationRecord } from "../../cluster/installation/record.ts";
+import { witnessService } from "../../cluster/installation/service.ts";
+import { removeGuard } from "../../data/volumes/fencing/real/guard_process.ts";
+import { poolImageName } from "../../data/volumes/pool/pool_files.ts";
+import { unmountPoolImage } from "../../data/volumes/pool/real/unmount_pool.ts";
+import { TrashIndex, trashDirectoryName, trashIndexName } from "../../data/volumes/trash/node_trash.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import { realEnv } from "../../env/real/env.ts";
 import { realDisk } from "../../env/real/fs/disk.ts";

@@ -1,14 +1,14 @@
 /** The part of `wherry uninstall` that concerns a node's systemd service. */
 
-import { findLocalNode, isSamePath } from "../../additions/installation/local_node.ts";
+import { findLocalNode, isSamePath } from "../../cluster/installation/local_node.ts";
 import {
   nodeService,
   readDataDirPointer,
   readService,
   type ServiceKind,
   witnessService,
-} from "../../additions/installation/service.ts";
-import { disableSettings } from "../../additions/installation/service_setup.ts";
+} from "../../cluster/installation/service.ts";
+import { disableSettings } from "../../cluster/installation/service_setup.ts";
 import type { Disk } from "../../env/disk.ts";
 
 /** These settings describe the host rather than the node, so they are retained if Wherry stays installed. */

@@ -8,19 +8,19 @@ import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { parse as parseYaml } from "yaml";
-import { restoredSettingsFile } from "../../additions/backup/restored_settings.ts";
-import { isolatedReader } from "../../additions/deploy/read/real/isolated_reader.ts";
-import { protectExistingEntries, UnusableDirectory } from "../../additions/installation/data_directory.ts";
-import { defaultDockerHost } from "../../additions/installation/local_node.ts";
-import { nodeService } from "../../additions/installation/service.ts";
-import { containsNode } from "../../additions/installation/service_setup.ts";
-import { installationOfProcess } from "../../additions/upgrade/real/this_process.ts";
-import { dockerFreezer } from "../../additions/volumes/backup/real/freezer.ts";
-import { lazyRestic } from "../../additions/volumes/backup/real/lazy_restic.ts";
-import { GuardProcess, guardDirectory } from "../../additions/volumes/fencing/real/guard_process.ts";
-import { findWatchdogProblem, prepareWatchdog } from "../../additions/volumes/fencing/real/watchdog.ts";
-import { BtrfsPool } from "../../additions/volumes/pool/real/btrfs_pool.ts";
-import { realRestoreFiles } from "../../additions/volumes/restore/real/files.ts";
+import { isolatedReader } from "../../apps/deploy/read/real/isolated_reader.ts";
+import { protectExistingEntries, UnusableDirectory } from "../../cluster/installation/data_directory.ts";
+import { defaultDockerHost } from "../../cluster/installation/local_node.ts";
+import { nodeService } from "../../cluster/installation/service.ts";
+import { containsNode } from "../../cluster/installation/service_setup.ts";
+import { installationOfProcess } from "../../cluster/upgrade/real/this_process.ts";
+import { restoredSettingsFile } from "../../data/backup/restored_settings.ts";
+import { dockerFreezer } from "../../data/volumes/backup/real/freezer.ts";
+import { lazyRestic } from "../../data/volumes/backup/real/lazy_restic.ts";
+import { GuardProcess, guardDirectory } from "../../data/volumes/fencing/real/guard_process.ts";
+import { findWatchdogProblem, prepareWatchdog } from "../../data/volumes/fencing/real/watchdog.ts";
+import { BtrfsPool } from "../../data/volumes/pool/real/btrfs_pool.ts";
+import { realRestoreFiles } from "../../data/volumes/restore/real/files.ts";
 import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
 import { realClock } from "../../env/real/clock.ts";
@@ -271,8 +271,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
       peers: linkWithFallbackAddresses(env.peers, config),
       version,
       consoleApp: async () =>
-        (await import("../../additions/console/app_files.ts")).builtApp ??
-        (await import("./bundled_console.ts")).bundleConsole(),
+        (await import("../../console/app_files.ts")).builtApp ?? (await import("./bundled_console.ts")).bundleConsole(),
       containerRuntime: (clusterUid) =>
         createDockerRuntime({
           dockerHost,
@@ -293,9 +292,9 @@ export async function up(argv: readonly string[], version: string): Promise<numb
         thawCommand: selfCommand("thaw-containers"),
       }),
       loadGit: async () =>
-        (await import("../../additions/sources/git/real/host_git.ts")).hostGit({ environment: process.env }),
+        (await import("../../apps/sources/git/real/host_git.ts")).hostGit({ environment: process.env }),
       loadBuilderHost: async () => {
-        const { dockerBuilderHost } = await import("../../additions/builds/node/real/docker_builder.ts");
+        const { dockerBuilderHost } = await import("../../apps/builds/node/real/docker_builder.ts");
         return dockerBuilderHost({ dockerHost, dataDir: config.dataDir, clock: env.clock });
       },
       collectTransferGarbage: transferGarbageCollector(),
@@ -321,7 +320,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
       },
       storageDirectories: realVolumeDirectories,
       loadDirectoryCopier: async () =>
-        (await import("../../additions/volumes/move/real/directory_copier.ts")).realDirectoryCopier,
+        (await import("../../data/volumes/move/real/directory_copier.ts")).realDirectoryCopier,
       webSocketClient: {
         // Loaded on first use, for the logs and streams of pods on other nodes.
         connect: async (url, options) =>

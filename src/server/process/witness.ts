@@ -2,11 +2,11 @@
 
 import { readFileSync } from "node:fs";
 import { parse as parseYaml } from "yaml";
-import { protectExistingEntries, UnusableDirectory } from "../../additions/installation/data_directory.ts";
-import { type Settings, witnessService } from "../../additions/installation/service.ts";
-import { installationOfProcess } from "../../additions/upgrade/real/this_process.ts";
 import { BaseJoinResponse, type JoiningMember } from "../../api/cluster_service.ts";
 import { loadPeerIdentity } from "../../api/credentials.ts";
+import { protectExistingEntries, UnusableDirectory } from "../../cluster/installation/data_directory.ts";
+import { type Settings, witnessService } from "../../cluster/installation/service.ts";
+import { installationOfProcess } from "../../cluster/upgrade/real/this_process.ts";
 import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
 import { realClock } from "../../env/real/clock.ts";

@@ -4,11 +4,11 @@
  * "a3" are connected to "n1", "n2" and "old" respectively. "w" is a witness.
  */
 
-import { NodeRpcServer } from "../../additions/rpc/handlers.ts";
-import type { NodeUpgradeHandler } from "../../additions/upgrade/node_protocol.ts";
-import { upgradeOperation } from "../../additions/upgrade/node_protocol.ts";
 import { rpcVersionHeader } from "../../api/cluster_service.ts";
 import { testServer } from "../../api/http/http.test_support.ts";
+import { NodeRpcServer } from "../../cluster/rpc/handlers.ts";
+import type { NodeUpgradeHandler } from "../../cluster/upgrade/node_protocol.ts";
+import { upgradeOperation } from "../../cluster/upgrade/node_protocol.ts";
 import type { Clock } from "../../env/clock.ts";
 import type { HttpClient, HttpHandler, HttpRelay, RawConnection } from "../../env/http.ts";
 import { badRequest } from "../../kinds/meta/status_error.ts";

@@ -1,8 +1,8 @@
 /** Tests the guarantees that every transport to a node must give. Add each new transport to `transports`. */
 import { describe, expect, test } from "bun:test";
 import { z } from "zod";
-import type { Download, Operation } from "../../additions/rpc/operation.ts";
-import { upgradeOperation } from "../../additions/upgrade/node_protocol.ts";
+import type { Download, Operation } from "../../cluster/rpc/operation.ts";
+import { upgradeOperation } from "../../cluster/upgrade/node_protocol.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { bytesOf, neverAborted, TestNodes } from "./cluster.test_support.ts";
 import { confirmQuorumOperation } from "./server_operations.ts";

@@ -4,10 +4,10 @@
  * server could reuse a bearer token.
  */
 
-import { NodeRpcServer } from "../../additions/rpc/handlers.ts";
 import { imageRoutePath } from "../../api/image_service.ts";
 import { Client } from "../../client/client.ts";
 import { httpTransport } from "../../client/http_transport.ts";
+import { NodeRpcServer } from "../../cluster/rpc/handlers.ts";
 import { abortAfter, rfc3339 } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { bodyChunks, type ClientTls, type HttpClient, readBodyText, type WebSocketClient } from "../../env/http.ts";

@@ -1,12 +1,12 @@
-/** Connects a server to the other nodes. See ../../additions/rpc/DESIGN.md. */
+/** Connects a server to the other nodes. See ../../cluster/rpc/DESIGN.md. */
 
-import { callAll, type GroupCall } from "../../additions/rpc/call_all.ts";
-import { createNodeRpcClient } from "../../additions/rpc/client.ts";
-import { CallCredentials } from "../../additions/rpc/credentials.ts";
-import { NodeRpcServer } from "../../additions/rpc/handlers.ts";
-import type { NodeRpcClient } from "../../additions/rpc/operation.ts";
 import type { ApiHandler } from "../../api/http/app.ts";
 import type { RunNodeOperation } from "../../api/volume_service.ts";
+import { callAll, type GroupCall } from "../../cluster/rpc/call_all.ts";
+import { createNodeRpcClient } from "../../cluster/rpc/client.ts";
+import { CallCredentials } from "../../cluster/rpc/credentials.ts";
+import { NodeRpcServer } from "../../cluster/rpc/handlers.ts";
+import type { NodeRpcClient } from "../../cluster/rpc/operation.ts";
 import type { Env } from "../../env/env.ts";
 import type { HttpClient, HttpHandler } from "../../env/http.ts";
 import { describeError } from "../../env/log.ts";

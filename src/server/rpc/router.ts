@@ -1,6 +1,6 @@
 /** Chooses the transport to a node. Every call that a server makes to a node passes through here. */
 
-import { upgradeOperation } from "../../additions/upgrade/node_protocol.ts";
+import { upgradeOperation } from "../../cluster/upgrade/node_protocol.ts";
 import type { KubeletLink } from "../../wherry_api/node/kubelet_request_handler.ts";
 import type { NodeOperationRequest } from "../../wherry_api/storage/node_operations.ts";
 import { type NodeLink, nodeUnreachableError, type ServerAddress } from "./node_link.ts";

@@ -3,8 +3,8 @@
  * receives the calls.
  */
 
-import type { CallCredentials } from "../../additions/rpc/credentials.ts";
 import { rpcVersionHeader } from "../../api/cluster_service.ts";
+import type { CallCredentials } from "../../cluster/rpc/credentials.ts";
 import type { Env } from "../../env/env.ts";
 import { type HttpClient, readBodyText } from "../../env/http.ts";
 import { describeError } from "../../env/log.ts";

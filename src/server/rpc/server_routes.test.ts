@@ -1,9 +1,9 @@
 import { expect, test } from "bun:test";
 import { z } from "zod";
-import { createNodeRpcClient } from "../../additions/rpc/client.ts";
-import { maxClockSkewMs } from "../../additions/rpc/credentials.ts";
-import type { Operation } from "../../additions/rpc/operation.ts";
 import { token as adminToken } from "../../api/http/http.test_support.ts";
+import { createNodeRpcClient } from "../../cluster/rpc/client.ts";
+import { maxClockSkewMs } from "../../cluster/rpc/credentials.ts";
+import type { Operation } from "../../cluster/rpc/operation.ts";
 import { bodyChunks } from "../../env/http.ts";
 import { parseStatusError } from "../../kinds/meta/read_status.ts";
 import { Tunnel } from "../../protocols/tunnel/tunnel.ts";

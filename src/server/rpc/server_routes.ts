@@ -3,11 +3,11 @@
  * credentials, which are not valid for the API itself.
  */
 
-import { type CallCredentials, ExpiredCredential, timeHeader } from "../../additions/rpc/credentials.ts";
 import type { ApiHandler } from "../../api/http/app.ts";
 import { readBody } from "../../api/http/codec/body.ts";
 import { errorResponse } from "../../api/http/respond.ts";
 import { operationResponse, parseOperationBody } from "../../api/http/wherry/volume_route.ts";
+import { type CallCredentials, ExpiredCredential, timeHeader } from "../../cluster/rpc/credentials.ts";
 import type { Clock } from "../../env/clock.ts";
 import type { HttpHandler, Peer, ProtocolSwitch } from "../../env/http.ts";
 import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";

@@ -4,14 +4,14 @@
  * keys.
  */
 import { z } from "zod";
-import { NodeRpcServer } from "../../additions/rpc/handlers.ts";
+import { NodeRpcServer } from "../../cluster/rpc/handlers.ts";
 import {
   NodeRequest,
   NodeStatus,
   type NodeUpgradeHandler,
   timeoutMsOf,
   upgradeOperation,
-} from "../../additions/upgrade/node_protocol.ts";
+} from "../../cluster/upgrade/node_protocol.ts";
 import type { Clock } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";

@@ -3,11 +3,11 @@
  * Wherry polls and deploys from. The route handlers and the poller are imported on first use.
  */
 
-import type { StatusReporters } from "../../additions/sources/commit_status/reporters.ts";
-import type { SourceContext } from "../../additions/sources/context.ts";
-import type { Poller } from "../../additions/sources/poller.ts";
-import { sourceSecretListOptions } from "../../additions/sources/source_secrets.ts";
-import type { WebhookReceiver } from "../../additions/sources/webhooks/receiver.ts";
+import type { StatusReporters } from "../../apps/sources/commit_status/reporters.ts";
+import type { SourceContext } from "../../apps/sources/context.ts";
+import type { Poller } from "../../apps/sources/poller.ts";
+import { sourceSecretListOptions } from "../../apps/sources/source_secrets.ts";
+import type { WebhookReceiver } from "../../apps/sources/webhooks/receiver.ts";
 import { Client } from "../../client/client.ts";
 import { Informer } from "../../client/informer.ts";
 import { describeError } from "../../env/log.ts";
@@ -47,15 +47,15 @@ export function openSources(
   // Runs when a source is removed. Marks the source's apps as manually managed. If the source deployed plain Kubernetes
   // manifests, also deletes their release history.
   const detachApps = async (sourceName: string) => {
-    const store = await import("../../additions/deploy/record/store.ts");
-    const { deleteSourceReleases } = await import("../../additions/deploy/releases/content.ts");
+    const store = await import("../../apps/deploy/record/store.ts");
+    const { deleteSourceReleases } = await import("../../apps/deploy/releases/content.ts");
     if (clientFactory === undefined) return;
     await deleteSourceReleases(clientFactory(identity), sourceName);
     await store.detachRecordsFromSource(clientFactory(identity), sourceName);
   };
   let sharedContext: Promise<Omit<SourceContext, "clientAs">> | undefined;
   const loadContext = () => {
-    sharedContext ??= import("../../additions/sources/stored_source.ts").then(async ({ deriveSigningKey }) => ({
+    sharedContext ??= import("../../apps/sources/stored_source.ts").then(async ({ deriveSigningKey }) => ({
       git: await loadGit(),
       clock,
       random,
@@ -84,9 +84,9 @@ export function openSources(
     const secrets = new Informer(secretKind, { client, clock, random, log, select: sourceSecretListOptions });
     let reporters: StatusReporters | undefined;
     const loadPoller = async () => {
-      const { StatusReporters } = await import("../../additions/sources/commit_status/reporters.ts");
+      const { StatusReporters } = await import("../../apps/sources/commit_status/reporters.ts");
       reporters = new StatusReporters({ ...(await loadContext()), client, httpClient }, signal);
-      const { Poller } = await import("../../additions/sources/poller.ts");
+      const { Poller } = await import("../../apps/sources/poller.ts");
       const asUser: SourceContext["clientAs"] = (user, stop) =>
         clientAs(user, { userAgent: "wherry-source", signal: stop });
       poller = new Poller({ ...(await loadContext()), client, clientAs: asUser }, signal);
@@ -132,7 +132,7 @@ export function openSources(
   ];
   let receiver: Promise<WebhookReceiver> | undefined;
   const receiveWebhook: ReceiveWebhook = async (request) => {
-    receiver ??= import("../../additions/sources/webhooks/receiver.ts").then(
+    receiver ??= import("../../apps/sources/webhooks/receiver.ts").then(
       async ({ WebhookReceiver }) => new WebhookReceiver(await loadContext()),
     );
     return (await receiver).receive(request);

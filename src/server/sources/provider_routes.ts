@@ -2,18 +2,19 @@
  * The HTTP routes that configure a Git source's webhook, commit statuses and previews. A Git source is a repository
  * that Wherry deploys from, and its provider is the hosting service, such as GitHub.
  */
-import { CommitStatusRequest } from "../../additions/sources/commit_status/commit_status.ts";
-import { disableCommitStatus, enableCommitStatus } from "../../additions/sources/commit_status/status_settings.ts";
-import type { SourceContext } from "../../additions/sources/context.ts";
-import { changePreviews } from "../../additions/sources/previews/preview_settings.ts";
-import { PreviewChange } from "../../additions/sources/previews/previews.ts";
-import { SourceError } from "../../additions/sources/source_error.ts";
-import { SourceService } from "../../additions/sources/source_service.ts";
-import { type StoredSource, toApiSource } from "../../additions/sources/stored_source.ts";
-import { WebhookChange } from "../../additions/sources/webhooks/webhook.ts";
-import { disableWebhook, enableWebhook } from "../../additions/sources/webhooks/webhook_settings.ts";
+
 import { jsonResponse, methodNotAllowed } from "../../api/http/respond.ts";
 import { readJson } from "../../api/http/wherry/json_body.ts";
+import { CommitStatusRequest } from "../../apps/sources/commit_status/commit_status.ts";
+import { disableCommitStatus, enableCommitStatus } from "../../apps/sources/commit_status/status_settings.ts";
+import type { SourceContext } from "../../apps/sources/context.ts";
+import { changePreviews } from "../../apps/sources/previews/preview_settings.ts";
+import { PreviewChange } from "../../apps/sources/previews/previews.ts";
+import { SourceError } from "../../apps/sources/source_error.ts";
+import { SourceService } from "../../apps/sources/source_service.ts";
+import { type StoredSource, toApiSource } from "../../apps/sources/stored_source.ts";
+import { WebhookChange } from "../../apps/sources/webhooks/webhook.ts";
+import { disableWebhook, enableWebhook } from "../../apps/sources/webhooks/webhook_settings.ts";
 import type { HttpClient } from "../../env/http.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { Caller } from "../api/caller_routes.ts";

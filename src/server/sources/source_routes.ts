@@ -4,26 +4,20 @@
  */
 
 import type { z } from "zod";
-import { hazardText } from "../../additions/deploy/plan/hazard.ts";
-import { logPage } from "../../additions/sources/builds/build_log.ts";
-import { NeedsApproval } from "../../additions/sources/commit_check.ts";
-import type { SourceContext } from "../../additions/sources/context.ts";
-import { withHistory } from "../../additions/sources/history.ts";
-import type { Poller } from "../../additions/sources/poller.ts";
-import { withPreviewStates } from "../../additions/sources/previews/preview_settings.ts";
-import {
-  Approval,
-  NewSource,
-  SourceChange,
-  SyncRequest,
-  sourceInspectionPath,
-} from "../../additions/sources/source.ts";
-import { SourceError } from "../../additions/sources/source_error.ts";
-import { SourceService } from "../../additions/sources/source_service.ts";
-import { type StoredSource, toApiSource } from "../../additions/sources/stored_source.ts";
 import { authorize } from "../../api/authorization.ts";
 import { jsonResponse, methodNotAllowed, pathNotFound } from "../../api/http/respond.ts";
 import { describeIssues, type JsonBodyOptions, readJson } from "../../api/http/wherry/json_body.ts";
+import { hazardText } from "../../apps/deploy/plan/hazard.ts";
+import { logPage } from "../../apps/sources/builds/build_log.ts";
+import { NeedsApproval } from "../../apps/sources/commit_check.ts";
+import type { SourceContext } from "../../apps/sources/context.ts";
+import { withHistory } from "../../apps/sources/history.ts";
+import type { Poller } from "../../apps/sources/poller.ts";
+import { withPreviewStates } from "../../apps/sources/previews/preview_settings.ts";
+import { Approval, NewSource, SourceChange, SyncRequest, sourceInspectionPath } from "../../apps/sources/source.ts";
+import { SourceError } from "../../apps/sources/source_error.ts";
+import { SourceService } from "../../apps/sources/source_service.ts";
+import { type StoredSource, toApiSource } from "../../apps/sources/stored_source.ts";
 import type { Env } from "../../env/env.ts";
 import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
 import { childAbortController } from "../../lib/abort.ts";

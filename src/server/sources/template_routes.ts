@@ -1,7 +1,10 @@
 /** The HTTP routes for templates and their Git repositories. */
-import type { SourceContext } from "../../additions/sources/context.ts";
-import { SourceError } from "../../additions/sources/source_error.ts";
-import { templatesPath } from "../../additions/templates/protocol.ts";
+
+import { jsonResponse, methodNotAllowed } from "../../api/http/respond.ts";
+import { readJson } from "../../api/http/wherry/json_body.ts";
+import type { SourceContext } from "../../apps/sources/context.ts";
+import { SourceError } from "../../apps/sources/source_error.ts";
+import { templatesPath } from "../../apps/templates/protocol.ts";
 import {
   addRepository,
   listTemplates,
@@ -9,9 +12,7 @@ import {
   refreshRepository,
   removeRepository,
   repositoryNamespace,
-} from "../../additions/templates/repositories.ts";
-import { jsonResponse, methodNotAllowed } from "../../api/http/respond.ts";
-import { readJson } from "../../api/http/wherry/json_body.ts";
+} from "../../apps/templates/repositories.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { Caller } from "../api/caller_routes.ts";
 import { bodyOptions, withTimeout } from "./source_routes.ts";

@@ -1,5 +1,5 @@
-import { pathOf } from "../../additions/console/requests.ts";
-import { webhooksPrefix } from "../../additions/sources/sources_path.ts";
+import { webhooksPrefix } from "../../apps/sources/sources_path.ts";
+import { pathOf } from "../../console/requests.ts";
 import type { HttpHandler } from "../../env/http.ts";
 
 export type ReceiveWebhook = (request: Request) => Promise<Response>;

@@ -4,9 +4,9 @@
  */
 
 import { z } from "zod";
-import type { NodeRpcServer } from "../../additions/rpc/handlers.ts";
 import { errorResponse } from "../../api/http/respond.ts";
 import { operationResponse } from "../../api/http/wherry/volume_route.ts";
+import type { NodeRpcServer } from "../../cluster/rpc/handlers.ts";
 import { bodyChunks, readBodyText } from "../../env/http.ts";
 import { describeError } from "../../env/log.ts";
 import { parseStatusError } from "../../kinds/meta/read_status.ts";

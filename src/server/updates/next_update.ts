@@ -1,8 +1,8 @@
 /** Chooses the app whose update is due, and gives that update the rights of an editor of the app. */
 
-import { withEventLoopYield } from "../../additions/deploy/route/event_loop.ts";
-import { updateApp } from "../../additions/deploy/updates/update_app.ts";
 import type { Authorizer } from "../../api/authorization.ts";
+import { withEventLoopYield } from "../../apps/deploy/route/event_loop.ts";
+import { updateApp } from "../../apps/deploy/updates/update_app.ts";
 import { resourcePath } from "../../client/rest/api_connection.ts";
 import { nextScheduledTime } from "../../control/workloads/cron_job/schedule_times.ts";
 import { type Clock, sleep } from "../../env/clock.ts";

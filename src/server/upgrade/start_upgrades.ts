@@ -3,14 +3,14 @@
  * keys.
  */
 
-import type { NodeRpcClient } from "../../additions/rpc/operation.ts";
-import type { UpgradeCluster, UpgradeNode } from "../../additions/upgrade/cluster.ts";
-import { runUpgrade } from "../../additions/upgrade/coordinator.ts";
-import { recordMinimumVersion } from "../../additions/upgrade/data_version.ts";
-import { timeoutMsOf, upgradeOperation } from "../../additions/upgrade/node_protocol.ts";
-import { upgradeService } from "../../additions/upgrade/service.ts";
-import { Upgrade, type UpgradeService } from "../../additions/upgrade/status.ts";
 import { formatsConfigMap, requiredRelease } from "../../client/stored_formats.ts";
+import type { NodeRpcClient } from "../../cluster/rpc/operation.ts";
+import type { UpgradeCluster, UpgradeNode } from "../../cluster/upgrade/cluster.ts";
+import { runUpgrade } from "../../cluster/upgrade/coordinator.ts";
+import { recordMinimumVersion } from "../../cluster/upgrade/data_version.ts";
+import { timeoutMsOf, upgradeOperation } from "../../cluster/upgrade/node_protocol.ts";
+import { upgradeService } from "../../cluster/upgrade/service.ts";
+import { Upgrade, type UpgradeService } from "../../cluster/upgrade/status.ts";
 import { type Clock, sleep } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import { nodeKind } from "../../kinds/core/node.ts";

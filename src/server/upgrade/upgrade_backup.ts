@@ -1,6 +1,6 @@
 /** The backup that the leader takes before an upgrade. */
-import { directoryDestination } from "../../additions/backup/directory.ts";
-import { listBackups, saveBackup } from "../../additions/backup/save.ts";
+import { directoryDestination } from "../../data/backup/directory.ts";
+import { listBackups, saveBackup } from "../../data/backup/save.ts";
 import type { Env } from "../../env/env.ts";
 
 const retainedBackupCount = 3;

@@ -1,14 +1,14 @@
 /** Registers this node's RPC handlers for volume backups. Their code is loaded on the first request. */
 
-import { legacyBackupOperation } from "../../additions/volumes/backup/legacy_rpc.ts";
-import type { NodeBackup } from "../../additions/volumes/backup/node_backup.ts";
+import { legacyBackupOperation } from "../../data/volumes/backup/legacy_rpc.ts";
+import type { NodeBackup } from "../../data/volumes/backup/node_backup.ts";
 import {
   backupNamesOperation,
   forgetOperation,
   maintenanceOperation,
   preflightOperation,
   saveOperation,
-} from "../../additions/volumes/backup/operations.ts";
+} from "../../data/volumes/backup/operations.ts";
 import { describeError } from "../../env/log.ts";
 import type { VolumeContext } from "./volume_context.ts";
 
@@ -22,7 +22,7 @@ export function registerBackupHandlers(context: VolumeContext): void {
   if (freezerRecovery !== undefined) lifecycle.trackTask("thawing after a backup", freezerRecovery);
   const freezer = env.freezer ?? { whileFrozen: () => Promise.reject(new Error("this node cannot freeze pods")) };
   const createNodeBackup = async () => {
-    const { NodeBackup } = await import("../../additions/volumes/backup/node_backup.ts");
+    const { NodeBackup } = await import("../../data/volumes/backup/node_backup.ts");
     // Wait until the pod informer has synced. With an incomplete list of pods, a volume that is in use could look
     // unused.
     await Promise.all([pods.synced, freezerRecovery]);

@@ -1,11 +1,11 @@
 /** Connects the conversion of local volumes: the route that checks and stores a request, and the leader's task. */
 import { z } from "zod";
-import type { NodeRpcClient } from "../../additions/rpc/operation.ts";
-import { type CheckContext, checkConversion } from "../../additions/volumes/convert/checks.ts";
-import { runConversions } from "../../additions/volumes/convert/controller.ts";
-import { configMapOf, listConversions } from "../../additions/volumes/convert/conversion.ts";
 import { authorize } from "../../api/authorization.ts";
 import { readJson } from "../../api/http/wherry/json_body.ts";
+import type { NodeRpcClient } from "../../cluster/rpc/operation.ts";
+import { type CheckContext, checkConversion } from "../../data/volumes/convert/checks.ts";
+import { runConversions } from "../../data/volumes/convert/controller.ts";
+import { configMapOf, listConversions } from "../../data/volumes/convert/conversion.ts";
 import { nameSuffix } from "../../env/random.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";

@@ -3,12 +3,12 @@
  * before starting the kubelet, which must use the returned runtime.
  */
 
-import { Fence, type FenceOptions } from "../../additions/volumes/fencing/fence.ts";
-import { FencedPods } from "../../additions/volumes/fencing/fenced_pods.ts";
-import { fencedRuntime } from "../../additions/volumes/fencing/fenced_runtime.ts";
-import { claimKeyOfVolume, claimKeysOfPod } from "../../additions/volumes/replication/volume_pods.ts";
 import { EventRecorder } from "../../client/events.ts";
 import { Informer } from "../../client/informer.ts";
+import { Fence, type FenceOptions } from "../../data/volumes/fencing/fence.ts";
+import { FencedPods } from "../../data/volumes/fencing/fenced_pods.ts";
+import { fencedRuntime } from "../../data/volumes/fencing/fenced_runtime.ts";
+import { claimKeyOfVolume, claimKeysOfPod } from "../../data/volumes/replication/volume_pods.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { ContainerRuntime } from "../../node/container/runtime.ts";

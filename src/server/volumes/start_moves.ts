@@ -1,6 +1,6 @@
-import { NodeConversions } from "../../additions/volumes/convert/node_conversions.ts";
-import { NodeMoves } from "../../additions/volumes/move/node_moves.ts";
-import type { Trash } from "../../additions/volumes/trash/trash.ts";
+import { NodeConversions } from "../../data/volumes/convert/node_conversions.ts";
+import { NodeMoves } from "../../data/volumes/move/node_moves.ts";
+import type { Trash } from "../../data/volumes/trash/trash.ts";
 import { describeError } from "../../env/log.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { VolumeContext } from "./volume_context.ts";

@@ -1,11 +1,11 @@
-import { PoolMaintenance } from "../../additions/volumes/pool/maintenance.ts";
-import { type MountCheck, poolStoragePlugin } from "../../additions/volumes/pool/pool_storage.ts";
-import { runProvisioner } from "../../additions/volumes/pool/provisioner.ts";
-import { serveSnapshots } from "../../additions/volumes/pool/snapshot_operations.ts";
-import { poolStorageName, type Trash } from "../../additions/volumes/trash/trash.ts";
 import { EventRecorder } from "../../client/events.ts";
 import { Informers } from "../../client/informers.ts";
 import { markFormatInUse } from "../../client/stored_formats.ts";
+import { PoolMaintenance } from "../../data/volumes/pool/maintenance.ts";
+import { type MountCheck, poolStoragePlugin } from "../../data/volumes/pool/pool_storage.ts";
+import { runProvisioner } from "../../data/volumes/pool/provisioner.ts";
+import { serveSnapshots } from "../../data/volumes/pool/snapshot_operations.ts";
+import { poolStorageName, type Trash } from "../../data/volumes/trash/trash.ts";
 import { type Clock, sleep } from "../../env/clock.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";

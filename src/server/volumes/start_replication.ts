@@ -1,16 +1,16 @@
 /** Starts volume replication, which consists of a component on every node and a controller on the leader. */
 
-import type { NodeRpcClient } from "../../additions/rpc/operation.ts";
-import type { MountCheck } from "../../additions/volumes/pool/pool_storage.ts";
-import { runVolumeReplicaController } from "../../additions/volumes/replication/controller.ts";
-import { takeGroupSnapshot } from "../../additions/volumes/replication/group_snapshot.ts";
-import type { NodeContext } from "../../additions/volumes/replication/node_context.ts";
-import { NodeReplicas } from "../../additions/volumes/replication/node_replicas.ts";
-import { createRoundTimeSource } from "../../additions/volumes/replication/snapshot_names.ts";
-import { moveStatelessPods } from "../../additions/volumes/replication/stateless_pods.ts";
-import type { Trash } from "../../additions/volumes/trash/trash.ts";
 import { EventRecorder } from "../../client/events.ts";
 import type { Informer } from "../../client/informer.ts";
+import type { NodeRpcClient } from "../../cluster/rpc/operation.ts";
+import type { MountCheck } from "../../data/volumes/pool/pool_storage.ts";
+import { runVolumeReplicaController } from "../../data/volumes/replication/controller.ts";
+import { takeGroupSnapshot } from "../../data/volumes/replication/group_snapshot.ts";
+import type { NodeContext } from "../../data/volumes/replication/node_context.ts";
+import { NodeReplicas } from "../../data/volumes/replication/node_replicas.ts";
+import { createRoundTimeSource } from "../../data/volumes/replication/snapshot_names.ts";
+import { moveStatelessPods } from "../../data/volumes/replication/stateless_pods.ts";
+import type { Trash } from "../../data/volumes/trash/trash.ts";
 import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
 import { KubeletRoot } from "../../node/kubelet_root.ts";
 import { isLocalVolumeInUse } from "../../node/volumes/local_storage.ts";

@@ -3,23 +3,23 @@
  * backup, this module also completes that restore on the first server.
  */
 
-import type { NodeRpcClient } from "../../additions/rpc/operation.ts";
-import { readInventoryInput } from "../../additions/volumes/groups/read_inventory.ts";
+import type { NodeRpcClient } from "../../cluster/rpc/operation.ts";
+import { unknownConditions } from "../../control/nodes/node_lifecycle.ts";
+import { readInventoryInput } from "../../data/volumes/groups/read_inventory.ts";
 import {
   type ClusterPlan,
   clusterPlanFile,
   encodeClusterPlan,
   readClusterPlan,
-} from "../../additions/volumes/restore/cluster/cluster_plan.ts";
-import { completeClusterRestore } from "../../additions/volumes/restore/cluster/cluster_restore.ts";
-import type { Target } from "../../additions/volumes/restore/operations.ts";
-import { serveHostPathRestore } from "../../additions/volumes/restore/paths/host_path_restorer.ts";
-import { findPathUse } from "../../additions/volumes/restore/paths/path_use.ts";
-import { takeOverBackups } from "../../additions/volumes/restore/restored_backup.ts";
-import { serveRestore } from "../../additions/volumes/restore/serve.ts";
-import { applyTakeover, planTakeover, withRenames } from "../../additions/volumes/restore/takeover.ts";
-import type { Trash } from "../../additions/volumes/trash/trash.ts";
-import { unknownConditions } from "../../control/nodes/node_lifecycle.ts";
+} from "../../data/volumes/restore/cluster/cluster_plan.ts";
+import { completeClusterRestore } from "../../data/volumes/restore/cluster/cluster_restore.ts";
+import type { Target } from "../../data/volumes/restore/operations.ts";
+import { serveHostPathRestore } from "../../data/volumes/restore/paths/host_path_restorer.ts";
+import { findPathUse } from "../../data/volumes/restore/paths/path_use.ts";
+import { takeOverBackups } from "../../data/volumes/restore/restored_backup.ts";
+import { serveRestore } from "../../data/volumes/restore/serve.ts";
+import { applyTakeover, planTakeover, withRenames } from "../../data/volumes/restore/takeover.ts";
+import type { Trash } from "../../data/volumes/trash/trash.ts";
 import { sleep } from "../../env/clock.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { mutableCopy } from "../../kinds/kind.ts";

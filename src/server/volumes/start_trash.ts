@@ -1,7 +1,7 @@
-import { NodeTrash } from "../../additions/volumes/trash/node_trash.ts";
-import { readTrashOf, serveTrash } from "../../additions/volumes/trash/operations.ts";
-import { isClaimRestored } from "../../additions/volumes/trash/restored_claims.ts";
 import { EventRecorder } from "../../client/events.ts";
+import { NodeTrash } from "../../data/volumes/trash/node_trash.ts";
+import { readTrashOf, serveTrash } from "../../data/volumes/trash/operations.ts";
+import { isClaimRestored } from "../../data/volumes/trash/restored_claims.ts";
 import type { VolumeContext } from "./volume_context.ts";
 
 /** Starts this node's trash, which retains the data of deleted volumes for a while so that it can be recovered. */

@@ -1,9 +1,9 @@
 /** Starts the components of `volumes/` on a node. Each component has a `start_*.ts` file in this directory. */
 
-import { serveNodeChecks } from "../../additions/volumes/health/node_checks.ts";
-import { serveNodeHealth } from "../../additions/volumes/health/node_health.ts";
-import { serveVolumeUse } from "../../additions/volumes/hold/volume_use.ts";
-import { serveVolumeSizes } from "../../additions/volumes/listing/volume_sizes.ts";
+import { serveNodeChecks } from "../../data/volumes/health/node_checks.ts";
+import { serveNodeHealth } from "../../data/volumes/health/node_health.ts";
+import { serveVolumeUse } from "../../data/volumes/hold/volume_use.ts";
+import { serveVolumeSizes } from "../../data/volumes/listing/volume_sizes.ts";
 import { KubeletRoot } from "../../node/kubelet_root.ts";
 import { registerBackupHandlers } from "./start_backup.ts";
 import { startMoves } from "./start_moves.ts";

@@ -1,7 +1,7 @@
-import type { NodeRpcClient, OperationHandlers } from "../../additions/rpc/operation.ts";
-import type { Fence } from "../../additions/volumes/fencing/fence.ts";
 import type { Client } from "../../client/client.ts";
 import type { Informer } from "../../client/informer.ts";
+import type { NodeRpcClient, OperationHandlers } from "../../cluster/rpc/operation.ts";
+import type { Fence } from "../../data/volumes/fencing/fence.ts";
 import type { Clock } from "../../env/clock.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { ContainerRuntime } from "../../node/container/runtime.ts";

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { listVolumeProtections, type ProtectionInput } from "../../additions/diagnosis/storage/volume_protection.ts";
+import { listVolumeProtections, type ProtectionInput } from "../../health/diagnosis/storage/volume_protection.ts";
 import { formatPrometheusText } from "../../lib/prometheus_text.ts";
 import { volumeMetricFamilies } from "./volume_metrics.ts";
 

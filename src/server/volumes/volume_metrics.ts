@@ -3,14 +3,14 @@
  * series.
  */
 
+import type { Client } from "../../client/client.ts";
+import { type ItemStatuses, itemStatusConfigMap, parseItemStatuses } from "../../cluster/inventory/backup_status.ts";
+import { abortAfter, type Clock } from "../../env/clock.ts";
 import {
   isBackedUpByWherry,
   listVolumeProtections,
   type VolumeProtection,
-} from "../../additions/diagnosis/storage/volume_protection.ts";
-import { type ItemStatuses, itemStatusConfigMap, parseItemStatuses } from "../../additions/inventory/backup_status.ts";
-import type { Client } from "../../client/client.ts";
-import { abortAfter, type Clock } from "../../env/clock.ts";
+} from "../../health/diagnosis/storage/volume_protection.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";

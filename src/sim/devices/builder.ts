@@ -10,9 +10,9 @@
  */
 import { createHash } from "node:crypto";
 import { posix } from "node:path";
-import type { Builder, BuilderHost, BuildResult } from "../../additions/builds/node/builder.ts";
-import { portsAndVolumes } from "../../additions/builds/node/image_config.ts";
-import { type BuildSpec, contextDirectory } from "../../additions/builds/protocol.ts";
+import type { Builder, BuilderHost, BuildResult } from "../../apps/builds/node/builder.ts";
+import { portsAndVolumes } from "../../apps/builds/node/image_config.ts";
+import { type BuildSpec, contextDirectory } from "../../apps/builds/protocol.ts";
 import { type Clock, sleep } from "../../env/clock.ts";
 import { readTar } from "../../lib/tar.ts";
 import { idOfImage, imageArchive, type SimImage } from "./built_image.ts";

@@ -1,6 +1,6 @@
 /** Copies directories between simulated hosts, for `wherry volume move`. An archive is a `FileTree` as JSON. */
 import { createHash } from "node:crypto";
-import type { ByteStream, DirectoryCopier } from "../../additions/volumes/move/directory_copier.ts";
+import type { ByteStream, DirectoryCopier } from "../../data/volumes/move/directory_copier.ts";
 import { type FileTree, filterTree, readTree, writeTree } from "./file_trees.ts";
 import type { SimPodFiles } from "./host.ts";
 

@@ -3,7 +3,7 @@
  * must check `isPaused` before it writes.
  */
 
-import type { Freezer } from "../../additions/volumes/backup/freezer.ts";
+import type { Freezer } from "../../data/volumes/backup/freezer.ts";
 import { type Clock, sleep } from "../../env/clock.ts";
 
 export class SimFreezer implements Freezer {

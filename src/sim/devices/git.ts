@@ -1,8 +1,8 @@
 /** A Git server in memory. The default branch is main. */
 import { createHash } from "node:crypto";
-import { commitInMemory } from "../../additions/sources/git/commit_in_memory.ts";
-import type { Commit, FetchedCommit, Git, Remote, RemoteBranch, RemoteRef } from "../../additions/sources/git/git.ts";
-import { SourceError } from "../../additions/sources/source_error.ts";
+import { commitInMemory } from "../../apps/sources/git/commit_in_memory.ts";
+import type { Commit, FetchedCommit, Git, Remote, RemoteBranch, RemoteRef } from "../../apps/sources/git/git.ts";
+import { SourceError } from "../../apps/sources/source_error.ts";
 import { type Clock, rfc3339, sleep } from "../../env/clock.ts";
 
 type Files = Readonly<Record<string, string>>;

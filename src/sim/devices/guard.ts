@@ -4,7 +4,7 @@
  * the host if the guard dies. The guard and the watchdog keep running if the node's process exits.
  */
 
-import { type Guard, type GuardInstruction, watchdogSeconds } from "../../additions/volumes/fencing/guard.ts";
+import { type Guard, type GuardInstruction, watchdogSeconds } from "../../data/volumes/fencing/guard.ts";
 import { type Clock, sleep, type Timer } from "../../env/clock.ts";
 import type { SimDocker } from "./docker.ts";
 

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { poolContract } from "../../additions/volumes/pool/pool_contract.ts";
+import { poolContract } from "../../data/volumes/pool/pool_contract.ts";
 import { SimPodFiles } from "./host.ts";
 import { SimPool } from "./pool.ts";
 

@@ -9,7 +9,7 @@ import {
   defaultHeadroomBytes,
   noSpaceForCopyError,
   planBudget,
-} from "../../additions/volumes/pool/budget.ts";
+} from "../../data/volumes/pool/budget.ts";
 import {
   checkVolumeOrSnapshotName,
   type Pool,
@@ -19,7 +19,7 @@ import {
   type PoolSpace,
   type Snapshot,
   type VolumeUsage,
-} from "../../additions/volumes/pool/pool.ts";
+} from "../../data/volumes/pool/pool.ts";
 import type { SimPodFiles } from "./host.ts";
 
 /** The text of each file, by relative path. */

@@ -1,6 +1,6 @@
 /** The file operations of a restore, on a simulated host's files. There are no symbolic links. */
 
-import type { RestoreFiles } from "../../additions/volumes/restore/files.ts";
+import type { RestoreFiles } from "../../data/volumes/restore/files.ts";
 import { type Clock, sleep } from "../../env/clock.ts";
 import { readTree, writeTree } from "./file_trees.ts";
 import type { SimPodFiles } from "./host.ts";

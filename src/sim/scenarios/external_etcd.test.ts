@@ -1,12 +1,7 @@
 /** Tests backup schedules on a server with an external etcd. An embedded store acts as the etcd. */
 import { expect, setDefaultTimeout, spyOn, test } from "bun:test";
-import {
-  type BackupSchedule,
-  scheduleKey,
-  scheduleObjectRef,
-  serializeSchedule,
-} from "../../additions/backup/schedule.ts";
-import { findBackupState, findSchedule } from "../../additions/volumes/backup/schedule_objects.ts";
+import { type BackupSchedule, scheduleKey, scheduleObjectRef, serializeSchedule } from "../../data/backup/schedule.ts";
+import { findBackupState, findSchedule } from "../../data/volumes/backup/schedule_objects.ts";
 import { rejectBackupSchedules } from "../../server/datastore/unsupported_schedule.ts";
 import { openEmbeddedStore } from "../../store/embedded_store.ts";
 import { runWherry } from "../command_line.ts";

@@ -1,6 +1,6 @@
 /** Tests snapshots and rollbacks of a pod's two volumes through the command line, on one simulated server. */
 import { expect, setDefaultTimeout, spyOn, test } from "bun:test";
-import { PoolError } from "../../additions/volumes/pool/pool.ts";
+import { PoolError } from "../../data/volumes/pool/pool.ts";
 import { runWherry } from "../command_line.ts";
 import { loadLazyModules } from "../lazy_modules.test_support.ts";
 import { simulationTimeoutMs } from "../limits.test_support.ts";

@@ -1,6 +1,6 @@
 /** Tests local volumes on a simulated node. */
 import { expect, setDefaultTimeout, test } from "bun:test";
-import { releaseHold, takeHold } from "../../additions/volumes/hold/hold.ts";
+import { releaseHold, takeHold } from "../../data/volumes/hold/hold.ts";
 import { eventKind } from "../../kinds/core/event.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { type PersistentVolumeClaim, persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";

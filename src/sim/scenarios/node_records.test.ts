@@ -1,7 +1,7 @@
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
-import { readArchive } from "../../additions/backup/archive.ts";
 import { BaseJoinResponse } from "../../api/cluster_service.ts";
 import { describeCredentials } from "../../cli/backup/restored_credentials.ts";
+import { readArchive } from "../../data/backup/archive.ts";
 import { bodyChunks } from "../../env/http.ts";
 import { describeError } from "../../env/log.ts";
 import { nodeKind } from "../../kinds/core/node.ts";

@@ -3,12 +3,12 @@
  * is the file system that stores these volumes.
  */
 import { expect, setDefaultTimeout, test } from "bun:test";
-import { createNodeRpcClient } from "../../additions/rpc/client.ts";
-import { takeHold } from "../../additions/volumes/hold/hold.ts";
-import { rollbackOperation } from "../../additions/volumes/pool/snapshot_operations.ts";
-import { rollBack } from "../../additions/volumes/pool/snapshot_rollback.ts";
-import { createSnapshot, deleteSnapshot, listSnapshots } from "../../additions/volumes/pool/snapshots.ts";
 import { httpConnection } from "../../cli/client/http_connection.ts";
+import { createNodeRpcClient } from "../../cluster/rpc/client.ts";
+import { takeHold } from "../../data/volumes/hold/hold.ts";
+import { rollbackOperation } from "../../data/volumes/pool/snapshot_operations.ts";
+import { rollBack } from "../../data/volumes/pool/snapshot_rollback.ts";
+import { createSnapshot, deleteSnapshot, listSnapshots } from "../../data/volumes/pool/snapshots.ts";
 import { eventKind } from "../../kinds/core/event.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { type PersistentVolumeClaim, persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";

@@ -2,19 +2,19 @@
  * Tests restores of volume data on simulated nodes, both of a whole cluster onto a new host and into a running cluster.
  */
 import { expect, setDefaultTimeout, test } from "bun:test";
-import { readArchive } from "../../additions/backup/archive.ts";
-import type { ResticRepository, Snapshot } from "../../additions/volumes/backup/restic.ts";
-import { tagsOf } from "../../additions/volumes/backup/tags.ts";
-import type { RestoreSource } from "../../additions/volumes/restore/context.ts";
-import type { RestoreFiles } from "../../additions/volumes/restore/files.ts";
-import { planDataRestore } from "../../additions/volumes/restore/plan_data.ts";
-import { BackupDataReader } from "../../additions/volumes/restore/restore_data.ts";
-import { restoreNamespace } from "../../additions/volumes/restore/restore_namespace.ts";
-import { runPlan } from "../../additions/volumes/restore/run_plan.ts";
 import { restoreCluster } from "../../cli/backup/restore_cluster.ts";
 import { createRestoreContext } from "../../cli/backup/restore_context.ts";
 import type { Cli } from "../../cli/cli.ts";
 import { httpConnection } from "../../cli/client/http_connection.ts";
+import { readArchive } from "../../data/backup/archive.ts";
+import type { ResticRepository, Snapshot } from "../../data/volumes/backup/restic.ts";
+import { tagsOf } from "../../data/volumes/backup/tags.ts";
+import type { RestoreSource } from "../../data/volumes/restore/context.ts";
+import type { RestoreFiles } from "../../data/volumes/restore/files.ts";
+import { planDataRestore } from "../../data/volumes/restore/plan_data.ts";
+import { BackupDataReader } from "../../data/volumes/restore/restore_data.ts";
+import { restoreNamespace } from "../../data/volumes/restore/restore_namespace.ts";
+import { runPlan } from "../../data/volumes/restore/run_plan.ts";
 import { sleep } from "../../env/clock.ts";
 import { bodyChunks } from "../../env/http.ts";
 import { statefulSetKind } from "../../kinds/apps/stateful_set.ts";

@@ -1,10 +1,10 @@
 /** Tests which PersistentVolume each PVC is bound to after `wherry restore --namespace`, on a simulated node. */
 import { expect, setDefaultTimeout, test } from "bun:test";
-import { readArchive } from "../../additions/backup/archive.ts";
-import { restoreNamespace } from "../../additions/volumes/restore/restore_namespace.ts";
 import { createRestoreContext } from "../../cli/backup/restore_context.ts";
 import type { Cli } from "../../cli/cli.ts";
 import { httpConnection } from "../../cli/client/http_connection.ts";
+import { readArchive } from "../../data/backup/archive.ts";
+import { restoreNamespace } from "../../data/volumes/restore/restore_namespace.ts";
 import { bodyChunks } from "../../env/http.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";

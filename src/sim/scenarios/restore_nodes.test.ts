@@ -3,7 +3,7 @@
  * (the worker node a1).
  */
 import { expect, setDefaultTimeout, test } from "bun:test";
-import { parseBackupName } from "../../additions/backup/names.ts";
+import { parseBackupName } from "../../data/backup/names.ts";
 import { sleep } from "../../env/clock.ts";
 import { runWherry } from "../command_line.ts";
 import { createAgent, startFirstServer } from "../fleet.ts";

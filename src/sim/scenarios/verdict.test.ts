@@ -1,9 +1,9 @@
 /** Tests that `status`, `why` and alerts agree with what a visitor gets, for apps made of plain Kubernetes objects. */
 
 import { expect } from "bun:test";
-import { deployPath } from "../../additions/deploy/route/protocol.ts";
-import type { Diagnosis } from "../../additions/diagnosis/diagnosis.ts";
-import type { Finding } from "../../additions/diagnosis/finding.ts";
+import { deployPath } from "../../apps/deploy/route/protocol.ts";
+import type { Diagnosis } from "../../health/diagnosis/diagnosis.ts";
+import type { Finding } from "../../health/diagnosis/finding.ts";
 import { domainChecksPath } from "../../wherry_api/networking/checks.ts";
 import { composeFile, service as composeService, image, projectDir, type Shop, scenario } from "./shop.test_support.ts";
 

@@ -8,13 +8,13 @@
  * - Armed: automatic failover is enabled for the volume. This needs the guard.
  */
 import { expect, setDefaultTimeout, spyOn, test } from "bun:test";
-import { createNodeRpcClient } from "../../additions/rpc/client.ts";
-import { readReplicationLagMs } from "../../additions/volumes/listing/replication_lag.ts";
-import { changeRecord } from "../../additions/volumes/replication/change_record.ts";
-import { listCopies } from "../../additions/volumes/replication/copy_list.ts";
-import { deleteCopyOperation } from "../../additions/volumes/replication/operations.ts";
-import { preparePromotion, promote } from "../../additions/volumes/replication/promote.ts";
-import { switchOver } from "../../additions/volumes/replication/switchover.ts";
+import { createNodeRpcClient } from "../../cluster/rpc/client.ts";
+import { readReplicationLagMs } from "../../data/volumes/listing/replication_lag.ts";
+import { changeRecord } from "../../data/volumes/replication/change_record.ts";
+import { listCopies } from "../../data/volumes/replication/copy_list.ts";
+import { deleteCopyOperation } from "../../data/volumes/replication/operations.ts";
+import { preparePromotion, promote } from "../../data/volumes/replication/promote.ts";
+import { switchOver } from "../../data/volumes/replication/switchover.ts";
 import { sleep } from "../../env/clock.ts";
 import { bodyChunks } from "../../env/http.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";

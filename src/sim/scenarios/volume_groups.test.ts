@@ -8,9 +8,9 @@
  * - The simulated database keeps incrementing a counter in both volumes. `counters` returns the two values.
  */
 import { expect, setDefaultTimeout, spyOn, test } from "bun:test";
-import { takeHold } from "../../additions/volumes/hold/hold.ts";
-import { changeRecord } from "../../additions/volumes/replication/change_record.ts";
-import { withStandby } from "../../additions/volumes/replication/plan.ts";
+import { takeHold } from "../../data/volumes/hold/hold.ts";
+import { changeRecord } from "../../data/volumes/replication/change_record.ts";
+import { withStandby } from "../../data/volumes/replication/plan.ts";
 import { deploymentKind } from "../../kinds/apps/deployment.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { nodeKind } from "../../kinds/core/node.ts";

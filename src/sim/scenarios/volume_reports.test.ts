@@ -4,7 +4,7 @@
  * is the allowed replication lag, and `armed` means that automatic failover is enabled.
  */
 import { expect, setDefaultTimeout, spyOn, test } from "bun:test";
-import { changeRecord } from "../../additions/volumes/replication/change_record.ts";
+import { changeRecord } from "../../data/volumes/replication/change_record.ts";
 import { statefulSetKind } from "../../kinds/apps/stateful_set.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { simulationTimeoutMs } from "../limits.test_support.ts";

@@ -1,6 +1,6 @@
 /** Tests that a replicated volume counts as protected only if its workload would start on the standby. */
 import { expect, setDefaultTimeout, test } from "bun:test";
-import { changeRecord } from "../../additions/volumes/replication/change_record.ts";
+import { changeRecord } from "../../data/volumes/replication/change_record.ts";
 import { deploymentKind } from "../../kinds/apps/deployment.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import { podKind } from "../../kinds/core/pod.ts";

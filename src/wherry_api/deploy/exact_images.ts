@@ -1,4 +1,4 @@
-/** The images that a Compose service's tags stand for. See additions/deploy/images/DESIGN.md. */
+/** The images that a Compose service's tags stand for. See apps/deploy/images/DESIGN.md. */
 import * as z from "zod/mini";
 import { fieldOf, listAt } from "../../lib/record.ts";
 import { builtImagePrefix } from "./built_images.ts";

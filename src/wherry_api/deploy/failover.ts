@@ -40,7 +40,7 @@ export function appsWithFailover(objects: {
 
 /**
  * POST takes a `ConversionRequest`, and returns a `ConversionCheck`. GET with `namespace` and `id` returns a
- * `ConversionProgress`. See additions/volumes/convert/DESIGN.md.
+ * `ConversionProgress`. See data/volumes/convert/DESIGN.md.
  */
 export const conversionsPath = "/wherry/v1/conversions";
 

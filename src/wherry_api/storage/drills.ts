@@ -1,4 +1,4 @@
-/** The results of restore drills (`additions/forks/drills/DESIGN.md`), as an annotation of the app's Namespace. */
+/** The results of restore drills (`data/forks/drills/DESIGN.md`), as an annotation of the app's Namespace. */
 import * as z from "zod/mini";
 
 export const drillsAnnotation = "wherry.io/drills";

@@ -1,4 +1,4 @@
-/** The mark that makes a namespace a fork (`additions/forks/DESIGN.md`). */
+/** The mark that makes a namespace a fork (`data/forks/DESIGN.md`). */
 import * as z from "zod/mini";
 import type { Namespace } from "../../kinds/core/namespace.ts";
 import { tlsModes } from "../networking/tls_annotation.ts";

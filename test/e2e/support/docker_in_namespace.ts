@@ -9,7 +9,7 @@ import { mkdir, mkdtemp, readFile, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { dockerdCommand } from "../../../scripts/docker_releases.ts";
-import { guardDirectory } from "../../../src/additions/volumes/fencing/real/guard_process.ts";
+import { guardDirectory } from "../../../src/data/volumes/fencing/real/guard_process.ts";
 import { markerDirectory } from "../../../src/node/docker/real/hidden_containers.ts";
 import { type CommandOptions, type CommandResult, capture, eventually, must, noDiskEviction } from "./command.ts";
 import { killHost, processesInNamespace } from "./host_processes.ts";

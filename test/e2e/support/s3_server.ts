@@ -3,7 +3,7 @@ import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { AwsV4Signer } from "aws4fetch";
-import type { S3Access } from "../../../src/additions/backup/s3.ts";
+import type { S3Access } from "../../../src/data/backup/s3.ts";
 import { freePort } from "../../../src/env/real/real.test_support.ts";
 import { capture, eventually, must } from "./command.ts";
 

@@ -1,7 +1,7 @@
 /** The routes that Wherry adds to Kubernetes' API. */
 
 import type { Hono } from "hono";
-import { archivePath, upgradePath } from "../../../additions/upgrade/status.ts";
+import { archivePath, upgradePath } from "../../../cluster/upgrade/status.ts";
 import {
   forecastPath,
   legacyForecastPath,

@@ -1,4 +1,4 @@
-import { ArchiveChunk, chunkBytes, UpgradeRequest } from "../../../additions/upgrade/status.ts";
+import { ArchiveChunk, chunkBytes, UpgradeRequest } from "../../../cluster/upgrade/status.ts";
 import { badRequest, StatusError } from "../../../kinds/meta/status_error.ts";
 import { authorize } from "../../authorization.ts";
 import type { Identity } from "../../core.ts";

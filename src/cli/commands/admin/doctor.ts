@@ -1,30 +1,30 @@
 import { Command, Option } from "@commander-js/extra-typings";
-import { recordLabel } from "../../../additions/deploy/record/keys.ts";
-import { unfinishedRollbackFindings } from "../../../additions/deploy/trial/findings.ts";
-import { closedRouteFindings } from "../../../additions/diagnosis/closed_routes.ts";
-import { type Finding, severities } from "../../../additions/diagnosis/finding.ts";
-import { buildxFindings } from "../../../additions/diagnosis/findings/build_findings.ts";
+import { recordLabel } from "../../../apps/deploy/record/keys.ts";
+import { unfinishedRollbackFindings } from "../../../apps/deploy/trial/findings.ts";
+import { readList } from "../../../client/rest/object.ts";
+import { findLocalNode } from "../../../cluster/installation/local_node.ts";
+import { nodeService, readServiceSettings, witnessService } from "../../../cluster/installation/service.ts";
+import { containsNode } from "../../../cluster/installation/service_setup.ts";
+import type { HostDiagnostics } from "../../../env/host_inspector.ts";
+import { closedRouteFindings } from "../../../health/diagnosis/closed_routes.ts";
+import { type Finding, severities } from "../../../health/diagnosis/finding.ts";
+import { buildxFindings } from "../../../health/diagnosis/findings/build_findings.ts";
 import {
   type ClusterSnapshot,
   clusterFindings,
   requestedHostPorts,
-} from "../../../additions/diagnosis/findings/cluster_findings.ts";
-import { dockerHeapFindings } from "../../../additions/diagnosis/findings/docker_heap.ts";
-import { isPodFinding } from "../../../additions/diagnosis/findings/health_findings.ts";
-import { hostFindings } from "../../../additions/diagnosis/findings/host_findings.ts";
-import { ipv6Findings } from "../../../additions/diagnosis/findings/ipv6_findings.ts";
-import { manifestFindings } from "../../../additions/diagnosis/findings/manifest_findings.ts";
-import { nodeCheckFindings } from "../../../additions/diagnosis/findings/node_check_findings.ts";
-import { plainHttpFindings } from "../../../additions/diagnosis/findings/plain_http_findings.ts";
-import { firewallFindings, preflightFindings, rangeFindings } from "../../../additions/diagnosis/findings/preflight.ts";
-import { sourceFindings } from "../../../additions/diagnosis/findings/source_findings.ts";
-import { outsideForks } from "../../../additions/diagnosis/outside_forks.ts";
-import { drillFindings } from "../../../additions/diagnosis/storage/drill_findings.ts";
-import { findLocalNode } from "../../../additions/installation/local_node.ts";
-import { nodeService, readServiceSettings, witnessService } from "../../../additions/installation/service.ts";
-import { containsNode } from "../../../additions/installation/service_setup.ts";
-import { readList } from "../../../client/rest/object.ts";
-import type { HostDiagnostics } from "../../../env/host_inspector.ts";
+} from "../../../health/diagnosis/findings/cluster_findings.ts";
+import { dockerHeapFindings } from "../../../health/diagnosis/findings/docker_heap.ts";
+import { isPodFinding } from "../../../health/diagnosis/findings/health_findings.ts";
+import { hostFindings } from "../../../health/diagnosis/findings/host_findings.ts";
+import { ipv6Findings } from "../../../health/diagnosis/findings/ipv6_findings.ts";
+import { manifestFindings } from "../../../health/diagnosis/findings/manifest_findings.ts";
+import { nodeCheckFindings } from "../../../health/diagnosis/findings/node_check_findings.ts";
+import { plainHttpFindings } from "../../../health/diagnosis/findings/plain_http_findings.ts";
+import { firewallFindings, preflightFindings, rangeFindings } from "../../../health/diagnosis/findings/preflight.ts";
+import { sourceFindings } from "../../../health/diagnosis/findings/source_findings.ts";
+import { outsideForks } from "../../../health/diagnosis/outside_forks.ts";
+import { drillFindings } from "../../../health/diagnosis/storage/drill_findings.ts";
 import { configMapKind } from "../../../kinds/core/config_map.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { Cli } from "../../cli.ts";

@@ -1,8 +1,8 @@
 import { Command } from "@commander-js/extra-typings";
-import { takeInventory } from "../../../additions/inventory/inventory.ts";
-import { readInventoryInput } from "../../../additions/volumes/groups/read_inventory.ts";
-import { readNonHolderCopies } from "../../../additions/volumes/listing/replication_lag.ts";
-import { snapshotsOn } from "../../../additions/volumes/pool/snapshots.ts";
+import { takeInventory } from "../../../cluster/inventory/inventory.ts";
+import { readInventoryInput } from "../../../data/volumes/groups/read_inventory.ts";
+import { readNonHolderCopies } from "../../../data/volumes/listing/replication_lag.ts";
+import { snapshotsOn } from "../../../data/volumes/pool/snapshots.ts";
 import { describeError } from "../../../env/log.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
 import { isReplicated, replicaRecordOf } from "../../../kinds/storage/replicated.ts";

@@ -1,12 +1,12 @@
 import { Command } from "@commander-js/extra-typings";
+import { resourcePath } from "../../../client/rest/api_connection.ts";
 import {
   type AlertSettings,
   alertsObjectRef,
   InvalidSettingsError,
   parseAlertSettings,
   settingsKey,
-} from "../../../additions/alerts/settings.ts";
-import { resourcePath } from "../../../client/rest/api_connection.ts";
+} from "../../../health/alerts/settings.ts";
 import { secretKind } from "../../../kinds/core/secret.ts";
 import { type AlertChanges, editAlertSettings } from "../../alerts/edit_settings.ts";
 import { alertsSecretPath, exampleSetup, findAlertsSecret } from "../../alerts/secret.ts";

@@ -1,5 +1,5 @@
 import { Command } from "@commander-js/extra-typings";
-import { parseAlertSettings } from "../../../additions/alerts/settings.ts";
+import { parseAlertSettings } from "../../../health/alerts/settings.ts";
 import { exampleSetup, findAlertsSecret } from "../../alerts/secret.ts";
 import { sendTestAlert } from "../../alerts/send_test.ts";
 import type { Cli } from "../../cli.ts";

@@ -1,6 +1,6 @@
 import { Command } from "@commander-js/extra-typings";
-import { describeUnrecognizedEntries } from "../../../additions/installation/data_directory.ts";
-import { findLocalNode } from "../../../additions/installation/local_node.ts";
+import { describeUnrecognizedEntries } from "../../../cluster/installation/data_directory.ts";
+import { findLocalNode } from "../../../cluster/installation/local_node.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { absolutePath } from "../../path.ts";

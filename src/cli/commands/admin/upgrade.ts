@@ -1,7 +1,7 @@
 import { Command, Option } from "@commander-js/extra-typings";
-import { findLocalNode } from "../../../additions/installation/local_node.ts";
-import { nodeService, witnessService } from "../../../additions/installation/service.ts";
-import { isUpgradeRunning, Upgrade, upgradePath } from "../../../additions/upgrade/status.ts";
+import { findLocalNode } from "../../../cluster/installation/local_node.ts";
+import { nodeService, witnessService } from "../../../cluster/installation/service.ts";
+import { isUpgradeRunning, Upgrade, upgradePath } from "../../../cluster/upgrade/status.ts";
 import { describeError } from "../../../env/log.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { goJson } from "../../../lib/json/go_json.ts";

@@ -1,7 +1,7 @@
 import { Command } from "@commander-js/extra-typings";
 import { z } from "zod";
-import { describeRetention } from "../../../additions/backup/retention.ts";
-import { adoptBackups, resumeDestinations } from "../../../additions/volumes/backup/adoption.ts";
+import { describeRetention } from "../../../data/backup/retention.ts";
+import { adoptBackups, resumeDestinations } from "../../../data/volumes/backup/adoption.ts";
 import { backupNameIn } from "../../backup/backup_name.ts";
 import { clientOf, findSchedule } from "../../backup/schedule.ts";
 import type { Cli } from "../../cli.ts";

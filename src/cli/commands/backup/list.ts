@@ -1,7 +1,7 @@
 import { Command } from "@commander-js/extra-typings";
-import { parseBackupName } from "../../../additions/backup/names.ts";
-import { listBackups } from "../../../additions/backup/save.ts";
 import { readList } from "../../../client/rest/object.ts";
+import { parseBackupName } from "../../../data/backup/names.ts";
+import { listBackups } from "../../../data/backup/save.ts";
 import { namespaceKind } from "../../../kinds/core/namespace.ts";
 import { formatFileSize } from "../../../lib/byte_size.ts";
 import { ageOf } from "../../../lib/duration.ts";

@@ -1,7 +1,7 @@
 import { Command } from "@commander-js/extra-typings";
-import { backupApiPath } from "../../../additions/backup/archive.ts";
-import { saveBackup } from "../../../additions/backup/save.ts";
-import { checkDestination } from "../../../additions/volumes/backup/destination_history.ts";
+import { backupApiPath } from "../../../data/backup/archive.ts";
+import { saveBackup } from "../../../data/backup/save.ts";
+import { checkDestination } from "../../../data/volumes/backup/destination_history.ts";
 import { formatFileSize } from "../../../lib/byte_size.ts";
 import { bucketHelp, isBucket, openDestination, resolveLocation, s3AccessOf } from "../../backup/destination.ts";
 import { lowerWorkFactorOnSmallHost, readEncryptionKey } from "../../backup/keys.ts";

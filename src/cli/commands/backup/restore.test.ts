@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
-import { releaseLabel } from "../../../additions/deploy/releases/content.ts";
-import { changedSecretText } from "../../../additions/volumes/restore/restore_namespace.ts";
+import { releaseLabel } from "../../../apps/deploy/releases/content.ts";
+import { changedSecretText } from "../../../data/volumes/restore/restore_namespace.ts";
 import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import { parsePointInTime } from "../../backup/restore_source.ts";
 import { wherry } from "../../cluster.test_support.ts";

@@ -1,25 +1,20 @@
 import { Command, InvalidArgumentError, Option } from "@commander-js/extra-typings";
-import { BackupError } from "../../../additions/backup/backup_error.ts";
-import { keyFileName } from "../../../additions/backup/names.ts";
-import { objectNamesInBackup } from "../../../additions/backup/objects.ts";
-import { checkHasNoCluster } from "../../../additions/backup/restore.ts";
-import { findLocalNode } from "../../../additions/installation/local_node.ts";
-import type { RestoreContext } from "../../../additions/volumes/restore/context.ts";
-import { parseNodeMap } from "../../../additions/volumes/restore/node_map.ts";
-import { planDataRestore, UnknownClaimError } from "../../../additions/volumes/restore/plan_data.ts";
-import { BackupDataReader } from "../../../additions/volumes/restore/restore_data.ts";
+import { findLocalNode } from "../../../cluster/installation/local_node.ts";
+import { BackupError } from "../../../data/backup/backup_error.ts";
+import { keyFileName } from "../../../data/backup/names.ts";
+import { objectNamesInBackup } from "../../../data/backup/objects.ts";
+import { checkHasNoCluster } from "../../../data/backup/restore.ts";
+import type { RestoreContext } from "../../../data/volumes/restore/context.ts";
+import { parseNodeMap } from "../../../data/volumes/restore/node_map.ts";
+import { planDataRestore, UnknownClaimError } from "../../../data/volumes/restore/plan_data.ts";
+import { BackupDataReader } from "../../../data/volumes/restore/restore_data.ts";
 import {
   describeNamespacePlan,
   planNamespaceRestore,
   previewObjects,
   restoreNamespace,
-} from "../../../additions/volumes/restore/restore_namespace.ts";
-import {
-  describePlan,
-  readBackupOrigin,
-  readClusterUid,
-  runPlan,
-} from "../../../additions/volumes/restore/run_plan.ts";
+} from "../../../data/volumes/restore/restore_namespace.ts";
+import { describePlan, readBackupOrigin, readClusterUid, runPlan } from "../../../data/volumes/restore/run_plan.ts";
 import { dnsLabelProblems, dnsSubdomainProblems } from "../../../kinds/machinery/names.ts";
 import { restoreCluster } from "../../backup/restore_cluster.ts";
 import { createRestoreContext } from "../../backup/restore_context.ts";

@@ -1,10 +1,5 @@
 import { expect, test } from "bun:test";
-import {
-  type BackupSchedule,
-  readSchedule,
-  scheduleKey,
-  serializeSchedule,
-} from "../../../additions/backup/schedule.ts";
+import { type BackupSchedule, readSchedule, scheduleKey, serializeSchedule } from "../../../data/backup/schedule.ts";
 import { type Responder, wherry } from "../../cluster.test_support.ts";
 
 const manualBackup = "wherry-20261101T030000Z.tar.gz.age";

@@ -1,13 +1,14 @@
 import { Command } from "@commander-js/extra-typings";
-import { BackupError } from "../../../additions/backup/backup_error.ts";
-import { whyPaused } from "../../../additions/backup/backup_problem.ts";
+import type { Client } from "../../../client/client.ts";
+import { BackupError } from "../../../data/backup/backup_error.ts";
+import { whyPaused } from "../../../data/backup/backup_problem.ts";
 import {
   type BackupSchedule,
   type BackupState,
   isSameDestination,
   keptBackupsOf,
-} from "../../../additions/backup/schedule.ts";
-import type { ScheduleChange } from "../../../additions/backup/schedule_change.ts";
+} from "../../../data/backup/schedule.ts";
+import type { ScheduleChange } from "../../../data/backup/schedule_change.ts";
 import {
   findBackupState,
   findSchedule,
@@ -15,8 +16,7 @@ import {
   plannedSettings,
   removeSchedule,
   setSchedule,
-} from "../../../additions/volumes/backup/schedule_objects.ts";
-import type { Client } from "../../../client/client.ts";
+} from "../../../data/volumes/backup/schedule_objects.ts";
 import { scheduleProblem } from "../../../kinds/batch/cron_schedule.ts";
 import { backupNameIn } from "../../backup/backup_name.ts";
 import { bucketHelp, isBucket, openDestination, resolveLocation, s3AccessOf } from "../../backup/destination.ts";

@@ -1,6 +1,6 @@
-import { withDependencies } from "../../../additions/compose/selection.ts";
-import { readService } from "../../../additions/compose/service_spec.ts";
-import { findEndedFork } from "../../../additions/deploy/fork/ended.ts";
+import { withDependencies } from "../../../apps/compose/selection.ts";
+import { readService } from "../../../apps/compose/service_spec.ts";
+import { findEndedFork } from "../../../apps/deploy/fork/ended.ts";
 import { parseBuildArgs } from "../../builds/build_flags.ts";
 import type { Cli } from "../../cli.ts";
 import { buildAndRecord, builderOption } from "../../compose/builds/builder.ts";

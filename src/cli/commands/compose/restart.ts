@@ -1,4 +1,4 @@
-import type { Project } from "../../../additions/compose/project.ts";
+import type { Project } from "../../../apps/compose/project.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import type { Cli } from "../../cli.ts";
 import { findServices } from "../../compose/containers.ts";

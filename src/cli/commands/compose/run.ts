@@ -1,9 +1,9 @@
 import { Option } from "@commander-js/extra-typings";
-import { parseEnvFile } from "../../../additions/compose/env_file.ts";
-import { objectName } from "../../../additions/compose/names.ts";
-import { resolvePath } from "../../../additions/compose/project.ts";
-import { readService } from "../../../additions/compose/service_spec.ts";
-import { toLongSyntax } from "../../../additions/compose/short_syntax.ts";
+import { parseEnvFile } from "../../../apps/compose/env_file.ts";
+import { objectName } from "../../../apps/compose/names.ts";
+import { resolvePath } from "../../../apps/compose/project.ts";
+import { readService } from "../../../apps/compose/service_spec.ts";
+import { toLongSyntax } from "../../../apps/compose/short_syntax.ts";
 import { nameSuffix } from "../../../env/random.ts";
 import { BrokenPipe } from "../../../env/terminal.ts";
 import { podKind } from "../../../kinds/core/pod.ts";

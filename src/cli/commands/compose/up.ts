@@ -1,9 +1,9 @@
 import { InvalidArgumentError, Option } from "@commander-js/extra-typings";
 import { z } from "zod";
-import { objectName } from "../../../additions/compose/names.ts";
-import { withDependencies } from "../../../additions/compose/selection.ts";
-import type { ApplyResult } from "../../../additions/deploy/apply.ts";
-import type { Manifest } from "../../../additions/deploy/manifest.ts";
+import { objectName } from "../../../apps/compose/names.ts";
+import { withDependencies } from "../../../apps/compose/selection.ts";
+import type { ApplyResult } from "../../../apps/deploy/apply.ts";
+import type { Manifest } from "../../../apps/deploy/manifest.ts";
 import type { Cli } from "../../cli.ts";
 import { planAnonymousVolumeRenewal } from "../../compose/anonymous_volumes.ts";
 import { type AttachOptions, runAttached } from "../../compose/attached.ts";

@@ -1,7 +1,7 @@
 import { Command, Option } from "@commander-js/extra-typings";
-import type { VolumeCluster } from "../../../additions/volumes/cluster.ts";
-import { volumeSizesOperation } from "../../../additions/volumes/listing/volume_sizes.ts";
-import { nodeOfVolume } from "../../../additions/volumes/restore/placement.ts";
+import type { VolumeCluster } from "../../../data/volumes/cluster.ts";
+import { volumeSizesOperation } from "../../../data/volumes/listing/volume_sizes.ts";
+import { nodeOfVolume } from "../../../data/volumes/restore/placement.ts";
 import { namespaceKind } from "../../../kinds/core/namespace.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { formatFileSize } from "../../../lib/byte_size.ts";

@@ -1,6 +1,6 @@
 import { Command, Option } from "@commander-js/extra-typings";
-import { buildImage } from "../../../additions/builds/client.ts";
-import { maxContextBytes } from "../../../additions/builds/protocol.ts";
+import { buildImage } from "../../../apps/builds/client.ts";
+import { maxContextBytes } from "../../../apps/builds/protocol.ts";
 import { formatBytes } from "../../../lib/byte_size.ts";
 import { prepareBuildFromFlags } from "../../builds/build_flags.ts";
 import { archiveWithProgress, showBuildEvent } from "../../builds/show_build.ts";

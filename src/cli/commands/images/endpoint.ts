@@ -1,5 +1,5 @@
 import { Command, Option } from "@commander-js/extra-typings";
-import { findLocalNode } from "../../../additions/installation/local_node.ts";
+import { findLocalNode } from "../../../cluster/installation/local_node.ts";
 import type { Cli } from "../../cli.ts";
 import { localNodeName } from "../../compose/files.ts";
 

@@ -1,6 +1,6 @@
 import { Command, Option } from "@commander-js/extra-typings";
-import { ApplyFailed, type ApplyObjectResult, applyObject } from "../../../additions/deploy/objects.ts";
-import { serverSideApply } from "../../../additions/deploy/patch/apply_on_server.ts";
+import { ApplyFailed, type ApplyObjectResult, applyObject } from "../../../apps/deploy/objects.ts";
+import { serverSideApply } from "../../../apps/deploy/patch/apply_on_server.ts";
 import type { AnyObject } from "../../../client/rest/object.ts";
 import type { Cli } from "../../cli.ts";
 import type { ComposeDeployment } from "../../compose/deployment.ts";

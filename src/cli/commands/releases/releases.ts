@@ -1,7 +1,7 @@
 import { Command } from "@commander-js/extra-typings";
-import { readLogs } from "../../../additions/deploy/releases/content.ts";
-import { readReleases } from "../../../additions/deploy/releases/ledger.ts";
-import { recentFailure, savedLogsHint } from "../../../additions/deploy/releases/release.ts";
+import { readLogs } from "../../../apps/deploy/releases/content.ts";
+import { readReleases } from "../../../apps/deploy/releases/ledger.ts";
+import { recentFailure, savedLogsHint } from "../../../apps/deploy/releases/release.ts";
 import { isForbidden } from "../../../kinds/meta/status_error.ts";
 import type { Cli } from "../../cli.ts";
 import { appArgumentHelp, findApp } from "../../releases/find_app.ts";

@@ -1,13 +1,13 @@
 import { Command } from "@commander-js/extra-typings";
-import type { DeployContext } from "../../../additions/deploy/context.ts";
-import { withoutKeptData } from "../../../additions/deploy/plan/service_outcomes.ts";
-import type { Preview } from "../../../additions/deploy/preview.ts";
+import type { DeployContext } from "../../../apps/deploy/context.ts";
+import { withoutKeptData } from "../../../apps/deploy/plan/service_outcomes.ts";
+import type { Preview } from "../../../apps/deploy/preview.ts";
 import {
   planManualRollback,
   previewManualRollback,
   runManualRollback,
-} from "../../../additions/deploy/releases/manual_rollback.ts";
-import { findOwningSource } from "../../../additions/sources/owning_source.ts";
+} from "../../../apps/deploy/releases/manual_rollback.ts";
+import { findOwningSource } from "../../../apps/sources/owning_source.ts";
 import type { Cli } from "../../cli.ts";
 import { localDirectories } from "../../compose/files.ts";
 import { allowOption, checkPreview, reportAllowedHazards, withAllowFlagHints } from "../../compose/hazards.ts";

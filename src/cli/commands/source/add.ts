@@ -1,5 +1,5 @@
 import { Option } from "@commander-js/extra-typings";
-import { type NewSource, SourceType } from "../../../additions/sources/source.ts";
+import { type NewSource, SourceType } from "../../../apps/sources/source.ts";
 import type { Cli } from "../../cli.ts";
 import { rejectEmptyNamespace } from "../../global_flags.ts";
 import { hasPolicyFlags, policyChangeOf } from "../../policy_flags.ts";

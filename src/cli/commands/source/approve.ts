@@ -1,5 +1,5 @@
 import { Command } from "@commander-js/extra-typings";
-import type { Approval } from "../../../additions/sources/source.ts";
+import type { Approval } from "../../../apps/sources/source.ts";
 import type { Cli } from "../../cli.ts";
 import { callSourceApi, jsonOption, timeoutOption, waitAndReportSync } from "../../sources/source_api.ts";
 import { printableLines } from "../../sources/source_details.ts";

@@ -1,4 +1,4 @@
-import { settingNames } from "../../../additions/deploy/settings/schema.ts";
+import { settingNames } from "../../../apps/deploy/settings/schema.ts";
 import type { Cli } from "../../cli.ts";
 import { unsavedSettingNotes } from "../../deploy/settings.ts";
 import { domainChangeNotes } from "../../domain_flags.ts";

@@ -1,6 +1,6 @@
 import { Command, Option } from "@commander-js/extra-typings";
-import { sourcesPath } from "../../../additions/sources/sources_path.ts";
-import { WebhookSetup } from "../../../additions/sources/webhooks/webhook.ts";
+import { sourcesPath } from "../../../apps/sources/sources_path.ts";
+import { WebhookSetup } from "../../../apps/sources/webhooks/webhook.ts";
 import type { Cli } from "../../cli.ts";
 import { readSecretFile, rethrowWithUpgradeHint } from "../../sources/provider_settings.ts";
 import { callSourceApi, jsonOption, printJson } from "../../sources/source_api.ts";

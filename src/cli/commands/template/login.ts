@@ -1,6 +1,6 @@
 import { Command } from "@commander-js/extra-typings";
-import { readStoredValues } from "../../../additions/deploy/generated_values.ts";
-import { readDefinition } from "../../../additions/deploy/settings/stored_definition.ts";
+import { readStoredValues } from "../../../apps/deploy/generated_values.ts";
+import { readDefinition } from "../../../apps/deploy/settings/stored_definition.ts";
 import type { Cli } from "../../cli.ts";
 import { findTarget } from "../../compose/target.ts";
 import { loginLines } from "../../templates/login.ts";

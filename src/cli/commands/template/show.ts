@@ -1,5 +1,5 @@
 import { Command } from "@commander-js/extra-typings";
-import { composePath } from "../../../additions/templates/protocol.ts";
+import { composePath } from "../../../apps/templates/protocol.ts";
 import type { Cli } from "../../cli.ts";
 import { jsonOption, printJson } from "../../sources/source_api.ts";
 import { printableLines } from "../../sources/source_details.ts";

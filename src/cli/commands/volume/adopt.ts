@@ -1,6 +1,6 @@
 import { Command, Option } from "@commander-js/extra-typings";
-import { releaseHold } from "../../../additions/volumes/hold/hold.ts";
-import { adoptDirectory } from "../../../additions/volumes/move/adopt.ts";
+import { releaseHold } from "../../../data/volumes/hold/hold.ts";
+import { adoptDirectory } from "../../../data/volumes/move/adopt.ts";
 import { holdOf } from "../../../kinds/storage/volume_hold.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";

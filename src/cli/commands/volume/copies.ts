@@ -1,8 +1,8 @@
 import { Command, Option } from "@commander-js/extra-typings";
-import type { VolumeCluster } from "../../../additions/volumes/cluster.ts";
-import { type CopyRow, listCopies } from "../../../additions/volumes/replication/copy_list.ts";
-import { deleteCopyOperation } from "../../../additions/volumes/replication/operations.ts";
-import { readReplicaGroup } from "../../../additions/volumes/replication/read_group.ts";
+import type { VolumeCluster } from "../../../data/volumes/cluster.ts";
+import { type CopyRow, listCopies } from "../../../data/volumes/replication/copy_list.ts";
+import { deleteCopyOperation } from "../../../data/volumes/replication/operations.ts";
+import { readReplicaGroup } from "../../../data/volumes/replication/read_group.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { humanDuration } from "../../../lib/duration.ts";
 import type { Cli } from "../../cli.ts";

@@ -1,6 +1,6 @@
 import { Command, Option } from "@commander-js/extra-typings";
-import { listVolumes } from "../../../additions/volumes/listing/list_volumes.ts";
-import { listDeletions } from "../../../additions/volumes/trash/deletions.ts";
+import { listVolumes } from "../../../data/volumes/listing/list_volumes.ts";
+import { listDeletions } from "../../../data/volumes/trash/deletions.ts";
 import type { Cli } from "../../cli.ts";
 import { allNamespacesOption } from "../../flags.ts";
 import { printable } from "../../output/table.ts";

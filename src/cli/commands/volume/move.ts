@@ -1,5 +1,5 @@
 import { Command, Option } from "@commander-js/extra-typings";
-import { cancelMove, moveVolume } from "../../../additions/volumes/move/move.ts";
+import { cancelMove, moveVolume } from "../../../data/volumes/move/move.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { progressText } from "../../images/progress.ts";

@@ -1,13 +1,13 @@
 import { Command } from "@commander-js/extra-typings";
-import type { Item } from "../../../additions/inventory/item.ts";
-import { displayNameOf } from "../../../additions/volumes/replication/groups.ts";
+import type { Item } from "../../../cluster/inventory/item.ts";
+import { displayNameOf } from "../../../data/volumes/replication/groups.ts";
 import {
   findAlreadyPromotedNode,
   finishPromotion,
   type PreparedPromotion,
   preparePromotion,
   promote,
-} from "../../../additions/volumes/replication/promote.ts";
+} from "../../../data/volumes/replication/promote.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { replicaRecordOf } from "../../../kinds/storage/replicated.ts";
 import { holdOf } from "../../../kinds/storage/volume_hold.ts";

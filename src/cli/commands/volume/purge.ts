@@ -1,6 +1,6 @@
 import { Command } from "@commander-js/extra-typings";
-import { isMissingPrimaryData, listDeletions, purgeDeletion } from "../../../additions/volumes/trash/deletions.ts";
 import { readLines } from "../../../client/rest/watch.ts";
+import { isMissingPrimaryData, listDeletions, purgeDeletion } from "../../../data/volumes/trash/deletions.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { rejectEmptyNamespace } from "../../global_flags.ts";

@@ -1,5 +1,5 @@
 import { Command } from "@commander-js/extra-typings";
-import { cancelRollback, rollBack } from "../../../additions/volumes/pool/snapshot_rollback.ts";
+import { cancelRollback, rollBack } from "../../../data/volumes/pool/snapshot_rollback.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { rejectEmptyNamespace } from "../../global_flags.ts";

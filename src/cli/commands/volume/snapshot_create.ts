@@ -1,5 +1,5 @@
 import { Command } from "@commander-js/extra-typings";
-import { createSnapshot } from "../../../additions/volumes/pool/snapshots.ts";
+import { createSnapshot } from "../../../data/volumes/pool/snapshots.ts";
 import type { Cli } from "../../cli.ts";
 import { connectVolumeCluster } from "../../volumes/volume_cluster.ts";
 

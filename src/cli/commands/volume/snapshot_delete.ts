@@ -1,5 +1,5 @@
 import { Command } from "@commander-js/extra-typings";
-import { deleteSnapshot } from "../../../additions/volumes/pool/snapshots.ts";
+import { deleteSnapshot } from "../../../data/volumes/pool/snapshots.ts";
 import type { Cli } from "../../cli.ts";
 import { rejectEmptyNamespace } from "../../global_flags.ts";
 import { connectVolumeCluster } from "../../volumes/volume_cluster.ts";

@@ -1,5 +1,5 @@
 import { Command, Option } from "@commander-js/extra-typings";
-import { listSnapshots } from "../../../additions/volumes/pool/snapshots.ts";
+import { listSnapshots } from "../../../data/volumes/pool/snapshots.ts";
 import { humanDuration } from "../../../lib/duration.ts";
 import type { Cli } from "../../cli.ts";
 import { alignTabs, kubectlTableTabStops } from "../../output/tab_writer.ts";

@@ -1,7 +1,7 @@
 import { Command } from "@commander-js/extra-typings";
-import { type Scalable, scaleWarning } from "../../../additions/diagnosis/app_settings/scale_warning.ts";
 import { query, resourcePath } from "../../../client/rest/api_connection.ts";
 import { type AnyObject, anyObject, readList } from "../../../client/rest/object.ts";
+import { type Scalable, scaleWarning } from "../../../health/diagnosis/app_settings/scale_warning.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
 import { composeProjectLabel, imageVolumeKey } from "../../../wherry_api/deploy/compose_label.ts";
 import type { Cli } from "../../cli.ts";

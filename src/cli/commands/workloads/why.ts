@@ -1,11 +1,11 @@
 import { Command, Option } from "@commander-js/extra-typings";
-import { readReleases } from "../../../additions/deploy/releases/ledger.ts";
-import { recentFailure, savedLogsHint } from "../../../additions/deploy/releases/release.ts";
-import { diagnoseDeleted } from "../../../additions/diagnosis/causes/deleted_object.ts";
-import { diagnose } from "../../../additions/diagnosis/causes/diagnose.ts";
-import type { WorkloadView } from "../../../additions/diagnosis/observation.ts";
-import { diagnosePodDeletedByHold } from "../../../additions/diagnosis/storage/held_volumes.ts";
+import { readReleases } from "../../../apps/deploy/releases/ledger.ts";
+import { recentFailure, savedLogsHint } from "../../../apps/deploy/releases/release.ts";
 import { readList } from "../../../client/rest/object.ts";
+import { diagnoseDeleted } from "../../../health/diagnosis/causes/deleted_object.ts";
+import { diagnose } from "../../../health/diagnosis/causes/diagnose.ts";
+import type { WorkloadView } from "../../../health/diagnosis/observation.ts";
+import { diagnosePodDeletedByHold } from "../../../health/diagnosis/storage/held_volumes.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";

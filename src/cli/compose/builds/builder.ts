@@ -3,10 +3,10 @@
  */
 
 import { Option } from "@commander-js/extra-typings";
-import { BuildFailed } from "../../../additions/builds/protocol.ts";
-import type { ServiceBuild } from "../../../additions/compose/service_builds.ts";
-import type { BuiltServices } from "../../../additions/deploy/builds/build_services.ts";
-import { remoteContextOf } from "../../../additions/deploy/builds/prepare.ts";
+import { BuildFailed } from "../../../apps/builds/protocol.ts";
+import type { ServiceBuild } from "../../../apps/compose/service_builds.ts";
+import type { BuiltServices } from "../../../apps/deploy/builds/build_services.ts";
+import { remoteContextOf } from "../../../apps/deploy/builds/prepare.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { Cli } from "../../cli.ts";
 import type { ComposeDeployment } from "../deployment.ts";

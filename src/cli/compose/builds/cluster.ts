@@ -1,11 +1,11 @@
 /** Builds a project's services in the cluster, from the user's disk. */
-import type { ServiceBuild } from "../../../additions/compose/service_builds.ts";
+import type { ServiceBuild } from "../../../apps/compose/service_builds.ts";
 import {
   type BuildServicesOptions,
   type BuiltServices,
   buildServices,
   ServiceBuildFailed,
-} from "../../../additions/deploy/builds/build_services.ts";
+} from "../../../apps/deploy/builds/build_services.ts";
 import { diskBuildFiles } from "../../builds/disk_files.ts";
 import { archiveWithProgress, showBuildEvent } from "../../builds/show_build.ts";
 import type { Cli } from "../../cli.ts";

@@ -4,13 +4,13 @@
  * reuses the service's tag.
  */
 import { z } from "zod";
-import { builtImagePrefix } from "../../../additions/builds/image_name.ts";
-import { BuiltImage } from "../../../additions/builds/protocol.ts";
-import type { BuiltImages } from "../../../additions/compose/context.ts";
-import { objectName } from "../../../additions/compose/names.ts";
-import type { ServiceBuild } from "../../../additions/compose/service_builds.ts";
-import type { ProjectRef } from "../../../additions/deploy/generated_values.ts";
-import { ignoreForbiddenOrNotFound, readRecord } from "../../../additions/deploy/record/store.ts";
+import { builtImagePrefix } from "../../../apps/builds/image_name.ts";
+import { BuiltImage } from "../../../apps/builds/protocol.ts";
+import type { BuiltImages } from "../../../apps/compose/context.ts";
+import { objectName } from "../../../apps/compose/names.ts";
+import type { ServiceBuild } from "../../../apps/compose/service_builds.ts";
+import type { ProjectRef } from "../../../apps/deploy/generated_values.ts";
+import { ignoreForbiddenOrNotFound, readRecord } from "../../../apps/deploy/record/store.ts";
 import { type RestClient, resourcePath } from "../../../client/rest/api_connection.ts";
 import { findObject } from "../../../client/rest/object.ts";
 import { retryOnConflict } from "../../../client/retry_on_conflict.ts";

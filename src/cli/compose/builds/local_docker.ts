@@ -1,8 +1,8 @@
 /** Builds a project's images with the user's Docker, and copies them to the nodes. */
 
-import type { BuildSecret, ServiceBuild } from "../../../additions/compose/service_builds.ts";
-import { isLocalContext } from "../../../additions/compose/short_syntax.ts";
-import { restoreDataSeenByDocker, servicePrefix } from "../../../additions/deploy/builds/prepare.ts";
+import type { BuildSecret, ServiceBuild } from "../../../apps/compose/service_builds.ts";
+import { isLocalContext } from "../../../apps/compose/short_syntax.ts";
+import { restoreDataSeenByDocker, servicePrefix } from "../../../apps/deploy/builds/prepare.ts";
 import { goArchitecture } from "../../../lib/images/platform.ts";
 import { diskBuildFiles } from "../../builds/disk_files.ts";
 import type { Cli } from "../../cli.ts";

@@ -3,12 +3,12 @@
  * adds its results to `Findings`.
  */
 
-import { imageOf } from "../../../additions/compose/container.ts";
-import { objectName } from "../../../additions/compose/names.ts";
-import type { Project } from "../../../additions/compose/project.ts";
-import { sizeQuantity } from "../../../additions/compose/units.ts";
-import { explicitNameOrKey } from "../../../additions/compose/volumes/identity.ts";
-import { listRecords } from "../../../additions/deploy/record/store.ts";
+import { imageOf } from "../../../apps/compose/container.ts";
+import { objectName } from "../../../apps/compose/names.ts";
+import type { Project } from "../../../apps/compose/project.ts";
+import { sizeQuantity } from "../../../apps/compose/units.ts";
+import { explicitNameOrKey } from "../../../apps/compose/volumes/identity.ts";
+import { listRecords } from "../../../apps/deploy/record/store.ts";
 import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { type AnyObject, findObject, readList } from "../../../client/rest/object.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";

@@ -1,6 +1,6 @@
 /** Plans `wherry compose import`: decides which Wherry volume receives the data of each Docker volume. Does no I/O. */
 
-import { objectName } from "../../../additions/compose/names.ts";
+import { objectName } from "../../../apps/compose/names.ts";
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { podSpecOf } from "../../objects/pod_owner.ts";
 import { containersIn } from "../workload_fields.ts";

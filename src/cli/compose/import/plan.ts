@@ -1,6 +1,6 @@
-import { objectName } from "../../../additions/compose/names.ts";
-import { withDependencies } from "../../../additions/compose/selection.ts";
-import { withReplicas } from "../../../additions/deploy/settings/service_settings.ts";
+import { objectName } from "../../../apps/compose/names.ts";
+import { withDependencies } from "../../../apps/compose/selection.ts";
+import { withReplicas } from "../../../apps/deploy/settings/service_settings.ts";
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { formatBytes } from "../../../lib/byte_size.ts";
 import type { Cli } from "../../cli.ts";

@@ -8,7 +8,7 @@ import {
   importRecordPath,
   parseImportRecord,
   throwIfImportInProgress,
-} from "../../../additions/deploy/compose/import_record.ts";
+} from "../../../apps/deploy/compose/import_record.ts";
 import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { findObject } from "../../../client/rest/object.ts";
 import { configMapKind } from "../../../kinds/core/config_map.ts";

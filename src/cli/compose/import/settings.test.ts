@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { readProject } from "../../../additions/compose/project.ts";
+import { readProject } from "../../../apps/compose/project.ts";
 import { serviceSpec } from "../canonical_form.ts";
 import { type ContainerSettings, differencesOf } from "./settings.ts";
 

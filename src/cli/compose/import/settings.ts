@@ -3,9 +3,9 @@
  * variables have changed since the container was created. Does no I/O.
  */
 import { z } from "zod";
-import type { Project } from "../../../additions/compose/project.ts";
-import type { ServiceSpec } from "../../../additions/compose/service_spec.ts";
-import { byteCount, durationSeconds } from "../../../additions/compose/units.ts";
+import type { Project } from "../../../apps/compose/project.ts";
+import type { ServiceSpec } from "../../../apps/compose/service_spec.ts";
+import { byteCount, durationSeconds } from "../../../apps/compose/units.ts";
 import { canonicalJson } from "../../../lib/json/fields.ts";
 import { dockerName } from "../canonical_form.ts";
 

@@ -3,11 +3,11 @@
  * them.
  */
 
-import { objectName } from "../../../additions/compose/names.ts";
-import { removeAndWait } from "../../../additions/deploy/objects.ts";
-import { clusterLabel, recordImageVolume } from "../../../additions/volumes/move/image_volume.ts";
+import { objectName } from "../../../apps/compose/names.ts";
+import { removeAndWait } from "../../../apps/deploy/objects.ts";
 import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { readList, readObject } from "../../../client/rest/object.ts";
+import { clusterLabel, recordImageVolume } from "../../../data/volumes/move/image_volume.ts";
 import { nameSuffix } from "../../../env/random.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";

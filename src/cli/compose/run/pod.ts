@@ -1,8 +1,8 @@
 /** Builds the pod and NetworkPolicy for `compose run` from a service's workload. Does no I/O. */
 
-import { escapeVariableReferences } from "../../../additions/compose/environment.ts";
-import type { PortSpec } from "../../../additions/compose/service_spec.ts";
-import { podTemplateOf } from "../../../additions/deploy/plan/usage.ts";
+import { escapeVariableReferences } from "../../../apps/compose/environment.ts";
+import type { PortSpec } from "../../../apps/compose/service_spec.ts";
+import { podTemplateOf } from "../../../apps/deploy/plan/usage.ts";
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
 import { fieldOf, isRecord } from "../../../lib/record.ts";

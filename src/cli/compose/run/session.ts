@@ -1,7 +1,7 @@
 /** Creates the one-off pod of `compose run`, connects it to the terminal and removes it. */
 
-import type { Target } from "../../../additions/deploy/manifest.ts";
-import { deleteObject, removeAndWait } from "../../../additions/deploy/objects.ts";
+import type { Target } from "../../../apps/deploy/manifest.ts";
+import { deleteObject, removeAndWait } from "../../../apps/deploy/objects.ts";
 import { query, resourcePath } from "../../../client/rest/api_connection.ts";
 import { type AnyObject, anyObject, readObject } from "../../../client/rest/object.ts";
 import { sleep } from "../../../env/clock.ts";

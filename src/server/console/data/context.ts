@@ -1,7 +1,7 @@
-import { BackupError } from "../../../additions/backup/backup_error.ts";
-import type { BackupSchedule } from "../../../additions/backup/schedule.ts";
-import { findSchedule } from "../../../additions/volumes/backup/schedule_objects.ts";
-import type { VolumeCluster } from "../../../additions/volumes/cluster.ts";
+import { BackupError } from "../../../data/backup/backup_error.ts";
+import type { BackupSchedule } from "../../../data/backup/schedule.ts";
+import { findSchedule } from "../../../data/volumes/backup/schedule_objects.ts";
+import type { VolumeCluster } from "../../../data/volumes/cluster.ts";
 import type { Disk } from "../../../env/disk.ts";
 import type { Random } from "../../../env/random.ts";
 import type { Destinations } from "./destinations.ts";

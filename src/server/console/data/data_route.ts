@@ -3,7 +3,7 @@
  * still be recovered). The route's code is loaded on the first request.
  */
 
-import type { NodeRpcClient } from "../../../additions/rpc/operation.ts";
+import type { NodeRpcClient } from "../../../cluster/rpc/operation.ts";
 import type { Env } from "../../../env/env.ts";
 import { formatHexId } from "../../../store/membership/members_file.ts";
 import { dataPath } from "../../../wherry_api/storage/data_api.ts";

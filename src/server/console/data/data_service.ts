@@ -3,16 +3,16 @@
  * still be recovered). DESIGN.md describes the permissions.
  */
 
-import { backupApiPath } from "../../../additions/backup/archive.ts";
-import { BackupError } from "../../../additions/backup/backup_error.ts";
-import { removeSchedule } from "../../../additions/volumes/backup/schedule_objects.ts";
-import { type VolumeCluster, volumeClusterFromApi } from "../../../additions/volumes/cluster.ts";
-import { isMissingPrimaryData, listDeletions, purgeDeletion } from "../../../additions/volumes/trash/deletions.ts";
-import { purgeFromTrash, recoverFromTrash } from "../../../additions/volumes/trash/operations.ts";
-import { undelete } from "../../../additions/volumes/trash/undelete.ts";
 import type { Authorizer } from "../../../api/authorization.ts";
 import type { Identity } from "../../../api/core.ts";
 import { readJson } from "../../../api/http/wherry/json_body.ts";
+import { backupApiPath } from "../../../data/backup/archive.ts";
+import { BackupError } from "../../../data/backup/backup_error.ts";
+import { removeSchedule } from "../../../data/volumes/backup/schedule_objects.ts";
+import { type VolumeCluster, volumeClusterFromApi } from "../../../data/volumes/cluster.ts";
+import { isMissingPrimaryData, listDeletions, purgeDeletion } from "../../../data/volumes/trash/deletions.ts";
+import { purgeFromTrash, recoverFromTrash } from "../../../data/volumes/trash/operations.ts";
+import { undelete } from "../../../data/volumes/trash/undelete.ts";
 import { DiskError } from "../../../env/disk.ts";
 import type { Env } from "../../../env/env.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";

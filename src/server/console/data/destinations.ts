@@ -2,9 +2,9 @@
  * Accesses backup destinations (directories or S3 buckets) with a timeout, so that a hung destination does not block a
  * request forever.
  */
-import { BackupError } from "../../../additions/backup/backup_error.ts";
-import type { Destination } from "../../../additions/backup/destination.ts";
-import { type BackupSchedule, destinationAt } from "../../../additions/backup/schedule.ts";
+import { BackupError } from "../../../data/backup/backup_error.ts";
+import type { Destination } from "../../../data/backup/destination.ts";
+import { type BackupSchedule, destinationAt } from "../../../data/backup/schedule.ts";
 import type { Env } from "../../../env/env.ts";
 
 /** `to` is the directory or the s3:// URL, and `s3` holds the bucket's endpoint and credentials. */

@@ -3,14 +3,14 @@
  * may see.
  */
 
-import { listItemProtections } from "../../../additions/diagnosis/storage/volume_protection.ts";
-import { describeKeepReason } from "../../../additions/inventory/gate.ts";
-import { readBackupObjects } from "../../../additions/volumes/backup/read_protection.ts";
-import type { VolumeCluster } from "../../../additions/volumes/cluster.ts";
-import { readInventoryInput } from "../../../additions/volumes/groups/read_inventory.ts";
-import { listVolumes } from "../../../additions/volumes/listing/list_volumes.ts";
-import { listDeletions, oneEntryPerVolume } from "../../../additions/volumes/trash/deletions.ts";
+import { describeKeepReason } from "../../../cluster/inventory/gate.ts";
+import { readBackupObjects } from "../../../data/volumes/backup/read_protection.ts";
+import type { VolumeCluster } from "../../../data/volumes/cluster.ts";
+import { readInventoryInput } from "../../../data/volumes/groups/read_inventory.ts";
+import { listVolumes } from "../../../data/volumes/listing/list_volumes.ts";
+import { listDeletions, oneEntryPerVolume } from "../../../data/volumes/trash/deletions.ts";
 import { rfc3339 } from "../../../env/clock.ts";
+import { listItemProtections } from "../../../health/diagnosis/storage/volume_protection.ts";
 import { namespaceKind } from "../../../kinds/core/namespace.ts";
 import type { DataList, TrashItem, VolumeSummary } from "../../../wherry_api/storage/data_api.ts";
 

@@ -3,8 +3,8 @@
  * into the wrong field.
  */
 import { z } from "zod";
-import { parseBackupName } from "../../../additions/backup/names.ts";
-import { RelativePath } from "../../../additions/volumes/restore/operations.ts";
+import { parseBackupName } from "../../../data/backup/names.ts";
+import { RelativePath } from "../../../data/volumes/restore/operations.ts";
 import { scheduleProblem } from "../../../kinds/batch/cron_schedule.ts";
 import { dnsLabelProblems, dnsSubdomainProblems } from "../../../kinds/machinery/names.ts";
 

@@ -2,19 +2,20 @@
  * Previews and runs the restore of a namespace, a PVC, or a path inside a volume. A preview changes nothing. A "member"
  * of a restore plan is one PVC or host path, and the "origin" describes which cluster the backup came from.
  */
-import { BackupError } from "../../../additions/backup/backup_error.ts";
-import { podsOfVolume } from "../../../additions/volumes/hold/volume_pods.ts";
-import type { RestoreContext, RestoreSource } from "../../../additions/volumes/restore/context.ts";
-import { memberDisplayName } from "../../../additions/volumes/restore/members.ts";
-import { type DataPlan, type PreparedMember, planDataRestore } from "../../../additions/volumes/restore/plan_data.ts";
-import type { BackupDataReader } from "../../../additions/volumes/restore/restore_data.ts";
+
+import type { Client } from "../../../client/client.ts";
+import { BackupError } from "../../../data/backup/backup_error.ts";
+import { podsOfVolume } from "../../../data/volumes/hold/volume_pods.ts";
+import type { RestoreContext, RestoreSource } from "../../../data/volumes/restore/context.ts";
+import { memberDisplayName } from "../../../data/volumes/restore/members.ts";
+import { type DataPlan, type PreparedMember, planDataRestore } from "../../../data/volumes/restore/plan_data.ts";
+import type { BackupDataReader } from "../../../data/volumes/restore/restore_data.ts";
 import {
   planNamespaceRestore,
   previewObjects,
   restoreNamespace,
-} from "../../../additions/volumes/restore/restore_namespace.ts";
-import { describePlan, readBackupOrigin, runPlan, shownMembers } from "../../../additions/volumes/restore/run_plan.ts";
-import type { Client } from "../../../client/client.ts";
+} from "../../../data/volumes/restore/restore_namespace.ts";
+import { describePlan, readBackupOrigin, runPlan, shownMembers } from "../../../data/volumes/restore/run_plan.ts";
 import { isReplicated } from "../../../kinds/storage/replicated.ts";
 import type { RestorePreview } from "../../../wherry_api/storage/data_api.ts";
 import type { BackupContext } from "./context.ts";

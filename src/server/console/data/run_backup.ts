@@ -1,14 +1,14 @@
 /** Takes a backup on a server, like `wherry backup now`, with the destination and key of the backup schedule. */
-import { lowScryptWorkFactor } from "../../../additions/backup/encryption.ts";
-import { saveBackup } from "../../../additions/backup/save.ts";
-import { addBackupToHistory, checkDestination } from "../../../additions/volumes/backup/destination_history.ts";
-import { prepareVolumeBackup } from "../../../additions/volumes/backup/prepare_backup.ts";
+import { lowScryptWorkFactor } from "../../../data/backup/encryption.ts";
+import { saveBackup } from "../../../data/backup/save.ts";
+import { addBackupToHistory, checkDestination } from "../../../data/volumes/backup/destination_history.ts";
+import { prepareVolumeBackup } from "../../../data/volumes/backup/prepare_backup.ts";
 import {
   describeMissingData,
   describeOutcome,
   describeProgress,
   overallResultOf,
-} from "../../../additions/volumes/backup/report.ts";
+} from "../../../data/volumes/backup/report.ts";
 import { sleep } from "../../../env/clock.ts";
 import { formatFileSize } from "../../../lib/byte_size.ts";
 import { type BackupContext, requireSchedule } from "./context.ts";

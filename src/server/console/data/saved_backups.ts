@@ -3,27 +3,27 @@
  * written to.
  */
 
-import { readArchive } from "../../../additions/backup/archive.ts";
-import { BackupError } from "../../../additions/backup/backup_error.ts";
-import type { Destination } from "../../../additions/backup/destination.ts";
+import { readArchive } from "../../../data/backup/archive.ts";
+import { BackupError } from "../../../data/backup/backup_error.ts";
+import type { Destination } from "../../../data/backup/destination.ts";
 import {
   type Decryption,
   decryptBackup,
   identitiesIn,
   lowScryptWorkFactor,
   WrongKeyError,
-} from "../../../additions/backup/encryption.ts";
-import { objectNamesInBackup, readNamespaceFromBackup } from "../../../additions/backup/objects.ts";
-import { restorableObjects } from "../../../additions/backup/restored_objects.ts";
-import type { BackupSchedule } from "../../../additions/backup/schedule.ts";
-import type { ChosenSnapshot } from "../../../additions/volumes/restore/contents.ts";
-import type { RestoreContext, RestoreSource } from "../../../additions/volumes/restore/context.ts";
-import { parseNodeMap } from "../../../additions/volumes/restore/node_map.ts";
-import { describeProgress } from "../../../additions/volumes/restore/progress.ts";
-import { BackupDataReader, chooseSnapshotFor } from "../../../additions/volumes/restore/restore_data.ts";
-import { objectDisplayName } from "../../../additions/volumes/restore/restore_namespace.ts";
-import { objectsOfKind } from "../../../additions/volumes/restore/saved_inventory.ts";
-import { readSource } from "../../../additions/volumes/restore/source.ts";
+} from "../../../data/backup/encryption.ts";
+import { objectNamesInBackup, readNamespaceFromBackup } from "../../../data/backup/objects.ts";
+import { restorableObjects } from "../../../data/backup/restored_objects.ts";
+import type { BackupSchedule } from "../../../data/backup/schedule.ts";
+import type { ChosenSnapshot } from "../../../data/volumes/restore/contents.ts";
+import type { RestoreContext, RestoreSource } from "../../../data/volumes/restore/context.ts";
+import { parseNodeMap } from "../../../data/volumes/restore/node_map.ts";
+import { describeProgress } from "../../../data/volumes/restore/progress.ts";
+import { BackupDataReader, chooseSnapshotFor } from "../../../data/volumes/restore/restore_data.ts";
+import { objectDisplayName } from "../../../data/volumes/restore/restore_namespace.ts";
+import { objectsOfKind } from "../../../data/volumes/restore/saved_inventory.ts";
+import { readSource } from "../../../data/volumes/restore/source.ts";
 import { sleep } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";

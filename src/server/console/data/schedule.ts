@@ -1,37 +1,38 @@
 /** Shows and changes the backup schedule for the console. The schedule's secrets are never shown. */
-import { BackupError } from "../../../additions/backup/backup_error.ts";
-import { backupProblem, lostBackupsPhrase } from "../../../additions/backup/backup_problem.ts";
-import { encryptBackup } from "../../../additions/backup/encryption.ts";
-import { keyFileName, parseBackupName } from "../../../additions/backup/names.ts";
-import { policyOf } from "../../../additions/backup/retention.ts";
-import { type BackupSchedule, isRunningBackup, keptBackupsOf } from "../../../additions/backup/schedule.ts";
-import type { Finding } from "../../../additions/diagnosis/finding.ts";
-import { drillFindings } from "../../../additions/diagnosis/storage/drill_findings.ts";
-import {
-  isNotBackedUpFinding,
-  volumeBackupFindings,
-} from "../../../additions/diagnosis/storage/volume_backup_findings.ts";
-import { type BackupScheduleStatus, backupStateOf } from "../../../additions/diagnosis/storage/volume_protection.ts";
-import { nodeOfVolume } from "../../../additions/inventory/volume_items.ts";
+
+import type { Client } from "../../../client/client.ts";
+import { nodeOfVolume } from "../../../cluster/inventory/volume_items.ts";
+import { BackupError } from "../../../data/backup/backup_error.ts";
+import { backupProblem, lostBackupsPhrase } from "../../../data/backup/backup_problem.ts";
+import { encryptBackup } from "../../../data/backup/encryption.ts";
+import { keyFileName, parseBackupName } from "../../../data/backup/names.ts";
+import { policyOf } from "../../../data/backup/retention.ts";
+import { type BackupSchedule, isRunningBackup, keptBackupsOf } from "../../../data/backup/schedule.ts";
 import {
   checkDestination,
   describeLostBackups,
   findDestinationRecord,
-} from "../../../additions/volumes/backup/destination_history.ts";
-import { preflightOperation } from "../../../additions/volumes/backup/operations.ts";
-import { readBackupObjects } from "../../../additions/volumes/backup/read_protection.ts";
+} from "../../../data/volumes/backup/destination_history.ts";
+import { preflightOperation } from "../../../data/volumes/backup/operations.ts";
+import { readBackupObjects } from "../../../data/volumes/backup/read_protection.ts";
 import {
   findBackupState,
   findSchedule,
   findScheduleToReplace,
   plannedSettings,
   setSchedule,
-} from "../../../additions/volumes/backup/schedule_objects.ts";
-import { readInventoryInput } from "../../../additions/volumes/groups/read_inventory.ts";
-import type { Client } from "../../../client/client.ts";
+} from "../../../data/volumes/backup/schedule_objects.ts";
+import { readInventoryInput } from "../../../data/volumes/groups/read_inventory.ts";
 import { abortAfter } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
 import { uuid } from "../../../env/random.ts";
+import type { Finding } from "../../../health/diagnosis/finding.ts";
+import { drillFindings } from "../../../health/diagnosis/storage/drill_findings.ts";
+import {
+  isNotBackedUpFinding,
+  volumeBackupFindings,
+} from "../../../health/diagnosis/storage/volume_backup_findings.ts";
+import { type BackupScheduleStatus, backupStateOf } from "../../../health/diagnosis/storage/volume_protection.ts";
 import { namespaceKind } from "../../../kinds/core/namespace.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";

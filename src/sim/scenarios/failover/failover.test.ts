@@ -1,7 +1,7 @@
 /** The setting `--failover` on three servers, from the command line. */
 
 import { expect, setDefaultTimeout, spyOn, test } from "bun:test";
-import { deployPath } from "../../../additions/deploy/route/protocol.ts";
+import { deployPath } from "../../../apps/deploy/route/protocol.ts";
 import { replicaRecordOf } from "../../../kinds/storage/replicated.ts";
 import { simulationTimeoutMs } from "../../limits.test_support.ts";
 import { composeFile, projectDir, scenario, service as shopService } from "../shop.test_support.ts";

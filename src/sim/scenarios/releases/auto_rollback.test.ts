@@ -6,7 +6,7 @@
  */
 
 import { expect } from "bun:test";
-import { sourceFindings } from "../../../additions/diagnosis/findings/source_findings.ts";
+import { sourceFindings } from "../../../health/diagnosis/findings/source_findings.ts";
 import { sourceSecretRef } from "../../../wherry_api/deploy/source_secret.ts";
 import { imageName } from "../../workloads/deploys/project.ts";
 import { composeFile, image, type Shop, scenario, service } from "../shop.test_support.ts";

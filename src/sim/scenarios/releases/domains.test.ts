@@ -1,6 +1,6 @@
 /** Tests an app's domains and their settings across deploys, rollbacks and entry points. */
 import { expect } from "bun:test";
-import { plainHttpFindings } from "../../../additions/diagnosis/findings/plain_http_findings.ts";
+import { plainHttpFindings } from "../../../health/diagnosis/findings/plain_http_findings.ts";
 import { composeFile, projectDir, savedRequest, scenario, service } from "../shop.test_support.ts";
 
 const files = composeFile(service("web", { expose: [80] }), service("api", { expose: [80] }));

@@ -5,7 +5,7 @@
 
 import { expect } from "bun:test";
 import { gzipSync } from "node:zlib";
-import { deployPath } from "../../../additions/deploy/route/protocol.ts";
+import { deployPath } from "../../../apps/deploy/route/protocol.ts";
 import {
   composeFile,
   configMap,

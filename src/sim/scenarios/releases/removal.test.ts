@@ -1,6 +1,6 @@
 /** Tests what remains after a Compose project is removed, and what the commands report about it. */
 import { expect } from "bun:test";
-import { deployPath } from "../../../additions/deploy/route/protocol.ts";
+import { deployPath } from "../../../apps/deploy/route/protocol.ts";
 import { composeFile, projectDir, scenario, service } from "../shop.test_support.ts";
 
 const environment = { PROJECT: "shop", SERVICE: "db", LEVEL: "$LEVEL" };

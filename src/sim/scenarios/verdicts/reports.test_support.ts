@@ -1,6 +1,6 @@
 /** Reads what a visitor gets from the domain of the project "shop", and what each of Wherry's reports says about it. */
 import { z } from "zod";
-import { appsOf } from "../../../additions/console/app/model/apps.ts";
+import { appsOf } from "../../../console/app/model/apps.ts";
 import { deploymentKind } from "../../../kinds/apps/deployment.ts";
 import { replicaSetKind } from "../../../kinds/apps/replica_set.ts";
 import { podKind } from "../../../kinds/core/pod.ts";

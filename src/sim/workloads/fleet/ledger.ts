@@ -14,7 +14,7 @@
  * - Dropped entries can still be recovered.
  */
 
-import { snapshotPrefixes } from "../../../additions/volumes/pool/pool.ts";
+import { snapshotPrefixes } from "../../../data/volumes/pool/pool.ts";
 import { sleep } from "../../../env/clock.ts";
 import { statefulSetKind } from "../../../kinds/apps/stateful_set.ts";
 import { namespaceKind } from "../../../kinds/core/namespace.ts";

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { mkdirSync, openSync, readFileSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
-import { readText as readPoolFile } from "../../../../../additions/volumes/pool/real/files.ts";
+import { readText as readPoolFile } from "../../../../../data/volumes/pool/real/files.ts";
 import { DiskError } from "../../../../disk.ts";
 import { realDisk } from "../../disk.ts";
 import { realDiskStats } from "../../disk_stats.ts";

@@ -1,0 +1,147 @@
+/** The console's layout: the navigation, the namespace filter and cluster-wide notices around the current page. */
+import { useEffect, useLayoutEffect, useState } from "preact/hooks";
+import { originOfFork } from "../../health/diagnosis/outside_forks.ts";
+import { fetchApi } from "./api.ts";
+import { useCluster } from "./cluster.ts";
+import { Failure } from "./components.tsx";
+import { useNamespaces } from "./fork_badge.tsx";
+import { linkTo, useNow, usePolled, useRoute } from "./hooks.ts";
+import { membersPath } from "./model/first_requests.ts";
+import type { Members } from "./model/members.ts";
+import { sessionKeyStorageName } from "./model/session_key.ts";
+import { ForkBanner, homeRoute, type Route, routes } from "./routes.tsx";
+import { strings } from "./strings.ts";
+import { Icon, Notice } from "./ui/index.ts";
+
+export function Frame({ user }: { readonly user: string }) {
+  const [name, ...routeParams] = useRoute();
+  const route = routes.find((one) => one.name === name) ?? homeRoute;
+  const [namespace, setNamespace] = useState<string>();
+  const nowMs = useNow();
+  const cluster = useCluster(namespace, nowMs);
+  const members = usePolled<Members>(membersPath, 5000);
+  // Scroll to the top when the user opens another page. Only the first three route parameters identify the page. The
+  // fourth selects a tab, and switching tabs should not scroll.
+  useEffect(() => void scrollTo(0, 0), [route, routeParams.slice(0, 3).join("/")]);
+  // Status 0 means that the request got no response.
+  const isUnreachable = members.failure?.status === 0 || cluster.failure?.status === 0;
+  const needsNamespace = cluster.failure?.status === 403 && namespace === undefined;
+  // A link to an app names its namespace, so the filter must not hide the app.
+  const linkedNamespace = route.nav === "apps" ? routeParams[0] : undefined;
+  useLayoutEffect(() => {
+    if (linkedNamespace && (needsNamespace || namespace)) setNamespace(linkedNamespace);
+  }, [linkedNamespace, needsNamespace]);
+  const namespaces = useNamespaces();
+  const pageNamespace = linkedNamespace || routeParams[route.namespaceAt ?? -1] || namespace;
+  // A user who may not list namespaces may still read their own, which the banner does.
+  const mayBeFork = namespaces.failure?.status === 403 || originOfFork(namespaces.items, pageNamespace) !== undefined;
+  const signOut = () =>
+    fetchApi("/console/session", { method: "DELETE" }).then(() => {
+      localStorage.removeItem(sessionKeyStorageName);
+      location.reload();
+    });
+  return (
+    <>
+      <header class="sidebar">
+        <b class="brand">
+          <Icon name="boat" />
+          <span>{strings.product}</span>
+        </b>
+        {routes.some((one) => one.name === "deploy") && (
+          <a class="button primary deploy-button" href={linkTo("deploy")}>
+            <Icon name="plus" />
+            {strings.deploy}
+          </a>
+        )}
+        <Navigation current={route} failingCount={cluster.apps.filter(({ health }) => health === "bad").length} />
+        <NamespaceFilter namespace={namespace} setNamespace={setNamespace} />
+        <div class="account">
+          <span title={user}>{user}</span>
+          <button type="button" class="quiet" aria-label={strings.signIn.signOut} onClick={signOut}>
+            <Icon name="signOut" />
+          </button>
+        </div>
+      </header>
+      <main>
+        {pageNamespace && mayBeFork && <ForkBanner key={pageNamespace} namespace={pageNamespace} nowMs={nowMs} />}
+        {members.value?.hasQuorum === false && <Notice tone="bad">{strings.noQuorum}</Notice>}
+        {needsNamespace && <Notice tone="info">{strings.forbidden}</Notice>}
+        {isUnreachable && <UnreachableNotice members={members.value} />}
+        {!isUnreachable && !needsNamespace && <Failure failure={cluster.failure} />}
+        <route.View routeParams={routeParams} namespace={namespace} cluster={cluster} members={members} nowMs={nowMs} />
+      </main>
+    </>
+  );
+}
+
+function Navigation({ current, failingCount }: { readonly current: Route; readonly failingCount: number }) {
+  // If a route has its own menu entry, `nav` is that entry. Otherwise `nav` is the name of the route whose entry to
+  // highlight.
+  const highlighted = typeof current.nav === "string" ? current.nav : current.name;
+  return (
+    <nav>
+      {routes.map(
+        ({ name, nav }) =>
+          typeof nav === "object" &&
+          name !== "deploy" && (
+            <a key={name} href={linkTo(name)} aria-current={name === highlighted ? "page" : undefined}>
+              <Icon name={nav.icon} />
+              {nav.title}
+              {name === "apps" && failingCount > 0 && (
+                <span class="count" aria-hidden="true">
+                  {failingCount}
+                </span>
+              )}
+            </a>
+          ),
+      )}
+    </nav>
+  );
+}
+
+interface NamespaceFilterProps {
+  readonly namespace: string | undefined;
+  readonly setNamespace: (namespace: string | undefined) => void;
+}
+
+/**
+ * The namespace filter. It is a text input rather than a list, because a user may have access to a namespace but lack
+ * permission to list namespaces.
+ */
+function NamespaceFilter({ namespace, setNamespace }: NamespaceFilterProps) {
+  const namespaces = useNamespaces();
+  return (
+    <label class="namespace">
+      <span>{strings.namespace}</span>
+      <input
+        key={namespace}
+        list="namespaces"
+        placeholder={strings.everyNamespace}
+        defaultValue={namespace ?? ""}
+        onChange={({ currentTarget }) => setNamespace(currentTarget.value.trim() || undefined)}
+      />
+      <datalist id="namespaces">
+        {namespaces.items.map(({ metadata: { name } }) => (
+          <option key={name} value={name} />
+        ))}
+      </datalist>
+    </label>
+  );
+}
+
+/** The notice for an unreachable server, with links to the consoles of the other servers. */
+function UnreachableNotice({ members }: { readonly members: Members | undefined }) {
+  const otherServers = (members?.members ?? []).flatMap(({ name, clientUrls: [url = ""] = [] }) =>
+    url.startsWith("https://") && url !== location.origin ? [{ name, url }] : [],
+  );
+  return (
+    <p class="failure elsewhere" role="alert">
+      {strings.offline} {otherServers.length > 0 && strings.otherServersHint}
+      {otherServers.map(({ name, url }) => (
+        <a key={name} href={`${url}/console/`}>
+          {name}
+        </a>
+      ))}
+    </p>
+  );
+}

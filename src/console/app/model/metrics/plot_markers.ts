@@ -1,0 +1,40 @@
+/** Marks an app's rollouts and events on its plots. The functions here are pure. */
+
+import { lastSeenMs } from "../../../../health/diagnosis/pod_view.ts";
+import type { Event } from "../../../../kinds/core/event_versions.ts";
+import type { Observed } from "../../../../kinds/kind.ts";
+import { strings } from "../../strings.ts";
+import { shortImage } from "../apps.ts";
+import type { Revision } from "../revisions.ts";
+
+export interface PlotMarker {
+  readonly atMs: number;
+  readonly kind: "deploy" | "event";
+  readonly text: string;
+}
+
+const maxWarnings = 100;
+
+/** A marker for each revision and each warning, newest first. `events` are the app's events, also newest first. */
+export function plotMarkersOf(revisions: readonly Revision[], events: readonly Observed<Event>[]): PlotMarker[] {
+  const deploys = revisions.flatMap(({ name, number, createdAt, images }): PlotMarker[] => {
+    const created: PlotMarker = {
+      atMs: Date.parse(createdAt),
+      kind: "deploy",
+      text: strings.metrics.rolloutMarker(number, images.map(shortImage)),
+    };
+    // A rollback reuses an old ReplicaSet, which keeps its creation time. The time of the rollback must therefore come
+    // from the event for scaling that ReplicaSet up.
+    const isRollback = revisions.some((other) => other.number < number && other.createdAt > createdAt);
+    const rollbackEvent =
+      isRollback && events.find(({ message }) => message?.startsWith(`Scaled up replica set ${name} from 0 `));
+    return rollbackEvent
+      ? [created, { ...created, atMs: lastSeenMs(rollbackEvent), text: strings.metrics.rollbackMarker(created.text) }]
+      : [created];
+  });
+  const warnings = events
+    .filter(({ type }) => type === "Warning")
+    .slice(0, maxWarnings)
+    .map((event): PlotMarker => ({ atMs: lastSeenMs(event), kind: "event", text: event.reason ?? "" }));
+  return [...deploys, ...warnings].sort((a, b) => b.atMs - a.atMs);
+}

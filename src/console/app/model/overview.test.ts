@@ -1,0 +1,78 @@
+import { expect, test } from "bun:test";
+import type { Source } from "../../../apps/sources/source.ts";
+import type { ClusterApp } from "../../../health/diagnosis/apps.ts";
+import { headlineOf, nextStepOf, type OverviewInput, overviewFindings } from "./overview.ts";
+
+const emptyLists = { nodes: [], leases: [], pods: [], claims: [], services: [], certificates: [] };
+const healthy: OverviewInput = {
+  snapshot: { ...emptyLists, nowMs: 0, servers: undefined, backups: { problem: undefined } },
+  apps: [],
+  objects: { services: [], ingresses: [] },
+  closedRoutes: [],
+  sources: [],
+  forecast: undefined,
+};
+const app = (name: string, state: string) =>
+  ({
+    typeName: "statefulset",
+    namespace: "shop",
+    name,
+    services: [],
+    status: { reachabilityCauses: [], state },
+  }) as unknown as ClusterApp;
+/** Returns the problems (findings) on the overview page, each as [severity, ID, route of the linked console page]. */
+const findingsFor = (input: Partial<OverviewInput>) =>
+  overviewFindings({ ...healthy, ...input }).map((one) => [one.severity, one.id, nextStepOf(one)?.route.join(" ")]);
+
+test("an app that is down is a high-severity finding and is listed first", () => {
+  expect(findingsFor({ apps: [app("db", "healthy")] })).toEqual([]);
+  expect(findingsFor({ apps: [app("cache", "degraded"), app("db", "down")] })).toEqual([
+    ["high", "AppDown", "app shop statefulset db"],
+    ["medium", "AppDegraded", "app shop statefulset cache"],
+  ]);
+});
+
+test("an app that is down in a fork is not a finding", () => {
+  const namespaces = [{ metadata: { name: "shop", labels: { "wherry.io/fork-of": "store" } } }] as never;
+  const snapshot = { ...healthy.snapshot, backupObjects: { namespaces } };
+  expect(findingsFor({ snapshot, apps: [app("db", "down")] })).toEqual([]);
+});
+
+test("a disk that will be full within two hours is a high-severity finding, even with only 15 minutes of samples", () => {
+  const disk = {
+    path: "/",
+    sizeBytes: 100e9,
+    availableBytes: 50e9,
+    inodes: 0,
+    freeInodes: 0,
+    growthBytesPerDay: 900e9,
+  };
+  const counters = { ownWrittenBytes: 0, machineWrittenBytes: 0, revision: 1, nowMs: 0, clockAheadMs: 0 };
+  // `watchedMinutes` is how long the node has been collecting samples.
+  const nodes = [{ name: "n1", watchedMinutes: 15, disks: [disk], ...counters }];
+  expect(findingsFor({ forecast: { nodes } })).toEqual([["high", "DiskFills", undefined]]);
+});
+
+test("Ingresses that return 503 (closed routes) and node storage problems are reported, as in `wherry doctor`", () => {
+  const closedRoutes = [{ namespace: "shop", name: "web", services: [], message: "returns 503" }];
+  const nodeStorage = [{ node: "n1", kept: [], poolSpace: { totalBytes: 100, freeBytes: 1 } }];
+  expect(findingsFor({ closedRoutes, snapshot: { ...healthy.snapshot, nodeStorage, backups: "none" } })).toEqual([
+    ["high", "RouteClosed", "object networking.k8s.io/v1 ingresses shop web"],
+    ["high", "NoBackup", "data backups"],
+    ["high", "PoolNearlyFull", undefined],
+  ]);
+});
+
+test("a failing Git source is a warning that links to the source", () => {
+  const source = { name: "shop", status: { error: { message: "not found" }, drift: [] } } as unknown as Source;
+  expect(findingsFor({ sources: [source] })).toEqual([["medium", "SourceFails", "sources shop"]]);
+});
+
+test("a long finding is split into a headline and details, and object names are not capitalised", () => {
+  const detail = " x".repeat(50);
+  expect(headlineOf({ finding: `the Ingress shop is closed:${detail}` })).toEqual([
+    "The Ingress shop is closed:",
+    detail.trim(),
+  ]);
+  expect(headlineOf({ finding: "shop/web is down: no pods" })).toEqual(["shop/web is down: no pods"]);
+});

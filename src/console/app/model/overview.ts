@@ -1,0 +1,86 @@
+/**
+ * Computes the problems (findings) that the overview page shows. It runs the same checks as `wherry doctor`, except for
+ * the checks of the local host. The functions here are pure.
+ */
+
+import type { Source } from "../../../apps/sources/source.ts";
+import type { ClusterApp, ClusterObjects } from "../../../health/diagnosis/apps.ts";
+import { closedRouteFindings } from "../../../health/diagnosis/closed_routes.ts";
+import { type Finding, severities } from "../../../health/diagnosis/finding.ts";
+import { type ClusterSnapshot, clusterFindings } from "../../../health/diagnosis/findings/cluster_findings.ts";
+import { healthFindings, isPodFinding } from "../../../health/diagnosis/findings/health_findings.ts";
+import { sourceFindings } from "../../../health/diagnosis/findings/source_findings.ts";
+import type { ClosedRoute } from "../../../health/diagnosis/observation.ts";
+import { outsideForks } from "../../../health/diagnosis/outside_forks.ts";
+import type { Forecast } from "../../../wherry_api/metrics/forecast.ts";
+import type { DomainCheck } from "../../../wherry_api/networking/checks.ts";
+import { forecastFindings } from "./metrics/forecast.ts";
+
+export interface OverviewInput {
+  readonly snapshot: ClusterSnapshot;
+  /**
+   * The cluster's apps. Undefined if any workload list could not be read, because incomplete data would make apps
+   * appear to have no pods.
+   */
+  readonly apps: readonly ClusterApp[] | undefined;
+  readonly objects: Pick<ClusterObjects, "services" | "ingresses">;
+  readonly domainChecks?: readonly DomainCheck[] | undefined;
+  /** The Ingresses that return 503 because their access control cannot be enforced. */
+  readonly closedRoutes: readonly ClosedRoute[];
+  /** The Git repositories that apps are deployed from. */
+  readonly sources: readonly Source[];
+  readonly forecast: Pick<Forecast, "nodes"> | undefined;
+  readonly drillProblems?: readonly Finding[] | undefined;
+}
+
+/** All findings, the most severe first. The first finding's severity is the cluster's overall health. */
+export function overviewFindings(input: OverviewInput): Finding[] {
+  const { snapshot, apps, objects, closedRoutes, sources, forecast } = input;
+  return [
+    ...outsideForks(
+      [
+        ...(apps ? healthFindings(apps, objects, snapshot.nowMs, input.domainChecks) : []),
+        ...closedRouteFindings(closedRoutes),
+      ],
+      snapshot.backupObjects?.namespaces,
+    ),
+    ...(forecast ? forecastFindings(forecast) : []),
+    ...sourceFindings(sources),
+    ...(input.drillProblems ?? []),
+    ...clusterFindings(snapshot).filter((finding) => apps === undefined || !isPodFinding(finding)),
+  ].sort((a, b) => severities.indexOf(a.severity) - severities.indexOf(b.severity));
+}
+
+const maxHeadlineLength = 100;
+
+/**
+ * Splits a long finding at a colon into a headline and details. The first word is capitalised only if it is "the" or
+ * "a", because any other word may be an object's name.
+ */
+export function headlineOf({ finding }: Pick<Finding, "finding">): readonly [headline: string, detail?: string] {
+  const text = finding.replace(/^(the|a) /, (article) => article.charAt(0).toUpperCase() + article.slice(1));
+  const end = text.indexOf(": ", 20) + 1;
+  return text.length > maxHeadlineLength && end > 0 ? [text.slice(0, end), text.slice(end + 1)] : [text];
+}
+
+export interface NextStep {
+  readonly page: "app" | "ingress" | "backups" | "volumes" | "servers" | "source";
+  /** The parts of the page's URL. */
+  readonly route: readonly string[];
+}
+
+/**
+ * Returns the console page on which the user can act on a finding, if there is one. `about` names the affected object.
+ */
+export function nextStepOf({ id, about = "", command }: Finding): NextStep | undefined {
+  const [namespace = "", name = ""] = about.split("/");
+  const typeName = /^wherry why (\w+)\//.exec(command)?.[1];
+  if (/^(App(Down|Degraded)|JobFailed)$/.test(id) && typeName)
+    return { page: "app", route: ["app", namespace, typeName, name] };
+  if (id === "RouteClosed" || (id === "DomainDown" && / ingress /.test(command)))
+    return { page: "ingress", route: ["object", "networking.k8s.io/v1", "ingresses", namespace, name] };
+  if (id.startsWith("Source")) return { page: "source", route: ["sources", about] };
+  if (/Backup|BackedUp|Drill/.test(id)) return { page: "backups", route: ["data", "backups"] };
+  if (/^(Volume|Replica|Claim)/.test(id)) return { page: "volumes", route: ["data", "volumes"] };
+  return /^(Node|Member|EvenMembers)|Pressure$/.test(id) ? { page: "servers", route: ["servers"] } : undefined;
+}

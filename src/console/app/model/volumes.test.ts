@@ -1,0 +1,27 @@
+import { expect, test } from "bun:test";
+import type { VolumeSummary } from "../../../wherry_api/storage/data_api.ts";
+import { backupRating, replicaRating } from "./volumes.ts";
+
+const nowMs = Date.parse("2026-11-23T12:00:00Z");
+const volume = (fields: Partial<VolumeSummary>): VolumeSummary => ({ name: "pv", phase: "Bound", ...fields });
+
+test("backups are rated good only if the last good backup is recent and the latest attempt succeeded", () => {
+  const tone = (lastGoodBackup?: string, lastBackupResult?: string) =>
+    backupRating(volume({ lastGoodBackup, lastBackupResult }), nowMs).tone;
+  expect(tone("2026-11-23T03:00:00Z", "good")).toBe("good");
+  expect(tone("2026-11-23T03:00:00Z", "inconsistent")).toBe("bad");
+  expect(tone("2026-11-01T03:00:00Z", "good")).toBe("warning");
+  expect(tone()).toBe("warning");
+  expect(tone(undefined, "excluded")).toBe("neutral");
+});
+
+test("a volume's replica is rated by the replication state, and the text shows the standby node and the replica's age", () => {
+  const rate = (replication: VolumeSummary["replication"]) => replicaRating(volume({ replication }));
+  expect(rate({ state: "Replicated", standby: "n2", copyAgeSeconds: 12 })).toEqual({
+    tone: "good",
+    text: "n2: 12s old",
+  });
+  expect(rate({ state: "Behind", standby: "n2", copyAgeSeconds: 900 }).tone).toBe("warning");
+  expect(rate({ state: "Conflict", standby: "n2", copyAgeSeconds: 0 }).tone).toBe("bad");
+  expect(rate({ state: "Alone" }).text).toBe("No standby");
+});

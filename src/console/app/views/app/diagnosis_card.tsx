@@ -1,0 +1,80 @@
+import { useLayoutEffect, useRef } from "preact/hooks";
+import { diagnose } from "../../../../health/diagnosis/causes/diagnose.ts";
+import { asSentence, type Cause } from "../../../../health/diagnosis/diagnosis.ts";
+import type { Observation } from "../../../../health/diagnosis/observation.ts";
+import { Command } from "../../components.tsx";
+import { linkTo } from "../../hooks.ts";
+import type { App } from "../../model/apps.ts";
+import { strings } from "../../strings.ts";
+import { Icon } from "../../ui/index.ts";
+import { useLogTail } from "./log_tail.ts";
+
+interface DiagnosisCardProps {
+  readonly app: App;
+  readonly observation: Observation;
+  readonly canRollBack: boolean;
+}
+
+/** Shows why an app is failing, as the `wherry why` command does: the root cause, the last log lines and the remedy. */
+export function DiagnosisCard({ app, observation, canRollBack }: DiagnosisCardProps) {
+  const tail = useLogTail(app, observation.nowMs);
+  const diagnosis = diagnose({ ...observation, lastLogLines: tail?.hasExited ? [tail] : [] });
+  const [cause, ...otherCauses] = diagnosis.causes;
+  // Prefer the lines fetched from the pod. If there are none and the cause is a crash, show the lines saved with the
+  // crash event. For any other cause, those saved lines would be misleading.
+  const lines = (tail ?? (cause?.id === "Crash" ? diagnosis.lastLogLines[0] : undefined))?.lines.join("\n");
+  const logBox = useRef<HTMLPreElement>(null);
+  useLayoutEffect(() => logBox.current?.scrollTo(0, logBox.current.scrollHeight), [lines]);
+  const tabLink = (name: string) => linkTo("app", app.namespace, app.typeName, app.name, name);
+  return (
+    <section class={`card why tone-${app.status.state === "degraded" ? "warning" : "bad"}`}>
+      <h2>
+        <Icon name="warning" />
+        <span>{asSentence(cause?.summary ?? app.status.reason ?? "")}</span>
+      </h2>
+      {cause?.evidence !== undefined && <p class="evidence">{cause.evidence}</p>}
+      {lines !== undefined && (
+        <>
+          <h3>{strings.app.lastLogLines}</h3>
+          {/* biome-ignore lint/a11y/noNoninteractiveTabindex: it must be scrollable by keyboard */}
+          <pre class="last-lines" ref={logBox} tabIndex={0}>
+            {lines}
+          </pre>
+        </>
+      )}
+      {cause && <Remedy cause={cause} />}
+      {otherCauses.map((other) => (
+        <details key={`${other.id}${other.summary}`}>
+          <summary>{strings.app.otherCause(other.summary)}</summary>
+          {other.evidence !== undefined && <p class="evidence">{other.evidence}</p>}
+          <Remedy cause={other} />
+        </details>
+      ))}
+      {(lines !== undefined || canRollBack) && (
+        <div class="buttons">
+          {lines !== undefined && (
+            <a class="button" href={tabLink("logs")}>
+              <Icon name="logs" />
+              {strings.app.showFullLog}
+            </a>
+          )}
+          {canRollBack && (
+            <a class="button" href={tabLink("history")}>
+              <Icon name="history" />
+              {strings.app.compare}
+            </a>
+          )}
+        </div>
+      )}
+    </section>
+  );
+}
+
+function Remedy({ cause: { remedy } }: { readonly cause: Cause }) {
+  return (
+    <>
+      <p>{remedy.text}:</p>
+      <Command line={remedy.command} />
+    </>
+  );
+}

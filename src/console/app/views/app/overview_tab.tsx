@@ -1,0 +1,52 @@
+import { podSummary } from "../../../../kinds/core/pod/summary.ts";
+import { formatBytes } from "../../../../lib/byte_size.ts";
+import { Age, Card, Stat } from "../../components.tsx";
+import { cpuPercentText } from "../../model/metrics/usage.ts";
+import { useAppUsage } from "../../pod_usage.ts";
+import { strings } from "../../strings.ts";
+import { AddressLink, linkToApp } from "../apps.tsx";
+import { AttachedResources } from "./attached_resources.tsx";
+import { Pods } from "./pods.tsx";
+import type { AppTabProps } from "./tab_props.ts";
+
+const { app: texts } = strings;
+
+export function OverviewTab({ app, claims, revisions: [latestRevision], nowMs }: AppTabProps) {
+  const usage = useAppUsage(app.namespace)(app);
+  const restarts = app.pods.reduce((sum, pod) => sum + (Number.parseInt(`${podSummary(pod).restarts}`, 10) || 0), 0);
+  const showsAddDomainLink = app.ingresses.length === 0 && !app.typeName.endsWith("job");
+  return (
+    <>
+      <dl class="facts">
+        <Stat name={texts.podsReady} tone={app.health === "bad" && app.ready < app.wanted ? "bad" : undefined}>
+          {app.ready}/{app.wanted}
+        </Stat>
+        <Stat name={texts.restarts}>{restarts}</Stat>
+        {usage && <Stat name={strings.apps.cpu}>{cpuPercentText(usage.cpuMilli)}</Stat>}
+        {usage && <Stat name={strings.apps.memory}>{formatBytes(usage.memoryBytes)}</Stat>}
+        <Stat name={latestRevision ? texts.revision(latestRevision.number) : texts.created}>
+          <Age since={latestRevision?.createdAt ?? app.createdAt} nowMs={nowMs} /> {strings.ago}
+        </Stat>
+      </dl>
+      {(app.addresses.length > 0 || showsAddDomainLink) && (
+        <Card
+          title={texts.addresses}
+          actions={showsAddDomainLink && <a href={linkToApp(app, "domains")}>{texts.addDomain}</a>}
+        >
+          <ul class="addresses">
+            {app.addresses.slice(0, 20).map((address) => (
+              <li key={address.text}>
+                <AddressLink address={address} />
+                {address.isInternal && <small>{texts.internalOnly}</small>}
+              </li>
+            ))}
+          </ul>
+        </Card>
+      )}
+      <Card title={texts.pods}>
+        {app.pods.length > 0 ? <Pods app={app} nowMs={nowMs} /> : <p class="quiet">{texts.noPods}</p>}
+      </Card>
+      <AttachedResources app={app} claims={claims} />
+    </>
+  );
+}

@@ -1,0 +1,343 @@
+import { useEffect, useRef, useState } from "preact/hooks";
+import { recordKey, releasesKey } from "../../../../apps/deploy/record/keys.ts";
+import type { Inspection } from "../../../../apps/deploy/route/protocol.ts";
+import { updatesOf } from "../../../../wherry_api/deploy/updates.ts";
+import { Card, Failure } from "../../components.tsx";
+import { linkTo } from "../../hooks.ts";
+import { domainFormOf } from "../../model/deploy/domain_form.ts";
+import {
+  emptyFileForm,
+  type FileForm,
+  formOf,
+  positionOf,
+  rebaseForm,
+  requestOf,
+  revertsChanges,
+} from "../../model/deploy/file_form.ts";
+import { parseRecord } from "../../model/origins.ts";
+import { useRecordConfigMaps } from "../../origins.ts";
+import { strings as sharedStrings } from "../../strings.ts";
+import { Field, Icon, Notice, useAction } from "../../ui/index.ts";
+import type { ViewProps } from "../../view_props.ts";
+import { useNamespace } from "../forks/fork_banner.tsx";
+import { inspectFiles, previewFiles, readNewerTemplate, readSavedRequest } from "./deploy_api.ts";
+import { AddressFields, ServiceFields } from "./domain_fields.tsx";
+import { FileEditor } from "./file_editor.tsx";
+import { PreviewButton, plainTextInputProps } from "./preview_button.tsx";
+import { type Plan, Review } from "./review.tsx";
+import { strings } from "./strings.ts";
+import { lacksValue, Variables } from "./variables.tsx";
+
+const { file: texts } = strings;
+const typingPauseMs = 600;
+const Loading = () => <p class="loading">{sharedStrings.loading}</p>;
+
+/**
+ * The page that deploys a Compose file or manifests. It has these URLs:
+ * - #/deploy/file starts with an empty form.
+ * - #/deploy/file/NAMESPACE/NAME edits the files that an earlier deploy saved.
+ * - #/deploy/file/NAMESPACE/NAME/redeploy opens the preview directly. That deploy replaces the pods even if nothing has
+ *   changed.
+ * - With /pull or /template in its place, the preview is for newer images, or for the template's current files.
+ *   /pull-untried also skips the rehearsal.
+ * - With /domains or /variables in place of /redeploy, the form has only those fields. The project's page shows it so.
+ */
+export function DeployFile({ routeParams: [, savedNamespace = "", savedName, step], namespace, nowMs }: ViewProps) {
+  const [saved, setSaved] = useState<FileForm>();
+  const { run, failure } = useAction();
+  const readSaved = async () => formOf(await readSavedRequest(savedNamespace, savedName ?? ""));
+  useEffect(() => {
+    if (savedName) void run(async () => setSaved(await readSaved()));
+  }, []);
+  if (!savedName)
+    return (
+      <FileFormView
+        initial={{ ...emptyFileForm, namespace: namespace ?? "" }}
+        nowMs={nowMs}
+        namespaceFilter={namespace}
+      />
+    );
+  if (saved === undefined) return failure ? <Failure failure={failure} /> : <Loading />;
+  return <FileFormView initial={saved} readSaved={readSaved} step={step} nowMs={nowMs} />;
+}
+
+interface FileFormProps {
+  readonly initial: FileForm;
+  /** Reads the latest saved files. Set only if the form edits the files of an earlier deploy. */
+  readonly readSaved?: () => Promise<FileForm>;
+  readonly step?: string | undefined;
+  readonly nowMs: number;
+  /** The namespace whose saved files are listed (default: all). */
+  readonly namespaceFilter?: string | undefined;
+}
+
+function FileFormView({ initial, readSaved, step, nowMs, namespaceFilter }: FileFormProps) {
+  const [form, setForm] = useState(initial);
+  const [selectedIndex, setSelectedIndex] = useState(0);
+  const [inspection, setInspection, wasInspected] = useInspection(form);
+  const [problems, setProblems] = useState<readonly string[]>([]);
+  const [hasNewVariables, setHasNewVariables] = useState(false);
+  const [plan, setPlan] = useState<Plan>();
+  const hasClusterDrifted = useHasClusterDrifted(plan === undefined ? readSaved : undefined);
+  const rehearsesNewImages = updatesOf(useNamespace(initial.namespace)).some(({ schedule }) => schedule);
+  const action = useAction();
+  const textarea = useRef<HTMLTextAreaElement>(null);
+  /** The saved version on which the user's edits are based. */
+  const base = useRef(initial);
+  const update = (fields: Partial<FileForm>) => setForm((before) => ({ ...before, ...fields }));
+  const showPreview = (purpose?: string) => {
+    const recreate = purpose === "redeploy" || undefined;
+    setProblems([]);
+    void action.run(async () => {
+      // Merge the edits into the latest saved files, because another user may have deployed while the form was open.
+      const latest = (await readSaved?.()) ?? base.current;
+      const merged = {
+        ...rebaseForm(form, base.current, latest),
+        ...(purpose === "pull" && { pull: true }),
+        ...(purpose === "pull-untried" && { pull: true, skipRehearsal: true }),
+        ...(purpose === "template" && { files: await readNewerTemplate(latest.files) }),
+      };
+      base.current = latest;
+      setForm(merged);
+      const request = requestOf(merged);
+      if (request === undefined) throw new Error(texts.noFiles);
+      const response = await previewFiles({ ...request, recreate });
+      const { preview, problem = "", variables, servicesToBuild } = response;
+      const usedVariables = response.isDockerfileApp || response.readsDotEnv ? undefined : variables;
+      const wasShown = (name: string) => inspection?.variables.some((one) => one.name === name);
+      // The saved files have been deployed without the variables that they lack.
+      const hasNewFiles = readSaved === undefined || JSON.stringify(merged.files) !== JSON.stringify(latest.files);
+      const foundNewVariables =
+        hasNewFiles &&
+        variables.some((one) => lacksValue(one) && !wasShown(one.name) && !request.variables?.[one.name]);
+      setInspection(response);
+      setHasNewVariables(foundNewVariables);
+      if (preview === undefined || preview.problems.length > 0) setProblems(preview?.problems ?? [problem]);
+      else if (!foundNewVariables || recreate)
+        setPlan({
+          request: { ...request, ...requestOf(merged, usedVariables, latest.variables), recreate },
+          preview,
+          servicesToBuild,
+        });
+    });
+  };
+  useEffect(
+    () => void (["redeploy", "pull", "pull-untried", "template"].includes(step ?? "") && showPreview(step)),
+    [],
+  );
+  if (plan !== undefined) {
+    // Warn if the deploy would revert changes that were made directly in the cluster. There are two ways to detect
+    // this:
+    // - A redeploy (`recreate`) applies the saved files unedited, so any change in its preview is such a revert.
+    // - A normal deploy uses `hasClusterDrifted`. So does a redeploy that must build images, because its preview has
+    //   placeholder image names, which always look like changes.
+    const revertsClusterChanges =
+      plan.request.recreate && !plan.servicesToBuild?.length ? revertsChanges(plan.preview) : hasClusterDrifted;
+    return (
+      <Review {...plan} revertsClusterChanges={revertsClusterChanges} nowMs={nowMs} onBack={() => setPlan(undefined)} />
+    );
+  }
+
+  const submit = (event: Event) => {
+    event.preventDefault();
+    showPreview();
+  };
+  const goToLineButton = (problem: string) => {
+    const position = positionOf(form.files, problem);
+    if (position === undefined) return null;
+    const selectLine = () => {
+      setSelectedIndex(position.index);
+      // Wait for the next render, when the textarea contains the newly selected file.
+      requestAnimationFrame(() => {
+        const area = textarea.current;
+        area?.focus();
+        area?.setSelectionRange(position.from, position.to);
+        area?.scrollTo(0, (position.line - 4) * Number.parseFloat(getComputedStyle(area).lineHeight));
+      });
+    };
+    return (
+      <button type="button" onClick={selectLine}>
+        {strings.goToLine(position.line)}
+      </button>
+    );
+  };
+  const inputProps = (key: "name" | "namespace" | "profiles") => ({
+    ...plainTextInputProps,
+    value: form[key],
+    onInput: ({ currentTarget }: { readonly currentTarget: HTMLInputElement }) =>
+      update({ [key]: currentTarget.value }),
+  });
+  const checkbox = (key: "pull" | "skipRehearsal") => (
+    <label class="choice">
+      <input type="checkbox" checked={form[key] === true} onChange={() => update({ [key]: !form[key] })} />
+      {texts[key]}
+    </label>
+  );
+  const driftNotice = hasClusterDrifted && <Notice tone="warning">{strings.review.revertWarning}</Notice>;
+  const variablesCard = (
+    <Variables
+      variables={inspection?.variables ?? []}
+      values={form.variables}
+      canAdd={inspection?.isDockerfileApp || inspection?.readsDotEnv}
+      onChange={(name, value) =>
+        setForm((before) => ({ ...before, variables: { ...before.variables, [name]: value } }))
+      }
+    />
+  );
+  const domainsCard = (
+    <Card title={texts.domains}>
+      <AddressFields values={form} onChange={update} isExpanded={step === "domains"} />
+    </Card>
+  );
+  const footer = (
+    <>
+      {hasNewVariables && <Notice tone="info">{texts.variablesRequired}</Notice>}
+      <PreviewButton action={action} problems={problems} renderAfterProblem={goToLineButton} />
+    </>
+  );
+  if (step === "domains" || step === "variables")
+    return (
+      <form onSubmit={submit}>
+        {driftNotice}
+        {step === "domains" && domainsCard}
+        {step === "variables" && <p class="quiet">{texts.variablesInFiles}</p>}
+        {step === "variables" && (wasInspected ? variablesCard : <Loading />)}
+        {footer}
+      </form>
+    );
+  return (
+    <form onSubmit={submit}>
+      {form.files.every(({ path, text = "" }) => path === "" && text.trim() === "") && (
+        <SavedFilesLinks namespace={namespaceFilter} />
+      )}
+      {driftNotice}
+      <FileEditor
+        files={form.files}
+        selectedIndex={selectedIndex}
+        inspection={inspection}
+        textarea={textarea}
+        onChange={(files, index) => {
+          update({ files });
+          setSelectedIndex(index);
+        }}
+      />
+      {variablesCard}
+      {domainsCard}
+      <Card title={texts.project}>
+        <div class="fields">
+          <Field label={texts.name} hint={texts.nameHint}>
+            <input {...inputProps("name")} maxLength={63} placeholder={inspection?.project} />
+          </Field>
+          <Field label={strings.namespace} hint={texts.namespaceHint}>
+            <input {...inputProps("namespace")} />
+          </Field>
+          <Field label={texts.profiles} hint={texts.profilesHint}>
+            <input {...inputProps("profiles")} />
+          </Field>
+        </div>
+        <ServiceFields values={form} onChange={update} isDockerfileApp={inspection?.isDockerfileApp} />
+        <label class="choice">
+          <input
+            type="checkbox"
+            checked={form.rehearse === true}
+            onChange={() => update({ rehearse: !form.rehearse })}
+          />
+          {texts.rehearse}
+        </label>
+        {(form.rehearse || rehearsesNewImages) && checkbox("skipRehearsal")}
+        {readSaved && checkbox("pull")}
+        {(inspection?.isDockerfileApp || form.files.some(({ text = "" }) => /\bbuild"?:/.test(text))) && (
+          <label class="choice">
+            <input type="checkbox" checked={form.noCache} onChange={() => update({ noCache: !form.noCache })} />
+            {texts.noCache}
+          </label>
+        )}
+        {form.files.some(({ text = "" }) => /\bbuild"?:/.test(text)) && (
+          <label class="choice">
+            <input
+              type="checkbox"
+              checked={form.buildsNamedImages}
+              onChange={() => update({ buildsNamedImages: !form.buildsNamedImages })}
+            />
+            {texts.buildsNamedImages}
+          </label>
+        )}
+        <label class="choice">
+          <input type="checkbox" checked={form.prune} onChange={() => update({ prune: !form.prune })} />
+          {texts.prune}
+        </label>
+      </Card>
+      {footer}
+    </form>
+  );
+}
+
+/**
+ * Returns whether the objects in the cluster differ from the saved files. While `readSaved` is undefined, the hook
+ * keeps its last result. It checks again when `readSaved` becomes defined.
+ */
+function useHasClusterDrifted(readSaved: (() => Promise<FileForm>) | undefined): boolean {
+  const [hasClusterDrifted, setHasClusterDrifted] = useState(false);
+  useEffect(() => {
+    const check = async () => {
+      const request = readSaved && requestOf(await readSaved());
+      if (request !== undefined) setHasClusterDrifted(revertsChanges((await previewFiles(request)).preview));
+    };
+    // Ignore failures here, because the user's own preview reports them.
+    check().catch(() => undefined);
+  }, [readSaved === undefined]);
+  return hasClusterDrifted;
+}
+
+/**
+ * Asks the server which variables and files the project needs. A request is sent when the user pauses typing. At most
+ * one request is in flight.
+ */
+function useInspection(form: FileForm) {
+  const [inspection, setInspection] = useState<Inspection>();
+  const [wasInspected, setInspected] = useState(false);
+  const queue = useRef<Promise<unknown>>(Promise.resolve());
+  useEffect(() => {
+    const request = requestOf({ ...form, ...domainFormOf({}) });
+    if (request === undefined) return setInspection(undefined);
+    let isCurrent = true;
+    const inspect = async () => {
+      // Ignore failures here, because the user's own preview reports them.
+      const result = isCurrent && (await inspectFiles(request).catch(() => undefined));
+      if (result && isCurrent) setInspection(result);
+      setInspected(true);
+    };
+    const timer = setTimeout(() => {
+      queue.current = queue.current.then(inspect);
+    }, typingPauseMs);
+    return () => {
+      isCurrent = false;
+      clearTimeout(timer);
+    };
+  }, [form.files, form.profiles, form.buildsNamedImages]);
+  return [inspection, setInspection, wasInspected] as const;
+}
+
+/** Links to the saved files of the apps that are not from Git. */
+function SavedFilesLinks({ namespace }: { readonly namespace: string | undefined }) {
+  const apps = useRecordConfigMaps(namespace).items.flatMap(({ metadata, data }) =>
+    parseRecord(data?.[recordKey]).flatMap(({ id, owner }) =>
+      owner.type === "source" || data?.[releasesKey] === undefined
+        ? []
+        : { ...id, namespace: metadata.namespace ?? "" },
+    ),
+  );
+  if (apps.length === 0) return null;
+  return (
+    <Card title={texts.savedFilesTitle}>
+      <div class="buttons">
+        {apps.map(({ type, namespace: own, name }) => (
+          <a key={`${own}/${type}/${name}`} class="button" href={linkTo("deploy", "file", own, name)}>
+            <Icon name="edit" />
+            {texts.edit(own === name ? name : `${name} (${own})`)}
+          </a>
+        ))}
+      </div>
+    </Card>
+  );
+}

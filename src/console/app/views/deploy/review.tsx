@@ -1,0 +1,237 @@
+import { useEffect, useRef, useState } from "preact/hooks";
+import type { FieldChange } from "../../../../apps/deploy/field_diff.ts";
+import type { Change, Preview } from "../../../../apps/deploy/preview.ts";
+import type { ApplyEvent, DeployRequest } from "../../../../apps/deploy/route/protocol.ts";
+import { Card, Failure } from "../../components.tsx";
+import { Badge, confirmAction, Icon, Notice, useAction } from "../../ui/index.ts";
+import { DiffLines } from "../diff_lines.tsx";
+import { applyFiles, confirmationFieldsOf, previewFiles } from "./deploy_api.ts";
+import { confirmHazards, HazardCheckboxes } from "./hazards.tsx";
+import { Progress } from "./progress.tsx";
+import { hasRunSucceeded, hazardsOf } from "./run_stream.ts";
+import { strings } from "./strings.ts";
+
+/**
+ * A deploy request whose preview has no errors. The preview may still list hazards (risks that the user must confirm).
+ */
+export interface Plan {
+  readonly request: DeployRequest;
+  readonly preview: Preview;
+  readonly servicesToBuild?: readonly string[] | undefined;
+}
+
+interface ReviewProps extends Plan {
+  /**
+   * True if deploying would revert changes that were made directly in the cluster. This happens if the request reuses
+   * the saved files of an earlier deploy, and the app has been modified since.
+   */
+  readonly revertsClusterChanges?: boolean;
+  readonly nowMs: number;
+  readonly onBack: () => void;
+}
+
+const { review: texts } = strings;
+/**
+ * The badge colour of each action. Changes are listed in the order of these keys. An "orphan" is an object that is no
+ * longer in the files but stays in the cluster.
+ */
+const tones = {
+  delete: "bad",
+  replace: "warning",
+  change: "info",
+  orphan: "warning",
+  create: "good",
+  unchanged: "neutral",
+} as const;
+const rank = ({ action }: Pick<Change, "action">) => Object.keys(tones).indexOf(action);
+const titleOf = ({ object }: Change) => `${object.kind} ${object.name}`;
+
+/** Shows a preview, and applies it if the user agrees. */
+export function Review({ request, preview, servicesToBuild = [], revertsClusterChanges, nowMs, onBack }: ReviewProps) {
+  const [events, setEvents] = useState<readonly ApplyEvent[]>();
+  const [remainingChanges, setRemainingChanges] = useState<Preview>();
+  const { run, isBusy, failure } = useAction();
+  const topElement = useRef<HTMLDivElement>(null);
+  // Move the keyboard focus to the top, because the button that was focused is no longer on the page.
+  useEffect(() => {
+    topElement.current?.focus({ preventScroll: true });
+    scrollTo(0, 0);
+  }, [events === undefined]);
+  const deploy = async (event: SubmitEvent) => {
+    event.preventDefault();
+    // A Compose project's other objects follow from its files and settings, so only its services need a question.
+    const removed =
+      preview.project !== undefined && preview.services !== undefined
+        ? preview.services.flatMap(({ action, name, text }) => (action === "delete" ? `${name}: ${text}` : []))
+        : preview.changes.filter(({ action }) => action === "delete" || action === "replace").map(titleOf);
+    const confirmation = {
+      title: texts.confirmTitle,
+      text: texts.confirmText(removed),
+      confirmLabel: texts.deploy,
+    };
+    if (removed.length > 0 && !(await confirmAction(confirmation))) return;
+    setEvents([]);
+    const hasStarted = await run(async () => {
+      const confirmedRequest = { ...request, ...confirmationFieldsOf(preview) };
+      let allEvents = await applyFiles(confirmedRequest, setEvents);
+      // Some hazards are found only by a build, a pull or a rehearsal, so the preview did not list them.
+      const hazards = servicesToBuild.length > 0 || request.pull || request.rehearse ? hazardsOf(allEvents) : [];
+      if (hazards.length > 0 && (await confirmHazards(hazards))) {
+        const allow = [...confirmedRequest.allow, ...hazards.map(({ id }) => id)];
+        allEvents = await applyFiles({ ...confirmedRequest, allow }, setEvents);
+      }
+      // If the server reported no result, for example because it restarted, preview again to find out what is left to
+      // apply.
+      if (hasRunSucceeded(allEvents) === undefined)
+        setRemainingChanges((await previewFiles(request).catch(() => undefined))?.preview);
+    });
+    if (!hasStarted) setEvents(undefined);
+  };
+  return (
+    <div class="review" ref={topElement} tabIndex={-1}>
+      {events === undefined ? (
+        <form onSubmit={deploy}>
+          <HazardCheckboxes hazards={preview.hazards} />
+          {revertsClusterChanges && <Notice tone="warning">{texts.revertWarning}</Notice>}
+          {request.pull && <Notice tone="info">{texts.pullNotice}</Notice>}
+          {request.recreate && <Notice tone="info">{texts.recreateNotice}</Notice>}
+          {servicesToBuild.length > 0 && <Notice tone="info">{texts.buildNotice(servicesToBuild)}</Notice>}
+          <Changes preview={preview} />
+          <Failure failure={failure} />
+          <div class="buttons">
+            <button type="submit" class="primary">
+              <Icon name="deploy" />
+              {texts.deploy}
+            </button>
+            <button type="button" onClick={onBack}>
+              {texts.back}
+            </button>
+          </div>
+        </form>
+      ) : (
+        <Progress
+          preview={preview}
+          events={events}
+          remainingChanges={remainingChanges}
+          isRunning={isBusy}
+          nowMs={nowMs}
+          onBack={onBack}
+        />
+      )}
+    </div>
+  );
+}
+
+interface ChangesProps {
+  readonly preview: Preview;
+  readonly wording?: Readonly<Record<"noChanges" | "orphans", string>>;
+}
+
+export function Changes({ preview, wording = texts }: ChangesProps) {
+  const { namespace, project, changes, notes, kept, services = [], edits = [] } = preview;
+  const changed = changes.filter(({ action }) => action !== "unchanged").sort((a, b) => rank(a) - rank(b));
+  return (
+    <>
+      {notes.length > 0 && (
+        <Notice tone="warning">
+          <strong>{texts.notes}</strong>
+          <ul>
+            {notes.map((note) => (
+              <li key={note}>{note}</li>
+            ))}
+          </ul>
+        </Notice>
+      )}
+      {edits.length > 0 && (
+        <Card title={texts.edits}>
+          {edits.map(({ path = "", action, lines }) => (
+            <div key={path} class="edit">
+              <p>
+                <strong>{path || texts.settings}</strong>{" "}
+                <span class="quiet">
+                  {texts.editActions[action]}
+                  {lines.length === 0 && action !== "removed" && texts.linesHidden}
+                </span>
+              </p>
+              {lines.length > 0 && <DiffLines lines={lines} />}
+            </div>
+          ))}
+        </Card>
+      )}
+      <Card title={texts.title(project ?? namespace)}>
+        {changed.length === 0 && services.every(({ action }) => action === "unchanged") && <p>{wording.noChanges}</p>}
+        <ul class="deploy-changes services">
+          {services
+            .toSorted((a, b) => rank(a) - rank(b))
+            .map(({ name, action, text }, index) => (
+              <li key={index} class="row">
+                <strong>{name}</strong>
+                <Badge tone={tones[action]}>{text}</Badge>
+              </li>
+            ))}
+        </ul>
+        {changed.some(({ action, object }) => action === "orphan" && object.kind !== "PersistentVolumeClaim") && (
+          <p class="quiet">{wording.orphans}</p>
+        )}
+        {/* Manifests are written as objects, so their owner sees those at once. */}
+        <details open={project === undefined || services.length === 0}>
+          <summary>{texts.objects(namespace)}</summary>
+          <ul class="deploy-changes">
+            {changed.map((change) => (
+              <li key={JSON.stringify(change.object)}>
+                <ChangeRow change={change} namespace={namespace} />
+              </li>
+            ))}
+          </ul>
+          {changed.length < changes.length && <p class="quiet">{texts.unchanged(changes.length - changed.length)}</p>}
+          {kept.map(({ object, reason }) => (
+            <p key={JSON.stringify(object)} class="quiet">
+              {texts.keptBecause(object, reason)}
+            </p>
+          ))}
+        </details>
+      </Card>
+    </>
+  );
+}
+
+function ChangeRow({ change, namespace }: { readonly change: Change; readonly namespace: string }) {
+  const { action, object, fields } = change;
+  const title = (
+    <>
+      <Badge tone={tones[action]}>{texts.actions[action]}</Badge>
+      <span>
+        {object.kind} <strong>{object.name}</strong>
+        {(object.namespace ?? namespace) !== namespace && ` (${object.namespace})`}
+      </span>
+    </>
+  );
+  if (fields.length === 0) return <div class="row">{title}</div>;
+  return (
+    <details open={action !== "create"}>
+      <summary class="row">
+        {title}
+        <Icon name="chevron" />
+      </summary>
+      <dl>{fields.map(fieldRows)}</dl>
+    </details>
+  );
+}
+
+function fieldRows({ path, before, after }: FieldChange) {
+  return (
+    <div key={path}>
+      <dt>{path}</dt>
+      {before !== undefined && (
+        <dd class="before">
+          <del title={texts.before}>{before}</del>
+        </dd>
+      )}
+      {after !== undefined && (
+        <dd class="after">
+          <ins title={texts.after}>{after}</ins>
+        </dd>
+      )}
+    </div>
+  );
+}

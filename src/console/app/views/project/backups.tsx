@@ -1,0 +1,89 @@
+/** The parts of a project's page that are about its backups. */
+import type { BackupsOverview, VolumeSummary } from "../../../../wherry_api/storage/data_api.ts";
+import { Card, Failure, useShowMore } from "../../components.tsx";
+import { linkTo, type Polled } from "../../hooks.ts";
+import type { Project } from "../../model/projects.ts";
+import { lacksBackup } from "../../model/volumes.ts";
+import { Notice, useAction } from "../../ui/index.ts";
+import { localTime } from "../data/backups.tsx";
+import { sendDataRequest } from "../data/requests.ts";
+import { strings } from "./strings.ts";
+
+const { backups: texts } = strings;
+const [backupsLink, scheduleLink] = [linkTo("data", "backups"), linkTo("data", "backups", "schedule")];
+
+interface BackupProps {
+  readonly project: Project;
+  readonly overview: Polled<BackupsOverview>;
+}
+
+/** Renders nothing unless some of the project's data has never been backed up. */
+export function NoBackupNotice({
+  project,
+  overview,
+  volumes,
+}: BackupProps & { readonly volumes: readonly VolumeSummary[] }) {
+  const { run, isBusy, failure } = useAction();
+  const unsaved = volumes.filter(lacksBackup);
+  if (unsaved.length === 0) return null;
+  const backUp = async () => {
+    if (await run(() => sendDataRequest("POST", "backups"))) location.hash = backupsLink;
+  };
+  const link = (href: string, title: string) => (
+    <a class="button primary" href={href}>
+      {title}
+    </a>
+  );
+  const nextStep = ({ schedule, running, problems }: BackupsOverview) => {
+    if (schedule === undefined) return link(scheduleLink, texts.setUp);
+    if (!schedule.volumes || (!schedule.bindMounts && unsaved.some(({ isBindMount }) => isBindMount)))
+      return link(scheduleLink, texts.include);
+    if (running || problems.length > 0) return link(backupsLink, running ? texts.seeProgress : texts.seeWhy);
+    return (
+      <button type="button" class="primary" disabled={isBusy} onClick={backUp}>
+        {texts.backUpNow}
+      </button>
+    );
+  };
+  const names = unsaved.map(({ claim, name }) => claim ?? name);
+  return (
+    <Notice tone="warning">
+      <p>
+        <b>{texts.missing(project.name)}</b> {texts.risk(names)} {overview.failure?.status === 403 && texts.askToSetUp}
+      </p>
+      {overview.value && nextStep(overview.value)}
+      <Failure failure={failure} />
+    </Notice>
+  );
+}
+
+export function BackupsCard({ project: { namespace, name }, overview: { value, failure } }: BackupProps) {
+  // A backup for a fork may have another app's data.
+  const fullBackups = (value?.backups ?? []).filter(({ fork }) => fork === undefined);
+  const [backups, showMoreButton] = useShowMore(fullBackups, 3);
+  const drills = (value?.failedDrills ?? []).filter((one) => one.namespace === namespace && (one.app ?? name) === name);
+  return (
+    <Card title={texts.title} actions={value?.schedule && <a href={backupsLink}>{texts.manage}</a>}>
+      {failure?.status === 403 ? <p>{texts.askToRestore}</p> : <Failure failure={failure} />}
+      {[...(value?.problems ?? []), ...drills.map(({ text }) => text)].map((problem) => (
+        <Notice key={problem} tone="warning">
+          {problem}
+        </Notice>
+      ))}
+      {value !== undefined && fullBackups.length === 0 && <p>{texts.none}</p>}
+      <ul class="entries">
+        {backups.map(({ name: backup, created, hasVolumeData }) => (
+          <li key={backup}>
+            <span>
+              {localTime(created)} {!hasVolumeData && <small>{texts.withoutData}</small>}
+            </span>
+            <a class="button" href={linkTo("data", "backups", backup, namespace, name)}>
+              {texts.restore}
+            </a>
+          </li>
+        ))}
+      </ul>
+      {showMoreButton}
+    </Card>
+  );
+}

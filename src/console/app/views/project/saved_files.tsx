@@ -1,0 +1,77 @@
+/** Finds the files and variables that a project's newest release has saved. */
+import { useEffect, useState } from "preact/hooks";
+import {
+  type DeployRequest,
+  type SavedApp,
+  savedFilesLabel,
+  savedObjectsKey,
+} from "../../../../apps/deploy/route/protocol.ts";
+import { linkTo, usePolled } from "../../hooks.ts";
+import { manifestSetNameOf } from "../../model/origins.ts";
+import { pathOf } from "../../model/paths.ts";
+import type { Project } from "../../model/projects.ts";
+import type { ConfigObject } from "../../model/settings/entries.ts";
+import { findSavedApp, parseSavedJson } from "../deploy/deploy_api.ts";
+
+export interface SavedFiles {
+  readonly editLink: string;
+  readonly variables: readonly string[];
+  readonly request: DeployRequest;
+}
+
+/** Returns the form for one part of a Compose project's settings, or undefined if the user can reach none. */
+export function settingsLinkOf(
+  { namespace, name }: Pick<Project, "namespace" | "name">,
+  part: "domains" | "variables",
+  source: string | undefined,
+  files: SavedFiles | undefined,
+): string | undefined {
+  if (source !== undefined) return linkTo("sources", source, part);
+  return files && linkTo("project", namespace, name, part);
+}
+
+type SavedSecret = ConfigObject & { readonly metadata: { readonly labels?: Readonly<Record<string, string>> } };
+
+/**
+ * Returns the ID (namespace and name) of a project's saved files, if an earlier Wherry version deployed the project.
+ * Those versions stored no deployment record, which normally provides the ID. However, each Secret with saved files
+ * lists the objects that were deployed, so this hook searches for the Secret that lists the project's apps.
+ */
+export function useLegacyFilesId({ namespace, apps }: Project, isEnabled: boolean) {
+  const path = isEnabled ? `${pathOf("v1", "secrets", namespace)}?labelSelector=${savedFilesLabel}` : undefined;
+  const { value, failure } = usePolled<{ readonly items?: readonly SavedSecret[] }>(path, 60_000);
+  const manifestSets = (value?.items ?? []).map((secret) => ({
+    name: secret.metadata.labels?.[savedFilesLabel],
+    objects: parseSavedJson(secret, savedObjectsKey),
+  }));
+  const name = manifestSetNameOf(manifestSets, apps);
+  return {
+    id: name === undefined ? undefined : { namespace, name },
+    loaded: !isEnabled || (value ?? failure) !== undefined,
+  };
+}
+
+/** The files are read again when `version` changes. */
+export function useSavedFiles(
+  id: { readonly namespace: string; readonly name: string } | undefined,
+  isEnabled: boolean,
+  version: string,
+) {
+  const app = id && isEnabled ? { namespace: id.namespace, name: id.name } : undefined;
+  const [saved, setSaved] = useState<SavedApp>();
+  useEffect(() => {
+    let isCurrent = true;
+    const show = (result: SavedApp) => isCurrent && setSaved(result);
+    if (app !== undefined) findSavedApp(app).then(show, () => show({}));
+    return () => {
+      isCurrent = false;
+    };
+  }, [app?.namespace, app?.name, version]);
+  const files: SavedFiles | undefined = app &&
+    saved?.request && {
+      editLink: linkTo("deploy", "file", app.namespace, app.name),
+      variables: Object.keys(saved.request.variables ?? {}),
+      request: saved.request,
+    };
+  return { files, loaded: app === undefined || saved !== undefined };
+}

@@ -1,0 +1,136 @@
+import { useEffect, useState } from "preact/hooks";
+import type { DeploymentId } from "../../../../apps/deploy/record/record.ts";
+import { appliedReleases, type Release } from "../../../../apps/deploy/releases/release.ts";
+import type { ReleaseLog } from "../../../../apps/deploy/route/protocol.ts";
+import { wherryCommand } from "../../../../health/diagnosis/command_text.ts";
+import { Card, Command, Failure } from "../../components.tsx";
+import { linkTo } from "../../hooks.ts";
+import { Badge, Icon, useAction } from "../../ui/index.ts";
+import { readReleaseLog } from "../deploy/deploy_api.ts";
+import { ago, CommitLine } from "../sources/source_parts.tsx";
+import { LogText } from "./log_text.tsx";
+import { strings } from "./strings.ts";
+import { useReleases } from "./use_releases.ts";
+
+const tones = { deployed: "good", failed: "bad", unfinished: "warning" } as const;
+
+/** Returns the release's number. For a rollback, returns the number of the restored release instead. */
+const originalReleaseNumber = ({ restores, number }: Release) => restores ?? number;
+
+function canRestore(release: Release, current: Release | undefined): boolean {
+  const isAlreadyDeployed =
+    current?.outcome === "deployed" && originalReleaseNumber(current) === originalReleaseNumber(release);
+  return release.outcome === "deployed" && release.isSaved === true && !isAlreadyDeployed;
+}
+
+interface ReleasesProps {
+  /** Identifies a deployment: a Compose project or a named set of manifests, not a Kubernetes Deployment. */
+  readonly id: DeploymentId;
+  /** Whether the card's title includes the deployment's name. Set it if the page shows several deployments. */
+  readonly showsName?: boolean;
+  readonly nowMs: number;
+}
+
+/**
+ * A card that lists a deployment's releases. Each release records one deploy or rollback. Renders nothing if there are
+ * no releases.
+ */
+export function Releases({ id, showsName, nowMs }: ReleasesProps) {
+  const releases = useReleases(id.namespace)(id);
+  const [current] = appliedReleases(releases);
+  if (releases.length === 0) return null;
+  return (
+    <Card title={showsName ? strings.titleWithName(id.name) : strings.title}>
+      <ul class="deploy-changes releases">
+        {releases.map((release) => (
+          <li key={release.number}>
+            <ReleaseRow id={id} release={release} nowMs={nowMs} />
+            {canRestore(release, current) && (
+              <a
+                class="button"
+                aria-label={strings.rollBackTo(release.number)}
+                href={linkTo("rollback", id.namespace, id.type, id.name, `${release.number}`)}
+              >
+                <Icon name="history" />
+                {strings.rollBack}
+              </a>
+            )}
+          </li>
+        ))}
+      </ul>
+      <Command line={wherryCommand(["releases", id.name], id.namespace)} />
+    </Card>
+  );
+}
+
+interface ReleaseProps {
+  readonly id: DeploymentId;
+  readonly release: Release;
+  readonly nowMs: number;
+}
+
+/** Shows the release's number, commit, user and age. */
+export function ReleaseTitle({ release, nowMs }: Omit<ReleaseProps, "id">) {
+  const { number, restores, commit, user, via, at, failure } = release;
+  const bylineParts = [`${user} (${strings.via.get(via) ?? via})`, ago(at, nowMs)];
+  return (
+    <span class="release-title">
+      <strong>{strings.release(number)}</strong>
+      {restores !== undefined && ` (${strings.rollbackNote(restores)})`} {commit && <CommitLine commit={commit} />}
+      <small>{bylineParts.concat(commit ? strings.committedBy(commit.author) : []).join(", ")}</small>
+      {failure && <small>{failure}</small>}
+    </span>
+  );
+}
+
+function ReleaseRow({ id, release, nowMs }: ReleaseProps) {
+  const [isOpen, setOpen] = useState(false);
+  const { outcome } = release;
+  return (
+    <details onToggle={({ currentTarget }) => setOpen(currentTarget.open)}>
+      <summary class="row">
+        <Icon name="chevron" />
+        <Badge tone={tones[outcome]}>{release.isFailedBuild ? strings.buildFailed : strings.outcomes[outcome]}</Badge>
+        <ReleaseTitle release={release} nowMs={nowMs} />
+      </summary>
+      {/* The log is stored only when the deploy finishes. `key={outcome}` remounts the details then, to reload it. */}
+      {isOpen && <ReleaseDetails key={outcome} id={id} release={release} />}
+    </details>
+  );
+}
+
+function ReleaseDetails({ id, release: { number, images, changes } }: Omit<ReleaseProps, "nowMs">) {
+  const [logs, setLogs] = useState<ReleaseLog>();
+  const { run, failure } = useAction();
+  useEffect(() => void run(async () => setLogs(await readReleaseLog({ id, number }))), []);
+  const imageLines = images.map(({ workload, image }) => `${workload}: ${image}`);
+  const changeLines = changes.map(({ object, action, fields }) => `${object}: ${action} ${fields.join(", ")}`);
+  return (
+    <>
+      <dl>
+        <Lines title={strings.images} lines={imageLines} />
+        <Lines title={strings.changes} lines={changeLines} />
+      </dl>
+      <Failure failure={failure} />
+      {logs?.buildLog && <LogText label={strings.buildLog} text={logs.buildLog} />}
+      {logs?.log && <LogText label={strings.log} text={logs.log} />}
+      {logs?.containerLogs?.map(({ pod, container, hasFailed, lines }) => (
+        <div key={pod + container}>
+          <p class="quiet">{strings.containerLog(container, hasFailed)}</p>
+          <LogText label={pod} text={lines.join("\n") || strings.noOutput} />
+        </div>
+      ))}
+      {logs?.log === "" && logs.buildLog === "" && <p class="quiet">{strings.noLog}</p>}
+    </>
+  );
+}
+
+function Lines({ title, lines }: { readonly title: string; readonly lines: readonly string[] }) {
+  if (lines.length === 0) return null;
+  return (
+    <div>
+      <dt>{title}</dt>
+      <dd>{lines.join("\n")}</dd>
+    </div>
+  );
+}

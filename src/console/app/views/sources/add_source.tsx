@@ -1,0 +1,123 @@
+import { useState } from "preact/hooks";
+import type { SourceInspection } from "../../../../apps/sources/source.ts";
+import { nameFromUrl, objectText } from "../../../../apps/sources/source_text.ts";
+import { Card, Failure } from "../../components.tsx";
+import { linkTo } from "../../hooks.ts";
+import { domainFormOf } from "../../model/deploy/domain_form.ts";
+import { emptyForm, newSourceOf, type SourceForm } from "../../model/source_form.ts";
+import { Field, Notice, useAction } from "../../ui/index.ts";
+import { DomainFields } from "../deploy/domain_fields.tsx";
+import { Variables } from "../deploy/variables.tsx";
+import { inspectSource, saveSource } from "./source_api.ts";
+import { SourceFields, useSourceForm } from "./source_fields.tsx";
+import { CommitLine } from "./source_parts.tsx";
+import { strings } from "./strings.ts";
+
+/** Returns a key that changes whenever an edit to the form requires the repository to be inspected again. */
+const inspectionKeyOf = ({ url, ref, path, profiles, name, namespace, buildsNamedImages }: SourceForm) =>
+  JSON.stringify([url, ref, path, profiles, name, namespace, buildsNamedImages]);
+
+/**
+ * The form for adding a Git source (a repository that the cluster deploys from). The first submit inspects the
+ * repository, and the second submit deploys it. `namespace` is the console's selected namespace, which is used for
+ * manifests that do not specify their own.
+ */
+export function AddSource({ namespace }: { readonly namespace: string | undefined }) {
+  const text = strings.form;
+  const form = useSourceForm(emptyForm);
+  const [variables, setVariables] = useState<Readonly<Record<string, string>>>({});
+  const [lastInspection, setLastInspection] = useState<{ readonly key: string; readonly result: SourceInspection }>();
+  const { run, isBusy, failure } = useAction();
+  const key = inspectionKeyOf(form.values);
+  const inspection = lastInspection?.key === key ? lastInspection.result : undefined;
+  // `detected` is the type of project found in the repository: "compose", "dockerfile" or "manifests".
+  const isTypeDetected = inspection?.detected !== undefined;
+  const showsDomainAndVariables = isTypeDetected && inspection.detected !== "manifests";
+  const submit = (event: SubmitEvent) => {
+    event.preventDefault();
+    void run(async () => {
+      // Send only the visible fields, because hidden ones may have been filled in for another repository.
+      const values = showsDomainAndVariables ? form.values : { ...form.values, ...domainFormOf({}), variables: "" };
+      const visibleVariables = Object.entries(variables).filter(([name]) =>
+        inspection?.variables.some((one) => one.name === name),
+      );
+      const request = newSourceOf(values, namespace, Object.fromEntries(visibleVariables));
+      if (!isTypeDetected) return setLastInspection({ key, result: await inspectSource(request) });
+      const source = await saveSource("POST", [], request);
+      if (source) location.hash = linkTo("sources", source.name);
+    });
+  };
+  return (
+    <form class="source-form" aria-label={text.title} onSubmit={submit}>
+      <div class="card">
+        <Field label={text.url} hint={text.urlHint}>
+          <input {...form.inputProps("url")} required placeholder="https://git.example.com/team/shop.git" />
+        </Field>
+        <SourceFields form={form}>
+          <Field label={text.name}>
+            <input {...form.inputProps("name")} placeholder={nameFromUrl(form.values.url)} />
+          </Field>
+          <Field label={text.namespace}>
+            <input {...form.inputProps("namespace")} placeholder={text.namespacePlaceholder} />
+          </Field>
+        </SourceFields>
+      </div>
+      {inspection && <InspectionCard inspection={inspection} />}
+      {showsDomainAndVariables && (
+        <>
+          <Variables
+            variables={inspection.variables}
+            values={variables}
+            onChange={(name, value) => setVariables((before) => ({ ...before, [name]: value }))}
+          />
+          <Card title={strings.settings}>
+            <DomainFields
+              values={form.values}
+              onChange={form.set}
+              isDockerfileApp={inspection.detected === "dockerfile"}
+            />
+            <Field label={inspection.variables[0] ? text.otherVariables : text.variables} hint={text.variablesHint}>
+              <textarea {...form.inputProps("variables")} rows={3} />
+            </Field>
+          </Card>
+        </>
+      )}
+      <Failure failure={failure} />
+      <div class="buttons">
+        <button type="submit" class="primary" disabled={isBusy}>
+          {isBusy ? text.checking : isTypeDetected ? text.submit : text.inspect}
+        </button>
+      </div>
+    </form>
+  );
+}
+
+function InspectionCard({ inspection }: { readonly inspection: SourceInspection }) {
+  const { detected: texts } = strings;
+  const { detected, commit, namespace = "", services, objects, problem } = inspection;
+  const summaryLines =
+    detected === "manifests"
+      ? objects.map((object) => objectText(object, namespace))
+      : services.map(({ name, isBuilt }) => `${name}: ${isBuilt ? texts.built : texts.usesExistingImage}`);
+  return (
+    <Card title={texts.title}>
+      <p class="release-title">
+        {detected && <strong>{texts.types[detected]}</strong>}
+        {detected && namespace && texts.namespace(namespace)}
+        <small>
+          <CommitLine commit={commit} />
+        </small>
+      </p>
+      {problem && (
+        <Notice tone={detected ? "warning" : "bad"}>
+          <div class="source-message">{problem}</div>
+        </Notice>
+      )}
+      <ul class="source-list">
+        {summaryLines.map((line) => (
+          <li key={line}>{line}</li>
+        ))}
+      </ul>
+    </Card>
+  );
+}

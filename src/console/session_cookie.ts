@@ -1,0 +1,57 @@
+/**
+ * The session cookie of a signed-in user. Browsers send a cookie to every port of a host, so any other HTTPS
+ * application at the console's address receives it too. The cookie is therefore valid only together with a session key,
+ * which the page keeps in localStorage.
+ */
+import { timingSafeEqual } from "node:crypto";
+import { z } from "zod";
+import type { Random } from "../env/random.ts";
+import { type CookieKeyOptions, EncryptedCookie } from "./encrypted_cookie.ts";
+
+const Session = z.object({ token: z.string(), key: z.string() });
+
+export class SessionCookie {
+  readonly #cookie: EncryptedCookie<z.infer<typeof Session>>;
+  readonly #random: Random;
+
+  constructor(options: CookieKeyOptions) {
+    // Earlier Wherry releases do not check the session key, so they must not be able to decrypt this cookie. The "2" in
+    // `purpose` ensures that, because the encryption key is derived from `purpose`.
+    const spec = { purpose: "wherry console session 2", maxAgeSeconds: 12 * 3600, contentSchema: Session };
+    this.#cookie = new EncryptedCookie({ ...spec, name: "__Host-wherry", sameSite: "Strict" }, options);
+    this.#random = options.random;
+  }
+
+  /** Creates a session. Returns the Set-Cookie value, and the key that the page must send with it. */
+  create(token: string): { readonly cookie: string; readonly key: string } {
+    const key = this.#random.bytes(16).toHex();
+    return { cookie: this.#cookie.creationHeader({ token, key }), key };
+  }
+
+  /** The value of Set-Cookie that signs out. */
+  get deletionHeader(): string {
+    return this.#cookie.deletionHeader;
+  }
+
+  /**
+   * Whether the request has a valid cookie. That alone does not authenticate the request, which also needs the session
+   * key.
+   */
+  hasValidCookie(request: Request): boolean {
+    return this.#cookie.read(request) !== undefined;
+  }
+
+  /** The user's token, if the request has a valid cookie and `key` belongs to that cookie. */
+  tokenOf(request: Request, key: string | undefined): string | undefined {
+    if (key === undefined) return undefined;
+    const session = this.#cookie.read(request);
+    if (session === undefined) return undefined;
+    const [actual, expected] = [Buffer.from(key), Buffer.from(session.key)];
+    return actual.length === expected.length && timingSafeEqual(actual, expected) ? session.token : undefined;
+  }
+}
+
+export const createSessionCookie = (options: CookieKeyOptions): SessionCookie => new SessionCookie(options);
+
+/** Whether browsers accept the cookie. They silently drop one that is longer than 4096 bytes (RFC 6265, 6.1). */
+export const fitsCookieSizeLimit = (setCookie: string) => setCookie.length <= 4096;

@@ -1,0 +1,193 @@
+/** Takes, chooses and opens the backup that a fork's data comes from. */
+
+import type { Item } from "../../cluster/inventory/item.ts";
+import { sleep } from "../../env/clock.ts";
+import { describeError } from "../../env/log.ts";
+import type { ForkRequest } from "../../wherry_api/storage/fork_api.ts";
+import type { Backup } from "../backup/archive.ts";
+import { BackupError } from "../backup/backup_error.ts";
+import type { Destination } from "../backup/destination.ts";
+import { lowScryptWorkFactor } from "../backup/encryption.ts";
+import { backupOwnerOf, keyFileName, manifestFileName, parseBackupName } from "../backup/names.ts";
+import { saveBackup } from "../backup/save.ts";
+import { type BackupSchedule, isRunningBackup } from "../backup/schedule.ts";
+import { checkDestination, hasRepository } from "../volumes/backup/destination_history.ts";
+import { type DataManifest, readManifest } from "../volumes/backup/manifest.ts";
+import { hasFailed } from "../volumes/backup/outcome.ts";
+import { findPassword } from "../volumes/backup/password.ts";
+import { prepareVolumeBackup } from "../volumes/backup/prepare_backup.ts";
+import { describeOutcome, describeProgress } from "../volumes/backup/report.ts";
+import { type Repository, repositoryName } from "../volumes/backup/repository.ts";
+import type { Snapshot } from "../volumes/backup/restic.ts";
+import { findBackupState, findSchedule } from "../volumes/backup/schedule_objects.ts";
+import type { ContentsSource, DataManifests } from "../volumes/restore/contents.ts";
+import { readyNodes } from "../volumes/restore/group_node.ts";
+import { listSnapshots } from "../volumes/restore/operations.ts";
+import { readClusterUid } from "../volumes/restore/run_plan.ts";
+import { readEarlierManifests, tryReadManifest } from "../volumes/restore/source.ts";
+import { type ForkContext, type ForkOutput, NotInBackup } from "./context.ts";
+
+const backupTimeoutMs = 24 * 3_600_000;
+const quietMs = 10_000;
+const readTimeoutMs = 10 * 60_000;
+
+export interface ForkSource extends ContentsSource {
+  readonly name: string;
+  /** Undefined if the objects were not asked for, or if the server has no key for them. */
+  readonly archive: Backup | undefined;
+  /** Undefined if the destination has no volume data. */
+  readonly repository: Repository | undefined;
+  readonly manifests: DataManifests;
+  readonly snapshots: readonly Snapshot[];
+}
+
+export async function requireDestination({ client }: ForkContext): Promise<BackupSchedule> {
+  const schedule = await findSchedule(client);
+  if (schedule !== undefined) return schedule;
+  throw new BackupError(
+    'a fork gets its data from a backup, and the cluster has no backup destination. Set one with "wherry backup schedule --to DIRECTORY" or "--to s3://BUCKET", or fork with --no-data',
+  );
+}
+
+const clusterTagOf = async ({ client }: ForkContext) =>
+  backupOwnerOf((await readClusterUid(client)) ?? "", "", "").cluster;
+
+/** Saves the cluster's objects and only these items, and returns the archive's name. Throws if an item is not saved. */
+export async function takeBackup(
+  context: ForkContext,
+  schedule: BackupSchedule,
+  fork: string,
+  items: readonly Item[],
+  output: ForkOutput,
+): Promise<string> {
+  const { client, clock, signal } = context;
+  const { to, s3, encryption: key } = schedule;
+  const settings = { ...(schedule.volumes || schedule.pausedVolumes), bindMounts: true };
+  const encryption = "passphrase" in key ? { ...key, workFactor: lowScryptWorkFactor } : key;
+  const work = async (destination: Destination) => {
+    let hasProgress = false;
+    await checkDestination(client, destination);
+    const volumes = await prepareVolumeBackup({
+      ...{ ...context, destination, encryption, settings },
+      target: { to, s3, memoryLimitBytes: settings.memoryLimitBytes },
+      only: new Set(items.map(({ id }) => id)),
+      onProgress(progress) {
+        hasProgress = true;
+        if (!("finished" in progress)) output({ type: "progress", text: describeProgress(progress) });
+        else if (progress.finished.saved) output({ type: "line", text: `Saved ${describeOutcome(progress.finished)}` });
+      },
+    });
+    const { name } = await saveBackup({
+      ...{ archive: await context.createArchive(volumes.hasVolumeData), encryption, destination, nowMs: clock.now() },
+      owner: { cluster: await clusterTagOf(context), fork },
+      yieldToOthers: () => sleep(clock, 0).then(() => signal.throwIfAborted()),
+    });
+    const waiting = clock.schedule(quietMs, () => {
+      if (!hasProgress) output({ type: "line", text: "Waiting for the node, which finishes other backup work first" });
+    });
+    const report = await volumes.save(name).finally(() => waiting.cancel());
+    const [problem] = [
+      ...report.items.filter((one) => hasFailed(one) && !one.saved).map(describeOutcome),
+      ...report.problems,
+    ];
+    if (problem !== undefined) throw new BackupError(problem);
+    return name;
+  };
+  output({ type: "line", text: `Backing up to ${to}` });
+  await context.withDestination(schedule, (destination) => destination.list());
+  return context.withDestination(schedule, work, backupTimeoutMs).catch((cause: unknown) => {
+    signal.throwIfAborted();
+    throw new BackupError(
+      `the backup failed: ${describeError(cause)}. To fork the newest existing backup instead, add --at 0s`,
+      { cause },
+    );
+  });
+}
+
+/** Returns this cluster's newest complete backup of everything, up to the requested time. */
+export async function chooseEarlierBackup(
+  context: ForkContext,
+  schedule: BackupSchedule,
+  data: Exclude<ForkRequest["data"], "none" | "new-backup">,
+): Promise<string> {
+  const { client } = context;
+  const [cluster, password, state] = [
+    await clusterTagOf(context),
+    await findPassword(client),
+    await findBackupState(client),
+  ];
+  const at = typeof data === "object" && "at" in data ? data.at : undefined;
+  const choose = async (destination: Destination) => {
+    const listing = await destination.list();
+    const files = listing.map(({ name }) => name);
+    if (typeof data === "object" && "backup" in data) {
+      if (parseBackupName(data.backup) && files.includes(data.backup)) return data.backup;
+      throw new BackupError(`${schedule.to} has no backup named ${data.backup}: see wherry backup list`);
+    }
+    let oldest: string | undefined;
+    for (const name of files.toSorted().reverse()) {
+      const { created, owner, fork } = parseBackupName(name) ?? {};
+      const isInterrupted = files.includes(keyFileName(name)) && !files.includes(manifestFileName(name));
+      if (created === undefined || fork !== undefined || isInterrupted || isRunningBackup(name, state)) continue;
+      // A manual backup's name has no cluster. Only this cluster's password opens its manifest.
+      const manifest =
+        owner || !password
+          ? undefined
+          : await tryReadManifest({ ...destination, list: async () => listing }, name, password);
+      if (owner ? owner.cluster !== cluster : manifest === undefined || manifest instanceof BackupError) continue;
+      if (at === undefined || Date.parse(created) <= Date.parse(at)) return name;
+      oldest = created;
+    }
+    throw new NotInBackup(
+      oldest === undefined
+        ? `${schedule.to} has no complete backup of this cluster yet`
+        : `${schedule.to} has no backup from ${at} or earlier: the oldest is from ${oldest}`,
+    );
+  };
+  return context.withDestination(schedule, choose, readTimeoutMs);
+}
+
+/**
+ * Opens a backup. The cluster has the password of its volume data, so that needs no key. With `isAlone`, the archive is
+ * not read, and no earlier backup stands in for missing data.
+ */
+export async function openForkSource(
+  context: ForkContext,
+  schedule: BackupSchedule,
+  name: string,
+  { isAlone = false, skipsCache = false } = {},
+): Promise<ForkSource> {
+  const { to, s3 } = schedule;
+  const opened = isAlone ? undefined : await context.openArchive(name);
+  const password = opened ? opened.repository?.password : await findPassword(context.client);
+  const read = async (destination: Destination) => {
+    if (password === undefined || !(await hasRepository(destination, repositoryName(password)))) return undefined;
+    const own = await readManifest(destination, name, password);
+    const manifests = new Map<string, DataManifest | BackupError>(
+      isAlone ? [] : await readEarlierManifests(destination, name, password),
+    );
+    return own === undefined ? manifests : manifests.set(name, own);
+  };
+  const manifests = opened?.manifests ?? (await context.withDestination(schedule, read, readTimeoutMs));
+  const repository = password === undefined || manifests === undefined ? undefined : { to, s3, password, skipsCache };
+  const snapshots = repository === undefined ? [] : await snapshotsIn(context, repository);
+  return {
+    ...{ name, path: `${to}/${name}`, repository, archive: opened?.backup, lacksKeyFile: opened?.lacksKeyFile },
+    backup: { manifest: { created: parseBackupName(name)?.created ?? "" } },
+    manifests: manifests ?? new Map(),
+    snapshots: snapshots.filter(({ tags }) => !isAlone || tags.includes(`backup=${name}`)),
+  };
+}
+
+async function snapshotsIn(context: ForkContext, repository: Repository): Promise<Snapshot[]> {
+  const { nodeRpc, signal } = context;
+  const problems: string[] = [];
+  for (const node of await readyNodes(context))
+    try {
+      return await nodeRpc.call(node, listSnapshots, { repository }, { signal, timeoutMs: readTimeoutMs });
+    } catch (error) {
+      signal.throwIfAborted();
+      problems.push(`node ${node}: ${describeError(error)}`);
+    }
+  throw new BackupError(`the backup's volume data cannot be read: ${problems.join("; ")}`);
+}

@@ -1,0 +1,36 @@
+/** Starts a fork's services in the order of `depends_on`, so that none crashes for lack of its database. */
+
+import { dependenciesOf } from "../../apps/deploy/plan/usage.ts";
+import { anyObject } from "../../client/rest/object.ts";
+import { sleep } from "../../env/clock.ts";
+import { deploymentKind } from "../../kinds/apps/deployment.ts";
+import type { RestorableObject } from "../backup/restored_objects.ts";
+import { getIfExists } from "../volumes/restore/restore_volume.ts";
+import { metadataOf } from "../volumes/trash/undeleted_objects.ts";
+import type { ForkContext } from "./context.ts";
+
+/** After this long the rest start anyway, because a dependency may never be healthy without the outside world. */
+const maxWaitMs = 60_000;
+
+/** Yields each object when it should be created. */
+export async function* inStartOrder({ client, clock, signal }: ForkContext, objects: readonly RestorableObject[]) {
+  const services = objects.filter(({ plural }) => plural === "deployments");
+  const awaitedBy = ({ object }: RestorableObject) =>
+    services.filter((one) => dependenciesOf(anyObject(object))[metadataOf(one.object).name] === "service_healthy");
+  const waiting = new Set(services.filter((one) => awaitedBy(one).length > 0));
+  const isReady = async ({ object }: RestorableObject) => {
+    const live = await getIfExists(client, deploymentKind, metadataOf(object));
+    return live?.spec.replicas === 0 || Boolean(live?.status?.readyReplicas);
+  };
+  yield* objects.filter((one) => !waiting.has(one));
+  const deadlineMs = clock.monotonicMs() + maxWaitMs;
+  while (waiting.size > 0 && clock.monotonicMs() < deadlineMs) {
+    await sleep(clock, 500, signal);
+    for (const service of waiting) {
+      if ((await Promise.all(awaitedBy(service).map(isReady))).includes(false)) continue;
+      waiting.delete(service);
+      yield service;
+    }
+  }
+  yield* waiting;
+}

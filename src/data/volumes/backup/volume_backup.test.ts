@@ -1,0 +1,780 @@
+/**
+ * Tests the backup coordinator together with the nodes, over the real RPC layer, with fake restic and Docker.
+ *
+ * - Volumes that the same pods use form a "group".
+ * - restic reads a group in two passes: while the pods run ("inconsistent"), and while they are paused ("frozen"). A
+ *   volume that no pod uses needs only one pass ("unused").
+ * - An item's `gap` is the reason why it has no good snapshot.
+ * - The "archive" is the backup's file of API objects.
+ */
+import { expect, test } from "bun:test";
+import { Client } from "../../../client/client.ts";
+import { FakeNodes } from "../../../cluster/rpc/nodes.test_support.ts";
+import type { Clock } from "../../../env/clock.ts";
+import { namespaceKind } from "../../../kinds/core/namespace.ts";
+import { nodeKind } from "../../../kinds/core/node.ts";
+import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
+import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
+import { type Pod, podKind } from "../../../kinds/core/pod.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { firstReplicaRecord, replicaAnnotation, replicatedDriver } from "../../../kinds/storage/replicated.ts";
+import type { ObservedContainer, ObservedImage } from "../../../node/container/runtime.ts";
+import { imagePolicy } from "../../../node/images/image_policy.ts";
+import { normalizedName } from "../../../node/images/reference.ts";
+import { SimulatedDisk } from "../../../sim/devices/disk.ts";
+import { SimPodFiles } from "../../../sim/devices/host.ts";
+import { FakeApi } from "../../../sim/fake_api.ts";
+import { SeededRandom } from "../../../sim/random.ts";
+import { composeProjectLabel, composeServiceLabel } from "../../../wherry_api/storage/image_volumes.ts";
+import { backupStatusOf } from "../../../wherry_api/storage/volume_backup.ts";
+import { directoryDestination } from "../../backup/directory.ts";
+import { backupName } from "../../backup/names.ts";
+import { listSnapshots } from "../restore/operations.ts";
+import { legacyBackupOperation } from "./legacy_rpc.ts";
+import { maintainDestination } from "./maintenance.ts";
+import { readManifest } from "./manifest.ts";
+import { NodeBackup, type NodeBackupEffects } from "./node_backup.ts";
+import {
+  backupNamesOperation,
+  forgetOperation,
+  maintenanceOperation,
+  preflightOperation,
+  saveOperation,
+} from "./operations.ts";
+import { findPassword } from "./password.ts";
+import type { BackupSettings } from "./plan.ts";
+import { prepareVolumeBackup } from "./prepare_backup.ts";
+import { readItemStatuses, updateItemStatuses } from "./record_status.ts";
+import { describeMissingData, describeProgress, overallResultOf } from "./report.ts";
+import { type BackupOptions, ResticError, type ResticRepository, type Snapshot } from "./restic.ts";
+import { parseSnapshotLabels } from "./tags.ts";
+
+const { signal } = new AbortController();
+const failIfCalled = () => {
+  throw new Error("not used by a backup");
+};
+
+/**
+ * A clock that tests advance by hand. The simulator's clock cannot be used, because encrypting the key file waits for
+ * real threads.
+ */
+class ManualClock implements Clock {
+  readonly #timers = new Set<{ readonly atMs: number; readonly callback: () => void }>();
+  #nowMs = Date.parse("2026-11-23T12:00:00Z");
+  now = () => this.#nowMs;
+  monotonicMs = () => this.#nowMs;
+
+  schedule(delayMs: number, callback: () => void) {
+    const timer = { atMs: this.#nowMs + delayMs, callback };
+    this.#timers.add(timer);
+    return { cancel: () => void this.#timers.delete(timer) };
+  }
+
+  advance(ms: number): void {
+    this.#nowMs += ms;
+    for (const timer of [...this.#timers])
+      if (timer.atMs <= this.#nowMs && this.#timers.delete(timer)) timer.callback();
+  }
+}
+
+interface PodOptions {
+  readonly namespace?: string;
+  readonly node?: string;
+  readonly isCompose?: boolean;
+  readonly image?: string;
+  readonly phase?: "Running" | "Pending";
+}
+
+class TestCluster {
+  readonly random = new SeededRandom(1);
+  readonly disk = new SimulatedDisk({ random: this.random });
+  readonly files = new SimPodFiles();
+  readonly mountPoints = new Set(["/data", "/srv"]);
+  readonly symlinks = new Map<string, string>();
+  readonly clock = new ManualClock();
+  readonly client = new Client(new FakeApi(this.clock, this.random));
+  readonly nodes = new FakeNodes(this.clock);
+  /** A log of the pod commands, freezes and restic passes, in order. */
+  readonly steps: string[] = [];
+  readonly containers: ObservedContainer[] = [];
+  readonly pods: Observed<Pod>[] = [];
+  snapshots: Snapshot[] = [];
+  hasRestic = true;
+  isDamaged = false;
+  nestedSubvolumes: string[] = [];
+  onResticPass = async (_consistency: string) => {};
+  /** The highest number of restic commands that have run at the same time. */
+  maxConcurrentResticRuns = 0;
+  #activeResticRuns = 0;
+  #nextId = 0;
+
+  /** Starts a node. With `isOlderRelease`, it simulates an older Wherry release, which lacks the newer RPCs. */
+  startNode(nodeName: string, disk: NodeBackupEffects["disk"] = this.disk, { isOlderRelease = false } = {}): void {
+    const { client, clock, steps, files } = this;
+    const node = new NodeBackup({
+      ...{ nodeName, client, clock, disk, dataDir: "/srv/wherry" },
+      pods: () => this.pods.filter(({ spec }) => spec.nodeName === nodeName),
+      files: {
+        resolve: async (path) => this.symlinks.get(path) ?? path,
+        kindOf: async (path) => (path.endsWith("socket") ? "socket" : files.kindOf(path)),
+        list: (path) => files.list(path),
+        isMounted: async (path) => this.mountPoints.has(path),
+        readFile: (path, limit) => files.readFile(path, limit),
+      },
+      restic: {
+        version: async () => (this.hasRestic ? "0.14.0" : Promise.reject(new Error("restic is not installed"))),
+        open: () => this.#repository,
+      },
+      imageOrigins: {
+        policy: async (image, name) =>
+          imagePolicy([{ id: image.id, name: normalizedName(name ?? ""), isPublic: true }], image, name),
+        policyWithSourceLookup: failIfCalled,
+        digestOf: async () => undefined,
+        imageIdForName: failIfCalled,
+      },
+      runtime: {
+        list: async () => ({ sandboxes: [], containers: [...this.containers] }),
+        version: async () => ({ dataDir: "/srv/docker" }) as never,
+        imageStatus: async (name) =>
+          name.length > 255 ? Promise.reject(new Error("invalid reference format")) : this.images.get(name),
+        tagImage: failIfCalled,
+        saveImage: async (name) => {
+          steps.push(`export ${name}`);
+          if (name.startsWith("broken")) throw new Error("Docker did not respond");
+          return new Blob([name]).stream();
+        },
+        // The command's text selects its behaviour: "silent" prints nothing, "large" prints 2 MiB, "hang" never
+        // finishes, and "false" exits with 1.
+        exec: async (_, { command }) => {
+          steps.push(`run ${command.at(-1)}`);
+          const closed = Promise.withResolvers<void>();
+          const output = (async function* () {
+            const bytes = new Uint8Array(command.at(-1)?.startsWith("large") ? 2 ** 21 : 3);
+            if (command.at(-1) !== "silent") yield { stream: "stdout", bytes } as const;
+            if (command.at(-1)?.endsWith("hang")) await closed.promise;
+          })();
+          const exitCode = Promise.resolve(command.at(-1) === "false" ? 1 : 0);
+          return {
+            output,
+            exitCode,
+            close: closed.resolve,
+            endStdin: failIfCalled,
+            writeStdin: failIfCalled,
+            resize: failIfCalled,
+          };
+        },
+      },
+      freezer: {
+        whileFrozen(_ids, _limitMs, work) {
+          steps.push("freeze");
+          return work().finally(() => steps.push("thaw"));
+        },
+      },
+      pool: {
+        hasData: async () => true,
+        dataPath: (volume) => `/pool/${volume}`,
+        snapshotPath: (volume) => `/pool/${volume}@`,
+        nestedSubvolumes: async () => this.nestedSubvolumes,
+        snapshot: async (volume, name) => ({ name, id: "", createdAtMs: steps.push(`snapshot ${volume}`) }),
+        deleteSnapshot: async () => {},
+      },
+    });
+    const handlers = this.nodes.node(nodeName);
+    handlers.handle(preflightOperation, ({ images, file, exactImages }) => node.preflight(images, file, exactImages));
+    handlers.handle(legacyBackupOperation, (request, context) => node.saveLegacyRequest(request, context));
+    handlers.handle(listSnapshots, async () => this.snapshots);
+    if (!isOlderRelease) handlers.handle(saveOperation, (request, context) => node.save(request, context));
+    if (!isOlderRelease) handlers.handle(forgetOperation, (request) => node.forget(request, signal));
+    handlers.handle(backupNamesOperation, ({ repository }) => node.backupNames(repository, signal));
+    handlers.handle(maintenanceOperation, (request) => node.maintain(request, signal));
+  }
+
+  unchangedDirectories: string[] = [];
+  totalBytes = 10;
+  readonly images = new Map<string, ObservedImage>();
+
+  pull(tag: string, id: string): void {
+    this.images.set(tag, { id, tags: [tag], sizeBytes: 1, user: "" });
+  }
+
+  readonly #repository: ResticRepository = {
+    ...{ restore: failIfCalled, ls: failIfCalled, dump: failIfCalled, sizeBytes: failIfCalled, init: failIfCalled },
+    unlock: async () => {},
+    looksUnchanged: async (directory) => this.unchangedDirectories.includes(directory),
+    prune: async () => void this.steps.push("prune"),
+    snapshots: async () => this.snapshots,
+    forget: async (ids) => {
+      this.snapshots = this.snapshots.filter(({ id }) => !ids.includes(id));
+    },
+    check: async ({ part }) => {
+      this.steps.push(`check ${part}`);
+      if (this.isDamaged) throw new ResticError("Damaged", "the repository is damaged");
+    },
+    backUpDirectory: async (directory, options) => {
+      const consistency = options.tags.find((tag) => tag.startsWith("consistency="))?.split("=")[1] ?? "";
+      this.steps.push(`${consistency} ${directory}`);
+      await this.#countAsResticRun(() => this.onResticPass(consistency));
+      options.signal?.throwIfAborted();
+      return this.#store(options);
+    },
+    backUpStream: async (_, content, options) => {
+      await this.#countAsResticRun(() => Array.fromAsync(content));
+      return this.#store(options);
+    },
+  };
+
+  async #countAsResticRun(work: () => Promise<unknown>): Promise<void> {
+    this.maxConcurrentResticRuns = Math.max(this.maxConcurrentResticRuns, ++this.#activeResticRuns);
+    await work().finally(() => this.#activeResticRuns--);
+  }
+
+  #store({ tags }: BackupOptions) {
+    const id = String(this.#nextId++);
+    this.snapshots.push({ id, time: "", tags, root: "root" });
+    return { snapshotId: id, totalBytes: this.totalBytes, addedBytes: 1 };
+  }
+
+  async addVolume(
+    name: string,
+    { node = "n1", annotations = {}, isReplicated = false, namespace = "shop" } = {},
+  ): Promise<void> {
+    await this.files.makeDirectory(`/data/${name}/files`, 0o755);
+    const claim = await this.client.create(persistentVolumeClaimKind, { metadata: { namespace, name }, spec: {} });
+    const nodeRequirement = { key: "kubernetes.io/hostname", operator: "In", values: [node] };
+    const record = isReplicated ? { [replicaAnnotation]: JSON.stringify(firstReplicaRecord(node, 0)) } : {};
+    await this.client.create(persistentVolumeKind, {
+      metadata: { name, annotations: { ...annotations, ...record } },
+      spec: {
+        accessModes: ["ReadWriteOnce"],
+        capacity: { storage: "1Gi" },
+        claimRef: { namespace, name, uid: claim.metadata.uid },
+        nodeAffinity: { required: { nodeSelectorTerms: [{ matchExpressions: [nodeRequirement] }] } },
+        ...(isReplicated
+          ? { csi: { driver: replicatedDriver, volumeHandle: name } }
+          : { local: { path: `/data/${name}` } }),
+      },
+    });
+  }
+
+  /**
+   * Adds a running pod that mounts each of `sources` at /mnt/INDEX. A source is a host path if it starts with "/", and
+   * a PVC name otherwise. `settings` become `wherry.io/backup-*` annotations.
+   */
+  async addPod(sources: readonly string[], settings: Record<string, string> = {}, options: PodOptions = {}) {
+    const { namespace = "shop", node = "n1", isCompose = false, image = "db", phase = "Running" } = options;
+    const annotations = Object.fromEntries(
+      Object.entries(settings).map(([key, text]) => [`wherry.io/backup-${key}`, text]),
+    );
+    const volumes = sources.map((source, index) => ({
+      name: `v${index}`,
+      ...(source.startsWith("/") ? { hostPath: { path: source } } : { persistentVolumeClaim: { claimName: source } }),
+    }));
+    const volumeMounts = volumes.map(({ name }, index) => ({ name, mountPath: `/mnt/${index}` }));
+    const id = `db-${this.pods.length}`;
+    const labels = { [composeProjectLabel]: "shop", [composeServiceLabel]: id };
+    const pod = await this.client.create(podKind, {
+      metadata: { namespace, name: id, annotations, labels: isCompose ? labels : {} },
+      spec: { nodeName: node, containers: [{ name: "db", image, volumeMounts }], volumes },
+      status: { phase },
+    });
+    this.pods.push(pod);
+    const owner = { namespace, name: id, uid: pod.metadata.uid };
+    const containerFields = { sandboxId: "", attempt: 0, image: "db", imageId: "", createdAtMs: 0, labels: {} };
+    this.containers.push({ id, pod: owner, name: "db", state: "running", ...containerFields });
+  }
+
+  async backUp(settings: BackupSettings = { bindMounts: true }, nodeWaitMs = 0) {
+    const { client, clock, random, disk } = this;
+    clock.advance(1000);
+    const { save } = await prepareVolumeBackup({
+      ...{ client, clock, random, signal, nodeWaitMs, settings, nodeRpc: this.nodes.adminRpc },
+      target: { to: "/backups" },
+      destination: directoryDestination(disk, "/backups"),
+      encryption: { recipients: ["age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p"] },
+    });
+    const backup = backupName(clock.now());
+    await disk.writeFileAtomic(`/backups/${backup}`, new Uint8Array());
+    return { backup, ...(await save(backup)) };
+  }
+
+  async manifest(backup: string) {
+    const password = (await findPassword(this.client)) ?? "";
+    return (await readManifest(directoryDestination(this.disk, "/backups"), backup, password))?.items ?? failIfCalled();
+  }
+
+  /**
+   * Polls until `condition` is true. Once the backup has logged its first step, each poll also advances the clock by
+   * one second.
+   */
+  async advanceUntil(condition: () => boolean | Promise<boolean>): Promise<void> {
+    for (; !(await condition()); await Bun.sleep(1)) if (this.steps.length > 0) this.clock.advance(1000);
+  }
+
+  async status(name: string) {
+    return backupStatusOf(await this.client.get(persistentVolumeKind, { name }));
+  }
+
+  /** Describes the snapshots that remain in the repository. */
+  remainingSnapshots(): string[] {
+    return parseSnapshotLabels(this.snapshots).map(({ label }) =>
+      label.kind === "volume" ? `${label.volume} ${label.consistency}` : label.kind,
+    );
+  }
+}
+
+const scenario = (name: string, run: (cluster: TestCluster) => Promise<void>) =>
+  test(name, async () => {
+    const cluster = new TestCluster();
+    for (const name of ["kube-system", "shop", "tenant"])
+      await cluster.client.create(namespaceKind, { metadata: { name } });
+    await cluster.disk.makeDirectory("/backups");
+    cluster.startNode("n1");
+    await run(cluster);
+  });
+
+scenario("captures all volumes of a pod in one freeze, between its pre and post commands", async (cluster) => {
+  await cluster.addVolume("data");
+  await cluster.addVolume("wal", { isReplicated: true });
+  await cluster.addPod(["data", "wal"], { "pre-command": "pre", "post-command": '["post"]', "dump-command": "dump" });
+  const { backup } = await cluster.backUp();
+  expect(cluster.steps.join(", ")).toBe(
+    "inconsistent /data/data, run pre, freeze, frozen /data/data, snapshot wal, thaw, run post, snapshot /pool/wal@, run dump",
+  );
+  expect(cluster.remainingSnapshots()).toEqual(["data frozen", "wal snapshot", "dump"]);
+  const group = "claim/shop/data";
+  expect(await cluster.manifest(backup)).toMatchObject([
+    { id: group, group, volume: "data", claim: { name: "data" }, snapshot: { id: "1", consistency: "frozen" } },
+    { id: "claim/shop/wal", group, snapshot: { id: "2" } },
+    { id: "dump/shop/pod/db-0", snapshot: { id: "3" } },
+  ]);
+  expect(parseSnapshotLabels(cluster.snapshots)[1]?.label).toMatchObject({ item: "claim/shop/wal", group });
+  expect((await cluster.status("data"))?.lastGood).toMatchObject({ backup, to: "/backups", bytes: 10 });
+});
+
+scenario(
+  "does not freeze the pods of a replicated volume, unless the volume has a nested btrfs subvolume",
+  async (cluster) => {
+    await cluster.addVolume("data", { isReplicated: true });
+    await cluster.addPod(["data"]);
+    await cluster.backUp();
+    expect(cluster.steps.splice(0)).toEqual(["snapshot data", "snapshot /pool/data@"]);
+    cluster.nestedSubvolumes = ["inner"];
+    await cluster.backUp();
+    expect(cluster.steps).toEqual(["inconsistent /pool/data", "freeze", "frozen /pool/data", "thaw"]);
+  },
+);
+
+scenario("a volume that looks unchanged skips the live pass, but is still read while frozen", async (cluster) => {
+  await cluster.addVolume("data");
+  await cluster.addVolume("logs");
+  await cluster.addPod(["data", "logs"]);
+  cluster.unchangedDirectories = ["/data/data"];
+  await cluster.backUp();
+  expect(cluster.steps.splice(0)).toContain("inconsistent /data/data");
+  await cluster.backUp();
+  expect(cluster.steps.join(", ")).toBe("inconsistent /data/logs, freeze, frozen /data/data, frozen /data/logs, thaw");
+  cluster.onResticPass = async (consistency) => {
+    if (consistency === "frozen") throw new Error("too slow");
+  };
+  await cluster.backUp();
+  expect(cluster.remainingSnapshots().slice(4).sort()).toEqual(["data inconsistent", "logs inconsistent"]);
+  cluster.onResticPass = async () => {};
+  cluster.steps.length = 0;
+  await cluster.backUp();
+  expect(cluster.steps[0]).toBe("inconsistent /data/data");
+});
+
+for (const [what, totalBytes, limit] of [
+  ["is large", 2 ** 30, "20s"],
+  ["has a short freeze limit", 10, "5s"],
+] as const)
+  scenario(`a volume that looks unchanged keeps the live pass if it ${what}`, async (cluster) => {
+    await cluster.addVolume("data");
+    await cluster.addPod(["data"], { "freeze-limit": limit });
+    cluster.unchangedDirectories = ["/data/data"];
+    cluster.totalBytes = totalBytes;
+    await cluster.backUp();
+    cluster.steps.length = 0;
+    await cluster.backUp();
+    expect(cluster.steps[0]).toBe("inconsistent /data/data");
+  });
+
+scenario("thaws the pods at the freeze limit, and does not count that backup as good", async (cluster) => {
+  await cluster.addVolume("data");
+  await cluster.addPod(["data"], { "freeze-limit": "5s" });
+  const goodReport = await cluster.backUp();
+  cluster.onResticPass = async (consistency) => (consistency === "frozen" ? cluster.clock.advance(5000) : undefined);
+  const { items } = await cluster.backUp();
+  expect(items).toMatchObject([{ frozenMs: 5000, gap: { reason: expect.stringContaining("within 5s") } }]);
+  expect(cluster.remainingSnapshots()).toEqual(["data frozen", "data inconsistent"]);
+  expect(await cluster.status("data")).toMatchObject({
+    lastGood: { backup: goodReport.backup },
+    lastAttempt: { result: "inconsistent" },
+  });
+});
+
+scenario("discards a snapshot if a container started during the snapshot", async (cluster) => {
+  await cluster.addVolume("data");
+  cluster.onResticPass = async (consistency) => (consistency === "inconsistent" ? undefined : cluster.addPod(["data"]));
+  const { items } = await cluster.backUp();
+  expect(cluster.steps).toEqual([
+    "unused /data/data",
+    "inconsistent /data/data",
+    "freeze",
+    "frozen /data/data",
+    "thaw",
+  ]);
+  expect(cluster.remainingSnapshots()).toEqual(["data inconsistent"]);
+  expect(items[0]?.gap?.reason).toContain("a container started");
+});
+
+scenario(
+  "a failed dump saves nothing, and a failed pre command is still followed by the post command",
+  async (cluster) => {
+    await cluster.addVolume("data");
+    await cluster.addPod(["data"], { "dump-command": "false", "pre-command": "false", "post-command": "post" });
+    const { items } = await cluster.backUp();
+    expect(cluster.steps).toEqual(["inconsistent /data/data", "run false", "run post", "run false"]);
+    expect(cluster.remainingSnapshots()).toEqual(["data inconsistent"]);
+    expect(items.map(({ gap }) => gap?.reason)).toEqual([
+      "the pre command of pod shop/db-0 failed with exit code 1",
+      "the dump command of pod shop/db-0 failed with exit code 1",
+    ]);
+  },
+);
+
+scenario("each volume that cannot be saved fails with its reason, and the others are saved", async (cluster) => {
+  cluster.startNode("elsewhere", { exists: async () => false });
+  await cluster.addVolume("good");
+  await cluster.addVolume("excluded", { annotations: { "wherry.io/backup": "false" } });
+  await cluster.addVolume("held", { annotations: { "wherry.io/hold": "yes" } });
+  await cluster.addVolume("pattern", { annotations: { "wherry.io/backup-exclude": "/*" } });
+  await cluster.addVolume("down", { node: "n2" });
+  await cluster.addVolume("unshared", { node: "elsewhere" });
+  await cluster.addVolume("missing");
+  await cluster.files.moveDirectory("/data/missing", "/data/moved");
+  await cluster.backUp();
+  expect(cluster.remainingSnapshots()).toEqual(["good unused"]);
+  expect((await cluster.status("excluded"))?.lastAttempt.result).toBe("excluded");
+  const reasons = {
+    held: "is held",
+    pattern: "matches everything",
+    down: "unreachable",
+    unshared: "does not see the directory /backups",
+    missing: "does not exist on node n1",
+  };
+  for (const [name, reason] of Object.entries(reasons))
+    expect((await cluster.status(name))?.lastAttempt).toMatchObject({
+      result: "failed",
+      problem: expect.stringContaining(reason),
+    });
+  await cluster.files.moveDirectory("/data/good/files", "/data/unmounted");
+  cluster.mountPoints.delete("/data");
+  await cluster.backUp();
+  expect((await cluster.status("good"))?.lastAttempt.problem).toContain("is empty, but had data");
+});
+
+scenario("without restic, nothing but the archive is written", async (cluster) => {
+  await cluster.addVolume("data");
+  cluster.hasRestic = false;
+  const { backup, items } = await cluster.backUp();
+  expect(items).toMatchObject([{ needsSetup: true, gap: { reason: "on node n1, restic is not installed" } }]);
+  expect(await cluster.disk.list("/backups")).toEqual([backup]);
+});
+
+scenario("a backup waits up to nodeWaitMs for a node that is still starting", async (cluster) => {
+  await cluster.addVolume("data", { node: "n2" });
+  const pendingBackup = cluster.backUp({}, 120_000);
+  while (cluster.nodes.calls.length === 0) await Bun.sleep(1);
+  cluster.startNode("n2");
+  for (; cluster.nodes.calls.length === 1; await Bun.sleep(1)) cluster.clock.advance(1000);
+  await pendingBackup;
+  expect(cluster.remainingSnapshots()).toEqual(["data unused"]);
+});
+
+scenario("only the archive is written if the volume's node cannot access the destination", async (cluster) => {
+  cluster.startNode("elsewhere", { exists: async () => false });
+  await cluster.addVolume("data", { node: "elsewhere" });
+  const report = await cluster.backUp();
+  expect(overallResultOf(report)).toBe("unavailable");
+  expect(await cluster.disk.list("/backups")).toEqual([report.backup]);
+});
+
+scenario("fails a whole group if one of its volumes fails, unless that volume was deleted", async (cluster) => {
+  await cluster.addVolume("data");
+  await cluster.addVolume("wal");
+  await cluster.addPod(["data", "wal"]);
+  const goodReport = await cluster.backUp();
+  await cluster.files.moveDirectory("/data/wal", "/data/moved");
+  const failedReport = await cluster.backUp();
+  expect(overallResultOf(failedReport)).toBe("failed");
+  expect(await cluster.manifest(failedReport.backup)).toMatchObject([
+    { snapshot: {}, gap: { cause: "failed", reason: expect.stringContaining("volume shop/wal") } },
+    { gap: { cause: "failed" } },
+  ]);
+  expect((await cluster.status("data"))?.lastGood?.backup).toBe(goodReport.backup);
+
+  cluster.onResticPass = async (consistency) => {
+    if (consistency === "frozen") await cluster.client.delete(persistentVolumeKind, { name: "wal" });
+  };
+  const reportAfterDeletion = await cluster.backUp();
+  expect(overallResultOf(reportAfterDeletion)).toBe("saved");
+  expect(reportAfterDeletion.items.map(({ gap }) => gap?.cause)).toEqual([undefined, "deleted"]);
+});
+
+scenario("backs up bind mounts with their group, and reports the paths that are left out", async (cluster) => {
+  await cluster.addVolume("data");
+  for (const path of ["/srv/app/db/x", "/srv/app/media/x", "/srv/logs/x"])
+    await cluster.files.writeFile(path, new Uint8Array(1), 0o644);
+  await cluster.files.writeFile("/srv/app.db", new Uint8Array(1), 0o644);
+  const sources = ["data", "/srv/app", "/srv/app/media", "/srv/app.db", "/var/run/docker.sock"];
+  await cluster.addPod(sources, { "skip-mounts": "/mnt/2" }, { isCompose: true });
+  await cluster.addPod(["/srv/app/db"], {}, { isCompose: true });
+  await cluster.addPod(["/srv/logs"]);
+  const report = await cluster.backUp();
+  expect(cluster.steps.slice(cluster.steps.indexOf("freeze")).sort()).toEqual([
+    "freeze",
+    "frozen /data/data",
+    "frozen /srv/app",
+    "frozen /srv/app.db",
+    "frozen /srv/app/db",
+    "thaw",
+  ]);
+  expect(overallResultOf(report)).toBe("saved");
+  expect((await cluster.manifest(report.backup)).find(({ path }) => path === "/srv/app")?.excludes).toEqual(["/media"]);
+  expect(describeMissingData(report).map(({ text }) => text.split(",")[0])).toEqual([
+    "bind mount /srv/app/media of shop is left out",
+    "host path /srv/logs of shop is left out",
+    "system paths and sockets are left out: /var/run/docker.sock",
+  ]);
+
+  for (const [settings, cause] of [
+    [{}, "on-request"],
+    [{ bindMounts: false }, "excluded"],
+  ] as const) {
+    const { items } = await cluster.backUp(settings);
+    expect(items.find(({ item }) => item.path === "/srv/app")?.gap?.cause).toBe(cause);
+  }
+  const readLastResults = async () =>
+    Object.values(await readItemStatuses(cluster.client)).map((one) => one.lastAttempt.result);
+  expect((await readLastResults()).sort()).toEqual(["excluded", "good", "good", "good"]);
+  await cluster.files.writeFile("/srv/app.db", new Uint8Array(), 0o644);
+  cluster.mountPoints.delete("/srv");
+  await cluster.client.delete(podKind, { namespace: "shop", name: "db-1" }, { gracePeriodSeconds: 0 });
+  expect(describeMissingData(await cluster.backUp()).map(({ text }) => text)).toContainEqual(
+    expect.stringContaining("is empty, but had data"),
+  );
+  expect((await readLastResults()).sort()).toEqual(["excluded", "failed", "inconsistent"]);
+});
+
+scenario("a directory that empties is an error only if its disk is gone", async (cluster) => {
+  await cluster.addPod(["/srv/inbox"], {}, { isCompose: true });
+  for (const [isMounted, result] of [
+    [true, "saved"],
+    [false, "failed"],
+  ] as const) {
+    await cluster.files.writeFile("/srv/inbox/scan", new Uint8Array(1), 0o644);
+    await cluster.backUp();
+    await cluster.files.removeTree("/srv/inbox/scan");
+    if (!isMounted) cluster.mountPoints.delete("/srv");
+    expect(overallResultOf(await cluster.backUp())).toBe(result);
+  }
+});
+
+scenario("a path's writers in other namespaces are frozen too", async (cluster) => {
+  await cluster.files.writeFile("/srv/shared/file", new Uint8Array(1), 0o644);
+  await cluster.addPod(["/srv/shared"], {}, { isCompose: true });
+  cluster.containers.length = 0;
+  await cluster.addPod(["/srv/shared"], {}, { namespace: "blog" });
+  await cluster.backUp();
+  expect(cluster.steps).toContain("frozen /srv/shared");
+});
+
+scenario("another namespace's pod that mounts a parent path does not decide about the freeze", async (cluster) => {
+  await cluster.files.writeFile("/srv/db/file", new Uint8Array(1), 0o644);
+  await cluster.addPod(["/srv/db"], {}, { isCompose: true });
+  await cluster.addPod(["/srv"], { "freeze-limit": "0" }, { namespace: "files" });
+  await cluster.backUp();
+  expect(cluster.steps).toContain("frozen /srv/db");
+});
+
+scenario("a directory that empties is an error if its disk is not recorded", async (cluster) => {
+  await cluster.addPod(["/srv/db"], {}, { isCompose: true });
+  await cluster.files.writeFile("/srv/db/file", new Uint8Array(1), 0o644);
+  await cluster.backUp();
+  await updateItemStatuses(cluster.client, (statuses) =>
+    Object.fromEntries(
+      Object.entries(statuses).map(([id, status]) => [
+        id,
+        { ...status, lastGood: status.lastGood && { ...status.lastGood, mountPoint: undefined } },
+      ]),
+    ),
+  );
+  await cluster.files.removeTree("/srv/db/file");
+  expect(overallResultOf(await cluster.backUp())).toBe("failed");
+});
+
+scenario("skips system paths, Wherry's and Docker's directories, and the backup destination", async (cluster) => {
+  const links = {
+    "/a": "/etc",
+    "/b": "/srv/wherry/pki",
+    "/c": "/srv/docker/volumes",
+    "/d": "/backups",
+    "/e": "/e-socket",
+  };
+  for (const [path, target] of Object.entries(links)) cluster.symlinks.set(path, target);
+  await cluster.files.makeDirectory("/srv/shop", 0o755);
+  cluster.symlinks.set("/backups", "/srv/shop/[old]").set("/d", "/srv/shop/[old]");
+  await cluster.addPod([...Object.keys(links), "/srv"], {}, { isCompose: true });
+  const items = await cluster.manifest((await cluster.backUp()).backup);
+  expect(items.map(({ gap }) => gap?.cause)).toEqual(["system", "system", "system", "system", "system", undefined]);
+  expect(items.at(-1)?.excludes).toEqual(["/wherry", "/docker", "/shop/\\[old\\]"]);
+  expect(cluster.remainingSnapshots()).toEqual(["path"]);
+});
+
+for (const [fault, settings, options, message] of [
+  ["an empty dump", { "dump-command": "silent" }, {}, "printed nothing"],
+  ["a dump above the limit", { "dump-command": "large" }, {}, "raise --dump-limit"],
+  ["a dump whose pod is not running", { "dump-command": "dump" }, { phase: "Pending" }, "not running"],
+  ["a failed pre command", { "pre-command": "false" }, {}, "INCONSISTENT"],
+  ["a failed post command", { "post-command": "false" }, {}, "the post command"],
+  ["an annotation with an unknown mount path", { mounts: "/typo" }, {}, 'names "/typo"'],
+  ["listing a PVC in the skip-mounts annotation", { "skip-mounts": "v0" }, {}, 'names "v0"'],
+] as const)
+  scenario(`${fault} fails the backup`, async (cluster) => {
+    await cluster.addVolume("data");
+    await cluster.addPod(["data"], settings, options);
+    const report = await cluster.backUp({ dumpLimitBytes: 1024 });
+    expect([overallResultOf(report), describeMissingData(report).at(-1)?.text]).toEqual([
+      "failed",
+      expect.stringContaining(message),
+    ]);
+    expect(cluster.remainingSnapshots()).not.toContain("dump");
+  });
+
+scenario("an image is exported once, and stays while a backup shares it", async (cluster) => {
+  const { client, clock, disk } = cluster;
+  await client.create(nodeKind, { metadata: { name: "n1" } });
+  await cluster.addPod([], {}, { image: "db:1" });
+  cluster.pull("db:1", "a");
+  const [first, second] = [await cluster.backUp(), await cluster.backUp()];
+  cluster.pull("db:1", "b");
+  const third = await cluster.backUp();
+  expect(cluster.steps).toEqual(["export db:1", "export db:1"]);
+  expect([first, second, third].map(({ items }) => items[0]?.saved?.snapshotId)).toEqual(["0", "0", "1"]);
+  const directory = directoryDestination(disk, "/backups");
+  // The fake repository has no files.
+  const contains = async (name: string) => name.endsWith("/config") || directory.contains(name);
+  const snapshotsAfterExpiring = async (...files: string[]) => {
+    const schedule = { keep: 1, adopted: { clusterId: "1", files } };
+    const retention = {
+      schedule,
+      owner: { cluster: "a", writer: "b" },
+      storeClusterId: "1",
+      latestBackup: third.backup,
+    };
+    const options = {
+      destination: { ...directory, contains },
+      target: { to: "/backups" },
+      retention,
+      previousCheck: undefined,
+    };
+    const { kept, pruned } = await maintainDestination(
+      { client, clock, nodeRpc: cluster.nodes.adminRpc },
+      options,
+      signal,
+    );
+    expect([kept, pruned.problem]).toEqual([[], undefined]);
+    return cluster.snapshots.map(({ id }) => id);
+  };
+  expect(await snapshotsAfterExpiring(first.backup)).toEqual(["0", "1"]);
+  expect(await snapshotsAfterExpiring(first.backup, second.backup)).toEqual(["1"]);
+});
+
+scenario("an image that is left out or cannot be exported does not fail the backup", async (cluster) => {
+  await cluster.addVolume("data");
+  await cluster.addPod([], {}, { image: "broken:1" });
+  cluster.pull("broken:1", "a");
+  for (const [publicImages, severity] of [
+    [false, "note"],
+    [true, "warning"],
+  ] as const) {
+    const report = await cluster.backUp({ publicImages });
+    expect([overallResultOf(report), ...describeMissingData(report)]).toEqual([
+      "saved",
+      { severity, text: expect.stringContaining("image broken:1") },
+    ]);
+  }
+});
+
+scenario("reports an invalid image name as a warning", async (cluster) => {
+  await cluster.addVolume("data");
+  await cluster.addPod([], {}, { namespace: "tenant", image: `${"a".repeat(300)}:1` });
+  const report = await cluster.backUp();
+  expect([overallResultOf(report), report.warnings.length, cluster.remainingSnapshots()]).toEqual([
+    "saved",
+    1,
+    ["data unused"],
+  ]);
+});
+
+for (const node of ["n1", "n2"])
+  for (const [command, text] of [
+    ["pre", "hang"],
+    ["post", "hang"],
+    ["dump", "hang"],
+    ["dump", "large hang"],
+  ] as const)
+    scenario(
+      `a hanging ${command} command ("${text}") on ${node} is stopped without delaying other namespaces`,
+      async (cluster) => {
+        cluster.startNode("n2");
+        // The name "early" sorts before "shop", so the hanging commands start first.
+        await cluster.client.create(namespaceKind, { metadata: { name: "early" } });
+        for (const name of ["one", "two"]) {
+          await cluster.addVolume(name, { namespace: "early", node });
+          await cluster.addPod(
+            [name],
+            { [`${command}-command`]: text, "command-timeout": "24h" },
+            { namespace: "early", node },
+          );
+        }
+        await cluster.addVolume("data");
+        await cluster.addPod(["data"], { "pre-command": "pre", "dump-command": "dump" });
+        const startedMs = cluster.clock.now();
+        let verdict: string | undefined;
+        const pendingBackup = cluster.backUp({ commandLimitMs: 120_000 }).then((report) => {
+          verdict = overallResultOf(report);
+          return report;
+        });
+        await cluster.advanceUntil(async () => (await cluster.status("data"))?.lastGood !== undefined);
+        await cluster.advanceUntil(() => cluster.remainingSnapshots().includes("dump"));
+        expect(cluster.clock.now() - startedMs).toBeLessThan(100_000);
+        await cluster.advanceUntil(() => verdict !== undefined);
+        expect([verdict, describeMissingData(await pendingBackup).at(-1)?.text]).toEqual([
+          "failed",
+          expect.stringContaining("--command-limit"),
+        ]);
+        expect(cluster.steps.filter((step) => step === `run ${text}`)).toHaveLength(1);
+        if (node === "n1") expect(cluster.maxConcurrentResticRuns).toBe(text === "large hang" ? 2 : 1);
+      },
+    );
+
+scenario("a node with an older release saves volumes and dumps, but not host paths", async (cluster) => {
+  cluster.startNode("old", cluster.disk, { isOlderRelease: true });
+  await cluster.addVolume("data", { node: "old" });
+  await cluster.addPod(["data"], { "dump-command": "dump" }, { node: "old" });
+  await cluster.addPod(["/srv/app"], {}, { node: "old", isCompose: true });
+  const { backup } = await cluster.backUp();
+  expect(await cluster.manifest(backup)).toMatchObject([
+    { kind: "bind-mount", gap: { cause: "failed", reason: expect.stringContaining("upgrade it") } },
+    { kind: "claim", snapshot: { id: "1", consistency: "frozen" } },
+    { kind: "dump", snapshot: { id: "2" } },
+  ]);
+  expect(parseSnapshotLabels(cluster.snapshots).map(({ label }) => label.item)).toEqual([undefined, undefined]);
+});
+
+test("the progress text includes the rate and the remaining time", () => {
+  const progress = { subject: "volume shop/data", doneBytes: 120e6, totalBytes: 1200e6, elapsedSeconds: 3 };
+  expect(describeProgress(progress)).toBe("volume shop/data: 120 MB of 1.2 GB, 40 MB/s, 27s left");
+});

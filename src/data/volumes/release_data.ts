@@ -1,0 +1,117 @@
+/**
+ * Restores one app's data from the backup that a release names. It uses the live objects in place of the backup's
+ * archive, so it needs neither the archive's key nor access to the destination.
+ */
+
+import type { DeploymentRecord } from "../../apps/deploy/record/record.ts";
+import { writablePathsOf } from "../../apps/deploy/rehearsal/plan.ts";
+import type { DataRollback, RestoreData } from "../../apps/deploy/releases/data_rollback.ts";
+import type { RestClient } from "../../client/rest/api_connection.ts";
+import type { Item } from "../../cluster/inventory/item.ts";
+import type { Workload } from "../../cluster/inventory/workloads.ts";
+import { humanDuration } from "../../lib/duration.ts";
+import { backupApiPath, readArchive } from "../backup/archive.ts";
+import { BackupError } from "../backup/backup_error.ts";
+import { parseBackupName } from "../backup/names.ts";
+import { findPassword } from "./backup/password.ts";
+import { findSchedule } from "./backup/schedule_objects.ts";
+import { isConsistent } from "./backup/tags.ts";
+import type { RestoreContext } from "./restore/context.ts";
+import { isRestorableItem } from "./restore/members.ts";
+import { planDataRestore } from "./restore/plan_data.ts";
+import { BackupDataReader } from "./restore/restore_data.ts";
+import { runPlan } from "./restore/run_plan.ts";
+
+export interface ReleaseData {
+  /** Says which writes will be lost. */
+  readonly losses: string;
+  readonly restore: RestoreData;
+}
+
+/** Changes nothing. Throws unless the backup has all of the release's data that backups cover. */
+export async function planReleaseData(
+  context: RestoreContext,
+  api: RestClient,
+  record: DeploymentRecord,
+  { backup, rollback, codePaths }: DataRollback,
+): Promise<ReleaseData> {
+  const { namespace, name } = record.id;
+  const refusal = (cause: string) => new BackupError(`nothing was changed, because ${cause}`);
+  const time = parseBackupName(backup)?.created;
+  if (time === undefined) throw refusal(`the release was edited: it does not name a backup`);
+  const reader = await openWithLiveObjects(context, api, backup);
+  if (reader === undefined) throw refusal(`the cluster has no backup destination. Set the one that has ${backup}`);
+  const { items, contents } = reader.readNamespace(namespace);
+  const paths = rollback.content.services.flatMap(({ mounts }) => writablePathsOf(mounts));
+  const { number } = rollback.release;
+  const unknownPath = paths.find((path) => !codePaths.includes(path) && !items.some((item) => item.path === path));
+  if (unknownPath !== undefined)
+    throw refusal(
+      `no service mounts ${unknownPath} now, so it cannot be replaced. To go back to that directory as it is, run: wherry rollback ${name} ${number} -n ${namespace}\nAfter that, --with-data can restore the data of the backup`,
+    );
+  const app = { objects: record.objects, project: rollback.bundle.project };
+  const own = items.filter((item) => isRestorableItem(item) && belongsTo(app, item));
+  const [replaced, kept]: [Item[], Item[]] = [[], []];
+  const code = own.filter(({ path = "" }) => codePaths.includes(path));
+  for (const item of own.filter((one) => !code.includes(one))) {
+    const { chosen, missing } = contents.chooseForGroup([item]);
+    const data = chosen.get(item.id);
+    const existed = item.volume
+      ? item.volume.metadata.creationTimestamp < time || missing.get(item.id)?.isInOtherBackup
+      : paths.includes(item.path ?? "");
+    if (data?.backup === backup && isConsistent(data.snapshot)) replaced.push(item);
+    else if (item.coverage.action !== "save" || !(data || existed)) kept.push(item);
+    else throw refusal(`${reader.source.path} is gone, or has no good copy of the ${item.title}`);
+  }
+  if (replaced.length === 0 && code.length > 0)
+    throw refusal(
+      `${name} has no data in the backup apart from ${codePaths.join(", ")}, which has its code. To replace that too, with the newer code, run: wherry restore ${reader.source.path} -n ${namespace} --in-place`,
+    );
+  if (replaced.length === 0) throw refusal(`${reader.source.path} is gone, or has no data of ${name}`);
+  const restorable = new Set(own.flatMap(({ claim }) => claim?.metadata.name ?? []));
+  const allowMixed = [...kept, ...code].some(({ coverage }) => coverage.action === "save");
+  const request = { namespace, inPlace: true, allowMixed, keptPaths: codePaths };
+  const all = await planDataRestore(context, reader, request, undefined, { restorable, surviving: new Set() });
+  const groups = all.groups.filter((group) => group.some(({ saved }) => replaced.some(({ id }) => id === saved?.id)));
+  const sharedNote = ({ workloads }: Item) => {
+    const others = workloads.filter((one) => !runs(app, one)).map((one) => one.name);
+    return others.length === 0 ? "" : `, which ${others.join(", ")} also uses`;
+  };
+  const age = humanDuration(context.clock.now() - Date.parse(time));
+  const lines = [
+    `${name} goes back to release ${number}. These go back to ${time} (${age} ago), and every write since then is lost. The newer data goes to the trash:`,
+    ...replaced.map((item) => `  ${item.title}${sharedNote(item)}`),
+    ...kept.map(({ title }) => `The ${title} keeps its newer data, because the backup does not have it.`),
+    ...code.map(({ title }) => `The ${title} stays as it is, with any data in it, because it has the app's code.`),
+  ];
+  const finishCommand = `wherry rollback ${name} ${number} --with-data -n ${namespace}`;
+  return {
+    losses: lines.join("\n"),
+    restore: (beforeCommit) => runPlan(context, reader, { ...all, groups, finishCommand }, beforeCommit),
+  };
+}
+
+async function openWithLiveObjects(context: RestoreContext, api: RestClient, name: string) {
+  const [schedule, password] = [await findSchedule(context.client), await findPassword(context.client)];
+  if (schedule === undefined || password === undefined) return undefined;
+  const { to, s3 } = schedule;
+  const request = { method: "GET", path: backupApiPath(false), accept: "*/*" } as const;
+  const backup = await readArchive(name, await api.stream(request, new AbortController().signal));
+  const source = { path: `${to}/${name}`, backup, repository: { to, s3, password }, hasLiveObjects: true };
+  return BackupDataReader.open(context, source, {});
+}
+
+type App = Pick<DeploymentRecord, "objects"> & { readonly project: string | undefined };
+
+function runs({ project, objects }: App, workload: Workload): boolean {
+  if (project !== undefined) return workload.composeService?.project === project;
+  return objects.some(({ kind, name }) =>
+    kind === "StatefulSet"
+      ? workload.name.replace(/-\d+$/, "") === `pod/${name}`
+      : workload.name === `${kind.toLowerCase()}/${name}`,
+  );
+}
+
+const belongsTo = (app: App, { claim, workloads }: Item): boolean =>
+  workloads.some((one) => runs(app, one)) ||
+  app.objects.some(({ kind, name }) => kind === "PersistentVolumeClaim" && name === claim?.metadata.name);
