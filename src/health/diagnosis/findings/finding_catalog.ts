@@ -152,7 +152,7 @@ const host = {
   DockerHeapDefault: withoutAlert("low", "Before installing: dockerd and containerd use Go's default garbage collection", "`wherry doctor --before-install --fix`"),
   ProgramMissing: withoutAlert("high", "A [required command](requirements.md#software) is not installed", "Install it"),
   GitMissing: withoutAlert("medium", "The cluster has Git sources, but this server lacks `git`", "Install it"),
-  BuildxMissing: withoutAlert("low", "This node cannot [build images](../guides/builds.md), because it lacks Docker's buildx plugin", "Install `docker-buildx`"),
+  BuildxMissing: withoutAlert("low", "This node cannot [build images](../guides/deploy.md), because it lacks Docker's buildx plugin", "Install `docker-buildx`"),
   NotAtBoot: withoutAlert("high", "A systemd unit is not enabled", "`systemctl enable UNIT`"),
   PortTaken: withoutAlert("medium; high for Wherry's own port", "Another process listens on a port that Wherry, a Service or a pod uses", "Stop or move that process"),
   AddressesTaken: withoutAlert("high", "Before installing: a route overlaps the pod or Service range", "Choose [another range](requirements.md#address-ranges)"),
