@@ -251,7 +251,7 @@ describe.skipIf(obstacle !== undefined)(`hosts with systemd (needs ${obstacle ??
 
   step("wherry upgrade and the installer keep the edited unit, and no request fails", async () => {
     await first.run(
-      `cd /shared/later; ${upgradeGuide.command("upgrade wherry-", { "0.3.0": laterRelease })} --soak 0s`,
+      `cd /shared/later; ${upgradeGuide.command("upgrade wherry-", { VERSION: laterRelease })} --soak 0s`,
     );
     expect(await first.run(upgradeGuide.command("--wait"))).toContain("The upgrade is complete.");
     expect(await first.run(upgradeGuide.command("--status"))).toContain(later);
@@ -290,7 +290,7 @@ describe.skipIf(obstacle !== undefined)(`hosts with systemd (needs ${obstacle ??
   step("a manual upgrade changes the version, and no request fails", async () => {
     const status = upgradeGuide.command("wherry status");
     const script = upgradeGuide.script("sha256sum", {
-      "0.3.0": laterRelease,
+      VERSION: laterRelease,
       [status]: `timeout 180 sh -c 'until ${status}; do sleep 0.5; done'`,
     });
     await first.run(`cd $(mktemp -d); ln -s /shared/later/{*.tar.xz,SHA256SUMS} .; ${script}`);

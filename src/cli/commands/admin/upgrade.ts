@@ -45,7 +45,7 @@ export function define(cli: Cli) {
     .addOption(new Option("-o, --output <format>", "Output format of --status").choices(["json"] as const))
     .addHelpText(
       "after",
-      "\nThe cluster performs the upgrade, so it continues if you interrupt this command. If a node does not become healthy, that node is rolled back and the upgrade stops.\n\nExamples:\n  wherry upgrade wherry-0.3.0-linux-amd64.tar.xz\n  wherry upgrade wherry-0.3.0-linux-amd64.tar.xz wherry-0.3.0-linux-arm64.tar.xz\n  wherry upgrade --status\n  wherry upgrade --rollback\n  wherry upgrade --rollback --local",
+      "\nThe cluster performs the upgrade, so it continues if you interrupt this command. If a node does not become healthy, that node is rolled back and the upgrade stops.\n\nExamples:\n  wherry upgrade wherry-VERSION-linux-amd64.tar.xz\n  wherry upgrade wherry-VERSION-linux-amd64.tar.xz wherry-VERSION-linux-arm64.tar.xz\n  wherry upgrade --status\n  wherry upgrade --rollback\n  wherry upgrade --rollback --local",
     )
     .action(async (files, options) => {
       const { sha256, rollback, local, dataDir, timeout = 180_000, soak, skipBackup, status, wait, output } = options;
