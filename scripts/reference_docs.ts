@@ -4,11 +4,9 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Cli } from "../src/cli/cli.ts";
 import type { CommandEntry } from "../src/cli/command_table/entry.ts";
-import { commandTable } from "../src/cli/command_table.ts";
 import {
-  commandGroups,
   commandPage,
-  commandsOutsideTable,
+  commandSections,
   globalFlagSection,
   globalFlagsNote,
   parentCommandPage,
@@ -30,8 +28,6 @@ import { witnessCommand } from "../src/server/config/witness_config.ts";
 export const cliPath = join(import.meta.dirname, "../docs/reference/cli.md");
 export const configurationPath = join(import.meta.dirname, "../docs/reference/configuration.md");
 
-type Entry = Omit<CommandEntry, "group">;
-
 export interface DocumentedCommand {
   /** "wherry backup now" */
   readonly path: string;
@@ -41,7 +37,11 @@ export interface DocumentedCommand {
 
 const generated = "<!-- Generated from the help texts by `bun scripts/reference_docs.ts`. Do not edit. -->";
 const serverCommands = [upCommand, witnessCommand];
-const manualEntry: Entry = { name: "manual", summary: "", load: () => import("../src/cli/commands/admin/manual.ts") };
+const manualEntry: CommandEntry = {
+  name: "manual",
+  summary: "",
+  load: () => import("../src/cli/commands/admin/manual.ts"),
+};
 
 function unavailable(): never {
   throw new Error("a command must not use the CLI's environment until it runs");
@@ -62,7 +62,7 @@ export const idleCli: Cli = {
 };
 
 /** The given commands and all of their subcommands, depth first. */
-export async function documented(entries: readonly Entry[], parent = "wherry"): Promise<DocumentedCommand[]> {
+export async function documented(entries: readonly CommandEntry[], parent = "wherry"): Promise<DocumentedCommand[]> {
   const commands: DocumentedCommand[] = [];
   for (const entry of entries) {
     const path = `${parent} ${entry.name}`;
@@ -112,6 +112,13 @@ function serverBlocks({ name, description, usage }: ServerCommand): string[] {
   return [`### wherry ${name}`, prose(description), fenced("text", [usage]), link];
 }
 
+async function entryBlocks(entry: CommandEntry): Promise<string[]> {
+  const serverCommand = serverCommands.find(({ name }) => name === entry.name);
+  if (serverCommand !== undefined) return serverBlocks(serverCommand);
+  if (entry.name === "join") return commandBlocks({ path: "wherry join", aliases: [], page: joinPage });
+  return (await documented([entry.name === "manual" ? manualEntry : entry])).flatMap(commandBlocks);
+}
+
 function kubectlDifferences(): string {
   const flagList = (flags: string) =>
     flags
@@ -152,20 +159,10 @@ existing file, and does not interpret quotes in it. Repeat \`-f\` instead.`;
 
 export async function cliReference(): Promise<string> {
   const blocks: string[] = [];
-  for (const [group, title] of commandGroups) {
-    const entries = commandTable.filter((entry) => entry.group === group);
-    const isFirst = group === "node";
-    const items = [...(isFirst ? commandsOutsideTable : []), ...entries].map(({ name, summary }) => ({
-      term: name,
-      text: summary,
-    }));
-    blocks.push(
-      `## ${title}`,
-      sectionTable({ title: "Commands", items }, "wherry"),
-      ...(isFirst ? serverCommands.flatMap(serverBlocks) : []),
-      ...(isFirst ? commandBlocks({ path: "wherry join", aliases: [], page: joinPage }) : []),
-      ...(await documented(isFirst ? [manualEntry, ...entries] : entries)).flatMap(commandBlocks),
-    );
+  for (const { title, commands } of commandSections) {
+    const items = commands.map(({ name, summary }) => ({ term: name, text: summary }));
+    blocks.push(`## ${title}`, sectionTable({ title: "Commands", items }, "wherry"));
+    for (const command of commands) blocks.push(...(await entryBlocks(command)));
   }
   return `# CLI reference
 
@@ -174,7 +171,7 @@ ${generated}
 This page lists every \`wherry\` command. \`wherry COMMAND --help\` prints the same text. Commands that kubectl also has use
 its flags and output, with [some exceptions](#differences-from-kubectl).
 
-${commandGroups.map(([, title]) => `- [${title}](${anchor(title.toLowerCase())})`).join("\n")}
+${commandSections.map(({ title }) => `- [${title}](${anchor(title.toLowerCase())})`).join("\n")}
 - [Differences from kubectl](#differences-from-kubectl)
 
 ## Global flags

@@ -29,7 +29,7 @@ const metaCommands = [
 /** The command that was found, its path (such as ["rollout", "status"]), and the remaining arguments. */
 interface ResolvedCommand {
   readonly path: readonly string[];
-  readonly entry: Omit<CommandEntry, "group">;
+  readonly entry: CommandEntry;
   readonly rest: readonly string[];
 }
 
@@ -152,8 +152,8 @@ function resolveCommand(argv: readonly string[]): ResolvedCommand {
   if (meta !== undefined) return { path: [meta.name], entry: meta, rest: argv.slice(1) };
   const path: string[] = [];
   const remainingArgs: string[] = [];
-  let entry: Omit<CommandEntry, "group"> | undefined;
-  let table: readonly Omit<CommandEntry, "group">[] = commandTable;
+  let entry: CommandEntry | undefined;
+  let table: readonly CommandEntry[] = commandTable;
   for (let position = 0; position < argv.length; position++) {
     const arg = argv[position] ?? "";
     if (arg === "--") return toResolvedCommand(entry, path, [...remainingArgs, ...argv.slice(position)]);

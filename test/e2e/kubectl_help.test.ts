@@ -15,8 +15,8 @@ import { type KubectlCommand, kubectlCommands, kubectlGlobalFlags } from "./supp
 
 const kubectl = stockTool("kubectl", "v35");
 
-function entryAt(path: string): Omit<CommandEntry, "group"> | undefined {
-  let entry: Omit<CommandEntry, "group"> | undefined = { name: "wherry", summary: "", subcommands: commandTable };
+function entryAt(path: string): CommandEntry | undefined {
+  let entry: CommandEntry | undefined = { name: "wherry", summary: "", subcommands: commandTable };
   for (const part of path.split(" ")) entry = entry?.subcommands?.find(({ name }) => name === part);
   return entry;
 }

@@ -3,32 +3,27 @@ import type { CommandEntry } from "./entry.ts";
 export const adminCommands: readonly CommandEntry[] = [
   {
     name: "status",
-    group: "node",
     summary: "Show cluster health and what is running",
     load: () => import("../commands/admin/status.ts"),
   },
   {
     name: "doctor",
-    group: "node",
     summary: "Check the cluster and this host for problems, and suggest fixes",
     load: () => import("../commands/admin/doctor.ts"),
   },
   {
     name: "kubeconfig",
-    group: "node",
     summary: "Print the kubeconfig of the node on this host",
     load: () => import("../commands/admin/kubeconfig.ts"),
   },
   {
     name: "connect",
-    group: "node",
     summary: "Fetch a server's kubeconfig over SSH",
     load: () => import("../commands/cluster/connect.ts"),
   },
   {
     name: "token",
     example: "wherry token create --role agent --ttl 1h",
-    group: "node",
     summary: "Manage join tokens for new nodes",
     subcommands: [
       {
@@ -53,7 +48,6 @@ export const adminCommands: readonly CommandEntry[] = [
   {
     name: "member",
     example: "wherry member list",
-    group: "node",
     summary: "List or remove the servers, witnesses and agents of the cluster",
     subcommands: [
       {
@@ -73,7 +67,6 @@ export const adminCommands: readonly CommandEntry[] = [
   {
     name: "encryption",
     example: "wherry encryption rotate",
-    group: "node",
     summary: "Manage the key for encryption at rest",
     subcommands: [
       {
@@ -86,7 +79,6 @@ export const adminCommands: readonly CommandEntry[] = [
   {
     name: "backup",
     example: "wherry backup now --to /mnt/backups",
-    group: "node",
     summary: "Create, schedule and verify encrypted backups",
     subcommands: [
       { name: "now", summary: "Create a backup now", load: () => import("../commands/backup/now.ts") },
@@ -121,7 +113,6 @@ export const adminCommands: readonly CommandEntry[] = [
   {
     name: "alerts",
     example: "wherry alerts set --ntfy https://ntfy.sh/TOPIC",
-    group: "node",
     summary: "Set up and test alerts",
     subcommands: [
       {
@@ -138,37 +129,31 @@ export const adminCommands: readonly CommandEntry[] = [
   },
   {
     name: "restore",
-    group: "node",
-    summary: "Restore a cluster or a namespace from a backup",
+    summary: "Restore an app, a volume or the cluster from a backup",
     load: () => import("../commands/backup/restore.ts"),
   },
   {
     name: "upgrade",
-    group: "node",
     summary: "Upgrade every node, or roll back",
     load: () => import("../commands/admin/upgrade.ts"),
   },
   {
     name: "version",
-    group: "node",
     summary: "Print the client and server versions",
     load: () => import("../commands/cluster/version.ts"),
   },
   {
     name: "licenses",
-    group: "node",
     summary: "Print the licences of the bundled software",
     load: () => import("../commands/admin/licenses.ts"),
   },
   {
     name: "completion",
-    group: "node",
     summary: "Print a shell completion script",
     load: () => import("../commands/cluster/completion.ts"),
   },
   {
     name: "uninstall",
-    group: "node",
     summary: "Remove the node and Wherry from this host",
     load: () => import("../commands/admin/uninstall.ts"),
   },

@@ -4,7 +4,6 @@ export const clusterCommands: readonly CommandEntry[] = [
   {
     name: "config",
     example: "wherry config set-context --current --namespace=harbour",
-    group: "cluster",
     summary: "View and edit the kubeconfig",
     subcommands: [
       {
@@ -53,7 +52,6 @@ export const clusterCommands: readonly CommandEntry[] = [
   {
     name: "certificate",
     example: "wherry certificate approve joe",
-    group: "cluster",
     summary: "Approve or deny certificate signing requests",
     subcommands: [
       {
@@ -70,31 +68,26 @@ export const clusterCommands: readonly CommandEntry[] = [
   },
   {
     name: "cluster-info",
-    group: "cluster",
     summary: "Print the address of the API server",
     load: () => import("../commands/cluster/cluster_info.ts"),
   },
   {
     name: "console",
-    group: "cluster",
     summary: "Open the web console",
     load: () => import("../commands/admin/console.ts"),
   },
   {
     name: "proxy",
-    group: "cluster",
     summary: "Serve the API on a local port, using your credentials for every request",
     load: () => import("../commands/cluster/proxy.ts"),
   },
   {
     name: "api-resources",
-    group: "cluster",
     summary: "List the resource types that the API serves",
     load: () => import("../commands/cluster/api_resources.ts"),
   },
   {
     name: "api-versions",
-    group: "cluster",
     summary: "List the API groups and versions",
     load: () => import("../commands/cluster/api_versions.ts"),
   },

@@ -4,8 +4,7 @@ export const composeCommands: readonly CommandEntry[] = [
   {
     name: "compose",
     example: "wherry compose up -d",
-    group: "workloads",
-    summary: "Run a Docker Compose project in a namespace of its own",
+    summary: "Run Docker Compose's commands, such as logs, exec and down",
     // The flags that may come before the subcommand, each mapped to its long name.
     leadingFlags: {
       "-f": "--file",

@@ -2,7 +2,6 @@ import type { CommandEntry } from "./entry.ts";
 
 export const createCommand: CommandEntry = {
   name: "create",
-  group: "objects",
   summary: "Create an object from a file or from flags",
   load: () => import("../commands/create/create.ts"),
   subcommands: [

@@ -9,12 +9,6 @@ export interface CommandEntry {
   readonly aliases?: readonly string[];
   readonly summary: string;
   /**
-   * The section of `wherry --help` that lists the command. Two sections have similar names:
-   * - "node": administering Wherry itself, such as backups and upgrades.
-   * - "nodes": working with Kubernetes Nodes and their images.
-   */
-  readonly group: "node" | "cluster" | "objects" | "workloads" | "pods" | "nodes";
-  /**
    * The kind of argument that shell completion offers: "objects" is TYPE NAME or TYPE/NAME, "pods" is a pod name or
    * TYPE/NAME, "nodes" is node names, "types" is a resource type, and "contexts" is a kubeconfig context.
    */
@@ -34,5 +28,5 @@ export interface CommandEntry {
   readonly stopsFlagsAtFirstArg?: boolean;
   /** If true, a word that is no subcommand is an argument, as in `fork APP NEW` beside `fork list`. */
   readonly takesArguments?: boolean;
-  readonly subcommands?: readonly Omit<CommandEntry, "group">[];
+  readonly subcommands?: readonly CommandEntry[];
 }

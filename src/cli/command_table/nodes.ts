@@ -4,7 +4,6 @@ export const nodesCommands: readonly CommandEntry[] = [
   {
     name: "top",
     example: "wherry top pods --sort-by=memory",
-    group: "nodes",
     summary: "Show current or recent CPU and memory usage",
     load: () => import("../commands/nodes/top.ts"),
     subcommands: [
@@ -26,20 +25,17 @@ export const nodesCommands: readonly CommandEntry[] = [
   },
   {
     name: "build",
-    group: "nodes",
     summary: "Build an image from a Dockerfile in the cluster",
     load: () => import("../commands/images/build.ts"),
   },
   {
     name: "push",
-    group: "nodes",
     summary: "Copy an image to the nodes without a registry",
     load: () => import("../commands/images/push.ts"),
   },
   {
     name: "images",
     example: "wherry images list",
-    group: "nodes",
     summary: "List, import and prune the images on the nodes",
     subcommands: [
       {
@@ -63,28 +59,24 @@ export const nodesCommands: readonly CommandEntry[] = [
   },
   {
     name: "cordon",
-    group: "nodes",
     summary: "Mark nodes as unschedulable",
     completes: "nodes",
     load: () => import("../commands/nodes/cordon.ts"),
   },
   {
     name: "uncordon",
-    group: "nodes",
     summary: "Mark nodes as schedulable",
     completes: "nodes",
     load: () => import("../commands/nodes/uncordon.ts"),
   },
   {
     name: "drain",
-    group: "nodes",
     summary: "Cordon nodes and evict their pods",
     completes: "nodes",
     load: () => import("../commands/nodes/drain.ts"),
   },
   {
     name: "taint",
-    group: "nodes",
     summary: "Add or remove taints on nodes",
     completes: "objects",
     load: () => import("../commands/nodes/taint.ts"),

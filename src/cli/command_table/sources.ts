@@ -7,15 +7,13 @@ import type { CommandEntry } from "./entry.ts";
 export const sourcesCommands: readonly CommandEntry[] = [
   {
     name: "deploy",
-    group: "workloads",
-    summary: "Build and deploy a directory",
+    summary: "Deploy a directory or a template, or change an app's settings",
     load: () => import("../commands/releases/deploy.ts"),
   },
   {
     name: "source",
     aliases: ["sources"],
     example: "wherry source add https://git.example.com/team/shop.git",
-    group: "workloads",
     summary: "Deploy from Git repositories",
     subcommands: [
       {
@@ -77,7 +75,6 @@ export const sourcesCommands: readonly CommandEntry[] = [
     name: "template",
     aliases: ["templates"],
     example: "wherry template list",
-    group: "workloads",
     summary: "List ready-made apps, and add more from Git",
     subcommands: [
       { name: "list", aliases: ["ls"], summary: "List templates", load: () => import("../commands/template/list.ts") },
@@ -99,13 +96,11 @@ export const sourcesCommands: readonly CommandEntry[] = [
   },
   {
     name: "releases",
-    group: "workloads",
     summary: "List an app's releases, or show one",
     load: () => import("../commands/releases/releases.ts"),
   },
   {
     name: "rollback",
-    group: "workloads",
     summary: "Restore an earlier release of an app",
     load: () => import("../commands/releases/rollback.ts"),
   },

@@ -9,7 +9,6 @@ export const volumesCommands: readonly CommandEntry[] = [
     name: "volume",
     aliases: ["volumes"],
     example: "wherry volume list -A",
-    group: "nodes",
     summary: "List, move and recover the data of volumes",
     subcommands: [
       {
@@ -67,7 +66,6 @@ export const volumesCommands: readonly CommandEntry[] = [
   },
   {
     name: "fork",
-    group: "nodes",
     summary: "Copy an app with its data into an isolated namespace",
     load: () => import("../commands/fork/create.ts"),
     takesArguments: true,
@@ -78,7 +76,6 @@ export const volumesCommands: readonly CommandEntry[] = [
   },
   {
     name: "undelete",
-    group: "nodes",
     summary: "Bring back a deleted namespace or claim with its data",
     load: () => import("../commands/volume/undelete.ts"),
   },

@@ -3,27 +3,23 @@ import type { CommandEntry } from "./entry.ts";
 export const workloadsCommands: readonly CommandEntry[] = [
   {
     name: "run",
-    group: "workloads",
     summary: "Run an image in a new pod",
     load: () => import("../commands/workloads/run.ts"),
   },
   {
     name: "expose",
-    group: "workloads",
     summary: "Expose a workload with a Service or an Ingress",
     completes: "objects",
     load: () => import("../commands/workloads/expose.ts"),
   },
   {
     name: "scale",
-    group: "workloads",
     summary: "Set the number of replicas",
     completes: "objects",
     load: () => import("../commands/workloads/scale.ts"),
   },
   {
     name: "autoscale",
-    group: "workloads",
     summary: "Scale a workload automatically with its load",
     completes: "objects",
     load: () => import("../commands/workloads/autoscale.ts"),
@@ -31,7 +27,6 @@ export const workloadsCommands: readonly CommandEntry[] = [
   {
     name: "set",
     example: "wherry set image deployment/web nginx=nginx:1.27",
-    group: "workloads",
     summary: "Update images, environment and other settings",
     subcommands: [
       {
@@ -75,7 +70,6 @@ export const workloadsCommands: readonly CommandEntry[] = [
   {
     name: "rollout",
     example: "wherry rollout status deployment/web",
-    group: "workloads",
     summary: "Watch, undo, pause or restart a rollout",
     subcommands: [
       {

@@ -1,31 +1,26 @@
 import type { CommandEntry } from "../command_table/entry.ts";
-import { commandTable } from "../command_table.ts";
-import { commandGroups, commandsOutsideTable, globalFlagSection } from "./pages.ts";
-
-type Entry = Pick<CommandEntry, "name" | "summary" | "subcommands" | "example">;
+import { commandSections, globalFlagSection } from "./pages.ts";
 
 /**
  * Generates the wherry(1) manual page, in man(7) macros. It omits each command's flags, which are listed by the
  * command's --help.
  */
 export function manualPage(version: string): string {
-  const commands = commandGroups.flatMap(([group, title]) => [
-    `.SS ${escapeRoff(title)}`,
-    ...[
-      ...(group === "node" ? commandsOutsideTable : []),
-      ...commandTable.filter((entry) => entry.group === group),
-    ].flatMap((entry) => commandRoffLines(entry, entry.name)),
+  const commands = commandSections.flatMap((section) => [
+    `.SS ${escapeRoff(section.title)}`,
+    ...section.commands.flatMap((entry) => commandRoffLines(entry, entry.name)),
   ]);
   return `${[
     `.TH WHERRY 1 "" "wherry ${version}" "Wherry"`,
     ".SH NAME",
-    "wherry \\- Kubernetes in one executable, for one to three small servers",
+    "wherry \\- run your sites on one to three small servers",
     ".SH SYNOPSIS",
     ".B wherry",
     ".I COMMAND",
     "[\\fIFLAGS\\fR]",
     ".SH DESCRIPTION",
-    "Wherry runs a Kubernetes cluster on one to three small servers with Docker. The same executable is the client.",
+    "Wherry runs your sites on one to three small servers with Docker, and gives them HTTPS, databases and backups.",
+    "The same executable is the server and the client. It is also Kubernetes.",
     "Commands that kubectl also has use its flags and output.",
     ".SH COMMANDS",
     "For the flags and examples of a command, run it with",
@@ -51,7 +46,9 @@ export function manualPage(version: string): string {
     ...taggedParagraph("2", "Incorrect usage"),
     ".SH EXAMPLES",
     ".nf",
-    ...["wherry up", "wherry status", "wherry apply -f shop.yaml", "wherry why shop", "wherry doctor"].map(escapeRoff),
+    ...["wherry deploy --host shop.example.com", "wherry backup now --to /mnt/backups", "wherry status"].map(
+      escapeRoff,
+    ),
     ".fi",
   ].join("\n")}\n`;
 }
@@ -62,7 +59,7 @@ const taggedParagraph = (name: string, description: string) => [
   escapeRoff(description),
 ];
 
-function commandRoffLines({ summary, subcommands, example }: Entry, path: string): string[] {
+function commandRoffLines({ summary, subcommands, example }: CommandEntry, path: string): string[] {
   const commandLines = [
     ...taggedParagraph(path, summary),
     ...(example === undefined ? [] : [".br", `Example: ${escapeRoff(example)}`]),

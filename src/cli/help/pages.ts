@@ -5,17 +5,6 @@ import { commandTable } from "../command_table.ts";
 import { globalOptions } from "../global_flags.ts";
 import { type HelpItem, type HelpPage, type HelpSection, withDefault } from "./render.ts";
 
-type Entry = Omit<CommandEntry, "group">;
-
-export const commandGroups: readonly [CommandEntry["group"], string][] = [
-  ["node", "Setup and administration"],
-  ["cluster", "Cluster access"],
-  ["objects", "Objects"],
-  ["workloads", "Workloads"],
-  ["pods", "Pods"],
-  ["nodes", "Nodes and images"],
-];
-
 /**
  * Commands that are listed in the help but are not in the command table: `up`, `join` and `witness` run a server, and
  * `manual` is itself generated from the table.
@@ -27,31 +16,47 @@ export const commandsOutsideTable = [
   { name: "manual", summary: "Print the manual page" },
 ];
 
+const sectionCommandNames = {
+  Apps: "deploy compose template source releases rollback console",
+  Data: "backup restore volume fork undelete",
+  Health: "status why doctor alerts",
+  Servers: "up join witness token member upgrade encryption uninstall",
+  Images: "build push images",
+  "This client": "connect kubeconfig completion version manual licenses",
+  "Kubernetes objects": "get describe create apply diff replace delete edit patch label annotate wait explain events",
+  "Kubernetes workloads": "run expose scale autoscale set rollout logs exec cp debug attach port-forward",
+  "Kubernetes nodes": "top cordon uncordon drain taint",
+  "Kubernetes access": "config auth certificate cluster-info proxy api-resources api-versions",
+};
+
+const allCommands: readonly CommandEntry[] = [...commandsOutsideTable, ...commandTable];
+
+/** The commands in the order of `wherry --help`, the man page and the CLI reference. */
+export const commandSections = Object.entries(sectionCommandNames).map(([title, names]) => ({
+  title,
+  commands: names.split(" ").flatMap((name) => allCommands.filter((command) => command.name === name)),
+}));
+
 export const globalFlagSection: HelpSection = { title: "Global flags", items: globalOptions.map(flagItem) };
 
 export const globalFlagsNote = 'Run "wherry --help" for global flags such as --namespace and --kubeconfig.';
 
 export function rootPage(): HelpPage {
-  const commandSections = commandGroups.map(([group, title]) => ({
-    title,
-    items: commandItems([
-      ...(group === "node" ? commandsOutsideTable : []),
-      ...commandTable.filter((entry) => entry.group === group),
-    ]),
-  }));
+  const sections = commandSections.map(({ title, commands }) => ({ title, items: commandItems(commands) }));
   return {
     usage: "wherry COMMAND [FLAGS]",
-    description: "Wherry is Kubernetes in one executable, for one to three small servers.",
-    sections: [...commandSections, globalFlagSection],
+    description:
+      'Wherry runs your sites on one to three small servers, with HTTPS, databases and backups. To begin, run "wherry deploy --host DOMAIN" beside a Dockerfile or a Compose file.',
+    sections: [...sections, globalFlagSection],
     notes: [
-      'Commands that kubectl also has use its output and most of its flags.\nRun "wherry COMMAND --help" for the flags of a command.',
+      'Wherry is also Kubernetes. Commands that kubectl also has use its output and most of its flags.\nRun "wherry COMMAND --help" for the flags of a command.\nThe manual begins at docs/README.md in Wherry\'s repository.',
     ],
     examples: [],
   };
 }
 
 /** The page of a command that only has subcommands, such as `wherry rollout`. */
-export function parentCommandPage(path: string, entry: Entry): HelpPage {
+export function parentCommandPage(path: string, entry: CommandEntry): HelpPage {
   return {
     usage: `${path} COMMAND [FLAGS]`,
     description: withPeriod(entry.summary),
@@ -62,7 +67,7 @@ export function parentCommandPage(path: string, entry: Entry): HelpPage {
 }
 
 /** Builds the help page of a command. Do not run `command` afterwards, because this function redirects its output. */
-export function commandPage(path: string, entry: Entry, command: CommandUnknownOpts): HelpPage {
+export function commandPage(path: string, entry: CommandEntry, command: CommandUnknownOpts): HelpPage {
   const flags = command.options.filter((option) => !option.hidden && !globalOptions.includes(option));
   const describedArguments = command.registeredArguments.filter(({ description }) => description !== "");
   const usage = [path, "[FLAGS]", ...command.registeredArguments.map(argumentTerm)].join(" ");

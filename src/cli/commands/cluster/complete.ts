@@ -14,8 +14,6 @@ import { openSession, readKubeconfig } from "../../session.ts";
 
 const globalFlagNames = [...globalValueFlags, ...globalBooleanFlags, "--help"].filter((flag) => flag.startsWith("--"));
 
-type Entry = Omit<CommandEntry, "group">;
-
 /** The timeout for listing object names. It is short because the user is waiting at the shell prompt. */
 const timeoutMs = 2000;
 const metadataOnlyAccept = "application/json;as=PartialObjectMetadataList;v=v1;g=meta.k8s.io,application/json";
@@ -36,7 +34,7 @@ export function define(cli: Cli) {
 }
 
 interface ParsedLine {
-  readonly entry: Entry | undefined;
+  readonly entry: CommandEntry | undefined;
   /** The positional arguments between the command and the word being completed. */
   readonly args: readonly string[];
   readonly flags: ReadonlyMap<string, string>;
@@ -93,13 +91,13 @@ function resourceTypes(cli: Cli): string[] {
     .map(({ plural }) => plural);
 }
 
-async function optionsOf(cli: Cli, entry: Entry | undefined) {
+async function optionsOf(cli: Cli, entry: CommandEntry | undefined) {
   return entry?.load === undefined ? [] : (await entry.load()).define(cli).options.filter(({ hidden }) => !hidden);
 }
 
 async function parseLine(cli: Cli, words: readonly string[]): Promise<ParsedLine> {
-  let entry: Entry | undefined;
-  let table: readonly Entry[] = commandTable;
+  let entry: CommandEntry | undefined;
+  let table: readonly CommandEntry[] = commandTable;
   const args: string[] = [];
   const flags = new Map<string, string>();
   let pendingFlag: string | undefined;
