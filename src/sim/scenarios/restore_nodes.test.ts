@@ -5,6 +5,8 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { parseBackupName } from "../../data/backup/names.ts";
 import { sleep } from "../../env/clock.ts";
+import { conversionsPath } from "../../wherry_api/deploy/failover.ts";
+import { send } from "../api_requests.ts";
 import { runWherry } from "../command_line.ts";
 import { createAgent, startFirstServer } from "../fleet.ts";
 import { loadLazyModules } from "../lazy_modules.test_support.ts";
@@ -305,6 +307,22 @@ test.each(["newer", "saved"])(
       expect(containerData(agent)).toEqual([`db ${choice}`]);
     }),
 );
+
+test("a volume that became replicated after the backup does not start on the backup's older data", () =>
+  simulate(1, async (sim) => {
+    const { server, agent, complete, run, wherry, writeToVolumes, restoreStore } = await startAndBackUp(sim, app("db"));
+    const claims = [{ claim: "db", className: "replicated" }];
+    const body = { namespace: "default", claims, needsFailover: false, isDryRun: false };
+    const admin = { headers: { authorization: `Bearer ${server.token}` } };
+    await complete(send(sim.clock, server, admin, { method: "POST", path: conversionsPath, body }));
+    await sim.clock.advance(120_000);
+    expect(await wherry("get pvc db")).toContain("replicated");
+    await writeToVolumes(agent, "newer");
+    await restoreStore();
+    await sim.clock.advance(180_000);
+    expect(containerData(agent)).toEqual([]);
+    expect((await run("why pod/db-0")).stdout.replace(/\s+/g, " ")).toMatch(/newer data in the pool's \S+ on a1/);
+  }));
 
 test("a volume that moved to the agent after the backup stays there, if --map-node says that the agent will return", () =>
   simulate(1, async (sim) => {

@@ -32,7 +32,8 @@ type Context = VolumeCluster & { readonly signal: AbortSignal };
  * `restoredVolumes`.
  *
  * A local directory matches by its name. For a replicated volume, all orphaned data in a node's storage pool matches,
- * because nodes do not record which PVC that data belonged to.
+ * because nodes do not record which PVC that data belonged to. A local volume that has become replicated since the
+ * backup has its data in the pool, under the same name.
  */
 export async function findNewerData(
   context: Context,
@@ -57,19 +58,25 @@ export async function findNewerData(
   return found.filter((each) => !knownVolumePaths.includes(each.path)).map((each) => `${each.path} on ${each.node}`);
 }
 
-const describePoolPath = (volumeName: string) => `the pool's volumes/${volumeName}/data`;
+const poolPrefix = "the pool's volumes/";
+const describePoolPath = (volumeName: string) => `${poolPrefix}${volumeName}/data`;
+/** Whether a match of `findNewerData` is in a pool. */
+export const isInPool = (match: string): boolean => match.startsWith(poolPrefix);
 
 async function candidatesOn({ nodeRpc, signal }: Context, node: string, volume: Volume): Promise<string[]> {
   const { namespace, name: claim } = volume.spec.claimRef ?? {};
   if (!namespace || !claim) return [];
-  if (isReplicated(volume)) {
-    const found: string[] = [];
-    for (const name of await nodeRpc.call(node, listPoolVolumesOperation, {}, { signal })) {
-      const { contains } = await nodeRpc.call(node, inspectTarget, { target: { volume: name } }, { signal });
-      if (contains === "data") found.push(describePoolPath(name));
-    }
-    return found;
+  const inPool: string[] = [];
+  // A broken pool must not keep a local volume from being restored.
+  const names = await nodeRpc
+    .call(node, listPoolVolumesOperation, {}, { signal })
+    .catch((error: unknown) => (isReplicated(volume) ? Promise.reject(error) : []));
+  for (const name of names) {
+    if (!isReplicated(volume) && name !== volume.metadata.name) continue;
+    const { contains } = await nodeRpc.call(node, inspectTarget, { target: { volume: name } }, { signal });
+    if (contains === "data") inPool.push(describePoolPath(name));
   }
+  if (isReplicated(volume) || inPool.length > 0) return inPool;
   const imageVolume = imageVolumeOf(volume);
   if (imageVolume !== undefined && volume.spec.local !== undefined) {
     const { project, service } = imageVolume;

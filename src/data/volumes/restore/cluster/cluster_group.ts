@@ -21,7 +21,7 @@ import { releaseHold, stopGroupPods, takeHold, updateHold } from "../../hold/hol
 import { inspectDirectoryOperation } from "../../move/operations.ts";
 import { locateTrash, markRestoredInTrash } from "../../trash/operations.ts";
 import { noNodeFitsMessage } from "../group_node.ts";
-import { findMovedData, findNewerData, findTrashedData } from "../moved_data.ts";
+import { findMovedData, findNewerData, findTrashedData, isInPool } from "../moved_data.ts";
 import { mappedNode } from "../node_map.ts";
 import { inspectTarget, type RestoreProgress } from "../operations.ts";
 import { findHostPathUsers, inspectHostPath } from "../paths/operations.ts";
@@ -266,17 +266,17 @@ async function checkNewerData(context: GroupContext, members: readonly Member[],
   const restoredVolumes = members.flatMap(({ volume }) => volume ?? []);
   for (const { pending, hasData, volume } of members) {
     if (volume === undefined || context.hasCommitStarted(keyOf(pending))) continue;
-    // Wherry or Docker manages the directory of a replicated volume or of a Dockerfile's VOLUME path. The user cannot
-    // rename such a directory, and so needs different advice.
-    const hasManagedDirectory = isReplicated(volume) || imageVolumeOf(volume) !== undefined;
     const found = await findNewerData(context, volume, restoredVolumes);
     if (found.length === 0) continue;
+    // Wherry or Docker manages the directory of a replicated volume or of a Dockerfile's VOLUME path. The user cannot
+    // rename such a directory, and so needs different advice.
+    const hasManagedDirectory = found.some(isInPool) || imageVolumeOf(volume) !== undefined;
     const [item, directories] = [titleOf(pending), found.join(", ")];
     if (hasData || (hasManagedDirectory && pending.snapshot === undefined))
       context.log.warn("another directory of this claim may be newer, and is not used", { item, directories });
     else if (hasManagedDirectory)
       problems.push(
-        `${item} may have been re-created after the backup, with newer data in ${directories}. To use the backup, run: ${restoreVolumeCommand(context.plan.source, volume)}. To use that data, scale the workload to zero, run the same command, and replace the volume's files with it`,
+        `${item} may have been re-created or converted after the backup, with newer data in ${directories}. To use the backup, run: ${restoreVolumeCommand(context.plan.source, volume)}. To use that data, scale the workload to zero, run the same command, and replace the volume's files with it`,
       );
     else
       problems.push(
