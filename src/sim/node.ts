@@ -294,6 +294,7 @@ export class SimulatedNode {
         loadBuilderHost: async () => this.#openBuilderHost(lifetime),
         podNetwork: lifetime.bind(this.podNetwork),
         guard: lifetime.bind(this.guard),
+        findWatchdogProblem: async () => (this.guard.hasWatchdog ? undefined : "the simulated host has none"),
         addressManager: lifetime.bind(this.addresses),
         policyFirewall: lifetime.bind(this.policies),
         forkFirewall: lifetime.bind(this.forkFirewall),

@@ -114,7 +114,12 @@ async function checkAndExecute(
       event.type === "note" && notes.includes(event.text) ? undefined : baseContext.report(event);
     // The approved plan has passed its check, and the conversion has made its digest stale.
     const approved = { ...options, digest: undefined };
-    return checkAndExecute({ ...baseContext, report }, bundle, approved, recorder, conversionsLeft - 1);
+    try {
+      return await checkAndExecute({ ...baseContext, report }, bundle, approved, recorder, conversionsLeft - 1);
+    } catch (error) {
+      if (error instanceof DeployError) error.message = `the volumes are converted. After that, ${error.message}`;
+      throw error;
+    }
   }
   await options.onPreviewed?.(firstCheck.preview);
   const executePlan = async (

@@ -21,7 +21,9 @@ export function startMoves(context: VolumeContext, trash: Trash): void {
     directories: env.storageDirectories,
     loadCopier: env.loadDirectoryCopier ?? unsupported,
   };
-  new NodeConversions({ ...options, pool: env.pool }).serve(context.handlers);
+  new NodeConversions({ ...options, pool: env.pool, findWatchdogProblem: env.findWatchdogProblem }).serve(
+    context.handlers,
+  );
   const moves = new NodeMoves(options);
   moves.serve(context.handlers);
   const stagingCleanup = moves.removeStaleStaging().catch((error: unknown) => {

@@ -53,6 +53,7 @@ export async function checkConversion(context: CheckContext, request: Conversion
     ...(needsFailover ? serverCountProblems(servers.length, context.toleratesServerFailure()) : []),
     ...found.filter((one) => typeof one === "string"),
     ...roomProblems(members, rooms, needsFailover ? servers : undefined),
+    ...(needsFailover ? holders.flatMap((node) => watchdogProblems(node, rooms.get(node))) : []),
     ...(await quotaProblems(context, namespace, members)),
   ];
   return { members, problems: [...new Set(problems)] };
@@ -64,6 +65,13 @@ function serverCountProblems(count: number, toleratesFailure: boolean): string[]
     return [`failover needs three servers, or two and a witness, and this cluster has one server. ${join}`];
   if (toleratesFailure) return [];
   return [`failover needs a third server or a witness: the cluster stops if one of two is lost. ${join}`];
+}
+
+function watchdogProblems(node: string, room: Room | string | undefined): string[] {
+  if (typeof room !== "object" || room.watchdogProblem === undefined) return [];
+  return [
+    `${node} has no watchdog, which failover needs: ${room.watchdogProblem}. Install a kernel that has the module, or see "Watchdogs" in the manual for --watchdog-device none`,
+  ];
 }
 
 const outdated = (node: string) => `${node} runs an earlier release of Wherry. Upgrade it first`;

@@ -38,6 +38,7 @@ export interface NodeConversionsOptions {
   readonly directories: Pick<StorageDirectories, "freeBytes">;
   readonly loadCopier: () => Promise<DirectoryCopier>;
   readonly trash: Pick<Trash, "put">;
+  readonly findWatchdogProblem?: (() => Promise<string | undefined>) | undefined;
   readonly docker?: Pick<DockerVolumes, "remove"> | undefined;
 }
 
@@ -57,7 +58,10 @@ export class NodeConversions {
 
   serve(handlers: OperationHandlers): void {
     const run = (volumeName: string, work: () => Promise<void>) => this.#mutex.run(volumeName, work).then(() => ({}));
-    handlers.handle(poolRoomOperation, () => this.#room());
+    handlers.handle(poolRoomOperation, async () => ({
+      ...(await this.#room()),
+      watchdogProblem: await this.#options.findWatchdogProblem?.(),
+    }));
     handlers.handle(copyIntoPool, (copy, { signal }) => run(copy.volumeName, () => this.#copy(copy, signal)));
     handlers.handle(commitInPool, (commit, { signal }) => run(commit.volumeName, () => this.#commit(commit, signal)));
     handlers.handle(discardFromPool, ({ volumeName }) => run(volumeName, () => this.#discard(volumeName)));

@@ -10,6 +10,7 @@ const Room = z.object({
   /** Why the node cannot have a pool, and the remedy. */
   unsupported: z.string().optional(),
   freeBytes: z.number(),
+  watchdogProblem: z.string().optional(),
 });
 export type Room = z.infer<typeof Room>;
 

@@ -43,6 +43,9 @@ test("an app whose volumes are on two servers is converted with one short stop, 
     const refusal = await site.run("deploy --failover");
     expect(refusal.text).toContain("nothing was changed, because n3 cannot store replicated volumes: install btrfs");
     unsupported.mockRestore();
+    n2.guard.hasWatchdog = false;
+    expect((await site.run("deploy --failover")).text).toContain("nothing was changed, because n2 has no watchdog");
+    n2.guard.hasWatchdog = true;
 
     const deploy = site.mustRun("deploy --name shop --failover", "/home/ada");
     const { heldMs, downMs } = await visit(site, deploy);
