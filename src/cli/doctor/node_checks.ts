@@ -16,6 +16,8 @@ import { readMembers } from "../status/members.ts";
 import { connectVolumeCluster } from "../volumes/volume_cluster.ts";
 
 export interface NodeReport extends NodeChecks {
+  /** The number of servers and witnesses. */
+  readonly memberCount?: number | undefined;
   /** The nodes without a result. `mayRespondLater` is false for an earlier release, and if the user lacks the right. */
   readonly unchecked: readonly { readonly node: string; readonly reason: string; readonly mayRespondLater: boolean }[];
 }
@@ -57,6 +59,7 @@ export async function readNodeChecks(cli: Cli, { nodes, servers }: Cluster): Pro
       .map((one) => ({ ...one, paths: one.paths.filter(({ node }) => isJudged(one.node) && isJudged(node)) }))
       .sort((a, b) => a.node.localeCompare(b.node)),
     servers: serverNames,
+    memberCount: servers?.members.length,
     backupDirectory: backups?.directory,
     unchecked,
   };
@@ -88,7 +91,8 @@ export async function readSettledNodeChecks(cli: Cli): Promise<NodeReport> {
 }
 
 /** Says what has passed, and what was not checked. */
-export function nodeReportLines({ checks, servers, backupDirectory, unchecked }: NodeReport): string[] {
+export function nodeReportLines(report: NodeReport): string[] {
+  const { checks, servers, backupDirectory, unchecked, memberCount } = report;
   if (checks.length + unchecked.length === 0) return ["The cluster has only one node, so there is nothing to check."];
   const names = (list: readonly NodeCheck[]) => list.map(({ node }) => node).join(", ");
   const withPaths = checks.filter(({ paths }) => paths.length > 0);
@@ -102,16 +106,18 @@ export function nodeReportLines({ checks, servers, backupDirectory, unchecked }:
       "pods reach the other nodes, with full-size packets",
     ),
     ...passed(ofServers, ({ backups }) => backups === "same", `${backupDirectory} has the cluster's backups`),
-    ...passed(
-      ofServers,
-      (one) => (one.poolProblem ?? one.watchdogProblem) === undefined,
-      "nothing that failover needs is missing",
-    ),
+    ...passed(ofServers, (one) => (one.poolProblem ?? one.watchdogProblem) === undefined, "ready for failover"),
+    ...(backupDirectory !== undefined && ofServers.length > 1 && !ofServers.some(({ backups }) => backups === "same")
+      ? [`Not checked: that all servers share ${backupDirectory}, because it has no finished backup.`]
+      : []),
     ...checks.flatMap(({ node, paths }) =>
       paths.some(({ result }) => result === "unknown")
         ? `Not checked: the pod network of ${node}, which cannot send ICMP.`
         : [],
     ),
     ...unchecked.map(({ node, reason }) => `Not checked: ${node}, because ${reason}.`),
+    ...(memberCount === 2
+      ? ["With two servers, the loss of either stops the cluster. Join a third, or a witness."]
+      : []),
   ];
 }

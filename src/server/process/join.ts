@@ -77,7 +77,7 @@ async function join(allArguments: readonly string[]): Promise<number> {
   await sleep(realClock, serviceStartMs);
   if ((await run("systemctl", ["is-active", kind.unit])).code !== 0)
     throw new Error(`this host has joined, but its service does not run. See: journalctl -u ${kind.unit} -n 30`);
-  print(`This host has ${plan.hasJoined ? "already " : ""}joined. ${kind.unit} is running, and starts at boot.`);
+  print(`This host has ${plan.hasJoined ? "already " : ""}joined, and ${kind.unit} starts at boot.`);
   if (role === "agent") print('To check its pod network, run "wherry doctor --nodes" on a server.');
   return role === "server" ? checkNodes() : 0;
 }
@@ -121,11 +121,15 @@ async function startOnce({ command, unit }: ServiceKind, { token, ...settings }:
   const stop = () => child.kill();
   let isReady = false;
   const startMs = realClock.monotonicMs();
+  // A node's warnings at startup usually resolve themselves, so they matter only if the join fails.
+  const warnings = new Set<string>();
   createInterface({ input: child.stderr }).on("line", (line) => {
-    // Retries are normal at first, for example while the server moves to its private address.
-    const isEarlyRetry = line.includes("; retrying") && realClock.monotonicMs() - startMs < reachTimeoutMs;
-    if (isReady || isEarlyRetry || /^\S+ (INFO|DEBUG) /.test(line)) return;
-    printError(line.replace(/^\S+ WARN +/, "warning: "));
+    if (isReady || /^\S+ (INFO|DEBUG) /.test(line)) return;
+    const text = line.replace(/^\S+ WARN +/, "warning: ");
+    const isStuck = line.includes("; retrying") && realClock.monotonicMs() - startMs > reachTimeoutMs;
+    if (text !== line && !isStuck) return void warnings.add(text);
+    for (const one of [...warnings, text]) printError(one);
+    warnings.clear();
   });
   createInterface({ input: child.stdout }).on("line", (line) => {
     isReady ||= line.startsWith("ready ");
@@ -137,6 +141,7 @@ async function startOnce({ command, unit }: ServiceKind, { token, ...settings }:
   timeout.cancel();
   for (const signal of ["SIGINT", "SIGTERM"] as const) process.off(signal, stop);
   if (isReady) return;
+  for (const text of warnings) printError(text);
   throw new Error(
     (await containsNode(realDisk, dataDir))
       ? `this host is a member, but did not become ready, and ${unit} was not started. The cluster may need its vote. ` +
@@ -149,5 +154,7 @@ async function startOnce({ command, unit }: ServiceKind, { token, ...settings }:
 async function checkNodes(): Promise<number> {
   const env = { ...process.env, KUBECONFIG: undefined };
   const [code] = await once(spawn(process.execPath, ["doctor", "--nodes"], { env, stdio: "inherit" }), "exit");
-  return code === 0 ? 0 : 1;
+  if (code === 0) return 0;
+  print('\nThis host is in the cluster, but a check has failed. Fix that, and run "wherry doctor --nodes".');
+  return 1;
 }

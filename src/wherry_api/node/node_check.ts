@@ -4,7 +4,7 @@ import type { PathCheck } from "./pod_network.ts";
 export interface NodeCheck {
   readonly node: string;
   readonly paths: readonly PathCheck[];
-  /** What the node has at the path of the backups. "present" is a directory, before the first backup. */
+  /** What the node has at the path of the backups. "present" is any file, before the first backup has finished. */
   readonly backups?: "same" | "present" | "different" | "missing" | "unreadable" | undefined;
   /** Why the node cannot store replicated volumes. */
   readonly poolProblem?: string | undefined;

@@ -40,7 +40,7 @@ export const checkNodeTimeoutMs = shareTimeoutMs + 3000;
 
 export interface CheckSources {
   readonly clock: Clock;
-  readonly disk: Pick<Disk, "exists">;
+  readonly disk: Pick<Disk, "exists" | "list">;
   readonly pool: Pick<Pool, "unsupportedReason">;
   readonly podNetwork: { checkPaths(): Promise<readonly PathCheck[]> };
   /** Says why this host has no watchdog for fencing. It must not open the device. */
@@ -66,7 +66,7 @@ async function checkBackups(
 ): Promise<NodeCheck["backups"]> {
   const look = async () => {
     if (!(await disk.exists(directory))) return "missing";
-    if (file === undefined) return "present";
+    if (file === undefined) return (await disk.list(directory)).length > 0 ? "present" : "different";
     return (await disk.exists(`${directory}/${file}`)) ? "same" : "different";
   };
   return (await withinTime(clock, shareTimeoutMs, look()).catch(() => undefined)) ?? "unreadable";

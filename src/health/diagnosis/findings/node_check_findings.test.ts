@@ -25,18 +25,20 @@ test("each kind of broken path gets its own cure", () => {
   expect(cure({ result: "noRoute", kind: undefined, error: "no wg" })?.finding).toEndWith("no route: no wg");
 });
 
-test("a server without the cluster's backups is told to mount the share, and never to create the directory", () => {
+test("a server without the cluster's backups is told to mount the share", () => {
   for (const backups of ["missing", "different", "unreadable"] as const)
     expect(findingsOf({}, { backups })).toMatchObject([
-      { id: "BackupsNotShared", about: "b", command: "mount SHARE /mnt/backups   # on b" },
+      { id: "BackupsNotShared", about: "b", command: "mkdir -p /mnt/backups && mount SHARE /mnt/backups   # on b" },
     ]);
   expect(ids({ backups: "present" }, { backups: "present" })).toEqual([]);
+  expect(ids({ backups: "present" }, { backups: "different" })).toEqual(["BackupsNotShared,b"]);
   expect(ids({ backups: "different" }, { backups: "different" })).toEqual([]);
 });
 
 test("btrfs and a watchdog are asked only of several servers", () => {
   const lacking = { poolProblem: "no btrfs", watchdogProblem: "no device" };
   expect(ids({}, lacking)).toEqual(["NoBtrfs,b", "NoWatchdog,b"]);
+  expect(ids(lacking, lacking)).toEqual(["NoBtrfs,a, b", "NoWatchdog,a, b"]);
   expect(ids(lacking, lacking, ["a"])).toEqual([]);
 });
 

@@ -17,7 +17,7 @@ export function nodeCheckFindings({ checks, servers, backupDirectory }: NodeChec
   return [
     ...checks.flatMap(pathFindings),
     ...(backupDirectory === undefined ? [] : backupFindings(ofServers, backupDirectory)),
-    ...ofServers.flatMap(failoverFindings),
+    ...failoverFindings(ofServers),
     ...encryptionFindings(checks),
   ];
 }
@@ -46,7 +46,7 @@ function pathFindings({ node, paths }: NodeCheck): Finding[] {
 
 function backupFindings(checks: readonly NodeCheck[], directory: string): Finding[] {
   // If no server has the archive, it is gone, which the backup itself reports.
-  const reference = checks.find(({ backups }) => backups === "same")?.node;
+  const reference = checks.find(({ backups }) => backups === "same" || backups === "present")?.node;
   return checks.flatMap(({ node, backups }): Finding[] => {
     const problem =
       (backups === "missing" && "does not exist") ||
@@ -60,34 +60,44 @@ function backupFindings(checks: readonly NodeCheck[], directory: string): Findin
         severity: "high",
         finding: `the backup directory ${directory} on ${node} ${problem}`,
         risk: `backups fail whenever ${node} is the leader or has a volume. Every server needs the same share at that path, also in /etc/fstab; or back up to an S3 bucket`,
-        command: `mount SHARE ${quoted(directory)}   # on ${node}`,
+        command: `mkdir -p ${quoted(directory)} && mount SHARE ${quoted(directory)}   # on ${node}`,
         autoFixable: false,
       },
     ];
   });
 }
 
-function failoverFindings({ node, poolProblem, watchdogProblem }: NodeCheck): Finding[] {
-  const findings: Finding[] = [];
-  const add = (id: Finding["id"], finding: string, risk: string, command: string) =>
-    findings.push({ id, about: node, severity: "low", finding, risk, command, autoFixable: false });
-  if (poolProblem !== undefined)
-    add(
-      "NoBtrfs",
-      `the server ${node} cannot keep a copy of an app's volumes: ${poolProblem}`,
-      "apps with volumes cannot fail over to it",
-      poolProblem.includes("btrfs-progs")
-        ? `apt-get install btrfs-progs   # on ${node}`
-        : `${checkNodesCommand}   # checks again`,
+/** Servers that lack the same thing share one finding. */
+function failoverFindings(checks: readonly NodeCheck[]): Finding[] {
+  const groups = (field: "poolProblem" | "watchdogProblem") =>
+    [...Map.groupBy(checks, (check) => check[field])].flatMap(([problem, group]) =>
+      problem === undefined ? [] : { problem, about: group.map(({ node }) => node).join(", ") },
     );
-  if (watchdogProblem !== undefined)
-    add(
-      "NoWatchdog",
-      `the server ${node} has no watchdog: ${watchdogProblem}`,
-      "apps with volumes do not fail over from it automatically",
-      `modprobe softdog   # on ${node}; if its kernel lacks the module, install the distribution's kernel`,
-    );
-  return findings;
+  const common = { severity: "low", autoFixable: false } as const;
+  return [
+    ...groups("poolProblem").map(
+      ({ problem, about }): Finding => ({
+        ...common,
+        id: "NoBtrfs",
+        about,
+        finding: `${about} cannot keep copies of volumes: ${problem}`,
+        risk: "apps with volumes cannot fail over there",
+        command: problem.includes("btrfs-progs")
+          ? `apt-get install btrfs-progs   # on ${about}`
+          : `${checkNodesCommand}   # checks again`,
+      }),
+    ),
+    ...groups("watchdogProblem").map(
+      ({ problem, about }): Finding => ({
+        ...common,
+        id: "NoWatchdog",
+        about,
+        finding: `there is no watchdog on ${about}: ${problem}`,
+        risk: "apps with volumes do not fail over from there automatically",
+        command: `modprobe softdog   # on ${about}; if the kernel lacks the module, install the distribution's kernel`,
+      }),
+    ),
+  ];
 }
 
 function encryptionFindings(checks: readonly NodeCheck[]): Finding[] {

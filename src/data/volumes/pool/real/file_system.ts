@@ -68,7 +68,10 @@ export class PoolFileSystem {
   }
 
   async unsupportedReason(): Promise<string | undefined> {
-    const problem = await btrfs("--version").then(() => undefined, describeError);
+    const problem = await btrfs("--version").then(
+      () => undefined,
+      (error: unknown) => (error instanceof PoolError ? error.message : describeError(error)),
+    );
     if (problem !== undefined) return problem;
     if (this.#imagePath === undefined)
       return hasMagic(await fileSystemTypeOf(this.root), btrfsMagic)
