@@ -117,7 +117,7 @@ async function checkAndExecute(
     try {
       return await checkAndExecute({ ...baseContext, report }, bundle, approved, recorder, conversionsLeft - 1);
     } catch (error) {
-      if (error instanceof DeployError) error.message = `the volumes are converted. After that, ${error.message}`;
+      await context.report({ type: "note", text: "the volumes are converted. To finish the deploy, run it again" });
       throw error;
     }
   }
