@@ -1,6 +1,7 @@
 /** Checks that the nodes of a cluster work together. */
 
 import { readList } from "../../client/rest/object.ts";
+import { lastArchive } from "../../data/volumes/backup/destination_history.ts";
 import { checkNodeOperation, checkNodeTimeoutMs } from "../../data/volumes/health/node_checks.ts";
 import { sleep } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
@@ -10,7 +11,7 @@ import { nodeKind } from "../../kinds/core/node.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { NodeCheck } from "../../wherry_api/node/node_check.ts";
 import { expectsPodTraffic } from "../../wherry_api/node/pod_network.ts";
-import { findBackupState } from "../backup/schedule.ts";
+import { clientOf, findBackupState } from "../backup/schedule.ts";
 import type { Cli } from "../cli.ts";
 import { readMembers } from "../status/members.ts";
 import { connectVolumeCluster } from "../volumes/volume_cluster.ts";
@@ -31,8 +32,11 @@ const isReady = ({ status }: Cluster["nodes"][number]) =>
 export async function readNodeChecks(cli: Cli, { nodes, servers }: Cluster): Promise<NodeReport> {
   if (nodes.length < 2) return { checks: [], servers: [], unchecked: [] };
   const { nodeRpc } = await connectVolumeCluster(cli);
-  const state = await findBackupState((await cli.session()).api).catch(() => undefined);
-  const backups = state?.to.startsWith("/") ? { directory: state.to, file: state.file } : undefined;
+  const { api } = await cli.session();
+  const to = (await findBackupState(api).catch(() => undefined))?.to;
+  const backups = to?.startsWith("/")
+    ? { directory: to, file: await lastArchive(clientOf(api), to).catch(() => undefined) }
+    : undefined;
   const serverNames = (servers?.members ?? []).flatMap(({ name, role }) => (role === "witness" ? [] : name));
   const [checks, unchecked]: [NodeCheck[], NodeReport["unchecked"][number][]] = [[], []];
   const check = async (object: Cluster["nodes"][number]) => {
