@@ -42,9 +42,7 @@ export function survivalSummary(apps: readonly AppSurvival[]): string {
   const survivors = apps.filter(({ survives }) => survives);
   const [only, second] = apps;
   if (survivors.length === 0)
-    return only && !second
-      ? `${appTitle(only)} may not survive the loss of a server`
-      : `none of the ${apps.length} apps is sure to survive the loss of a server`;
+    return `${only && !second ? appTitle(only) : `the ${apps.length} apps`} may not survive the loss of a server`;
   const count = `${survivors.length === apps.length ? "all" : `${survivors.length} of`} ${apps.length} apps`;
   const subject = only && !second ? appTitle(only) : count;
   const conditions = [...new Set(survivors.flatMap(({ conditions }) => conditions))];

@@ -116,6 +116,7 @@ function obstaclesOf({ observed, bundle, liveOf }: Comparison, { manifest, next 
   const unlisted = [...new Set([...(next.imageVolumes ?? []), ...claims.map(({ path }) => path)])].filter(
     (path) => !isMounted(path) || claims.some((one) => one.path === path && isNewlyListed(one)),
   );
+  const withoutFailover = hasFailoverMark(liveOf(manifest)?.object ?? {}) ? "with --no-failover" : "without --failover";
   return [
     ...ties,
     ...unlisted.map((path) => {
@@ -123,7 +124,7 @@ function obstaclesOf({ observed, bundle, liveOf }: Comparison, { manifest, next 
       const hasData = claims.some((one) => one.path === path);
       return cannot(
         `its image keeps data in ${path}, which is not one of the app's volumes`,
-        hasData ? `${how}, and deploy that with --no-failover, which keeps the data. Then turn failover on` : how,
+        hasData ? `${how}, and deploy that ${withoutFailover}, which keeps the data. Then add --failover` : how,
       );
     }),
   ];

@@ -47,7 +47,7 @@ test("two servers need a witness, and a node's network problem affects every app
 test.each<[boolean[], string]>([
   [[true, true], "all 2 apps survive the loss of any one server"],
   [[true, false], "1 of 2 apps survives the loss of any one server"],
-  [[false, false], "none of the 2 apps is sure to survive the loss of a server"],
+  [[false, false], "the 2 apps may not survive the loss of a server"],
 ])("the summary of %j", (verdicts, summary) => {
   const apps = verdicts.map((survives, at) => ({ namespace: "a", name: `a${at}`, survives, gaps: [], conditions: [] }));
   expect(survivalSummary(apps)).toBe(summary);
