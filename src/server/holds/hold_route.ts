@@ -71,8 +71,9 @@ export async function holdForRestart(options: SwapOptions, pods: readonly Observ
     if (service === undefined) return;
     const { namespace, project } = service;
     const { items } = await client.list(serviceKind, { namespace, labelSelector: `${composeProjectLabel}=${project}` });
-    const hold = { namespace, deployment: service.service, services: items.map(({ metadata }) => metadata.name) };
-    const swap = new Swap(options, hold, { ...(await readService(client, hold)), keepsTemplate: true });
+    const services = items.map(({ metadata }) => metadata.name);
+    const hold = { namespace, deployment: service.service, services, keepsTemplate: true };
+    const swap = new Swap(options, hold, await readService(client, hold));
     await swap.begin(pod).finally(() => void swap.follow(() => true));
   };
   // The restart must not fail for want of a hold.
@@ -125,7 +126,7 @@ class Swap {
     while (this.#nodes.length > 0 && isLatest() && !signal.aborted && clock.monotonicMs() - startMs < maxHoldMs) {
       await sleep(clock, isFinished ? pollMs.released : pollMs.swap, signal);
       const state = await readService(client, this.#hold).then(
-        (now) => swapState(this.#before, now),
+        (now) => swapState(this.#before, now, this.#hold.keepsTemplate),
         (error: unknown) => (isNotFound(error) ? "down" : "swapping"),
       );
       if (state === "down" || (state === "unchanged" && clock.monotonicMs() - startMs > abandonedMs))

@@ -1,7 +1,12 @@
 import { z } from "zod";
 
 const name = z.string().regex(/^[a-z0-9][-a-z0-9.]{0,252}$/);
-export const HoldRequestSchema = z.object({ namespace: name, deployment: name, services: z.array(name).max(500) });
+export const HoldRequestSchema = z.object({
+  namespace: name,
+  deployment: name,
+  services: z.array(name).max(500),
+  keepsTemplate: z.boolean().optional(),
+});
 
 /** Calls a method of the node's `Holds`. */
 export const holdOperation = {

@@ -7,8 +7,6 @@ import { isStoppedByDeploy } from "../../wherry_api/deploy/compose_label.ts";
 export interface SwappedService {
   readonly deployment: Observed<Deployment>;
   readonly pods: readonly Observed<Pod>[];
-  /** True if the pods are deleted, and the Deployment stays as it is. */
-  readonly keepsTemplate?: boolean;
 }
 
 export const readyPodOf = (pods: SwappedService["pods"]) =>
@@ -26,10 +24,11 @@ const cannotRun = (pod: Observed<Pod>) =>
 export function swapState(
   before: SwappedService,
   { deployment: { metadata, spec }, pods }: SwappedService,
+  keepsTemplate = false,
 ): Observed<Pod> | "unchanged" | "swapping" | "down" {
   if (metadata.deletionTimestamp || (spec.replicas === 0 && !isStoppedByDeploy(metadata.annotations))) return "down";
   const newPods = pods.filter((pod) => !before.pods.some((old) => old.metadata.uid === pod.metadata.uid));
-  const hasBegun = before.keepsTemplate
+  const hasBegun = keepsTemplate
     ? !pods.some((pod) => !newPods.includes(pod) && pod.metadata.deletionTimestamp === undefined)
     : metadata.generation !== before.deployment.metadata.generation && !spec.paused;
   if (!hasBegun) return "unchanged";

@@ -9,6 +9,8 @@ export interface HoldRequest {
   readonly deployment: string;
   /** The Services whose requests wait. */
   readonly services: string[];
+  /** True if the caller deletes the pods, and leaves the Deployment as it is. */
+  readonly keepsTemplate?: boolean | undefined;
 }
 
 export const maxHoldMs = 30_000;

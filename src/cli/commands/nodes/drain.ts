@@ -15,6 +15,7 @@ import { ExitError, formatError, UsageError } from "../../errors.ts";
 import { dryRunOption, parseDurationMs, parseInteger, selectorOption } from "../../flags.ts";
 import { nodeTargets, setCordoned } from "../../nodes/cordon.ts";
 import { type DrainPlan, drainPlan } from "../../nodes/drain_plan.ts";
+import { holdForEviction } from "../../nodes/hold_requests.ts";
 import { selectObjects } from "../../objects/selection.ts";
 import { prepareVolumeMoves } from "../../volumes/drain_preparation.ts";
 import { waitForVolumeMoves } from "../../volumes/drained_volumes.ts";
@@ -87,6 +88,7 @@ export function define(cli: Cli) {
               isDryRun: dryRunSuffix !== "",
             })
           : { errors: plan.errors, stayingVolumes: [] };
+        if (errors.length === 0 && dryRunSuffix === "") await holdForEviction(api, clock, plan.toEvict);
         let nodeErrors = await drainNode(cli, name, { ...plan, errors }, options, dryRunSuffix);
         if (nodeErrors.length === 0 && dryRunSuffix === "") {
           const volumeErrors = await waitForVolumeMoves(cli, name, stayingVolumes, options.remainingMs);

@@ -70,6 +70,20 @@ test("an app whose volumes are on two servers is converted with one short stop, 
     }
   }));
 
+test("a drain holds the visitors of an app with failover until it runs on another server", () =>
+  onSite(async (site) => {
+    const [n1] = site.nodes;
+    await site.writeCompose({ db: withVolume("data"), web: service() }, { data: {} });
+    await site.only(n1, () => site.mustRun("deploy --host web=shop.example.com"));
+    await site.mustRun("deploy --failover");
+    const drain = site.mustRun("drain n1").then(() => site.untilWriting("db"));
+    const { heldMs, downMs } = await visit(site, drain);
+    await drain;
+    expect(heldMs).toBeWithin(50, 10_000);
+    expect(downMs).toBe(0);
+    expect(nodesOf(site)).not.toContain("n1");
+  }));
+
 if (runsAll)
   test("a converted app can be rolled back, backed up, forked, restored and undeleted, and failover turned off", () =>
     onSite(async (site) => {
