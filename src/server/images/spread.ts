@@ -11,6 +11,7 @@ import { readInventoryInput } from "../../data/volumes/groups/read_inventory.ts"
 import { describeError, type Log } from "../../env/log.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { imageCopyProblemAnnotation } from "../../wherry_api/deploy/exact_images.ts";
+import { isNodeUnreachable } from "../rpc/node_link.ts";
 import { findImages } from "./operations.ts";
 
 export interface SpreadOptions {
@@ -66,9 +67,9 @@ export async function spreadImages({ client, nodeRpc, log, serverNames }: Spread
       await copy().catch((error: unknown) => {
         isDone = false;
         // The whole digest would let a reader of the Node run a private image.
-        problem ??= `${exact?.image ?? image}: ${describeError(error)}`
-          .replace(/([0-9a-f]{12})[0-9a-f]{20,}/g, "$1")
-          .slice(0, 500);
+        const text = `${exact?.image ?? image}: ${describeError(error)}`.replace(/([0-9a-f]{12})[0-9a-f]{20,}/g, "$1");
+        // A server that restarts, as each does when it has joined, would keep the warning until its next copy ends.
+        if (!isNodeUnreachable(error, server)) problem ??= text.slice(0, 500);
         if (!signal.aborted)
           log.warn("cannot copy an image to a server; retrying", { image, server, error: describeError(error) });
       });

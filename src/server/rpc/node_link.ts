@@ -18,3 +18,6 @@ export interface ServerAddress {
 
 export const nodeUnreachableError = (nodeName: string, why: string): StatusError =>
   new StatusError(503, "ServiceUnavailable", `cannot reach node "${nodeName}": ${why}`, {});
+
+export const isNodeUnreachable = (error: unknown, nodeName: string): boolean =>
+  error instanceof StatusError && error.message.startsWith(nodeUnreachableError(nodeName, "").message);

@@ -1,6 +1,7 @@
 /** Tests builds during which the disk fills or the leader dies. */
 import { expect, spyOn, test } from "bun:test";
 import { sleep } from "../../env/clock.ts";
+import { nodeUnreachableError } from "../../server/rpc/node_link.ts";
 import { runWherry } from "../command_line.ts";
 import { SimPodFiles } from "../devices/host.ts";
 import { fetchMembers, startThreeServers } from "../fleet.ts";
@@ -55,6 +56,12 @@ test(
       const status = async () => (await clock.complete(wherry("status"), 60_000)).stdout;
       await clock.runUntil(() => load.mock.calls.length > 1, 120_000);
       expect(await status()).toMatch(/n2 cannot get a copy of the image private:1: .*no space left/);
+      // A server that only restarts has no such problem.
+      load.mockClear().mockImplementation(() => {
+        throw nodeUnreachableError("n2", "connection refused");
+      });
+      await clock.runUntil(() => load.mock.calls.length > 2, 300_000);
+      expect(await status()).not.toContain("cannot get a copy");
       load.mockRestore();
       await clock.complete(leader.start(), 60_000);
       const needed = [stdout.trim(), third.docker.image("private:1")?.id ?? ""];
