@@ -1,9 +1,14 @@
 #!/bin/sh
-# Installs Wherry on a server with Docker: the executable, man page, shell completion and systemd unit. Lists the
-# changes and asks before making them. It needs no internet access.
-# Run it from an unpacked archive, or pass one: install.sh wherry-VERSION-linux-ARCH.tar.xz.
-# `wherry uninstall` removes everything that it installs.
+# Installs Wherry: the executable, man page, shell completion and systemd units. Lists the changes and asks before making
+# them. The copy that is published with a release downloads that release. The copy in an archive installs the files
+# beside it, and needs no internet access.
+
+# The shell reads up to the closing brace before it runs anything, so a truncated download of this script does nothing.
+{
 set -eu
+
+# The directory that has the release's files. "build.sh --download-url" fills it in.
+release_url=''
 
 usage() {
   cat <<'END'
@@ -11,14 +16,19 @@ Usage: install.sh [FLAGS] [ARCHIVE]
 
 Install the Wherry executable, man page, shell completion and systemd units. A unit that you have edited is kept.
 
-ARCHIVE is the path or https URL of wherry-VERSION-linux-ARCH.tar.xz (default: the files in this script's directory).
+A release's install.sh downloads the package for this host, and verifies it against the release's SHA256SUMS. It uses
+the Debian package if the host has apt, unless Wherry is already installed from the archive.
+
+ARCHIVE is the path or https URL of wherry-VERSION-linux-ARCH.tar.xz. An archive's own install.sh needs no argument.
 
 Flags:
+      --from URL  Get the release from this URL or directory (default: where this script was published)
+      --no-deb    Use the archive even if the host has apt, so that "wherry upgrade" can upgrade this host
   -y, --yes       Do not ask for confirmation
-      --force     Install even if the preflight checks fail
+      --force     Install the archive even if the preflight checks fail
       --tune-host Apply the recommended kernel, Docker and clock settings without asking
       --dry-run   Run the checks and list the changes, without making them
-      --root DIR  Install under DIR, for example into a disk image (default: /)
+      --root DIR  Install the archive under DIR, for example into a disk image (default: /)
   -h, --help      Show this help
 
 Example:
@@ -28,13 +38,73 @@ END
 
 fail() { echo "error: $1" >&2; exit "${2:-1}"; }
 
-root='' yes='' force='' dry='' tune='' archive=''
+confirm() {
+  [ -z "$yes" ] || return 0
+  # With "curl | sh", standard input is this script.
+  if [ ! -t 0 ] && [ -t 1 ] && (exec </dev/tty) 2>/dev/null; then exec </dev/tty; fi
+  [ -t 0 ] || fail "cannot ask for confirmation because standard input is not a terminal; use --yes" 2
+  printf 'Continue? (yes/no) '
+  read -r answer
+  case $answer in y | yes) ;; *) echo "Nothing was installed."; exit 0 ;; esac
+}
+
+# Copies the URL or path $1 to $2. A download fails if it stalls for a minute.
+fetch() {
+  case $1 in
+    http://* | https://*)
+      command -v curl >/dev/null || fail "cannot download $1, because curl is not installed"
+      curl --fail --silent --show-error --location --proto-redir =https --connect-timeout 30 --speed-time 60 --output "$2" "$1" ;;
+    *) cp -- "$1" "$2" ;;
+  esac || fail "cannot get $1, so nothing was installed; check the address, and try again"
+}
+
+# Gets the release's file whose name matches the regular expression $1, verifies it, and sets $package to its path.
+fetch_verified() {
+  fetch "$release_url/SHA256SUMS" "$scratch/SHA256SUMS"
+  entry=$(grep -Ex "[0-9a-f]{64}  $1" "$scratch/SHA256SUMS") ||
+    fail "$release_url/SHA256SUMS lists no package for $arch, so nothing was installed; check that the release has one"
+  [ "$(echo "$entry" | wc -l)" = 1 ] || fail "$release_url/SHA256SUMS lists several versions, so nothing was installed; use the directory of one release"
+  name=${entry##* } package=$scratch/${entry##* }
+  echo "Getting $release_url/$name"
+  fetch "$release_url/$name" "$package"
+  checksum=$(sha256sum <"$package")
+  [ "${checksum%% *}" = "${entry%% *}" ] ||
+    fail "$name is incomplete or was altered, so nothing was installed: its SHA-256 checksum is ${checksum%% *}, but SHA256SUMS lists ${entry%% *}; try again"
+  echo "Verified its SHA-256 checksum"
+}
+
+# A host keeps its kind of installation, because "wherry upgrade" cannot upgrade a host that has the package.
+should_use_deb() {
+  [ -z "$no_deb$root" ] && command -v apt-get >/dev/null && command -v dpkg >/dev/null &&
+    { [ ! -f "$bin" ] || [ -L "$bin" ]; }
+}
+
+install_deb() {
+  echo
+  echo "$name will be installed with apt-get, with the packages that it needs and recommends, such as Docker and restic."
+  [ -z "$tune" ] || echo "The recommended kernel, Docker and clock settings are applied."
+  echo "No package is removed, and Wherry is not started."
+  [ -z "$dry" ] || return 0
+  confirm
+  [ -z "$yes" ] || export DEBIAN_FRONTEND=noninteractive
+  # apt reads the file as the user _apt.
+  chmod a+rX "$scratch" "$package"
+  apt-get update || echo "warning: cannot update all package lists; continuing with the lists that this host has" >&2
+  apt-get install --yes --no-remove -o DPkg::Lock::Timeout=300 "$package" || fail "apt-get cannot install $name; fix the problem above, and try again"
+  [ -z "$tune" ] || wherry doctor --before-install --fix --yes || true
+}
+
+bin=/usr/local/bin/wherry
+root='' yes='' force='' dry='' tune='' no_deb='' has_from='' archive=''
 while [ $# -gt 0 ]; do
   case $1 in
     --yes | -y) yes=1 ;;
     --force) force=1 ;;
     --dry-run) dry=1 ;;
     --tune-host) tune=1 ;;
+    --no-deb) no_deb=1 ;;
+    --from) [ -n "${2:-}" ] || fail "--from requires a URL or a directory" 2; release_url=${2%/} has_from=1; shift ;;
+    --from=*) flag=$1; shift; set -- --from "${flag#--from=}" "$@"; continue ;;
     --root) [ $# -gt 1 ] || fail "--root requires a directory" 2; root=${2%/}; shift ;;
     --root=*) root=${1#--root=}; root=${root%/} ;;
     --help | -h) usage; exit 0 ;;
@@ -43,6 +113,7 @@ while [ $# -gt 0 ]; do
   esac
   shift
 done
+[ -z "$has_from" ] || [ -z "$archive" ] || fail "expected --from or an archive, but got both" 2
 
 case "$(uname -s) $(uname -m)" in
   'Linux x86_64') arch=amd64 ;;
@@ -53,19 +124,30 @@ esac
 [ "$(getconf LONG_BIT 2>/dev/null)" != 32 ] || fail "Wherry requires a 64-bit operating system, but this one is 32-bit; install its $arch edition"
 [ -n "$root" ] || [ -n "$dry" ] || [ "$(id -u)" = 0 ] || fail "installation requires root; run this script with sudo"
 [ -z "$root" ] || [ -z "$tune" ] || fail "--tune-host changes the running host, so it cannot be used with --root" 2
-if [ -f "$root/var/lib/dpkg/info/wherry.list" ] && [ -f "$root/usr/bin/wherry" ]; then
-  fail "Wherry is installed from the Debian package, which these files would override; install the new package instead, or run \"apt remove wherry\" first, which keeps the node's data"
-fi
 
 scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
 trap 'exit 1' HUP INT TERM
 
+if [ -z "$archive" ] && [ -n "$release_url" ] && should_use_deb; then
+  fetch_verified "wherry_[0-9A-Za-z.-]+_$arch\\.deb"
+  install_deb
+  exit 0
+fi
+if [ -f "$root/var/lib/dpkg/info/wherry.list" ] && [ -f "$root/usr/bin/wherry" ]; then
+  fail "Wherry is installed from the Debian package, which these files would override; install the new package instead, or run \"apt remove wherry\" first, which keeps the node's data"
+fi
+
 case $archive in
-  '') source=$(cd "$(dirname "$0")" && pwd) ;;
+  '')
+    if [ -z "$release_url" ]; then source=$(cd "$(dirname "$0")" && pwd)
+    else
+      fetch_verified "wherry-[0-9A-Za-z.-]+-linux-$arch\\.tar\\.xz"
+      archive=$package
+    fi ;;
   https://*)
     echo "Downloading $archive"
-    curl --fail --location --progress-bar --output "$scratch/archive" "$archive" || fail "cannot download $archive"
+    fetch "$archive" "$scratch/archive"
     archive=$scratch/archive ;;
   *) [ -f "$archive" ] || fail "file not found: $archive" ;;
 esac
@@ -75,7 +157,7 @@ if [ -n "$archive" ]; then
   source=$scratch/unpacked
 fi
 for file in wherry wherry.service wherry-witness.service first-start wherry.1 completion/bash completion/zsh completion/fish; do
-  [ -f "$source/$file" ] || fail "$file is missing from $source; pass the path of wherry-VERSION-linux-$arch.tar.xz"
+  [ -f "$source/$file" ] || fail "$file is missing from $source; pass the path of wherry-VERSION-linux-$arch.tar.xz, or the release's URL or directory with --from"
 done
 # Read e_machine from the ELF header instead of running the file, because the host may emulate other architectures.
 case $(od -An -tx1 -j18 -N2 "$source/wherry" 2>/dev/null) in
@@ -84,14 +166,13 @@ case $(od -An -tx1 -j18 -N2 "$source/wherry" 2>/dev/null) in
   *) built_for=$arch ;;
 esac
 [ "$built_for" = "$arch" ] || fail "this executable is for $built_for, but this host is $arch, so nothing was installed; use wherry-VERSION-linux-$arch.tar.xz"
-version=$("$source/wherry" version --client) || fail "the executable does not run on this host; it needs glibc, and on amd64 a CPU with AVX2; for an older CPU, build it with ./scripts/build.sh --baseline"
+version=$("$source/wherry" version --client) || fail "the executable does not run on this host; it needs glibc, and on amd64 a CPU with SSE4.2"
 
 echo "Running preflight checks"
 if ! "$source/wherry" doctor --before-install; then
   [ -n "$force" ] || [ -n "$dry" ] || fail "preflight checks failed, so nothing was installed; fix the problems above, or use --force"
 fi
 
-bin=/usr/local/bin/wherry
 units=/etc/systemd/system
 share=/usr/local/share
 record=$share/wherry/installed
@@ -126,13 +207,7 @@ if [ -n "$tune" ]; then
   echo "\"timedatectl set-ntp true\" if the clock is not synchronized. Wherry is not started."
 else echo "No other files are changed without confirmation, and no service is started."; fi
 [ -z "$dry" ] || exit 0
-
-if [ -z "$yes" ]; then
-  [ -t 0 ] || fail "cannot ask for confirmation because standard input is not a terminal; use --yes" 2
-  printf 'Continue? (yes/no) '
-  read -r answer
-  case $answer in y | yes) ;; *) echo "Nothing was installed."; exit 0 ;; esac
-fi
+confirm
 
 # Write the file list first, so that an interrupted installation can be uninstalled too.
 mkdir -p "$root$share/wherry"
@@ -181,3 +256,6 @@ fi
 if [ -z "$root" ] && ! command -v restic >/dev/null; then
   printf 'Backups include the data in volumes only if restic 0.14 or later is installed:\n  apt install restic\n'
 fi
+# Standard input may now be the terminal, from which the shell would read more commands.
+exit 0
+}

@@ -1,12 +1,29 @@
-/** Packages the executable, systemd unit, man page, completions and notices as a .deb and a .tar.xz. */
+/**
+ * Packages the executable, systemd unit, man page, completions and notices as a .deb and a .tar.xz. The bytes do not
+ * depend on the time, the directory, the user, the umask or the number of CPUs.
+ */
 import { execFileSync } from "node:child_process";
 import { chmodSync, cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, dirname, join } from "node:path";
 import { gzipSync } from "node:zlib";
 import { type Architecture, executableArchitecture } from "../src/env/architecture.ts";
+import { lastCommit } from "./build_version.ts";
 import { systemdUnits } from "./systemd_unit.ts";
 
+export interface PackageOptions {
+  /** Tests turn this off to avoid xz (default: true). */
+  readonly compress?: boolean;
+  /** The Debian package's Homepage. */
+  readonly homepage?: string | undefined;
+  /** Where the files will be published, and so where install.sh downloads them from. */
+  readonly downloadUrl?: string | undefined;
+}
+
+/** Whether the URL can go into install.sh and the control file without escaping. */
+export const isPlainUrl = (url: string): boolean => /^https?:\/\/[\w.:[\]-]+(\/[\w.~%+@/-]*)?$/.test(url);
+
+const installScript = join(import.meta.dirname, "install.sh");
 const shells = {
   bash: "bash-completion/completions/wherry",
   zsh: "zsh/vendor-completions/_wherry",
@@ -20,7 +37,7 @@ const shells = {
 export const recommendedDocker = "docker-ce | docker.io, docker-buildx-plugin | docker-buildx";
 
 /** For dpkg, a tilde marks a version that comes before its release. */
-const control = (version: string, architecture: Architecture, kilobytes: number) => `Package: wherry
+const control = (version: string, architecture: Architecture, kilobytes: number, homepage?: string) => `Package: wherry
 Version: ${version.replace("-", "~")}
 Architecture: ${architecture}
 Maintainer: The Wherry project
@@ -29,10 +46,10 @@ Depends: nftables, iproute2, util-linux
 Recommends: ${recommendedDocker}, restic (>= 0.14), btrfs-progs, git, openssh-client
 Suggests: btrfs-progs, lego
 Section: admin
-Priority: optional
-Description: Kubernetes in one executable, for small Docker hosts
- Wherry turns one to three small servers that run Docker into a Kubernetes
- cluster.
+Priority: optional${homepage === undefined ? "" : `\nHomepage: ${homepage}`}
+Description: Run sites with HTTPS, databases and backups on small servers
+ Wherry deploys apps on one to three small servers that run Docker. It is one
+ executable, and it is also Kubernetes.
 `;
 
 function put(path: string, content: string | Uint8Array): void {
@@ -40,8 +57,19 @@ function put(path: string, content: string | Uint8Array): void {
   writeFileSync(path, content);
 }
 
+/** Gives every file the modes of umask 022, and the commit's time. Returns that time in seconds. */
+function normalize(tree: string): number {
+  // tar warns about files from 1970.
+  const time = lastCommit(join(import.meta.dirname, ".."))?.time ?? new Date("2000-01-01T00:00:00Z");
+  const seconds = time.getTime() / 1000;
+  execFileSync("chmod", ["-R", "u=rwX,go=rX,a-s", tree]);
+  execFileSync("find", [tree, "-exec", "touch", "--no-dereference", `--date=@${seconds}`, "{}", "+"]);
+  return seconds;
+}
+
 /** Writes the .deb and the .tar.xz of `executable`. `native` is the same build for this host, which can be run. */
-function writeDebAndArchive(executable: string, native: string, directory: string, compress: boolean): string[] {
+function writeDebAndArchive(executable: string, native: string, directory: string, options: PackageOptions): string[] {
+  const { compress = true, homepage } = options;
   const architecture = executableArchitecture(readFileSync(executable));
   if (architecture === undefined) throw new Error(`${executable} is not an executable for amd64 or arm64`);
   const output = (...args: string[]) => execFileSync(native, args, { encoding: "utf8", maxBuffer: 1 << 24 });
@@ -64,12 +92,13 @@ function writeDebAndArchive(executable: string, native: string, directory: strin
     put(join(deb, "usr/share/doc/wherry/copyright"), notices);
     put(join(deb, "usr/share/man/man1/wherry.1.gz"), gzipSync(output("manual")));
     for (const [shell, path] of Object.entries(shells)) put(join(deb, "usr/share", path), output("completion", shell));
-    put(join(deb, "DEBIAN/control"), control(fullVersion, architecture, Math.ceil(statSync(executable).size / 1024)));
+    const kilobytes = Math.ceil(statSync(executable).size / 1024);
+    put(join(deb, "DEBIAN/control"), control(fullVersion, architecture, kilobytes, homepage));
     const debian = join(directory, `wherry_${version}_${architecture}.deb`);
     execFileSync(
       "dpkg-deb",
       ["--build", "--root-owner-group", ...(compress ? ["-Zxz", "-z1"] : ["-Znone"]), deb, debian],
-      { stdio: "pipe" },
+      { stdio: "pipe", env: { ...process.env, SOURCE_DATE_EPOCH: `${normalize(deb)}` } },
     );
 
     const name = `wherry-${version}-linux-${architecture}`;
@@ -81,11 +110,14 @@ function writeDebAndArchive(executable: string, native: string, directory: strin
     put(join(tree, "first-start"), firstStart);
     put(join(tree, "wherry.1"), output("manual"));
     put(join(tree, "NOTICES"), notices);
-    cpSync(join(import.meta.dirname, "install.sh"), join(tree, "install.sh"));
+    cpSync(installScript, join(tree, "install.sh"));
     for (const shell of Object.keys(shells)) put(join(tree, "completion", shell), output("completion", shell));
     const archive = join(directory, `${name}.tar.xz`);
-    const options = { env: { ...process.env, XZ_OPT: "-1 -T0" }, stdio: "pipe" } as const;
-    execFileSync("tar", ["-C", scratch, "--owner=0", "--group=0", compress ? "-cJf" : "-cf", archive, name], options);
+    normalize(tree);
+    // Not -T0, because xz writes another format if it uses only one thread.
+    const env = { ...process.env, XZ_OPT: "-1 -T2" };
+    const flags = ["--format=gnu", "--sort=name", "--owner=0", "--group=0", "--numeric-owner"];
+    execFileSync("tar", ["-C", scratch, ...flags, compress ? "-cJf" : "-cf", archive, name], { env, stdio: "pipe" });
     return [debian, archive];
   } finally {
     rmSync(scratch, { recursive: true, force: true });
@@ -93,18 +125,23 @@ function writeDebAndArchive(executable: string, native: string, directory: strin
 }
 
 /**
- * Writes the .deb and the .tar.xz of each executable, and then SHA256SUMS, into `directory`. Returns their paths in
- * that order. `foreign` lists the same build for other architectures. Tests turn `compress` off to avoid xz.
+ * Writes the .deb and the .tar.xz of each executable, install.sh and SHA256SUMS into `directory`. Returns their paths in
+ * that order. `foreign` lists the same build for other architectures.
  */
 export function writePackages(
   executable: string,
   directory = dirname(executable),
   foreign: readonly string[] = [],
-  { compress = true } = {},
+  options: PackageOptions = {},
 ): string[] {
-  const packages = [executable, ...foreign].flatMap((path) =>
-    writeDebAndArchive(path, executable, directory, compress),
-  );
+  const installer = join(directory, "install.sh");
+  const packages = [
+    ...[executable, ...foreign].flatMap((path) => writeDebAndArchive(path, executable, directory, options)),
+    installer,
+  ];
+  const url = options.downloadUrl?.replace(/\/+$/, "") ?? "";
+  const script = readFileSync(installScript, "utf8").replace("release_url=''", `release_url='${url}'`);
+  writeFileSync(installer, script, { mode: 0o755 });
   // Relative names, so that `sha256sum --check` works wherever the files are downloaded to.
   const checksums = join(directory, "SHA256SUMS");
   writeFileSync(

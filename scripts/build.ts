@@ -1,8 +1,8 @@
 /**
- * Builds the executable dist/wherry: `bun scripts/build.ts [--arch ARCH] [--baseline] [--packages] [--outfile FILE]`.
+ * Builds the executable dist/wherry: `bun scripts/build.ts [--arch ARCH] [--packages] [--outfile FILE]`.
  * - `--arch` is amd64 or arm64. If it is not the host's architecture, the output is dist/wherry-linux-ARCH.
- * - `--baseline` uses a runtime for amd64 CPUs without AVX2, which Bun downloads from the npm registry.
- * - `--packages` also writes a .deb, a .tar.xz and SHA256SUMS, for the host's architecture and for ARCH.
+ * - `--packages` also writes install.sh, SHA256SUMS, and a .deb and a .tar.xz for the host's architecture and for ARCH.
+ * - `--download-url URL` is where those files will be published, and `--homepage URL` goes into the .deb.
  * - `--version VERSION` overrides the version that is derived from git.
  */
 import {
@@ -23,7 +23,7 @@ import type { BunPlugin } from "bun";
 import { buildVersion } from "../packaging/build_version.ts";
 import { unpackBunRuntime } from "../packaging/bun_runtime.ts";
 import { collectNotices } from "../packaging/notices.ts";
-import { writePackages } from "../packaging/packages.ts";
+import { isPlainUrl, writePackages } from "../packaging/packages.ts";
 import { type Architecture, parseArchitecture, processArchitecture } from "../src/env/architecture.ts";
 import { bundleConsole } from "../src/server/process/bundled_console.ts";
 import { version as release } from "../src/server/version.ts";
@@ -34,6 +34,8 @@ const { values } = parseArgs({
     arch: { type: "string" },
     baseline: { type: "boolean", default: false },
     packages: { type: "boolean", default: false },
+    "download-url": { type: "string" },
+    homepage: { type: "string" },
     outfile: { type: "string" },
     version: { type: "string" },
   },
@@ -57,7 +59,13 @@ if (values.packages && target !== host) {
     usageError(`--packages writes the ${host} executable to ${outfile}; use another --outfile`);
   outfiles.set(host, hostOutfile);
 }
-if (values.baseline && !outfiles.has("amd64")) usageError("--baseline applies only to amd64");
+if (values.baseline) console.error("--baseline is not needed: every amd64 build runs on CPUs without AVX2");
+for (const flag of ["download-url", "homepage"] as const) {
+  const url = values[flag];
+  if (url === undefined) continue;
+  if (!values.packages) usageError(`--${flag} applies only with --packages`);
+  if (!isPlainUrl(url)) usageError(`--${flag} must be an http or https URL without a query or a user, not "${url}"`);
+}
 
 /**
  * Dependencies of dockerode that Wherry never calls (Docker over SSH, BuildKit sessions). They would account for half
@@ -92,7 +100,6 @@ function neededPackages(): string[] {
 }
 
 function runtimeFor(architecture: Architecture, directory: string): Bun.CompileBuildOptions {
-  if (values.baseline && architecture === "amd64") return { target: "bun-linux-x64-baseline" };
   if (architecture === host) return {};
   return {
     target: architecture === "amd64" ? "bun-linux-x64" : "bun-linux-arm64",
@@ -159,5 +166,7 @@ try {
   process.chdir(root);
   rmSync(directory, { recursive: true, force: true });
 }
-if (values.packages)
-  for (const path of writePackages(hostOutfile, dirname(outfile), target === host ? [] : [outfile])) console.log(path);
+if (values.packages) {
+  const options = { homepage: values.homepage, downloadUrl: values["download-url"] };
+  console.log(writePackages(hostOutfile, dirname(outfile), target === host ? [] : [outfile], options).join("\n"));
+}

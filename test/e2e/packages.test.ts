@@ -57,7 +57,7 @@ test("a Debian package and an archive hold the executable with its unit, complet
   const releaseVersion = built.replace(/\+.*/, "");
   const [debian = "", archive = ""] = writePackages(executable, directory);
   expect(await must("sha256sum", ["--check", "SHA256SUMS"], { cwd: directory, timeoutMs })).toBe(
-    `wherry_${releaseVersion}_amd64.deb: OK\nwherry-${releaseVersion}-linux-amd64.tar.xz: OK\n`,
+    `wherry_${releaseVersion}_amd64.deb: OK\nwherry-${releaseVersion}-linux-amd64.tar.xz: OK\ninstall.sh: OK\n`,
   );
   await must("dpkg-deb", ["-x", debian, join(directory, "debian")], { timeoutMs });
   await must("tar", ["-C", directory, "-xJf", archive], { timeoutMs });

@@ -1,0 +1,188 @@
+/** Packages a stand-in for the executable, serves the files on loopback, and runs their install.sh as "curl | sh" does. */
+import { afterAll, beforeAll, beforeEach, expect, test } from "bun:test";
+import { execFileSync, spawnSync } from "node:child_process";
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { processArchitecture } from "../src/env/architecture.ts";
+import { buildPauseBinary } from "../src/node/docker/pause_image.ts";
+import { isPlainUrl } from "./packages.ts";
+
+const scratch = mkdtempSync(join(tmpdir(), "wherry-release-"));
+const served = new Map<string, Buffer>();
+const server = Bun.serve({
+  hostname: "127.0.0.1",
+  port: 0,
+  fetch(request) {
+    const file = served.get(new URL(request.url).pathname.replace(/^\/(v1\.2\.3|mirror)\//, ""));
+    return file === undefined ? new Response("Not found", { status: 404 }) : new Response(new Uint8Array(file));
+  },
+});
+const options = { downloadUrl: `${server.url}v1.2.3/`, homepage: "https://example.com/wherry" };
+const architecture = processArchitecture();
+const [deb, archive] = [`wherry_1.2.3_${architecture}.deb`, `wherry-1.2.3-linux-${architecture}.tar.xz`];
+let dist = "";
+
+function writeScripts(scripts: Readonly<Record<string, string>>): string {
+  const directory = mkdtempSync(join(scratch, "bin-"));
+  for (const [name, text] of Object.entries(scripts))
+    writeFileSync(join(directory, name), `#!/bin/sh\n${text}\n`, { mode: 0o755 });
+  return directory;
+}
+
+/** The stand-in is a copy of env, which is small, has an ELF header, and runs its first argument from the PATH. */
+const commands = writeScripts({
+  version: `echo '{"clientVersion":{"version":"1.2.3+g0123abcd"}}'`,
+  ...{ licenses: "echo text", manual: "echo text", completion: "echo text" },
+  // The archive is installed only if this passes, so no test can write outside its own root.
+  doctor: '[ -n "$HAS_OWN_ROOT" ]',
+});
+
+function build(umask: string, env: Readonly<Record<string, string>> = {}): string {
+  const directory = mkdtempSync(join(scratch, "dist-"));
+  const [native, foreign] = [join(directory, "wherry"), join(directory, "wherry-foreign")];
+  cpSync("/usr/bin/env", native, { dereference: true });
+  writeFileSync(foreign, buildPauseBinary(architecture === "amd64" ? "arm64" : "amd64"), { mode: 0o755 });
+  const code = `process.umask("${umask}");
+    require("./packages.ts").writePackages(...${JSON.stringify([native, directory, [foreign], options])})`;
+  const settings = { cwd: import.meta.dirname, env: { PATH: `${commands}:${process.env.PATH}`, ...env } };
+  execFileSync(process.execPath, ["-e", code], settings);
+  return directory;
+}
+
+/** The installer's whole PATH, apart from the stubs. It does not have this host's apt-get. */
+const tools = join(scratch, "tools");
+beforeAll(() => {
+  dist = build("022");
+  mkdirSync(tools);
+  const names = "cat chmod cmp cp curl dirname getconf grep mkdir mktemp mv od rm sed sha256sum sync tar uname wc xz";
+  for (const name of names.split(" ")) symlinkSync(Bun.which(name) ?? `/usr/bin/${name}`, join(tools, name));
+});
+beforeEach(() => {
+  for (const name of readdirSync(dist)) served.set(name, readFileSync(join(dist, name)));
+});
+afterAll(async () => {
+  await server.stop(true);
+  rmSync(scratch, { recursive: true, force: true });
+});
+
+const published = (name: string) => readFileSync(join(dist, name));
+
+/** `stubs` replace programs. `installed` is what apt-get was given, or the executable under the root. */
+async function install(kind: "deb" | "archive", flags = ["--yes"], stubs: Readonly<Record<string, string>> = {}) {
+  const directory = mkdtempSync(join(scratch, "host-"));
+  const [root, temporary] = [join(directory, "root"), join(directory, "tmp")];
+  const result = kind === "deb" ? root : join(root, "usr/local/bin/wherry");
+  mkdirSync(temporary);
+  const aptGet = `for last; do :; done; [ "$1" != install ] || cp "$last" ${root}`;
+  const PATH = [writeScripts({ id: "echo 0", dpkg: "", "apt-get": aptGet, ...stubs }), commands, tools].join(":");
+  const child = Bun.spawn(["/bin/sh", "-s", "--", ...(kind === "deb" ? [] : ["--root", root]), ...flags], {
+    cwd: directory,
+    env: { PATH, TMPDIR: temporary, HAS_OWN_ROOT: kind === "deb" ? "" : "1" },
+    stdin: new Uint8Array(served.get("install.sh") ?? []),
+    stderr: "pipe",
+  });
+  const [code, out, error] = await Promise.all([child.exited, child.stdout.text(), child.stderr.text()]);
+  expect(readdirSync(temporary)).toEqual([]);
+  return { code, out, error, installed: existsSync(root) ? readFileSync(result) : undefined };
+}
+
+const failure = (text: string, code = 1) => ({ code, error: expect.stringContaining(text), installed: undefined });
+
+test("two builds give the same files, whatever the time, the directory, the umask and the time zone", async () => {
+  // File times have a resolution of one second.
+  await Bun.sleep(1000 - (Date.now() % 1000));
+  const again = build("077", { TZ: "Asia/Tokyo", LC_ALL: "C.UTF-8" });
+  expect(readFileSync(join(again, "SHA256SUMS"), "utf8")).toBe(published("SHA256SUMS").toString());
+  const checked = execFileSync("sha256sum", ["--check", "SHA256SUMS"], { cwd: again, encoding: "utf8" });
+  expect(checked.match(/: OK$/gm)).toHaveLength(5);
+});
+
+test("the Debian package names the homepage", () => {
+  const field = execFileSync("dpkg-deb", ["--field", join(dist, deb), "Homepage"], { encoding: "utf8" });
+  expect(field).toBe(`${options.homepage}\n`);
+});
+
+test.each([
+  ["x86_64", "wherry_1.2.3_amd64.deb"],
+  ["aarch64", "wherry_1.2.3_arm64.deb"],
+])("on %s with apt, the script installs %s", async (machine, name) => {
+  const uname = `if [ "$1" = -m ]; then echo ${machine}; else echo Linux; fi`;
+  expect(await install("deb", ["--yes"], { uname })).toMatchObject({ code: 0, installed: published(name) });
+});
+
+test("with --root or --no-deb, the script uses the archive", async () => {
+  expect(await install("archive")).toMatchObject({ code: 0, installed: published("wherry") });
+  expect((await install("deb", ["--no-deb", "--dry-run"])).out).toContain(archive);
+});
+
+test("--from replaces the published address with another URL or a directory", async () => {
+  const mirrored = await install("deb", ["--yes", `--from=${server.url}mirror`]);
+  expect(mirrored).toMatchObject({ code: 0, out: expect.stringContaining(`/mirror/${deb}`) });
+  served.delete(deb);
+  expect(await install("deb", ["--yes", "--from", dist])).toMatchObject({ code: 0, installed: published(deb) });
+  expect(await install("deb", ["--from"])).toMatchObject(failure("--from requires", 2));
+  expect(await install("deb", ["--from", dist, archive])).toMatchObject(failure("got both", 2));
+});
+
+test("nothing is installed in a dry run, or without a confirmation", async () => {
+  expect(await install("deb", ["--yes", "--dry-run"])).toMatchObject({ code: 0, installed: undefined });
+  expect(await install("deb", [])).toMatchObject(failure("use --yes", 2));
+});
+
+test("the script fails if apt-get cannot install the package", async () => {
+  expect(await install("deb", ["--yes"], { "apt-get": "exit 100" })).toMatchObject(failure("apt-get cannot install"));
+});
+
+test.each([
+  ["deb", deb],
+  ["archive", archive],
+] as const)("a truncated, altered, empty or missing %s installs nothing", async (kind, name) => {
+  const whole = published(name);
+  const altered = Buffer.from(whole.map((byte, at) => (at === whole.length >> 1 ? byte ^ 1 : byte)));
+  for (const content of [whole.subarray(0, -1), altered, Buffer.alloc(0)]) {
+    served.set(name, content);
+    expect(await install(kind)).toMatchObject(failure(`${name} is incomplete or was altered`));
+  }
+  served.delete(name);
+  expect(await install(kind)).toMatchObject(failure(`cannot get ${options.downloadUrl}${name}`));
+});
+
+test.each([
+  ["is truncated", (text: string) => text.slice(0, 70), "lists no package"],
+  ["is a web page", () => "<html>Sign in</html>", "lists no package"],
+  ["names a path", (text: string) => text.replaceAll("  ", "  ../"), "lists no package"],
+  ["has two versions", (text: string) => text + text.replaceAll("1.2.3", "1.2.4"), "lists several versions"],
+])("nothing is installed if SHA256SUMS %s", async (_, edit, message) => {
+  served.set("SHA256SUMS", Buffer.from(edit(published("SHA256SUMS").toString())));
+  expect(await install("deb")).toMatchObject(failure(message));
+});
+
+test("a truncated script runs no command", async () => {
+  const script = published("install.sh").toString();
+  const [start, end] = [script.indexOf("\n{\n") + 1, script.lastIndexOf("}")];
+  expect(script.slice(0, start)).toMatch(/^((#.*)?\n)+$/);
+  // With -x, the shell prints each command that it runs.
+  for (let length = end; length > start; length -= 97) {
+    const { status, stderr } = spawnSync("/bin/sh", ["-x"], { input: script.slice(0, length), env: { PATH: scratch } });
+    expect([status, stderr.toString()]).toEqual([2, expect.not.stringMatching(/^\+/m)]);
+  }
+  served.set("install.sh", Buffer.from(script.slice(0, end)));
+  expect(await install("deb")).toMatchObject({ code: 2, installed: undefined });
+});
+
+test("only URLs that need no escaping go into the files", () => {
+  const plain = ["https://example.com/a/b-c/releases/download/v1.2.3", "http://127.0.0.1:8000", "http://[::1]:80/"];
+  const others = ["example.com", "https://example.com/it's", "https://example.com/$&", "https://a/\nb", "https://u@a"];
+  expect([...plain, ...others].filter(isPlainUrl)).toEqual(plain);
+});
