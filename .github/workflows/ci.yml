@@ -1,4 +1,4 @@
-# Runs the same commands as the README.
+# Runs the parts of ./scripts/test.sh, each on its own runner.
 name: CI
 
 on:
@@ -14,45 +14,35 @@ concurrency:
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
-  quick:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 20
-    steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-node@v4
-        with:
-          node-version: 20
-          cache: npm
-      - run: ./scripts/test.sh quick
-
-  full:
+  test:
     runs-on: ubuntu-24.04
     timeout-minutes: 75
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [check, unit, sim, e2e]
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-node@v4
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
-          node-version: 20
-          cache: npm
-      # sudo resets the PATH, which would hide the Node installed above.
-      - run: sudo env "PATH=$PATH" ./scripts/test.sh
+          # The upgrade tests build earlier releases.
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: ./.github/actions/debian
+      - run: sudo in-debian ./scripts/test.sh ${{ matrix.part }}
 
-  build:
+  packages:
+    uses: ./.github/workflows/packages.yml
+
+  lint:
     runs-on: ubuntu-24.04
-    timeout-minutes: 15
+    timeout-minutes: 10
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-node@v4
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
-          node-version: 20
-          cache: npm
-      - run: ./scripts/build.sh --packages
-      - run: sha256sum --check SHA256SUMS
-        working-directory: dist
-      - uses: actions/upload-artifact@v4
+          persist-credentials: false
+      - uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
         with:
-          name: packages
-          path: |
-            dist/*.deb
-            dist/*.tar.xz
-            dist/SHA256SUMS
+          environment-name: lint
+          create-args: actionlint=1.7.12 shellcheck=0.11.0
+      - run: micromamba run --name lint actionlint
+      - run: micromamba run --name lint shellcheck packaging/*.sh packaging/debian/* .github/actions/debian/in-debian

@@ -1,0 +1,42 @@
+# Builds the files of a release twice, and keeps them as the artifact "packages" if both builds have the same checksums.
+name: Packages
+
+on:
+  workflow_call:
+
+permissions:
+  contents: read
+
+jobs:
+  build:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          # The version depends on the commit's tag.
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: ./.github/actions/debian
+      - name: Build twice
+        run: |
+          homepage=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY
+          flags=(--packages --arch arm64 --homepage "$homepage")
+          [ "$GITHUB_REF_TYPE" != tag ] || flags+=(--download-url "$homepage/releases/download/$GITHUB_REF_NAME")
+          git clone --quiet . "$RUNNER_TEMP/again"
+          sudo in-debian ./scripts/build.sh "${flags[@]}"
+          (cd "$RUNNER_TEMP/again" && sudo in-debian ./scripts/build.sh "${flags[@]}")
+          diff dist/SHA256SUMS "$RUNNER_TEMP/again/dist/SHA256SUMS"
+      - name: Install the package with the script
+        run: |
+          sudo in-debian sh dist/install.sh --yes --from dist
+          sudo in-debian wherry version --client
+      - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
+        with:
+          name: packages
+          if-no-files-found: error
+          path: |
+            dist/*.deb
+            dist/*.tar.xz
+            dist/install.sh
+            dist/SHA256SUMS
