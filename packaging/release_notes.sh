@@ -7,8 +7,8 @@ tag=$1 repository=$2
 
 version=$(sed -n 's/^  "version": "\(.*\)",$/\1/p' package.json)
 [ "$tag" = "v$version" ] || fail "the tag is $tag, but package.json has the version $version; correct one of them"
-changes=$(awk -v version="$version" '/^## / { found = $2 == version; next } found' CHANGELOG.md)
-[ -n "$changes" ] || fail "CHANGELOG.md has no section \"## $version\"; add it, and tag that commit"
+changes=$(awk -v version="$version" '/^## / { found = $2 == version && $3 ~ /^\([0-9]/; next } found' CHANGELOG.md)
+[ -n "$changes" ] || fail "CHANGELOG.md has no section \"## $version (DATE)\"; add the date, and tag that commit"
 
 cat <<END
 Install it as root:

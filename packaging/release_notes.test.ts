@@ -30,7 +30,7 @@ test("the notes have the install command and only the release's section, with ab
 
 test.each([
   ["is not the version", "v0.0.1", "## 0.0.1\nold\n", "but package.json has the version"],
-  ["has no section in the changelog", `v${version}`, "## Unreleased\nnew\n", "CHANGELOG.md has no section"],
+  ["has no date in the changelog", `v${version}`, `## ${version} (unreleased)\nnew\n`, "CHANGELOG.md has no section"],
 ])("a tag that %s is rejected", (_, tag, changelog, message) => {
   expect(notes(tag, changelog)).toMatchObject({ status: 1, stdout: "", stderr: expect.stringContaining(message) });
 });
