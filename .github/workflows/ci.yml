@@ -1,4 +1,4 @@
-# Runs the parts of ./scripts/test.sh, each on its own runner.
+# Runs the parts of ./scripts/test.sh, each on its own runner. A skip that is not listed fails its part.
 name: CI
 
 on:
@@ -28,7 +28,7 @@ jobs:
           fetch-depth: 0
           persist-credentials: false
       - uses: ./.github/actions/debian
-      - run: sudo in-debian ./scripts/test.sh ${{ matrix.part }}
+      - run: sudo in-debian ./scripts/test.sh --strict ${{ matrix.part }}
 
   packages:
     uses: ./.github/workflows/packages.yml

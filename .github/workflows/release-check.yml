@@ -50,3 +50,10 @@ jobs:
       - name: Show the result
         if: ${{ !cancelled() && hashFiles('dist/release-check.md') != '' }}
         run: cat dist/release-check.md >>"$GITHUB_STEP_SUMMARY"
+      - name: Keep the log
+        if: ${{ !cancelled() }}
+        uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
+        with:
+          name: log-${{ matrix.part }}-${{ github.run_attempt }}
+          path: dist/release-check/
+          retention-days: 14
