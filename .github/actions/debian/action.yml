@@ -29,3 +29,4 @@ runs:
         sudo apt-get install --yes --no-install-recommends mmdebstrap debian-archive-keyring
         sudo install "$GITHUB_ACTION_PATH/in-debian" "$(command -v micromamba)" /usr/local/bin/
         sudo in-debian --create
+        sudo in-debian apt-get update
