@@ -17,7 +17,7 @@ import {
   writeFileSync,
 } from "node:fs";
 import { tmpdir } from "node:os";
-import { dirname, join, resolve } from "node:path";
+import { basename, dirname, join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import type { BunPlugin } from "bun";
 import { buildVersion } from "../packaging/build_version.ts";
@@ -127,12 +127,14 @@ async function compile(directory: string, architecture: Architecture, outfile: s
     // The CLI, the node and the proxy each load only their own code, which saves half of the startup time and a tenth
     // of the memory.
     splitting: true,
-    // Otherwise, dockerode would embed the build directory's path. Only the stubbed features use that path.
-    define: { __dirname: JSON.stringify("/wherry") },
+    // Otherwise, dockerode and undici would embed the build directory's path, for stubbed features and stack traces.
+    define: { __dirname: JSON.stringify("/wherry"), __filename: JSON.stringify("/wherry/wherry") },
     plugins: [withoutUnused],
   });
   for (const log of result.logs) console.error(String(log));
   if (!result.success || !existsSync(built)) throw new Error("the build failed");
+  if (readFileSync(built).includes(basename(directory)))
+    throw new Error(`the executable contains the path ${directory}, so the build is not reproducible`);
   mkdirSync(dirname(outfile), { recursive: true });
   // Replace the file by renaming, because a node may be running the old one.
   cpSync(built, `${outfile}.new`);
