@@ -34,6 +34,10 @@ test.each([
   expect(linesOf([...healthy, unhealthy]).slice(1)).toEqual([expect.stringMatching(new RegExp(`^\tshop/x .*${text}`))]);
 });
 
+test.each(["Fencing", "Promoting", "Switching"] as const)("a volume that is %s is not called unarmed", (state) => {
+  expect(linesOf([volume("x", good(1), { ...copy, state, failoverArmed: false })]).join()).not.toContain("armed");
+});
+
 test("other data with a good backup shares one line", () => {
   const otherData = [good(5), good(9), { result: "failed" } as const].map((backup, index) => ({
     ...{ id: `${index}`, kind: "bind-mount" as const, title: `/srv/${index}` },

@@ -6,6 +6,7 @@
 import { readReplicationLagMs } from "../../data/volumes/listing/replication_lag.ts";
 import type { Finding } from "../../health/diagnosis/finding.ts";
 import type { ClusterSnapshot } from "../../health/diagnosis/findings/cluster_findings.ts";
+import { failoverFindings } from "../../health/diagnosis/storage/failovers.ts";
 import { protectionFindings } from "../../health/diagnosis/storage/protection_findings.ts";
 import { volumeFindings } from "../../health/diagnosis/storage/volume_problems.ts";
 import { listVolumeProtections, type VolumeProtection } from "../../health/diagnosis/storage/volume_protection.ts";
@@ -109,6 +110,12 @@ export function volumeLines(
   ];
 }
 
+export const failoverLines = ({ volumes = [], nowMs }: Input): string[] =>
+  failoverFindings(volumes, nowMs).flatMap(({ finding, risk, command }) => [
+    `Failover:\t${printable(finding)}`,
+    `\t  ${printable(risk)}: ${printable(command)}`,
+  ]);
+
 function isHealthy({ backup, replication }: VolumeStatus): boolean {
   if (backup.result === "failed" || backup.result === "inconsistent" || backup.result === "overdue") return false;
   if (replication === undefined) return true;
@@ -134,6 +141,7 @@ function replicationText(replication: VolumeStatus["replication"]): string[] {
       : copyAgeSeconds === undefined
         ? `no copy on ${standby} yet`
         : `copy on ${standby} ${humanDuration(copyAgeSeconds * 1000)} old`;
-  const failover = failoverArmed === undefined ? [] : [failoverArmed ? "failover armed" : "failover NOT armed"];
+  const isMoving = ["Fencing", "Promoting", "Switching"].includes(replication.state);
+  const failover = failoverArmed === undefined || isMoving ? [] : [`failover ${failoverArmed ? "" : "NOT "}armed`];
   return [`${copy} (${shownReplicaState(replication)})`, ...failover];
 }

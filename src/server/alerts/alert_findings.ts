@@ -28,6 +28,7 @@ import { manifestFindings } from "../../health/diagnosis/findings/manifest_findi
 import { sourceFindings } from "../../health/diagnosis/findings/source_findings.ts";
 import { originOfFork, outsideForks } from "../../health/diagnosis/outside_forks.ts";
 import { drillFindings } from "../../health/diagnosis/storage/drill_findings.ts";
+import { failoverFindings } from "../../health/diagnosis/storage/failovers.ts";
 import { daemonSetKind } from "../../kinds/apps/daemon_set.ts";
 import { deploymentKind } from "../../kinds/apps/deployment.ts";
 import { statefulSetKind } from "../../kinds/apps/stateful_set.ts";
@@ -122,6 +123,7 @@ export async function collectAlertFindings(sources: FindingSources): Promise<Fin
     ...clusterFindings(snapshot).filter(({ id }) => id !== "PodFails" && id !== "PodsFail"),
     ...outsideForks(appFindings, namespaces),
     ...disks.flat(),
+    ...failoverFindings(snapshot.volumes ?? [], snapshot.nowMs),
     ...(await manifestsDirectoryFindings(client, snapshot)),
     ...drillFindings(snapshot.backupObjects?.namespaces, pods.items),
     ...(await gitSourceFindings(client)),

@@ -37,6 +37,8 @@ export function shortList(items: readonly string[]): string {
   return [shown.slice(0, -1).join(", "), ...shown.slice(-1)].filter(Boolean).join(" and ");
 }
 
+export const leadsToServer = "leads to a server that is up";
+
 /** The verdict on `apps` in one sentence, without its full stop. */
 export function survivalSummary(apps: readonly AppSurvival[]): string {
   const survivors = apps.filter(({ survives }) => survives);
@@ -47,5 +49,7 @@ export function survivalSummary(apps: readonly AppSurvival[]): string {
   const subject = only && !second ? appTitle(only) : count;
   const conditions = [...new Set(survivors.flatMap(({ conditions }) => conditions))];
   const verdict = `${subject} ${survivors.length === 1 ? "survives" : "survive"} the loss of any one server`;
+  const areDomains = conditions.length > 1 && conditions.every((one) => one.endsWith(leadsToServer));
+  if (areDomains) return `${verdict}, if each domain ${leadsToServer}`;
   return conditions.length === 0 ? verdict : `${verdict}, if ${shortList(conditions)}`;
 }

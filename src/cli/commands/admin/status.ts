@@ -43,7 +43,7 @@ import { backupNoteLines, otherDataLines, otherDataReport } from "../../status/o
 import { readOwnApps } from "../../status/own_apps.ts";
 import { readSurvivalSection } from "../../status/survival.ts";
 import { updateLines } from "../../status/updates.ts";
-import { readVolumesReport, volumeLines, volumeProblemsOf } from "../../status/volumes.ts";
+import { failoverLines, readVolumesReport, volumeLines, volumeProblemsOf } from "../../status/volumes.ts";
 
 export function define(cli: Cli) {
   return statusCommand(cli, { isFresh: true });
@@ -318,6 +318,7 @@ function statusCommand(cli: Cli, checkOptions: { readonly isFresh: boolean }) {
       const otherData = otherDataReport(reportInput);
       Object.assign(report, volumesReport, otherData);
       lines.push(...volumeLines(volumesReport, otherDataLines(otherData)), ...backupNoteLines(otherData));
+      lines.push(...failoverLines(reportInput));
       isClusterHealthy = isClusterHealthy && !volumesReport.volumeProblems.some(({ severity }) => severity === "high");
       const alerts = await alertsLine(api).catch(() => undefined);
       if (alerts !== undefined) {

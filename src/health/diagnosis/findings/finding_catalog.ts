@@ -132,6 +132,7 @@ const replication = {
   StandbyCannotRun: withAlert("medium", "The copy is current, but the volume's pods [would not start on the standby](replication.md#would-it-start-there)", "Remove the obstacle that the message names"),
   FailoverNotArmed: withAlert("medium", "Automatic failover is turned on, but the volume [would not fail over](replication.md#automatic-failover)", "See the message, or the events in `wherry describe pv NAME`"),
   VolumeFrozen: withAlert("high", "The pods are frozen, during a failover or because the cluster has no quorum", "Wait for the failover, or start the unreachable servers"),
+  FailedOver: withAlert("medium", "Volumes have failed over within the last hour. Only `status` and alerts report it", "Check whether the app lacks its last writes. The former holder's data is kept"),
   VolumePromotionStuck: withAlert("high", "The new holder cannot finish taking over", "Fix the cause in the message or in that node's log"),
   VolumeConflict: withAlert("high", "The cluster's record disagrees with the pools", "[Choose a copy](replication.md#conflicts)"),
   ReplicaRecordUnreadable: withAlert("high", "The annotation `wherry.io/replica` was edited, or is from a later release", "Undo the edit, or upgrade"),

@@ -1,7 +1,7 @@
 /** Judges whether a domain's DNS records would still lead to a server after the loss of one. */
 import type { Node } from "../../../kinds/core/node.ts";
 import type { Observed } from "../../../kinds/kind.ts";
-import { type SurvivalGap, shortList } from "../../../wherry_api/cluster/survival.ts";
+import { leadsToServer, type SurvivalGap, shortList } from "../../../wherry_api/cluster/survival.ts";
 
 export interface DomainInput {
   readonly nodes: readonly Observed<Node>[];
@@ -41,5 +41,5 @@ export function judgeDomains(
           : `point the DNS record at the floating address ${floatingAddress}`,
     }),
   );
-  return { gaps, conditions: [...new Set(unknown)].map((name) => `${name} leads to a server that is up`) };
+  return { gaps, conditions: [...new Set(unknown)].map((name) => `${name} ${leadsToServer}`) };
 }

@@ -65,6 +65,7 @@ test("an app whose volumes are on two servers is converted with one short stop, 
     for (const lost of [n2, n1]) {
       site.powerOff(lost);
       expect(await site.until("all services", () => site.running().length === 3)).toBeLessThan(45_000);
+      expect((await site.run("status")).text).toContain(`the data of shop failed over from ${lost.name} to`);
       await site.powerOn();
       await site.until("failover", () => site.isArmed());
     }
