@@ -61,6 +61,17 @@ function skipLines(skipped: readonly string[]): string[] {
     .sort();
 }
 
+export interface Timing {
+  readonly name: string;
+  readonly seconds: number;
+}
+
+export function slowestSteps(timings: readonly Timing[]): string {
+  const slowest = timings.toSorted((a, b) => b.seconds - a.seconds).slice(0, 10);
+  const lines = slowest.map(({ name, seconds }) => `${seconds.toFixed(0).padStart(6)} s  ${name}`);
+  return ["Slowest steps:", ...lines].join("\n");
+}
+
 /** The last lines of a run. `retried` lists the first failures of the files that were retried. */
 export function summary(outcome: Outcome, retried: readonly string[]): string {
   return [

@@ -14,6 +14,8 @@ export interface TestFile {
   readonly path: string;
   readonly kind: TestKind;
   readonly hasProperties: boolean;
+  /** Has a test or a group with "(slow)" in its name, which CI leaves out. */
+  readonly hasSlowTests: boolean;
   /** False for unit tests, and for any file that searches for counterexamples: a second run could hide one. */
   readonly mayRetry: boolean;
   /** Runs its nodes only in network namespaces with their own Docker daemons, so it can overlap with another file. */
@@ -22,6 +24,8 @@ export interface TestFile {
 
 /** A pattern for `bun test -t` that excludes names containing "(needs root", "(needs Docker" or "(needs Go". */
 export const unprivilegedTests = String.raw`^(?![\s\S]*\(needs (root|Docker|Go))`;
+/** A pattern that excludes the slow tests. It can follow `unprivilegedTests`. */
+export const withoutSlowTests = String.raw`^(?![\s\S]*\(slow\))`;
 
 export function classify(path: string, source: string): TestFile {
   const segments = path.split("/");
@@ -33,6 +37,7 @@ export function classify(path: string, source: string): TestFile {
     path,
     kind,
     hasProperties,
+    hasSlowTests: source.includes("(slow)"),
     mayRetry: kind === "e2e" && !hasProperties && !/\brunFaults\b/.test(source),
     isIsolated:
       /\b(DockerInNamespace|SystemdHost|consoleUnderTest|RealCluster)\b/.test(source) &&

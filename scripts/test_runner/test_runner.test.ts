@@ -5,8 +5,8 @@ import { dirname, join } from "node:path";
 import { readConfigureGlobal } from "fast-check";
 import { run } from "./processes.ts";
 import { isQuick, longUnitTests, quickSimulations } from "./quick_files.ts";
-import { suiteOutcome, summary } from "./tally.ts";
-import { classify, findTestFiles, unprivilegedTests } from "./test_files.ts";
+import { slowestSteps, suiteOutcome, summary } from "./tally.ts";
+import { classify, findTestFiles, unprivilegedTests, withoutSlowTests } from "./test_files.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "wherry-test-runner-"));
 afterAll(() => rmSync(directory, { recursive: true }));
@@ -44,6 +44,21 @@ test("a quick run leaves out the tests that need root or Docker, and their hooks
   });`;
   const source = `${needs("root and nft")} ${needs("Docker")} test("z (needs etcd)", () => {});`;
   expect(await outcomeOf(source, "-t", unprivilegedTests)).toEqual({ passed: 1, failed: [], skipped: [] });
+});
+
+test("CI leaves out slow tests and groups without counting a skip, also in a quick run", async () => {
+  const source = `describe("x (slow)", () => { beforeAll(() => { throw new Error("ran"); }); test("y", () => {}); });
+    test("z (slow)", () => { throw new Error("ran"); });
+    test("a slow reader", () => {});
+    test("w (needs root)", () => {});`;
+  expect(await outcomeOf(source, "-t", withoutSlowTests)).toEqual({ passed: 2, failed: [], skipped: [] });
+  expect(await outcomeOf(source, "-t", unprivilegedTests + withoutSlowTests)).toMatchObject({ passed: 1, failed: [] });
+});
+
+test("the ten slowest steps are listed, the slowest first", () => {
+  const lines = slowestSteps(Array.from({ length: 12 }, (_, at) => ({ name: `step ${at}`, seconds: at * 10.01 })));
+  expect(lines.split("\n")).toHaveLength(11);
+  expect(lines).toStartWith("Slowest steps:\n   110 s  step 11\n   100 s  step 10\n");
 });
 
 test("the quick run's lists name files that exist, and a new file is in it unless it is a simulation", () => {

@@ -106,7 +106,7 @@ test("a test message reaches every target", async () => {
   });
 });
 
-test("an outage and its resolution are each sent once to all three targets, and the heartbeat is sent", async () => {
+test("an outage and its resolution are each sent once to all three targets, and the heartbeat is sent (slow)", async () => {
   await node.mustWherry(["create", "deployment", "shop", "--image=nginx"]);
   await eventually("the outage mail", () => mail.mails.length > 1, 120_000);
   expect(mail.mails[1]?.text).toContain("Subject: harbour: default/shop is down");

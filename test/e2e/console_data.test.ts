@@ -232,7 +232,7 @@ ui.test("a join token is created and revoked, and a damaged archive is not uploa
   expect((await ui.server.wherry("upgrade", "--status")).stdout).toContain("No upgrade has run");
 });
 
-describe.if(isFull)("slow cases", () => {
+describe.skipIf(!isFull)("the slower cases (needs CONSOLE_DATA_TEST=full)", () => {
   ui.test(
     "a volume is restored in place after an interruption, and a path or a namespace is restored as a copy (needs restic)",
     async () => {

@@ -77,7 +77,7 @@ test("a drill passes, while a rehearsal keeps a broken image from production", a
   expect(await rowsIn("shop")).toBe("first\n");
 });
 
-test("an automatic update deploys the next image, and leaves no copy", async () => {
+test("an automatic update deploys the next image, and leaves no copy (slow)", async () => {
   await registry.moveTag("shop:1", "shop:patched");
   await wherry("deploy --name shop --auto-update @every_5s");
   const isUpdated = async () => {

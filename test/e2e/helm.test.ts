@@ -26,7 +26,7 @@ for (const [major, release] of [
   ["4", "v35"],
   ["3", "v30"],
 ] as const satisfies readonly (readonly [string, Release])[])
-  describe(`Helm ${major}`, () => {
+  describe(major === "3" ? "Helm 3 (slow)" : `Helm ${major}`, () => {
     const name = `ferry${major}`;
     const run = async (tool: "helm" | "kubectl", line: string): Promise<string> => {
       const { code, stdout, stderr } = await host.client(stockTool(tool, release), line.split(" "));

@@ -26,7 +26,7 @@ afterAll(async () => {
 }, 120_000);
 
 for (const release of testedReleases())
-  describe(`kubectl ${release}`, () => {
+  describe(`kubectl ${release}${release === "v30" ? " (slow)" : ""}`, () => {
     const namespace = `user-${release}`;
     const run = (args: readonly string[], input?: string, env?: Readonly<Record<string, string>>) =>
       host.client(stockTool("kubectl", release), ["--namespace", namespace, ...args], {

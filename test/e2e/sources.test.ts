@@ -218,7 +218,7 @@ test("a commit with a hazard waits, and an approval covers that commit only", as
   expect((await applied("books", newer)).status.history?.map(({ isOk }) => isOk)).toEqual([true, true]);
 });
 
-test("a source keeps its type and generated values, also at a new URL, and another source cannot take its objects", async () => {
+test("a source keeps its type and generated values, also at a new URL, and another source cannot take its objects (slow)", async () => {
   const file = (names: string) => `{services: {db: {image: "db:1", scale: 0, environment: [${names}]}}}`;
   const values = async () => (await read("/api/v1/namespaces/wiki/secrets/wherry-generated-wiki")).data;
   await git.push("wiki", { "compose.yaml": file("A=$SERVICE_PASSWORD_A") });

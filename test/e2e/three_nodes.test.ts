@@ -261,7 +261,7 @@ describe("three servers", () => {
     expect(acknowledged.filter((name) => !names.has(name))).toEqual([]);
   });
 
-  test("a running server that is removed exits and leaves its pods running, and can rejoin after an uninstall", async () => {
+  test("a running server that is removed exits and leaves its pods running, and can rejoin after an uninstall (slow)", async () => {
     const removed = third();
     const docker = ["-H", `unix://${removed.socket}`, "ps", "--quiet", "--filter", "label=io.kubernetes.pod.name"];
     const { stdout: output } = await first().wherry("member", "remove", removed.name);

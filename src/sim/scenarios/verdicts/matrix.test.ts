@@ -178,16 +178,22 @@ for (const entry of entryPoints)
     const cell = (title: string, work: (cell: Cell) => Promise<void>) =>
       scenario(title, async (shop) => work({ entry, shop, reports: await Reports.subscribe(shop) }));
 
-    for (const [title, version] of Object.entries(brokenVersions))
-      cell(`a version that ${title} is reported as a new app, and fails as an update`, async (cell) => {
-        await checkFirstRelease(cell, version);
-        await checkFix(cell);
-        expectCommit(entry, cell.reports, "success");
-        await checkUpdate(cell, version);
-      });
+    // All entry points share one judge, so CI runs its cases through `deploy`, and one case through each of the others.
+    const slow = entry === deployCommand ? "" : " (slow)";
+
+    for (const [at, [title, version]] of Object.entries(brokenVersions).entries())
+      cell(
+        `a version that ${title} is reported as a new app, and fails as an update${at === 1 ? "" : slow}`,
+        async (cell) => {
+          await checkFirstRelease(cell, version);
+          await checkFix(cell);
+          expectCommit(entry, cell.reports, "success");
+          await checkUpdate(cell, version);
+        },
+      );
 
     for (const [title, { cause, add, remove }] of Object.entries(obstacles))
-      cell(`${title} fails the deploy, and is reported until it is gone`, async ({ shop, reports }) => {
+      cell(`${title} fails the deploy, and is reported until it is gone${slow}`, async ({ shop, reports }) => {
         await add(shop);
         await shop.cluster.sleep(2000);
         const { isOk, output } = await entry.deploy(shop, app());
@@ -220,7 +226,7 @@ for (const entry of entryPoints)
       await expectRed(reports, /shop\.example\.com.*\bweb\b|\bweb\b.*shop\.example\.com/, "www");
     });
 
-    cell("healthy services that look odd raise no alarm, new or updated", async ({ shop, reports }) => {
+    cell(`healthy services that look odd raise no alarm, new or updated${slow}`, async ({ shop, reports }) => {
       for (const version of ["first", "second"]) {
         await expectDeployed(entry, shop, oddProject(version));
         for (const odd of oddServices) expect(await reports.visit(domainOf(odd)), odd.name).toBe(odd.status);

@@ -13,13 +13,13 @@ setDefaultTimeout(simulationTimeoutMs);
 
 const run = (seed: number, options: FleetWorkloadOptions) => simulate(seed, (sim) => runFleetWorkload(sim, options));
 
-test("the invariants hold under faults with three servers and a hundred workloads of all kinds", async () => {
+test("the invariants hold under faults with three servers and a hundred workloads of all kinds (slow)", async () => {
   const { value } = await run(1, { workloads: 100, minutes: 2 });
   expect(value.changes).toBeGreaterThan(10);
   expect(value.evictions).toBeGreaterThan(5);
 });
 
-// scripts/test.ts runs more seeds with a hundred workloads.
+// scripts/test_runner/seeds.ts runs more seeds with a hundred workloads.
 for (let seed = 1; seed <= 3; seed++)
   test(`the invariants hold under faults with three servers and one workload per kind, seed ${seed}`, async () => {
     const { value } = await run(seed, { workloads: 6, minutes: 0.5 });
@@ -41,7 +41,7 @@ test("the servers of a finished simulation are garbage-collected", async () => {
   expect(clocks.filter((clock) => clock.deref() === undefined)).not.toEqual([]);
 });
 
-test("the checks catch force-deleted pods that violate their disruption budget", async () => {
+test("the checks catch force-deleted pods that violate their disruption budget (slow)", async () => {
   // Try several seeds, because only about half of the runs of this size delete enough pods to violate a budget.
   let outcome: unknown;
   for (let seed = 1; !(outcome instanceof Violation) && seed <= 20; seed++)
@@ -85,5 +85,5 @@ test(
       expect(await currentUid()).not.toBe(partitionedPod.uid);
       expect(() => checker.check()).toThrow(`Two pods named ${partitionedPod.name} are running`);
     }),
-  120_000,
+  simulationTimeoutMs,
 );

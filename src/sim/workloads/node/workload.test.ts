@@ -8,7 +8,7 @@ import { runWorkload } from "./workload.ts";
 setDefaultTimeout(simulationTimeoutMs);
 
 for (let seed = 1; seed <= Math.min(10, lastSeed); seed++)
-  test(`the invariants hold for one node under load and faults, seed ${seed}`, async () => {
+  test(`the invariants hold for one node under load and faults, seed ${seed}${seed > 4 ? " (slow)" : ""}`, async () => {
     const { value } = await simulate(seed, (sim) => runWorkload(sim, { minutes: 2 }));
     expect(value.acknowledged).toBeGreaterThan(50);
     expect(Object.keys(value.faults).length).toBeGreaterThan(2);

@@ -19,20 +19,31 @@ const run = (seed: number, options: StoreWorkloadOptions) => simulate(seed, (sim
 
 // To run other seeds, use `SEEDS=1001..3000 bun test` with this file, or `bun run simulate --store --seeds A..B`.
 describe("a store of several members under faults", () => {
-  test(`three members, or two and a witness, stay strictly serialisable for every seed from ${firstSeed} to ${lastSeed}`, async () => {
-    let acknowledged = 0;
-    for (let seed = firstSeed; seed <= lastSeed; seed++) {
-      // A witness votes but stores no data. If `witness` is true, the witness is a process. If it is "register", the
-      // witness is a record in external storage.
-      const witness = seed % 8 === 4 ? "register" : seed % 4 === 0;
-      const reads = seed % 4 === 1 || seed % 16 > 11 ? "lease" : "quorum";
-      const compacts = seed % 3 === 0;
-      const { value } = await run(seed, { members: witness === false ? 3 : 2, witness, reads, compacts, seconds: 12 });
-      acknowledged += value.acknowledged;
-    }
-    // A workload that completes no operations would find no bugs.
-    expect(acknowledged).toBeGreaterThan(100 * (lastSeed - firstSeed + 1));
-  });
+  const ranges = [
+    { first: firstSeed, last: Math.min(lastSeed, 48), slow: "" },
+    { first: Math.max(firstSeed, 49), last: lastSeed, slow: " (slow)" },
+  ];
+  for (const { first, last, slow } of ranges.filter((range) => range.first <= range.last))
+    test(`three members, or two and a witness, stay strictly serialisable for every seed from ${first} to ${last}${slow}`, async () => {
+      let acknowledged = 0;
+      for (let seed = first; seed <= last; seed++) {
+        // A witness votes but stores no data. If `witness` is true, the witness is a process. If it is "register", the
+        // witness is a record in external storage.
+        const witness = seed % 8 === 4 ? "register" : seed % 4 === 0;
+        const reads = seed % 4 === 1 || seed % 16 > 11 ? "lease" : "quorum";
+        const compacts = seed % 3 === 0;
+        const { value } = await run(seed, {
+          members: witness === false ? 3 : 2,
+          witness,
+          reads,
+          compacts,
+          seconds: 12,
+        });
+        acknowledged += value.acknowledged;
+      }
+      // A workload that completes no operations would find no bugs.
+      expect(acknowledged).toBeGreaterThan(100 * (last - first + 1));
+    });
 
   test("clusters of one member and of five members are also strictly serialisable", async () => {
     for (let seed = 1; seed <= Math.min(10, lastSeed); seed++) {

@@ -1,0 +1,60 @@
+/** The command line of `./scripts/test.sh`. */
+
+export const usage = `Usage: ./scripts/test.sh [PART...] [--since=REF] [--serial] [--strict]
+
+Without a PART, runs what CI runs: check, unit, sim and e2e. This needs root, and installs Docker and other Debian
+packages if they are missing.
+
+Parts:
+  changed   Run check, and the unit tests that need neither root nor Docker and that your changes can affect
+  quick     Run check, and the short unit and simulator tests that need neither root nor Docker
+  check     Check types, formatting, lint and import rules
+  unit      Run the unit and contract tests, including those that need root or Docker
+  sim       Run the simulator tests, and the first seeds of each generated workload
+  e2e       Build the executable and run the end-to-end tests
+  slow      Run the files whose slow tests unit, sim and e2e leave out
+  release   Build the executable and run the end-to-end tests of installation and of whole user journeys
+  long      Run the other seeds; or only long-fleet, long-volumes or long-deploys
+
+Options:
+  --since=REF  Run only the test files that the changes since a commit or branch can affect, including uncommitted
+               changes (default for "changed": HEAD)
+  --serial     Run one unit or end-to-end test process at a time
+  --strict     Retry nothing, and fail on a skip that scripts/test_runner/allowed_skips.ts does not list
+
+Unit, property and fault-injection tests are never retried. At most two end-to-end files are retried in a run.
+The last line is "N passed, N failed, N skipped". The slowest steps, skips, retries and failures are listed above it.`;
+
+/** A failure that the message explains completely, so that no stack is printed. */
+export class UsageError extends Error {}
+
+const ciParts = ["check", "unit", "sim", "e2e"] as const;
+export const longParts = ["long-fleet", "long-volumes", "long-deploys"] as const;
+const allParts = [...ciParts, ...longParts, "changed", "quick", "slow", "release"] as const;
+export type Part = (typeof allParts)[number];
+
+export interface Options {
+  readonly parts: ReadonlySet<Part>;
+  readonly since: string | undefined;
+  readonly isSerial: boolean;
+  readonly isStrict: boolean;
+}
+
+function partsNamed(name: string): readonly Part[] {
+  if (name === "long") return longParts;
+  const part = allParts.find((one) => one === name);
+  if (part === undefined) throw new UsageError(`unknown ${name.startsWith("-") ? "option" : "part"} "${name}"`);
+  return [part];
+}
+
+export function parseOptions(args: readonly string[]): Options {
+  const named = args.filter((arg) => !/^--(serial$|strict$|since=)/.test(arg)).flatMap(partsNamed);
+  const parts = new Set<Part>(named.length === 0 ? ciParts : named);
+  const since = args.find((arg) => arg.startsWith("--since="))?.slice("--since=".length);
+  return {
+    parts,
+    since: since ?? (parts.has("changed") ? "HEAD" : undefined),
+    isSerial: args.includes("--serial"),
+    isStrict: args.includes("--strict"),
+  };
+}

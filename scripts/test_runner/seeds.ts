@@ -1,0 +1,38 @@
+/** The seeds of the simulator's generated workloads: the first ones for CI, and the rest for `long`. */
+import type { longParts } from "./options.ts";
+import { bun, type Step, simulationEnv } from "./test_run.ts";
+
+const simulate = [...simulationEnv, bun, "scripts/simulate.ts"];
+
+/** A light seed starts 90 of its 100 workloads with one pod. A heavy seed takes about four times as long. */
+const fleetLoads = { light: ["--small", "90", "--minutes", "0.5"], heavy: ["--small", "0", "--minutes", "2"] };
+
+export const fleet = (load: keyof typeof fleetLoads, seeds: string): Step => ({
+  name: `simulated fleet, ${load} seeds ${seeds}`,
+  command: [...simulate, "--fleet", "--workloads", "100", ...fleetLoads[load], "--seeds", seeds],
+});
+
+const sequences = (kind: "volume" | "deploy" | "tenant", seeds: string): Step => ({
+  name: `simulated ${kind} sequences, seeds ${seeds}`,
+  command: [...simulate, `--${kind}s`, "--seeds", seeds],
+});
+
+const failoverScenarios: Step = {
+  name: "all failover scenarios, with a power cut at each step of a conversion",
+  command: [...simulationEnv, "FAILOVER_TESTS=all", bun, "test", "./src/sim/scenarios/failover/"],
+};
+
+const volumeRegressions = "197,244,316,416,422,604,816";
+
+export const ciSeeds: readonly Step[] = [
+  sequences("volume", `1..15,${volumeRegressions}`),
+  sequences("deploy", "1..4"),
+  fleet("light", "1..1"),
+  sequences("tenant", "1..2"),
+];
+
+export const longSeeds: Readonly<Record<(typeof longParts)[number], readonly Step[]>> = {
+  "long-fleet": [fleet("light", "2..105"), fleet("light", "106..200"), fleet("heavy", "8..10")],
+  "long-volumes": [sequences("volume", "16..1000"), sequences("volume", "1001..2000")],
+  "long-deploys": [sequences("deploy", "5..300"), sequences("tenant", "3..100"), failoverScenarios],
+};

@@ -1,0 +1,41 @@
+import { expect, test } from "bun:test";
+import { join } from "node:path";
+import { skipFailures } from "./allowed_skips.ts";
+import { installedDockerSuite } from "./end_to_end.ts";
+import { parseOptions } from "./options.ts";
+import { leavesOutSlowTests, longestFiles, releaseSuite, selectFiles, slowFiles } from "./suites.ts";
+import { findTestFiles } from "./test_files.ts";
+
+const files = findTestFiles(join(import.meta.dirname, "..", ".."));
+const pathsOf = (...args: string[]) => selectFiles(files, parseOptions(args).parts).map(({ path }) => path);
+
+test("every test file runs completely in CI, in slow or in release", () => {
+  const complete = [[], ["slow"], ["release"]].flatMap((args) => {
+    const { parts } = parseOptions(args);
+    return selectFiles(files, parts).filter((file) => !leavesOutSlowTests(file, parts));
+  });
+  expect(complete.map(({ path }) => path).sort()).toEqual(files.map(({ path }) => path));
+});
+
+test("the lists name files that exist", () => {
+  const listed = [releaseSuite, longestFiles, Object.keys(slowFiles), ...Object.values(installedDockerSuite)].flat();
+  expect(listed.filter((path) => !files.some((file) => file.path === path))).toEqual([]);
+});
+
+test("CI runs the counterpart of each slow file, and not the file itself", () => {
+  const inCi = pathsOf();
+  expect(Object.entries(slowFiles).filter(([slow, other]) => inCi.includes(slow) || !inCi.includes(other))).toEqual([]);
+});
+
+test("an unknown part or option is rejected, and long stands for its three parts", () => {
+  expect(() => parseOptions(["units"])).toThrow('unknown part "units"');
+  expect(() => parseOptions(["unit", "--strictly"])).toThrow('unknown option "--strictly"');
+  expect([...parseOptions(["long", "--strict"]).parts]).toEqual(["long-fleet", "long-volumes", "long-deploys"]);
+});
+
+test("a skip is allowed only if it is listed, and not in the part that must run the test", () => {
+  const pebble = "src/control/ingress/acme/pebble.test.ts: issues certificates (needs Pebble in PEBBLE_DIR)";
+  const other = "test/e2e/k3s_manifests.test.ts: Traefik gives the same responses (needs traefik)";
+  expect(skipFailures([pebble, other])).toEqual([`skipped: ${other}`]);
+  expect(skipFailures([pebble], "pebble")).toEqual([`skipped: ${pebble}`]);
+});
