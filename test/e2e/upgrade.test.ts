@@ -1,25 +1,30 @@
 /**
- * Upgrades three servers from real builds of the earlier releases: first by hand, as the upgrade guide describes, and
- * then with `wherry upgrade`. Clients use an Ingress on every node meanwhile. `UPGRADE_TEST=full` adds the slower
- * cases. The guide's own commands need systemd, so systemd.test.ts runs them.
+ * Upgrades three servers from a real build of an earlier release, while clients use an Ingress on every node.
+ * `UPGRADE_FROM=COMMIT` selects the release (default: the previous one), and `UPGRADE_TEST=full` adds the slower cases.
+ * The upgrade guide's own commands need systemd, so systemd.test.ts runs them.
  */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
-import { type ChildProcess, spawn, spawnSync } from "node:child_process";
+import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
-import { cp, mkdir, mkdtemp, readFile, rename, rm, symlink, writeFile } from "node:fs/promises";
+import { cp, mkdir, mkdtemp, readFile, rename, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
+import { z } from "zod";
+import { earlierReleases, previousRelease } from "../../scripts/earlier_releases.ts";
 import { Upgrade } from "../../src/cluster/upgrade/status.ts";
 import { capture, eventually, must } from "./support/command.ts";
 import { DockerInNamespace, TestNetwork } from "./support/docker_in_namespace.ts";
+import { earlierExecutable, hasHistory } from "./support/earlier_release.ts";
 import { laterVersion as later, laterExecutable } from "./support/later_version.ts";
-import { executable, root } from "./support/node_under_test.ts";
+import { executable } from "./support/node_under_test.ts";
 
 setDefaultTimeout(900_000);
 
-const releases = ["356f0a1", "41dc87e"] as const;
-const hasHistory = releases.every((commit) => spawnSync("git", ["-C", root, "cat-file", "-e", commit]).status === 0);
+const from = z
+  .enum(earlierReleases, { error: `UPGRADE_FROM must be one of ${earlierReleases.join(", ")}` })
+  .parse(process.env.UPGRADE_FROM ?? previousRelease);
+const hasUpgradeCommand = from !== "356f0a1" && from !== "41dc87e";
 const isFull = process.env.UPGRADE_TEST === "full";
 const timeoutMs = 600_000;
 const hostname = "shop.example.com";
@@ -33,6 +38,7 @@ const servers: DockerInNamespace[] = [];
 const others: DockerInNamespace[] = [];
 const children: ChildProcess[] = [];
 const responses: string[] = [];
+let earlier: string;
 let current: string;
 let containers: string[];
 
@@ -42,23 +48,16 @@ const versionOf = async (path: string): Promise<string> =>
   JSON.parse(await must(path, ["version", "--client", "-o", "json"])).clientVersion.version;
 const run = (...args: string[]) => hostOf(first).client(executable, args, { timeoutMs });
 
-async function wherry(...args: string[]): Promise<string> {
-  const { code, stdout, stderr } = await run(...args);
-  if (code !== 0) throw new Error(`wherry ${args.join(" ")} exited with ${code}: ${stdout}${stderr}`);
+async function mustRun(program: string, ...args: string[]): Promise<string> {
+  const { code, stdout, stderr } = await hostOf(first).client(program, args, { timeoutMs });
+  if (code !== 0) throw new Error(`${program} ${args.join(" ")} exited with ${code}: ${stdout}${stderr}`);
   return stdout;
 }
 
+const wherry = (...args: string[]) => mustRun(executable, ...args);
+
 function until(what: string, condition: () => Promise<boolean>): Promise<unknown> {
   return eventually(what, async () => (await Bun.sleep(250).then(condition)) || undefined, 240_000);
-}
-
-async function buildRelease(commit: string): Promise<void> {
-  const sources = join(directory, `sources-${commit}`);
-  await mkdir(sources);
-  await must("git", ["-C", root, "archive", "--output", `${sources}.tar`, commit], { timeoutMs });
-  await must("tar", ["-C", sources, "-xf", `${sources}.tar`], { timeoutMs });
-  await symlink(join(root, "node_modules"), join(sources, "node_modules"));
-  await must(process.execPath, ["scripts/build.ts", "--outfile", join(directory, commit)], { cwd: sources, timeoutMs });
 }
 
 /** Packs NAME/wherry, and lists the archive in SHA256SUMS. It uses gzip, because xz takes much longer. */
@@ -69,9 +68,9 @@ async function pack(name: string): Promise<string> {
   return join(directory, `${name}.tar.gz`);
 }
 
-async function packLater(): Promise<string> {
-  await cp(await laterExecutable(), join(directory, "wherry-later", "wherry"));
-  return pack("wherry-later");
+async function packExecutable(name: string, path: string): Promise<string> {
+  await cp(path, join(directory, name, "wherry"));
+  return pack(name);
 }
 
 /** An archive whose executable reports a version, and then runs `script` instead of a node. */
@@ -146,8 +145,51 @@ const podSpec = {
 };
 const metadata = { name: "web" };
 
-describe.skipIf(!hasHistory)("three servers of earlier releases (needs the git history)", () => {
-  let laterArchive: string;
+async function startLoad(): Promise<void> {
+  const key = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-keyout", "tls.key"];
+  const subject = ["-subj", "/CN=shop", "-addext", `subjectAltName=DNS:${hostname}`];
+  await must("openssl", ["req", "-x509", ...key, ...subject, "-out", "tls.crt"], { cwd: directory });
+  const [certificate, keyFile] = [join(directory, "tls.crt"), join(directory, "tls.key")];
+  const stringData = { "tls.crt": await readFile(certificate, "utf8"), "tls.key": await readFile(keyFile, "utf8") };
+  const paths = [{ path: "/", pathType: "Prefix", backend: { service: { name: "web", port: { number: 80 } } } }];
+  const spec = { rules: [{ host: hostname, http: { paths } }], tls: [{ hosts: [hostname], secretName: "web" }] };
+  await apply(
+    { apiVersion: "v1", kind: "Secret", metadata, type: "kubernetes.io/tls", stringData },
+    { apiVersion: "networking.k8s.io/v1", kind: "Ingress", metadata, spec },
+  );
+  for (const address of addresses) {
+    const curl = ["curl", "-s", "--noproxy", "*", "--max-time", "3", "--cacert", certificate];
+    const target = ["--resolve", `${hostname}:443:${address}`, `https://${hostname}/`];
+    await until(`the Ingress on ${address}`, async () => (await network.inside(...curl, ...target)) === "ok");
+  }
+  const program = [process.execPath, join(import.meta.dirname, "programs", "steady_clients.ts")];
+  const args = [`--net=/var/run/netns/${network.name}`, ...program, certificate, hostname, ...addresses];
+  const clients = spawn("nsenter", args, { stdio: ["pipe", "pipe", "inherit"] });
+  children.push(clients);
+  createInterface({ input: clients.stdout }).on("line", (line) => responses.push(line));
+  await expectUndisturbed();
+}
+
+/** Deploys the app "shop" with the earlier release, and writes a row into its volume. */
+async function deployShop(): Promise<void> {
+  for (const host of servers) await host.importImage("busybox:1.36");
+  const command = ["sh", "-c", "touch /data/index.html; exec httpd -f -p 8080 -h /data"];
+  const web = { image: "busybox:1.36", command, restart: "always", expose: [8080], volumes: ["data:/data"] };
+  const services = { web: { ...web, stop_signal: "SIGKILL" } };
+  await mkdir(join(directory, "shop"));
+  await writeFile(join(directory, "shop/compose.yaml"), JSON.stringify({ services, volumes: { data: {} } }));
+  await mustRun(earlier, "deploy", join(directory, "shop"), "--host", "shop.home.arpa", "--tls", "internal");
+  await wherry("exec", "-n", "shop", "deploy/web", "--", "sh", "-c", "echo kept >/data/rows");
+}
+
+async function expectBackupRestored(name: string): Promise<void> {
+  const { path = "", passphraseFile = "" } = (await lastUpgrade()).backup ?? {};
+  const restored = ["--passphrase-file", passphraseFile, "--data-dir", join(directory, name)];
+  expect(await wherry("restore", path, ...restored)).toContain("Restored the backup");
+}
+
+describe.skipIf(!hasHistory)(`three servers of ${from} (needs the git history)`, () => {
+  let currentArchive: string;
 
   beforeAll(async () => {
     directory = await mkdtemp(join(tmpdir(), "wherry-upgrade-"));
@@ -156,19 +198,17 @@ describe.skipIf(!hasHistory)("three servers of earlier releases (needs the git h
     for (const [at, address] of addresses.entries())
       servers.push(await DockerInNamespace.create(`wherry-up${at + 1}`, { address, network }));
     [first, second, third] = servers;
-    await Promise.all([
-      ...releases.map(buildRelease),
-      packLater().then((path) => {
-        laterArchive = path;
-      }),
+    [earlier, currentArchive] = await Promise.all([
+      earlierExecutable(from),
+      packExecutable("wherry-current", executable),
       ...servers.map((host) => host.startDocker().then(() => host.importImage("nginx:1.27"))),
     ]);
     current = await versionOf(executable);
 
     let joining: string[] = [];
     for (const host of servers) {
-      await install(host, join(directory, "356f0a1"));
-      await start(host, joining, true);
+      await install(host, earlier);
+      await start(host, joining, from === "356f0a1");
       if (host === first) joining = ["--server", serverUrl, "--token", (await wherry("token", "create")).trim()];
     }
     await until("all members", hasAllMembers);
@@ -183,6 +223,7 @@ describe.skipIf(!hasHistory)("three servers of earlier releases (needs the git h
       })),
     );
     await until("the pods", async () => (await wherry("get", "pods")).match(/1\/1/g)?.length === 3);
+    if (from === previousRelease) await deployShop();
     containers = await runningContainers();
   }, 1_200_000);
 
@@ -194,50 +235,43 @@ describe.skipIf(!hasHistory)("three servers of earlier releases (needs the git h
     await rm(directory, { recursive: true, force: true });
   }, 240_000);
 
-  test("a mixed cluster keeps its containers, and rejects new formats and wherry upgrade", async () => {
-    expect((await run("upgrade", laterArchive)).stderr).toContain("upgrade each node manually once");
-    await upgradeByHand(hostOf(first), executable);
-    for (const host of [second, third]) await upgradeByHand(hostOf(host), join(directory, "41dc87e"));
-    expect(await runningContainers()).toEqual(containers);
+  if (from === "356f0a1")
+    test("a mixed cluster keeps its containers, and rejects new formats and wherry upgrade", async () => {
+      expect((await run("upgrade", currentArchive)).stderr).toContain("upgrade each node manually once");
+      await upgradeByHand(hostOf(first), executable);
+      for (const host of [second, third]) await upgradeByHand(hostOf(host), await earlierExecutable("41dc87e"));
+      expect(await runningContainers()).toEqual(containers);
 
-    const token = await run("token", "create", "--role", "witness");
-    expect(token.stderr).toContain('until every node runs Wherry 0.2.0 or later: node "wherry-up2" runs 0.1.0');
-    const upgrade = await run("upgrade", await packBroken("wherry-early", "exit 1"));
-    expect(upgrade.stderr).toContain("wherry-up3: its release does not support wherry upgrade");
-  });
+      const token = await run("token", "create", "--role", "witness");
+      expect(token.stderr).toContain('until every node runs Wherry 0.2.0 or later: node "wherry-up2" runs 0.1.0');
+      const upgrade = await run("upgrade", await packBroken("wherry-early", "exit 1"));
+      expect(upgrade.stderr).toContain("wherry-up3: its release does not support wherry upgrade");
+    });
 
-  test("no request fails while 41dc87e is replaced by hand", async () => {
-    // 356f0a1 has no Ingress, so the load starts here.
-    const key = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-keyout", "tls.key"];
-    const subject = ["-subj", "/CN=shop", "-addext", `subjectAltName=DNS:${hostname}`];
-    await must("openssl", ["req", "-x509", ...key, ...subject, "-out", "tls.crt"], { cwd: directory });
-    const [certificate, keyFile] = [join(directory, "tls.crt"), join(directory, "tls.key")];
-    const stringData = { "tls.crt": await readFile(certificate, "utf8"), "tls.key": await readFile(keyFile, "utf8") };
-    const paths = [{ path: "/", pathType: "Prefix", backend: { service: { name: "web", port: { number: 80 } } } }];
-    const spec = { rules: [{ host: hostname, http: { paths } }], tls: [{ hosts: [hostname], secretName: "web" }] };
-    await apply(
-      { apiVersion: "v1", kind: "Secret", metadata, type: "kubernetes.io/tls", stringData },
-      { apiVersion: "networking.k8s.io/v1", kind: "Ingress", metadata, spec },
-    );
-    for (const address of addresses) {
-      const curl = ["curl", "-s", "--noproxy", "*", "--max-time", "3", "--cacert", certificate];
-      const target = ["--resolve", `${hostname}:443:${address}`, `https://${hostname}/`];
-      await until(`the Ingress on ${address}`, async () => (await network.inside(...curl, ...target)) === "ok");
-    }
-    const program = [process.execPath, join(import.meta.dirname, "programs", "steady_clients.ts")];
-    const args = [`--net=/var/run/netns/${network.name}`, ...program, certificate, hostname, ...addresses];
-    const clients = spawn("nsenter", args, { stdio: ["pipe", "pipe", "inherit"] });
-    children.push(clients);
-    createInterface({ input: clients.stdout }).on("line", (line) => responses.push(line));
-    await expectUndisturbed();
-
-    for (const host of [second, third]) await upgradeByHand(hostOf(host), executable);
+  // 356f0a1 has no Ingress, so the load starts only after the test above.
+  test("no request fails and no container restarts during the upgrade to this build", async () => {
+    await startLoad();
+    if (hasUpgradeCommand) {
+      const soak = from === "8bff029" ? [] : ["--soak", "2s"];
+      expect(await mustRun(earlier, "upgrade", currentArchive, ...soak)).toEndWith("The upgrade is complete.\n");
+      await expectBackupRestored("restored-earlier");
+    } else
+      for (const host of servers)
+        if ((await versionOf(installed(host))) !== current) await upgradeByHand(host, executable);
     await expectVersion(current);
     await expectUndisturbed();
   });
 
+  if (from === previousRelease)
+    test("the next deploy of an app keeps its domain, its data and its container", async () => {
+      await wherry("deploy", join(directory, "shop"));
+      const curl = ["curl", "-fsk", "--noproxy", "*", "--resolve", `shop.home.arpa:443:${addresses[0]}`];
+      expect(await network.inside(...curl, "https://shop.home.arpa/rows")).toBe("kept\n");
+      await expectUndisturbed();
+    });
+
   test("a damaged archive and a user who is not a cluster administrator are rejected", async () => {
-    expect((await run("upgrade", laterArchive, "--sha256", "0".repeat(64))).stderr).toContain("is damaged");
+    expect((await run("upgrade", currentArchive, "--sha256", "0".repeat(64))).stderr).toContain("is damaged");
     await wherry("create", "clusterrole", "almost", "--verb=*", "--resource=configmaps,secrets");
     await wherry("create", "clusterrolebinding", "almost", "--clusterrole=almost", "--user=jane");
     const body = ["create", "--as=jane", "--raw", "/wherry/v1/upgrade", "-f", "-"];
@@ -253,55 +287,58 @@ describe.skipIf(!hasHistory)("three servers of earlier releases (needs the git h
     await expectUndisturbed();
   });
 
-  test("wherry upgrade takes a backup and replaces every node, the leader last, without a failed request", async () => {
-    const { members } = JSON.parse(await wherry("get", "--raw", "/wherry/v1/members"));
-    const leader = members.find(({ isLeader }: { isLeader: boolean }) => isLeader).name;
-    const output = await wherry("upgrade", laterArchive, "--soak", "2s");
-    console.log(output);
-    expect(output).toEndWith(`${leader} (server): runs ${later}\nThe upgrade is complete.\n`);
-    await expectVersion(later);
-    expect(await wherry("get", "nodes")).toContain("v1.37.0+wherry.9.9.9.g0123abcd");
-    expect(servers.map(({ isRunning }) => isRunning)).toEqual([true, true, true]);
-    await expectUndisturbed();
-
-    const { path = "", passphraseFile = "" } = (await lastUpgrade()).backup ?? {};
-    const restored = ["--passphrase-file", passphraseFile, "--data-dir", join(directory, "restored")];
-    expect(await wherry("restore", path, ...restored)).toContain("Restored the backup");
-  });
-
-  test("a rollback and an older executable are rejected if the cluster uses a newer format", async () => {
-    const formats = ["configmap", "wherry-stored-formats", "--namespace=kube-system"];
-    await wherry("patch", ...formats, "--type=merge", "--patch", '{"data":{"future":"9.9.9"}}');
-    expect((await run("upgrade", "--rollback")).stderr).toContain("has used future, which requires 9.9.9 or later");
-    const record = (host: DockerInNamespace) => join(host.directory, "data", "minimum-version.json");
-    for (const host of servers)
-      await until("the record", async () => (await readFile(record(host), "utf8")).includes("9.9.9"));
-    const old = await capture(executable, ["up", "--data-dir", join(hostOf(first).directory, "data")]);
-    expect([old.code, old.stderr]).toEqual([2, expect.stringContaining("is too old for the data directory")]);
-
-    await wherry("patch", ...formats, "--type=merge", "--patch", '{"data":{"future":null}}');
-    for (const host of servers) await rm(record(host));
-  });
-
-  test("a node that keeps crashing returns to its previous version", async () => {
-    const host = hostOf(third);
-    for (let crashes = 0; crashes < 3; crashes++) {
-      await host.stopNode("SIGKILL");
-      // Wait for the ready line, because /readyz passes before the kubelet is ready. A crash before that line does not
-      // count if a later start succeeds.
-      await host.startNode({ program: [installed(host)], timeoutMs: 240_000 });
-    }
-    await until("the rollback", async () => {
-      expect(host.nodeLog()).toContain(`rolled back to Wherry ${current}`);
-      return (await lastUpgrade()).phase === "failed";
-    });
-    expect((await lastUpgrade()).error).toContain(`rolled back to ${current}: version ${later} crashed 3 times`);
-    expect(await versionOf(installed(host))).toBe(current);
-    await until("all members", hasAllMembers);
-    await expectUndisturbed();
-  });
-
   describe.skipIf(!isFull)("the slower cases (needs UPGRADE_TEST=full)", () => {
+    let laterArchive: string;
+
+    beforeAll(async () => {
+      laterArchive = await packExecutable("wherry-later", await laterExecutable());
+    }, timeoutMs);
+
+    test("wherry upgrade takes a backup and replaces every node, the leader last, without a failed request", async () => {
+      const { members } = JSON.parse(await wherry("get", "--raw", "/wherry/v1/members"));
+      const leader = members.find(({ isLeader }: { isLeader: boolean }) => isLeader).name;
+      const output = await wherry("upgrade", laterArchive, "--soak", "2s");
+      console.log(output);
+      expect(output).toEndWith(`${leader} (server): runs ${later}\nThe upgrade is complete.\n`);
+      await expectVersion(later);
+      expect(await wherry("get", "nodes")).toContain("v1.37.0+wherry.9.9.9.g0123abcd");
+      expect(servers.map(({ isRunning }) => isRunning)).toEqual([true, true, true]);
+      await expectUndisturbed();
+      await expectBackupRestored("restored-current");
+    });
+
+    test("a rollback and an older executable are rejected if the cluster uses a newer format", async () => {
+      const formats = ["configmap", "wherry-stored-formats", "--namespace=kube-system"];
+      await wherry("patch", ...formats, "--type=merge", "--patch", '{"data":{"future":"9.9.9"}}');
+      expect((await run("upgrade", "--rollback")).stderr).toContain("has used future, which requires 9.9.9 or later");
+      const record = (host: DockerInNamespace) => join(host.directory, "data", "minimum-version.json");
+      for (const host of servers)
+        await until("the record", async () => (await readFile(record(host), "utf8")).includes("9.9.9"));
+      const old = await capture(executable, ["up", "--data-dir", join(hostOf(first).directory, "data")]);
+      expect([old.code, old.stderr]).toEqual([2, expect.stringContaining("is too old for the data directory")]);
+
+      await wherry("patch", ...formats, "--type=merge", "--patch", '{"data":{"future":null}}');
+      for (const host of servers) await rm(record(host));
+    });
+
+    test("a node that keeps crashing returns to its previous version", async () => {
+      const host = hostOf(third);
+      for (let crashes = 0; crashes < 3; crashes++) {
+        await host.stopNode("SIGKILL");
+        // Wait for the ready line, because /readyz passes before the kubelet is ready. A crash before that line does
+        // not count if a later start succeeds.
+        await host.startNode({ program: [installed(host)], timeoutMs: 240_000 });
+      }
+      await until("the rollback", async () => {
+        expect(host.nodeLog()).toContain(`rolled back to Wherry ${current}`);
+        return (await lastUpgrade()).phase === "failed";
+      });
+      expect((await lastUpgrade()).error).toContain(`rolled back to ${current}: version ${later} crashed 3 times`);
+      expect(await versionOf(installed(host))).toBe(current);
+      await until("all members", hasAllMembers);
+      await expectUndisturbed();
+    });
+
     test("a rollback restores every node without a failed request", async () => {
       expect(await wherry("upgrade", "--rollback")).toEndWith("The rollback is complete.\n");
       await expectVersion(current);
