@@ -2,11 +2,13 @@
 import { join } from "node:path";
 import { parseOptions, UsageError, usage } from "./test_runner/options.ts";
 import { runParts } from "./test_runner/parts.ts";
+import { checkRelease } from "./test_runner/release_check/main.ts";
 
 const root = join(import.meta.dirname, "..");
 
 async function main(args: readonly string[]): Promise<{ text: string; isSuccess: boolean }> {
   if (args.includes("--help") || args.includes("-h")) return { text: usage, isSuccess: true };
+  if (args.includes("all")) return checkRelease(root, args.toSpliced(args.indexOf("all"), 1));
   return runParts(root, parseOptions(args));
 }
 

@@ -4,7 +4,7 @@ import { mkdtempSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { affectedTests } from "./affected.ts";
-import { changedSince, repositoryAt } from "./git_changes.ts";
+import { changedSince, describeSource, repositoryAt } from "./git_changes.ts";
 import { classify } from "./test_files.ts";
 
 const sources: Record<string, string> = {
@@ -61,6 +61,19 @@ test("the changes include a branch's commits, both names of a renamed file, and 
     expect(changedSince(root, "main").sort()).toEqual(["committed", "new", "old"]);
     expect(repositoryAt(root).paths.toSorted()).toEqual(["committed", "new"]);
     expect(() => changedSince(root, "missing")).toThrow("missing");
+
+    // The release check resumes only if the source has the same name.
+    const sources = [describeSource(root)];
+    expect(describeSource(root)).toBe(sources[0] ?? "");
+    for (const change of [
+      () => writeFileSync(join(root, "new"), "edited"),
+      () => rmSync(join(root, "new")),
+      () => commit("later"),
+    ]) {
+      change();
+      sources.push(describeSource(root));
+    }
+    expect(new Set(sources).size).toBe(4);
   } finally {
     rmSync(root, { recursive: true });
   }

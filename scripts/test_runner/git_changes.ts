@@ -1,6 +1,7 @@
 /** Reads a working tree's files and changes from Git. */
 import { execFileSync } from "node:child_process";
-import { existsSync, readFileSync } from "node:fs";
+import { createHash } from "node:crypto";
+import { existsSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
 import type { Repository } from "./affected.ts";
 
@@ -23,4 +24,17 @@ export function repositoryAt(root: string): Repository {
     paths: listed.filter((path) => existsSync(join(root, path))),
     read: (path) => readFileSync(join(root, path), "utf8"),
   };
+}
+
+/** The commit, followed by a hash of the uncommitted changes if there are any. */
+export function describeSource(root: string): string {
+  const commit = execFileSync("git", ["rev-parse", "--short=9", "HEAD"], { cwd: root, encoding: "utf8" }).trim();
+  const changed = changedSince(root, "HEAD").sort();
+  if (changed.length === 0) return commit;
+  const hash = createHash("sha256");
+  for (const path of changed) {
+    const isFile = statSync(join(root, path), { throwIfNoEntry: false })?.isFile();
+    hash.update(`${path}\0`).update(isFile ? readFileSync(join(root, path)) : "\0deleted");
+  }
+  return `${commit} with the changes ${hash.digest("hex").slice(0, 9)}`;
 }

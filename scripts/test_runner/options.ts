@@ -1,6 +1,7 @@
 /** The command line of `./scripts/test.sh`. */
 
 export const usage = `Usage: ./scripts/test.sh [PART...] [--since=REF] [--serial] [--strict]
+       ./scripts/test.sh all [--list] [--only=NAME[,NAME...]] [--resume]
 
 Without a PART, runs what CI runs: check, unit, sim and e2e. This needs root, and installs Docker and other Debian
 packages if they are missing.
@@ -23,7 +24,13 @@ Options:
   --strict     Retry nothing, and fail on a skip that scripts/test_runner/allowed_skips.ts does not list
 
 Unit, property and fault-injection tests are never retried. At most two end-to-end files are retried in a run.
-The last line is "N passed, N failed, N skipped". The slowest steps, skips, retries and failures are listed above it.`;
+The last line is "N passed, N failed, N skipped". The slowest steps, skips, retries and failures are listed above it.
+
+"all" runs everything that judges a release, which takes hours. It needs root and Debian, retries nothing, and fails on
+an unlisted skip. It writes a table to dist/release-check.md, and a log for each of its parts to dist/release-check/.
+  --list       Print the names of its parts
+  --only=NAME  Run only these parts
+  --resume     Leave out the parts that have passed on the same source`;
 
 /** A failure that the message explains completely, so that no stack is printed. */
 export class UsageError extends Error {}

@@ -20,6 +20,8 @@ const modules = {
 /** The suite's manifests use both tags. The newer echo server also works for the tests that use the older tag. */
 const images = ["v0.1.0", "v0.2.0"].map((tag) => `registry.k8s.io/gateway-api/conformance/echo-basic:${tag}`);
 const profiles = ["HTTP", "GRPC", "TLS", "TCP", "UDP"].map((name) => `GATEWAY-${name}`);
+/** Wherry is no service mesh, and does not answer misdirected requests with 421. */
+const allowedSkips = /^(Mesh|HTTPRouteHTTPSListenerDetectMisdirectedRequests$)/;
 
 const directory = process.env.GATEWAY_SUITE_DIR ?? join(tmpdir(), "wherry-gateway-conformance");
 const [suite, echo] = [join(directory, "conformance.test"), join(directory, "echo-basic")];
@@ -83,7 +85,13 @@ async function runSuite(host: DockerInNamespace): Promise<number> {
     console.log(
       `${result}: ${tests.length}${result === "PASS" ? "" : ` (${tests.map(([, , name]) => name).join(", ")})`}`,
     );
-  return child.exitCode ?? 1;
+  // Flags can select tests, and the suite then skips the others.
+  const isComplete = process.argv.length === 2;
+  const skipped = results.filter(
+    ([, result, name = ""]) => isComplete && result === "SKIP" && !allowedSkips.test(name),
+  );
+  for (const [, , name] of skipped) console.log(`FAILED: ${name} was skipped`);
+  return skipped.length > 0 ? 1 : (child.exitCode ?? 1);
 }
 
 mkdirSync(directory, { recursive: true });

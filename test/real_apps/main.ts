@@ -37,10 +37,13 @@ const journeys = [wagtailJourney, wordpressJourney, wordpressIpv6Journey, templa
 const apps = [wordpress, gitea, nodeRed, wagtail, mediawiki, mosquitto, fastapi];
 /** An app with steps of its own. */
 const rehearsals = { name: "rehearsals", app: wagtail, appSteps: rehearsalSteps };
-const all = [...apps, rehearsals, ...forks, matrix, busyDeploys, ...journeys];
+/** Each group is a part of the release check. */
+const groups = { apps: [...apps, rehearsals, ...forks], load: [matrix, busyDeploys], journeys };
+const all = [...groups.apps, ...groups.load, ...groups.journeys];
 
 function exitWithUsage(problem: string): never {
-  console.error(`${problem}\nUsage: bun run real-apps [${all.map(({ name }) => name).join("|")}]...`);
+  const names = [...Object.keys(groups), ...all.map(({ name }) => name)];
+  console.error(`${problem}\nUsage: bun run real-apps [${names.join("|")}]...`);
   process.exit(2);
 }
 
@@ -97,8 +100,11 @@ function check(one: (typeof all)[number]): Promise<boolean> {
   return onNewServer(app.images, (host) => runSteps(host, app, appSteps));
 }
 
-const chosen = process.argv
-  .slice(2)
-  .map((name) => all.find((one) => one.name === name) ?? exitWithUsage(`Unknown application "${name}"`));
+function named(name: string): typeof all {
+  const group = Object.entries(groups).find(([groupName]) => groupName === name)?.[1];
+  return group ?? [all.find((one) => one.name === name) ?? exitWithUsage(`Unknown application "${name}"`)];
+}
+
+const chosen = process.argv.slice(2).flatMap(named);
 if (!existsSync(executable)) exitWithUsage(`Cannot find ${executable}: run ./scripts/build.sh first`);
 for (const one of chosen.length > 0 ? chosen : all) if (!(await check(one))) process.exitCode = 1;
