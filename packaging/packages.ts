@@ -125,8 +125,8 @@ function writeDebAndArchive(executable: string, native: string, directory: strin
 }
 
 /**
- * Writes the .deb and the .tar.xz of each executable, install.sh and SHA256SUMS into `directory`. Returns their paths in
- * that order. `foreign` lists the same build for other architectures.
+ * Writes the .deb and the .tar.xz of each executable, install.sh and SHA256SUMS into `directory`. Returns their paths
+ * in that order. `foreign` lists the same build for other architectures.
  */
 export function writePackages(
   executable: string,

@@ -1,4 +1,4 @@
-/** Packages a stand-in for the executable, serves the files on loopback, and runs their install.sh as "curl | sh" does. */
+/** Packages a stand-in for the executable, serves the files on loopback, and pipes their install.sh into sh. */
 import { afterAll, beforeAll, beforeEach, expect, test } from "bun:test";
 import { execFileSync, spawnSync } from "node:child_process";
 import {
