@@ -17,6 +17,39 @@ describe("tidy", () => {
     expect(rules).toEqual(["src/kinds/pod.ts: kinds may import nothing, not store"]);
   });
 
+  describe("the order of the layers", () => {
+    const layers = ["console", "data/forks", "apps/deploy", "health/diagnosis", "cluster/inventory"];
+    const rulesOfImport = (from: string, to: string) =>
+      rulesOf(
+        ["src/main.ts", `import "./${from}/a.ts";`],
+        [`src/${from}/a.ts`, `import "${"../".repeat(from.split("/").length)}${to}/b.ts";`],
+        [`src/${to}/b.ts`, ""],
+      );
+
+    test.each(layers.flatMap((to, at) => layers.slice(at + 1).map((from) => [from, to])))(
+      "rejects an import from %s of %s",
+      (from, to) => {
+        expect(rulesOfImport(from, to)).toEqual([expect.stringContaining("console > data > apps > health > cluster")]);
+      },
+    );
+
+    test.each(layers.slice(0, -1))("rejects an import of %s from a module of Kubernetes", (to) => {
+      expect(rulesOfImport("control", to)).toEqual([expect.stringContaining("it may import only cluster/")]);
+    });
+
+    test.each([
+      ["console", "data/backup"],
+      ["data/forks", "apps/deploy"],
+      ["apps/deploy", "health/diagnosis"],
+      ["health/diagnosis", "cluster/inventory"],
+      ["control", "cluster/inventory"],
+      ["cli", "data/forks"],
+      ["server", "console"],
+    ])("allows an import from %s of %s", (from, to) => {
+      expect(rulesOfImport(from, to)).toEqual([]);
+    });
+  });
+
   test("finds an import cycle and an unused file", () => {
     const rules = rulesOf(
       ["src/main.ts", `import "./store/a.ts";`],

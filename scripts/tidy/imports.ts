@@ -80,10 +80,25 @@ const entryPoints = ["src/main.ts", "src/console/app/main.tsx"];
 /** A module is a directory of src/, or of its apps/, data/, health/ or cluster/. */
 const moduleOf = (path: string): string => /^src\/(?:(?:apps|data|health|cluster)\/)?([^/]+)\//.exec(path)?.[1] ?? path;
 
+/** The directories with Wherry's own features, from the bottom up. `mayImport` cannot override this order. */
+const layers = ["cluster", "health", "apps", "data", "console"];
+/** These assemble or drive the layers. Every other module outside the layers ranks with the lowest. */
+const aboveLayers = ["cli", "server", "sim"];
+
+function layerViolation(from: string, to: string): string | undefined {
+  const [source = "", target = ""] = [from, to].map((path) => path.split("/")[1]);
+  if (aboveLayers.includes(source) || layers.indexOf(target) <= Math.max(layers.indexOf(source), 0)) return undefined;
+  return layers.includes(source)
+    ? `${source}/ may not import ${target}/, which is above it: the order is ${layers.toReversed().join(" > ")}`
+    : `${source}/ may not import ${target}/: of Wherry's own features, it may import only cluster/`;
+}
+
 function importViolation(from: string, to: string): string | undefined {
   const [source, target] = [moduleOf(from), moduleOf(to)];
   if (target === "sim" && source !== "sim") return "only tests may import the simulator";
   if (compositionRoots.includes(from)) return undefined;
+  const upward = layerViolation(from, to);
+  if (upward !== undefined) return upward;
   const isShared = target === "lib" || (target === "protocols" && !pureModules.includes(source));
   if (source !== target && !isShared && source !== "sim" && source !== "server") {
     const allowed = mayImport[source];
