@@ -1,7 +1,7 @@
 /** Reads the flags for an app's domains, and describes what they change. */
-import { backendText, domainTexts, everyDomain, parseDomainText } from "../apps/compose/domain_text.ts";
+import { backendText, domainTexts, everyDomain, parseDomainText, usersOf } from "../apps/compose/domain_text.ts";
 import { hostsOf } from "../apps/deploy/settings/domains.ts";
-import { passwordHash, passwordProblem, usersOf } from "../apps/deploy/settings/password_hash.ts";
+import { passwordHash, passwordProblem } from "../apps/deploy/settings/password_hash.ts";
 import type { ConversionSettings, SettingsChange } from "../apps/deploy/settings/schema.ts";
 import { hostnameProblem } from "../wherry_api/networking/host_ingress.ts";
 import { UsageError } from "./errors.ts";

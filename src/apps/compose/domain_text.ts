@@ -37,3 +37,5 @@ export const domainTexts = (settings: {
 /** Returns a redirect, a password or an allow-list as its flag takes it. */
 export const perDomainText = ([host, value]: readonly [string, string]): string =>
   host === everyDomain ? value : `${host}=${value}`;
+
+export const usersOf = (htpasswd: string): string[] => htpasswd.split("\n").map((line) => line.replace(/:.*/, ""));

@@ -7,7 +7,8 @@ import { type Bundle, resolveBundle } from "./bundle.ts";
 import type { ReadResult } from "./read/input.ts";
 import { parseSettingsSecret, settingsPath, settingsSecret, withoutRolledBackSettings } from "./settings/saved.ts";
 import type { ConversionSettings, SavedSettings } from "./settings/schema.ts";
-import { isSet, settingsOf } from "./settings/schema.ts";
+import { isSet, settingNames, settingsOf } from "./settings/schema.ts";
+import { settingTable } from "./settings/table.ts";
 
 interface SaveChoices {
   /** True to create the Secret also for a Compose project without a domain. */
@@ -37,19 +38,9 @@ export async function withSettingsSecret(
     if (!isForbidden(error)) throw error;
     return "forbidden" as const;
   });
-  const { host, probe, redirects, passwords, allowFrom, httpsRedirect, schedules, scale, releaseTimeout } = request;
-  const hasSettings = [
-    host,
-    probe,
-    redirects,
-    passwords,
-    allowFrom,
-    httpsRedirect,
-    schedules,
-    scale,
-    releaseTimeout,
-    request.failover,
-  ].some(isSet);
+  const hasSettings = settingNames
+    .filter((one) => one !== "variables" && one !== "profiles")
+    .some((one) => isSet(request[one]) && !settingTable[one].whyIneffective?.(request, "compose"));
   if (secret === "forbidden" || !(creates || secret || hasSettings || readResult.isDockerfileApp)) return bundle;
   const stored = parseSettingsSecret(secret);
   const previousSettings = stored && (await withoutRolledBackSettings(api, { name, namespace }, stored));

@@ -11,14 +11,8 @@ import type { Preview } from "../deploy/preview.ts";
 import type { DeploymentId } from "../deploy/record/record.ts";
 import { hostsOf } from "../deploy/settings/domains.ts";
 import type { SavedSettings } from "../deploy/settings/schema.ts";
-import {
-  appKindOf,
-  isSet,
-  mergeSettings,
-  type SettingName,
-  settingNames,
-  settingRules,
-} from "../deploy/settings/schema.ts";
+import { appKindOf, isSet, mergeSettings, type SettingName, settingNames } from "../deploy/settings/schema.ts";
+import { settingTable } from "../deploy/settings/table.ts";
 import { appliedObjects } from "./inventory.ts";
 import { SourceError } from "./source_error.ts";
 import { objectText } from "./source_text.ts";
@@ -113,7 +107,7 @@ export function droppedSettingsHazards(
   const flagsOf = (name: SettingName) =>
     name === "domains"
       ? hostsOf(effective).flatMap((host) => (hostsOf(spec).includes(host) ? [] : `--host +${host}`))
-      : settingRules[name].flag;
+      : settingTable[name].flag;
   const flags = [
     ...settingNames.flatMap((name) =>
       name !== "variables" && isSet(effective[name]) && effective[name] !== "auto" && !isSet(spec[name])

@@ -5,7 +5,13 @@
 import { describeError } from "../../env/log.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { equalJson } from "../../lib/json/fields.ts";
-import { appKindOf, checkSettings, mergeSettings } from "../deploy/settings/schema.ts";
+import {
+  appKindOf,
+  checkSettings,
+  mergeSettings,
+  sourcePolicyNames,
+  sourcePolicyOf,
+} from "../deploy/settings/schema.ts";
 import { parseRepositoryUrl } from "./git/repository_url.ts";
 import type { DraftDefinition } from "./load_commit.ts";
 import type { Credentials, SourceChange } from "./source.ts";
@@ -18,7 +24,7 @@ export function withChange(before: DraftDefinition, change: SourceChange): Draft
   const { spec } = before;
   const { url = spec.url, ref = spec.ref, path = spec.path, prune = spec.prune } = change;
   const { intervalSeconds = spec.intervalSeconds, autoRollback = spec.autoRollback } = change;
-  const { buildsNamedImages = spec.buildsNamedImages, rehearse = spec.rehearse } = change;
+  const { buildsNamedImages = spec.buildsNamedImages } = change;
   // A Compose file replaces the settings that only a Dockerfile app has.
   const kind = before.isDockerfileApp && path !== spec.path && /\.ya?ml$/.test(path) ? "compose" : appKindOf(before);
   const settings = mergeSettings({ ...spec, variables: before.variables }, change, kind);
@@ -31,7 +37,7 @@ export function withChange(before: DraftDefinition, change: SourceChange): Draft
   const optionalSettings = {
     ...(autoRollback === undefined ? {} : { autoRollback }),
     ...(buildsNamedImages === undefined ? {} : { buildsNamedImages }),
-    ...(rehearse === undefined ? {} : { rehearse }),
+    ...sourcePolicyOf(spec, change),
     ...otherSettings,
   };
   const credentials = { ...keptCredentials(before, url, change), ...change.credentials };
@@ -78,12 +84,11 @@ export function checkCredentials(url: string, { username, token, ca, sshKey, kno
   if (username !== undefined && token === undefined) throw invalid("a user name requires a token");
 }
 
-const ignoredSettings = { intervalSeconds: 0, autoRollback: false, rehearse: false };
+/** The settings that do not affect what a commit deploys. */
+export const nonDeploymentSettings: readonly string[] = ["intervalSeconds", "autoRollback", ...sourcePolicyNames];
+const ignoredSettings = Object.fromEntries(nonDeploymentSettings.map((name) => [name, null]));
 
-/**
- * Whether both definitions would deploy the same objects from a given commit. The poll interval, automatic rollback
- * and the credentials are ignored.
- */
+/** Whether both definitions would deploy the same objects from a given commit, whatever their credentials. */
 export const deploysSameObjects = (a: DraftDefinition, b: DraftDefinition): boolean =>
   equalJson({ ...a.spec, ...ignoredSettings }, { ...b.spec, ...ignoredSettings }) &&
   equalJson(a.variables, b.variables);

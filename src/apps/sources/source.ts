@@ -5,7 +5,7 @@
 
 import { z } from "zod";
 import { StoredTrial } from "../deploy/releases/release.ts";
-import { Settings, settingsChangeShape } from "../deploy/settings/schema.ts";
+import { Settings, SourcePolicy, settingsChangeShape } from "../deploy/settings/schema.ts";
 import { CommitStatusSummary } from "./commit_status/commit_status.ts";
 import { PreviewSummary } from "./previews/previews.ts";
 import { failureReasons } from "./source_error.ts";
@@ -45,8 +45,7 @@ const settings = {
   prune: z.boolean(),
   /** Whether a failed commit is rolled back. Sources from older Wherry versions lack this field, which means false. */
   autoRollback: z.boolean().optional(),
-  /** Whether commits are rehearsed. If absent, the app keeps the setting that it has. */
-  rehearse: z.boolean().optional(),
+  ...SourcePolicy.shape,
   /**
    * Whether to build a Compose service that has both `image` and `build`, instead of pulling its `image`. Sources from
    * older Wherry versions lack this field, which means false.

@@ -17,7 +17,7 @@ import { isAddedDatabaseHazard } from "../deploy/plan/hazards/added_services.ts"
 import { preview } from "../deploy/preview.ts";
 import { noPullForManifests } from "../deploy/route/protocol.ts";
 import { readSettings } from "../deploy/settings/saved.ts";
-import { withOptIns } from "../deploy/settings/schema.ts";
+import { sourcePolicyOf, withOptIns } from "../deploy/settings/schema.ts";
 import { resolvePolicy } from "../deploy/updates/policy.ts";
 import {
   droppedSettingsHazards,
@@ -330,7 +330,7 @@ export class SourceService {
       const { items } = await this.#context.client.list(namespaceKind, { fieldSelector: `metadata.name=${namespace}` });
       if (items.some(isFork))
         throw invalid(`the namespace ${namespace} is a fork, which has no sources. To deploy branches, use --previews`);
-      await resolvePolicy(attempt, bundle, { rehearse: draft.spec.rehearse });
+      await resolvePolicy(attempt, bundle, sourcePolicyOf(draft.spec));
       if (loaded.hasUnbuiltImages) requireBuildPermission(this.#context, draft.user, namespace);
       const others = (await listStoredSources(this.#context.client)).filter((other) => other.name !== name);
       const duplicateSource = others.find(

@@ -7,7 +7,8 @@ import { type Preview, preview, withEdits } from "../../apps/deploy/preview.ts";
 import { currentUser } from "../../apps/deploy/releases/recorder.ts";
 import { noPullForManifests } from "../../apps/deploy/route/protocol.ts";
 import { toStoredFiles } from "../../apps/deploy/settings/definition.ts";
-import { isSet, settingNames, settingRules } from "../../apps/deploy/settings/schema.ts";
+import { isSet, settingNames } from "../../apps/deploy/settings/schema.ts";
+import { settingTable } from "../../apps/deploy/settings/table.ts";
 import type { Cli } from "../cli.ts";
 import { checkPreview, reportAllowedHazards } from "../compose/hazards.ts";
 import { deployContext } from "../deploy_context.ts";
@@ -28,7 +29,7 @@ export async function deployManifests(
   const setting = settingNames.find((one) => isSet(request.change[one]));
   if (setting !== undefined)
     throw new UsageError(
-      `${paths[0]} is a manifest, and ${settingRules[setting].flag} needs a Compose file or a Dockerfile. Put the setting in the manifests, or name another file with -f`,
+      `${paths[0]} is a manifest, and ${settingTable[setting].flag} needs a Compose file or a Dockerfile. Put the setting in the manifests, or name another file with -f`,
     );
   if (name === undefined)
     throw new UsageError(`${paths[0]} is a manifest, and manifests need a name for their releases: add --name NAME`);

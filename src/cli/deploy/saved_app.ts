@@ -23,7 +23,7 @@ import { findTarget, type TargetProject } from "../compose/target.ts";
 import { UsageError } from "../errors.ts";
 import { acceptsHazards, canAskAboutHazards } from "../hazard_prompt.ts";
 import { baseName } from "../path.ts";
-import { hasPolicyFlags } from "../policy_flags.ts";
+import { hasPolicyFlags } from "../setting_flags.ts";
 import { callSourceApi, waitAndReportSync } from "../sources/source_api.ts";
 import { printableLines } from "../sources/source_details.ts";
 import { reviewDomainChange } from "./domain_change.ts";

@@ -1,9 +1,6 @@
 /** Merges the flags of `wherry deploy` with the settings saved by earlier deploys. Does no I/O. */
 
-import { entryText, perDomainText } from "../../apps/compose/domain_text.ts";
 import type { PolicyChange } from "../../apps/deploy/route/protocol.ts";
-import { databaseText } from "../../apps/deploy/settings/added_service_text.ts";
-import { usersOf } from "../../apps/deploy/settings/password_hash.ts";
 import type { ConversionSettings, SavedSettings } from "../../apps/deploy/settings/schema.ts";
 import {
   appKindOf,
@@ -11,9 +8,8 @@ import {
   type SettingName,
   type SettingsChange,
   settingNames,
-  settingRules,
 } from "../../apps/deploy/settings/schema.ts";
-import { volumeText } from "../../apps/deploy/settings/volume_text.ts";
+import { settingTable, settingTexts } from "../../apps/deploy/settings/table.ts";
 import { isRecord } from "../../lib/record.ts";
 
 export interface DeployRequest {
@@ -68,58 +64,28 @@ export function withFlags(
 
 /** Lists the settings that come from an earlier deploy, without the values of variables and build arguments. */
 export function describeReusedSettings(settings: SavedSettings, { change, files }: DeployRequest): string[] {
-  const reusedEntries = (
-    name:
-      | "variables"
-      | "buildArgs"
-      | "volumes"
-      | "databases"
-      | "schedules"
-      | "scale"
-      | "domains"
-      | "redirects"
-      | "passwords"
-      | "allowFrom",
-  ) => Object.entries(settings[name] ?? {}).filter(([key]) => !Object.hasOwn(change[name] ?? {}, key));
-  const valuesOf = (name: Exclude<SettingName, "variables" | "httpsRedirect" | "failover">) => {
-    if (name === "databases") return reusedEntries(name).map(databaseText);
-    if (name === "releaseCommand")
-      return change[name] === undefined && settings[name] ? [JSON.stringify(settings[name])] : [];
-    if (name === "buildArgs" || name === "schedules") return reusedEntries(name).map(([key]) => key);
-    if (name === "scale") return reusedEntries(name).map((entry) => entry.join("="));
-    if (name === "volumes") return reusedEntries(name).map(volumeText);
-    if (name === "domains") return reusedEntries(name).map((entry) => `+${entryText(entry)}`);
-    if (name === "redirects" || name === "allowFrom") return reusedEntries(name).map(perDomainText);
-    if (name === "passwords")
-      return reusedEntries(name).map(([host, lines]) => perDomainText([host, `${usersOf(lines)}`]));
-    return change[name] === undefined ? [settings[name] ?? []].flat() : [];
+  const reusedTexts = (name: SettingName) => {
+    const value = settings[name];
+    if (!isRecord(value)) return change[name] === undefined ? settingTexts(settingTable[name], value) : [];
+    const entries = Object.entries(value).filter(([key]) => !Object.hasOwn(Object(change[name]), key));
+    return name === "schedules"
+      ? entries.map(([key]) => key)
+      : settingTexts(settingTable[name], Object.fromEntries(entries));
+  };
+  const flagsOf = (name: SettingName) => {
+    const { flag } = settingTable[name];
+    return reusedTexts(name).flatMap((text) => {
+      if (name === "httpsRedirect") return text === "off" ? "--no-https-redirect" : [];
+      return settings[name] === true ? flag : `${flag} ${name === "releaseCommand" ? JSON.stringify(text) : text}`;
+    });
   };
   const flags = [
-    ...settingNames.flatMap((name) =>
-      name === "variables" || name === "httpsRedirect" || name === "failover"
-        ? []
-        : valuesOf(name).map((value) => `${settingRules[name].flag} ${value}`),
-    ),
-    ...(settings.httpsRedirect === "off" && change.httpsRedirect === undefined ? ["--no-https-redirect"] : []),
-    ...(settings.failover && change.failover === undefined ? ["--failover"] : []),
+    ...settingNames.filter((name) => name !== "variables").flatMap(flagsOf),
     ...(files === undefined ? (settings.files ?? []) : []).map((file) => `--file ${file}`),
   ];
-  const names = reusedEntries("variables").map(([name]) => name);
+  const names = reusedTexts("variables");
   return names.length === 0 ? flags : [...flags, `the variable${names.length === 1 ? "" : "s"} ${names.join(", ")}`];
 }
-
-/** Where a Compose file has the settings that only a Dockerfile app saves, and the scheduled commands. */
-const composeKeys: Partial<Record<SettingName, string>> = {
-  buildArgs: "build.args",
-  buildContext: "build.context",
-  target: "build.target",
-  volumes: "volumes",
-  databases: "a service",
-  releaseCommand: "a one-shot service",
-  schedules: "x-wherry-schedules",
-  releaseTimeout: "the label wherry.io/release-timeout",
-  scale: "deploy.replicas",
-};
 
 /** A removal affects only the saved settings, so it does nothing to what the app's files set. */
 export function unsavedSettingNotes(saved: ConversionSettings | undefined, change: SettingsChange): string[] {
@@ -134,7 +100,7 @@ export function unsavedSettingNotes(saved: ConversionSettings | undefined, chang
       return unsavedKeys(name).map(
         (key) => `note: ${key} has no saved value to remove. If .env or the Compose file sets it, remove it there`,
       );
-    const [{ flag }, composeKey] = [settingRules[name], composeKeys[name]];
+    const { flag, composeKey } = settingTable[name];
     if (composeKey === undefined) return [];
     const subjects =
       change[name] === null && !saved?.[name] ? [flag] : unsavedKeys(name).map((key) => `${flag} ${key}`);

@@ -3,10 +3,9 @@
  * polls and deploys from.
  */
 
-import { domainTexts, perDomainText } from "../../apps/compose/domain_text.ts";
-import { databaseText, scaleText } from "../../apps/deploy/settings/added_service_text.ts";
-import { usersOf } from "../../apps/deploy/settings/password_hash.ts";
-import { volumeText } from "../../apps/deploy/settings/volume_text.ts";
+import { domainTexts } from "../../apps/compose/domain_text.ts";
+import { settingNames, sourcePolicyNames } from "../../apps/deploy/settings/schema.ts";
+import { flagWords, policyTable, settingTable, settingTexts } from "../../apps/deploy/settings/table.ts";
 import type { Commit } from "../../apps/sources/git/git.ts";
 import type { Source } from "../../apps/sources/source.ts";
 import { objectText, shortCommit, stateText } from "../../apps/sources/source_text.ts";
@@ -52,6 +51,15 @@ export function sourceTable(sources: readonly Source[], nowMs: number): string {
   ]);
   const head = ["NAME", "NAMESPACE", "STATE", "COMMIT", "CHECKED", "URL"];
   return alignTabs([head, ...rows].map((row) => row.map(printable).join("\t")).join("\n"), kubectlTableTabStops);
+}
+
+function settingRows({ spec }: Source): [title: string, text: string][] {
+  const table = { ...settingTable, ...policyTable };
+  return [...settingNames, ...sourcePolicyNames].flatMap((name) => {
+    if (name === "host" || name === "domains" || name === "variables") return [];
+    const separator = ["redirects", "passwords", "allowFrom", "schedules"].includes(name) ? "\n" : ", ";
+    return [[table[name].title ?? flagWords(table[name]), settingTexts(table[name], spec[name]).join(separator)]];
+  });
 }
 
 function gitProviderRows(
@@ -128,55 +136,8 @@ export function sourceDetails(source: Source, nowMs: number): string {
     ["Type", source.isDockerfileApp ? "Dockerfile" : source.type],
     ["Compose project", source.project],
     ["Host", domainTexts(spec).join("\n")],
-    [
-      "Redirects",
-      Object.entries(spec.redirects ?? {})
-        .map(perDomainText)
-        .join("\n"),
-    ],
-    [
-      "Passwords",
-      Object.entries(spec.passwords ?? {})
-        .map(([host, lines]) => perDomainText([host, `${usersOf(lines)}`]))
-        .join("\n"),
-    ],
-    [
-      "Allowed from",
-      Object.entries(spec.allowFrom ?? {})
-        .map(perDomainText)
-        .join("\n"),
-    ],
-    ["HTTPS redirect", spec.httpsRedirect],
-    ["Port", spec.port?.toString()],
     ["URL", status.urls?.join("\n")],
-    ["Profiles", spec.profiles.join(", ")],
-    ["Probe", spec.probe],
-    ["Build arguments", Object.keys(spec.buildArgs ?? {}).join(", ")],
-    ["Build context", spec.buildContext],
-    ["Target", spec.target],
-    [
-      "Volumes",
-      Object.entries(spec.volumes ?? {})
-        .map(volumeText)
-        .join(", "),
-    ],
-    [
-      "Databases",
-      Object.entries(spec.databases ?? {})
-        .map(databaseText)
-        .join(", "),
-    ],
-    ["Rehearse", spec.rehearse ? "yes" : undefined],
-    ["Release command", spec.releaseCommand],
-    ["Release timeout", spec.releaseTimeout],
-    ["Failover", spec.failover ? "yes" : undefined],
-    ["Scale", scaleText(spec.scale)],
-    [
-      "Schedules",
-      Object.entries(spec.schedules ?? {})
-        .map((entry) => entry.join("="))
-        .join("\n"),
-    ],
+    ...settingRows(source),
     ["Variables", source.variables.join(", ")],
     ["Credentials", source.credentials.join(", ")],
     ["Runs as", source.user],

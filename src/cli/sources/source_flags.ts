@@ -1,6 +1,7 @@
 /** The flags that `wherry source add` and `wherry source set` share. */
 
 import { Command, Option } from "@commander-js/extra-typings";
+import { sourcePolicyOf } from "../../apps/deploy/settings/schema.ts";
 import type { Credentials, SourceChange } from "../../apps/sources/source.ts";
 import { resourcePath } from "../../client/rest/api_connection.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
@@ -9,9 +10,8 @@ import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
 import { collect, parseDurationMs } from "../flags.ts";
 import { absolutePath } from "../path.ts";
-import { withPolicyFlags } from "../policy_flags.ts";
 import { readUserFile } from "../read_file.ts";
-import { settingsChangeOf, withSettingFlags } from "../setting_flags.ts";
+import { policyChangeOf, settingsChangeOf, withSettingFlags } from "../setting_flags.ts";
 import { jsonOption, timeoutOption } from "./source_api.ts";
 
 export function commandWithSettingFlags() {
@@ -24,10 +24,8 @@ export function commandWithSettingFlags() {
     .option("--prune", "Delete objects that the source created when they are removed from Git, except volumes")
     .option("--no-prune", "Keep objects that are removed from Git (the default)")
     .option("--auto-rollback", "Roll back a commit whose pods fail (the default for a new source)")
-    .option("--no-auto-rollback", "Leave a commit whose pods fail in place")
-    .option("--rehearse", "Try each commit on a copy of the app's data first; for administrators")
-    .option("--no-rehearse", "Stop rehearsing commits");
-  return withCredentialFlags(withPolicyFlags(command))
+    .option("--no-auto-rollback", "Leave a commit whose pods fail in place");
+  return withCredentialFlags(command)
     .option("--allow <hazard>", "Confirm a hazard of the newest commit by its ID; can be repeated", collect)
     .addOption(timeoutOption)
     .addOption(jsonOption);
@@ -52,7 +50,7 @@ export async function settingsFromFlags(cli: Cli, flags: SettingFlags): Promise<
     buildsNamedImages: flags.build,
     prune: flags.prune,
     autoRollback: flags.autoRollback,
-    rehearse: flags.rehearse,
+    ...sourcePolicyOf(policyChangeOf(flags)),
     allow: flags.allow,
     credentials: unlessEmpty(credentials),
   };

@@ -12,8 +12,9 @@ import { withSchedules } from "../../compose/schedules.ts";
 import { externalPortsOf } from "../record/exposure.ts";
 import { hostsOf } from "../settings/domains.ts";
 import { withFailoverMark } from "../settings/failover_mark.ts";
-import { type ConversionSettings, isSet, settingRules } from "../settings/schema.ts";
+import { type ConversionSettings, isSet } from "../settings/schema.ts";
 import { checkScalable, withReleaseTimeout, withScale } from "../settings/service_settings.ts";
+import { settingTable } from "../settings/table.ts";
 import { withDomainSettings } from "./domain_ingresses.ts";
 import { convertOnLabelDomain, type PreviewOf } from "./preview_domain.ts";
 
@@ -98,7 +99,7 @@ function domainNotes(
       ...notes,
       ...routeSettings.flatMap((name) =>
         isSet(settings[name])
-          ? `${settingRules[name].flag} has no effect until the app has a domain from --host or labels`
+          ? `${settingTable[name].flag} has no effect until the app has a domain from --host or labels`
           : [],
       ),
     ];

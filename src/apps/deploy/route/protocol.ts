@@ -11,7 +11,7 @@ import type { Preview } from "../preview_types.ts";
 import type { Variable } from "../read/input.ts";
 import type { DeploymentId } from "../record/record.ts";
 import type { ContainerLog } from "../releases/saved_logs.ts";
-import type { AppSettings } from "../settings/schema.ts";
+import type { AppSettings, PolicySettings } from "../settings/schema.ts";
 import type { Conclusion } from "../trial/conclusion.ts";
 
 export const deployPath = "/wherry/v1/deploy";
@@ -49,15 +49,9 @@ export interface SavedBuild {
   readonly built: BuiltImage;
 }
 
-/** How an app is updated (../updates/policy.ts). An absent field keeps what the app has. */
-export interface PolicyChange {
-  readonly rehearse?: boolean | undefined;
+export interface PolicyChange extends PolicySettings {
   /** Applies only to this deploy. */
   readonly skipRehearsal?: boolean | undefined;
-  /** What the copy in a rehearsal may reach. */
-  readonly allowEgress?: readonly string[] | undefined;
-  /** A cron expression, or false to end automatic updates. */
-  readonly autoUpdate?: string | false | undefined;
 }
 
 export interface DeployRequest extends AppSettings, PolicyChange {

@@ -2,7 +2,7 @@ import { z } from "zod";
 import { badRequest } from "../../../kinds/meta/status_error.ts";
 import { BuiltImage } from "../../builds/protocol.ts";
 import { StoredFile } from "../settings/definition.ts";
-import { AppSettings } from "../settings/schema.ts";
+import { AppSettings, PolicySettings } from "../settings/schema.ts";
 import type { TrialRequest } from "../trial/conclusion.ts";
 import type {
   AppRequest,
@@ -41,10 +41,8 @@ const Request = z.strictObject({
   saved: App.optional(),
   pull: z.boolean().optional(),
   noCache: z.boolean().optional(),
-  rehearse: z.boolean().optional(),
+  ...PolicySettings.shape,
   skipRehearsal: z.boolean().optional(),
-  allowEgress: z.array(z.string().max(300)).max(100).optional(),
-  autoUpdate: z.union([ShortString, z.literal(false)]).optional(),
   allow: ConfirmedHazardIds,
   // The digest of the preview that the user saw.
   digest: ShortString.optional(),

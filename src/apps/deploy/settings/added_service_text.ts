@@ -1,4 +1,4 @@
-/** Converts between `databases`, `schedules` or `scale` and their text. The web console imports this file. */
+/** Converts between `databases` or `schedules` and their text. The web console imports this file. */
 
 type Entry = [name: string, value: string | null];
 
@@ -16,8 +16,3 @@ export function parseScheduleText(text: string): Entry | undefined {
   const [, name, line = null] = /^(?!(?:CRON_)?TZ=)([^\s=]+)(?:=(.*)|-)$/s.exec(text) ?? [];
   return name === undefined ? undefined : [name, line];
 }
-
-export const scaleText = (scale: Readonly<Record<string, string>> = {}): string =>
-  Object.entries(scale)
-    .map((entry) => entry.join("="))
-    .join(", ");

@@ -4,7 +4,8 @@ import { domainTexts, perDomainText, withService } from "../../compose/domain_te
 import type { Edit } from "../preview_types.ts";
 import { databaseText } from "./added_service_text.ts";
 import type { AppDefinition, StoredFile } from "./definition.ts";
-import { type SettingName, settingNames, settingRules, settingsOf } from "./schema.ts";
+import { type AppSettings, type SettingName, settingNames, settingsOf } from "./schema.ts";
+import { flagWords, settingTable } from "./table.ts";
 import { volumeText } from "./volume_text.ts";
 
 const [maxFilesWithLines, maxLines, maxLineLength] = [20, 200, 500];
@@ -70,24 +71,22 @@ const titles: Partial<Record<SettingName, string>> = {
 /** Spells out no default, so that the same settings from two entry points give the same lines. */
 function settingLines({ settings, environment }: AppDefinition): string[] {
   const { host, hostService, tls, domains, passwords = {}, variables } = settings;
-  const values: Partial<Record<SettingName, string | number | readonly string[] | Record<string, string> | undefined>> =
-    {
-      ...settingsOf(settings),
-      host: domainTexts({ host: host && withService(host, hostService), domains }),
-      domains: undefined,
-      tls: tls === "auto" ? undefined : tls,
-      passwords: Object.entries(passwords).flatMap(([key, users]) =>
-        users.split("\n").map((user) => perDomainText([key, user])),
-      ),
-      failover: settings.failover ? "on" : undefined,
-      variables: { ...environment, ...variables },
-      volumes: Object.entries(settings.volumes ?? {}).map(volumeText),
-      databases: Object.entries(settings.databases ?? {}).map(databaseText),
-    };
+  const values: { [Name in SettingName]?: AppSettings[Name] | string[] } = {
+    ...settingsOf(settings),
+    host: domainTexts({ host: host && withService(host, hostService), domains }),
+    domains: undefined,
+    tls: tls === "auto" ? undefined : tls,
+    passwords: Object.entries(passwords).flatMap(([key, users]) =>
+      users.split("\n").map((user) => perDomainText([key, user])),
+    ),
+    variables: { ...environment, ...variables },
+    volumes: Object.entries(settings.volumes ?? {}).map(volumeText),
+    databases: Object.entries(settings.databases ?? {}).map(databaseText),
+  };
   return settingNames.flatMap((name) => {
-    const [value = [], words] = [values[name], settingRules[name].flag.slice(2).replaceAll("-", " ")];
+    const value = values[name] ?? [];
     const isMap = typeof value === "object" && !Array.isArray(value);
     const texts = isMap ? Object.entries(value).map(perDomainText).sort() : [value].flat();
-    return texts.map((text) => `${titles[name] ?? words.charAt(0).toUpperCase() + words.slice(1)}: ${text}`);
+    return texts.map((text) => `${titles[name] ?? flagWords(settingTable[name])}: ${text === true ? "on" : text}`);
   });
 }

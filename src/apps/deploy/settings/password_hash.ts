@@ -13,5 +13,3 @@ export const passwordProblem = (password: string): string | undefined =>
 /** A password that is a bcrypt hash already is kept. */
 export const passwordHash = (password: string): string =>
   /^\$2[aby]\$\d\d\$.{53}$/.test(password) ? password : hashSync(password, 10);
-
-export const usersOf = (lines: string): string[] => lines.split("\n").map((line) => line.replace(/:.*/, ""));

@@ -1,5 +1,6 @@
 import { expect, test } from "bun:test";
-import { type AppKind, checkSettings, mergeSettings, type Settings, type SettingsChange } from "./schema.ts";
+import { checkSettings, mergeSettings, type Settings, type SettingsChange } from "./schema.ts";
+import type { AppKind } from "./table.ts";
 
 const host = "shop.example.com";
 

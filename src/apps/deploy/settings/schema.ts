@@ -1,62 +1,42 @@
 /**
  * An app's settings: what its owner sets outside its files. Saved settings, deploy requests and Git sources all have
- * these fields, and share the rules here. This module does no I/O.
+ * the fields of table.ts, and share the rules here. This module does no I/O.
  */
 
 import { z } from "zod";
 import { checkValueProblem } from "../../../kinds/networking/check_annotation.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
-import { tlsModes } from "../../../wherry_api/networking/tls_annotation.ts";
-import { parseDomainText } from "../../compose/domain_text.ts";
 import { DeployError } from "../context.ts";
 import { commandsProblem, databasesProblem } from "./added_services.ts";
 import { domainSettingsProblem, withDomainEdits } from "./domains.ts";
 import { scaleProblem } from "./service_settings.ts";
+import { type AppKind, policyTable, type SettingDefinition, settingTable, Text, Values } from "./table.ts";
 import { volumeText } from "./volume_text.ts";
 
-const Text = z.string().max(1024);
-const Values = z.record(Text, z.string());
+function schemaOf<Table extends Record<string, SettingDefinition>>(table: Table) {
+  const shape = Object.fromEntries(Object.entries(table).map(([name, { schema }]) => [name, schema]));
+  // Safe cast: the shape has the table's names.
+  return z.object(shape as { [Name in keyof Table]: Table[Name]["schema"] }).partial();
+}
 
-export const AppSettings = z
-  .object({
-    /** The main domain, as "HOSTNAME" or "SERVICE:PORT=HOSTNAME". The Compose converter validates it. */
-    host: Text,
-    /** The port on which the app listens (default: from EXPOSE). */
-    port: z.number().refine((port) => Number.isInteger(port) && port >= 1 && port <= 65_535, "must be 1 to 65535"),
-    /** How the domains get their certificates (default: auto). */
-    tls: z.enum(tlsModes),
-    /** The other domains. DESIGN.md describes this and the next four settings. */
-    domains: Values,
-    redirects: Values,
-    passwords: Values,
-    allowFrom: Values,
-    httpsRedirect: z.enum(["on", "off"]),
-    /** The path that is requested to check the app's domains, or "off". */
-    probe: Text,
-    profiles: z.array(Text).max(100),
-    variables: Values,
-    buildArgs: Values,
-    /** Relative to the deployed directory or the repository's root (default: the Dockerfile's directory). */
-    buildContext: Text,
-    target: Text,
-    /** "SOURCE" or "SOURCE:MODE", by the path in the container. An empty source is an anonymous volume. */
-    volumes: Values,
-    /** The version, by the database's name. An empty version is that of the existing data, or else the default. */
-    databases: Values,
-    /** Runs before each new version starts. */
-    releaseCommand: Text,
-    /** Lines of a crontab, by "NAME" in a Dockerfile app and by "SERVICE/NAME" in a Compose project. */
-    schedules: Values,
-    /** How long the release command may run, as a duration such as "1h". */
-    releaseTimeout: Text,
-    /** The number of replicas, by service. */
-    scale: Values,
-    /** Whether the app's volumes are replicated, and its services leave a lost server. */
-    failover: z.boolean(),
-  })
-  .partial();
+export const AppSettings = schemaOf(settingTable);
 export type AppSettings = z.infer<typeof AppSettings>;
 export type SettingName = keyof AppSettings;
+
+/** An absent field keeps what the app has. */
+export const PolicySettings = schemaOf(policyTable);
+export type PolicySettings = z.infer<typeof PolicySettings>;
+
+/** The part of the policy that a Git source stores too, and sets with each commit. */
+export const SourcePolicy = PolicySettings.pick({ rehearse: true });
+type SourcePolicy = z.infer<typeof SourcePolicy>;
+export const sourcePolicyNames = SourcePolicy.keyof().options;
+
+/** Returns only the policy among the fields of `spec` and `change`. Unlike in other settings, false is kept. */
+export function sourcePolicyOf(spec: SourcePolicy, change: SourcePolicy = {}): SourcePolicy {
+  const entries = sourcePolicyNames.map((name) => [name, change[name] ?? spec[name]]);
+  return Object.fromEntries(entries.filter(([, value]) => value !== undefined));
+}
 
 /** Absent settings are kept. Null removes a setting, or one entry of a map. */
 export type SettingsChange = {
@@ -116,65 +96,10 @@ export type SavedSettings = z.infer<typeof SavedSettings>;
 /** The settings that a conversion uses. */
 export type ConversionSettings = { readonly [Name in keyof SavedSettings]?: SavedSettings[Name] | undefined };
 
-export type AppKind = "compose" | "dockerfile" | "manifests";
-
 export const appKindOf = (app: {
   readonly type?: "compose" | "manifests" | undefined;
   readonly isDockerfileApp?: boolean | undefined;
 }): AppKind => (app.isDockerfileApp ? "dockerfile" : (app.type ?? "compose"));
-
-interface Rule {
-  readonly flag: string;
-  /** Returns why the setting would have no effect, if it would have none. */
-  readonly whyIneffective?: (settings: AppSettings, kind: AppKind) => string | false;
-  readonly isForBuild?: true;
-}
-
-const needsDomain = "applies only to a domain: add one with --host";
-const needsDockerfile = (key: string) => (_: AppSettings, kind: AppKind) =>
-  kind !== "dockerfile" &&
-  `applies only to an app without a Compose file: set ${key} in that file instead, or deploy only the Dockerfile (-f Dockerfile)`;
-
-export const settingRules: Readonly<Record<SettingName, Rule>> = {
-  host: { flag: "--host" },
-  port: {
-    flag: "--port",
-    whyIneffective: ({ host }, kind) =>
-      kind !== "dockerfile" &&
-      (host
-        ? parseDomainText(host).port !== undefined && `has no effect, because ${host} names its port: give one of them`
-        : `${needsDomain}, or publish the port in the Compose file`),
-  },
-  tls: { flag: "--tls", whyIneffective: ({ host }) => !host && needsDomain },
-  domains: { flag: "--host", whyIneffective: ({ host }) => !host && "needs a main domain: set host too" },
-  redirects: { flag: "--redirect" },
-  passwords: { flag: "--password" },
-  allowFrom: { flag: "--allow-from" },
-  httpsRedirect: { flag: "--https-redirect" },
-  probe: { flag: "--probe", whyIneffective: ({ host }, kind) => !host && kind === "dockerfile" && needsDomain },
-  profiles: { flag: "--profile", whyIneffective: (_, kind) => kind === "dockerfile" && "needs a Compose file" },
-  variables: { flag: "--env" },
-  buildArgs: { flag: "--build-arg", whyIneffective: needsDockerfile("build.args"), isForBuild: true },
-  buildContext: { flag: "--build-context", whyIneffective: needsDockerfile("build.context"), isForBuild: true },
-  target: { flag: "--target", whyIneffective: needsDockerfile("build.target"), isForBuild: true },
-  volumes: { flag: "--volume", whyIneffective: needsDockerfile("volumes") },
-  databases: { flag: "--with", whyIneffective: needsDockerfile("a service for the database") },
-  releaseCommand: { flag: "--release-command", whyIneffective: needsDockerfile("a one-shot service") },
-  releaseTimeout: {
-    flag: "--release-timeout",
-    whyIneffective: ({ releaseCommand }, kind) =>
-      kind === "dockerfile" && !releaseCommand && "applies only to a release command: add one with --release-command",
-  },
-  scale: { flag: "--scale" },
-  failover: { flag: "--failover" },
-  schedules: {
-    flag: "--schedule",
-    whyIneffective: ({ schedules = {} }, kind) =>
-      kind === "compose" &&
-      Object.keys(schedules).some((key) => !key.includes("/")) &&
-      "needs a service in a Compose project: write SERVICE/NAME in place of NAME",
-  },
-};
 
 export const settingNames = AppSettings.keyof().options;
 
@@ -205,7 +130,7 @@ export function mergeSettings(before: Settings | undefined, requested: SettingsC
   };
   const merged: AppSettings = Object.fromEntries(settingNames.map((name) => [name, mergedValue(name)]));
   for (const name of settingNames)
-    if (change[name] === undefined && settingRules[name].whyIneffective?.(merged, kind)) merged[name] = undefined;
+    if (change[name] === undefined && settingTable[name].whyIneffective?.(merged, kind)) merged[name] = undefined;
   return withOptIns(before, merged);
 }
 
@@ -232,7 +157,7 @@ export function checkSettings(settings: Settings, kind: AppKind): void {
 
 function settingsProblem(settings: Settings, kind: AppKind): string | undefined {
   for (const name of settingNames.filter((one) => isSet(settings[one]))) {
-    const { flag, whyIneffective } = settingRules[name];
+    const { flag, whyIneffective } = settingTable[name];
     const reason =
       kind === "manifests"
         ? "cannot be added to manifests: put the setting in them, or deploy a Compose file or a Dockerfile"

@@ -4,6 +4,8 @@ import type { Role } from "../../../kinds/rbac/role.ts";
 import type { RoleBinding } from "../../../kinds/rbac/role_binding.ts";
 import type { ForkRecord } from "../../../wherry_api/storage/fork.ts";
 import { backendText, entryText, everyDomain, parseDomainText } from "../../compose/domain_text.ts";
+import { settingNames } from "../../deploy/settings/schema.ts";
+import { settingTable } from "../../deploy/settings/table.ts";
 import type { StatusTarget } from "../commit_status/commit_status.ts";
 import type { Definition, StoredSource } from "../stored_source.ts";
 import { refOfBranch } from "./preview_plan.ts";
@@ -43,11 +45,12 @@ export function rightsOf({ name: namespace }: Preview): { role: Role; bindings: 
   };
 }
 
-/** Lists the inherited settings by name, so that a setting that is added later cannot leak from production. */
+const inheritedSettings: readonly string[] = settingNames.filter((name) => settingTable[name].reachesPreviews);
+
 export function definitionOf({ parent, settings, name, branch }: Preview): Definition {
   const { spec, credentials, isDockerfileApp } = parent.definition;
-  const { url, path, profiles, intervalSeconds, buildsNamedImages, port, tls, probe, httpsRedirect } = spec;
-  const { buildContext, target, databases, releaseCommand, releaseTimeout, setsPortVariable } = spec;
+  const { url, path, profiles, intervalSeconds, buildsNamedImages, setsPortVariable } = spec;
+  const inherited = Object.entries(spec).filter(([key]) => inheritedSettings.includes(key));
   const main = parseDomainText(spec.host ?? "");
   const onEveryDomain = (value: string | undefined) => (value === undefined ? undefined : { [everyDomain]: value });
   // If only labels name the domains, any of them may be the main one.
@@ -62,8 +65,8 @@ export function definitionOf({ parent, settings, name, branch }: Preview): Defin
     isDockerfileApp,
     user: { name: userOf(name), groups: ["system:authenticated"] },
     spec: {
-      ...{ url, path, profiles, intervalSeconds, buildsNamedImages, port, tls, probe, httpsRedirect },
-      ...{ buildContext, target, databases, releaseCommand, releaseTimeout, setsPortVariable },
+      ...Object.fromEntries(inherited),
+      ...{ url, path, profiles, intervalSeconds, buildsNamedImages, setsPortVariable },
       ref: refOfBranch(branch),
       prune: true,
       autoRollback: false,
@@ -71,7 +74,6 @@ export function definitionOf({ parent, settings, name, branch }: Preview): Defin
       host: entryText([previewHost(settings, name), backendText(main)]),
       passwords: onEveryDomain(settings.password ?? ofMainDomain(spec.passwords)),
       allowFrom: onEveryDomain(ofMainDomain(spec.allowFrom)),
-      volumes: spec.volumes,
       buildArgs: buildArgs.length === 0 ? undefined : Object.fromEntries(buildArgs),
     },
     credentials,

@@ -13,6 +13,7 @@ import { readRecord } from "../../deploy/record/store.ts";
 import { RehearsalError } from "../../deploy/rehearsal/rehearse.ts";
 import { noUndoHazardId } from "../../deploy/rehearsal/undo.ts";
 import { listStopIds, requireNoNewStop, StoppedError } from "../../deploy/releases/stops.ts";
+import { sourcePolicyOf } from "../../deploy/settings/schema.ts";
 import { urlsOf } from "../../deploy/urls.ts";
 import { finishLog, logPage, withoutBuild } from "../builds/build_log.ts";
 import { markImagesApplied } from "../builds/stored_builds.ts";
@@ -111,7 +112,7 @@ export async function applyCommit(
   };
   // The images were built in the background, and the polls follow the trial, so that both survive a leader change.
   const { pull, skipRehearsal } = state.pendingRequest(source);
-  const policy = { rehearse: definition.spec.rehearse, skipRehearsal };
+  const policy = { ...sourcePolicyOf(definition.spec), skipRehearsal };
   const app = { bundle, policy, images: { pulls: pull }, options: { ...options, onChecked, release } };
   const result = await deployApp({ ...attempt, holder, report: outputLogger(state, source, commit) }, app).catch(
     (cause) => {

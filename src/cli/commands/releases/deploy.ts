@@ -15,11 +15,10 @@ import { UsageError } from "../../errors.ts";
 import { collect, parseDurationMs } from "../../flags.ts";
 import { rejectEmptyNamespace } from "../../global_flags.ts";
 import { absolutePath } from "../../path.ts";
-import { policyChangeOf, withPolicyFlags } from "../../policy_flags.ts";
-import { settingsChangeOf, withSettingFlags } from "../../setting_flags.ts";
+import { policyChangeOf, settingsChangeOf, withSettingFlags } from "../../setting_flags.ts";
 
 export function define(cli: Cli) {
-  return withPolicyFlags(withSettingFlags(new Command()))
+  return withSettingFlags(new Command())
     .description("Build and deploy a directory, wait until it serves, and print its URL. Needs no local Docker")
     .argument("[dir]", "Directory with a Compose file, a Dockerfile or manifests (default: .)")
     .option("--name <name>", "Name of the app; required for manifests (default: the project's or the directory's name)")
@@ -30,8 +29,6 @@ export function define(cli: Cli) {
     .option("--no-cache", "Run every build step again")
     .option("--remove-orphans", "Remove what is no longer in the files, except volumes")
     .addOption(allowOption)
-    .option("--rehearse", "Try this and later deploys on a copy of the app's data first; for administrators")
-    .option("--no-rehearse", "Stop rehearsing the app's deploys")
     .option("--skip-rehearsal", "Deploy without a rehearsal this once")
     .option("--no-auto-rollback", "Leave a release that fails in place")
     .option(
@@ -67,7 +64,7 @@ export function define(cli: Cli) {
         prunes: flags.removeOrphans,
         timeoutMs: flags.timeout,
         rollsBack: flags.autoRollback,
-        policy: policyChangeOf(flags),
+        policy: { ...policyChangeOf(flags), skipRehearsal: flags.skipRehearsal },
         isDryRun: flags.dryRun,
       };
       if (flags.pull && flags.dryRun) await cli.warn("note: a dry run asks no registry, so it shows no newer images");

@@ -1,9 +1,10 @@
 import { settingNames } from "../../../apps/deploy/settings/schema.ts";
+import { nonDeploymentSettings } from "../../../apps/sources/definition_change.ts";
 import type { Cli } from "../../cli.ts";
 import { unsavedSettingNotes } from "../../deploy/settings.ts";
 import { domainChangeNotes } from "../../domain_flags.ts";
 import { UsageError } from "../../errors.ts";
-import { hasPolicyFlags, policyChangeOf } from "../../policy_flags.ts";
+import { hasPolicyFlags, policyChangeOf } from "../../setting_flags.ts";
 import { changePolicyOfSource } from "../../sources/app_policy.ts";
 import { previewChangeOf, withPreviewFlags } from "../../sources/preview_flags.ts";
 import {
@@ -16,18 +17,8 @@ import {
 import { printableLines } from "../../sources/source_details.ts";
 import { commandWithSettingFlags, settingsFromFlags } from "../../sources/source_flags.ts";
 
-/**
- * The settings of a Git source that do not affect what is deployed. They take effect even if a commit is waiting for
- * the user's approval.
- */
-const nonDeploymentSettings: readonly string[] = [
-  "intervalSeconds",
-  "autoRollback",
-  "rehearse",
-  "credentials",
-  "keepCredentials",
-  "takeOver",
-];
+/** These changes take effect even if a commit is waiting for the user's approval. */
+const independentOfApproval = [...nonDeploymentSettings, "credentials", "keepCredentials", "takeOver"];
 
 export function define(cli: Cli) {
   return withPreviewFlags(commandWithSettingFlags())
@@ -70,7 +61,7 @@ export function define(cli: Cli) {
       // A commit that is waiting for approval normally makes this command fail. Tolerate it if the changed settings do
       // not affect what is deployed.
       const allowsPendingApproval = Object.entries(change).every(
-        ([key, value]) => value === undefined || nonDeploymentSettings.includes(key),
+        ([key, value]) => value === undefined || independentOfApproval.includes(key),
       );
       await waitAndReportSync(cli, source, { ...flags, allowsPendingApproval });
     });

@@ -95,48 +95,25 @@ function settingsOf(form: SourceForm) {
   };
 }
 
-const mapSettings = [
-  "buildArgs",
-  "volumes",
-  "databases",
-  "schedules",
-  "scale",
-  "domains",
-  "redirects",
-  "passwords",
-  "allowFrom",
-] as const;
+/** Returns the edited fields, with null for each one that was removed. */
+const editsOf = (before: object, after: object) =>
+  editedFields(before, { ...Object.fromEntries(Object.keys(before).map((key) => [key, null])), ...after });
 
 /**
  * Builds an update with only the fields that differ from `initial`, because another client may have changed the source
  * while the form was open.
  */
 export function changedFieldsOf(form: SourceForm, initial: SourceForm): SourceChange {
-  // In an update, null removes a setting.
-  const withNulls = (values: SourceForm) => {
-    const settings = settingsOf(values);
-    // Only edited entries are sent, because the form lacks the hashes of saved passwords.
-    const entries = (key: (typeof mapSettings)[number]) => {
-      const before = domainOf(initial)[key] ?? {};
-      return editedFields<Record<string, string | null>>(before, {
-        ...Object.fromEntries(Object.keys(before).map((name) => [name, null])),
-        ...settings[key],
-      });
-    };
-    const removed = {
-      host: null,
-      port: null,
-      httpsRedirect: null,
-      probe: null,
-      buildContext: null,
-      target: null,
-      releaseCommand: null,
-      releaseTimeout: null,
-      failover: null,
-    };
-    return { ...removed, ...settings, ...Object.fromEntries(mapSettings.map((key) => [key, entries(key)])) };
+  const before: Record<string, unknown> = domainOf(initial);
+  // Of a map, only the edited entries are sent, because the form lacks the hashes of saved passwords.
+  const settings = Object.entries(editsOf(before, domainOf(form))).map(([name, value]) => [
+    name,
+    typeof (value ?? before[name]) === "object" ? editsOf(Object(before[name]), Object(value)) : value,
+  ]);
+  const change: SourceChange = {
+    ...editedFields(settingsOf(initial), settingsOf(form)),
+    ...Object.fromEntries(settings),
   };
-  const change = editedFields(withNulls(initial), withNulls(form));
   return change.url === undefined ? change : { ...change, keepCredentials: form.keepCredentials };
 }
 

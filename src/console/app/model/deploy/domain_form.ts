@@ -11,7 +11,6 @@ import {
   databaseText,
   parseDatabaseText,
   parseScheduleText,
-  scaleText,
 } from "../../../../apps/deploy/settings/added_service_text.ts";
 import type { AppSettings } from "../../../../apps/deploy/settings/schema.ts";
 import { parseVolumeText, volumeText } from "../../../../apps/deploy/settings/volume_text.ts";
@@ -26,82 +25,16 @@ export interface PasswordRow {
   readonly isSaved?: boolean;
 }
 
-export interface DomainForm {
-  readonly host: string;
-  readonly port: string;
-  /** Empty until it is set, so that an unedited form yields the settings that it was made from. */
-  readonly tls: TlsMode | "";
-  /** Lines as `--host`, `--redirect` and `--allow-from` take them. */
-  readonly domains: string;
-  readonly redirects: string;
-  readonly allowFrom: string;
-  readonly passwords: readonly PasswordRow[];
-  readonly httpsRedirect: "" | "on" | "off";
-  readonly probe: string;
-  /** Lines of NAME=value. */
-  readonly buildArgs: string;
-  readonly buildContext: string;
-  readonly target: string;
-  /** Lines of NAME:/PATH. */
-  readonly volumes: string;
-  /** NAME or NAME:VERSION, separated by commas or spaces. */
-  readonly databases: string;
-  readonly releaseCommand: string;
-  readonly releaseTimeout: string;
-  /** SERVICE=NUMBER, separated by commas or spaces. */
-  readonly scale: string;
-  /** Lines of NAME=SCHEDULE COMMAND. */
-  readonly schedules: string;
-  readonly failover: "" | "on";
-}
-
 type FormSettings = Omit<AppSettings, "variables" | "profiles">;
 
-export function domainFormOf(settings: FormSettings): DomainForm {
-  const {
-    host = "",
-    port,
-    tls = "",
-    probe = "",
-    buildContext = "",
-    target = "",
-    buildArgs = {},
-    volumes = {},
-  } = settings;
-  return {
-    ...{ host, tls, probe, buildContext, target },
-    port: `${port ?? ""}`,
-    domains: Object.entries(settings.domains ?? {})
-      .map(entryText)
-      .join("\n"),
-    redirects: Object.entries(settings.redirects ?? {})
-      .map(perDomainText)
-      .join("\n"),
-    allowFrom: Object.entries(settings.allowFrom ?? {})
-      .map(perDomainText)
-      .join("\n"),
-    passwords: Object.entries(settings.passwords ?? {}).flatMap(([key, lines]) =>
-      lines.split("\n").map((line) => {
-        const [user = "", hash = ""] = line.split(":");
-        return { host: key === everyDomain ? "" : key, user, hash, isSaved: true };
-      }),
-    ),
-    httpsRedirect: settings.httpsRedirect ?? "",
-    buildArgs: Object.entries(buildArgs)
-      .map(([name, value]) => `${name}=${value}`)
-      .join("\n"),
-    volumes: Object.entries(volumes).map(volumeText).join("\n"),
-    databases: Object.entries(settings.databases ?? {})
-      .map(databaseText)
-      .join(", "),
-    releaseCommand: settings.releaseCommand ?? "",
-    releaseTimeout: settings.releaseTimeout ?? "",
-    scale: scaleText(settings.scale),
-    failover: settings.failover ? "on" : "",
-    schedules: Object.entries(settings.schedules ?? {})
-      .map((entry) => entry.join("="))
-      .join("\n"),
-  };
+/** The settings that the form holds as text, each in its own field. */
+type TextName = Exclude<keyof FormSettings, "host" | "domains" | "tls" | "passwords" | "httpsRedirect">;
+
+/** A field is empty until it is set, so that an unedited form yields the settings that it was made from. */
+export interface DomainForm extends Readonly<Record<TextName | "host" | "domains", string>> {
+  readonly tls: TlsMode | "";
+  readonly passwords: readonly PasswordRow[];
+  readonly httpsRedirect: "" | "on" | "off";
 }
 
 const linesOf = (text: string) => text.split("\n").flatMap((line) => line.trim() || []);
@@ -146,18 +79,62 @@ function parseSchedule(line: string): [string, string] {
   return [name, text];
 }
 
-function addedServicesOf(form: DomainForm): FormSettings {
-  const databases = (form.databases.match(/[^\s,]+/g) ?? [])
-    .map(parseDatabaseText)
-    .flatMap(([name, version]) => (version === null ? [] : [[name, version]]));
-  const scale = [...form.scale.matchAll(/([^\s,=]+)=?([^\s,]*)/g)].map(([, service, count]) => [service, count]);
-  const schedules = linesOf(form.schedules).map(parseSchedule);
+type Entries = Record<string, string>;
+type TextField<Value> = readonly [show: (value: Value) => string, parse: (text: string) => Value];
+
+const trimmedText: TextField<string> = [String, (text) => text.trim()];
+
+const showEntries =
+  (show = (entry: [string, string]) => entry.join("="), separator = "\n") =>
+  (entries: Entries) =>
+    Object.entries(entries).map(show).join(separator);
+
+/** A form lists what remains, so it ignores the syntax for a removal. */
+const withoutRemovals = (entries: readonly (readonly [string, string | null])[]): Entries =>
+  Object.fromEntries(entries.flatMap(([key, value]) => (value === null ? [] : [[key, value]])));
+
+/** The type demands every setting, because a deploy from the console would remove one that the form lacks. */
+const textFields: { readonly [Name in TextName]: TextField<NonNullable<FormSettings[Name]>> } = {
+  port: [String, Number],
+  redirects: [showEntries(perDomainText), (text) => byDomain(linesOf(text).map(parseRedirect))],
+  allowFrom: [showEntries(perDomainText), (text) => byDomain(linesOf(text).map(parseAllowFrom), ",")],
+  probe: trimmedText,
+  buildArgs: [showEntries(), (text) => Object.fromEntries(linesOf(text).map(parseBuildArg))],
+  buildContext: trimmedText,
+  target: trimmedText,
+  volumes: [showEntries(volumeText), (text) => withoutRemovals(linesOf(text).map(parseVolumeText))],
+  databases: [
+    showEntries(databaseText, ", "),
+    (text) => withoutRemovals((text.match(/[^\s,]+/g) ?? []).map(parseDatabaseText)),
+  ],
+  releaseCommand: [String, String],
+  schedules: [showEntries(), (text) => Object.fromEntries(linesOf(text).map(parseSchedule))],
+  releaseTimeout: trimmedText,
+  scale: [
+    showEntries(undefined, ", "),
+    (text) => Object.fromEntries([...text.matchAll(/([^\s,=]+)=?([^\s,]*)/g)].map((match) => match.slice(1))),
+  ],
+  failover: [() => "on", Boolean],
+};
+
+// Safe cast: these are the table's keys.
+const textNames = Object.keys(textFields) as TextName[];
+
+export function domainFormOf(settings: FormSettings): DomainForm {
+  const { host = "", domains = {}, tls = "", passwords = {}, httpsRedirect = "" } = settings;
+  const textOf = <Name extends TextName>(name: Name, value: FormSettings[Name]) =>
+    value ? textFields[name][0](value) : "";
   return {
-    ...(databases.length > 0 ? { databases: Object.fromEntries(databases) } : {}),
-    ...(form.releaseCommand.trim() ? { releaseCommand: form.releaseCommand } : {}),
-    ...(form.releaseTimeout.trim() ? { releaseTimeout: form.releaseTimeout.trim() } : {}),
-    ...(scale.length > 0 ? { scale: Object.fromEntries(scale) } : {}),
-    ...(schedules.length > 0 ? { schedules: Object.fromEntries(schedules) } : {}),
+    // Safe cast: there is an entry for each name.
+    ...(Object.fromEntries(textNames.map((name) => [name, textOf(name, settings[name])])) as Record<TextName, string>),
+    ...{ host, tls, httpsRedirect },
+    domains: showEntries(entryText)(domains),
+    passwords: Object.entries(passwords).flatMap(([key, lines]) =>
+      lines.split("\n").map((line) => {
+        const [user = "", hash = ""] = line.split(":");
+        return { host: key === everyDomain ? "" : key, user, hash, isSaved: true };
+      }),
+    ),
   };
 }
 
@@ -168,32 +145,18 @@ function addedServicesOf(form: DomainForm): FormSettings {
 export function domainOf(form: DomainForm): FormSettings {
   const [host, ...otherHosts] = linesOf(`${form.host}\n${form.domains}`).map(withoutUrlParts);
   const logins = form.passwords.filter(({ user, hash }) => user !== "" || hash !== "");
-  const maps = Object.entries({
+  const settings = Object.entries({
+    host,
+    tls: host && form.tls,
+    httpsRedirect: form.httpsRedirect,
     domains: byDomain(otherHosts.map(parseDomainText).map((domain) => [domain.host, backendText(domain)])),
-    redirects: byDomain(linesOf(form.redirects).map(parseRedirect)),
     passwords: byDomain(
       logins.map((row) => [row.host, `${row.user.trim()}:${row.hash}`]),
       "\n",
     ),
-    allowFrom: byDomain(linesOf(form.allowFrom).map(parseAllowFrom), ","),
+    ...Object.fromEntries(textNames.map((name) => [name, form[name].trim() && textFields[name][1](form[name])])),
   });
-  const [probe, buildContext, target] = [form.probe.trim(), form.buildContext.trim(), form.target.trim()];
-  const buildArgs = linesOf(form.buildArgs).map(parseBuildArg);
-  const volumes = linesOf(form.volumes)
-    .map(parseVolumeText)
-    .flatMap(([path, source]) => (source === null ? [] : [[path, source]]));
-  return {
-    ...(host ? { host } : {}),
-    ...(host && form.tls ? { tls: form.tls } : {}),
-    ...Object.fromEntries(maps.filter(([, map]) => Object.keys(map).length > 0)),
-    ...(form.httpsRedirect ? { httpsRedirect: form.httpsRedirect } : {}),
-    ...(form.port ? { port: Number(form.port) } : {}),
-    ...(probe ? { probe } : {}),
-    ...(buildContext ? { buildContext } : {}),
-    ...(target ? { target } : {}),
-    ...(buildArgs.length > 0 ? { buildArgs: Object.fromEntries(buildArgs) } : {}),
-    ...(volumes.length > 0 ? { volumes: Object.fromEntries(volumes) } : {}),
-    ...(form.failover ? { failover: true } : {}),
-    ...addedServicesOf(form),
-  };
+  const isEmpty = (value: unknown) =>
+    typeof value === "object" ? Object.keys(Object(value)).length === 0 : (value ?? "") === "";
+  return Object.fromEntries(settings.filter(([, value]) => !isEmpty(value)));
 }
