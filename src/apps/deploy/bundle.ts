@@ -66,13 +66,15 @@ export interface Bundle {
   readonly projectName?: string | undefined;
   /** True if the objects were just made from a Dockerfile and its settings. A rollback does not set it. */
   readonly isDockerfileApp?: boolean | undefined;
+  /** Set if the objects are a stored release's, as in a rollback, or a rehearsal's copy of a deploy. */
+  readonly copyOf?: "release" | "deploy" | undefined;
   /** The Compose services. Empty for plain manifests. */
   readonly services: readonly ServiceInfo[];
   /** The object names of all Compose services, including those in inactive profiles. Empty for plain manifests. */
   readonly declared: readonly string[];
   /**
    * The notes on a project's Compose files. The plan has only those that the previous deploy did not have. Undefined if
-   * the objects do not come from the files, as in a rollback.
+   * this deploy shows none, and must not forget those that were shown.
    */
   readonly fileNotes?: readonly string[] | undefined;
   /** Notes that are shown at every deploy. */

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { planAfter, type ScenarioStep, service, serviceWithVolumes } from "./cluster.test_support.ts";
+import { Cluster, planAfter, type ScenarioStep, service, serviceWithVolumes } from "./cluster.test_support.ts";
 
 const withClass = (name: string) => ({
   services: serviceWithVolumes("db", "data:/data"),
@@ -59,6 +59,21 @@ test.each<[string, ScenarioStep[], RegExp]>([
   ],
 ])("%s is an obstacle to failover, with a remedy", async (_, history, expected) => {
   expect((await planAfter(history)).problems).toEqual([expect.stringMatching(expected)]);
+});
+
+test.each([
+  ["stops a quiet deploy, which has no notes", undefined, 1],
+  ["does not stop a rollback", "release", 0],
+  ["does not stop a rehearsal", "deploy", 0],
+] as const)("an obstacle to failover %s", async (_, copyOf, count) => {
+  const version = on({ services: serviceWithVolumes("db", "./pg:/data"), node: "n1" });
+  const cluster = new Cluster();
+  const { problems } = await cluster.plan(version, {
+    ...(await cluster.bundle(version)),
+    fileNotes: undefined,
+    copyOf,
+  });
+  expect(problems).toHaveLength(count);
 });
 
 test("the cost is named when failover is turned on, and only for an app with volumes", async () => {

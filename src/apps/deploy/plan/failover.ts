@@ -37,13 +37,13 @@ export function planFailover(comparison: Comparison, changedClasses: readonly Cl
   const obstacles = isOn ? [...new Set(changes.flatMap((change) => obstaclesOf(comparison, change)))] : [];
   const hasVolumes = changes.some(({ next }) => next.mounts.some(({ backing }) => backing.type === "claim"));
   // A rollback must work whatever the earlier release was like.
-  const isRollback = bundle.fileNotes === undefined;
+  const isCopy = bundle.copyOf !== undefined;
   return {
     failover: isTurnedOn || conversions.length > 0 ? { conversions, isTurnedOn } : undefined,
-    problems: isRollback ? [] : obstacles,
+    problems: isCopy ? [] : obstacles,
     notes: [
       ...(isTurnedOn && hasVolumes ? [costNote] : []),
-      ...(isRollback ? obstacles : []),
+      ...(isCopy ? obstacles : []),
       ...stillOnNotes(comparison, onlyMounted),
     ],
   };

@@ -61,7 +61,15 @@ export function bundleForFork(bundle: Bundle, namespace: string): Bundle {
   const manifests = bundle.manifests
     .filter((one) => one.namespace === bundle.namespace)
     .map((one) => ({ ...one, namespace, object: { ...one.object, metadata: { ...one.object.metadata, namespace } } }));
-  return { ...bundle, namespace, manifests, owner: undefined, notes: [], fileNotes: undefined };
+  return {
+    ...bundle,
+    namespace,
+    manifests,
+    owner: undefined,
+    notes: [],
+    fileNotes: undefined,
+    copyOf: bundle.copyOf ?? "deploy",
+  };
 }
 
 const nginx = "nginx.ingress.kubernetes.io";

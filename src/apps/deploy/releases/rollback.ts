@@ -135,12 +135,13 @@ export async function prepareRollback(
     podTemplateOf(object) !== undefined
       ? !jobs.some(({ kind, metadata }) => kind === object.kind && metadata?.name === object.metadata?.name)
       : belongsToAny(object, restoredWorkloads) || !belongsToAny(object, jobs);
-  const restored = {
+  const restored: Bundle = {
     ...storedBundle,
     definition: definitionIn(content),
     manifests,
     notes,
     fileNotes: undefined,
+    copyOf: "release",
     owner,
     name: project === undefined ? name : undefined,
   };

@@ -42,9 +42,7 @@ export function addedDatabaseHazards(comparison: Comparison): Hazard[] {
       ),
     );
   const { bundle, options, changes } = comparison;
-  // Only a rollback has no notes on its files.
-  const restored =
-    bundle.fileNotes === undefined && !options.isAutomaticRollback && bundle.definition?.settings.databases;
+  const restored = bundle.copyOf === "release" && !options.isAutomaticRollback && bundle.definition?.settings.databases;
   const databases = changes.filter(({ next }) => bundle.isDockerfileApp || Object.hasOwn(restored || {}, next.name));
   const upgrades = databases.flatMap(({ before, next }) =>
     before?.name === next.name && hasData(before) && seriesOf(before.image) !== seriesOf(next.image)

@@ -8,10 +8,10 @@ import { type Comparison, hazard } from "../comparison.ts";
 import type { Hazard } from "../hazard.ts";
 
 export function templateDomainHazards({ bundle, observed, manifestsToApply }: Comparison): Hazard[] {
-  const { definition, generated = {}, fileNotes, project } = bundle;
+  const { definition, generated = {}, copyOf, project } = bundle;
   const template = templateFileOf(definition?.files);
-  // A rollback has no notes. Its domains were accepted with its release.
-  if (definition === undefined || template === undefined || fileNotes === undefined) return [];
+  // The domains of a copy were accepted with its original.
+  if (definition === undefined || template === undefined || project === undefined || copyOf !== undefined) return [];
   const { settings } = definition;
   const accepted = [
     ...hostsOf(settings),
