@@ -4,6 +4,7 @@
  */
 import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { type AnyObject, anyObject, findObject, readAnyList } from "../../../client/rest/object.ts";
+import { retryOnConflict } from "../../../client/retry_on_conflict.ts";
 import { sleep } from "../../../env/clock.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
 import { isConflict, isNotFound } from "../../../kinds/meta/status_error.ts";
@@ -106,14 +107,17 @@ export async function releaseClaim(
     if (!(await waitForObject(context, owner, 30_000, isGenerationObserved)))
       throw new Error(`the controller of ${owner.name} has not seen that its volumes are to be kept. Try again`);
   }
-  for (let attempt = 0; attempt < releaseAttempts; attempt++) {
+  /** Returns false if the claim has none. */
+  const removeReferences = async () => {
     const { metadata } = (await findObject(api, resourcePath(claim.kind, claim.namespace, claim.name))) ?? {};
     const references = [metadata?.ownerReferences ?? []].flat();
     const ownerReferences = references.filter((one) => !uids.includes(fieldOf(one, "uid")));
-    if (ownerReferences.length === references.length) return;
-    await patch(claim, { metadata: { resourceVersion: metadata?.resourceVersion, ownerReferences } }).catch(
-      (error: unknown) => (isConflict(error) ? undefined : Promise.reject(error)),
-    );
+    if (ownerReferences.length === references.length) return false;
+    await patch(claim, { metadata: { resourceVersion: metadata?.resourceVersion, ownerReferences } });
+    return true;
+  };
+  for (let attempt = 0; attempt < releaseAttempts; attempt++) {
+    if (!(await retryOnConflict(removeReferences, releaseAttempts))) return;
     await sleep(clock, pollMs, signal);
   }
   throw new Error("a controller keeps restoring its owner references, so it would be deleted with its owner");
