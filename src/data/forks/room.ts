@@ -11,7 +11,7 @@ import { volumeSizesOperation } from "../volumes/listing/volume_sizes.ts";
 import { readyNodes } from "../volumes/restore/group_node.ts";
 import { prepareForFork } from "../volumes/restore/operations.ts";
 import { spaceNeeded } from "../volumes/restore/space.ts";
-import { type ForkContext, ForkObstacle, NoRoomForFork } from "./context.ts";
+import { type ForkContext, ForkObstacle, NoRoomForFork, withAdvice } from "./context.ts";
 
 const measureTimeoutMs = 10 * 60_000;
 /** A node evicts pods once its free space is below the smaller of these. */
@@ -66,8 +66,14 @@ export async function checkDiskSpace(context: ForkContext, needs: readonly { nod
       Math.min(reservedBytes, capacity * reservedFraction),
     ];
     if (freeBytes < needed + reserved)
-      throw new NoRoomForFork(
-        `the fork needs ${formatBytes(needed)} of disk space on node ${name}, which has ${formatBytes(freeBytes)} free, and must keep ${formatBytes(reserved)} for what runs there. Free some space, leave a large mount out of the backups, or fork with --no-data`,
+      throw withAdvice(
+        new NoRoomForFork(
+          `the fork needs ${formatBytes(needed)} of disk space on node ${name}, which has ${formatBytes(freeBytes)} free, and must keep ${formatBytes(reserved)} for what runs there`,
+        ),
+        {
+          fork: ". Free some space, leave a large mount out of the backups, or fork with --no-data",
+          rehearsal: ". Free some space, or leave a large mount out of the backups",
+        },
       );
   }
 }
@@ -117,8 +123,14 @@ export async function checkMemory(
     for (const measured of ["used", "requested"] as const) {
       const [needed, free] = [sum(copied.map((pod) => pod[measured])), Math.max(0, allocatable - taken[measured])];
       if (needed > free)
-        throw new NoRoomForFork(
-          `the fork needs about ${formatBytes(needed)} of memory, as the original has ${measured}, and only ${formatBytes(free)} is left on ${names.join(", ")}. Stop an app or delete a fork. To try it anyway, add --ignore-memory`,
+        throw withAdvice(
+          new NoRoomForFork(
+            `the fork needs about ${formatBytes(needed)} of memory, as the original has ${measured}, and only ${formatBytes(free)} is left on ${names.join(", ")}`,
+          ),
+          {
+            fork: ". Stop an app or delete a fork. To try it anyway, add --ignore-memory",
+            rehearsal: ". Stop an app or delete a fork",
+          },
         );
     }
   }

@@ -25,7 +25,7 @@ import { readyNodes } from "../volumes/restore/group_node.ts";
 import { listSnapshots } from "../volumes/restore/operations.ts";
 import { readClusterUid } from "../volumes/restore/run_plan.ts";
 import { readEarlierManifests, tryReadManifest } from "../volumes/restore/source.ts";
-import { type ForkContext, type ForkOutput, NotInBackup } from "./context.ts";
+import { type ForkContext, type ForkOutput, NotInBackup, withAdvice } from "./context.ts";
 
 const backupTimeoutMs = 24 * 3_600_000;
 const quietMs = 10_000;
@@ -44,9 +44,9 @@ export interface ForkSource extends ContentsSource {
 export async function requireDestination({ client }: ForkContext): Promise<BackupSchedule> {
   const schedule = await findSchedule(client);
   if (schedule !== undefined) return schedule;
-  throw new BackupError(
-    'a fork gets its data from a backup, and the cluster has no backup destination. Set one with "wherry backup schedule --to DIRECTORY" or "--to s3://BUCKET", or fork with --no-data',
-  );
+  const message =
+    'a fork gets its data from a backup, and the cluster has no backup destination. Set one with "wherry backup schedule --to DIRECTORY" or "--to s3://BUCKET"';
+  throw withAdvice(new BackupError(message), { fork: ", or fork with --no-data" });
 }
 
 const clusterTagOf = async ({ client }: ForkContext) =>
@@ -97,10 +97,9 @@ export async function takeBackup(
   await context.withDestination(schedule, (destination) => destination.list());
   return context.withDestination(schedule, work, backupTimeoutMs).catch((cause: unknown) => {
     signal.throwIfAborted();
-    throw new BackupError(
-      `the backup failed: ${describeError(cause)}. To fork the newest existing backup instead, add --at 0s`,
-      { cause },
-    );
+    throw withAdvice(new BackupError(`the backup failed: ${describeError(cause)}`, { cause }), {
+      fork: ". To fork the newest existing backup instead, add --at 0s",
+    });
   });
 }
 

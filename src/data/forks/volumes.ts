@@ -16,7 +16,7 @@ import { BackupContents, type ChosenSnapshot } from "../volumes/restore/contents
 import { isHostPath, isRestorableItem } from "../volumes/restore/members.ts";
 import { withMappedPodSpecs } from "../volumes/restore/pod_specs.ts";
 import { inventoryInputOf } from "../volumes/restore/saved_inventory.ts";
-import { NotInBackup } from "./context.ts";
+import { NotInBackup, withAdvice } from "./context.ts";
 import type { ForkSource } from "./source.ts";
 
 /** A host path is this entry of its claim, so that a file and a directory are mounted alike, and keep their modes. */
@@ -154,8 +154,8 @@ function chooseData({ objects, items, sizes, source }: VolumeInput): PlannedVolu
     const missing = choices.map((choice) => choice.missing.get(item.id)).find(Boolean);
     if (isNewer(item) && expected.includes(item)) return empty("it is newer than the backup");
     if (missing?.isIntentional) return empty(missing.reason);
-    throw new BackupError(
-      `${source.path} has no data for the ${item.title}, because ${missing?.reason}. Use another backup with --at`,
-    );
+    throw withAdvice(new BackupError(`${source.path} has no data for the ${item.title}, because ${missing?.reason}`), {
+      fork: ". Use another backup with --at",
+    });
   });
 }

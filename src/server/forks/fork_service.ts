@@ -2,11 +2,10 @@
 import { z } from "zod";
 import type { Authorizer } from "../../api/authorization.ts";
 import { readJson } from "../../api/http/wherry/json_body.ts";
-import { NoRoomForFork } from "../../data/forks/context.ts";
+import { describeForkError, NoRoomForFork } from "../../data/forks/context.ts";
 import { createFork, removeFork } from "../../data/forks/create.ts";
 import { keepForkAlive, leaseMs } from "../../data/forks/lease.ts";
 import type { Env } from "../../env/env.ts";
-import { describeError } from "../../env/log.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { type ForkEvent, ForkRequest } from "../../wherry_api/storage/fork_api.ts";
 import type { Caller, CallerRoute } from "../api/caller_routes.ts";
@@ -38,7 +37,11 @@ export function forkService(env: Env, authorizer: Authorizer, stopSignal: AbortS
       const outcome = uid === undefined ? "" : ". The unfinished fork is deleted, and the original is unchanged";
       // A server that stops cannot delete the fork, and its client says what happens then.
       if (!signal.aborted)
-        send({ type: "error", text: describeError(error) + outcome, isNoRoom: error instanceof NoRoomForFork });
+        send({
+          type: "error",
+          text: describeForkError(error, purpose) + outcome,
+          isNoRoom: error instanceof NoRoomForFork,
+        });
       return;
     }
     if (!isHeldByClient) return;

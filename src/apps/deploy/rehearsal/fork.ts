@@ -2,7 +2,6 @@
 import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { findObject } from "../../../client/rest/object.ts";
 import { retryOnConflict } from "../../../client/retry_on_conflict.ts";
-import { describeError } from "../../../env/log.ts";
 import { namespaceKind } from "../../../kinds/core/namespace.ts";
 import { childAbortController } from "../../../lib/abort.ts";
 import { forkAnnotation, forkOf } from "../../../wherry_api/storage/fork.ts";
@@ -25,8 +24,6 @@ export interface RehearsalFork {
 }
 
 const progressIntervalMs = 10_000;
-/** The flags of `wherry fork` do not exist here. */
-const forkAdvice = /, or fork with --no-data|\. To fork the newest existing backup instead, add --at 0s/;
 
 export async function withFork<T>(
   caller: DeployContext,
@@ -57,10 +54,7 @@ export async function withFork<T>(
   };
   const stopListening = context.onInterrupt?.(() => [`${id.name} was not changed, and the server deletes the copy`]);
   try {
-    const fork = await requestFork(api, request, onEvent, connection.signal).catch((error: unknown) => {
-      // A `cause` would be printed too, with its advice.
-      throw new Error(describeError(error).replace(forkAdvice, ""));
-    });
+    const fork = await requestFork(api, request, onEvent, connection.signal);
     for (const volume of fork.volumes)
       if (volume.problem) await say(`warning: the ${volume.name} is empty in the fork, because ${volume.problem}`);
     if (hosts.length > 0) await allowHosts(context, name, hosts);

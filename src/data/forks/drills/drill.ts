@@ -163,11 +163,9 @@ const hostDevicesOf = ({ name, spec: { volumes = [] } }: Workload): MissingPart[
 /** An error counts against the backup only if it came from reading it. */
 function outcomeOfError(error: unknown, isRestored: boolean): Outcome {
   const reason = describeError(error);
-  // The advice after the first sentence is about the flags of `wherry fork`.
-  if (error instanceof NoRoomForFork) return { result: "skipped", reason: reason.split(". ")[0] };
-  const isOfCluster = error instanceof StatusError || error instanceof ForkObstacle;
+  const isOfCluster = error instanceof StatusError || error instanceof ForkObstacle || error instanceof NoRoomForFork;
   if (isRestored || isOfCluster || error instanceof NotInBackup) return { result: "skipped", reason };
-  return { result: "failed", reason: reason.replace(/\. Use another backup with --at$/, "") };
+  return { result: "failed", reason };
 }
 
 async function record(context: DrillContext, result: Drill): Promise<void> {
