@@ -6,6 +6,7 @@ import { findLocalNode } from "../cluster/installation/local_node.ts";
 import { sleep } from "../env/clock.ts";
 import { StatusError } from "../kinds/meta/status_error.ts";
 import { agentStateFile } from "../wherry_api/cluster/agent_state.ts";
+import { isNodeReady } from "../wherry_api/node/node_ready.ts";
 import type { CliEnv } from "./cli.ts";
 
 /** How long after its start the service counts as starting. */
@@ -54,8 +55,6 @@ async function hasStarted(api: ApiConnection, runsPods: boolean): Promise<boolea
   for await (const _ of await api.stream({ method: "GET", path: "/readyz", accept: "*/*" }));
   if (!runsPods) return true;
   return (await readList(api, nodeKind, undefined)).some(
-    ({ spec, status }) =>
-      status.conditions?.some(({ type, status }) => type === "Ready" && status === "True") &&
-      !spec.taints?.some(({ key }) => key === "node.kubernetes.io/not-ready"),
+    (node) => isNodeReady(node) && !node.spec.taints?.some(({ key }) => key === "node.kubernetes.io/not-ready"),
   );
 }

@@ -10,6 +10,7 @@ import type { NodeChecks } from "../../health/diagnosis/findings/node_check_find
 import { nodeKind } from "../../kinds/core/node.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { NodeCheck } from "../../wherry_api/node/node_check.ts";
+import { isNodeReady } from "../../wherry_api/node/node_ready.ts";
 import { expectsPodTraffic } from "../../wherry_api/node/pod_network.ts";
 import { clientOf, findBackupState } from "../backup/schedule.ts";
 import type { Cli } from "../cli.ts";
@@ -25,9 +26,6 @@ export interface NodeReport extends NodeChecks {
 
 type Cluster = Pick<ClusterSnapshot, "nodes" | "servers">;
 
-const isReady = ({ status }: Cluster["nodes"][number]) =>
-  status.conditions?.some(({ type, status }) => type === "Ready" && status === "True");
-
 /** Asks each ready node once. A single node is not asked. */
 export async function readNodeChecks(cli: Cli, { nodes, servers }: Cluster): Promise<NodeReport> {
   if (nodes.length < 2) return { checks: [], servers: [], unchecked: [] };
@@ -41,7 +39,7 @@ export async function readNodeChecks(cli: Cli, { nodes, servers }: Cluster): Pro
   const [checks, unchecked]: [NodeCheck[], NodeReport["unchecked"][number][]] = [[], []];
   const check = async (object: Cluster["nodes"][number]) => {
     const node = object.metadata.name;
-    if (!isReady(object)) return void unchecked.push({ node, reason: "it is not ready", mayRespondLater: true });
+    if (!isNodeReady(object)) return void unchecked.push({ node, reason: "it is not ready", mayRespondLater: true });
     const request = serverNames.includes(node) ? { backups } : {};
     try {
       checks.push({

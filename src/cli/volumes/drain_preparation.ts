@@ -28,6 +28,7 @@ import type { Observed } from "../../kinds/kind.ts";
 import { isForbidden, isNotFound } from "../../kinds/meta/status_error.ts";
 import { replicaRecordOf } from "../../kinds/storage/replicated.ts";
 import { describeHold, holdOf } from "../../kinds/storage/volume_hold.ts";
+import { isNodeReady } from "../../wherry_api/node/node_ready.ts";
 import type { Cli } from "../cli.ts";
 import { connectVolumeCluster } from "./volume_cluster.ts";
 
@@ -128,9 +129,8 @@ function hasSiblingPodsOnAllServers(
   return servers.length > 0 && workloads.every(({ pod }) => pod === undefined || hasSiblingsEverywhere(pod));
 }
 
-const isAvailableServer = ({ metadata, status }: Observed<Node>): boolean =>
-  metadata.labels?.[controlPlaneLabel] !== undefined &&
-  (status.conditions ?? []).some(({ type, status }) => type === "Ready" && status === "True");
+const isAvailableServer = (node: Observed<Node>): boolean =>
+  node.metadata.labels?.[controlPlaneLabel] !== undefined && isNodeReady(node);
 
 /** Prepares an up-to-date copy of a group on one of `availableServers`. Returns the reason if that fails. */
 async function prepareGroup(

@@ -7,6 +7,7 @@ import { nodeKind } from "../../kinds/core/node.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { isForbidden, isNotFound } from "../../kinds/meta/status_error.ts";
 import { type ReplicaRecord, replicaRecordOf } from "../../kinds/storage/replicated.ts";
+import { isNodeReady } from "../../wherry_api/node/node_ready.ts";
 import type { Cli } from "../cli.ts";
 import { connectVolumeCluster } from "./volume_cluster.ts";
 
@@ -60,8 +61,7 @@ export async function waitForVolumeMoves(
       }
       if (!isAnnounced) await cli.print(`moving persistentvolume/${name}`);
       isAnnounced = true;
-      const { status } = await client.get(nodeKind, { name: record.holder });
-      const isReady = status.conditions?.some(({ type, status }) => type === "Ready" && status === "True");
+      const isReady = isNodeReady(await client.get(nodeKind, { name: record.holder }));
       if (isReady && movingStates.includes(record.state) && !record.reason) lastProgressMs = clock.monotonicMs();
       if (remainingMs() === 0 || clock.monotonicMs() - lastProgressMs > stuckTimeoutMs)
         return [`volume ${name} has not left ${node}: ${isReady ? whyStuck(record) : `${record.holder} is not ready`}`];

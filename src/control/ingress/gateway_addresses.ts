@@ -11,6 +11,7 @@ import type { Gateway } from "../../kinds/gateway/gateway.ts";
 import { type Kind, type KubeObject, mutableCopy, type Observed } from "../../kinds/kind.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
 import { formatPort } from "../../wherry_api/networking/held_ports.ts";
+import { isNodeReady } from "../../wherry_api/node/node_ready.ts";
 import { jsonEqual } from "../json_equal.ts";
 import { controllerReference } from "../ownership.ts";
 
@@ -108,10 +109,9 @@ function gatewaySlice(
     ports.flatMap(({ port, proxyPort }) => (proxyPort === undefined ? [] : formatPort({ port }))),
   );
   const { namespace, name } = service.metadata;
-  const endpoints = nodes.flatMap(({ metadata, status }) => {
-    const isReady = status.conditions?.some((entry) => entry.type === "Ready" && entry.status === "True") === true;
+  const endpoints = nodes.filter(isNodeReady).flatMap(({ metadata, status }) => {
     const address = status.addresses?.find(({ type }) => type === "InternalIP")?.address;
-    return address === undefined || !isReady
+    return address === undefined
       ? []
       : [{ addresses: [address], nodeName: metadata.name, conditions: { ready: true } }];
   });

@@ -19,6 +19,7 @@ import {
   isReservedForHttp,
   publishedPortsOf,
 } from "../../wherry_api/networking/held_ports.ts";
+import { isNodeReady } from "../../wherry_api/node/node_ready.ts";
 import { isPodTerminal, type ObservedPod } from "../pod_state.ts";
 import { hostPortsOf } from "../services/load_balancer_plan.ts";
 import { loadBalancerIpsOf, nodePortsOf } from "../services/port_owners.ts";
@@ -73,9 +74,7 @@ export class GatewayPorts {
       view.services.map((entry) => [`${entry.metadata.namespace}/${entry.metadata.name}`, entry]),
     );
     this.#proxyNodes = view.nodes.filter(
-      ({ status: { conditions = [] } }) =>
-        conditions.some(({ type }) => type === ingressReadyCondition) &&
-        conditions.some(({ type, status }) => type === "Ready" && status === "True"),
+      (node) => isNodeReady(node) && node.status.conditions?.some(({ type }) => type === ingressReadyCondition),
     );
     this.#reservedPorts = heldPortsOf(view.services.find(isKubernetesService));
   }

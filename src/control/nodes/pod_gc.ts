@@ -5,6 +5,7 @@ import { nodeKind } from "../../kinds/core/node.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import { timeMs } from "../../kinds/meta/timestamp.ts";
 import { imagePullLabel } from "../../wherry_api/deploy/compose_label.ts";
+import { isNodeReady } from "../../wherry_api/node/node_ready.ts";
 import type { ControlContext } from "../context.ts";
 import { type DisruptionCause, disruptPod } from "../disruption/disrupt_pod.ts";
 import { isPodTerminal, type ObservedPod } from "../pod_state.ts";
@@ -108,9 +109,8 @@ export async function runPodGarbageCollector(context: ControlContext, signal: Ab
     const nodeState: NodeStateLookup = {
       isGone: (name) => now - (goneSince.get(name) ?? now) >= missingNodeGraceMs,
       isOutOfService(name) {
-        const { spec, status } = nodes.get(undefined, name) ?? {};
-        const ready = status?.conditions?.some((each) => each.type === "Ready" && each.status === "True");
-        return ready !== true && spec?.taints?.some(({ key }) => key === outOfServiceTaint) === true;
+        const node = nodes.get(undefined, name);
+        return !isNodeReady(node) && node?.spec.taints?.some(({ key }) => key === outOfServiceTaint) === true;
       },
     };
     const leftovers = pods.list().filter((pod) => isAbandonedPull(pod, clock.now()) || isReplacedPod(pod, clock.now()));

@@ -6,6 +6,7 @@ import { tolerates } from "../../kinds/core/pod/node_fit.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
+import { isNodeReady } from "../../wherry_api/node/node_ready.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
 import { disruptPod } from "../disruption/disrupt_pod.ts";
 import { isPodActive, isPodTerminal, type ObservedPod } from "../pod_state.ts";
@@ -68,9 +69,6 @@ export function runTaintEvictionController(context: ControlContext, signal: Abor
   };
   pods.on({ add: enqueue, update: enqueue, delete: (pod) => pendingEvictions.delete(pod.metadata.uid) });
 
-  const isReady = ({ status }: Observed<Node>) =>
-    status.conditions?.some(({ type, status: value }) => type === "Ready" && value === "True") === true;
-
   const reconcile: ControllerOptions["reconcile"] = async (key) => {
     const { namespace, name } = splitKey(key);
     const pod = pods.get(namespace, name);
@@ -79,7 +77,7 @@ export function runTaintEvictionController(context: ControlContext, signal: Abor
     const { uid } = pod.metadata;
     const nowMs = clock.monotonicMs();
     const podFirstSeenMs = pendingEvictions.get(uid) ?? nowMs;
-    const isOtherNodeReady = nodes.list().some((other) => other !== node && isReady(other));
+    const isOtherNodeReady = nodes.list().some((other) => other !== node && isNodeReady(other));
     let waitMs: number | undefined;
     let isEvictionSuspended = false;
     for (const taint of noExecuteTaints(node)) {

@@ -14,6 +14,7 @@ import {
   setAddressLease,
 } from "../../wherry_api/networking/address_lease.ts";
 import { hostReportOf } from "../../wherry_api/node/host_report.ts";
+import { isNodeReady } from "../../wherry_api/node/node_ready.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
 import { jsonEqual } from "../json_equal.ts";
 import { isManagedLoadBalancer } from "./load_balancer_plan.ts";
@@ -100,11 +101,10 @@ export async function runAddressLeases(
   leases.on({ add: enqueue, update: enqueue, delete: enqueue });
 
   const lastSeenMs = new Map<string, number>();
-  const isAlive = ({ metadata: { name }, status }: Observed<Node>): boolean => {
+  const isAlive = (node: Observed<Node>): boolean => {
+    const { name } = node.metadata;
     const nowMs = clock.monotonicMs();
-    const isReady =
-      status.conditions?.some((condition) => condition.type === "Ready" && condition.status === "True") === true;
-    if (isServerReachable(name) ?? isReady) lastSeenMs.set(name, nowMs);
+    if (isServerReachable(name) ?? isNodeReady(node)) lastSeenMs.set(name, nowMs);
     // A new leader has not heard from every node yet, so each node starts with a full grace period.
     else if (!lastSeenMs.has(name)) lastSeenMs.set(name, nowMs);
     return nowMs - (lastSeenMs.get(name) ?? 0) < nodeGracePeriodMs;

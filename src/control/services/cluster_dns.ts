@@ -5,6 +5,7 @@ import { type Node, nodeKind } from "../../kinds/core/node.ts";
 import { type Service, serviceKind } from "../../kinds/core/service.ts";
 import { mutableCopy, type Observed } from "../../kinds/kind.ts";
 import { isAlreadyExists } from "../../kinds/meta/status_error.ts";
+import { isNodeReady } from "../../wherry_api/node/node_ready.ts";
 import type { ControlContext } from "../context.ts";
 import { jsonEqual } from "../json_equal.ts";
 import { controllerReference } from "../ownership.ts";
@@ -38,9 +39,8 @@ function dnsService(address: string): Service {
 /** Returns the DNS Service's Endpoints. Each ready node serves DNS on the first address of its pod CIDR. */
 function dnsEndpoints(service: ObservedService, nodes: readonly Observed<Node>[]): Endpoints {
   const addresses: EndpointAddress[] = [];
-  for (const { metadata, spec, status } of nodes)
-    if (spec.podCIDR && status.conditions?.some(({ type, status }) => type === "Ready" && status === "True"))
-      addresses.push({ ip: spec.podCIDR.replace(/\.\d+\/\d+$/, ".1"), nodeName: metadata.name });
+  for (const { metadata, spec } of nodes.filter(isNodeReady))
+    if (spec.podCIDR) addresses.push({ ip: spec.podCIDR.replace(/\.\d+\/\d+$/, ".1"), nodeName: metadata.name });
   addresses.sort((a, b) => (a.ip < b.ip ? -1 : 1));
   return {
     metadata: {

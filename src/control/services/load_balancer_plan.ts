@@ -9,6 +9,7 @@ import type { Node } from "../../kinds/core/node.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { matchesMap } from "../../kinds/meta/label_selector.ts";
 import { hostReportOf, isTunnelPort } from "../../wherry_api/node/host_report.ts";
+import { isNodeReady } from "../../wherry_api/node/node_ready.ts";
 import { jsonEqual } from "../json_equal.ts";
 import { isPodTerminal, type ObservedPod } from "../pod_state.ts";
 import type { AddressPool } from "./load_balancer_pool.ts";
@@ -90,7 +91,7 @@ function planNodeAddresses(
   owners: PortOwners,
 ): AddressResult[] {
   const usableNodes = view.nodes.filter(({ metadata }) => metadata.labels?.[excludedLabel] === undefined);
-  const readyNodes = usableNodes.filter(isReady);
+  const readyNodes = usableNodes.filter(isNodeReady);
   // If no node is ready, as during a cluster restart, use all nodes so that Services do not lose their addresses.
   const nodes = readyNodes.length > 0 ? readyNodes : usableNodes;
   const decide = (service: ObservedService, ports: readonly string[]): AddressResult => {
@@ -165,10 +166,6 @@ const rejectionResult = (service: ObservedService, reason: string, message: stri
   addresses: [],
   problem: { reason, message },
 });
-
-function isReady({ status }: Observed<Node>): boolean {
-  return status.conditions?.some((each) => each.type === "Ready" && each.status === "True") === true;
-}
 
 function nodeAddress({ status }: Observed<Node>): string | undefined {
   const addressOfType = (addressType: string) =>

@@ -5,6 +5,7 @@ import type { Observed } from "../../kinds/kind.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { attachedVolumeName, attachmentName, attachmentNameOfVolume } from "../../kinds/storage/csi_names.ts";
 import type { VolumeAttachment } from "../../kinds/storage/volume_attachment.ts";
+import { isNodeReady } from "../../wherry_api/node/node_ready.ts";
 import { isPodTerminal, type ObservedPod } from "../pod_state.ts";
 
 export type Attachment = Observed<VolumeAttachment>;
@@ -80,7 +81,7 @@ export function planAttachments(observed: NodeAttachmentState): AttachmentPlan {
   }
 
   const isOutOfService = node?.spec.taints?.some(({ key }) => key === outOfServiceTaint) ?? false;
-  const isHealthy = node?.status.conditions?.some(({ type, status }) => type === "Ready" && status === "True") ?? false;
+  const isHealthy = isNodeReady(node);
   const detach: Attachment[] = [];
   const attached: string[] = [];
   let requeueAfterMs: number | undefined;

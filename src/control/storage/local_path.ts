@@ -10,6 +10,7 @@ import { isAlreadyExists } from "../../kinds/meta/status_error.ts";
 import { replicaRecordOf, replicatedDriver, replicatedFinalizer } from "../../kinds/storage/replicated.ts";
 import { storageClassKind } from "../../kinds/storage/storage_class.ts";
 import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
+import { isNodeReady } from "../../wherry_api/node/node_ready.ts";
 import {
   localPathClass,
   localPathFinalizer,
@@ -140,11 +141,8 @@ function locationOf(volume: StoredVolume): { readonly nodeName: string; readonly
   return holder === undefined ? localPathLocation(volume) : { nodeName: holder, path: "its data in the pool" };
 }
 
-function isReady({ metadata, status }: Observed<Node>): boolean {
-  const hasReadyCondition = status.conditions?.some(
-    (condition) => condition.type === "Ready" && condition.status === "True",
-  );
-  return metadata.deletionTimestamp === undefined && hasReadyCondition === true;
+function isReady(node: Observed<Node>): boolean {
+  return node.metadata.deletionTimestamp === undefined && isNodeReady(node);
 }
 
 /** The ready, schedulable node with the fewest local volumes. Ties are broken by name. */

@@ -4,7 +4,7 @@ import type { CheckService } from "../../api/check_service.ts";
 import type { Client } from "../../client/client.ts";
 import type { NodeRpcClient } from "../../cluster/rpc/operation.ts";
 import { serviceSelects } from "../../health/diagnosis/routing.ts";
-import { type Node, nodeKind } from "../../kinds/core/node.ts";
+import { nodeKind } from "../../kinds/core/node.ts";
 import { type Pod, podKind } from "../../kinds/core/pod.ts";
 import { type Service, serviceKind } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
@@ -13,6 +13,7 @@ import { domainChecksTimeoutMs } from "../../proxy/domain_checker.ts";
 import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
 import { imagePortsOf } from "../../wherry_api/deploy/image_ports.ts";
 import type { DomainCheck } from "../../wherry_api/networking/checks.ts";
+import { isNodeReady } from "../../wherry_api/node/node_ready.ts";
 import { checkDomainsOperation, checkPortsOperation } from "./operations.ts";
 
 export interface ClusterCheckOptions {
@@ -60,7 +61,7 @@ export function clusterChecks({ client, nodeRpc, nodeName }: ClusterCheckOptions
         ({ status, metadata }) => status.phase === "Running" && !metadata.deletionTimestamp,
       );
       const podsByNode = Map.groupBy(running, ({ spec }) => spec.nodeName);
-      const lostNodes = nodes.items.flatMap((node) => (isReady(node) ? [] : node.metadata.name));
+      const lostNodes = nodes.items.flatMap((node) => (isNodeReady(node) ? [] : node.metadata.name));
       const checkNode = async (node: string) => {
         const wanted = (podsByNode.get(node) ?? [])
           .map((pod) => ({
@@ -121,10 +122,8 @@ const mayNeedNode = ({ spec }: Observed<Pod>, node: string) =>
       undefined;
 
 export const readyNodeNames = async (client: Client): Promise<string[]> =>
-  (await client.list(nodeKind, cachedRead)).items.filter(isReady).map(({ metadata }) => metadata.name);
+  (await client.list(nodeKind, cachedRead)).items.filter(isNodeReady).map(({ metadata }) => metadata.name);
 
-const isReady = ({ status }: Observed<Node>) =>
-  status.conditions?.some(({ type, status }) => type === "Ready" && status === "True");
 const hasTakenPort = ({ cause, warning }: DomainCheck) => cause === "portTaken" || warning !== undefined;
 const keyOf = ({ route, host, path, service }: DomainCheck) => JSON.stringify([route, host, path, service]);
 const isTcp = ({ protocol = "TCP" }: { readonly protocol?: string | undefined }) => protocol === "TCP";

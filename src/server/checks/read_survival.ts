@@ -1,5 +1,4 @@
 /** Collects what `judgeSurvival` needs: the objects, the servers' images, the DNS records and the scheduler's view. */
-import { isReady } from "../../apps/builds/cluster/placement.ts";
 import { recordLabel } from "../../apps/deploy/record/keys.ts";
 import { parseRecord } from "../../apps/deploy/record/store.ts";
 import { anyObject } from "../../client/rest/object.ts";
@@ -28,6 +27,7 @@ import { serviceKind } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { SurvivalReport } from "../../wherry_api/cluster/survival.ts";
 import { appKeyOf, appsWithFailover } from "../../wherry_api/deploy/failover.ts";
+import { isNodeReady } from "../../wherry_api/node/node_ready.ts";
 import { findImages } from "../images/operations.ts";
 import { isSpreadImage } from "../images/spread.ts";
 import { type ClusterCheckOptions, clusterChecks } from "./cluster_checks.ts";
@@ -72,7 +72,7 @@ export async function readSurvival(options: SurvivalOptions): Promise<SurvivalRe
   return withPlacementChecker({ client, clock }, (placement) =>
     judgeSurvival({
       ...{ membership, workloads, floatingAddress, records, lacksImageElsewhere },
-      nodes: allNodes.items.filter(isReady),
+      nodes: allNodes.items.filter(isNodeReady),
       items: takeInventory(input),
       movesWithApp: (pod) => withFailover.has(appKeyOf(pod) ?? "") && isMovableComposePod(pod),
       sourceOf: (namespace, name) => {

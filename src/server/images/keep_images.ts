@@ -5,13 +5,14 @@ import { type Clock, sleep } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import type { Random } from "../../env/random.ts";
 import type { ConfigMap } from "../../kinds/core/config_map.ts";
-import { type Node, nodeKind } from "../../kinds/core/node.ts";
+import { nodeKind } from "../../kinds/core/node.ts";
 import { type Pod, podKind } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { childAbortController } from "../../lib/abort.ts";
 import { builtImagePrefix } from "../../wherry_api/deploy/built_images.ts";
 import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
 import { exactImageOf } from "../../wherry_api/deploy/exact_images.ts";
+import { isNodeReady } from "../../wherry_api/node/node_ready.ts";
 import type { SpreadOptions } from "./spread.ts";
 
 type Options = SpreadOptions & { readonly api: RestClient; readonly clock: Clock; readonly random: Random };
@@ -54,9 +55,10 @@ export async function keepImages(options: Options, records: Informer<ConfigMap>,
   };
   pods.on({ add: onPod, update: onPod });
   records.on({ add: check, update: check });
-  const isReady = ({ status }: Observed<Node>) =>
-    status.conditions?.some((one) => one.type === "Ready" && one.status === "True");
-  nodes.on({ add: spreading.wake, update: (node, old) => void (isReady(node) && !isReady(old) && spreading.wake()) });
+  nodes.on({
+    add: spreading.wake,
+    update: (node, old) => void (isNodeReady(node) && !isNodeReady(old) && spreading.wake()),
+  });
   await Promise.all([nodes.run(signal), pods.run(signal), spreading.done, adopting.done]);
 }
 

@@ -1,6 +1,5 @@
 /** Copies the apps' images to every server that can run them. */
 
-import { isReady } from "../../apps/builds/cluster/placement.ts";
 import { builtImagesIn } from "../../apps/builds/image_name.ts";
 import { copyImage } from "../../apps/builds/operations.ts";
 import type { Client } from "../../client/client.ts";
@@ -11,6 +10,7 @@ import { readInventoryInput } from "../../data/volumes/groups/read_inventory.ts"
 import { describeError, type Log } from "../../env/log.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { imageCopyProblemAnnotation } from "../../wherry_api/deploy/exact_images.ts";
+import { isNodeReady } from "../../wherry_api/node/node_ready.ts";
 import { isNodeUnreachable } from "../rpc/node_link.ts";
 import { findImages } from "./operations.ts";
 
@@ -35,7 +35,7 @@ export async function spreadImages({ client, nodeRpc, log, serverNames }: Spread
     nodes.map(({ metadata }) => [metadata.name, metadata.annotations?.[imageCopyProblemAnnotation]]),
   );
   if (images.length === 0 && !problems.values().some(Boolean)) return true;
-  const names = nodes.filter(isReady).map(({ metadata }) => metadata.name);
+  const names = nodes.filter(isNodeReady).map(({ metadata }) => metadata.name);
   const answers = await Array.fromAsync(
     callAll(nodeRpc, names, findImages, { images }, { timeoutMs: findTimeoutMs, signal }),
   );

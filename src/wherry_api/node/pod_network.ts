@@ -2,6 +2,7 @@
 import type { Node } from "../../kinds/core/node.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { tunnelPorts } from "./host_report.ts";
+import { isNodeReady } from "./node_ready.ts";
 
 /** The mode that the node asks for. It is absent for "auto". */
 export const modeAnnotation = "wherry.io/pod-network";
@@ -49,6 +50,5 @@ function faultText({ kind, result, error }: PathCheck): string {
  * Whether pods on the node are expected to reach those of other nodes now. The label marks an agent behind NAT, which
  * may have no such path.
  */
-export const expectsPodTraffic = ({ metadata, status }: Observed<Node>): boolean =>
-  metadata.labels?.["node.kubernetes.io/exclude-from-external-load-balancers"] === undefined &&
-  status.conditions?.some(({ type, status }) => type === "Ready" && status === "True") === true;
+export const expectsPodTraffic = (node: Observed<Node>): boolean =>
+  node.metadata.labels?.["node.kubernetes.io/exclude-from-external-load-balancers"] === undefined && isNodeReady(node);

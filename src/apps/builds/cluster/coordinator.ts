@@ -13,6 +13,7 @@ import { serviceKind } from "../../../kinds/core/service.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { networkPolicyKind } from "../../../kinds/networking/network_policy.ts";
+import { isNodeReady } from "../../../wherry_api/node/node_ready.ts";
 import { builtImagePrefix, isBuildOf } from "../image_name.ts";
 import { baseImagesToCopy } from "../node/base_images.ts";
 import { type BuildJob, checkImage, copyImage, type NodeBuild, prepareBuild, runBuild } from "../operations.ts";
@@ -37,7 +38,7 @@ import {
   withBuild,
   withUnusedImage,
 } from "./image_list.ts";
-import { architectureOf, type Candidate, chooseNode, isReady } from "./placement.ts";
+import { architectureOf, type Candidate, chooseNode } from "./placement.ts";
 import { readRegistryLogins } from "./registry_logins.ts";
 
 export interface CoordinatorOptions {
@@ -174,7 +175,7 @@ async function prepareNodes(
   const request = { namespace: job.namespace, key: job.spec.key };
   const limits = { timeoutMs: prepareTimeoutMs, signal };
   const responses = await Array.fromAsync(
-    callAll(nodeRpc, namesOf(nodes.filter(isReady)), prepareBuild, request, limits),
+    callAll(nodeRpc, namesOf(nodes.filter(isNodeReady)), prepareBuild, request, limits),
   );
   return nodes.map((node) => {
     const response = responses.find(({ nodeName }) => nodeName === node.metadata.name);
@@ -244,7 +245,7 @@ async function handToServer(
   const servers = nodes.filter(
     (node) => serverNames().includes(node.metadata.name) && architectureOf(node) === architectureOf(source),
   );
-  for (const server of namesOf(servers.filter(isReady)))
+  for (const server of namesOf(servers.filter(isNodeReady)))
     try {
       await nodeRpc.call(server, copyImage, { image, from: sourceName, layers }, { timeoutMs: copyTimeoutMs, signal });
       return;

@@ -1,6 +1,7 @@
 /** Chooses the node for a build. Does no I/O. */
 import type { Node } from "../../../kinds/core/node.ts";
 import type { Observed } from "../../../kinds/kind.ts";
+import { isNodeReady } from "../../../wherry_api/node/node_ready.ts";
 import { minMemoryBytes } from "../node/resources.ts";
 import type { NodeBuildStatus } from "../operations.ts";
 import { buildFailedError } from "../protocol.ts";
@@ -16,16 +17,13 @@ export interface Candidate {
   readonly status: NodeBuildStatus;
 }
 
-export const isReady = ({ status }: Observed<Node>): boolean =>
-  status.conditions?.some(({ type, status }) => type === "Ready" && status === "True") === true;
-
 export const architectureOf = ({ metadata }: Observed<Node>): string | undefined =>
   metadata.labels?.["kubernetes.io/arch"];
 
 const isBuildNode = ({ metadata }: Observed<Node>) => metadata.labels?.[buildNodeLabel] !== undefined;
 
 function problemOf({ node, status }: Candidate): string | undefined {
-  if (!isReady(node)) return "it is not ready";
+  if (!isNodeReady(node)) return "it is not ready";
   if (node.spec.unschedulable) return "it is cordoned";
   // Ignore taints on a node with `buildNodeLabel`, because they are there to reserve the node for builds.
   const taint = isBuildNode(node) ? undefined : node.spec.taints?.find(({ effect }) => effect !== "PreferNoSchedule");

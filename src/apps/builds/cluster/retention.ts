@@ -17,10 +17,10 @@ import { replicationControllerKind } from "../../../kinds/core/replication_contr
 import { secretKind } from "../../../kinds/core/secret.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import { keptImagesConfigMap } from "../../../wherry_api/deploy/kept_images.ts";
+import { isNodeReady } from "../../../wherry_api/node/node_ready.ts";
 import { builtImagesIn } from "../image_name.ts";
 import { removeCaches, removeImages } from "../operations.ts";
 import { deleteImageList, type ImageList, readImageList, updateImageList } from "./image_list.ts";
-import { isReady } from "./placement.ts";
 
 /** How many of the newest images of each name are kept without a reference, if no release has used them. */
 const keptImageCount = 6;
@@ -55,7 +55,7 @@ export async function removeUnneeded(options: RetentionOptions, namespace: strin
     .filter((one) => unneeded.has(one.image) && isUnchanged(one))
     .map(({ image }) => image);
   const { items: nodes } = await client.listAll(nodeKind);
-  const readyNodes = nodes.filter(isReady).map(({ metadata }) => metadata.name);
+  const readyNodes = nodes.filter(isNodeReady).map(({ metadata }) => metadata.name);
   const limits = { timeoutMs: removeTimeoutMs };
   const request = { images, keptIds, isNamespaceDeleted };
   const responses = await Array.fromAsync(

@@ -14,6 +14,7 @@ import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts"
 import type { PersistentVolumeClaim } from "../../../kinds/core/persistent_volume_claim.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { type Forecast, legacyForecastPath } from "../../../wherry_api/metrics/forecast.ts";
+import { isNodeReady } from "../../../wherry_api/node/node_ready.ts";
 import { Age, Failure, Stat } from "../components.tsx";
 import { useNamespaces } from "../fork_badge.tsx";
 import { linkTo, useLiveObjects, usePolled } from "../hooks.ts";
@@ -109,7 +110,7 @@ export function Home({ cluster, members, nowMs }: ViewProps) {
     members.value?.members.flatMap(({ name, connected }) => (connected ? [] : [name])),
   );
   const readyNodeCount = nodes.items.filter(
-    (node) => isReady(node) && !unreachableServers.has(node.metadata.name),
+    (node) => isNodeReady(node) && !unreachableServers.has(node.metadata.name),
   ).length;
   return (
     <>
@@ -150,9 +151,6 @@ function useDrillFindings(namespaces: readonly Observed<Namespace>[], pods: Clus
   useEffect(() => void (isNeeded && import("./pages.ts").then(setCode)), [isNeeded]);
   return isNeeded ? code?.drillFindings(namespaces, pods) : [];
 }
-
-const isReady = ({ status }: Observed<Node>) =>
-  status.conditions?.some((condition) => condition.type === "Ready" && condition.status === "True") === true;
 
 function Forbidden() {
   return (

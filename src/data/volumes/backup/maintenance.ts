@@ -7,6 +7,7 @@ import { workloadsOf } from "../../../cluster/inventory/workloads.ts";
 import { abortAfter, rfc3339 } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
+import { isNodeReady } from "../../../wherry_api/node/node_ready.ts";
 import type { Destination } from "../../backup/destination.ts";
 import { manifestFileName } from "../../backup/names.ts";
 import { isManagedBySchedule, type PruneOptions, type PruneResult, prune } from "../../backup/prune.ts";
@@ -157,10 +158,8 @@ async function openRepository(
   signal: AbortSignal,
 ): Promise<OpenedRepository> {
   const { to } = repository;
-  const readinessRank = (conditions: readonly { type?: string; status?: string }[] = []) =>
-    Number(conditions.some(({ type, status }) => type === "Ready" && status === "True"));
   const nodes = (await client.listAll(nodeKind)).items.toSorted(
-    (a, b) => readinessRank(b.status.conditions) - readinessRank(a.status.conditions),
+    (a, b) => Number(isNodeReady(b)) - Number(isNodeReady(a)),
   );
   const problems: string[] = [];
   for (const { name: node } of nodes.map(({ metadata }) => metadata)) {

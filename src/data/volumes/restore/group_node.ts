@@ -8,6 +8,7 @@
 
 import { pinnedNodeOf, type Workload } from "../../../cluster/inventory/workloads.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
+import { isNodeReady } from "../../../wherry_api/node/node_ready.ts";
 import { BackupError } from "../../backup/backup_error.ts";
 import type { VolumeCluster } from "../cluster.ts";
 import { unschedulableReasonsByNode } from "../groups/placement.ts";
@@ -32,7 +33,7 @@ export const noNodeFitsMessage = "No other node fits either, so the pods wait un
 /** Returns the ready nodes sorted by name, with cordoned nodes last. */
 export async function readyNodes({ client }: Pick<VolumeCluster, "client">): Promise<[string, ...string[]]> {
   const [first, ...others] = (await client.list(nodeKind)).items
-    .filter(({ status }) => status.conditions?.some(({ type, status }) => type === "Ready" && status === "True"))
+    .filter(isNodeReady)
     .sort((a, b) => Number(a.spec.unschedulable ?? false) - Number(b.spec.unschedulable ?? false))
     .map(({ metadata }) => metadata.name);
   if (first === undefined) throw new BackupError("no node is ready, so no data can be restored: see wherry get nodes");

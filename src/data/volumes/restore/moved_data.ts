@@ -3,11 +3,11 @@
  * PersistentVolumes point to the wrong place.
  */
 import { abortAfter } from "../../../env/clock.ts";
-import { type Node, nodeKind } from "../../../kinds/core/node.ts";
+import { nodeKind } from "../../../kinds/core/node.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
-import type { Observed } from "../../../kinds/kind.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { isReplicated } from "../../../kinds/storage/replicated.ts";
+import { isNodeReady } from "../../../wherry_api/node/node_ready.ts";
 import { imageVolumeOf } from "../../../wherry_api/storage/image_volumes.ts";
 import { localPathLocation } from "../../../wherry_api/storage/local_path.ts";
 import type { VolumeCluster } from "../cluster.ts";
@@ -20,9 +20,6 @@ import { listDeletions, type NodeTrashEntry } from "../trash/deletions.ts";
 import type { PendingVolume, Takeover } from "./cluster/cluster_plan.ts";
 import { findClaimDirectories, findServiceDirectories, inspectTarget } from "./operations.ts";
 import type { Volume } from "./placement.ts";
-
-const isReady = ({ status }: Observed<Node>) =>
-  status.conditions?.some(({ type, status }) => type === "Ready" && status === "True") === true;
 
 type Context = VolumeCluster & { readonly signal: AbortSignal };
 
@@ -42,7 +39,7 @@ export async function findNewerData(
 ): Promise<string[]> {
   const { client } = context;
   const found: { readonly path: string; readonly node: string }[] = [];
-  for (const { metadata } of (await client.list(nodeKind)).items.filter(isReady)) {
+  for (const { metadata } of (await client.list(nodeKind)).items.filter(isNodeReady)) {
     const paths = await candidatesOn(context, metadata.name, volume).catch((error: unknown) => {
       // 501 means that the node runs an older release that lacks the operation.
       if (!(error instanceof StatusError && error.code === 501)) throw error;
@@ -149,7 +146,7 @@ export async function findMovedData(
   for (const node of (await client.list(nodeKind)).items) {
     const { name } = node.metadata;
     if (name === targetNode) continue;
-    if (!isReady(node)) unreadyNodes.push(name);
+    if (!isNodeReady(node)) unreadyNodes.push(name);
     else if ((await statesOn(name)).includes("data")) return name;
   }
   if (unreadyNodes.length === 0) return undefined;

@@ -1,5 +1,6 @@
 import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
+import { isNodeReady } from "../../../wherry_api/node/node_ready.ts";
 import { appHealth, type Health, readinessText, stoppedByDeployReason } from "../app_health.ts";
 import { wherryCommand } from "../command_text.ts";
 import type { Cause, Diagnosis } from "../diagnosis.ts";
@@ -126,8 +127,7 @@ function isOnUnreachableNode({ nodes }: Observation, { spec }: Observed<Pod>): b
 
 function nodeState({ nodes, subject }: Observation, ready: number, pods: readonly Observed<Pod>[]): string {
   const node = nodes.find(({ metadata }) => metadata.name === subject.name);
-  const isUp = node?.status.conditions?.some(({ type, status }) => type === "Ready" && status === "True") === true;
-  return `${isUp ? "ready" : "not ready"}, with ${podCount(pods.length)}, ${ready} of them ready`;
+  return `${isNodeReady(node) ? "ready" : "not ready"}, with ${podCount(pods.length)}, ${ready} of them ready`;
 }
 
 const firstNonEmpty = (...lists: readonly (readonly Cause[])[]) => lists.find((list) => list.length > 0) ?? [];

@@ -9,6 +9,7 @@ import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Service } from "../../../kinds/core/service.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { timeMs } from "../../../kinds/meta/timestamp.ts";
+import { isNodeReady } from "../../../wherry_api/node/node_ready.ts";
 import { quoted, wherryCommand } from "../command_text.ts";
 import type { Finding } from "../finding.ts";
 import { outsideForks } from "../outside_forks.ts";
@@ -223,8 +224,7 @@ function clockFindings({ leases, nodes, nowMs }: ClusterSnapshot): Finding[] {
   return leases.flatMap(({ metadata: { name }, spec }): Finding[] => {
     const renewedAtMs = timeMs(spec.renewTime);
     const node = nodes.find((one) => one.metadata.name === name);
-    const isReady = node?.status.conditions?.some(({ type, status }) => type === "Ready" && status === "True");
-    if (renewedAtMs === undefined || isReady !== true) return [];
+    if (renewedAtMs === undefined || !isNodeReady(node)) return [];
     const skewMs = renewedAtMs - nowMs;
     if (skewMs < maxAheadMs && skewMs > -maxBehindMs) return [];
     return [

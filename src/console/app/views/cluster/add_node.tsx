@@ -4,6 +4,7 @@ import type { Observed } from "../../../../kinds/kind.ts";
 import { humanDuration } from "../../../../lib/duration.ts";
 import type { JoinRole } from "../../../../wherry_api/cluster/bootstrap_token.ts";
 import { joinCommand } from "../../../../wherry_api/cluster/join_command.ts";
+import { isNodeReady } from "../../../../wherry_api/node/node_ready.ts";
 import { fetchApi, fetchJson } from "../../api.ts";
 import { Card, Command, Failure, TableHead } from "../../components.tsx";
 import { linkTo, usePolled } from "../../hooks.ts";
@@ -11,7 +12,7 @@ import { roles, serverUrl, type TokenSummary, tokenSummary } from "../../model/j
 import { confirmAction, Field, Notice, PageHeader, useAction } from "../../ui/index.ts";
 import type { ViewProps } from "../../view_props.ts";
 import { Choice } from "../data/choice.tsx";
-import { isNodeReady, useNodes } from "./nodes.ts";
+import { useNodes } from "./nodes.ts";
 import { strings } from "./strings.ts";
 
 const text = strings.add;

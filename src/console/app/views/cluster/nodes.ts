@@ -6,9 +6,6 @@ import { pathOf } from "../../model/paths.ts";
 
 export const useNodes = () => useLiveObjects<Observed<Node>>(pathOf("v1", "nodes", undefined));
 
-export const isNodeReady = ({ status }: Observed<Node>) =>
-  status.conditions?.find(({ type }) => type === "Ready")?.status === "True";
-
 export const distinctWherryVersions = (nodes: readonly Observed<Node>[]) => [
   ...new Set(nodes.flatMap(({ status }) => wherryVersionFromKubeletVersion(status.nodeInfo?.kubeletVersion) ?? [])),
 ];

@@ -6,6 +6,7 @@ import { integerValue, milliValue, parseQuantity } from "../../../../kinds/machi
 import { formatBytes } from "../../../../lib/byte_size.ts";
 import { wherryVersionFromKubeletVersion } from "../../../../lib/version.ts";
 import { type Forecast, legacyForecastPath } from "../../../../wherry_api/metrics/forecast.ts";
+import { isNodeReady } from "../../../../wherry_api/node/node_ready.ts";
 import type { Cluster } from "../../cluster.ts";
 import { Failure } from "../../components.tsx";
 import { linkTo, type Polled, usePolled } from "../../hooks.ts";
@@ -16,7 +17,7 @@ import { cpuText, type NodeUsageSample, usageOf } from "../../model/metrics/usag
 import { strings } from "../../strings.ts";
 import { Badge, Icon, Notice, PageHeader } from "../../ui/index.ts";
 import { keyOfApp, Traffic } from "../traffic.tsx";
-import { distinctWherryVersions, isNodeReady, useNodes } from "./nodes.ts";
+import { distinctWherryVersions, useNodes } from "./nodes.ts";
 import { strings as text } from "./strings.ts";
 
 interface ServersProps {

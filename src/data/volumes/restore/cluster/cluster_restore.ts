@@ -8,6 +8,7 @@ import { sleep } from "../../../../env/clock.ts";
 import { describeError, type Log } from "../../../../env/log.ts";
 import { nodeKind } from "../../../../kinds/core/node.ts";
 import { StatusError } from "../../../../kinds/meta/status_error.ts";
+import { isNodeReady } from "../../../../wherry_api/node/node_ready.ts";
 import type { VolumeCluster } from "../../cluster.ts";
 import { loadImage } from "../operations.ts";
 import { getIfExists } from "../restore_volume.ts";
@@ -221,8 +222,7 @@ async function readyNodeOrReplacement({ client, takeover, unreadyNodes }: Contex
     Object.hasOwn(takeover.nodeMap, wanted) && !(await getIfExists(client, nodeKind, { name: wanted }));
   const name = wasDeleted ? takeover.nodeName : wanted;
   const node = await getIfExists(client, nodeKind, { name });
-  const isReady = node?.status.conditions?.some(({ type, status }) => type === "Ready" && status === "True");
-  if (isReady && !unreadyNodes.has(name)) return name;
+  if (isNodeReady(node) && !unreadyNodes.has(name)) return name;
   unreadyNodes.add(name);
   const isExpected = node !== undefined && name !== takeover.nodeName;
   const advice = isExpected ? `. If that node is lost, run "wherry delete node ${name}"` : "";
