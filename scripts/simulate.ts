@@ -33,7 +33,6 @@ With --fleet:
 With --store:
   --members N    Number of members (default: 3)
   --witness      Add a witness, which votes but stores no data
-  --register     Add a witness that is a register instead of a process
   --lease        Use lease-based reads
   --changes      Remove members and let them rejoin
   --compact      Compact continuously, and read at past revisions
@@ -65,7 +64,6 @@ function parse() {
       store: { type: "boolean", default: false },
       members: { type: "string", default: "3" },
       witness: { type: "boolean", default: false },
-      register: { type: "boolean", default: false },
       lease: { type: "boolean", default: false },
       changes: { type: "boolean", default: false },
       compact: { type: "boolean", default: false },
@@ -145,7 +143,7 @@ function failed(seed: number, error: unknown): number {
   );
   if (verdict === "crash" && error instanceof Error && error.cause instanceof Error) console.error(error.cause.stack);
   const more = parsed.store
-    ? ` --store --members ${members}${parsed.witness ? " --witness" : ""}${parsed.register ? " --register" : ""}${parsed.lease ? " --lease" : ""}${parsed.changes ? " --changes" : ""}${parsed.compact ? " --compact" : ""}`
+    ? ` --store --members ${members}${parsed.witness ? " --witness" : ""}${parsed.lease ? " --lease" : ""}${parsed.changes ? " --changes" : ""}${parsed.compact ? " --compact" : ""}`
     : parsed.fleet
       ? ` --fleet --workloads ${workloads} --small ${small}`
       : "";
@@ -166,7 +164,7 @@ for (running of seeds) {
       parsed.store
         ? runStoreWorkload(sim, {
             members,
-            witness: parsed.register ? "register" : parsed.witness,
+            witness: parsed.witness,
             reads: parsed.lease ? "lease" : "quorum",
             removesMembers: parsed.changes,
             compacts: parsed.compact,

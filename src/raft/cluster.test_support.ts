@@ -57,11 +57,6 @@ export interface ClusterOptions {
   readonly reads?: "readIndex" | "lease";
   /** The IDs that are or may become witnesses (voters without data). */
   readonly witnesses?: readonly MemberId[];
-  /**
-   * How witnesses are implemented: as a separate process, or as a record in shared storage (a register) that the
-   * members update.
-   */
-  readonly witnessKind?: "process" | "register";
   /** If true, the leader sends one entry per message, and has one message in flight at a time. */
   readonly slow?: boolean;
   readonly injectedBugs?: InjectedBugs;
@@ -94,15 +89,12 @@ class Member {
   }
 }
 
-/**
- * A witness and the messages that it has yet to process. A witness process handles them in order. A register has no
- * process: each sender reads and updates the shared record itself, so these steps can interleave in any order.
- */
+/** A witness and the messages that it has yet to process. */
 class Witness {
   record: WitnessRecord = emptyWitnessRecord;
   writes = 0;
   up = true;
-  pending: { readonly message: Message; observedRecord: WitnessRecord | undefined }[] = [];
+  pending: Message[] = [];
 }
 
 const decodeText = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
@@ -264,7 +256,7 @@ export class Cluster {
   deliver(message: Message): void {
     const witness = this.witnesses.get(message.to);
     if (witness !== undefined) {
-      if (witness.up) witness.pending.push({ message, observedRecord: undefined });
+      if (witness.up) witness.pending.push(message);
       return;
     }
     const member = this.members.get(message.to);
@@ -327,28 +319,16 @@ export class Cluster {
   }
 
   #witnessStep(id: MemberId, witness: Witness): void {
-    const isRegister = this.#options.witnessKind === "register";
-    const at = isRegister ? Math.floor(this.#random() * witness.pending.length) : 0;
-    const operation = witness.pending[at];
-    if (operation === undefined) return;
-    if (operation.observedRecord === undefined) {
-      operation.observedRecord = witness.record;
-      if (isRegister) return;
-    }
-    const step = stepWitness(id, operation.observedRecord, operation.message);
-    if (step.record !== operation.observedRecord) {
-      // Simulate compare-and-swap: if another member has changed the record since this operation read it, start over.
-      if (operation.observedRecord !== witness.record) {
-        operation.observedRecord = undefined;
-        return;
-      }
+    const message = witness.pending.shift();
+    if (message === undefined) return;
+    const step = stepWitness(id, witness.record, message);
+    if (step.record !== witness.record) {
       const { lastTerm, lastIndex } = witness.record;
       witness.record = this.#injectedBugs.witnessForgetsLogPosition
         ? { ...step.record, lastTerm, lastIndex }
         : step.record;
       witness.writes++;
     }
-    witness.pending.splice(at, 1);
     if (step.reply !== undefined) this.network.push(step.reply);
   }
 

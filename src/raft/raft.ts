@@ -35,9 +35,7 @@ export { type ConfChange, ConfChangeError, type ConfStep, changeConf, leaveJoint
 export {
   emptyWitnessRecord,
   stepWitness,
-  stepWitnessOnRegister,
   type WitnessRecord,
-  type WitnessRegister,
 } from "./witness.ts";
 
 /** A cached run of entries that starts at index `low`. `lastIndex` is the log's last index when the batch was built. */

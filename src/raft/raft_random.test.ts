@@ -58,20 +58,18 @@ describe("Under message loss, duplication, reordering, crashes, hung disks and p
       timeoutMs,
     );
 
-  // A witness is a voter without data. It is either a separate process or a record in shared storage (a register).
-  for (const witness of ["process", "register"] as const)
-    for (const members of [2, 4])
-      test(
-        `agree and make progress in a cluster of ${members} plus a ${witness} witness`,
-        () => expect(meanCommittedEntries({ members, witness })).toBeGreaterThan(10),
-        timeoutMs,
-      );
+  for (const members of [2, 4])
+    test(
+      `agree and make progress in a cluster of ${members} plus a witness`,
+      () => expect(meanCommittedEntries({ members, witness: true })).toBeGreaterThan(10),
+      timeoutMs,
+    );
 
   test(
     "agree and make progress despite constant leader changes",
     () => {
       expect(meanCommittedEntries({ members: 3, ...leaderChurn })).toBeGreaterThan(10);
-      expect(meanCommittedEntries({ members: 2, witness: "register", ...leaderChurn })).toBeGreaterThan(5);
+      expect(meanCommittedEntries({ members: 2, witness: true, ...leaderChurn })).toBeGreaterThan(5);
     },
     timeoutMs,
   );
@@ -87,7 +85,7 @@ describe("Under message loss, duplication, reordering, crashes, hung disks and p
   test(
     "agree and make progress during joint membership changes with a witness",
     () => {
-      expect(meanCommittedEntries({ members: 5, witness: "process", membershipChanges: "joint" })).toBeGreaterThan(10);
+      expect(meanCommittedEntries({ members: 5, witness: true, membershipChanges: "joint" })).toBeGreaterThan(10);
     },
     timeoutMs,
   );
@@ -103,9 +101,9 @@ describe("Under message loss, duplication, reordering, crashes, hung disks and p
   test(
     "serve no stale lease reads with a witness, even during membership changes",
     () => {
-      expect(meanCommittedEntries({ members: 2, witness: "register", lease: true })).toBeGreaterThan(10);
+      expect(meanCommittedEntries({ members: 2, witness: true, lease: true })).toBeGreaterThan(10);
       expect(
-        meanCommittedEntries({ members: 5, witness: "process", membershipChanges: "joint", lease: true }),
+        meanCommittedEntries({ members: 5, witness: true, membershipChanges: "joint", lease: true }),
       ).toBeGreaterThan(10);
     },
     timeoutMs,
@@ -119,19 +117,16 @@ describe("A healthy cluster", () => {
     { members: 3, lost: 1, failureMode: "isolate" },
     { members: 3, lost: 1, failureMode: "isolateFromLeader" },
     { members: 5, lost: 2, failureMode: "crash" },
-    { members: 2, witness: "process", lost: 1, failureMode: "crash" },
-    { members: 2, witness: "process", lost: 1, failureMode: "hang" },
-    { members: 2, witness: "process", lost: 1, failureMode: "isolate" },
-    { members: 2, witness: "process", lost: 1, failureMode: "isolateFromLeader" },
-    { members: 2, witness: "register", lost: 1, failureMode: "crash" },
-    { members: 2, witness: "register", lost: 1, failureMode: "isolateFromLeader" },
-    { members: 2, witness: "register", lost: 1, failureMode: "isolate" },
-    { members: 4, witness: "process", lost: 2, failureMode: "crash" },
-    { members: 4, witness: "register", lost: 2, failureMode: "hang" },
+    { members: 2, witness: true, lost: 1, failureMode: "crash" },
+    { members: 2, witness: true, lost: 1, failureMode: "hang" },
+    { members: 2, witness: true, lost: 1, failureMode: "isolate" },
+    { members: 2, witness: true, lost: 1, failureMode: "isolateFromLeader" },
+    { members: 4, witness: true, lost: 2, failureMode: "crash" },
+    { members: 4, witness: true, lost: 2, failureMode: "hang" },
   ];
   for (const loss of cases)
     test(
-      `survives the loss of any ${loss.lost} of ${loss.members} members${loss.witness ? ` (the cluster also has a ${loss.witness} witness, which may be among the lost)` : ""}: ${loss.failureMode}`,
+      `survives the loss of any ${loss.lost} of ${loss.members} members${loss.witness ? " (the cluster also has a witness, which may be among the lost)" : ""}: ${loss.failureMode}`,
       () => expect(meanOverSeeds((seed) => ticksToRecoverFromLoss({ ...loss, seed }))).toBeLessThan(60),
       timeoutMs,
     );
@@ -142,13 +137,12 @@ describe("A cluster with one rolled-back disk", () => {
     { members: 2 },
     { members: 3 },
     { members: 5 },
-    { members: 2, witness: "process" },
-    { members: 2, witness: "register" },
+    { members: 2, witness: true },
   ];
   for (const rollback of cases)
     for (const powerCut of [false, true])
       test(
-        `loses nothing and makes progress with ${rollback.members} members${rollback.witness ? ` and a witness (${rollback.witness})` : ""}${powerCut ? ", after a cluster-wide power cut" : ""}`,
+        `loses nothing and makes progress with ${rollback.members} members${rollback.witness ? " and a witness" : ""}${powerCut ? ", after a cluster-wide power cut" : ""}`,
         () =>
           expect(meanOverSeeds((seed) => ticksToRecoverFromRollback({ ...rollback, powerCut, seed }))).toBeLessThan(60),
         timeoutMs,
@@ -224,9 +218,7 @@ describe("The invariant checks", () => {
   }, 120_000);
 
   test("catch a witness that forgets its last acknowledged entry", () => {
-    expect(firstFailure({ witnessForgetsLogPosition: true }, { members: 2, witness: "process" })).toMatch(
-      divergencePattern,
-    );
+    expect(firstFailure({ witnessForgetsLogPosition: true }, { members: 2, witness: true })).toMatch(divergencePattern);
   }, 120_000);
 
   test("catch a lease that never expires", () => {

@@ -9,8 +9,8 @@ export interface RandomRunOptions {
   /** The number of members that store the log. This excludes the witness. */
   readonly members: number;
   readonly steps: number;
-  /** Adds a witness (a voter without data). It is either a process, or a record in shared storage (a "register"). */
-  readonly witness?: "process" | "register";
+  /** Adds a witness (a voter without data). */
+  readonly witness?: true;
   /**
    * Enables membership changes: "simple" for single-step changes only, "joint" for joint consensus too. If set, only
    * the first three members start as voters.
@@ -86,7 +86,6 @@ function createCluster(
     witnesses,
     ...(lease ? { reads: "lease" as const } : {}),
     ...(slow ? { slow } : {}),
-    ...(witness === undefined ? {} : { witnessKind: witness }),
     ...(injectedBugs === undefined ? {} : { injectedBugs }),
   });
 }
@@ -287,7 +286,7 @@ function randomChange(conf: ConfState, cluster: Cluster, random: RandomChoices, 
 export interface MemberLossScenario {
   readonly seed: number;
   readonly members: number;
-  readonly witness?: "process" | "register";
+  readonly witness?: true;
   /** How many members are lost permanently at the same moment. The witness may be one of them. */
   readonly lost: number;
   /**
@@ -362,7 +361,7 @@ export function ticksToRecoverFromLoss({ seed, members, witness, lost, failureMo
 export interface DiskRollbackScenario {
   readonly seed: number;
   readonly members: number;
-  readonly witness?: "process" | "register";
+  readonly witness?: true;
   /** If true, all members crash at the moment of the disk rollback. Otherwise, only the rolled-back member crashes. */
   readonly powerCut: boolean;
   readonly injectedBugs?: InjectedBugs;

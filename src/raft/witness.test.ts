@@ -1,13 +1,6 @@
 import { describe, expect, test } from "bun:test";
-import { RandomChoices } from "./random_runs.test_support.ts";
 import type { MemberId, Message } from "./types.ts";
-import {
-  emptyWitnessRecord,
-  stepWitness,
-  stepWitnessOnRegister,
-  type WitnessRecord,
-  type WitnessRegister,
-} from "./witness.ts";
+import { emptyWitnessRecord, stepWitness, type WitnessRecord } from "./witness.ts";
 
 /**
  * A witness is a Raft voter that stores no log. Its whole state is one record: the term, the vote and the last
@@ -102,113 +95,5 @@ describe("A witness", () => {
       term: 9,
     });
     expect(stepWitness(witnessId, record, heartbeat(2n, 1)).reply).toMatchObject({ reject: true, term: 3 });
-  });
-});
-
-type LogPosition = Pick<WitnessRecord, "lastTerm" | "lastIndex">;
-const isAtOrBeyond = (log: LogPosition, position: LogPosition): boolean =>
-  log.lastTerm > position.lastTerm || (log.lastTerm === position.lastTerm && log.lastIndex >= position.lastIndex);
-
-/**
- * A compare-and-swap register that holds the witness's record. It completes calls in random order, sometimes fails
- * after a successful swap, and records its history.
- */
-class FlakyRegister implements WitnessRegister<number> {
-  record: WitnessRecord = emptyWitnessRecord;
-  #version = 0;
-  readonly history: WitnessRecord[] = [];
-  readonly #waiting: (() => void)[] = [];
-  readonly #random: RandomChoices;
-
-  constructor(random: RandomChoices) {
-    this.#random = random;
-  }
-
-  #waitUntilResumed(): Promise<void> {
-    return new Promise((resolve) => this.#waiting.push(resolve));
-  }
-
-  /** Resumes a random pending call. Returns false if there is none. */
-  resumeOne(): boolean {
-    const at = Math.floor(this.#random.fraction() * this.#waiting.length);
-    const [resume] = this.#waiting.splice(at, 1);
-    resume?.();
-    return resume !== undefined;
-  }
-
-  async read() {
-    await this.#waitUntilResumed();
-    return { record: this.record, version: this.#version };
-  }
-
-  async swap(expected: number, record: WitnessRecord): Promise<boolean> {
-    await this.#waitUntilResumed();
-    if (expected !== this.#version) return false;
-    this.record = record;
-    this.#version++;
-    this.history.push(record);
-    if (this.#random.chance(0.1)) throw new Error("connection lost");
-    return true;
-  }
-}
-
-describe("A witness's register", () => {
-  test("upholds the voting rules under concurrent access", async () => {
-    let votes = 0;
-    let acknowledgements = 0;
-    for (let seed = 1; seed <= 300; seed++) {
-      const random = new RandomChoices(seed);
-      const register = new FlakyRegister(random);
-      const replies: { readonly message: Message; readonly reply: Message }[] = [];
-      let inFlight = 0;
-      const send = (message: Message) => {
-        inFlight++;
-        stepWitnessOnRegister(register, witnessId, message)
-          .then((reply) => reply !== undefined && replies.push({ message, reply }))
-          // A failure counts as a lost message.
-          .catch(() => undefined)
-          .finally(() => inFlight--);
-      };
-      for (let count = 0; count < 30; count++) {
-        // Two members access the register. Each term has one leader, which is chosen here by the term's parity.
-        const term = 1 + Math.floor(random.fraction() * 6);
-        const from = random.chance(0.5) ? 1n : 2n;
-        const index = Math.floor(random.fraction() * 10);
-        if (random.chance(0.5)) send(voteRequest(from, term, Math.floor(random.fraction() * term), index));
-        else send(append(term % 2 === 0 ? 1n : 2n, term, index));
-      }
-      while (inFlight > 0) {
-        register.resumeOne();
-        await Promise.resolve();
-        await Promise.resolve();
-      }
-      // The term and the last acknowledged entry never decreased.
-      let before = emptyWitnessRecord;
-      for (const record of register.history) {
-        expect(record.term).toBeGreaterThanOrEqual(before.term);
-        if (record.term === before.term) expect(record.vote).toBe(before.vote);
-        expect(isAtOrBeyond(record, before)).toBe(true);
-        before = record;
-      }
-      const votedFor = new Map<number, MemberId>();
-      for (const { message, reply } of replies) {
-        if (reply.type === "requestVoteResponse" && !reply.reject) {
-          votes++;
-          expect(votedFor.get(reply.term) ?? reply.to).toBe(reply.to);
-          votedFor.set(reply.term, reply.to);
-          const voteRecords = register.history.filter(({ term, vote: to }) => term === reply.term && to === reply.to);
-          expect(voteRecords.some((record) => message.type === "requestVote" && isAtOrBeyond(message, record))).toBe(
-            true,
-          );
-        }
-        if (reply.type === "appendEntriesResponse" && !reply.reject) {
-          acknowledgements++;
-          // The final record is at or beyond every entry that the witness acknowledged.
-          expect(isAtOrBeyond(register.record, { lastTerm: reply.term, lastIndex: reply.index })).toBe(true);
-        }
-      }
-    }
-    expect(votes).toBeGreaterThan(300);
-    expect(acknowledgements).toBeGreaterThan(300);
   });
 });

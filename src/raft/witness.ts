@@ -20,10 +20,7 @@ export interface WitnessStep {
   readonly reply: Message | undefined;
 }
 
-/**
- * Processes a message as the witness `id`. This is a pure function, so any process that can read and replace the record
- * can act as the witness (`WitnessRegister`).
- */
+/** Processes a message as the witness `id`. The caller must store the new record before it sends the reply. */
 export function stepWitness(id: MemberId, record: WitnessRecord, message: Message): WitnessStep {
   const envelope = { from: id, to: message.from };
   switch (message.type) {
@@ -149,35 +146,4 @@ function staleTermRejection(id: MemberId, record: WitnessRecord, message: Messag
     hintIndex: 0,
     hintTerm: 0,
   };
-}
-
-/**
- * Storage for a witness's record: a witness process's file, or any shared storage with compare-and-swap, such as an
- * object store, a database row or a key in another cluster. `Version` identifies one state of the record.
- */
-export interface WitnessRegister<Version> {
-  /** A linearizable read of the record. An empty register returns `emptyWitnessRecord`. */
-  read(): Promise<{ readonly record: WitnessRecord; readonly version: Version }>;
-  /**
-   * Replaces the record if its version is still `expected`, and resolves to true once that is durable. Resolves to
-   * false without a change if the version differs. Rejects if the outcome is unknown.
-   */
-  swap(expected: Version, record: WitnessRecord): Promise<boolean>;
-}
-
-/**
- * Processes a message on behalf of a witness whose record is in a shared register. Any number of members may do so
- * concurrently. If the message changes the record, the reply is returned only after the change is stored (§3.8). Throws
- * if the register fails, in which case the message can be treated as lost.
- */
-export async function stepWitnessOnRegister<Version>(
-  register: WitnessRegister<Version>,
-  id: MemberId,
-  message: Message,
-): Promise<Message | undefined> {
-  while (true) {
-    const { record, version } = await register.read();
-    const step = stepWitness(id, record, message);
-    if (step.record === record || (await register.swap(version, step.record))) return step.reply;
-  }
 }

@@ -16,13 +16,11 @@ import type { AssignedMembership, ClusterStore } from "../store/cluster.ts";
 import { type EmbeddedStoreOptions, startEmbeddedStore } from "../store/embedded_store.ts";
 import type { ClusterOptions } from "../store/membership/peer_discovery.ts";
 import { containsStore } from "../store/recovery/recovery.ts";
-import { registerBackedMember, type WitnessMessageHandler } from "../store/witness/register.ts";
 import { startWitness, type Witness } from "../store/witness/witness.ts";
 import type { VirtualClock } from "./clock.ts";
 import { SimulatedDisk } from "./devices/disk.ts";
 import { type SimulatedHost, SimulatedNetwork } from "./devices/network.ts";
 import { SimulatedPki } from "./devices/pki.ts";
-import { SimulatedWitnessRegisters } from "./devices/witness_registers.ts";
 import { ProcessLifetime } from "./process_lifetime.ts";
 import type { SeededRandom } from "./random.ts";
 
@@ -182,7 +180,6 @@ export abstract class MemberMachine<Process extends { close(): Promise<void> }> 
         identity: this.identity,
         publicKey: this.identity.publicKeySha256,
         self: { name: this.name, peerAddresses: [this.peerAddress], clientUrls: [] },
-        witness: (message) => lifetime.bind({ step: this.cluster.handleWitnessMessage }).step(message),
       },
       onFailure: (error) => {
         this.failure = error;
@@ -292,8 +289,6 @@ export interface StoreClusterOptions {
   readonly log: Log;
   readonly note?: (text: string) => void;
   readonly store?: Partial<EmbeddedStoreOptions>;
-  /** Handles the messages for a register witness. Defaults to a handler that uses simulated storage. */
-  readonly witness?: WitnessMessageHandler | undefined;
 }
 
 export class StoreCluster {
@@ -304,14 +299,6 @@ export class StoreCluster {
   /** The members that store data. */
   readonly machines: StoreMachine[] = [];
   witness: WitnessMachine | undefined;
-  /** Simulated storage for a register witness. */
-  readonly simulatedRegisters: SimulatedWitnessRegisters;
-  /**
-   * Handles the members' messages to a register witness. It uses `simulatedRegisters`, unless the `witness` option is
-   * set.
-   */
-  readonly handleWitnessMessage: WitnessMessageHandler;
-  #hasRegisterWitness = false;
   readonly storeOptions: Partial<EmbeddedStoreOptions>;
   readonly #pki: SimulatedPki;
 
@@ -322,8 +309,6 @@ export class StoreCluster {
     this.log = log;
     this.network = new SimulatedNetwork({ clock, random: random.fork(), ...(note === undefined ? {} : { note }) });
     this.storeOptions = options.store ?? {};
-    this.simulatedRegisters = new SimulatedWitnessRegisters(clock, random.fork());
-    this.handleWitnessMessage = options.witness ?? this.simulatedRegisters.messageHandler;
     this.#pki = new SimulatedPki(clock);
   }
 
@@ -354,24 +339,12 @@ export class StoreCluster {
     return this.witness === undefined ? this.machines : [...this.machines, this.witness];
   }
 
-  get hasWitness(): boolean {
-    return this.#hasRegisterWitness || this.witness !== undefined;
-  }
-
   async addWitness(prepare: (machine: WitnessMachine) => void = () => undefined): Promise<WitnessMachine> {
     const machine = new WitnessMachine(this, "w", "192.0.2.100", await this.#pki.createPeerIdentity("w"));
     prepare(machine);
     this.witness = machine;
     await this.wait(machine.start(await this.#requestSlotAndWait(machine, "witness")));
     return machine;
-  }
-
-  /** Adds a register witness. The members reach it through `handleWitnessMessage`. */
-  async addRegisterWitness(): Promise<void> {
-    const [first] = this.machines;
-    if (first === undefined) throw new Error("There are no members");
-    await this.wait(first.store.memberAdd(registerBackedMember));
-    this.#hasRegisterWitness = true;
   }
 
   /** Restarts a member as `wherry up --server` does: if it has no store on disk, it first asks to join the cluster. */

@@ -286,11 +286,8 @@ class EmbeddedStore implements ClusterStore {
       snapshot,
       walContents,
     );
-    // A witness is a voting member that stores no data. Instead of a process, it can be a record in external storage,
-    // called a "witness register". `cluster.witness` configures that record.
-    const hasWitnessRegister = cluster?.witness !== undefined;
     const guardRename = cluster?.guardRename;
-    this.#memberChanges = new MemberChanges({ replica: this.#replica, clock, random, hasWitnessRegister, guardRename });
+    this.#memberChanges = new MemberChanges({ replica: this.#replica, clock, random, guardRename });
     this.#corruptionCheck = new CorruptionCheck({
       clock,
       log,

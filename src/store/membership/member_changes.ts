@@ -5,7 +5,6 @@ import type { Command } from "../replication/command.ts";
 import type { PeerResponse } from "../replication/peer_message.ts";
 import { type LeaderRequest, type Replica, randomId } from "../replication/replica.ts";
 import { StoreError } from "../store.ts";
-import { placeholderWitnessPublicKey } from "../witness/register.ts";
 import type { RenameGuard } from "./peer_discovery.ts";
 
 /** The maximum number of entries by which a learner may lag when it is promoted. */
@@ -21,11 +20,6 @@ export interface MemberChangesOptions {
   readonly replica: Replica;
   readonly clock: Clock;
   readonly random: Random;
-  /**
-   * Whether a witness register is configured. A register is external storage that acts as a witness, so that no witness
-   * process is needed.
-   */
-  readonly hasWitnessRegister: boolean;
   /** Wraps the write that renames a member, and may reject the new name. */
   readonly guardRename?: RenameGuard | undefined;
 }
@@ -45,11 +39,6 @@ export class MemberChanges {
 
   async add(member: NewMember): Promise<Member> {
     if (member.publicKey === "") throw new StoreError("InvalidArgument", "A member needs a public key");
-    if (member.publicKey === placeholderWitnessPublicKey && !this.#options.hasWitnessRegister)
-      throw new StoreError(
-        "InvalidArgument",
-        "Cannot add a register-backed witness: this member has no register configured",
-      );
     // Open the peer port first, so that a port conflict is reported to the caller before the membership changes.
     await this.#replica.openPeers();
     await this.#replica.readBarrier();

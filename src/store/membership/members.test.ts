@@ -574,6 +574,8 @@ describe("a multi-member store", () => {
     expect((await cluster.wait(Promise.all(pendingWrites))).at(-1)).toMatch(/The disks of members .* are full/);
     expect(clock.monotonicMs() - startMs).toBeLessThan(3000);
     const ids = [firstFollower, secondFollower].map(({ store }) => store.status().memberId).sort();
+    // The followers learn it after the leader.
+    await clock.advance(500);
     expect(fullDisksByMember()).toEqual(machines.map(() => ids));
     expect(await cluster.wait(write(0))).toMatch(
       new RegExp(`${firstFollower.name} .*${secondFollower.name}|${secondFollower.name} .*${firstFollower.name}`),

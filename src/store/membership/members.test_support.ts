@@ -4,25 +4,14 @@ import { StoreCluster } from "../../sim/store_cluster.ts";
 import type { EmbeddedStoreOptions } from "../embedded_store.ts";
 import { silentLog } from "../log.test_support.ts";
 import type { Store } from "../store.ts";
-import type { WitnessMessageHandler } from "../witness/register.ts";
 
-/**
- * Creates a cluster of `count` voting members. `witness` is optional external storage that can act as a tie-breaking
- * voter.
- */
+/** Creates a cluster of `count` voting members. */
 export function createCluster(
   count: number,
   seed = 1,
   storeOptions: Partial<EmbeddedStoreOptions> = {},
-  witness?: WitnessMessageHandler,
 ): Promise<StoreCluster> {
-  const options = {
-    clock: new VirtualClock(),
-    random: new SeededRandom(seed),
-    log: silentLog,
-    store: storeOptions,
-    witness,
-  };
+  const options = { clock: new VirtualClock(), random: new SeededRandom(seed), log: silentLog, store: storeOptions };
   return new StoreCluster(options).bootstrap(count);
 }
 

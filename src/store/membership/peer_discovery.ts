@@ -6,7 +6,6 @@ import type { KeyPair } from "../../env/pki.ts";
 import type { Member, MemberDetails } from "../cluster.ts";
 import { type PeerInbox, Peers } from "../replication/peers.ts";
 import { StoreError } from "../store.ts";
-import type { WitnessMessageHandler } from "../witness/register.ts";
 import { writeMembersFile } from "./members_file.ts";
 
 /** A member's identity and its peer network settings. */
@@ -17,11 +16,6 @@ export interface ClusterOptions {
   /** The base64 SHA-256 of the subject public key info of `identity`. */
   readonly publicKey: string;
   readonly self: MemberDetails;
-  /**
-   * External storage that acts as the witness (a voter without data), so that no witness process is needed. All data
-   * members must use the same storage. See `registerBackedMember`.
-   */
-  readonly witness?: WitnessMessageHandler;
   /** Checks whether a member may be renamed. If absent, any name is allowed. */
   readonly guardRename?: RenameGuard;
 }
@@ -102,7 +96,6 @@ export class PeerDiscovery {
       link: cluster.link,
       network: { listen: cluster.listen, identity: cluster.identity, clusterId: () => clusterId },
       publicKey: cluster.publicKey,
-      witness: cluster.witness,
       inbox,
     });
     try {

@@ -4,11 +4,6 @@ import type { PeerLink, PeerLinkOptions, PeerNetwork } from "../../env/peer_link
 import type { Message } from "../../raft/types.ts";
 import type { Member, MemberConnection } from "../cluster.ts";
 import { StoreError } from "../store.ts";
-import {
-  placeholderWitnessPublicKey,
-  RegisterWitnessTransport,
-  type WitnessMessageHandler,
-} from "../witness/register.ts";
 import { decodeFrame, encodeFrame, type PeerFrame, type PeerRequest, type PeerResponse } from "./peer_message.ts";
 
 /** Receives frames and connection events from peers. Each method is called synchronously. */
@@ -60,14 +55,6 @@ export class Peers {
   readonly #inbox: PeerInbox;
   readonly #network: PeerNetwork;
   readonly #selfKey: string;
-  /**
-   * The transport to a register-backed witness. Such a witness has no process. Its state is a single value (a
-   * "register") in external storage.
-   */
-  readonly #registerWitness: RegisterWitnessTransport | undefined;
-  /** The member ID of `#registerWitness`, if the cluster has such a witness. */
-  #registerWitnessId: bigint | undefined;
-  #isClosed = false;
   readonly #keysById = new Map<bigint, string>();
   readonly #idsByKey = new Map<string, bigint>();
   /** The keys of the voting members. */
@@ -94,7 +81,6 @@ export class Peers {
     readonly network: PeerLinkOptions;
     readonly publicKey: string;
     readonly inbox: PeerInbox;
-    readonly witness?: WitnessMessageHandler | undefined;
   }): Promise<Peers> {
     let peers: Peers | undefined;
     const network = await options.link.open(options.network, {
@@ -113,7 +99,6 @@ export class Peers {
       readonly log: Log;
       readonly publicKey: string;
       readonly inbox: PeerInbox;
-      readonly witness?: WitnessMessageHandler | undefined;
     },
     network: PeerNetwork,
   ) {
@@ -122,11 +107,6 @@ export class Peers {
     this.#inbox = options.inbox;
     this.#selfKey = options.publicKey;
     this.#network = network;
-    if (options.witness === undefined) return;
-    const onReply = (reply: Message) => {
-      if (!this.#isClosed) this.#inbox.raft(reply);
-    };
-    this.#registerWitness = new RegisterWitnessTransport({ handleMessage: options.witness, log: options.log, onReply });
   }
 
   get port(): number {
@@ -135,9 +115,7 @@ export class Peers {
 
   /** Replaces the set of peers. */
   setMembers(members: readonly Member[]): void {
-    this.#registerWitnessId = members.find(({ publicKey }) => publicKey === placeholderWitnessPublicKey)?.id;
-    const nonPeerKeys = ["", placeholderWitnessPublicKey, this.#selfKey];
-    const others = members.filter(({ publicKey }) => !nonPeerKeys.includes(publicKey));
+    const others = members.filter(({ publicKey }) => publicKey !== "" && publicKey !== this.#selfKey);
     this.#voterKeys = new Set(others.filter(({ role }) => role !== "learner").map(({ publicKey }) => publicKey));
     this.#witnessKeys = new Set(others.filter(({ role }) => role === "witness").map(({ publicKey }) => publicKey));
     this.#keysById.clear();
@@ -163,15 +141,13 @@ export class Peers {
 
   /** Returns false and drops the frame if the peer is not connected or its send queue is full. */
   sendFrame(to: bigint, frame: PeerFrame): boolean {
-    if (to === this.#registerWitnessId)
-      return frame.kind === "raft" && this.#registerWitness?.send(frame.message) === true;
     const key = this.#keysById.get(to);
     return key !== undefined && this.#network.send(key, encodeFrame(frame));
   }
 
   connections(): MemberConnection[] {
     const status = this.#network.status();
-    const connections = [...this.#keysById].map(([id, key]) => {
+    return [...this.#keysById].map(([id, key]) => {
       const peerStatus = status.find(({ publicKey }) => publicKey === key);
       const { connected = false, address, roundTripMs, rejectsUsAsClone, clone } = peerStatus ?? {};
       const disconnection = connected ? undefined : this.#disconnectedPeers.get(key);
@@ -189,9 +165,6 @@ export class Peers {
         ...(clone && { clone }),
       };
     });
-    if (this.#registerWitnessId === undefined) return connections;
-    const connected = this.#registerWitness?.isReachable === true;
-    return [...connections, { id: this.#registerWitnessId, connected, address: undefined, roundTripMs: undefined }];
   }
 
   /**
@@ -312,7 +285,6 @@ export class Peers {
   }
 
   async close(): Promise<void> {
-    this.#isClosed = true;
     for (const number of [...this.#pendingCalls.keys()])
       this.#takePendingCall(number)?.reject(new StoreError("Unavailable", "The store is closed"));
     await this.#network.close();

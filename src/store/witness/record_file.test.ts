@@ -4,52 +4,36 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Disk } from "../../env/disk.ts";
 import { realDisk } from "../../env/real/fs/disk.ts";
-import type { WitnessRecord } from "../../raft/raft.ts";
+import { emptyWitnessRecord, type WitnessRecord } from "../../raft/raft.ts";
 import { SimulatedDisk } from "../../sim/devices/disk.ts";
 import { SeededRandom } from "../../sim/random.ts";
 import { StoreError } from "../store.ts";
 import { secondCopyOffset, WitnessFile, witnessFilePath } from "./record_file.ts";
-import { MemoryRegister } from "./register.test_support.ts";
-import { type RegisterUnderTest, witnessRegisterContract } from "./register_contract.ts";
 
 const identity = { clusterId: 5n, memberId: 9n };
 /** Builds a record, which is the Raft state of a witness. A witness is a member that votes but stores no data. */
 const recordAt = (term: number, lastIndex: number): WitnessRecord => ({ term, vote: 7n, lastTerm: term, lastIndex });
 
-/** Creates a file-backed register (a compare-and-swap value) that holds a witness's record. */
-async function createFileRegister(
-  disk: Disk,
-  directory: string,
-  dispose: () => void,
-): Promise<RegisterUnderTest<number>> {
+async function expectKeptRecord(disk: Disk, directory: string): Promise<void> {
   await disk.makeDirectory(directory);
-  let file = await WitnessFile.create(disk, directory, identity);
-  return {
-    register: file,
-    reopen: async () => {
-      await file.close();
-      file = await WitnessFile.open(disk, directory);
-      return file;
-    },
-    dispose: async () => {
-      await file.close();
-      dispose();
-    },
-  };
+  const file = await WitnessFile.create(disk, directory, identity);
+  const { record, version } = await file.read();
+  expect(record).toEqual(emptyWitnessRecord);
+  const swaps = [file.swap(version, recordAt(3, 2 ** 40)), file.swap(version, recordAt(4, 1))];
+  expect(await Promise.all(swaps)).toEqual([true, false]);
+  await file.close();
+  const reopened = await WitnessFile.open(disk, directory);
+  expect(reopened.record).toEqual(recordAt(3, 2 ** 40));
+  await reopened.close();
 }
 
-witnessRegisterContract("A witness's record on a simulated disk", () =>
-  createFileRegister(new SimulatedDisk({ random: new SeededRandom(1) }), "/w", () => undefined),
-);
+describe("A witness's record starts empty, and keeps the first of two concurrent writes", () => {
+  test("on a simulated disk", () => expectKeptRecord(new SimulatedDisk({ random: new SeededRandom(1) }), "/w"));
 
-witnessRegisterContract("A witness's record on a real disk", () => {
-  const directory = mkdtempSync(join(tmpdir(), "wherry-witness-"));
-  return createFileRegister(realDisk, join(directory, "w"), () => rmSync(directory, { recursive: true }));
-});
-
-witnessRegisterContract("A witness's record in memory", async () => {
-  const register = new MemoryRegister();
-  return { register, reopen: async () => register, dispose: async () => undefined };
+  test("on a real disk", async () => {
+    const directory = mkdtempSync(join(tmpdir(), "wherry-witness-"));
+    await expectKeptRecord(realDisk, join(directory, "w")).finally(() => rmSync(directory, { recursive: true }));
+  });
 });
 
 describe("A witness's record on a disk", () => {

@@ -1,5 +1,5 @@
 import { type Disk, DiskError, type DiskFile } from "../../env/disk.ts";
-import { emptyWitnessRecord, type WitnessRecord, type WitnessRegister } from "../../raft/raft.ts";
+import { emptyWitnessRecord, type WitnessRecord } from "../../raft/raft.ts";
 import { ByteReader, ByteWriter } from "../bytes.ts";
 import { crc32 } from "../checksum.ts";
 import { StoreError } from "../store.ts";
@@ -87,10 +87,10 @@ function encodeBoth(copy: RecordCopy): Uint8Array {
 }
 
 /**
- * A compare-and-swap register for a witness's record, backed by a file that only this process writes. After a failed
- * write or sync, the contents on disk are unknown, so every call throws until the file is reopened.
+ * A witness's record, in a file that only this process writes. After a failed write or sync, the contents on disk are
+ * unknown, so every call throws until the file is reopened.
  */
-export class WitnessFile implements WitnessRegister<number> {
+export class WitnessFile {
   readonly identity: WitnessIdentity;
   /** Whether one copy was corrupt when the file was opened, and has been rewritten. */
   readonly repaired: boolean;

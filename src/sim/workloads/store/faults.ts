@@ -70,7 +70,7 @@ export class StoreFaults {
   async run(untilMs: number): Promise<void> {
     const sequences = [this.#hostFaults(), this.#hostFaults(), this.#networkFaults()];
     if (this.#cluster.storeOptions.reads === "lease") sequences.push(this.#unreachableLeaderFaults());
-    if (this.#cluster.hasWitness) sequences.push([this.#alternatingOutageFault()]);
+    if (this.#cluster.witness) sequences.push([this.#alternatingOutageFault()]);
     const runningSequences = sequences.map((faults) => this.#runFaultSequence(untilMs, faults));
     const random = this.#sim.random.fork();
     const pendingImage = this.#captureImage(untilMs, random);
@@ -109,7 +109,7 @@ export class StoreFaults {
     const name = "a disk goes back in time";
     this.#sim.trace.note(`fault: ${name}: ${machine.name} to entry ${appliedIndex}`);
     this.counts.set(name, 1);
-    const lagging = this.#cluster.hasWitness ? undefined : random.pick([undefined, ...this.#cluster.machines]);
+    const lagging = this.#cluster.witness ? undefined : random.pick([undefined, ...this.#cluster.machines]);
     if (lagging !== undefined && lagging !== machine) await this.#stopForAWhile(lagging, random);
     // Allow a margin of `maxInFlight` entries, because the image may include writes that were not applied yet.
     const imageLacksEntries = machine.isUp && machine.store.status().appliedIndex > appliedIndex + maxInFlight;
@@ -400,7 +400,7 @@ export class StoreFaults {
   }
 
   #networkFaults(): readonly [Fault, ...Fault[]] {
-    const { network, allMachines, simulatedRegisters } = this.#cluster;
+    const { network, allMachines } = this.#cluster;
     const names = () => allMachines.map(({ name }) => name);
     return [
       {
@@ -421,19 +421,6 @@ export class StoreFaults {
         inject: (random) => {
           network.blockOneWay(this.#randomMember(random).name, this.#randomMember(random).name);
           return () => network.heal();
-        },
-      },
-      {
-        // This has an effect only if the witness is a record in external storage (a "register") instead of a process.
-        name: "the register fails",
-        durationMs: [500, 10_000],
-        inject: (random) => {
-          simulatedRegisters.lossProbability = random.pick([0.1, 0.5, 1]);
-          simulatedRegisters.latencyMs = [1, random.between(20, 2000)];
-          return () => {
-            simulatedRegisters.lossProbability = 0;
-            simulatedRegisters.latencyMs = [1, 20];
-          };
         },
       },
       {

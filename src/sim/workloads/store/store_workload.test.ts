@@ -27,9 +27,7 @@ describe("a store of several members under faults", () => {
     test(`three members, or two and a witness, stay strictly serialisable for every seed from ${first} to ${last}${slow}`, async () => {
       let acknowledged = 0;
       for (let seed = first; seed <= last; seed++) {
-        // A witness votes but stores no data. If `witness` is true, the witness is a process. If it is "register", the
-        // witness is a record in external storage.
-        const witness = seed % 8 === 4 ? "register" : seed % 4 === 0;
+        const witness = seed % 4 === 0;
         const reads = seed % 4 === 1 || seed % 16 > 11 ? "lease" : "quorum";
         const compacts = seed % 3 === 0;
         const { value } = await run(seed, {
@@ -221,7 +219,7 @@ describe("an injected bug is caught", () => {
     const expectedError = /has the alarm CORRUPT|disagree on the state/;
     expect(
       await withPatch(StateMachine.prototype, { apply: applyOutOfOrder }, () =>
-        runUntilCaught(expectedError, options, { likelySeed: 19 }),
+        runUntilCaught(expectedError, options, { likelySeed: 5 }),
       ),
     ).toBe("caught");
   });
@@ -270,7 +268,7 @@ describe("an injected bug is caught", () => {
   test("a suspended leader resumes and serves reads with an expired lease", async () => {
     const neverDetectDrift = () => false;
     const findStaleRead = () =>
-      runUntilCaught(historyViolationError, { ...options, reads: "lease" }, { seeds: 80, likelySeed: 13 });
+      runUntilCaught(historyViolationError, { ...options, reads: "lease" }, { seeds: 80, likelySeed: 16 });
     expect(await withPatch(TickMonitor.prototype, { detectDrift: neverDetectDrift }, findStaleRead)).toBe("caught");
   });
 
@@ -309,7 +307,7 @@ describe("an injected bug is caught", () => {
         return path === witnessFilePath("/witness") ? { ...file, sync: async () => undefined } : file;
       };
     };
-    expect(await runUntilCaught(divergenceError, { ...witnessOptions, prepare }, { seeds: 80, likelySeed: 7 })).toBe(
+    expect(await runUntilCaught(divergenceError, { ...witnessOptions, prepare }, { seeds: 80, likelySeed: 2 })).toBe(
       "caught",
     );
   });
@@ -331,7 +329,7 @@ describe("an injected bug is caught", () => {
     // If a newly started candidate wins the election, the bug may show up as a lost acknowledged write instead of a
     // divergence error. Accept either error.
     const expectedError = new RegExp(`${divergenceError.source}|was acknowledged at revision`);
-    expect(await runUntilCaught(expectedError, { ...witnessOptions, prepare }, { seeds: 80, likelySeed: 34 })).toBe(
+    expect(await runUntilCaught(expectedError, { ...witnessOptions, prepare }, { seeds: 160, likelySeed: 125 })).toBe(
       "caught",
     );
   });

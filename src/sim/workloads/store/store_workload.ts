@@ -29,11 +29,8 @@ import { type Action, checkHistory, type Operation, type WatchRecord } from "./h
 
 export interface StoreWorkloadOptions {
   readonly members: number;
-  /**
-   * Adds a witness: a member that votes but stores no data. If true, the witness is a process. If "register", it is
-   * only a record in external storage.
-   */
-  readonly witness?: boolean | "register";
+  /** Adds a witness: a member that votes but stores no data. */
+  readonly witness?: boolean;
   /** How the leader confirms its leadership for a read: by contacting a quorum, or by relying on its lease. */
   readonly reads?: "quorum" | "lease";
   /** If true, members are removed, and rejoin with an empty disk. */
@@ -120,7 +117,6 @@ class StoreWorkload {
     const { members, seconds, faults = true, prepare } = this.#options;
     await this.#cluster.bootstrap(members, prepare);
     if (this.#options.witness === true) await this.#cluster.addWitness(prepare);
-    if (this.#options.witness === "register") await this.#cluster.addRegisterWitness();
     for (const machine of this.#cluster.allMachines) machine.disk.syncMs = [0.1, 1];
     for (const machine of this.#cluster.allMachines) {
       void this.#supervise(machine, random.fork());
@@ -198,7 +194,7 @@ class StoreWorkload {
       machines.every(
         (machine) =>
           machine.isUp &&
-          machine.store.members().length === allMachines.length + (this.#options.witness === "register" ? 1 : 0) &&
+          machine.store.members().length === allMachines.length &&
           machine.store.members().every(({ role }) => role !== "learner"),
       ) &&
       (witness === undefined || (witness.isUp && isMember(witness.witness.memberId)))
@@ -211,12 +207,10 @@ class StoreWorkload {
    * up, those entries are on only one disk, and corrupting that disk would lose them.
    */
   #isEveryEntryOnTwoDisks(): boolean {
-    const { machines, witness, simulatedRegisters } = this.#cluster;
-    if (!this.#cluster.hasWitness) return true;
+    const { machines, witness } = this.#cluster;
+    if (witness === undefined) return true;
     const states = machines.map(({ store }) => store.status());
-    const id = machines[0]?.store.members().find(({ role }) => role === "witness")?.id ?? 0n;
-    const record = witness?.witness.record ?? simulatedRegisters.recordOf(id);
-    const committed = Math.max(record.lastIndex, ...states.map(({ commitIndex }) => commitIndex));
+    const committed = Math.max(witness.witness.record.lastIndex, ...states.map(({ commitIndex }) => commitIndex));
     return states.every(({ appliedIndex }) => appliedIndex >= committed);
   }
 
