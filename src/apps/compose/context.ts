@@ -119,4 +119,3 @@ export function selectorOf(context: ConversionContext, service: string): Readonl
  * read from a Secret. The names of these variables have this prefix.
  */
 export const secretArgumentPrefix = "WHERRY_SECRET_";
-export const isSecretArgumentVariable = (variable: string): boolean => variable.startsWith(secretArgumentPrefix);

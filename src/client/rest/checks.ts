@@ -9,7 +9,6 @@ import {
   domainText,
   type PortCheck,
   portChecksPath,
-  portProblemText,
 } from "../../wherry_api/networking/checks.ts";
 import { query, type RestClient } from "./api_connection.ts";
 
@@ -51,21 +50,6 @@ export function readPortChecks(
   options: CheckOptions = {},
 ): Promise<PortCheck[]> {
   return readChecks(api, portChecksPath, PortCheckSchema, namespace, options);
-}
-
-/**
- * Explains why a TCP port of a pod accepts no connections. Returns undefined if it does, or if it cannot be checked.
- * `port` is the container's port, not the published one.
- */
-export async function readPortProblem(
-  api: RestClient,
-  pod: { readonly namespace?: string | undefined; readonly name: string },
-  port: number,
-  subject?: string,
-): Promise<string | undefined> {
-  const checks = await readPortChecks(api, pod.namespace, { isFresh: true });
-  const check = checks.find((one) => one.pod === pod.name && one.port === port);
-  return check && portProblemText(check, subject);
 }
 
 /** Returns no checks if the server has an earlier release or cannot check now, and omits those of a later format. */
