@@ -1,38 +1,4 @@
-import { Command } from "@commander-js/extra-typings";
 import type { Cli } from "../../cli.ts";
-import {
-  allNamespacesOption,
-  collect,
-  dryRunOption,
-  fieldSelectorOption,
-  kustomizeOption,
-  outputOption,
-  selectorOption,
-} from "../../flags.ts";
-import { buildMetadataPatch, parseMetadataChanges } from "../../objects/metadata_patch.ts";
-import { patchEach, splitChanges } from "../../objects/patch_each.ts";
+import { metadataCommand } from "./label.ts";
 
-export function define(cli: Cli) {
-  return new Command()
-    .description("Set annotations (KEY=VALUE) or remove them (KEY-)")
-    .argument("<word...>", "TYPE NAME... or TYPE/NAME..., then KEY=VALUE or KEY-")
-    .option("--overwrite", "Overwrite existing values")
-    .option("-f, --filename <file>", "Select the objects listed in this file", collect)
-    .addOption(kustomizeOption)
-    .option("-R, --recursive", "Read the directories given with -f recursively")
-    .option("--all", "Select all objects of this type in the namespace")
-    .addOption(allNamespacesOption)
-    .addOption(selectorOption)
-    .addOption(fieldSelectorOption)
-    .addOption(outputOption)
-    .addOption(dryRunOption)
-    .addHelpText("after", "\nExample:\n  wherry annotate pod web note=checked")
-    .action(async (args, flags) => {
-      const { targets, changes } =
-        flags.filename === undefined ? splitChanges(args) : { targets: [], changes: [...args] };
-      const annotationChanges = parseMetadataChanges(changes);
-      await patchEach(cli, targets, "annotate", flags, "kubectl-annotate", (object) =>
-        buildMetadataPatch(object, "annotations", annotationChanges, flags.overwrite === true),
-      );
-    });
-}
+export const define = (cli: Cli) => metadataCommand(cli, "annotate", "annotations", "note=checked");

@@ -12,9 +12,11 @@ import {
 import { buildMetadataPatch, parseMetadataChanges } from "../../objects/metadata_patch.ts";
 import { patchEach, splitChanges } from "../../objects/patch_each.ts";
 
-export function define(cli: Cli) {
+export const define = (cli: Cli) => metadataCommand(cli, "label", "labels", "colour=blue");
+
+export function metadataCommand(cli: Cli, verb: string, field: "labels" | "annotations", example: string) {
   return new Command()
-    .description("Set labels (KEY=VALUE) or remove them (KEY-)")
+    .description(`Set ${field} (KEY=VALUE) or remove them (KEY-)`)
     .argument("<word...>", "TYPE NAME... or TYPE/NAME..., then KEY=VALUE or KEY-")
     .option("--overwrite", "Overwrite existing values")
     .option("-f, --filename <file>", "Select the objects listed in this file", collect)
@@ -26,13 +28,13 @@ export function define(cli: Cli) {
     .addOption(fieldSelectorOption)
     .addOption(outputOption)
     .addOption(dryRunOption)
-    .addHelpText("after", "\nExample:\n  wherry label pod web colour=blue")
+    .addHelpText("after", `\nExample:\n  wherry ${verb} pod web ${example}`)
     .action(async (args, flags) => {
       const { targets, changes } =
         flags.filename === undefined ? splitChanges(args) : { targets: [], changes: [...args] };
-      const labelChanges = parseMetadataChanges(changes);
-      await patchEach(cli, targets, "label", flags, "kubectl-label", (object) =>
-        buildMetadataPatch(object, "labels", labelChanges, flags.overwrite === true),
+      const parsed = parseMetadataChanges(changes);
+      await patchEach(cli, targets, verb, flags, `kubectl-${verb}`, (object) =>
+        buildMetadataPatch(object, field, parsed, flags.overwrite === true),
       );
     });
 }

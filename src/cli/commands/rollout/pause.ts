@@ -5,9 +5,12 @@ import type { Cli } from "../../cli.ts";
 import { collect, dryRunOption, kustomizeOption, outputOption, selectorOption } from "../../flags.ts";
 import { patchEach } from "../../objects/patch_each.ts";
 
-export function define(cli: Cli) {
+export const define = (cli: Cli) =>
+  pauseCommand(cli, "pause").description("Pause a rollout. Changes to the pod template take effect when you resume it");
+
+export function pauseCommand(cli: Cli, verb: "pause" | "resume") {
+  const paused = verb === "pause";
   return new Command()
-    .description("Pause a rollout. Changes to the pod template take effect when you resume it")
     .argument("[target...]", "deployment NAME... or deployment/NAME...")
     .option("-f, --filename <file>", "Select the Deployments listed in this file", collect)
     .addOption(kustomizeOption)
@@ -15,24 +18,27 @@ export function define(cli: Cli) {
     .addOption(selectorOption)
     .addOption(outputOption)
     .addOption(dryRunOption)
-    .addHelpText("after", "\nExample:\n  wherry rollout pause deployment/web")
+    .addHelpText("after", `\nExample:\n  wherry rollout ${verb} deployment/web`)
     .action((args, flags) =>
       patchEach(
         cli,
         args,
-        "rollout pause",
+        `rollout ${verb}`,
         { ...flags, emptySelectorMatchesAll: true },
         "kubectl-rollout",
         (object, kind) => {
           if (kind !== deploymentKind)
-            throw new Error(`${qualifiedResource(kind)} "${object.metadata?.name}" pausing is not supported`);
+            throw new Error(
+              `${qualifiedResource(kind)} "${object.metadata?.name}" ${paused ? "pausing" : "resuming"} is not supported`,
+            );
           // Safe cast: the server has validated the Deployment's spec.
           const spec = object.spec as { readonly paused?: boolean } | undefined;
-          if (spec?.paused === true) throw new Error(`deployments.apps "${object.metadata?.name}" is already paused`);
+          if ((spec?.paused === true) === paused)
+            throw new Error(`deployments.apps "${object.metadata?.name}" is ${paused ? "already" : "not"} paused`);
           return {
             contentType: "application/strategic-merge-patch+json",
-            patch: { spec: { paused: true } },
-            operation: "paused",
+            patch: { spec: { paused } },
+            operation: `${verb}d`,
           };
         },
       ),
