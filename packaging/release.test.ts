@@ -92,7 +92,11 @@ async function install(kind: "deb" | "archive", flags = ["--yes"], stubs: Readon
     stdin: new Uint8Array(served.get("install.sh") ?? []),
     stderr: "pipe",
   });
-  const [code, out, error] = await Promise.all([child.exited, child.stdout.text(), child.stderr.text()]);
+  const [code, out, error] = await Promise.all([
+    child.exited,
+    new Response(child.stdout).text(),
+    new Response(child.stderr).text(),
+  ]);
   expect(readdirSync(temporary)).toEqual([]);
   return { code, out, error, installed: existsSync(root) ? readFileSync(result) : undefined };
 }

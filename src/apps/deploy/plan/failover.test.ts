@@ -1,4 +1,5 @@
 import { expect, test } from "bun:test";
+import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import { Cluster, planAfter, type ScenarioStep, service, serviceWithVolumes } from "./cluster.test_support.ts";
 
 const withClass = (name: string) => ({
@@ -51,11 +52,11 @@ test.each<[string, ScenarioStep[], RegExp]>([
     [on({ ...plain, imageVolumes: new Map([["db", ["/data"]]]) })],
     /Add "- \/data" to the service's volumes$/,
   ],
-  ["an image's volume with data", [plain, addImageVolume, on(plain)], /deploy that with --no-failover/],
+  ["an image's volume with data", [plain, addImageVolume, on(plain)], /deploy that without --failover/],
   [
     "an image's volume that the running pod does not list",
     [plain, addImageVolume, on(listed)],
-    /deploy that with --no-failover/,
+    /deploy that without --failover/,
   ],
 ])("%s is an obstacle to failover, with a remedy", async (_, history, expected) => {
   expect((await planAfter(history)).problems).toEqual([expect.stringMatching(expected)]);
@@ -74,6 +75,29 @@ test.each([
     copyOf,
   });
   expect(problems).toHaveLength(count);
+});
+
+const convertImageVolume: ScenarioStep = ({ objects }) => {
+  for (const [path, object] of objects)
+    if (object.metadata?.name === "db.image") {
+      const metadata = { ...object.metadata, annotations: {}, labels: { [composeProjectLabel]: "shop" } };
+      objects.set(path, { ...object, metadata, spec: { storageClassName: "replicated-failover" } });
+    }
+};
+
+test.each<[string, ScenarioStep[]]>([
+  ["with failover", [on(plain)]],
+  ["without failover", [plain]],
+  ["in the next deploy too", [plain, { services: service("db", "environment: {A: b}") }]],
+  ["when the file lists it again", [plain, { services: service("db", 'volumes: ["/data"], environment: {A: b}') }]],
+])("a converted volume of an image stays mounted if the file no longer lists it, %s", async (_, later) => {
+  const plan = await planAfter([plain, addImageVolume, listed, convertImageVolume, on(listed), ...later]);
+  expect([plan.problems, plan.hazards]).toEqual([[], []]);
+  const applied = plan.steps.flatMap((step) => (step.type === "apply" ? step.manifest.object : []));
+  expect(JSON.stringify(applied.find(({ kind }) => kind === "Deployment"))).toMatch(
+    /(?=.*"claimName":"db.image")(?=.*"mountPath":"\/data")/,
+  );
+  expect(plan.steps.filter(({ type }) => type === "delete")).toEqual([]);
 });
 
 test("the cost is named when failover is turned on, and only for an app with volumes", async () => {
