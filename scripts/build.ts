@@ -84,18 +84,15 @@ const withoutUnused: BunPlugin = {
   },
 };
 
-/** The packages of Bun itself. The executable already contains the runtime. */
-const runtime = /^(bun|@oven\/.+)$/;
-
-/** The directories of the installed production dependencies. */
+/** The directories of the production dependencies. Optional ones are left out, because they vary between hosts. */
 function neededPackages(): string[] {
-  const lock: { packages: Record<string, { dev?: boolean }> } = JSON.parse(
+  const lock: { packages: Record<string, { dev?: boolean; optional?: boolean }> } = JSON.parse(
     readFileSync(join(root, "package-lock.json"), "utf8"),
   );
   return Object.entries(lock.packages)
-    .filter(([path, { dev }]) => path !== "" && dev !== true && existsSync(join(root, path)))
+    .filter(([path, { dev, optional }]) => path !== "" && !dev && !optional)
     .map(([path]) => [path, path.slice(path.lastIndexOf("node_modules/") + "node_modules/".length)] as const)
-    .filter(([, name]) => !unused.test(name) && !runtime.test(name))
+    .filter(([, name]) => !unused.test(name) && name !== "bun")
     .map(([path]) => path);
 }
 
