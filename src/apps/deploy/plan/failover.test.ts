@@ -93,8 +93,8 @@ test.each<[string, ScenarioStep[]]>([
 ])("a converted volume of an image stays mounted if the file no longer lists it, %s", async (_, later) => {
   const plan = await planAfter([plain, addImageVolume, listed, convertImageVolume, on(listed), ...later]);
   expect([plan.problems, plan.hazards]).toEqual([[], []]);
-  const applied = plan.steps.flatMap((step) => (step.type === "apply" ? step.manifest.object : []));
-  expect(JSON.stringify(applied.find(({ kind }) => kind === "Deployment"))).toMatch(
+  const applied = plan.steps.flatMap((step) => (step.type === "apply" ? step.manifest : []));
+  expect(JSON.stringify(applied.find(({ kind }) => kind.kind === "Deployment")?.object)).toMatch(
     /(?=.*"claimName":"db.image")(?=.*"mountPath":"\/data")/,
   );
   expect(plan.steps.filter(({ type }) => type === "delete")).toEqual([]);
