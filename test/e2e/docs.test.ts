@@ -7,7 +7,8 @@
  * - Only blocks below `<!-- not run: REASON -->` are skipped.
  *
  * Pages whose commands need setup in between are run by other files: backup-and-restore.md and what-survives.md by
- * backup_guide.test.ts, install.md and upgrade.md by systemd.test.ts, and first-site.md by tutorial.test.ts.
+ * backup_guide.test.ts, install.md and upgrade.md by systemd.test.ts, first-site.md by tutorial.test.ts, and
+ * three-servers.md by `bun run three-servers`.
  */
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import { mkdir, writeFile } from "node:fs/promises";

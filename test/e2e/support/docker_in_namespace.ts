@@ -28,7 +28,8 @@ export interface NamespaceOptions {
 export class TestNetwork {
   readonly name: string;
 
-  private constructor(name: string) {
+  /** Refers to a network that `create` makes, perhaps in another process. */
+  constructor(name: string) {
     this.name = name;
   }
 

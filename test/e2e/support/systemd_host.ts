@@ -2,8 +2,18 @@
  * A Debian host with systemd and Docker's own unit, in a systemd-nspawn container. It has its own network, mount and
  * PID namespaces and its own cgroups, and shares only the kernel with this host.
  */
-import { type ChildProcess, spawn } from "node:child_process";
-import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmdirSync, writeFileSync } from "node:fs";
+import { spawn } from "node:child_process";
+import {
+  closeSync,
+  existsSync,
+  mkdirSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmdirSync,
+  writeFileSync,
+} from "node:fs";
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import { cacheDirectory } from "../../../scripts/cache_directory.ts";
@@ -67,16 +77,39 @@ function removeCgroup(directory: string): void {
   rmdirSync(directory);
 }
 
+/** Undefined if the process has exited. */
+function startTimeOf(pid: number): string | undefined {
+  const [state, ...fields] = procFile(pid, "stat")
+    .replace(/^.*\) /, "")
+    .split(" ");
+  return state === "Z" ? undefined : fields[18];
+}
+
+/** With cgroups v1, a frozen process exits only when it is thawed. */
+function thaw(directory: string): void {
+  if (!existsSync(join(directory, "freezer.state"))) return;
+  writeFileSync(join(directory, "freezer.state"), "THAWED");
+  for (const entry of readdirSync(directory, { withFileTypes: true }))
+    if (entry.isDirectory()) thaw(join(directory, entry.name));
+}
+
+export interface HostOptions {
+  /** This machine's directories, by the path at which the host can write to them. */
+  readonly binds?: Readonly<Record<string, string>>;
+  /** If true, the host keeps running when this process exits, and a new SystemdHost of the same name controls it. */
+  readonly outlivesProcess?: boolean;
+}
+
 export class SystemdHost {
   readonly name: string;
   readonly address: string;
   readonly #directory: string;
   readonly #shared: string;
-  #container: ChildProcess | undefined;
-  #output = "";
+  readonly #options: HostOptions;
 
   /** The host keeps its files in `directory`/`name`, and sees `shared` as /shared. */
-  constructor(name: string, address: string, directory: string, shared: string) {
+  constructor(name: string, address: string, directory: string, shared: string, options: HostOptions = {}) {
+    this.#options = options;
     this.name = name;
     this.address = address;
     this.#directory = join(directory, name);
@@ -89,10 +122,12 @@ export class SystemdHost {
     if (!existsSync(baseRoot)) await buildBaseRoot();
   }
 
+  /** Also boots the host after `cutPower`. */
   async create(network: TestNetwork): Promise<void> {
     const { name } = this;
     for (const part of ["root", "work", "docker", "data", "upper/etc/systemd/system/docker.service.d"])
       mkdirSync(join(this.#directory, part), { recursive: true });
+    for (const path of Object.values(this.#options.binds ?? {})) mkdirSync(path, { recursive: true });
     writeFileSync(join(this.#directory, "upper/etc/systemd/system/docker.service.d/cgroups.conf"), dockerDropIn);
     await capture("ip", ["netns", "del", name]);
     await must("ip", ["netns", "add", name]);
@@ -113,13 +148,24 @@ export class SystemdHost {
     return ownCgroups().map((directory) => join(directory, this.name));
   }
 
+  get #pidFile(): string {
+    return join(this.#directory, "nspawn.pid");
+  }
+
+  /** The PID of systemd-nspawn, if it is running. Its start time tells it from a later process with that PID. */
+  get #container(): number | undefined {
+    const [pid, startTime] = existsSync(this.#pidFile) ? readFileSync(this.#pidFile, "utf8").split(" ") : [];
+    return pid !== undefined && startTimeOf(Number(pid)) === startTime ? Number(pid) : undefined;
+  }
+
   get #isRunning(): boolean {
-    return this.#container?.exitCode === null && this.#container.signalCode === null;
+    return this.#container !== undefined;
   }
 
   /** The PID of the host's systemd. */
   get #init(): number {
-    const isInit = (pid: number) => procFile(pid, "status").includes(`\nPPid:\t${this.#container?.pid}\n`);
+    const parent = `\nPPid:\t${this.#container}\n`;
+    const isInit = (pid: number) => procFile(pid, "status").includes(parent);
     const pid = processesInNamespace(this.name).find((one) => isInit(one) && procFile(one, "comm") === "systemd\n");
     if (pid === undefined) throw new Error(`systemd is not running on ${this.name}`);
     return pid;
@@ -149,20 +195,24 @@ export class SystemdHost {
       // Docker's overlay driver cannot use an overlay as its backing file system.
       `--bind=${directory}/docker:/var/lib/docker`,
       `--bind=${directory}/data:/srv`,
+      ...Object.entries(this.#options.binds ?? {}).map(([path, source]) => `--bind=${source}:${path}`),
     ];
     const env = { ...process.env, ...nspawnEnv };
+    const logPath = join(directory, "nspawn.log");
+    const log = openSync(logPath, "w");
     const container = spawn("unshare", ["--mount", "sh", "-ec", script.join("\n"), "sh", ...args], {
       cwd: directory,
       env,
+      stdio: ["ignore", log, log],
+      detached: this.#options.outlivesProcess === true,
     });
-    this.#container = container;
-    for (const stream of [container.stdout, container.stderr])
-      stream.on("data", (chunk) => {
-        this.#output = `${this.#output}${chunk}`.slice(-2000);
-      });
+    container.unref();
+    closeSync(log);
+    writeFileSync(this.#pidFile, `${container.pid} ${startTimeOf(container.pid ?? 0)}`);
     const isUp = async () => (await Bun.sleep(300).then(() => this.attempt("docker version"))).code === 0;
     await eventually(`Docker on ${this.name}`, () => !this.#isRunning || isUp(), 120_000);
-    if (!this.#isRunning) throw new Error(`systemd-nspawn exited: ${this.#output.trim()}`);
+    if (!this.#isRunning)
+      throw new Error(`systemd-nspawn exited: ${readFileSync(logPath, "utf8").slice(-2000).trim()}`);
   }
 
   #enter(script: string): string[] {
@@ -182,7 +232,17 @@ export class SystemdHost {
 
   async #stopWith(signal: string): Promise<void> {
     if (this.#isRunning) await must("bash", ["-c", `kill -${signal} ${this.#init}`]);
-    await eventually(`${this.name} to stop`, () => !this.#isRunning, timeoutMs);
+    const hasStopped = () => {
+      if (signal === "KILL") for (const cgroup of this.#cgroups) thaw(cgroup);
+      return !this.#isRunning;
+    };
+    await eventually(`${this.name} to stop`, hasStopped, timeoutMs);
+  }
+
+  /** Unplugs the host first, so that no other host sees its connections close. It drops no unsynced writes. */
+  async cutPower(network: TestNetwork): Promise<void> {
+    await network.inside("ip", "link", "del", this.name);
+    await this.#stopWith("KILL");
   }
 
   /** Limits the whole host, so that a program in it can use up its memory and not this machine's. */
@@ -210,7 +270,7 @@ export class SystemdHost {
   }
 
   async destroy(): Promise<void> {
-    await this.#stopWith("KILL").catch(() => this.#container?.kill("SIGKILL"));
+    await this.#stopWith("KILL").catch(() => this.#container && process.kill(this.#container, "SIGKILL"));
     await capture("ip", ["netns", "del", this.name]);
     await eventually(`the cgroups of ${this.name} to be empty`, () => {
       for (const cgroup of this.#cgroups) removeCgroup(cgroup);

@@ -4,17 +4,35 @@ import type { Visitor } from "../visitor.ts";
 const [user, password] = ["ada", "made-for-the-test"];
 
 /** Calls the XML-RPC API. `fields` are XML values by name. */
-async function call(visitor: Visitor, method: string, fields: Readonly<Record<string, string>>): Promise<string> {
+async function call(
+  visitor: Visitor,
+  login: readonly string[],
+  method: string,
+  fields: Readonly<Record<string, string>>,
+): Promise<string> {
   const members = Object.entries(fields).map(
     ([name, xml]) => `<member><name>${name}</name><value>${xml}</value></member>`,
   );
-  const values = ["1", user, password, `<struct>${members.join("")}</struct>`];
+  const values = ["1", ...login, `<struct>${members.join("")}</struct>`];
   const params = values.map((xml) => `<param><value>${xml}</value></param>`).join("");
   const request = `<methodCall><methodName>${method}</methodName><params>${params}</params></methodCall>`;
   const response = await visitor.read("/xmlrpc.php", ["--data-binary", request]);
   if (response.includes("<fault>")) throw new Error(`${method} failed: ${response}`);
   return response;
 }
+
+export const publishAs =
+  (...login: [user: string, password: string]): RealApp["publish"] =>
+  async (visitor, title, text) => {
+    const post = await call(visitor, login, "wp.newPost", {
+      post_title: title,
+      post_content: text,
+      post_status: "publish",
+    });
+    const bits = `<base64>${btoa(text)}</base64>`;
+    const upload = await call(visitor, login, "wp.uploadFile", { name: `${title}.txt`, type: "text/plain", bits });
+    return [`/?p=${/<string>(\d+)</.exec(post)?.[1]}`, `${/\/wp-content\/uploads\/[^<]+/.exec(upload)?.[0]}`];
+  };
 
 export const wordpress: RealApp = {
   name: "wordpress",
@@ -35,12 +53,7 @@ export const wordpress: RealApp = {
     await visitor.submit("/wp-login.php", { log: user, pwd: password });
   },
 
-  async publish(visitor, title, text) {
-    const post = await call(visitor, "wp.newPost", { post_title: title, post_content: text, post_status: "publish" });
-    const bits = `<base64>${btoa(text)}</base64>`;
-    const upload = await call(visitor, "wp.uploadFile", { name: `${title}.txt`, type: "text/plain", bits });
-    return [`/?p=${/<string>(\d+)</.exec(post)?.[1]}`, `${/\/wp-content\/uploads\/[^<]+/.exec(upload)?.[0]}`];
-  },
+  publish: publishAs(user, password),
 
   // Debian has one version of WordPress, so the update is the usual change of its upload limit.
   version: async (visitor) =>

@@ -4,12 +4,11 @@
  */
 
 import assert from "node:assert/strict";
-import { cp, mkdir, mkdtemp, readFile, rename, writeFile } from "node:fs/promises";
+import { mkdir, mkdtemp, readFile, rename, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { writePackages } from "../../../packaging/packages.ts";
 import { installMissing } from "../../../scripts/docker.ts";
-import { debianDocker, pathForBuilds } from "../../../scripts/docker_releases.ts";
 import { ArchiveRegistry } from "../../e2e/support/archive_registry.ts";
 import { capture, eventually, must } from "../../e2e/support/command.ts";
 import { DocPage } from "../../e2e/support/doc_page.ts";
@@ -20,6 +19,7 @@ import { buildImages } from "../load_images.ts";
 import type { RealApp } from "../real_app.ts";
 import { Visitor } from "../visitor.ts";
 import { quoted } from "../year/host.ts";
+import { installTools, shareTools } from "./host_tools.ts";
 import { Ipv6Internet } from "./ipv6_internet.ts";
 
 const timeoutMs = 900_000;
@@ -115,9 +115,7 @@ export class FreshServer {
   /** The host has no internet access, so it gets the recommended packages and `images` from this machine. */
   async install(images: RealApp["images"]): Promise<void> {
     const shared = this.#shared;
-    await cp(debianDocker("trixie"), join(shared, "docker"), { recursive: true });
-    await cp(join(pathForBuilds().split(":")[0] ?? "", "docker-buildx"), join(shared, "docker-buildx"));
-    await cp(Bun.which("restic") ?? "restic", join(shared, "restic"), { dereference: true });
+    await shareTools(shared);
     writePackages(executable, shared, [], { compress: false });
     const hasImages = Object.keys(images).length > 0;
     const built = hasImages ? buildImages(images) : {};
@@ -156,11 +154,8 @@ export class FreshServer {
   async #boot(): Promise<void> {
     await this.#host.create(this.network);
     await this.#internet?.point(this.#domain, this.address);
-    // Debian 12's Docker cannot start a builder if this machine lacks any capability.
     await this.#host.run(`${this.#internet?.hostSetup ?? ""}
-      for path in /shared/docker/*; do install $path "$(command -v $(basename $path))"; done
-      install /shared/docker-buildx /shared/restic /usr/local/bin
-      systemctl restart containerd docker
+      ${installTools}
       # Gitea mounts this file, and the host has no tzdata.
       echo Etc/UTC >/etc/timezone
       mkdir -p /srv/backups /mnt/backups

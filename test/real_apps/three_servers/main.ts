@@ -1,0 +1,85 @@
+/** Grows from one server to three on hosts with systemd, and loses each in turn. It is run by hand. */
+import { existsSync, mkdirSync, mkdtempSync, readdirSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join, resolve } from "node:path";
+import { parseArgs } from "node:util";
+import { executable } from "../../e2e/support/node_under_test.ts";
+import { Lab, type Stages } from "./lab.ts";
+import { tutorialStages } from "./tutorial.ts";
+import { visitorStages } from "./visitors.ts";
+
+const scenarios = new Map<string, Stages>([
+  ["three", { ...tutorialStages("server"), ...visitorStages }],
+  ["witness", tutorialStages("witness")],
+]);
+const usage = `Usage: [FROM=EXECUTABLE] bun run three-servers [SCENARIO...] [--keep DIR [--until STAGE | --down]]
+
+Needs root, Debian, Docker and dist/wherry. FROM is an earlier release, which deploys the sites (default: dist/wherry).
+
+Scenarios and their stages (default: all):
+${[...scenarios].map(([name, stages]) => `  ${name.padEnd(10)}${Object.keys(stages).join(", ")}`).join("\n")}
+
+Options:
+  --keep DIR     Leave the hosts running in DIR/SCENARIO, and continue after the last stage that has passed there
+  --until STAGE  Stop after this stage
+  --down         Remove the hosts that were kept`;
+
+function usageError(text: string): never {
+  console.error(`error: ${text}\n\n${usage}`);
+  process.exit(2);
+}
+
+function parse() {
+  try {
+    const options = { keep: { type: "string" }, until: { type: "string" }, down: { type: "boolean" } } as const;
+    return parseArgs({ allowPositionals: true, options });
+  } catch (error) {
+    usageError(error instanceof Error ? error.message : String(error));
+  }
+}
+
+/** Prints each stage's result, and resolves to whether all have passed. */
+async function runStages(name: string, stages: Stages, lab: Lab, lastStage: string | undefined): Promise<boolean> {
+  for (const [title, stage] of Object.entries(stages)) {
+    if (!lab.notes.passedStages.includes(title)) {
+      const startMs = performance.now();
+      try {
+        await stage(lab);
+      } catch (error) {
+        console.error(`FAILED ${name}: ${title}\n`, error, `\n\n${await lab.describe()}`);
+        return false;
+      }
+      lab.notes.passedStages.push(title);
+      lab.saveNotes();
+      console.log(`ok ${name}: ${title} (${Math.round((performance.now() - startMs) / 1000)} s)`);
+    }
+    if (title === lastStage) break;
+  }
+  return true;
+}
+
+const { values, positionals } = parse();
+const { keep, until, down } = values;
+const chosen = (positionals.length > 0 ? positionals : [...scenarios.keys()]).map((name) => {
+  const stages = scenarios.get(name) ?? usageError(`unknown scenario "${name}"`);
+  if (until !== undefined && !(until in stages)) usageError(`the scenario ${name} has no stage "${until}"`);
+  return { name, stages };
+});
+if (keep === undefined && down) usageError("--down needs --keep DIR");
+for (const path of [executable, process.env.FROM ?? executable])
+  if (!existsSync(path)) usageError(`cannot find ${path}`);
+
+for (const { name, stages } of chosen) {
+  const directory = keep === undefined ? mkdtempSync(join(tmpdir(), "wherry-three-")) : resolve(keep, name);
+  mkdirSync(directory, { recursive: true });
+  const entries = readdirSync(directory);
+  if (entries.length > 0 && !entries.includes("notes.json"))
+    usageError(`${directory} has other files: name another directory`);
+  const lab = new Lab(directory);
+  lab.saveNotes();
+  const interrupt = () => void lab.destroy().finally(() => process.exit(130));
+  if (keep === undefined) process.once("SIGINT", interrupt);
+  if (!down && !(await runStages(name, stages, lab, until))) process.exitCode = 1;
+  if (keep === undefined || down) await lab.destroy();
+  process.off("SIGINT", interrupt);
+}
