@@ -188,6 +188,8 @@ export class SystemdHost {
     const args = [
       ...nspawnFlags,
       "--boot",
+      // Otherwise each boot replaces the file with that of this machine.
+      "--resolv-conf=off",
       `--machine=${this.name}`,
       `--directory=${directory}/root`,
       `--network-namespace-path=/var/run/netns/${this.name}`,

@@ -31,6 +31,8 @@ export class Internet {
   async start(): Promise<void> {
     const file = (name: string) => join(this.#directory, name);
     await this.#network.inside("ip", "link", "set", "lo", "up");
+    // A bridge otherwise takes the hardware address of a port, and changes it when that host is unplugged.
+    await this.#network.inside("ip", "link", "set", "wharf0", "address", "02:00:00:00:00:01");
     await this.#network.inside("ip", "address", "add", `${router}/24`, "dev", "wharf0");
     const rules = "ip saddr != 192.0.2.0/24 drop; ip daddr != 192.0.2.0/24 drop;";
     await this.#filter("cloud", rules);

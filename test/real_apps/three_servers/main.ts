@@ -1,10 +1,10 @@
 /** Grows from one server to three on hosts with systemd, and loses each in turn. It is run by hand. */
 import { existsSync, mkdirSync, mkdtempSync, readdirSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { loadavg, tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { executable } from "../../e2e/support/node_under_test.ts";
-import { Lab, type Stages } from "./lab.ts";
+import { earlierCommit, Lab, type Stages } from "./lab.ts";
 import { tutorialStages } from "./tutorial.ts";
 import { visitorStages } from "./visitors.ts";
 
@@ -14,7 +14,8 @@ const scenarios = new Map<string, Stages>([
 ]);
 const usage = `Usage: [FROM=EXECUTABLE] bun run three-servers [SCENARIO...] [--keep DIR [--until STAGE | --down]]
 
-Needs root, Debian, Docker and dist/wherry. FROM is an earlier release, which deploys the sites (default: dist/wherry).
+Needs root, Debian, Docker and dist/wherry. FROM is the earlier release that deploys the sites (default: commit
+${earlierCommit}, which is built from Git).
 
 Scenarios and their stages (default: all):
 ${[...scenarios].map(([name, stages]) => `  ${name.padEnd(10)}${Object.keys(stages).join(", ")}`).join("\n")}
@@ -51,7 +52,8 @@ async function runStages(name: string, stages: Stages, lab: Lab, lastStage: stri
       }
       lab.notes.passedStages.push(title);
       lab.saveNotes();
-      console.log(`ok ${name}: ${title} (${Math.round((performance.now() - startMs) / 1000)} s)`);
+      const seconds = Math.round((performance.now() - startMs) / 1000);
+      console.log(`ok ${name}: ${title} (${seconds} s, load ${loadavg()[0]?.toFixed(1)})`);
     }
     if (title === lastStage) break;
   }

@@ -10,7 +10,10 @@ import type { Lab, Write } from "./lab.ts";
 export const [wagtailDomain, wordpressDomain] = ["www.example.com", "blog.example.com"];
 
 interface Read {
+  readonly startMs: number;
   readonly endMs: number;
+  /** 0 if there was no response. */
+  readonly status: number;
   readonly isOk: boolean;
 }
 
@@ -28,7 +31,8 @@ export class Site {
     this.#visitor = lab.visitor(domain, addresses[0] ?? "");
     this.#visitor.timeoutSeconds = 40;
     this.#reader = lab.visitor(domain, addresses[0] ?? "", "reader");
-    this.#reader.timeoutSeconds = 10;
+    // A visitor who has no other address to try waits longer than a request is held.
+    this.#reader.timeoutSeconds = addresses.length > 1 ? 5 : 40;
   }
 
   async logIn(): Promise<void> {
@@ -47,12 +51,13 @@ export class Site {
 
   /** After a failure, the visitors try the domain's next address, as a browser does. */
   async read(): Promise<Read> {
+    const startMs = Date.now();
     const { status } = await this.#reader.request("/");
     if (status === 0) {
       const next = this.#addresses.indexOf(this.#reader.address) + 1;
       this.#reader.address = this.#visitor.address = this.#addresses[next % this.#addresses.length] ?? "";
     }
-    return { endMs: Date.now(), isOk: status === 200 };
+    return { startMs, endMs: Date.now(), status, isOk: status === 200 };
   }
 
   async missing(writes: readonly Write[]): Promise<Write[]> {
@@ -105,4 +110,11 @@ export async function whileVisited(sites: readonly Site[], work: () => Promise<v
 export function longestOutageSeconds({ reads }: Visits): number {
   const times = reads.filter(({ isOk }) => isOk).map(({ endMs }) => endMs);
   return Math.round(Math.max(0, ...times.slice(1).map((atMs, index) => atMs - (times[index] ?? atMs))) / 1000);
+}
+
+/** One line for each read that has failed, to compare with the servers' logs. */
+export function describeFailures({ reads }: Visits): string[] {
+  return reads
+    .filter(({ isOk }) => !isOk)
+    .map(({ startMs, endMs, status }) => `${new Date(startMs).toISOString()}: ${status} after ${endMs - startMs} ms`);
 }

@@ -1,11 +1,12 @@
 /** Follows docs/tutorials/three-servers.md, with a third server or with a witness. */
 import assert from "node:assert/strict";
+import { maxHoldMs } from "../../../src/wherry_api/networking/holds.ts";
 import { DocPage } from "../../e2e/support/doc_page.ts";
 import type { SystemdHost } from "../../e2e/support/systemd_host.ts";
 import { password, username } from "../apps/wagtail.ts";
 import { buildImages } from "../load_images.ts";
 import type { Lab, Stages } from "./lab.ts";
-import { longestOutageSeconds, Site, wagtailDomain, whileVisited, wordpressDomain } from "./sites.ts";
+import { describeFailures, longestOutageSeconds, Site, wagtailDomain, whileVisited, wordpressDomain } from "./sites.ts";
 
 const domains = [wagtailDomain, wordpressDomain];
 const allSurvive = "all 2 apps survive the loss of any one server\n";
@@ -27,7 +28,10 @@ const sitesAt = (lab: Lab, hosts: readonly SystemdHost[]) =>
       ),
   );
 
-/** Runs `work` under visits, and checks the writes. Only those shortly before the time that it returns may be lost. */
+/**
+ * Runs `work` under visits, and resolves to the reads that have failed. No write may be lost, unless `work` returns the
+ * time of a power cut. Then only those shortly before that time may be.
+ */
 async function underVisits(lab: Lab, hosts: readonly SystemdHost[], work: () => Promise<number | undefined>) {
   let cutMs: number | undefined;
   const all = await whileVisited(sitesAt(lab, hosts), async () => {
@@ -35,7 +39,9 @@ async function underVisits(lab: Lab, hosts: readonly SystemdHost[], work: () => 
   });
   for (const visits of all) {
     const { site, writes, reads } = visits;
-    const lost = await site.missing([...lab.notes.writes, ...writes]);
+    // The last stage reads all earlier writes.
+    const earlier = lab.notes.writes.filter(({ domain }) => domain === site.domain).slice(-4);
+    const lost = await site.missing([...earlier, ...writes]);
     const mayBeLost = (atMs: number) => cutMs !== undefined && atMs <= cutMs && cutMs - atMs <= maxLossMs;
     assert.deepEqual(
       lost.filter(({ atMs }) => !mayBeLost(atMs)),
@@ -43,11 +49,17 @@ async function underVisits(lab: Lab, hosts: readonly SystemdHost[], work: () => 
       `${site.domain} has lost acknowledged writes`,
     );
     lab.notes.writes = [...lab.notes.writes, ...writes].filter((write) => !lost.includes(write));
-    const failed = reads.filter(({ isOk }) => !isOk).length;
+    const failures = describeFailures(visits);
     console.log(
-      `   ${site.domain}: at most ${longestOutageSeconds(visits)} s between two answers, ${failed} of ${reads.length} reads failed, ${lost.length} of ${writes.length} writes lost`,
+      `   ${site.domain}: at most ${longestOutageSeconds(visits)} s between two answers, ${failures.length} of ${reads.length} reads failed, ${lost.length} of ${writes.length} writes lost`,
     );
+    if (process.env.VERBOSE) console.log(failures.join("\n"));
   }
+  return all.flatMap(describeFailures);
+}
+
+async function withoutFailures(lab: Lab, host: SystemdHost, work: () => Promise<undefined>): Promise<void> {
+  assert.deepEqual(await underVisits(lab, [host], work), [], "reads have failed");
 }
 
 async function deploySites(lab: Lab): Promise<void> {
@@ -86,7 +98,7 @@ export function tutorialStages(third: "server" | "witness"): Stages {
       return Date.now();
     });
     assert.match((await survivor.attempt("wherry status")).stdout, new RegExp(`^Unreachable: +${lost.name}`, "m"));
-    await underVisits(lab, servers.toReversed(), async () => {
+    await withoutFailures(lab, survivor, async () => {
       await lost.create(lab.network);
       await lab.untilStatus(survivor, allSurvive);
     });
@@ -94,10 +106,11 @@ export function tutorialStages(third: "server" | "witness"): Stages {
   return {
     async install(lab) {
       const [first] = lab.hosts;
+      const earlier = process.env.FROM ?? (await lab.buildEarlierRelease());
       await lab.create();
       await lab.loadImages(first, buildImages(images));
       const script = new DocPage("tutorials/first-site").script("apt install");
-      await lab.install(first, lab.sharePackage("earlier", process.env.FROM), script);
+      await lab.install(first, lab.sharePackage("earlier", earlier), script);
       await lab.untilStatus(first, "single server");
     },
 
@@ -107,7 +120,7 @@ export function tutorialStages(third: "server" | "witness"): Stages {
       const [first] = lab.hosts;
       const directory = lab.sharePackage("current");
       await lab.untilStatus(first, "last taken");
-      await underVisits(lab, [first], async () => {
+      await withoutFailures(lab, first, async () => {
         await lab.install(first, directory, lab.tutorial.script("systemctl restart"));
         await lab.untilStatus(first, "single server");
       });
@@ -117,7 +130,7 @@ export function tutorialStages(third: "server" | "witness"): Stages {
       const [first, second, last] = lab.hosts;
       for (const host of [second, last])
         await lab.install(host, "/shared/current", lab.tutorial.command("apt install"));
-      await underVisits(lab, [first], async () => {
+      await withoutFailures(lab, first, async () => {
         await lab.join(second, "server");
         await lab.join(last, third);
         await lab.untilStatus(first, "tolerates the loss of 1 more");
@@ -134,7 +147,15 @@ export function tutorialStages(third: "server" | "witness"): Stages {
 
     async failover(lab) {
       const [first] = lab.hosts;
-      await underVisits(lab, [first], async () => void (await lab.run(first, lab.tutorial.script("--failover"))));
+      let output = "";
+      const failures = await underVisits(lab, [first], async () => {
+        output = await lab.run(first, lab.tutorial.script("--failover"));
+      });
+      const stops = [...output.matchAll(/after a stop of (\d+) s/g)].map(([, seconds]) => Number(seconds));
+      console.log(`   the apps were stopped for ${stops.join(" s and ")} s`);
+      assert.equal(stops.length, domains.length, output);
+      // A hold has a time limit, which an overloaded machine can exceed.
+      if (Math.max(...stops) * 1000 < maxHoldMs) assert.deepEqual(failures, [], "reads have failed");
       for (const domain of domains)
         await lab.internet.point(
           domain,
