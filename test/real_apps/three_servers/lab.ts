@@ -139,15 +139,20 @@ export class Lab {
     return stdout;
   }
 
-  /** Waits until `wherry status` exits with 0, and has `text`. */
+  /** Waits until `wherry status` has `text` and no problem. */
   async untilStatus(host: SystemdHost, text: string): Promise<void> {
+    let printed = "";
     const check = async () => {
-      const status = await host
-        .run("wherry status")
-        .catch((error) => Bun.sleep(3000).then(() => Promise.reject(error)));
-      if (status.includes(text)) return true;
+      const { code, stdout, stderr } = await host.attempt("wherry status");
+      // The hosts share this machine's disk, so its growth is not theirs.
+      const problems = stdout.match(/^Problem:.*/gm) ?? [];
+      const isWell = code === 0 || (problems.length > 0 && problems.every((line) => line.includes(" grows by ")));
+      if (isWell && stdout.includes(text)) return true;
+      const summary = stdout.match(/^(Cluster|Survival|Problem):.*/gm)?.join("\n") ?? stderr;
+      if (process.env.VERBOSE && summary !== printed) console.log(`waiting for "${text.trim()}":\n${summary}`);
+      printed = summary;
       await Bun.sleep(3000);
-      throw new Error(status);
+      throw new Error(stdout + stderr);
     };
     await eventually(`"${text}" in the status`, check, 420_000);
   }
@@ -167,7 +172,7 @@ export class Lab {
 
   /** What explains a failure. */
   async describe(): Promise<string> {
-    const script = "wherry status || true; journalctl -n 25 -u wherry -u wherry-witness";
+    const script = "wherry status || true; journalctl -o cat -u wherry -u wherry-witness | grep -v slow | tail";
     const texts = this.hosts.map(async (host) => `${host.name}:\n${await this.run(host, script).catch(String)}`);
     return (await Promise.all(texts)).join("\n");
   }

@@ -32,7 +32,7 @@ export class Site {
     this.#visitor.timeoutSeconds = 40;
     this.#reader = lab.visitor(domain, addresses[0] ?? "", "reader");
     // A visitor who has no other address to try waits longer than a request is held.
-    this.#reader.timeoutSeconds = addresses.length > 1 ? 5 : 40;
+    this.#reader.timeoutSeconds = addresses.length > 1 ? 20 : 40;
   }
 
   async logIn(): Promise<void> {
@@ -52,7 +52,7 @@ export class Site {
   /** After a failure, the visitors try the domain's next address, as a browser does. */
   async read(): Promise<Read> {
     const startMs = Date.now();
-    const { status } = await this.#reader.request("/");
+    const { status } = await this.#reader.request("/", this.#addresses.length > 1 ? ["--connect-timeout", "5"] : []);
     if (status === 0) {
       const next = this.#addresses.indexOf(this.#reader.address) + 1;
       this.#reader.address = this.#visitor.address = this.#addresses[next % this.#addresses.length] ?? "";

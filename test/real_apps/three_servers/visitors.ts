@@ -75,11 +75,12 @@ const lose = (index: 0 | 1 | 2) => async (lab: Lab) => {
   await setRecords(lab, lab.hosts);
 };
 
-/** They continue on the tutorial's three servers, with a small app that has no data. */
+/** They continue on the tutorial's three servers, with a small app that has no data in place of its sites. */
 export const visitorStages: Stages = {
   async "ways-set-up"(lab) {
     const guide = new DocPage("guides/high-availability");
     const proxyProtocol = guide.inline("PROXY_PROTOCOL_FROM", { ADDRESS: loadBalancerAddress });
+    await lab.run(lab.hosts[0], "wherry compose -p mysite stop; wherry compose -p wordpress stop");
     await lab.internet.startCa(certificateSeconds);
     await lab.internet.startLoadBalancer(guide.blocks.find(({ text }) => text.includes("httpchk"))?.text ?? "");
     for (const host of lab.hosts) {
