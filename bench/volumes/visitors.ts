@@ -16,11 +16,16 @@ const service = (script: string) => ({
   expose: ["80"],
   command: ["sh", "-c", `${script}; trap exit TERM; sleep 86400 & wait`],
 });
+/** A CGI script, because not every build of busybox has a proxy. Compose turns `$$` into `$`. */
+const relay = `#!/bin/sh
+page=$$(timeout 5 wget -qO- http://files/) || printf "HTTP/1.0 502 Bad Gateway\\r\\n"
+printf "Content-Type: text/plain\\r\\n\\r\\n%s" "$$page"`;
+const startRelay = 'mkdir -p /www/cgi-bin; cd /www; printf %s "$$RELAY" >cgi-bin/index.cgi; chmod +x cgi-bin/*; httpd';
 /** `web` has no data, and passes each request to `files`, so a page needs both. */
 const composeFile = {
   services: {
-    web: { ...service("echo P:/:http://files/ >/proxy.conf; httpd -c /proxy.conf"), depends_on: ["files"] },
-    files: { ...service("httpd -h /data"), volumes: ["data:/data"] },
+    web: { ...service(startRelay), environment: { RELAY: relay }, depends_on: ["files"] },
+    files: { ...service("touch /data/index.html; httpd -h /data"), volumes: ["data:/data"] },
   },
   volumes: { data: {} },
 };

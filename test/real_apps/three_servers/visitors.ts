@@ -14,6 +14,10 @@ const certificateSeconds = 90;
 const allAreUp = "3 of 3 voting members connected";
 const addressesOf = (hosts: readonly SystemdHost[]) => hosts.map(({ address }) => address);
 
+/** A request that is on its way to a server when that is lost gets no answer, so the visitor soon tries again. */
+const visitorOf = (lab: Lab, domain: string, address: string): Visitor =>
+  Object.assign(lab.visitor(domain, address), { timeoutSeconds: 5 });
+
 /** curl tries the addresses of `records` in the order of `hosts`. */
 function visitorsOf(lab: Lab, hosts: readonly SystemdHost[] = lab.hosts): Visitor[] {
   const addresses = {
@@ -21,9 +25,7 @@ function visitorsOf(lab: Lab, hosts: readonly SystemdHost[] = lab.hosts): Visito
     [records]: addressesOf(hosts).join(),
     [balanced]: loadBalancerAddress,
   };
-  return Object.entries(addresses).map(([domain, address]) =>
-    Object.assign(lab.visitor(domain, address), { timeoutSeconds: 5 }),
-  );
+  return Object.entries(addresses).map(([domain, address]) => visitorOf(lab, domain, address));
 }
 
 /** Resolves to the time of the first of ten answers in a row, which have passed through every server in use. */
@@ -58,15 +60,16 @@ const lose = (index: 0 | 1 | 2) => async (lab: Lab) => {
   const lost = lab.hosts[index];
   const others = lab.hosts.filter((host) => host !== lost);
   const heldAddress = (await lost.run("ip -o address")).includes(`${floatingAddress}/`);
-  await lost.cutPower(lab.network);
   const cutMs = Date.now();
+  await lost.cutPower(lab.network);
+  const offMs = Date.now();
   const measure = async (visitor: Visitor) =>
     console.log(
       `   ${visitor.origin} answers ${Math.round(((await untilSteady(visitor)) - cutMs) / 1000)} s after the loss`,
     );
   await Promise.all(visitorsOf(lab, [lost, ...others]).map(measure));
   await setRecords(lab, others);
-  await Promise.all(visitorsOf(lab, others).map((visitor) => untilIssuedAfter(visitor, cutMs + 5000)));
+  await Promise.all(visitorsOf(lab, others).map((visitor) => untilIssuedAfter(visitor, offMs + 5000)));
   console.log(
     `   every certificate was renewed without ${lost.name}${heldAddress ? ", which held the floating address" : ""}`,
   );
@@ -127,7 +130,7 @@ export const visitorStages: Stages = {
     await lab.internet.whileCutOff(last.address, async () => {
       await eventually("the health check to fail", async () => (await statusOf(10256, "/readyz")) === "503");
       assert.equal(await statusOf(10256, "/healthz"), "200");
-      await untilSteady(lab.visitor(balanced, loadBalancerAddress));
+      await untilSteady(visitorOf(lab, balanced, loadBalancerAddress));
     });
     await eventually("the health check to pass", async () => (await statusOf(10256, "/readyz")) === "200");
     await lab.untilStatus(first, allAreUp);
