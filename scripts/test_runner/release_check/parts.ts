@@ -58,6 +58,7 @@ export const releaseParts: readonly ReleasePart[] = [
   runner("slow", "micromamba"),
   script("failover", imageTools),
   script("gateway-conformance", ["go"]),
+  script("three-servers", imageTools),
   script("year", imageTools),
   script("kubernetes-conformance", ["go", "image builders"]),
   runner("release", "traefik", ...imageTools),

@@ -1,6 +1,6 @@
 /** Three hosts with systemd on one switch. Its directory has all its state, so that a later process can continue. */
 import assert from "node:assert/strict";
-import { existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
 import { writePackages } from "../../../packaging/packages.ts";
@@ -9,7 +9,7 @@ import { capture, eventually, must } from "../../e2e/support/command.ts";
 import { DocPage } from "../../e2e/support/doc_page.ts";
 import { TestNetwork } from "../../e2e/support/docker_in_namespace.ts";
 import { killHost } from "../../e2e/support/host_processes.ts";
-import { executable, root } from "../../e2e/support/node_under_test.ts";
+import { executable } from "../../e2e/support/node_under_test.ts";
 import { SystemdHost } from "../../e2e/support/systemd_host.ts";
 import { installTools, shareTools } from "../journeys/host_tools.ts";
 import { Visitor } from "../visitor.ts";
@@ -25,8 +25,6 @@ export type Write = z.infer<typeof Notes>["writes"][number];
 
 export type Stages = Readonly<Record<string, (lab: Lab) => Promise<void>>>;
 
-/** The commit whose release deploys the sites. */
-export const earlierCommit = "cde1889";
 const timeoutMs = 1_800_000;
 const passphrase = "WHERRY_BACKUP_PASSPHRASE='a passphrase made for the test'";
 /** systemd-nspawn gives a host an empty /dev, and replicated volumes need a loop device. */
@@ -87,17 +85,6 @@ export class Lab {
         echo '${loopDevices}' >/etc/tmpfiles.d/loop.conf; systemd-tmpfiles --create /etc/tmpfiles.d/loop.conf
         ${installTools}`);
     }
-  }
-
-  /** Resolves to the path of the earlier release's executable. */
-  async buildEarlierRelease(): Promise<string> {
-    const cwd = join(this.#directory, earlierCommit);
-    mkdirSync(cwd);
-    await must("git", ["-C", root, "archive", "--output", `${cwd}.tar`, earlierCommit], { timeoutMs });
-    await must("tar", ["-xf", `${cwd}.tar`], { cwd, timeoutMs });
-    symlinkSync(join(root, "node_modules"), join(cwd, "node_modules"));
-    await must(process.execPath, ["scripts/build.ts", "--outfile", join(cwd, "wherry")], { cwd, timeoutMs });
-    return join(cwd, "wherry");
   }
 
   /** Packages an executable, and returns the directory in which the hosts find the package. */

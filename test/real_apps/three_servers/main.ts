@@ -3,8 +3,9 @@ import { existsSync, mkdirSync, mkdtempSync, readdirSync } from "node:fs";
 import { loadavg, tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
+import { previousRelease } from "../../../scripts/earlier_releases.ts";
 import { executable } from "../../e2e/support/node_under_test.ts";
-import { earlierCommit, Lab, type Stages } from "./lab.ts";
+import { Lab, type Stages } from "./lab.ts";
 import { tutorialStages } from "./tutorial.ts";
 import { visitorStages } from "./visitors.ts";
 
@@ -15,7 +16,7 @@ const scenarios = new Map<string, Stages>([
 const usage = `Usage: [FROM=EXECUTABLE] bun run three-servers [SCENARIO...] [--keep DIR [--until STAGE | --down]]
 
 Needs root, Debian, Docker and dist/wherry. FROM is the earlier release that deploys the sites (default: commit
-${earlierCommit}, which is built from Git).
+${previousRelease}, which is built from Git).
 
 Scenarios and their stages (default: all):
 ${[...scenarios].map(([name, stages]) => `  ${name.padEnd(10)}${Object.keys(stages).join(", ")}`).join("\n")}

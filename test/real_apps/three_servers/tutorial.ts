@@ -1,7 +1,9 @@
 /** Follows docs/tutorials/three-servers.md, with a third server or with a witness. */
 import assert from "node:assert/strict";
+import { previousRelease } from "../../../scripts/earlier_releases.ts";
 import { maxHoldMs } from "../../../src/wherry_api/networking/holds.ts";
 import { DocPage } from "../../e2e/support/doc_page.ts";
+import { earlierExecutable } from "../../e2e/support/earlier_release.ts";
 import type { SystemdHost } from "../../e2e/support/systemd_host.ts";
 import { password, username } from "../apps/wagtail.ts";
 import { buildImages } from "../load_images.ts";
@@ -106,7 +108,7 @@ export function tutorialStages(third: "server" | "witness"): Stages {
   return {
     async install(lab) {
       const [first] = lab.hosts;
-      const earlier = process.env.FROM ?? (await lab.buildEarlierRelease());
+      const earlier = process.env.FROM ?? (await earlierExecutable(previousRelease));
       await lab.create();
       await lab.loadImages(first, buildImages(images));
       const script = new DocPage("tutorials/first-site").script("apt install");
