@@ -201,10 +201,11 @@ export class ForkAdmission implements AdmissionPlugin {
     const { storageClasses } = this.#options;
     await storageClasses.ensureLoaded();
     if (!isRecord(spec)) return;
+    // The copy of a claim may already have another class.
+    delete metadata.annotations?.[failoverAfterAnnotation];
     const name = String(spec.storageClassName);
     if ((storageClasses.byName().get(name) ?? builtInReplicatedClass(name))?.provisioner !== replicatedDriver) return;
     spec.storageClassName = "local-path";
-    delete metadata.annotations?.[failoverAfterAnnotation];
     warnings.push(`a fork's volumes are not replicated, so the claim has the class local-path instead of ${name}`);
   }
 }
