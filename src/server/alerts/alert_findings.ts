@@ -123,7 +123,8 @@ export async function collectAlertFindings(sources: FindingSources): Promise<Fin
     ...clusterFindings(snapshot).filter(({ id }) => id !== "PodFails" && id !== "PodsFail"),
     ...outsideForks(appFindings, namespaces),
     ...disks.flat(),
-    ...failoverFindings(snapshot.volumes ?? [], snapshot.nowMs),
+    // A failover cannot pass by itself, so it does not wait for `for`.
+    ...failoverFindings(snapshot.volumes ?? [], snapshot.nowMs).map((one) => ({ ...one, isOutage: true })),
     ...(await manifestsDirectoryFindings(client, snapshot)),
     ...drillFindings(snapshot.backupObjects?.namespaces, pods.items),
     ...(await gitSourceFindings(client)),
