@@ -5,6 +5,7 @@ import { type ClaimToConvert, hasFailoverMark } from "../../../wherry_api/deploy
 import { failoverClassName } from "../../../wherry_api/storage/replicated_classes.ts";
 import { imageVolumeClaims } from "../record/services.ts";
 import { containersOf, findByKindAndName, hostnameLabel, isKind, projectOf } from "../record/workloads.ts";
+import { isFailoverOn } from "../settings/failover_mark.ts";
 import { isLocalClaim } from "./claim_settings.ts";
 import type { Comparison, ServiceChange } from "./comparison.ts";
 import type { LiveObject } from "./plan.ts";
@@ -16,7 +17,7 @@ const claimKind = "PersistentVolumeClaim";
 export function planFailover(comparison: Comparison, changedClasses: readonly ClaimToConvert[]) {
   const { observed, bundle, manifestsToApply, changes } = comparison;
   const isOn = manifestsToApply.some(({ object }) => hasFailoverMark(object));
-  const wasOn = observed.objects.some((one) => projectOf(one) === bundle.project && hasFailoverMark(one.object));
+  const wasOn = isFailoverOn(observed.objects.filter((one) => projectOf(one) === bundle.project));
   const isListed = (claims: typeof manifestsToApply, name: string) =>
     findByKindAndName(claims, claimKind, bundle.namespace, name) !== undefined;
   // An external volume, or one that began as an image's VOLUME, is only mounted.

@@ -6,13 +6,13 @@ import type { Bundle } from "../bundle.ts";
 import type { Manifest } from "../manifest.ts";
 import type { LiveObject } from "../plan/plan.ts";
 import { projectOf } from "../record/workloads.ts";
-import { withFailoverMark } from "../settings/failover_mark.ts";
+import { isFailoverOn, withFailoverMark } from "../settings/failover_mark.ts";
 import { parseSettingsSecret, readSettings, settingsLabel, settingsSecret } from "../settings/saved.ts";
 
 export async function withCurrentFailover(api: RestClient, bundle: Bundle, live: readonly LiveObject[]) {
   const { namespace, project, projectName: name = project, definition } = bundle;
   const own = live.filter((one) => projectOf(one) === project);
-  const isOn = own.some(({ object }) => hasFailoverMark(object));
+  const isOn = isFailoverOn(own);
   const wasOn = bundle.manifests.some(({ object }) => hasFailoverMark(object));
   if (name === undefined || own.length === 0 || isOn === wasOn) return bundle;
   const failover = isOn || undefined;

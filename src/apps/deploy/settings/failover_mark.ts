@@ -1,6 +1,16 @@
 /** The setting `failover` only marks an app's objects. The planner and the leader do the rest (../plan/failover.ts). */
 import type { AnyObject } from "../../../client/rest/object.ts";
+import type { AnyKind } from "../../../kinds/kind.ts";
 import { failoverAnnotation, hasFailoverMark } from "../../../wherry_api/deploy/failover.ts";
+
+/**
+ * Whether an app's live objects have failover. Old ReplicaSets and unused claims keep their mark, so claims count only
+ * if the app has no Deployment.
+ */
+export function isFailoverOn(live: readonly { readonly kind: AnyKind; readonly object: AnyObject }[]): boolean {
+  const { Deployment, PersistentVolumeClaim } = Object.groupBy(live, ({ kind }) => kind.kind);
+  return (Deployment ?? PersistentVolumeClaim ?? []).some(({ object }) => hasFailoverMark(object));
+}
 
 export function withFailoverMark<T extends Pick<AnyObject, "kind" | "metadata">>(object: T, isOn: boolean): T {
   if (hasFailoverMark(object) === isOn || !/^(Deployment|PersistentVolumeClaim)$/.test(object.kind ?? ""))

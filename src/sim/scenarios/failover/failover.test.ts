@@ -126,6 +126,25 @@ if (runsAll)
       await site.untilWriting("db");
     }));
 
+test("an app that has had --no-failover can be forked, stays off after a rollback, and is checked again", () =>
+  onSite(async (site) => {
+    const deployLevel = async (level: string, flags: string) => {
+      await site.writeCompose({ db: withVolume("data", { environment: { LEVEL: level } }) }, { data: {} });
+      return site.mustRun(`deploy ${flags}`);
+    };
+    await deployLevel("1", "--failover");
+    await deployLevel("2", "--no-failover");
+    await site.mustRun("rollback shop 1");
+    expect(await site.mustRun("get deployments -n shop -o yaml")).not.toContain('wherry.io/failover: "true"');
+    await site.mustRun("backup schedule @yearly --to /mnt/backups");
+    await site.sleep(10_000);
+    await site.mustRun("fork shop off");
+    expect(await deployLevel("1", "--failover")).toMatch(/failover has a cost[\s\S]*failover is on/);
+    if (!runsAll) return;
+    await site.mustRun("fork shop on");
+    await site.mustRun("deploy -n on");
+  }));
+
 test("an app stays on one server, and only one with failover leaves a lost server early", () =>
   onSite(async (site) => {
     const services = { a: service(), b: service(), db: withVolume("data"), z: service() };
