@@ -81,7 +81,7 @@ export async function benchVisitors(setup: Setup): Promise<void> {
   for (let run = 0; run < runs; run++) {
     if (run > 0) await wherry(one, "delete namespace site");
     await deployAndFill(setup);
-    conversions.push(await visit(setup, one, () => wherry(one, "deploy --name site --failover")));
+    conversions.push(await visit(setup, one, () => wherry(one, "deploy --name site --saved-files --failover")));
   }
   const drains = [];
   for (let run = 0; run < runs; run++) {
