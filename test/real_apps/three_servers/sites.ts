@@ -93,7 +93,13 @@ export async function whileVisited(sites: readonly Site[], work: () => Promise<v
   for (const site of sites) await site.logIn();
   const loops = all.flatMap(({ site, writes, reads }) => [
     repeat(1000, async () => reads.push(await site.read())),
-    repeat(4000, async () => writes.push(...(await site.publish().catch(() => [])))),
+    // A session is a write too, so a failover can lose it.
+    repeat(4000, () =>
+      site.publish().then(
+        (done) => writes.push(...done),
+        () => site.logIn().catch(() => undefined),
+      ),
+    ),
   ]);
   try {
     await untilWritten();
