@@ -5,11 +5,12 @@ import { configMapKind } from "../../kinds/core/config_map.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import type { AnyKind } from "../../kinds/kind.ts";
 import { isAlreadyExists, isForbidden } from "../../kinds/meta/status_error.ts";
+import { hasFailoverMark } from "../../wherry_api/deploy/failover.ts";
 import { type Bundle, implicitNamespace } from "./bundle.ts";
 import { type DeployContext, DeployError, HazardError } from "./context.ts";
 import type { CheckedPlan } from "./dry_run.ts";
 import { type ExecuteOptions, execute } from "./execute/execute.ts";
-import { convertVolumes, reportWhenArmed } from "./execute/failover.ts";
+import { convertNewlyMounted, convertVolumes, reportLocalImageVolumes, reportWhenArmed } from "./execute/failover.ts";
 import { withLock } from "./execute/lock.ts";
 import { isLoadBalancerService, reportHostAndPortConflicts, reportOutcomes } from "./execute/outcome.ts";
 import { waitForOldPodsToStop } from "./execute/rollout.ts";
@@ -187,7 +188,11 @@ async function checkAndExecute(
       ),
       reportHostAndPortConflicts(context, objectsToCheckForConflicts, (one) => changedKeys.includes(keyOf(refOf(one)))),
     ]);
-    if (errors.length === 0 && failover?.isTurnedOn) await reportWhenArmed(context, manifestsOf(checked));
+    if (errors.length === 0 && started.some(({ object }) => hasFailoverMark(object))) {
+      if (failover !== undefined) await convertNewlyMounted(context, bundle.namespace, failover, started);
+      const hasLocalData = await reportLocalImageVolumes(context, bundle);
+      if (failover !== undefined && !hasLocalData) await reportWhenArmed(context, started);
+    }
     if (errors.length === 0) await reportStandbyObstacles(context, checked.observed, [...lastManifestByKey.values()]);
     if (isComposeProject && options.waitsForOldPodsToStop && errors.length === 0)
       await Promise.all(

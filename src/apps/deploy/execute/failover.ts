@@ -1,12 +1,13 @@
 /** Asks the cluster to check and convert an app's volumes, and follows that (volumes/convert/DESIGN.md). */
 import { resourcePath } from "../../../client/rest/api_connection.ts";
-import { findObject } from "../../../client/rest/object.ts";
+import { findObject, readAnyList } from "../../../client/rest/object.ts";
 import { sleep } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
 import { isForbidden, isNotFound } from "../../../kinds/meta/status_error.ts";
 import { replicatedDriver } from "../../../kinds/storage/replicated.ts";
 import { volumeAnnotations } from "../../../kinds/storage/volume_annotations.ts";
+import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import {
   armedAnnotation,
   type ConversionCheck,
@@ -14,12 +15,15 @@ import {
   type ConversionRequest,
   conversionsPath,
 } from "../../../wherry_api/deploy/failover.ts";
+import { imageVolumeKey, imageVolumeOf } from "../../../wherry_api/storage/image_volumes.ts";
 import { localPathProvisioner } from "../../../wherry_api/storage/local_path.ts";
+import type { Bundle } from "../bundle.ts";
 import { type DeployContext, DeployError } from "../context.ts";
 import type { Manifest } from "../manifest.ts";
 import type { FailoverPlan } from "../plan/plan.ts";
-import { podTemplateOf } from "../plan/usage.ts";
+import { podTemplateOf, referencesObject } from "../plan/usage.ts";
 import { isKind } from "../record/workloads.ts";
+import { waitForOldPodsToStop } from "./rollout.ts";
 
 const pollMs = 500;
 const conversionTimeoutMs = 6 * 3_600_000;
@@ -31,10 +35,11 @@ const armingTimeoutMs = 120_000;
 export async function requestConversion(
   { api, signal }: DeployContext,
   namespace: string,
-  { conversions, isTurnedOn }: FailoverPlan,
+  { conversions, laterConversions, isTurnedOn }: FailoverPlan,
   isDryRun: boolean,
 ): Promise<ConversionCheck> {
-  const body: ConversionRequest = { namespace, claims: conversions, needsFailover: isTurnedOn, isDryRun };
+  const claims = isDryRun ? [...conversions, ...laterConversions] : conversions;
+  const body: ConversionRequest = { namespace, claims, needsFailover: isTurnedOn, isDryRun };
   try {
     // Safe cast: the route's response has this type.
     return (await api.json({ method: "POST", path: conversionsPath, body }, signal)) as ConversionCheck;
@@ -78,6 +83,41 @@ export async function convertVolumes(context: DeployContext, namespace: string, 
   } finally {
     stopListening?.();
   }
+}
+
+/** Converts the claims that the applied pods are the first to mount by name. An old pod may still write to them. */
+export async function convertNewlyMounted(
+  context: DeployContext,
+  namespace: string,
+  plan: FailoverPlan,
+  applied: readonly Manifest[],
+): Promise<void> {
+  const conversions = plan.laterConversions;
+  if (conversions.length === 0) return;
+  const claims = conversions.map(({ claim }) => ({ kind: persistentVolumeClaimKind.kind, metadata: { name: claim } }));
+  const users = applied.filter(({ object }) => claims.some((claim) => referencesObject(object, claim)));
+  for (const user of users) if (!(await waitForOldPodsToStop(context, user))) return;
+  await convertVolumes(context, namespace, { ...plan, conversions }).catch((error: unknown) => {
+    context.signal?.throwIfAborted();
+    return context.report({
+      type: "note",
+      text: `the app is deployed, but failover is incomplete: ${describeError(error)}`,
+    });
+  });
+}
+
+/** Names the VOLUME paths that only the pods' start has revealed. Resolves to whether there are any. */
+export async function reportLocalImageVolumes({ api, report }: DeployContext, bundle: Bundle): Promise<boolean> {
+  const { namespace, project, projectName = project } = bundle;
+  const labelSelector = `${imageVolumeKey},${composeProjectLabel}=${project}`;
+  const { items } = await readAnyList(api, persistentVolumeClaimKind, namespace, { labelSelector });
+  const services = new Set(bundle.services.map(({ workload }) => workload));
+  const volumes = items.flatMap((claim) => imageVolumeOf(claim) ?? []).filter(({ service }) => services.has(service));
+  if (volumes.length === 0) return false;
+  const names = [...new Set(volumes.map(({ service, path }) => `${path} of ${service}`))].join(", ");
+  const text = `failover does not protect ${names} yet, where the image keeps data. To convert that, deploy ${projectName} again`;
+  await report({ type: "note", text });
+  return true;
 }
 
 /** Says that failover is on only when the volumes of the app's running services would fail over. */

@@ -62,22 +62,23 @@ export async function waitForRollout(
   );
 }
 
-/** Waits up to 30 s for a rolling update to stop the old pods. Reports a note if they are still running. */
-export async function waitForOldPodsToStop(context: DeployContext, workload: Manifest): Promise<void> {
+/** Waits up to 30 s for the old pods to stop. Reports a note and resolves to false if they are still running. */
+export async function waitForOldPodsToStop(context: DeployContext, workload: Manifest): Promise<boolean> {
   const { namespace, name } = workload;
   const check = async () => {
     const { hasOldPods, failure } = (await judgeWorkload(context, workload)) ?? {};
     return !hasOldPods ? "ok" : failure?.type === "exited" ? { problem: "has exited" } : "pending";
   };
   const outcome = await awaitOutcome(context, check, context.clock.monotonicMs() + replacementTimeoutMs);
-  if (outcome === "ok") return;
+  if (outcome === "ok") return true;
   const { refusal } = (await judgeWorkload(context, workload)) ?? {};
-  if (refusal)
-    return context.report({ type: "note", text: `${name} still runs its previous version: ${refusal.message}` });
   const cause =
     outcome === "pending"
       ? "is not ready yet. If it does not listen on its declared port, give it a healthcheck"
       : outcome.problem;
-  const text = `${name} still runs its previous version, because the new one ${cause}. For details, run: wherry why ${name} -n ${namespace}`;
+  const text = refusal
+    ? `${name} still runs its previous version: ${refusal.message}`
+    : `${name} still runs its previous version, because the new one ${cause}. For details, run: wherry why ${name} -n ${namespace}`;
   await context.report({ type: "note", text });
+  return false;
 }

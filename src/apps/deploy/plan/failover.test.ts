@@ -52,12 +52,6 @@ test.each<[string, ScenarioStep[], RegExp]>([
     [on({ ...plain, imageVolumes: new Map([["db", ["/data"]]]) })],
     /Add "- \/data" to the service's volumes$/,
   ],
-  ["an image's volume with data", [plain, addImageVolume, on(plain)], /deploy that without --failover/],
-  [
-    "an image's volume that the running pod does not list",
-    [plain, addImageVolume, on(listed)],
-    /deploy that without --failover/,
-  ],
 ])("%s is an obstacle to failover, with a remedy", async (_, history, expected) => {
   expect((await planAfter(history)).problems).toEqual([expect.stringMatching(expected)]);
 });
@@ -75,6 +69,16 @@ test.each([
     copyOf,
   });
   expect(problems).toHaveLength(count);
+});
+
+test.each([
+  ["does not list", plain],
+  ["has only now listed", listed],
+])("an image's volume that the file %s is mounted first, and converted afterwards", async (_, version) => {
+  const { failover, problems, steps } = await planAfter([plain, addImageVolume, on(version)]);
+  expect(problems).toEqual([]);
+  expect(failover).toMatchObject({ conversions: [], laterConversions: [{ claim: "db.image" }] });
+  expect(JSON.stringify(steps)).toContain('"claimName":"db.image"');
 });
 
 const convertImageVolume: ScenarioStep = ({ objects }) => {

@@ -2,6 +2,7 @@
 import { failoverAfterAnnotation } from "../../../kinds/storage/replicated.ts";
 import { fieldOf, listAt } from "../../../lib/record.ts";
 import { type ClaimToConvert, hasFailoverMark } from "../../../wherry_api/deploy/failover.ts";
+import { imageVolumeOf } from "../../../wherry_api/storage/image_volumes.ts";
 import { failoverClassName } from "../../../wherry_api/storage/replicated_classes.ts";
 import { imageVolumeClaims } from "../record/services.ts";
 import { containersOf, findByKindAndName, hostnameLabel, isKind, projectOf } from "../record/workloads.ts";
@@ -15,7 +16,7 @@ const claimKind = "PersistentVolumeClaim";
 
 /** `changedClasses` are the local claims to which the files or the setting give another class. */
 export function planFailover(comparison: Comparison, changedClasses: readonly ClaimToConvert[]) {
-  const { observed, bundle, manifestsToApply, changes } = comparison;
+  const { observed, bundle, manifestsToApply, changes, liveOf } = comparison;
   const isOn = manifestsToApply.some(({ object }) => hasFailoverMark(object));
   const wasOn = isFailoverOn(observed.objects.filter((one) => projectOf(one) === bundle.project));
   const isListed = (claims: typeof manifestsToApply, name: string) =>
@@ -28,11 +29,20 @@ export function planFailover(comparison: Comparison, changedClasses: readonly Cl
       !isListed(bundle.manifests, one.name) &&
       changes.some(({ manifest }) => referencesObject(manifest.object, one.object)),
   );
+  // A pod that does not name its claim would get a new, empty volume after the conversion.
+  const names = (user: Pick<LiveObject, "object"> | undefined, name: string) =>
+    referencesObject(user?.object ?? {}, { kind: claimKind, metadata: { name } });
+  const isNewlyMounted = ({ object, name }: LiveObject) =>
+    imageVolumeOf(object) !== undefined &&
+    changes.some(({ manifest }) => names(manifest, name) && !names(liveOf(manifest), name));
+  const local = onlyMounted.filter(
+    (one) => isOn && isLocalClaim(one) && changes.some(({ manifest }) => names(manifest, one.name)),
+  );
+  const toFailover = ({ name }: LiveObject) => ({ claim: name, className: failoverClassName });
+  const laterConversions = local.filter(isNewlyMounted).map(toFailover);
   const conversions = [
     ...changedClasses.filter(({ claim }) => isListed(manifestsToApply, claim)),
-    ...onlyMounted
-      .filter((one) => isOn && isLocalClaim(one))
-      .map(({ name }) => ({ claim: name, className: failoverClassName })),
+    ...local.filter((one) => !isNewlyMounted(one)).map(toFailover),
   ];
   const isTurnedOn = isOn && !wasOn;
   const obstacles = isOn ? [...new Set(changes.flatMap((change) => obstaclesOf(comparison, change)))] : [];
@@ -40,7 +50,10 @@ export function planFailover(comparison: Comparison, changedClasses: readonly Cl
   // A rollback must work whatever the earlier release was like.
   const isCopy = bundle.copyOf !== undefined;
   return {
-    failover: isTurnedOn || conversions.length > 0 ? { conversions, isTurnedOn } : undefined,
+    failover:
+      isTurnedOn || conversions.length + laterConversions.length > 0
+        ? { conversions, laterConversions, isTurnedOn }
+        : undefined,
     problems: isCopy ? [] : obstacles,
     notes: [
       ...(isTurnedOn && hasVolumes ? [costNote] : []),
@@ -74,7 +87,7 @@ function stillOnNotes({ options, manifestsToApply }: Comparison, onlyMounted: re
   ];
 }
 
-function obstaclesOf({ observed, bundle, liveOf }: Comparison, { manifest, next }: ServiceChange): string[] {
+function obstaclesOf({ observed, bundle }: Comparison, { manifest, next }: ServiceChange): string[] {
   if (isKind(manifest, "DaemonSet")) return [];
   const cannot = (cause: string, remedy: string) => `${next.name} cannot fail over: ${cause}. ${remedy}`;
   const bindMounts = next.mounts.flatMap(({ backing, isWritable, identity, path }) => {
@@ -109,23 +122,17 @@ function obstaclesOf({ observed, bundle, liveOf }: Comparison, { manifest, next 
   const claims = imageVolumeClaims(observed.objects, bundle.namespace, bundle.project).filter(
     ({ workload, service }) => workload === next.workload && service === next.name,
   );
-  // The running pod must mount the claim by name. After a conversion, it would otherwise get a new, empty volume.
-  const isNewlyListed = ({ claim }: (typeof claims)[number]) => {
-    const object = { kind: claimKind, metadata: { name: claim } };
-    return referencesObject(manifest.object, object) && !referencesObject(liveOf(manifest)?.object ?? {}, object);
-  };
   const unlisted = [...new Set([...(next.imageVolumes ?? []), ...claims.map(({ path }) => path)])].filter(
-    (path) => !isMounted(path) || claims.some((one) => one.path === path && isNewlyListed(one)),
+    (path) => !isMounted(path),
   );
-  const withoutFailover = hasFailoverMark(liveOf(manifest)?.object ?? {}) ? "with --no-failover" : "without --failover";
   return [
     ...ties,
     ...unlisted.map((path) => {
+      const own = claims.filter((one) => one.path === path).map(({ claim }) => claim);
       const how = bundle.isDockerfileApp ? `Add --volume ${path}` : `Add "- ${path}" to the service's volumes`;
-      const hasData = claims.some((one) => one.path === path);
       return cannot(
         `its image keeps data in ${path}, which is not one of the app's volumes`,
-        hasData ? `${how}, and deploy that ${withoutFailover}, which keeps the data. Then add --failover` : how,
+        own.length > 1 ? `Run one replica, and delete the unused ones of its claims ${own.join(", ")}` : how,
       );
     }),
   ];

@@ -101,6 +101,8 @@ export interface KeptObject {
 export interface FailoverPlan {
   /** They are converted before the first step, and the deploy is then planned again. */
   readonly conversions: readonly ClaimToConvert[];
+  /** The claims of images' VOLUME paths. They are converted after the last step, once their pods mount them by name. */
+  readonly laterConversions: readonly ClaimToConvert[];
   /** True if the app gets the setting with this deploy. */
   readonly isTurnedOn: boolean;
 }

@@ -21,7 +21,7 @@ import type { RecordedData, RecordedMount } from "../record/record.ts";
 import { imageVolumeClaims, isSameBacking, withImageVolumes } from "../record/services.ts";
 import { findByKindAndName, hostnameLabel, isKind, projectOf, replicasOf } from "../record/workloads.ts";
 import { type ServiceChange, serviceChanges } from "./comparison.ts";
-import { withConvertedVolumes } from "./converted_volumes.ts";
+import { withImageVolumeMounts } from "./image_volume_mounts.ts";
 import type { ClusterSnapshot } from "./plan.ts";
 import { withBacking, withPinnedNode, withRecreateStrategy } from "./pod_mounts.ts";
 import { podTemplateOf } from "./usage.ts";
@@ -33,7 +33,7 @@ export const isSameIdentity = (a: DataIdentity | undefined, b: DataIdentity | un
 
 export function reuseExistingVolumes(observed: ClusterSnapshot, given: Bundle): { bundle: Bundle; notes: string[] } {
   if (given.project === undefined) return { bundle: given, notes: [] };
-  const bundle = withConvertedVolumes(observed, given);
+  const bundle = withImageVolumeMounts(observed, given);
   const changes = serviceChanges(observed, bundle);
   const locator = new DataLocator(observed, bundle, changes);
   const rewritten = new Map<Manifest, Manifest>();

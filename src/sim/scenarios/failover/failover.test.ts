@@ -3,6 +3,7 @@
 import { expect, setDefaultTimeout, spyOn, test } from "bun:test";
 import { deployPath } from "../../../apps/deploy/route/protocol.ts";
 import { replicaRecordOf } from "../../../kinds/storage/replicated.ts";
+import { SimDockerVolumes } from "../../devices/docker_volumes.ts";
 import { simulationTimeoutMs } from "../../limits.test_support.ts";
 import { composeFile, projectDir, scenario, service as shopService } from "../shop.test_support.ts";
 import { onSite, runsAll, type Site, service, withVolume } from "./site.test_support.ts";
@@ -143,6 +144,34 @@ test("an app that has had --no-failover can be forked, stays off after a rollbac
     if (!runsAll) return;
     await site.mustRun("fork shop on");
     await site.mustRun("deploy -n on");
+  }));
+
+test("an image's VOLUME is converted with its data by one command, and stays mounted after a rollback", () =>
+  onSite(async (site) => {
+    for (const node of site.nodes) {
+      node.dockerVolumes = new SimDockerVolumes(node.docker, node.files, () => "/data/");
+      await node.stop();
+      await node.start();
+    }
+    await site.writeCompose({ db: service() });
+    await site.mustRun("deploy");
+    await site.untilWriting("db");
+    expect(await site.mustRun("deploy --failover")).toContain("failover is on");
+    expect((await site.volumes()).map(replicaRecordOf)).toMatchObject([{ armed: true }]);
+    await site.untilWriting("db");
+
+    await site.writeCompose({ db: service(), queue: service() });
+    expect(await site.mustRun("deploy")).toContain("failover does not protect /data of queue yet");
+    await site.untilWriting("db", "queue");
+    expect(await site.mustRun("deploy")).toContain("failover is on");
+    expect((await site.volumes()).map(replicaRecordOf)).toMatchObject([{ armed: true }, { armed: true }]);
+    const before = idsOf(site);
+    await site.mustRun("deploy");
+    expect(idsOf(site)).toEqual(before);
+
+    await site.mustRun("rollback shop 1");
+    await site.untilWriting("db");
+    expect(await site.volumes()).toHaveLength(2);
   }));
 
 test("an app stays on one server, and only one with failover leaves a lost server early", () =>

@@ -4,6 +4,7 @@ import { sleep } from "../../../env/clock.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { replicaRecordOf } from "../../../kinds/storage/replicated.ts";
 import { runWherry } from "../../command_line.ts";
+import { volumeDirectory } from "../../devices/docker_volumes.ts";
 import { SimPodFiles } from "../../devices/host.ts";
 import { startThreeServers } from "../../fleet.ts";
 import { loadLazyModules } from "../../lazy_modules.test_support.ts";
@@ -72,7 +73,9 @@ export class Site {
           .filter(([, { state, config }]) => state === "running" && !node.docker.frozenPods.has(config.pod.uid))
           .filter(([, { config }]) => config.pod.namespace === namespace && config.name === (name ?? config.name))
           .map(([id, { config }]) => {
-            const directory = config.mounts.find(({ containerPath }) => containerPath === "/data")?.hostPath;
+            const isData = ({ containerPath }: { containerPath: string }) => containerPath === "/data";
+            const named = config.namedVolumes?.find(isData)?.name;
+            const directory = config.mounts.find(isData)?.hostPath ?? (named && volumeDirectory(named));
             return { id, node, name: config.name, directory };
           }),
       );
