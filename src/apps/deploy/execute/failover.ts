@@ -5,7 +5,7 @@ import { sleep } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
 import { isForbidden, isNotFound } from "../../../kinds/meta/status_error.ts";
-import { replicatedDriver } from "../../../kinds/storage/replicated.ts";
+import { failoverAfterAnnotation, replicatedDriver } from "../../../kinds/storage/replicated.ts";
 import { volumeAnnotations } from "../../../kinds/storage/volume_annotations.ts";
 import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import {
@@ -128,11 +128,14 @@ export async function reportWhenArmed(context: DeployContext, applied: readonly 
     for (const { persistentVolumeClaim: { claimName = "" } = {} } of podTemplateOf(object)?.spec.volumes ?? [])
       if (claimName !== "") paths.set(claimName, resourcePath(persistentVolumeClaimKind, namespace, claimName));
   const local: string[] = [];
+  const turnedOff: string[] = [];
   const isWaiting = async (name: string, path: string) => {
     const annotations = (await findObject(api, path))?.metadata?.annotations ?? {};
     const provisioner = annotations[volumeAnnotations.provisioner] ?? replicatedDriver;
     if (provisioner === localPathProvisioner) local.push(name);
-    return provisioner === replicatedDriver && annotations[armedAnnotation] === undefined;
+    // The plan's notes name such a volume.
+    if (annotations[failoverAfterAnnotation] === "never") turnedOff.push(name);
+    return provisioner === replicatedDriver && !turnedOff.includes(name) && annotations[armedAnnotation] === undefined;
   };
   if (paths.size > 0) await report({ type: "progress", text: "copying the volumes to a second server" });
   for (const deadlineMs = clock.monotonicMs() + armingTimeoutMs; ; await sleep(clock, pollMs, signal)) {
@@ -149,5 +152,5 @@ export async function reportWhenArmed(context: DeployContext, applied: readonly 
       type: "note",
       text: `failover does not protect ${[...paths.keys()].join(", ")} yet: the first copy is still in progress, or the server has no watchdog. To see which, run: wherry status`,
     });
-  if (local.length + paths.size === 0) await report({ type: "progress", text: "failover is on" });
+  if (local.length + turnedOff.length + paths.size === 0) await report({ type: "progress", text: "failover is on" });
 }

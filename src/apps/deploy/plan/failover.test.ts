@@ -141,3 +141,15 @@ test("--no-failover turns off a conversion whose deploy was interrupted, or says
   const { notes } = await planAfter([version, convert, { ...external, ...turnOff }]);
   expect(notes.join()).toContain("wherry annotate pvc data -n shop");
 });
+
+test("--failover names a mounted volume for which an annotation keeps failover off", async () => {
+  const annotate: ScenarioStep = ({ objects }) => {
+    for (const [path, object] of objects)
+      if (object.metadata?.name === "db.image") {
+        const metadata = { ...object.metadata, annotations: { "wherry.io/failover-after": "never" } };
+        objects.set(path, { ...object, metadata });
+      }
+  };
+  const { notes } = await planAfter([plain, addImageVolume, listed, convertImageVolume, annotate, on(plain)]);
+  expect(notes.join()).toContain("wherry annotate pvc db.image -n shop --overwrite wherry.io/failover-after=30s");
+});

@@ -3,7 +3,7 @@ import { failoverAfterAnnotation } from "../../../kinds/storage/replicated.ts";
 import { fieldOf, listAt } from "../../../lib/record.ts";
 import { type ClaimToConvert, hasFailoverMark } from "../../../wherry_api/deploy/failover.ts";
 import { imageVolumeOf } from "../../../wherry_api/storage/image_volumes.ts";
-import { failoverClassName } from "../../../wherry_api/storage/replicated_classes.ts";
+import { builtInFailoverAfter, failoverClassName } from "../../../wherry_api/storage/replicated_classes.ts";
 import { imageVolumeClaims } from "../record/services.ts";
 import { containersOf, findByKindAndName, hostnameLabel, isKind, projectOf } from "../record/workloads.ts";
 import { isFailoverOn } from "../settings/failover_mark.ts";
@@ -58,7 +58,7 @@ export function planFailover(comparison: Comparison, changedClasses: readonly Cl
     notes: [
       ...(isTurnedOn && hasVolumes ? [costNote] : []),
       ...(isCopy ? obstacles : []),
-      ...stillOnNotes(comparison, onlyMounted),
+      ...(isOn ? stillOffNotes(onlyMounted) : stillOnNotes(comparison, onlyMounted)),
     ],
   };
 }
@@ -70,6 +70,14 @@ function failsOver({ object }: Pick<LiveObject, "object">): boolean {
   const isOnByClass = fieldOf(object, "spec", "storageClassName") === failoverClassName;
   return (object.metadata?.annotations?.[failoverAfterAnnotation] ?? (isOnByClass ? "" : "never")) !== "never";
 }
+
+const stillOffNotes = (onlyMounted: readonly LiveObject[]): string[] =>
+  onlyMounted
+    .filter(({ object }) => object.metadata?.annotations?.[failoverAfterAnnotation] === "never")
+    .map(
+      ({ name, namespace }) =>
+        `the volume ${name} does not fail over, because of its annotation. Run this, and restart its service: wherry annotate pvc ${name} -n ${namespace} --overwrite ${failoverAfterAnnotation}=${builtInFailoverAfter}`,
+    );
 
 function stillOnNotes({ options, manifestsToApply }: Comparison, onlyMounted: readonly LiveObject[]): string[] {
   if (options.settingsChange?.failover !== null) return [];
