@@ -1,6 +1,7 @@
 /**
  * Mounts the claims of an image's VOLUME paths by name, because a node supplies only local ones by itself. Failover
- * needs that before it converts such a claim. Afterwards, files that do not list the path would start the service empty.
+ * needs that before it converts such a claim. Afterwards, files that do not list the path would start the service
+ * empty.
  */
 import { hasFailoverMark } from "../../../wherry_api/deploy/failover.ts";
 import { imageVolumeOf } from "../../../wherry_api/storage/image_volumes.ts";
