@@ -127,14 +127,19 @@ export function containerRuntimeContract(name: string, create: () => Promise<Run
       expect(await fixture.runtime.writableLayer(id)).toEqual({ directory: expect.stringMatching(/^\//) });
     });
 
-    /** Waits until the container `id` satisfies `matches`. Checks again after each runtime event. */
+    /** Waits until the container `id` satisfies `matches`. Checks after each event, and every 2 s. */
     async function waitForContainer(
       id: string,
       matches: (container: ObservedContainer) => boolean,
     ): Promise<ObservedContainer> {
       const controller = new AbortController();
+      const events = fixture.runtime.events(controller.signal)[Symbol.asyncIterator]();
       try {
-        for await (const _ of fixture.runtime.events(controller.signal)) {
+        for (let next = events.next(); ; ) {
+          // Like the kubelet, also list without an event. On Docker 20.10, events alone can miss an exit.
+          const event = await Promise.race([next, new Promise<void>((resolve) => setTimeout(resolve, 2000))]);
+          if (event?.done) break;
+          if (event !== undefined) next = events.next();
           const { containers } = await fixture.runtime.list();
           const found = containers.find((container) => container.id === id);
           if (found && matches(found)) return found;
