@@ -7,7 +7,7 @@ import { hasFailoverMark } from "../../../wherry_api/deploy/failover.ts";
 import { imageVolumeOf } from "../../../wherry_api/storage/image_volumes.ts";
 import type { Bundle } from "../bundle.ts";
 import type { Manifest } from "../manifest.ts";
-import { imageVolumeClaims } from "../record/services.ts";
+import { imageVolumeClaims, isImageVolumeClaim } from "../record/services.ts";
 import { findByKindAndName, replicasOf } from "../record/workloads.ts";
 import { type ServiceChange, serviceChanges } from "./comparison.ts";
 import type { ClusterSnapshot } from "./plan.ts";
@@ -54,9 +54,9 @@ export function withImageVolumeMounts(observed: ClusterSnapshot, bundle: Bundle)
 }
 
 function convertedClaims({ objects }: ClusterSnapshot, { before, next }: ServiceChange): ClaimAtPath[] {
-  return (before?.mounts ?? []).flatMap(({ path, identity, backing }) => {
-    // Only a node names a claim WORKLOAD.PATH.ID.
-    if (identity?.type !== "anonymous" || backing.type !== "claim" || !backing.name.startsWith(`${next.workload}.`))
+  return (before?.mounts ?? []).flatMap((mount) => {
+    const { path, identity, backing } = mount;
+    if (identity?.type !== "anonymous" || backing.type !== "claim" || !isImageVolumeClaim(mount, next.workload))
       return [];
     const claim = findByKindAndName(objects, "PersistentVolumeClaim", next.namespace, backing.name);
     return claim !== undefined && imageVolumeOf(claim.object) === undefined ? { claim: backing.name, path } : [];

@@ -107,6 +107,12 @@ export const mountsOfWorkload = (workload: LiveObject): (RecordedMount & Namespa
     .flatMap((container) => mountsOf(workload, container))
     .map((mount) => ({ ...mount, namespace: workload.namespace }));
 
+/**
+ * Whether the mount uses a PVC that a node created for an image's VOLUME path. Such PVCs are named WORKLOAD.PATH.ID.
+ */
+export const isImageVolumeClaim = ({ backing }: RecordedMount, workload: string): boolean =>
+  backing.type === "claim" && backing.name.startsWith(`${workload}.`);
+
 export interface ImageVolumeClaim {
   readonly claim: string;
   readonly workload: string;

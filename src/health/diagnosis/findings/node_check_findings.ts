@@ -17,7 +17,7 @@ export function nodeCheckFindings({ checks, servers, backupDirectory }: NodeChec
   return [
     ...checks.flatMap(pathFindings),
     ...(backupDirectory === undefined ? [] : backupFindings(ofServers, backupDirectory)),
-    ...failoverFindings(ofServers),
+    ...prerequisiteFindings(ofServers),
     ...encryptionFindings(checks),
   ];
 }
@@ -68,7 +68,7 @@ function backupFindings(checks: readonly NodeCheck[], directory: string): Findin
 }
 
 /** Servers that lack the same thing share one finding. */
-function failoverFindings(checks: readonly NodeCheck[]): Finding[] {
+function prerequisiteFindings(checks: readonly NodeCheck[]): Finding[] {
   const groups = (field: "poolProblem" | "watchdogProblem") =>
     [...Map.groupBy(checks, (check) => check[field])].flatMap(([problem, group]) =>
       problem === undefined ? [] : { problem, about: group.map(({ node }) => node).join(", ") },

@@ -7,7 +7,7 @@ import { isWithin } from "../../../../wherry_api/storage/host_paths.ts";
 import { builtImagePrefix } from "../../../builds/image_name.ts";
 import { objectName } from "../../../compose/names.ts";
 import { type RecordedMount, type RecordedService, titleOfRecord } from "../../record/record.ts";
-import { isSameBacking } from "../../record/services.ts";
+import { isImageVolumeClaim, isSameBacking } from "../../record/services.ts";
 import { containersOf, findByKindAndName, isKind, projectOf, replicasOf } from "../../record/workloads.ts";
 import {
   type Comparison,
@@ -43,12 +43,6 @@ const dataHazard = ({ bundle }: Comparison, { next }: ServiceChange, path: strin
 
 const claimIn = ({ observed }: Comparison, { next }: ServiceChange, name: string) =>
   findByKindAndName(observed.objects, claimKind, next.namespace, name);
-
-/**
- * Whether the mount uses a PVC that a node created for an image's VOLUME path. Such PVCs are named WORKLOAD.PATH.ID.
- */
-const isImageVolumeClaim = ({ backing }: RecordedMount, workload: string) =>
-  backing.type === "claim" && backing.name.startsWith(`${workload}.`);
 
 /** Whether the mount uses a PVC that the service would lose by moving to another namespace. */
 const isLeftInOldNamespace = ({ backing }: RecordedMount, from: RecordedService | undefined, to: RecordedService) =>
