@@ -63,7 +63,7 @@ export const registeredKeys: readonly Key[] = [
     ["wherry.io/serve-unready", "object", "Sends traffic to unready pods while none is ready", "true"],
     ["wherry.io/dns-aliases", "namespace", "Adds DNS names in the Service's namespace", "{name}", "{name}.{namespace}", "{name}.{namespace}.svc.cluster.local", "{host}"],
     ["wherry.io/balance", "object", "Selects the load balancing algorithm", "least-connections"],
-    ["wherry.io/max-connections", "object", "Limits the connections to each pod", "1"],
+    ["wherry.io/max-connections", "object", "Limits the concurrent connections on each node", "1"],
     ["wherry.io/proxy-protocol", "object", "Sends a PROXY protocol header to the pods", "v1", "v2"],
     ["wherry.io/retry-refused", "object", "Tries another pod if one refuses a connection", "true"],
     ["compose.wherry.io/networks", "shared", "Lists the Compose networks in which the Service's names resolve", "default", "shared:{namespace}_default"],
