@@ -45,12 +45,6 @@ export async function spreadImages({ client, nodeRpc, log, serverNames }: Spread
     .flatMap((answer) => (answer.ok ? answer.result.map((one) => ({ ...one, node: answer.nodeName })) : []))
     .sort((a, b) => Number(isServer(b.node)) - Number(isServer(a.node)));
   let isDone = answers.every(({ ok }) => ok);
-  const record = async (server: string, problem: string | undefined) => {
-    if (signal.aborted || problem === problems.get(server)) return;
-    const metadata = { annotations: { [imageCopyProblemAnnotation]: problem ?? null } };
-    await client.patch(nodeKind, { name: server }, "application/merge-patch+json", { metadata });
-    problems.set(server, problem);
-  };
   const fill = async (server: string) => {
     let problem: string | undefined;
     for (const { name: image, exact } of images) {
@@ -73,10 +67,10 @@ export async function spreadImages({ client, nodeRpc, log, serverNames }: Spread
         if (!signal.aborted)
           log.warn("cannot copy an image to a server; retrying", { image, server, error: describeError(error) });
       });
-      // The other copies can take minutes, and an earlier attempt's problem must not be shown meanwhile.
-      await record(server, problem);
     }
-    await record(server, problem);
+    if (signal.aborted || problem === problems.get(server)) return;
+    const metadata = { annotations: { [imageCopyProblemAnnotation]: problem ?? null } };
+    await client.patch(nodeKind, { name: server }, "application/merge-patch+json", { metadata });
   };
   await Promise.all(names.filter(isServer).map(fill));
   return isDone;
