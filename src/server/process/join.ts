@@ -121,15 +121,9 @@ async function startOnce({ command, unit }: ServiceKind, { token, ...settings }:
   const stop = () => child.kill();
   let isReady = false;
   const startMs = realClock.monotonicMs();
-  // A node's warnings at startup usually resolve themselves, so they matter only if the join fails.
   const warnings = new Set<string>();
   createInterface({ input: child.stderr }).on("line", (line) => {
-    if (isReady || /^\S+ (INFO|DEBUG) /.test(line)) return;
-    const text = line.replace(/^\S+ WARN +/, "warning: ");
-    const isStuck = line.includes("; retrying") && realClock.monotonicMs() - startMs > reachTimeoutMs;
-    if (text !== line && !isStuck) return void warnings.add(text);
-    for (const one of [...warnings, text]) printError(one);
-    warnings.clear();
+    if (!isReady) for (const text of linesToShow(line, warnings, realClock.monotonicMs() - startMs)) printError(text);
   });
   createInterface({ input: child.stdout }).on("line", (line) => {
     isReady ||= line.startsWith("ready ");
@@ -148,6 +142,18 @@ async function startOnce({ command, unit }: ServiceKind, { token, ...settings }:
           "Check that Docker runs, and that TCP ports 6443 and 2380 are open between the hosts. Then run this command again"
       : "this host has not joined. Remove the cause above, and run this command again",
   );
+}
+
+/** A node's warnings at startup usually resolve themselves, so they wait in `held` until the join fails or is stuck. */
+export function linesToShow(logLine: string, held: Set<string>, elapsedMs: number): string[] {
+  if (/^\S+ (INFO|DEBUG) /.test(logLine)) return [];
+  const text = logLine.replace(/^\S+ WARN +/, "warning: ");
+  const isStuck = logLine.includes("; retrying") && elapsedMs > reachTimeoutMs;
+  held.add(text);
+  if (text !== logLine && !isStuck) return [];
+  const lines = [...held];
+  held.clear();
+  return lines;
 }
 
 /** Runs the checks with this node's own kubeconfig. */
