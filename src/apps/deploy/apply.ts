@@ -10,7 +10,7 @@ import { type Bundle, implicitNamespace } from "./bundle.ts";
 import { type DeployContext, DeployError, HazardError } from "./context.ts";
 import type { CheckedPlan } from "./dry_run.ts";
 import { type ExecuteOptions, execute } from "./execute/execute.ts";
-import { convertNewlyMounted, convertVolumes, reportLocalImageVolumes, reportWhenArmed } from "./execute/failover.ts";
+import { convertVolumes, finishFailover } from "./execute/failover.ts";
 import { withLock } from "./execute/lock.ts";
 import { isLoadBalancerService, reportHostAndPortConflicts, reportOutcomes } from "./execute/outcome.ts";
 import { waitForOldPodsToStop } from "./execute/rollout.ts";
@@ -51,8 +51,10 @@ export interface ApplyResult {
    * failed to start.
    */
   readonly isOk: boolean;
-  /** Like `isOk`, but ignores a service that cannot start if this release has not touched it. */
+  /** Like `isOk`, but ignores a failed conversion, and a failed service that this release has not touched. */
   readonly isComplete: boolean;
+  /** Whether a volume could not be converted after the apply. The command fails, but the release is not rolled back. */
+  readonly hasConversionFailed?: boolean;
   /** The errors, which were also reported as events. */
   readonly errors: readonly string[];
   readonly preview: Preview;
@@ -165,7 +167,9 @@ async function checkAndExecute(
             return executePlan(lockedContext, finalCheck, createdNamespaces);
           }),
         );
+  // These errors do not fail the release.
   const untouched = withErrorCollection(baseContext);
+  let hasConversionFailed = false;
   if (errors.length === 0) {
     const isComposeProject = bundle.project !== undefined;
     const changedKeys = [...checked.decisions].flatMap(([step, { action }]) =>
@@ -188,11 +192,8 @@ async function checkAndExecute(
       ),
       reportHostAndPortConflicts(context, objectsToCheckForConflicts, (one) => changedKeys.includes(keyOf(refOf(one)))),
     ]);
-    if (errors.length === 0 && started.some(({ object }) => hasFailoverMark(object))) {
-      if (failover !== undefined) await convertNewlyMounted(context, bundle.namespace, failover, started);
-      const hasLocalData = await reportLocalImageVolumes(context, bundle);
-      if (failover !== undefined && !hasLocalData) await reportWhenArmed(context, started);
-    }
+    if (errors.length === 0 && started.some(({ object }) => hasFailoverMark(object)))
+      hasConversionFailed = !(await finishFailover(untouched.context, bundle, failover, started));
     if (errors.length === 0) await reportStandbyObstacles(context, checked.observed, [...lastManifestByKey.values()]);
     if (isComposeProject && options.waitsForOldPodsToStop && errors.length === 0)
       await Promise.all(
@@ -200,7 +201,8 @@ async function checkAndExecute(
       );
   }
   const allErrors = [...errors, ...untouched.errors];
-  return { isOk: allErrors.length === 0, isComplete: errors.length === 0, errors: allErrors, preview, record };
+  const [isOk, isComplete] = [allErrors.length === 0, errors.length === 0];
+  return { isOk, isComplete, hasConversionFailed, errors: allErrors, preview, record };
 }
 
 /** Wraps the context so that the text of each reported error is also collected in `errors`. */

@@ -6,6 +6,7 @@ import { savedLogsHint } from "../../apps/deploy/releases/release.ts";
 import { continuationText, failureDetails } from "../../apps/deploy/trial/conclusion.ts";
 import { SecretMasker } from "../../lib/secret_masker.ts";
 import type { Cli } from "../cli.ts";
+import { ExitError } from "../errors.ts";
 import { printableLines } from "../sources/source_details.ts";
 import { printAddresses } from "./addresses.ts";
 
@@ -37,7 +38,7 @@ export async function printChanges(cli: Cli, preview: Preview, { showsFields = f
   }
 }
 
-/** Throws if the release has failed, whether or not it was rolled back. */
+/** Throws if the release has failed, whether or not it was rolled back, or if a conversion for failover has. */
 export async function reportDeploy(cli: Cli, { name, result, variables }: DeployedApp): Promise<void> {
   const { bundle, preview, release, conclusion } = result;
   for (const { object, reason } of preview.kept)
@@ -46,6 +47,7 @@ export async function reportDeploy(cli: Cli, { name, result, variables }: Deploy
   const releaseLabel = release === undefined ? name : `release ${release} of ${name}`;
   if (conclusion?.outcome !== "failed") {
     for (const warning of conclusion?.warnings ?? []) await cli.warn(printableLines(`warning: ${warning}`));
+    if (result.hasConversionFailed) throw new ExitError(1);
     await cli.warn(release === undefined ? `${name} is up to date` : `Deployed ${releaseLabel}`);
     if (conclusion?.continues && release !== undefined) await cli.warn(continuationText(conclusion.continues));
     return printAddresses(cli, bundle);

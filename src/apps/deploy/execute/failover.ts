@@ -85,8 +85,34 @@ export async function convertVolumes(context: DeployContext, namespace: string, 
   }
 }
 
+/**
+ * Does what has to wait until the app's pods have started. Reports an error, and resolves to false, if a conversion
+ * has failed. `plan` is undefined if failover was already on, and has nothing to convert.
+ */
+export async function finishFailover(
+  context: DeployContext,
+  bundle: Bundle,
+  plan: FailoverPlan | undefined,
+  applied: readonly Manifest[],
+): Promise<boolean> {
+  try {
+    if (plan !== undefined) await convertNewlyMounted(context, bundle.namespace, plan, applied);
+  } catch (error) {
+    context.signal?.throwIfAborted();
+    const text = `the app is deployed, but failover is incomplete: ${describeError(error)}`;
+    await context.report({ type: "error", text });
+    return false;
+  }
+  const note = await localImageVolumesNote(context, bundle).catch(
+    (error: unknown) => `cannot check what failover protects: ${describeError(error)}. To see that, run: wherry status`,
+  );
+  if (note !== undefined) await context.report({ type: "note", text: note });
+  else if (plan !== undefined) await reportWhenArmed(context, applied);
+  return true;
+}
+
 /** Converts the claims that the applied pods are the first to mount by name. An old pod may still write to them. */
-export async function convertNewlyMounted(
+async function convertNewlyMounted(
   context: DeployContext,
   namespace: string,
   plan: FailoverPlan,
@@ -96,32 +122,28 @@ export async function convertNewlyMounted(
   if (conversions.length === 0) return;
   const claims = conversions.map(({ claim }) => ({ kind: persistentVolumeClaimKind.kind, metadata: { name: claim } }));
   const users = applied.filter(({ object }) => claims.some((claim) => referencesObject(object, claim)));
-  for (const user of users) if (!(await waitForOldPodsToStop(context, user))) return;
-  await convertVolumes(context, namespace, { ...plan, conversions }).catch((error: unknown) => {
-    context.signal?.throwIfAborted();
-    return context.report({
-      type: "note",
-      text: `the app is deployed, but failover is incomplete: ${describeError(error)}`,
-    });
-  });
+  for (const user of users)
+    if (!(await waitForOldPodsToStop(context, user)))
+      throw new DeployError(
+        `the previous version of ${user.name} still uses its data. Deploy again when it has stopped`,
+      );
+  await convertVolumes(context, namespace, { ...plan, conversions });
 }
 
-/** Names the VOLUME paths that only the pods' start has revealed. Resolves to whether there are any. */
-export async function reportLocalImageVolumes({ api, report }: DeployContext, bundle: Bundle): Promise<boolean> {
+/** Names the VOLUME paths that only the pods' start has revealed, if there are any. */
+async function localImageVolumesNote({ api }: DeployContext, bundle: Bundle): Promise<string | undefined> {
   const { namespace, project, projectName = project } = bundle;
   const labelSelector = `${imageVolumeKey},${composeProjectLabel}=${project}`;
   const { items } = await readAnyList(api, persistentVolumeClaimKind, namespace, { labelSelector });
   const services = new Set(bundle.services.map(({ workload }) => workload));
   const volumes = items.flatMap((claim) => imageVolumeOf(claim) ?? []).filter(({ service }) => services.has(service));
-  if (volumes.length === 0) return false;
+  if (volumes.length === 0) return undefined;
   const names = [...new Set(volumes.map(({ service, path }) => `${path} of ${service}`))].join(", ");
-  const text = `failover does not protect ${names} yet, where the image keeps data. To convert that, deploy ${projectName} again`;
-  await report({ type: "note", text });
-  return true;
+  return `failover does not protect ${names} yet, where the image keeps data. To convert that, deploy ${projectName} again`;
 }
 
 /** Says that failover is on only when the volumes of the app's running services would fail over. */
-export async function reportWhenArmed(context: DeployContext, applied: readonly Manifest[]): Promise<void> {
+async function reportWhenArmed(context: DeployContext, applied: readonly Manifest[]): Promise<void> {
   const { api, clock, signal, report } = context;
   const paths = new Map<string, string>();
   for (const { namespace, object } of applied.filter((one) => isKind(one, "Deployment")))

@@ -25,7 +25,7 @@ export async function applyRequest(context: DeployContext, loaded: RequestToAppl
     const { images, log } = await runBuilds(context, plan, loaded.send);
     return { bundle: await loaded.bundleWith(images), buildLog: log };
   };
-  const { conclusion } = await deployApp(context, {
+  const { conclusion, hasConversionFailed } = await deployApp(context, {
     ...{ bundle, policy, images: { pulls } },
     options: { ...loaded.options, digest, release: { via: "console", user } },
     build: buildPlan?.servicesToBuild.length ? () => build(buildPlan) : undefined,
@@ -37,5 +37,5 @@ export async function applyRequest(context: DeployContext, loaded: RequestToAppl
   }
   for (const text of conclusion?.warnings ?? []) await context.report({ type: "note", text });
   if (conclusion?.continues) await context.report({ type: "progress", text: continuationText(conclusion.continues) });
-  return true;
+  return !hasConversionFailed;
 }

@@ -2,6 +2,7 @@
 
 import { expect, setDefaultTimeout, spyOn, test } from "bun:test";
 import { deployPath } from "../../../apps/deploy/route/protocol.ts";
+import { secretKind } from "../../../kinds/core/secret.ts";
 import { replicaRecordOf } from "../../../kinds/storage/replicated.ts";
 import { SimDockerVolumes } from "../../devices/docker_volumes.ts";
 import { simulationTimeoutMs } from "../../limits.test_support.ts";
@@ -146,16 +147,20 @@ test("an app that has had --no-failover can be forked, stays off after a rollbac
     await site.mustRun("deploy -n on");
   }));
 
+async function deployImageWithVolume(site: Site): Promise<void> {
+  for (const node of site.nodes) {
+    node.dockerVolumes = new SimDockerVolumes(node.docker, node.files, () => "/data/");
+    await node.stop();
+    await node.start();
+  }
+  await site.writeCompose({ db: service() });
+  await site.mustRun("deploy");
+  await site.untilWriting("db");
+}
+
 test("an image's VOLUME is converted with its data by one command, and stays mounted after a rollback", () =>
   onSite(async (site) => {
-    for (const node of site.nodes) {
-      node.dockerVolumes = new SimDockerVolumes(node.docker, node.files, () => "/data/");
-      await node.stop();
-      await node.start();
-    }
-    await site.writeCompose({ db: service() });
-    await site.mustRun("deploy");
-    await site.untilWriting("db");
+    await deployImageWithVolume(site);
     expect(await site.mustRun("deploy --failover")).toContain("failover is on");
     expect((await site.volumes()).map(replicaRecordOf)).toMatchObject([{ armed: true }]);
     await site.untilWriting("db");
@@ -172,6 +177,46 @@ test("an image's VOLUME is converted with its data by one command, and stays mou
     await site.mustRun("rollback shop 1");
     await site.untilWriting("db");
     expect(await site.volumes()).toHaveLength(2);
+  }));
+
+test("a deploy fails if an image's VOLUME cannot be converted, and its release stays", () =>
+  onSite(async (site) => {
+    await deployImageWithVolume(site);
+    const faults = site.nodes.map(({ pool }) =>
+      spyOn(pool, "stage").mockRejectedValue(new Error("the disk is broken")),
+    );
+    const { code, text } = await site.run("deploy --failover");
+    expect(text).toMatch(/error: the app is deployed, but failover is incomplete: .*the disk is broken/);
+    expect(text).not.toMatch(/Deployed|failover is on|rolled back/);
+    expect(code).toBe(1);
+    await site.untilWriting("db");
+    if (!runsAll) return;
+
+    for (const fault of faults) fault.mockRestore();
+    await site.mustRun("deploy");
+    await site.until("failover", () => site.isArmed());
+    await site.untilWriting("db");
+  }));
+
+test("an alert reports a failover without the usual delay of three minutes", () =>
+  onSite(async (site) => {
+    const alerts: string[] = [];
+    const fetch = async (_url: string, init?: { body?: unknown }) => {
+      alerts.push(String(init?.body));
+      return new Response();
+    };
+    for (const node of site.nodes) node.internet = { fetch };
+    const metadata = { name: "wherry-alerts", namespace: "kube-system" };
+    const stringData = { "alerts.yaml": "to: [webhook: https://alerts.example.com]" };
+    await site.api.client.create(secretKind, { metadata, stringData });
+    await site.writeCompose({ db: withVolume("data") }, { data: {} });
+    await site.only(site.nodes[1], () => site.mustRun("deploy"));
+    await site.mustRun("deploy --failover");
+
+    site.mayLoseWrites = true;
+    site.powerOff(site.nodes[1]);
+    await site.until("the failover", () => site.running("db").length === 1);
+    await site.until("the alert", () => alerts.join().includes("the data of shop failed over from n2 to"), 120_000);
   }));
 
 test("an app stays on one server, and only one with failover leaves a lost server early", () =>
