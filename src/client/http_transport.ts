@@ -1,5 +1,6 @@
 import type { HttpClient } from "../env/http.ts";
 import { StatusError } from "../kinds/meta/status_error.ts";
+import { tryParseJson } from "../lib/json/try_parse.ts";
 import { isRecord } from "../lib/record.ts";
 import type { ApiCall, ResourceRef, Transport, TransportEvent, WatchCall } from "./transport.ts";
 
@@ -161,12 +162,7 @@ function parse(text: string, server: string): unknown {
 
 /** Converts a Status response to the error that in-process clients get. Any other body becomes the error's message. */
 export function statusErrorOf(code: number, body: string): StatusError {
-  let status: unknown;
-  try {
-    status = JSON.parse(body);
-  } catch {
-    status = undefined;
-  }
+  const status = tryParseJson(body);
   if (!isRecord(status) || status.kind !== "Status") {
     const text = code === 404 ? "the server could not find the requested resource" : body.trim();
     return new StatusError(

@@ -4,6 +4,7 @@
  */
 import { z } from "zod";
 import type { HttpHandler, Peer } from "../env/http.ts";
+import { tryParseJson } from "../lib/json/try_parse.ts";
 import type { AppFiles } from "./app_files.ts";
 import type { CookieKeyOptions } from "./encrypted_cookie.ts";
 import { callbackPath, type Issuer, OidcSignIn } from "./oidc_sign_in.ts";
@@ -179,11 +180,3 @@ class ConsoleRoutes {
 }
 
 const notFound = (path: string) => messageResponse(404, `Not found in the console: ${path}`);
-
-function tryParseJson(text: string): unknown {
-  try {
-    return JSON.parse(text);
-  } catch {
-    return undefined;
-  }
-}

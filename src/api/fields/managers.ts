@@ -1,5 +1,6 @@
 import type { ManagedFieldsEntry } from "../../kinds/meta/meta.ts";
 import type { Message } from "../../kinds/schema.ts";
+import { tryParseJson } from "../../lib/json/try_parse.ts";
 import { isRecord } from "../../lib/record.ts";
 import type { Fields } from "../registry/object.ts";
 import { type Changes, changesOf } from "./changes.ts";
@@ -96,11 +97,7 @@ function isFieldSet(value: unknown, depth = 0): value is FieldSet {
 }
 
 function isJsonObject(text: string): boolean {
-  try {
-    return isRecord(JSON.parse(text));
-  } catch {
-    return false;
-  }
+  return isRecord(tryParseJson(text));
 }
 
 /** Builds metadata.managedFields, sorted as in Kubernetes: Apply before Update, then oldest first. */

@@ -8,6 +8,7 @@ import { z } from "zod";
 import type { Client } from "../../client/client.ts";
 import { type Secret, secretKind } from "../../kinds/core/secret.ts";
 import type { Observed } from "../../kinds/kind.ts";
+import { tryParseJsonAs } from "../../lib/json/try_parse.ts";
 import { StoredBuilds } from "./builds/stored_builds.ts";
 import { commitStatusSummary, StatusReports, StatusTarget } from "./commit_status/commit_status.ts";
 import { PreviewSettings, PreviewState, previewSummary } from "./previews/previews.ts";
@@ -93,11 +94,7 @@ export const encodeValue = (
 ): string => Buffer.from(JSON.stringify(value)).toString("base64");
 
 function decodeValue<T>(schema: z.ZodType<T>, text = ""): T | undefined {
-  try {
-    return schema.parse(JSON.parse(Buffer.from(text, "base64").toString()));
-  } catch {
-    return undefined;
-  }
+  return tryParseJsonAs(schema, Buffer.from(text, "base64").toString());
 }
 
 /** Returns the Secret data that holds a definition and its signature. */

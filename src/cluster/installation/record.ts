@@ -1,6 +1,7 @@
 /** The record of a node's installation, `DATA-DIR/installation.json`. See DESIGN.md. */
 import { z } from "zod";
 import type { Disk } from "../../env/disk.ts";
+import { tryParseJsonAs } from "../../lib/json/try_parse.ts";
 import { type DiskReader, readText } from "./files.ts";
 
 export const installationRecordFile = "installation.json";
@@ -50,13 +51,8 @@ export async function readInstallationRecord(
   dataDir: string,
 ): Promise<InstallationRecord | undefined> {
   const text = await readText(disk, `${dataDir}/${installationRecordFile}`);
-  if (text === undefined) return undefined;
-  try {
-    return InstallationRecord.parse(JSON.parse(text));
-  } catch {
-    // A damaged record must not stop the node or an uninstall. The next start writes a new one.
-    return undefined;
-  }
+  // A damaged record must not stop the node or an uninstall. The next start writes a new one.
+  return tryParseJsonAs(InstallationRecord, text);
 }
 
 /** The latest update on each disk. Updates are chained, so that they cannot overwrite each other's changes. */

@@ -4,6 +4,7 @@
  * statuses are stored together in one ConfigMap.
  */
 import * as z from "zod/mini";
+import { tryParseJsonAs } from "../../lib/json/try_parse.ts";
 import { backupStatusOf, VolumeBackupStatus } from "../../wherry_api/storage/volume_backup.ts";
 import type { InventoryInput } from "./inventory.ts";
 import type { Item } from "./item.ts";
@@ -21,11 +22,7 @@ export type ItemStatuses = z.infer<typeof ItemStatuses>;
 
 /** Parses the ConfigMap's data. If the data is malformed, every item is treated as never backed up. */
 export function parseItemStatuses(data: Readonly<Record<string, string>> | undefined): ItemStatuses {
-  try {
-    return ItemStatuses.parse(JSON.parse(data?.[itemStatusKey] ?? "{}"));
-  } catch {
-    return {};
-  }
+  return tryParseJsonAs(ItemStatuses, data?.[itemStatusKey]) ?? {};
 }
 
 export function backupStatusOfItem({ id, volume }: Item, statuses: ItemStatuses): VolumeBackupStatus | undefined {

@@ -2,6 +2,7 @@
 import { z } from "zod";
 import type { VersionRequirement } from "../../client/stored_formats.ts";
 import type { Disk } from "../../env/disk.ts";
+import { tryParseJsonAs } from "../../lib/json/try_parse.ts";
 import { isOlderRelease, releaseOf } from "../../lib/version.ts";
 
 const StoredRequirement = z.object({
@@ -14,11 +15,7 @@ const requirementPath = (dataDir: string) => `${dataDir}/minimum-version.json`;
 async function readRequirement(disk: Disk, dataDir: string): Promise<VersionRequirement | "damaged" | undefined> {
   if (!(await disk.exists(requirementPath(dataDir)))) return undefined;
   const text = new TextDecoder().decode(await disk.readFile(requirementPath(dataDir)));
-  try {
-    return StoredRequirement.parse(JSON.parse(text));
-  } catch {
-    return "damaged";
-  }
+  return tryParseJsonAs(StoredRequirement, text) ?? "damaged";
 }
 
 /** Returns the reason why `version` must not open the data directory, or undefined if it may. */

@@ -6,6 +6,7 @@
 import { z } from "zod";
 import type { Disk } from "../../env/disk.ts";
 import type { HttpClient } from "../../env/http.ts";
+import { tryParseJsonAs } from "../../lib/json/try_parse.ts";
 import { jsonWithStoredKeys } from "../../lib/rename_keys.ts";
 import { BackupError } from "./backup_error.ts";
 import type { Destination } from "./destination.ts";
@@ -170,11 +171,7 @@ const KeptBackup = z.object({ backup: z.string(), reason: z.string(), namespace:
 export type KeptBackup = z.infer<typeof KeptBackup>;
 
 export function keptBackupsOf(state: BackupState | undefined): KeptBackup[] {
-  try {
-    return z.array(KeptBackup).parse(JSON.parse(state?.kept ?? "[]"));
-  } catch {
-    return [];
-  }
+  return tryParseJsonAs(z.array(KeptBackup), state?.kept) ?? [];
 }
 
 /**

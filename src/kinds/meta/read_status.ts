@@ -1,4 +1,5 @@
 import { z } from "zod";
+import { tryParseJson } from "../../lib/json/try_parse.ts";
 import { type StatusDetails, StatusError } from "./status_error.ts";
 
 const lenientString = z.string().optional().catch(undefined);
@@ -48,12 +49,4 @@ function pickStrings<K extends string>(value: unknown, ...keys: readonly K[]): {
     if (typeof text === "string") found[key] = text;
   }
   return found;
-}
-
-function tryParseJson(body: string): unknown {
-  try {
-    return JSON.parse(body);
-  } catch {
-    return undefined;
-  }
 }

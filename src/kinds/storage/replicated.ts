@@ -8,6 +8,7 @@
  * - Group: a set of volumes that workloads use together.
  */
 import * as z from "zod/mini";
+import { tryParseJsonAs } from "../../lib/json/try_parse.ts";
 import type { PersistentVolume } from "../core/persistent_volume.ts";
 import type { PersistentVolumeClaim } from "../core/persistent_volume_claim.ts";
 import type { Observed } from "../kind.ts";
@@ -196,11 +197,7 @@ export function isReplicated({ spec }: Observed<PersistentVolume>): boolean {
 export function replicaRecordOf(volume: Observed<PersistentVolume>): ReplicaRecord | undefined {
   const text = volume.metadata.annotations?.[replicaAnnotation];
   if (text === undefined || !isReplicated(volume)) return undefined;
-  try {
-    return ReplicaRecord.parse(JSON.parse(text));
-  } catch {
-    return undefined;
-  }
+  return tryParseJsonAs(ReplicaRecord, text);
 }
 
 export function firstReplicaRecord(holder: string, nowMs: number): ReplicaRecord {

@@ -9,6 +9,7 @@
 import { createHash } from "node:crypto";
 import { posix } from "node:path";
 import { z } from "zod";
+import { tryParseJsonAs } from "../json/try_parse.ts";
 import { readTar, type StreamedTarEntry, TruncatedArchive, tarEnd, tarHeader, tarPadding } from "../tar.ts";
 import { blobPathOf, type LayerBlob, ociFiles } from "./layers.ts";
 import { canRunImage, goArchitecture, type Platform, platformProblem } from "./platform.ts";
@@ -124,11 +125,7 @@ export async function scanArchive(archive: AsyncIterable<Uint8Array>): Promise<A
 
 function documentAt<T>({ documents, links }: ArchiveContents, path: string, schema: z.ZodType<T>): T | undefined {
   const bytes = documents.get(links.get(path) ?? path);
-  try {
-    return bytes && schema.safeParse(JSON.parse(new TextDecoder().decode(bytes))).data;
-  } catch {
-    return undefined;
-  }
+  return bytes && tryParseJsonAs(schema, new TextDecoder().decode(bytes));
 }
 
 /**

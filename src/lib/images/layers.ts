@@ -1,6 +1,7 @@
 /** Describes an image whose lowest layers a Docker daemon already has, so that an archive can leave them out. */
 import { createHash } from "node:crypto";
 import { z } from "zod";
+import { tryParseJsonAs } from "../json/try_parse.ts";
 
 /** The digests of an image's uncompressed layers, base layer first. */
 export const DiffIds = z.array(z.string().regex(/^sha256:[0-9a-f]{64}$/)).max(1000);
@@ -37,11 +38,7 @@ const blobsAnnotation = "io.wherry.layers";
 
 /** Returns the blobs of an image that was loaded with `ociFiles`, and nothing for any other image. */
 export function layerBlobsOf(annotations: Readonly<Record<string, string>> | null | undefined): LayerBlob[] {
-  try {
-    return LayerBlobs.parse(JSON.parse(annotations?.[blobsAnnotation] ?? "[]"));
-  } catch {
-    return [];
-  }
+  return tryParseJsonAs(LayerBlobs, annotations?.[blobsAnnotation]) ?? [];
 }
 
 /** The files that make the containerd store load an image. A blob may be in the archive or in the store. */

@@ -1,4 +1,5 @@
 import { parseJson, stringifyJson } from "../json/text.ts";
+import { tryParseJson } from "../json/try_parse.ts";
 import { yamlErrorMessage } from "./error_message.ts";
 import { kubernetesTags } from "./numbers.ts";
 import { normalizeLineEndings } from "./text.ts";
@@ -50,12 +51,7 @@ export function separateJsonObjects(text: string): string {
 }
 
 function isJson(text: string): boolean {
-  try {
-    JSON.parse(text);
-    return true;
-  } catch {
-    return false;
-  }
+  return tryParseJson(text) !== undefined;
 }
 
 /** Detects a Markdown code fence that was copied along with the YAML. */

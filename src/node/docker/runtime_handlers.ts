@@ -1,5 +1,6 @@
 /** Converts Docker's configured OCI runtimes to Kubernetes runtime handlers. Does no I/O. */
 import { z } from "zod";
+import { tryParseJsonAs } from "../../lib/json/try_parse.ts";
 import type { RuntimeHandler } from "../container/runtime.ts";
 import type { Info } from "./responses.ts";
 
@@ -11,11 +12,7 @@ const Features = z.object({ mountOptions: z.array(z.string()).default([]) });
 const featuresKey = "org.opencontainers.runtime-spec.features";
 
 function mountOptionsOf(features: string | undefined): readonly string[] {
-  try {
-    return Features.parse(JSON.parse(features ?? "{}")).mountOptions;
-  } catch {
-    return [];
-  }
+  return tryParseJsonAs(Features, features ?? "{}")?.mountOptions ?? [];
 }
 
 /** Lists the runtime handlers. The default runtime comes first, with the name "". */

@@ -5,6 +5,7 @@
 import { z } from "zod";
 import type { Secret } from "../../kinds/core/secret.ts";
 import type { Observed } from "../../kinds/kind.ts";
+import { tryParseJson } from "../../lib/json/try_parse.ts";
 import type { RegistryCredentials } from "../container/runtime.ts";
 
 const AuthEntry = z.object({
@@ -70,15 +71,6 @@ function keyMatches(key: string, repository: string): boolean {
   );
 }
 
-function tryParseJson(text: string): unknown {
-  try {
-    return JSON.parse(text);
-  } catch {
-    // Ignore a Secret with invalid JSON. The pull then fails with an authentication error.
-    return undefined;
-  }
-}
-
 function credentialsOf(key: string, entry: z.infer<typeof AuthEntry>): RegistryCredentials | undefined {
   const decoded = Buffer.from(entry.auth ?? "", "base64").toString("utf8");
   const colon = decoded.indexOf(":");
@@ -95,6 +87,7 @@ const descending = (a: string, b: string) => (a === b ? 0 : a < b ? 1 : -1);
 function entriesOf(secrets: readonly Observed<Secret>[]): [key: string, entry: z.infer<typeof AuthEntry>][] {
   return secrets.flatMap(({ data = {} }) => {
     const configJson = data[".dockerconfigjson"];
+    // Ignore a Secret with invalid JSON. The pull then fails with an authentication error.
     const content = tryParseJson(Buffer.from(configJson ?? data[".dockercfg"] ?? "", "base64").toString("utf8"));
     const config = DockerConfig.safeParse(configJson === undefined ? { auths: content } : content);
     return config.success ? Object.entries(config.data.auths) : [];

@@ -4,6 +4,7 @@
  * image. See "Compose settings" in node/DESIGN.md.
  */
 import { z } from "zod";
+import { tryParseJsonAs } from "../../lib/json/try_parse.ts";
 
 export const composeSettingsAnnotation = "compose.wherry.io/settings";
 
@@ -123,11 +124,7 @@ type Annotated = { readonly metadata?: { readonly annotations?: Readonly<Record<
 export function readComposeSettings({ metadata }: Annotated): ComposeSettings | "invalid" | undefined {
   const text = metadata?.annotations?.[composeSettingsAnnotation];
   if (text === undefined) return undefined;
-  try {
-    return ComposeSettings.parse(JSON.parse(text));
-  } catch {
-    return "invalid";
-  }
+  return tryParseJsonAs(ComposeSettings, text) ?? "invalid";
 }
 
 export function composeSettingsOf(pod: Annotated): ComposeSettings | undefined {

@@ -1,5 +1,6 @@
 /** The images that a Compose service's tags stand for. See apps/deploy/images/DESIGN.md. */
 import * as z from "zod/mini";
+import { tryParseJsonAs } from "../../lib/json/try_parse.ts";
 import { fieldOf, listAt } from "../../lib/record.ts";
 import { builtImagePrefix } from "./built_images.ts";
 
@@ -47,11 +48,8 @@ export const isSameExactImage = (a: ExactImage, b: ExactImage | undefined): bool
 /** Reads the annotation of this object or template alone. */
 export function annotatedImages(object: unknown): ExactImage[] {
   const text = fieldOf(object, "metadata", "annotations", exactImagesAnnotation);
-  try {
-    return typeof text === "string" ? z.array(ExactImage).parse(JSON.parse(text)) : [];
-  } catch {
-    return []; // Any editor can write it.
-  }
+  // Any editor can write it.
+  return typeof text === "string" ? (tryParseJsonAs(z.array(ExactImage), text) ?? []) : [];
 }
 
 /** Returns the pod template of a workload, or the object itself if it has none. */

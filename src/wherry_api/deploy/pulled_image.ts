@@ -1,5 +1,6 @@
 /** What a node reports about an image in the `state.waiting.message` of a pod that only pulls it. */
 import * as z from "zod/mini";
+import { tryParseJsonAs } from "../../lib/json/try_parse.ts";
 import { ExactImage } from "./exact_images.ts";
 
 export const PulledImage = z.object({
@@ -22,9 +23,5 @@ export const pulledImageMessage = (image: PulledImage): string => prefix + JSON.
 
 /** Returns undefined for the message of an earlier release, which does not describe the image. */
 export function parsePulledImage(message: string): PulledImage | undefined {
-  try {
-    return PulledImage.parse(JSON.parse(message.slice(prefix.length)));
-  } catch {
-    return undefined;
-  }
+  return tryParseJsonAs(PulledImage, message.slice(prefix.length));
 }

@@ -1,5 +1,6 @@
 /** Gives each rule of an Ingress the middlewares and the priority of a Traefik router (ingress/traefik/DESIGN.md). */
 import * as z from "zod/mini";
+import { tryParseJsonAs } from "../../lib/json/try_parse.ts";
 
 /** `Routers` as JSON. */
 export const routersAnnotation = "wherry.io/routers";
@@ -50,9 +51,5 @@ let schema: ReturnType<typeof createSchema> | undefined;
 export function parseRouters(value: string | undefined): Routers | undefined {
   if (value === undefined) return undefined;
   schema ??= createSchema();
-  try {
-    return schema.parse(JSON.parse(value));
-  } catch {
-    return undefined;
-  }
+  return tryParseJsonAs(schema, value);
 }

@@ -6,6 +6,7 @@
 import * as z from "zod/mini";
 import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
 import type { Observed } from "../../kinds/kind.ts";
+import { tryParseJsonAs } from "../../lib/json/try_parse.ts";
 import { composeProjectLabel, imageVolumeKey } from "../deploy/compose_label.ts";
 
 export { composeProjectLabel, imageVolumeKey };
@@ -39,13 +40,7 @@ type StringMap = Readonly<Record<string, string>> | null | undefined;
 export function imageVolumeOf(object: {
   readonly metadata?: { readonly annotations?: StringMap };
 }): ImageVolume | undefined {
-  const text = object.metadata?.annotations?.[imageVolumeKey];
-  if (text === undefined) return undefined;
-  try {
-    return ImageVolume.parse(JSON.parse(text));
-  } catch {
-    return undefined;
-  }
+  return tryParseJsonAs(ImageVolume, object.metadata?.annotations?.[imageVolumeKey]);
 }
 
 /** The service that a pod belongs to, or undefined if it is not part of a Compose project. */

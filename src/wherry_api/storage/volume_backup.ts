@@ -1,5 +1,6 @@
 /** The result of a volume's backups, recorded as JSON in an annotation of its PersistentVolume after each attempt. */
 import * as z from "zod/mini";
+import { tryParseJsonAs } from "../../lib/json/try_parse.ts";
 
 export const backupStatusAnnotation = "wherry.io/backup-status";
 /** The annotation that excludes a volume from backups if it is set to "false" on the PV or its PVC. */
@@ -36,9 +37,5 @@ export type VolumeBackupStatus = z.infer<typeof VolumeBackupStatus>;
 export function backupStatusOf(volume: {
   readonly metadata: { readonly annotations?: Readonly<Record<string, string>> | undefined };
 }): VolumeBackupStatus | undefined {
-  try {
-    return VolumeBackupStatus.parse(JSON.parse(volume.metadata.annotations?.[backupStatusAnnotation] ?? ""));
-  } catch {
-    return undefined;
-  }
+  return tryParseJsonAs(VolumeBackupStatus, volume.metadata.annotations?.[backupStatusAnnotation]);
 }

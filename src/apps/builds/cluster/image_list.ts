@@ -9,6 +9,7 @@ import { configMapKind } from "../../../kinds/core/config_map.ts";
 import { mutableCopy } from "../../../kinds/kind.ts";
 import { isNotFound } from "../../../kinds/meta/status_error.ts";
 import { canonicalJson } from "../../../lib/json/fields.ts";
+import { tryParseJsonAs } from "../../../lib/json/try_parse.ts";
 import { imageListPrefix } from "../../../wherry_api/deploy/built_images.ts";
 import { builtImageName } from "../image_name.ts";
 import { BuiltImage } from "../protocol.ts";
@@ -77,12 +78,8 @@ function decode(namespace: string, data: Readonly<Record<string, string>> = {}):
 }
 
 /** Damaged details count as none, which at worst causes another build. */
-function parseDetails(json = "{}"): Record<string, z.infer<typeof Details>> {
-  try {
-    return z.record(z.string(), Details).parse(JSON.parse(json));
-  } catch {
-    return {};
-  }
+function parseDetails(json: string | undefined): Record<string, z.infer<typeof Details>> {
+  return tryParseJsonAs(z.record(z.string(), Details), json) ?? {};
 }
 
 function encode(list: ImageList): Record<string, string> {

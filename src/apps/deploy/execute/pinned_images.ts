@@ -6,6 +6,7 @@ import { z } from "zod";
 import { query } from "../../../client/rest/api_connection.ts";
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { abortAfter } from "../../../env/clock.ts";
+import { tryParseJsonAs } from "../../../lib/json/try_parse.ts";
 import { lastImagesAnnotation } from "../../../wherry_api/deploy/compose_label.ts";
 import { ExactImage, exactImageOf } from "../../../wherry_api/deploy/exact_images.ts";
 import { type DeployContext, DeployError } from "../context.ts";
@@ -58,11 +59,8 @@ export const inspectThroughApi =
  */
 export function stopRecordOf(workload: AnyObject): LastImages | undefined {
   const text = workload.metadata?.annotations?.[lastImagesAnnotation];
-  try {
-    return text !== undefined && isStopped(workload) ? LastImages.safeParse(JSON.parse(text)).data : undefined;
-  } catch {
-    return undefined; // Any user can edit the annotation.
-  }
+  // Any user can edit the annotation.
+  return text !== undefined && isStopped(workload) ? tryParseJsonAs(LastImages, text) : undefined;
 }
 
 /**

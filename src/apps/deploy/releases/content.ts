@@ -10,6 +10,7 @@ import { retryOnConflict } from "../../../client/retry_on_conflict.ts";
 import { resourceQuotaKind } from "../../../kinds/core/resource_quota.ts";
 import { secretKind } from "../../../kinds/core/secret.ts";
 import { integerValue, parseQuantity } from "../../../kinds/machinery/quantity.ts";
+import { tryParseJson } from "../../../lib/json/try_parse.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import { Mount } from "../../compose/mounts.ts";
 import { objectName } from "../../compose/names.ts";
@@ -220,11 +221,7 @@ export function withChangedContent<T extends object>(secret: T, change: (content
 /** Returns undefined if the settings are missing or damaged. */
 export async function readPendingSettings(api: RestClient, id: DeploymentId, number: number): Promise<unknown> {
   const json = decodeSecretValue(await findObject(api, pathOf(id, number)), pendingKey).toString();
-  try {
-    return JSON.parse(json);
-  } catch {
-    return undefined;
-  }
+  return tryParseJson(json);
 }
 
 export async function readLogs(api: RestClient, id: DeploymentId, number: number) {

@@ -3,6 +3,7 @@ import { z } from "zod";
 import { type RestClient, resourcePath } from "../../../client/rest/api_connection.ts";
 import { type AnyObject, findObject } from "../../../client/rest/object.ts";
 import { secretKind } from "../../../kinds/core/secret.ts";
+import { tryParseJson } from "../../../lib/json/try_parse.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import { BuiltImage } from "../../builds/protocol.ts";
 import type { ProjectRef } from "../generated_values.ts";
@@ -62,11 +63,7 @@ const findLegacySecret = (api: RestClient, { namespace, name }: ProjectRef) =>
   );
 
 function jsonAt(secret: AnyObject | undefined, key: string): unknown {
-  try {
-    return JSON.parse(Buffer.from(String(fieldOf(secret, "data", key)), "base64").toString());
-  } catch {
-    return undefined;
-  }
+  return tryParseJson(Buffer.from(String(fieldOf(secret, "data", key)), "base64").toString());
 }
 
 export const readLegacyRequest = async (api: RestClient, app: ProjectRef): Promise<LegacyRequest | undefined> =>

@@ -1,6 +1,7 @@
 /** Reads a webhook's headers and payload, and decides whether the source should poll its repository. Does no I/O. */
 import { z } from "zod";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
+import { tryParseJsonAs } from "../../../lib/json/try_parse.ts";
 import { matchesBranch } from "../previews/previews.ts";
 import type { Provider } from "./webhook.ts";
 
@@ -44,11 +45,7 @@ const Repository = z.object({ default_branch: z.string().nullish() }).nullish();
 const Push = z.object({ ref: z.string(), after: z.string(), repository: Repository, project: Repository });
 
 function parsePush(body: string, isForm: boolean): z.infer<typeof Push> | undefined {
-  try {
-    return Push.parse(JSON.parse(isForm ? (new URLSearchParams(body).get("payload") ?? "") : body));
-  } catch {
-    return undefined;
-  }
+  return tryParseJsonAs(Push, isForm ? (new URLSearchParams(body).get("payload") ?? "") : body);
 }
 
 /**

@@ -15,6 +15,7 @@ import { type RestClient, resourcePath } from "../../../client/rest/api_connecti
 import { findObject } from "../../../client/rest/object.ts";
 import { retryOnConflict } from "../../../client/retry_on_conflict.ts";
 import { configMapKind } from "../../../kinds/core/config_map.ts";
+import { tryParseJsonAs } from "../../../lib/json/try_parse.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import { buildTagsKey, buildTagsPrefix } from "../../../wherry_api/deploy/built_images.ts";
 
@@ -62,11 +63,7 @@ export const readBuildHistory: (api: RestClient, project: ProjectRef) => Promise
 
 /** A damaged list counts as empty, which at worst causes another build. */
 function parseEntries(json: unknown): Entry[] {
-  try {
-    return z.array(Entry).parse(JSON.parse(String(json)));
-  } catch {
-    return [];
-  }
+  return tryParseJsonAs(z.array(Entry), String(json)) ?? [];
 }
 
 /**

@@ -7,6 +7,7 @@ import type { Client } from "../../../client/client.ts";
 import type { Clock } from "../../../env/clock.ts";
 import type { Pki } from "../../../env/pki.ts";
 import { backoffDelayMs } from "../../../lib/backoff.ts";
+import { tryParseJsonAs } from "../../../lib/json/try_parse.ts";
 import { mergeIntoSecret, readSecret, secretText } from "../secret_data.ts";
 
 const Backoff = z.object({
@@ -91,11 +92,7 @@ export class AccountStore {
   /** Returns the stored back-offs, or an empty record if they cannot be parsed. */
   async backoffs(): Promise<Backoffs> {
     const text = secretText(await readSecret(this.#client, accountSecret), "backoff");
-    try {
-      return z.record(z.string(), Backoff).parse(JSON.parse(text ?? "{}"));
-    } catch {
-      return {};
-    }
+    return tryParseJsonAs(z.record(z.string(), Backoff), text) ?? {};
   }
 
   /**

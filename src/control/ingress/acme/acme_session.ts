@@ -8,6 +8,7 @@ import type { ClientInit, HttpClient } from "../../../env/http.ts";
 import { describeError, type Log } from "../../../env/log.ts";
 import { OutboundError, retryAfterMs } from "../../../env/outbound.ts";
 import { backoffDelayMs } from "../../../lib/backoff.ts";
+import { tryParseJson } from "../../../lib/json/try_parse.ts";
 import { AccountKey } from "./account_key.ts";
 import { Account, AcmeError, Directory, hostErrorsOf, Problem } from "./acme_messages.ts";
 
@@ -48,20 +49,12 @@ const maxTransientAttempts = 3;
 const maxRetryDelayMs = 30_000;
 
 export function parseResponse<T>(schema: z.ZodType<T>, { body }: AcmeResponse): T {
-  const parsed = schema.safeParse(parseJson(body));
+  const parsed = schema.safeParse(tryParseJson(body));
   if (parsed.success) return parsed.data;
   throw new AcmeError(`the server's response is not valid ACME (check --acme-directory-url): ${excerpt(body)}`, "");
 }
 
 const excerpt = (body: string) => body.slice(0, 200).replace(/\s+/g, " ").trim();
-
-function parseJson(text: string): unknown {
-  try {
-    return JSON.parse(text);
-  } catch {
-    return undefined;
-  }
-}
 
 /** A session with one ACME server. Concurrent orders can share it. */
 export class AcmeSession {
@@ -205,7 +198,7 @@ export class AcmeSession {
     const body = await response.text();
     const delayMs = retryAfterMs(headers, this.#options.clock.now());
     if (response.ok) return { body, location: headers.get("location") ?? "", retryAfterMs: delayMs };
-    const problem = Problem.safeParse(parseJson(body)).data ?? { type: "" };
+    const problem = Problem.safeParse(tryParseJson(body)).data ?? { type: "" };
     const message =
       problem.detail?.slice(0, 800) || `the CA responded with HTTP status ${status} ${excerpt(body)}`.trim();
     throw new AcmeError(message, problem.type, {

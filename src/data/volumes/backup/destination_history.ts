@@ -13,6 +13,7 @@ import { configMapKind } from "../../../kinds/core/config_map.ts";
 import { namespaceKind } from "../../../kinds/core/namespace.ts";
 import { mutableCopy } from "../../../kinds/kind.ts";
 import { isNotFound } from "../../../kinds/meta/status_error.ts";
+import { tryParseJsonAs } from "../../../lib/json/try_parse.ts";
 import { BackupError } from "../../backup/backup_error.ts";
 import { lostBackupsPhrase, whyPaused } from "../../backup/backup_problem.ts";
 import type { Destination } from "../../backup/destination.ts";
@@ -78,11 +79,7 @@ const findConfigMap = (client: Client, configMapRef: typeof historyConfigMapRef)
 
 async function readHistory(client: Client) {
   const object = await findConfigMap(client, historyConfigMapRef);
-  try {
-    return { object, records: z.array(DestinationRecord).parse(JSON.parse(object?.data?.[historyKey] ?? "[]")) };
-  } catch {
-    return { object, records: [] };
-  }
+  return { object, records: tryParseJsonAs(z.array(DestinationRecord), object?.data?.[historyKey]) ?? [] };
 }
 
 export const listDestinationRecords = async (client: Client): Promise<DestinationRecord[]> =>

@@ -7,6 +7,7 @@ import { dumpAnnotation } from "../../../cluster/inventory/item.ts";
 import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { parseGoDurationMs } from "../../../kinds/meta/timestamp.ts";
+import { tryParseJsonAs } from "../../../lib/json/try_parse.ts";
 import { BackupError } from "../../backup/backup_error.ts";
 
 export const podAnnotations = {
@@ -37,11 +38,7 @@ export interface PodSettings {
 /** Parses a shell command, or a JSON array. Returns undefined if `text` is neither. */
 export function parseCommandText(text: string): string[] | undefined {
   if (text !== "" && !/^\[\s*["\]]/.test(text)) return ["/bin/sh", "-c", text];
-  try {
-    return z.array(z.string()).min(1).parse(JSON.parse(text));
-  } catch {
-    return undefined;
-  }
+  return tryParseJsonAs(z.array(z.string()).min(1), text);
 }
 
 export const namespacedPodName = ({ metadata }: Observed<Pod>): string => `${metadata.namespace}/${metadata.name}`;

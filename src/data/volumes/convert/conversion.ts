@@ -5,6 +5,7 @@ import { type ConfigMap, configMapKind } from "../../../kinds/core/config_map.ts
 import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { isNotFound } from "../../../kinds/meta/status_error.ts";
+import { tryParseJsonAs } from "../../../lib/json/try_parse.ts";
 import { fieldOf } from "../../../lib/record.ts";
 
 export const conversionLabel = "wherry.io/conversion";
@@ -53,11 +54,7 @@ export const configMapOf = (conversion: Conversion): ConfigMap => ({
 
 /** Undefined if the object is damaged, or of a later release. */
 export function conversionOf({ data }: Observed<ConfigMap>): Conversion | undefined {
-  try {
-    return Conversion.parse(JSON.parse(data?.[dataKey] ?? ""));
-  } catch {
-    return undefined;
-  }
+  return tryParseJsonAs(Conversion, data?.[dataKey]);
 }
 
 export async function listConversions(client: Client): Promise<Conversion[]> {

@@ -11,6 +11,7 @@ import { type Secret, secretKind } from "../../../kinds/core/secret.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { isAlreadyExists, isNotFound } from "../../../kinds/meta/status_error.ts";
 import { parseJson, stringifyJson } from "../../../lib/json/text.ts";
+import { tryParseJsonAs } from "../../../lib/json/try_parse.ts";
 
 const namespace = "kube-system";
 const secretType = "wherry.io/deleted";
@@ -97,11 +98,8 @@ export function patchesToReplaceRecord(summary: DeletionSummary, contents: Delet
 }
 
 function summaryOf({ data }: Observed<Secret>): DeletionSummary[] {
-  try {
-    return [Summary.parse(JSON.parse(Buffer.from(data?.summary ?? "", "base64").toString()))];
-  } catch {
-    return [];
-  }
+  const summary = tryParseJsonAs(Summary, Buffer.from(data?.summary ?? "", "base64").toString());
+  return summary === undefined ? [] : [summary];
 }
 
 export interface DeletionRecordListing {

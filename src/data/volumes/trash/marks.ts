@@ -1,5 +1,6 @@
 /** The annotations on PersistentVolumes that `wherry undelete` reads and writes. */
 import { z } from "zod";
+import { tryParseJsonAs } from "../../../lib/json/try_parse.ts";
 import { usedWithAnnotation } from "../../../wherry_api/storage/used_with.ts";
 import { Replacement } from "./trash.ts";
 
@@ -53,14 +54,8 @@ export type ReplacementInfo = z.infer<typeof ReplacementInfo>;
 
 const annotationReader =
   <T>(annotation: string, schema: z.ZodType<T>) =>
-  ({ metadata }: Annotated): T | undefined => {
-    const text = metadata.annotations?.[annotation];
-    try {
-      return text === undefined ? undefined : schema.parse(JSON.parse(text));
-    } catch {
-      return undefined;
-    }
-  };
+  ({ metadata }: Annotated): T | undefined =>
+    tryParseJsonAs(schema, metadata.annotations?.[annotation]);
 
 export const recoveryOf = annotationReader(recoveryAnnotation, Recovery);
 export const claimsUsedWith = annotationReader(usedWithAnnotation, z.array(z.string()));
