@@ -5,7 +5,13 @@
 import { resourcePath } from "../../client/rest/api_connection.ts";
 import { type AnyObject, anyObject, findObject } from "../../client/rest/object.ts";
 import { podKind } from "../../kinds/core/pod.ts";
-import { isAlreadyExists, isForbidden, isNotFound, StatusError } from "../../kinds/meta/status_error.ts";
+import {
+  ignoreAlreadyExists,
+  ignoreNotFound,
+  isForbidden,
+  isNotFound,
+  StatusError,
+} from "../../kinds/meta/status_error.ts";
 import { equalJson } from "../../lib/json/fields.ts";
 import { fieldOf } from "../../lib/record.ts";
 import { composeEnvironmentLabel } from "../../wherry_api/deploy/compose_label.ts";
@@ -249,9 +255,7 @@ class DryRun {
 
   async #checkDelete(target: LiveObject): Promise<StepResult> {
     const { namespace, object } = target;
-    await deleteObject(this.#context.api, target, { isDryRun: true }).catch((error: unknown) => {
-      if (!isNotFound(error)) throw error;
-    });
+    await deleteObject(this.#context.api, target, { isDryRun: true }).catch(ignoreNotFound);
     if (podTemplateOf(object) !== undefined) {
       this.#requirePermission("watch", target);
       if (this.#options.graceSeconds !== undefined) this.#requirePermission("delete", { kind: podKind, namespace });
@@ -360,9 +364,7 @@ class DryRun {
 
   async #checkReplacement(manifest: Manifest, live: AnyObject): Promise<StepResult> {
     await this.#checkDelete({ ...manifest, object: live });
-    await createObject(this.#context.api, manifest, this.#dryRunOptions(manifest)).catch((error: unknown) => {
-      if (!isAlreadyExists(error)) throw error;
-    });
+    await createObject(this.#context.api, manifest, this.#dryRunOptions(manifest)).catch(ignoreAlreadyExists);
     return resultOf(manifest, "replace", fieldChanges(anyObject(lastApplied(live)), manifest.object));
   }
 

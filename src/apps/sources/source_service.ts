@@ -9,7 +9,7 @@
 import { nameSuffix } from "../../env/random.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
-import { isAlreadyExists, isNotFound, StatusError } from "../../kinds/meta/status_error.ts";
+import { ignoreNotFound, isAlreadyExists, StatusError } from "../../kinds/meta/status_error.ts";
 import { equalJson } from "../../lib/json/fields.ts";
 import { isFork } from "../../wherry_api/storage/fork.ts";
 import { withService } from "../compose/domain_text.ts";
@@ -96,9 +96,7 @@ export class SourceService {
   }
 
   async get(name: string, verb = "get"): Promise<StoredSource> {
-    const secret = await this.#context.client.get(secretKind, secretOfSource(name)).catch((error: unknown) => {
-      if (!isNotFound(error)) throw error;
-    });
+    const secret = await this.#context.client.get(secretKind, secretOfSource(name)).catch(ignoreNotFound);
     const source = secret && parseStoredSource(secret);
     // Respond with 404 if the caller has no permission on the source, so that its namespace is not revealed.
     if (!source || ![verb, "get"].some((each) => this.#isAllowed(each, source.definition.namespace, name)))

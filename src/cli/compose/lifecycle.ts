@@ -1,6 +1,5 @@
 /** Helpers for the commands that stop, start and watch a project's services. */
 import { isFinished, isStopped } from "../../apps/deploy/execute/stopped.ts";
-import { isNotFound } from "../../kinds/meta/status_error.ts";
 import { hasCompleted } from "../../wherry_api/deploy/compose_settings.ts";
 import { composeServiceLabel } from "../../wherry_api/storage/image_volumes.ts";
 import type { Cli } from "../cli.ts";
@@ -11,10 +10,6 @@ import { serviceNamesIn } from "./workload_fields.ts";
 export const workloadNameOf = ({ pod }: Container) => pod.metadata.labels?.[composeServiceLabel];
 
 export const reportStep = (cli: Cli, noun: string, name: string, step: string) => cli.warn(` ${noun} ${name} ${step}`);
-
-export function ignoreNotFound(error: unknown): void {
-  if (!isNotFound(error)) throw error;
-}
 
 /** Warns about unselected services that share a pod with a selected service, because the command affects them too. */
 export async function warnAboutSharedPods(

@@ -12,6 +12,7 @@ import { ignoreForbiddenOrNotFound } from "../../apps/deploy/record/store.ts";
 import { isComposeWorkloadKind } from "../../apps/deploy/record/workloads.ts";
 import { applyRemoval, previewRemoval } from "../../apps/deploy/remove.ts";
 import { podKind } from "../../kinds/core/pod.ts";
+import { ignoreNotFound } from "../../kinds/meta/status_error.ts";
 import type { Cli } from "../cli.ts";
 import { deployContext } from "../deploy_context.ts";
 import { ExitError } from "../errors.ts";
@@ -19,7 +20,7 @@ import { rememberCurrentImages } from "./builds/history.ts";
 import { type Container, findServices, listOneOffContainers } from "./containers.ts";
 import { composeContext, convertProject } from "./deployment.ts";
 import { checkPreview, withAllowFlagHints } from "./hazards.ts";
-import { ignoreNotFound, reportStep } from "./lifecycle.ts";
+import { reportStep } from "./lifecycle.ts";
 import type { TargetProject } from "./target.ts";
 import { serviceNamesIn } from "./workload_fields.ts";
 

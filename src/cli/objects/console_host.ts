@@ -13,7 +13,7 @@ import { tlsRetryAnnotation } from "../../ingress/managed_tls.ts";
 import { eventKind } from "../../kinds/core/event.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import type { Kind, KubeObject, Observed } from "../../kinds/kind.ts";
-import { isNotFound } from "../../kinds/meta/status_error.ts";
+import { ignoreNotFound } from "../../kinds/meta/status_error.ts";
 import { type Ingress, ingressKind } from "../../kinds/networking/ingress.ts";
 import { consoleBackend, consoleHosts, consoleIngressRef } from "../../wherry_api/networking/console_ingress.ts";
 import { type HostTls, hostIngress, hostnameProblem } from "../../wherry_api/networking/host_ingress.ts";
@@ -83,10 +83,7 @@ export async function unpublishConsole(cli: Cli): Promise<void> {
 }
 
 function findInConsoleNamespace<T extends KubeObject>(api: ApiConnection, kind: Kind<T>, objectName: string) {
-  return readObject(api, kind, namespace, objectName).catch((error: unknown) => {
-    if (isNotFound(error)) return undefined;
-    throw error;
-  });
+  return readObject(api, kind, namespace, objectName).catch(ignoreNotFound);
 }
 
 async function findConsoleIngress(api: ApiConnection): Promise<Observed<Ingress> | undefined> {

@@ -1,5 +1,5 @@
 import type { AnyKind, Kind, KubeObject, Observed } from "../../kinds/kind.ts";
-import { isNotFound } from "../../kinds/meta/status_error.ts";
+import { ignoreNotFound } from "../../kinds/meta/status_error.ts";
 import { isRecord } from "../../lib/record.ts";
 import { type ApiRequest, query, type RestClient, resourcePath } from "./api_connection.ts";
 
@@ -38,10 +38,7 @@ export function listItems(list: unknown): readonly AnyObject[] {
 
 /** Gets an object. Resolves to undefined if it does not exist. */
 export function findObject(api: RestClient, path: string, signal?: AbortSignal): Promise<AnyObject | undefined> {
-  return api.json({ method: "GET", path }, signal).then(anyObject, (error: unknown) => {
-    if (isNotFound(error)) return undefined;
-    throw error;
-  });
+  return api.json({ method: "GET", path }, signal).then(anyObject, ignoreNotFound);
 }
 
 /** Gets a typed object. */

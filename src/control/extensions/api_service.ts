@@ -3,7 +3,7 @@ import { WorkQueue } from "../../client/workqueue.ts";
 import { rfc3339 } from "../../env/clock.ts";
 import { type APIService, apiServiceKind } from "../../kinds/apiregistration/api_service.ts";
 import type { AnyKind, Observed } from "../../kinds/kind.ts";
-import { isAlreadyExists } from "../../kinds/meta/status_error.ts";
+import { ignoreAlreadyExists } from "../../kinds/meta/status_error.ts";
 import type { KindRegistry } from "../../kinds/registry.ts";
 import type { ControlContext } from "../context.ts";
 
@@ -101,9 +101,7 @@ export function runApiServiceController(context: ApiServiceContext, signal: Abor
     const local = localApiServices(current);
     for (const [name, apiService] of local)
       if (apiServices.get(undefined, name) === undefined)
-        await client.create(apiServiceKind, apiService).catch((error: unknown) => {
-          if (!isAlreadyExists(error)) throw error;
-        });
+        await client.create(apiServiceKind, apiService).catch(ignoreAlreadyExists);
     for (const { metadata, spec } of apiServices.list())
       if (metadata.labels?.[autoManagedLabel] !== undefined && !spec.service && !local.has(metadata.name))
         await client.delete(apiServiceKind, metadata);

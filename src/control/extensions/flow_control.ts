@@ -5,7 +5,7 @@ import { defaultFlowSchemas, defaultPriorityLevels } from "../../kinds/flowcontr
 import { type FlowSchema, flowSchemaKind } from "../../kinds/flowcontrol/flow_schema.ts";
 import { priorityLevelConfigurationKind } from "../../kinds/flowcontrol/priority_level_configuration.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { isAlreadyExists } from "../../kinds/meta/status_error.ts";
+import { ignoreAlreadyExists } from "../../kinds/meta/status_error.ts";
 import type { ControlContext } from "../context.ts";
 
 /** The queue key for the default objects. No FlowSchema can have this name. */
@@ -28,16 +28,12 @@ export function runFlowControlController(context: ControlContext, signal: AbortS
 
   const reconcile = async (name: string) => {
     if (name === defaultsKey) {
-      const ignoreAlreadyExists = (create: Promise<unknown>) =>
-        create.catch((error: unknown) => {
-          if (!isAlreadyExists(error)) throw error;
-        });
       for (const level of defaultPriorityLevels)
         if (levels.get(undefined, level.metadata?.name ?? "") === undefined)
-          await ignoreAlreadyExists(client.create(priorityLevelConfigurationKind, level));
+          await client.create(priorityLevelConfigurationKind, level).catch(ignoreAlreadyExists);
       for (const schema of defaultFlowSchemas)
         if (schemas.get(undefined, schema.metadata?.name ?? "") === undefined)
-          await ignoreAlreadyExists(client.create(flowSchemaKind, schema));
+          await client.create(flowSchemaKind, schema).catch(ignoreAlreadyExists);
       return;
     }
     const schema = schemas.get(undefined, name);

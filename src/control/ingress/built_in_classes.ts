@@ -3,7 +3,7 @@ import { builtInIngressClass } from "../../ingress/ingress_classes.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { gatewayClassKind } from "../../kinds/gateway/gateway_class.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { isAlreadyExists } from "../../kinds/meta/status_error.ts";
+import { ignoreAlreadyExists } from "../../kinds/meta/status_error.ts";
 import { type IngressClass, ingressClassKind } from "../../kinds/networking/ingress_class.ts";
 import type { ControlContext } from "../context.ts";
 
@@ -13,10 +13,6 @@ import type { ControlContext } from "../context.ts";
  */
 const markers = { ingress: "wherry.io/ingress-class", gateway: "wherry.io/gateway-class" };
 const kubeSystem = { name: "kube-system" };
-
-const ignoreAlreadyExists = (error: unknown) => {
-  if (!isAlreadyExists(error)) throw error;
-};
 
 /** Creates the built-in IngressClass and GatewayClass. `existingClasses` lists the existing IngressClasses. */
 export async function ensureBuiltInClasses(

@@ -9,7 +9,7 @@ import { type Service, serviceKind } from "../../kinds/core/service.ts";
 import { type EndpointSlice, endpointSliceKind } from "../../kinds/discovery/endpoint_slice.ts";
 import type { Gateway } from "../../kinds/gateway/gateway.ts";
 import { type Kind, type KubeObject, mutableCopy, type Observed } from "../../kinds/kind.ts";
-import { isNotFound } from "../../kinds/meta/status_error.ts";
+import { ignoreNotFound } from "../../kinds/meta/status_error.ts";
 import { formatPort } from "../../wherry_api/networking/held_ports.ts";
 import { isNodeReady } from "../../wherry_api/node/node_ready.ts";
 import { jsonEqual } from "../json_equal.ts";
@@ -222,10 +222,7 @@ async function ensureObject<T extends KubeObject>(
 ): Promise<Observed<T>> {
   const { namespace, name = "" } = desired.metadata ?? {};
   return retryOnConflict(async () => {
-    const existing = await client.get(kind, { namespace, name }).catch((error: unknown) => {
-      if (!isNotFound(error)) throw error;
-      return undefined;
-    });
+    const existing = await client.get(kind, { namespace, name }).catch(ignoreNotFound);
     if (existing !== undefined) {
       const next = applyChanges(existing);
       // Safe cast: `applyChanges` returns a modified copy of the same object.

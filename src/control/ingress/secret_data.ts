@@ -2,7 +2,7 @@ import type { Client } from "../../client/client.ts";
 import { retryOnConflict } from "../../client/retry_on_conflict.ts";
 import { type Secret, secretKind } from "../../kinds/core/secret.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { isNotFound } from "../../kinds/meta/status_error.ts";
+import { ignoreNotFound, isNotFound } from "../../kinds/meta/status_error.ts";
 
 export interface SecretRef {
   readonly namespace: string;
@@ -12,10 +12,7 @@ export interface SecretRef {
 const mergePatch = "application/merge-patch+json";
 
 export async function readSecret(client: Client, secretRef: SecretRef): Promise<Observed<Secret> | undefined> {
-  return client.get(secretKind, secretRef).catch((error: unknown) => {
-    if (isNotFound(error)) return undefined;
-    throw error;
-  });
+  return client.get(secretKind, secretRef).catch(ignoreNotFound);
 }
 
 /** Merges values into a Secret's data; null removes a key. Creates the Secret if it does not exist. */

@@ -4,7 +4,7 @@ import { type EndpointAddress, type Endpoints, endpointsKind } from "../../kinds
 import { type Node, nodeKind } from "../../kinds/core/node.ts";
 import { type Service, serviceKind } from "../../kinds/core/service.ts";
 import { mutableCopy, type Observed } from "../../kinds/kind.ts";
-import { isAlreadyExists } from "../../kinds/meta/status_error.ts";
+import { ignoreAlreadyExists } from "../../kinds/meta/status_error.ts";
 import { isNodeReady } from "../../wherry_api/node/node_ready.ts";
 import type { ControlContext } from "../context.ts";
 import { jsonEqual } from "../json_equal.ts";
@@ -90,14 +90,15 @@ export function runClusterDnsController(
       if (services.list().some(({ spec }) => spec.clusterIP === clusterDns)) return undefined;
       const remainingMs = deletedAtMs + recreateDelayMs - clock.monotonicMs();
       if (remainingMs > 0) return { requeueAfterMs: remainingMs };
-      await ignoreAlreadyExists(client.create(serviceKind, dnsService(clusterDns)));
+      // If it exists, the cache is stale, and the pending watch event triggers another reconcile.
+      await client.create(serviceKind, dnsService(clusterDns)).catch(ignoreAlreadyExists);
       return undefined;
     }
     if (hasManagedEndpoints(service) || service.spec.clusterIP !== clusterDns) return undefined;
     const desired = dnsEndpoints(service, nodes.list());
     const existing = endpoints.get(namespace, name);
     if (existing === undefined) {
-      await ignoreAlreadyExists(client.create(endpointsKind, desired));
+      await client.create(endpointsKind, desired).catch(ignoreAlreadyExists);
       return undefined;
     }
     if (
@@ -115,11 +116,4 @@ export function runClusterDnsController(
 
   const synced = [services.synced, endpoints.synced, nodes.synced];
   return runController({ ...context, name: "cluster-dns", queue, synced, reconcile }, signal);
-}
-
-/** Ignores AlreadyExists, which means that the cache is stale. The pending watch event triggers another reconcile. */
-function ignoreAlreadyExists(created: Promise<unknown>): Promise<unknown> {
-  return created.catch((error: unknown) => {
-    if (!isAlreadyExists(error)) throw error;
-  });
 }

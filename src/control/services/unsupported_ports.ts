@@ -3,7 +3,7 @@ import { WorkQueue } from "../../client/workqueue.ts";
 import { rfc3339 } from "../../env/clock.ts";
 import { type Service, serviceKind } from "../../kinds/core/service.ts";
 import { mutableCopy, type Observed } from "../../kinds/kind.ts";
-import { isConflict, isNotFound } from "../../kinds/meta/status_error.ts";
+import { ignoreNotFoundOrConflict } from "../../kinds/meta/status_error.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
 
 /** A Service has this condition, set to False, while one of its ports is not forwarded. */
@@ -54,9 +54,7 @@ export function runUnsupportedPortReporter(context: ControlContext, signal: Abor
     if (copy.status.conditions.length === 0) delete copy.status.conditions;
     if (message !== undefined) events.report(service, "Warning", reason, message);
     // On a conflict the cache is stale, and the pending watch event triggers another reconcile.
-    await client.updateStatus(serviceKind, copy).catch((error: unknown) => {
-      if (!isConflict(error) && !isNotFound(error)) throw error;
-    });
+    await client.updateStatus(serviceKind, copy).catch(ignoreNotFoundOrConflict);
   };
   return runController({ ...context, name: "service-ports", queue, synced: [services.synced], reconcile }, signal);
 }

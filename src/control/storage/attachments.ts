@@ -6,7 +6,7 @@ import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import { mutableCopy } from "../../kinds/kind.ts";
-import { isAlreadyExists, isNotFound } from "../../kinds/meta/status_error.ts";
+import { ignoreAlreadyExists, ignoreNotFound } from "../../kinds/meta/status_error.ts";
 import { csiDriverKind } from "../../kinds/storage/csi_driver.ts";
 import { attachedVolumeName, attachmentName } from "../../kinds/storage/csi_names.ts";
 import { replicatedDriver } from "../../kinds/storage/replicated.ts";
@@ -161,9 +161,7 @@ export function runAttachDetachController(context: ControlContext, signal: Abort
           metadata: { name: attachmentName(driver, handle, nodeName) },
           spec: { attacher: driver, nodeName, source: { persistentVolumeName: volume.metadata.name } },
         })
-        .catch((error: unknown) => {
-          if (!isAlreadyExists(error)) throw error;
-        });
+        .catch(ignoreAlreadyExists);
 
     let requeueAfterMs = plan.requeueAfterMs;
     for (const { desiredVolume: desired, attachments } of plan.attachedElsewhere)
@@ -214,8 +212,4 @@ export function runAttachDetachController(context: ControlContext, signal: Abort
 
   const synced = [pods, claims, volumes, drivers, nodes, attachments].map((informer) => informer.synced);
   return runController({ ...context, name: "attachdetach", queue, synced, reconcile }, signal);
-}
-
-function ignoreNotFound(error: unknown): void {
-  if (!isNotFound(error)) throw error;
 }

@@ -6,7 +6,7 @@ import { type Node, nodeKind } from "../../kinds/core/node.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import { mutableCopy, type Observed } from "../../kinds/kind.ts";
-import { isAlreadyExists } from "../../kinds/meta/status_error.ts";
+import { ignoreAlreadyExists } from "../../kinds/meta/status_error.ts";
 import { replicaRecordOf, replicatedDriver, replicatedFinalizer } from "../../kinds/storage/replicated.ts";
 import { storageClassKind } from "../../kinds/storage/storage_class.ts";
 import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
@@ -71,9 +71,7 @@ export function runLocalPathController(context: ControlContext, signal: AbortSig
   const ensureClass = async () => {
     const { metadata } = await client.get(namespaceKind, kubeSystem);
     if (metadata.annotations?.[classCreatedAnnotation] !== undefined) return;
-    await client.create(storageClassKind, localPathClass).catch((error: unknown) => {
-      if (!isAlreadyExists(error)) throw error;
-    });
+    await client.create(storageClassKind, localPathClass).catch(ignoreAlreadyExists);
     const patch = { metadata: { annotations: { [classCreatedAnnotation]: "made" } } };
     await client.patch(namespaceKind, kubeSystem, "application/merge-patch+json", patch);
   };

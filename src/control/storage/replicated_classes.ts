@@ -1,7 +1,7 @@
 import { runController } from "../../client/controller.ts";
 import { WorkQueue } from "../../client/workqueue.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
-import { isAlreadyExists } from "../../kinds/meta/status_error.ts";
+import { ignoreAlreadyExists } from "../../kinds/meta/status_error.ts";
 import { storageClassKind } from "../../kinds/storage/storage_class.ts";
 import { builtInReplicatedClass } from "../../wherry_api/storage/replicated_classes.ts";
 import type { ControlContext } from "../context.ts";
@@ -29,9 +29,7 @@ export function runReplicatedClassController(context: ControlContext, signal: Ab
     if (storageClass === undefined || classes.get(undefined, name) !== undefined) return;
     // A claim that is already bound, for example to another provisioner's volume, does not need the class.
     if (!claims.list().some((claim) => storageClassNameOf(claim) === name && claim.status.phase !== "Bound")) return;
-    await context.client.create(storageClassKind, storageClass).catch((error: unknown) => {
-      if (!isAlreadyExists(error)) throw error;
-    });
+    await context.client.create(storageClassKind, storageClass).catch(ignoreAlreadyExists);
   };
   const synced = [claims.synced, classes.synced];
   return runController({ ...context, name: "replicated-classes", queue, synced, reconcile }, signal);

@@ -11,7 +11,7 @@ import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import { type Pod, podKind } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { isNotFound } from "../../kinds/meta/status_error.ts";
+import { ignoreNotFound } from "../../kinds/meta/status_error.ts";
 import { usedWithAnnotation } from "../../wherry_api/storage/used_with.ts";
 import type { ControlContext } from "../context.ts";
 
@@ -56,11 +56,7 @@ export function runVolumeGroups(context: ControlContext, signal: AbortSignal): P
         if ((volume.metadata.annotations?.[usedWithAnnotation] ?? null) === annotationValue) continue;
         const patch = { metadata: { annotations: { [usedWithAnnotation]: annotationValue } } };
         const { name } = volume.metadata;
-        await client
-          .patch(persistentVolumeKind, { name }, "application/merge-patch+json", patch)
-          .catch((error: unknown) => {
-            if (!isNotFound(error)) throw error;
-          });
+        await client.patch(persistentVolumeKind, { name }, "application/merge-patch+json", patch).catch(ignoreNotFound);
       }
     }
     return undefined;

@@ -7,7 +7,7 @@ import { describeError, type Log } from "../../env/log.ts";
 import type { Random } from "../../env/random.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
-import { isNotFound } from "../../kinds/meta/status_error.ts";
+import { ignoreNotFound } from "../../kinds/meta/status_error.ts";
 import { childAbortController, untilAborted } from "../../lib/abort.ts";
 import { type ForkRecord, forkAnnotation, forkOf, forkOfLabel } from "../../wherry_api/storage/fork.ts";
 import { BackupError } from "../backup/backup_error.ts";
@@ -27,9 +27,7 @@ class ForkGone extends BackupError {}
 
 export function updateFork(client: Client, { name, uid }: ForkRef, change: Partial<ForkRecord>): Promise<void> {
   return retryOnConflict(async () => {
-    const found = await client.get(namespaceKind, { name }).catch((error: unknown) => {
-      if (!isNotFound(error)) throw error;
-    });
+    const found = await client.get(namespaceKind, { name }).catch(ignoreNotFound);
     const fork = forkOf(found ?? undefined);
     if (
       !found ||

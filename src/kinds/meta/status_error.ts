@@ -290,3 +290,14 @@ export function isNamespaceTerminating(error: unknown): boolean {
 export function isAlreadyExists(error: unknown): boolean {
   return error instanceof StatusError && error.reason === "AlreadyExists";
 }
+
+// Callbacks for `catch`, which throw every other error again.
+export function ignoreNotFound(error: unknown): undefined {
+  if (!isNotFound(error)) throw error;
+}
+export function ignoreNotFoundOrConflict(error: unknown): undefined {
+  if (!isNotFound(error) && !isConflict(error)) throw error;
+}
+export function ignoreAlreadyExists(error: unknown): undefined {
+  if (!isAlreadyExists(error)) throw error;
+}

@@ -9,7 +9,7 @@ import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { type PersistentVolume, persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { isAlreadyExists, isNotFound } from "../../kinds/meta/status_error.ts";
+import { ignoreAlreadyExists, isNotFound } from "../../kinds/meta/status_error.ts";
 import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
 import { describeHold, holdOf } from "../../kinds/storage/volume_hold.ts";
 import {
@@ -169,9 +169,7 @@ export async function ensureClaim(
         volumeName: volume.metadata.name,
       },
     })
-    .catch((error: unknown) => {
-      if (!isAlreadyExists(error)) throw error;
-    });
+    .catch(ignoreAlreadyExists);
 }
 
 export async function markUsed(

@@ -10,7 +10,7 @@ import type { KeyPair } from "../../env/pki.ts";
 import { nameSuffix } from "../../env/random.ts";
 import { rangeConflict } from "../../health/diagnosis/findings/preflight.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
-import { badRequest, isAlreadyExists, StatusError } from "../../kinds/meta/status_error.ts";
+import { badRequest, ignoreAlreadyExists, StatusError } from "../../kinds/meta/status_error.ts";
 import type { Config } from "../config/config.ts";
 import { type Datastore, withStatusErrors } from "../members/membership.ts";
 import { claimName } from "../records/names.ts";
@@ -78,9 +78,7 @@ export class Enrollment {
     // Node uses.
     await client
       .create(nodeKind, { metadata: { name }, spec: { podCIDR: podCidr, podCIDRs: [podCidr] } })
-      .catch((error: unknown) => {
-        if (!isAlreadyExists(error)) throw error;
-      });
+      .catch(ignoreAlreadyExists);
     log.info("an agent joined", { agent: name });
     const certificatePem = await this.issueCertificate(record);
     return { certificatePem, caPem: ca.certificatePem, settings: this.settingsOf(record) };

@@ -21,7 +21,7 @@ import type { Finding } from "../../health/diagnosis/finding.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import { type Secret, secretKind } from "../../kinds/core/secret.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { isNotFound } from "../../kinds/meta/status_error.ts";
+import { ignoreNotFound, isNotFound } from "../../kinds/meta/status_error.ts";
 import { Notifier } from "./notifier.ts";
 
 export interface AlertOptions extends DeliveryContext {
@@ -222,9 +222,4 @@ class AlertLoop {
     this.#report = { state: undefined, problem: undefined, testResult: undefined };
     this.#lastEvaluationMs = Number.NEGATIVE_INFINITY;
   }
-}
-
-function ignoreNotFound(error: unknown): undefined {
-  if (!isNotFound(error)) throw error;
-  return undefined;
 }

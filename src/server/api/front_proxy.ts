@@ -8,7 +8,7 @@ import type { Client } from "../../client/client.ts";
 import type { Env } from "../../env/env.ts";
 import type { KeyPair } from "../../env/pki.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
-import { isAlreadyExists, isNotFound } from "../../kinds/meta/status_error.ts";
+import { ignoreAlreadyExists, isNotFound } from "../../kinds/meta/status_error.ts";
 import type { Store } from "../../store/store.ts";
 import { loadStoredCa } from "../datastore/stored_ca.ts";
 
@@ -74,8 +74,6 @@ export async function publishFrontProxyConfigMap(
     await client.patch(configMapKind, configMapRef, "application/merge-patch+json", { data });
   } catch (error) {
     if (!isNotFound(error)) throw error;
-    await client.create(configMapKind, { metadata: configMapRef, data }).catch((failure: unknown) => {
-      if (!isAlreadyExists(failure)) throw failure;
-    });
+    await client.create(configMapKind, { metadata: configMapRef, data }).catch(ignoreAlreadyExists);
   }
 }

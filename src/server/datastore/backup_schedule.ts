@@ -20,7 +20,7 @@ import { parseSchedule } from "../../kinds/batch/cron_schedule.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import { mutableCopy } from "../../kinds/kind.ts";
-import { isNotFound } from "../../kinds/meta/status_error.ts";
+import { ignoreNotFound } from "../../kinds/meta/status_error.ts";
 import {
   type BackupAttempt,
   type BackupDependencies,
@@ -297,8 +297,3 @@ class Scheduler {
 }
 
 const findState = (client: Client) => client.get(configMapKind, scheduleObjectRef).catch(ignoreNotFound);
-
-function ignoreNotFound(error: unknown): undefined {
-  if (!isNotFound(error)) throw error;
-  return undefined;
-}

@@ -7,7 +7,7 @@ import { rfc3339 } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import type { KeyPair } from "../../env/pki.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
-import { isNotFound, StatusError } from "../../kinds/meta/status_error.ts";
+import { ignoreNotFound, StatusError } from "../../kinds/meta/status_error.ts";
 import {
   bootstrapTokenName,
   bootstrapTokenNamespace,
@@ -51,10 +51,7 @@ export async function checkJoinToken({ client, clock }: TokenOptions, text: stri
   const unauthorized = (problem: string) => new StatusError(401, "Unauthorized", problem);
   if (token === undefined) throw unauthorized("this is not a join token");
   const key = { namespace: bootstrapTokenNamespace, name: bootstrapTokenName(token.id) };
-  const stored = await client.get(secretKind, key).catch((error: unknown) => {
-    if (isNotFound(error)) return undefined;
-    throw error;
-  });
+  const stored = await client.get(secretKind, key).catch(ignoreNotFound);
   const problem = joinTokenProblem(stored, token.secret, clock.now());
   if (problem !== undefined) throw unauthorized(problem);
   const roles = joinRolesOf(stored);

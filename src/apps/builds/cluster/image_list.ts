@@ -7,7 +7,7 @@ import type { Client } from "../../../client/client.ts";
 import { retryOnConflict } from "../../../client/retry_on_conflict.ts";
 import { configMapKind } from "../../../kinds/core/config_map.ts";
 import { mutableCopy } from "../../../kinds/kind.ts";
-import { isNotFound } from "../../../kinds/meta/status_error.ts";
+import { ignoreNotFound } from "../../../kinds/meta/status_error.ts";
 import { canonicalJson } from "../../../lib/json/fields.ts";
 import { tryParseJsonAs } from "../../../lib/json/try_parse.ts";
 import { imageListPrefix } from "../../../wherry_api/deploy/built_images.ts";
@@ -44,9 +44,7 @@ const maxBuildsPerImage = 8;
 const tagOf = (image: string): string => image.slice(image.lastIndexOf(":") + 1);
 
 const findList = (client: Client, namespace: string) =>
-  client.get(configMapKind, listOf(namespace)).catch((error: unknown) => {
-    if (!isNotFound(error)) throw error;
-  });
+  client.get(configMapKind, listOf(namespace)).catch(ignoreNotFound);
 
 export const readImageList = async (client: Client, namespace: string): Promise<ImageList> =>
   decode(namespace, (await findList(client, namespace))?.data);

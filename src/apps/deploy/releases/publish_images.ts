@@ -9,7 +9,7 @@ import { describeError, type Log } from "../../../env/log.ts";
 import type { Random } from "../../../env/random.ts";
 import { type ConfigMap, configMapKind } from "../../../kinds/core/config_map.ts";
 import type { Observed } from "../../../kinds/kind.ts";
-import { isNotFound } from "../../../kinds/meta/status_error.ts";
+import { ignoreNotFound } from "../../../kinds/meta/status_error.ts";
 import { redactedName } from "../../../wherry_api/deploy/exact_images.ts";
 import { keptImagesConfigMap, keptImagesKey } from "../../../wherry_api/deploy/kept_images.ts";
 import { recordLabel, releasesKey } from "../record/keys.ts";
@@ -48,9 +48,7 @@ export function imageList(records: readonly Pick<Observed<ConfigMap>, "metadata"
 }
 
 async function publish(client: Client, text: string): Promise<void> {
-  const configMap = await client.get(configMapKind, keptImagesConfigMap).catch((error: unknown) => {
-    if (!isNotFound(error)) throw error;
-  });
+  const configMap = await client.get(configMapKind, keptImagesConfigMap).catch(ignoreNotFound);
   if (text === (configMap?.data?.[keptImagesKey] ?? "")) return;
   const data = { [keptImagesKey]: text };
   if (configMap) await client.patch(configMapKind, keptImagesConfigMap, "application/merge-patch+json", { data });

@@ -7,13 +7,12 @@ import { type AnyObject, anyObject, readObject } from "../../../client/rest/obje
 import { sleep } from "../../../env/clock.ts";
 import type { WebSocketClientConnection } from "../../../env/http.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
-import { StatusError } from "../../../kinds/meta/status_error.ts";
+import { ignoreNotFound, StatusError } from "../../../kinds/meta/status_error.ts";
 import { networkPolicyKind } from "../../../kinds/networking/network_policy.ts";
 import type { Cli } from "../../cli.ts";
 import { deployContext } from "../../deploy_context.ts";
 import { channelProtocols, type StreamOptions, streamContainer, streamQuery } from "../../streams/container_stream.ts";
 import { type Container, containerOf } from "../containers.ts";
-import { ignoreNotFound } from "../lifecycle.ts";
 
 export interface OneOffPod extends Target {
   readonly container: string;

@@ -12,7 +12,7 @@ import { retryOnConflict } from "../../../client/retry_on_conflict.ts";
 import { configMapKind } from "../../../kinds/core/config_map.ts";
 import { namespaceKind } from "../../../kinds/core/namespace.ts";
 import { mutableCopy } from "../../../kinds/kind.ts";
-import { isNotFound } from "../../../kinds/meta/status_error.ts";
+import { ignoreNotFound } from "../../../kinds/meta/status_error.ts";
 import { tryParseJsonAs } from "../../../lib/json/try_parse.ts";
 import { BackupError } from "../../backup/backup_error.ts";
 import { lostBackupsPhrase, whyPaused } from "../../backup/backup_problem.ts";
@@ -72,10 +72,7 @@ const DestinationRecord = z.object({
 export type DestinationRecord = z.infer<typeof DestinationRecord>;
 
 const findConfigMap = (client: Client, configMapRef: typeof historyConfigMapRef) =>
-  client.get(configMapKind, configMapRef).catch((error: unknown) => {
-    if (!isNotFound(error)) throw error;
-    return undefined;
-  });
+  client.get(configMapKind, configMapRef).catch(ignoreNotFound);
 
 async function readHistory(client: Client) {
   const object = await findConfigMap(client, historyConfigMapRef);

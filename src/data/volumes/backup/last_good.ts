@@ -9,18 +9,13 @@ import { itemStatusConfigMap, itemStatusKey, parseItemStatuses } from "../../../
 import { configMapKind } from "../../../kinds/core/config_map.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { mutableCopy } from "../../../kinds/kind.ts";
-import { isNotFound } from "../../../kinds/meta/status_error.ts";
+import { ignoreNotFound } from "../../../kinds/meta/status_error.ts";
 import {
   backupStatusAnnotation,
   backupStatusOf,
   type VolumeBackupStatus,
 } from "../../../wherry_api/storage/volume_backup.ts";
 import { isSameDestination } from "../../backup/schedule.ts";
-
-function ignoreNotFound(error: unknown): undefined {
-  if (!isNotFound(error)) throw error;
-  return undefined;
-}
 
 const lastGoodBackupIn = (destination: string, status: VolumeBackupStatus | undefined): string | undefined =>
   status?.lastGood !== undefined && isSameDestination(status.lastGood.to, destination)

@@ -15,7 +15,7 @@ import {
 import { configMapKind } from "../../../kinds/core/config_map.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { mutableCopy } from "../../../kinds/kind.ts";
-import { isNotFound } from "../../../kinds/meta/status_error.ts";
+import { ignoreNotFound } from "../../../kinds/meta/status_error.ts";
 import {
   backupStatusAnnotation,
   backupStatusOf,
@@ -28,11 +28,6 @@ export type BackupAttempt = Omit<NonNullable<VolumeBackupStatus["lastGood"]>, "b
 
 /** The maximum length of a stored error message, so that the shared ConfigMap stays within its size limit. */
 const maxProblemChars = 600;
-
-function ignoreNotFound(error: unknown): undefined {
-  if (!isNotFound(error)) throw error;
-  return undefined;
-}
 
 export async function readItemStatuses(client: Client): Promise<ItemStatuses> {
   return parseItemStatuses((await client.get(configMapKind, itemStatusConfigMap).catch(ignoreNotFound))?.data);

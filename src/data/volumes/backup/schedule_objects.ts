@@ -6,7 +6,7 @@ import { type Random, uuid } from "../../../env/random.ts";
 import { configMapKind } from "../../../kinds/core/config_map.ts";
 import { secretKind } from "../../../kinds/core/secret.ts";
 import type { Kind, KubeObject } from "../../../kinds/kind.ts";
-import { isNotFound } from "../../../kinds/meta/status_error.ts";
+import { ignoreNotFound } from "../../../kinds/meta/status_error.ts";
 import { BackupError } from "../../backup/backup_error.ts";
 import { policyOf } from "../../backup/retention.ts";
 import {
@@ -27,11 +27,6 @@ import {
   lastIntegrityCheck,
   updateDestinationRecord,
 } from "./destination_history.ts";
-
-function ignoreNotFound(error: unknown): undefined {
-  if (!isNotFound(error)) throw error;
-  return undefined;
-}
 
 /**
  * Returns the schedule, or undefined if no backups are scheduled. Throws BackupError if the schedule cannot be parsed.

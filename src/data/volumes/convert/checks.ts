@@ -5,7 +5,7 @@ import { nodeKind } from "../../../kinds/core/node.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
 import { resourceQuotaKind } from "../../../kinds/core/resource_quota.ts";
-import { StatusError } from "../../../kinds/meta/status_error.ts";
+import { ignoreNotFound, StatusError } from "../../../kinds/meta/status_error.ts";
 import { checkReplicationParameters, replicatedDriver } from "../../../kinds/storage/replicated.ts";
 import { storageClassKind } from "../../../kinds/storage/storage_class.ts";
 import { describeHold, holdOf } from "../../../kinds/storage/volume_hold.ts";
@@ -18,7 +18,7 @@ import { volumeSizesOperation } from "../listing/volume_sizes.ts";
 import { locationOf } from "../move/move_record.ts";
 import { bytesOf, capacityBytesOf, whyUnsupported } from "../pool/claim_checks.ts";
 import { readCopyStatusByNode } from "../replication/copy_status.ts";
-import { ignoreNotFound, type Member } from "./conversion.ts";
+import type { Member } from "./conversion.ts";
 import { poolRoomOperation, type Room } from "./operations.ts";
 
 export interface CheckContext extends VolumeCluster {

@@ -15,7 +15,7 @@ import { nodeKind } from "../../../kinds/core/node.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { type Pod, podKind } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
-import { isNotFound } from "../../../kinds/meta/status_error.ts";
+import { ignoreNotFound, isNotFound } from "../../../kinds/meta/status_error.ts";
 import { timeMs } from "../../../kinds/meta/timestamp.ts";
 import { isReplicated } from "../../../kinds/storage/replicated.ts";
 import { holdAnnotation, holdOf } from "../../../kinds/storage/volume_hold.ts";
@@ -32,7 +32,6 @@ import {
   conversionNamespace,
   conversionOf,
   convertOperation,
-  ignoreNotFound,
   listConversions,
   type Member,
   objectNameOf,

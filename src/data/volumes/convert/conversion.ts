@@ -4,7 +4,6 @@ import type { Client } from "../../../client/client.ts";
 import { type ConfigMap, configMapKind } from "../../../kinds/core/config_map.ts";
 import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
 import type { Observed } from "../../../kinds/kind.ts";
-import { isNotFound } from "../../../kinds/meta/status_error.ts";
 import { tryParseJsonAs } from "../../../lib/json/try_parse.ts";
 import { fieldOf } from "../../../lib/record.ts";
 
@@ -64,5 +63,3 @@ export async function listConversions(client: Client): Promise<Conversion[]> {
   });
   return items.flatMap((one) => conversionOf(one) ?? []);
 }
-
-export const ignoreNotFound = (error: unknown) => (isNotFound(error) ? undefined : Promise.reject(error));

@@ -4,7 +4,7 @@ import type { OperationHandlers } from "../../../cluster/rpc/operation.ts";
 import type { Clock } from "../../../env/clock.ts";
 import { describeError, type Log } from "../../../env/log.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
-import { StatusError } from "../../../kinds/meta/status_error.ts";
+import { ignoreNotFound, StatusError } from "../../../kinds/meta/status_error.ts";
 import { isReplicated, replicaRecordOf } from "../../../kinds/storage/replicated.ts";
 import { holdOf } from "../../../kinds/storage/volume_hold.ts";
 import { KeyedMutex } from "../../../node/csi/keyed_mutex.ts";
@@ -16,7 +16,7 @@ import { locationOf } from "../move/move_record.ts";
 import type { Pool } from "../pool/pool.ts";
 import { keptDataSnapshotName } from "../replication/snapshot_names.ts";
 import type { Trash } from "../trash/trash.ts";
-import { convertOperation, ignoreNotFound } from "./conversion.ts";
+import { convertOperation } from "./conversion.ts";
 import {
   type Commit,
   type Copy,

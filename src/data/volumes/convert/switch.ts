@@ -4,7 +4,7 @@ import { retryOnConflict } from "../../../client/retry_on_conflict.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { convertingCondition, persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
 import { mutableCopy } from "../../../kinds/kind.ts";
-import { isAlreadyExists } from "../../../kinds/meta/status_error.ts";
+import { ignoreAlreadyExists, ignoreNotFound } from "../../../kinds/meta/status_error.ts";
 import {
   firstReplicaRecord,
   replicaAnnotation,
@@ -19,7 +19,7 @@ import { localPathFinalizer } from "../../../wherry_api/storage/local_path.ts";
 import { builtInReplicatedClass } from "../../../wherry_api/storage/replicated_classes.ts";
 import type { VolumeCluster } from "../cluster.ts";
 import { bytesOf } from "../pool/claim_checks.ts";
-import { convertOperation, ignoreNotFound, type Member } from "./conversion.ts";
+import { convertOperation, type Member } from "./conversion.ts";
 
 const maxUpdateAttempts = 20;
 const mergePatch = "application/merge-patch+json";
@@ -27,9 +27,7 @@ const mergePatch = "application/merge-patch+json";
 export async function createClassIfBuiltIn(client: Client, name: string): Promise<void> {
   const builtIn = builtInReplicatedClass(name);
   if (builtIn === undefined) return;
-  await client.create(storageClassKind, builtIn).catch((error: unknown) => {
-    if (!isAlreadyExists(error)) throw error;
-  });
+  await client.create(storageClassKind, builtIn).catch(ignoreAlreadyExists);
 }
 
 /** The commit. It is a compare-and-swap that needs the hold, so it cannot follow a release of the hold. */

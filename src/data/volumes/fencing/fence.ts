@@ -14,7 +14,7 @@ import { type Clock, sleep } from "../../../env/clock.ts";
 import { describeError, type Log } from "../../../env/log.ts";
 import { type PersistentVolume, persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import type { Observed } from "../../../kinds/kind.ts";
-import { isNotFound } from "../../../kinds/meta/status_error.ts";
+import { ignoreNotFound } from "../../../kinds/meta/status_error.ts";
 import {
   failoverAfterAnnotation,
   type ReplicaRecord,
@@ -271,10 +271,7 @@ export class Fence {
     const { client, guard, nodeName, log } = this.#options;
     const requestedAtMs = guard.nowMs();
     try {
-      const volume = await this.#withTimeout(client.get(persistentVolumeKind, { name })).catch((error: unknown) => {
-        if (isNotFound(error)) return undefined;
-        throw error;
-      });
+      const volume = await this.#withTimeout(client.get(persistentVolumeKind, { name })).catch(ignoreNotFound);
       const record = volume && replicaRecordOf(volume);
       if (volume !== undefined && record === undefined) throw new Error("its record is unreadable");
       const readResult = { record, requestedAtMs, mayRenew: this.#mayRenew(name) };

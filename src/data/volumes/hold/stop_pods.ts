@@ -10,8 +10,9 @@ import { type Pod, podKind } from "../../../kinds/core/pod.ts";
 import { secretKind } from "../../../kinds/core/secret.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import {
+  ignoreNotFound,
+  ignoreNotFoundOrConflict,
   isAlreadyExists,
-  isConflict,
   isNamespaceTerminating,
   isNotFound,
   StatusError,
@@ -74,9 +75,7 @@ export async function deletePodsOf(
     // Force-delete a pod whose node is no longer in the cluster, because no kubelet would confirm the deletion.
     const isOrphan = !nodes.some((node) => node.metadata.name === spec.nodeName);
     const deleteOptions = { preconditions: { uid: metadata.uid }, ...(isOrphan ? { gracePeriodSeconds: 0 } : {}) };
-    await client.delete(podKind, metadata, deleteOptions).catch((error: unknown) => {
-      if (!isNotFound(error) && !isConflict(error)) throw error;
-    });
+    await client.delete(podKind, metadata, deleteOptions).catch(ignoreNotFoundOrConflict);
   }
 
   const graceSeconds = Math.max(0, ...allPods.map(({ spec }) => Number(spec.terminationGracePeriodSeconds ?? 30)));
@@ -145,8 +144,4 @@ async function recreatePod(
 
 function findPod(client: Client, name: ObjectName): Promise<Observed<Pod> | undefined> {
   return client.get(podKind, name).catch(ignoreNotFound);
-}
-
-function ignoreNotFound(error: unknown): undefined {
-  if (!isNotFound(error)) throw error;
 }

@@ -12,7 +12,7 @@ import { describeError } from "../../../env/log.ts";
 import { type PersistentVolume, persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
-import { isConflict, isNotFound } from "../../../kinds/meta/status_error.ts";
+import { ignoreNotFoundOrConflict } from "../../../kinds/meta/status_error.ts";
 import { isReplicated } from "../../../kinds/storage/replicated.ts";
 import { holdOf } from "../../../kinds/storage/volume_hold.ts";
 import { formatBytes } from "../../../lib/byte_size.ts";
@@ -246,9 +246,7 @@ async function stopMisplacedPods(cluster: VolumeCluster, moving: readonly Moving
       const { metadata, spec } = pod;
       const isMisplaced = spec.nodeName && spec.nodeName !== dockerVolumeRecord.node && !lastPodUids.has(metadata.uid);
       if (!isMisplaced || !isSameService(composeServiceOf(pod), dockerVolumeRecord)) continue;
-      await client.delete(podKind, metadata, { preconditions: { uid: metadata.uid } }).catch((error: unknown) => {
-        if (!isNotFound(error) && !isConflict(error)) throw error;
-      });
+      await client.delete(podKind, metadata, { preconditions: { uid: metadata.uid } }).catch(ignoreNotFoundOrConflict);
     }
   }
 }

@@ -9,7 +9,7 @@ import { nodeKind } from "../../../kinds/core/node.ts";
 import { type PersistentVolume, persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
 import { mutableCopy, type Observed } from "../../../kinds/kind.ts";
-import { isNotFound, StatusError } from "../../../kinds/meta/status_error.ts";
+import { ignoreNotFound, StatusError } from "../../../kinds/meta/status_error.ts";
 import { volumeAnnotations } from "../../../kinds/storage/volume_annotations.ts";
 import { imageVolumeKey, imageVolumeOf } from "../../../wherry_api/storage/image_volumes.ts";
 import { localPathFinalizer, localPathLocation } from "../../../wherry_api/storage/local_path.ts";
@@ -70,15 +70,10 @@ export async function relocate(
     const patch = { metadata: { annotations: { [imageVolumeKey]: locationAnnotation } } };
     await client
       .patch(persistentVolumeClaimKind, { namespace, name }, "application/merge-patch+json", patch)
-      .catch((error: unknown) => {
-        if (!isNotFound(error)) throw error;
-      });
+      .catch(ignoreNotFound);
   }, maxUpdateAttempts);
 }
 
 export function findNode(client: Client, name: string) {
-  return client.get(nodeKind, { name }).catch((error: unknown) => {
-    if (isNotFound(error)) return undefined;
-    throw error;
-  });
+  return client.get(nodeKind, { name }).catch(ignoreNotFound);
 }

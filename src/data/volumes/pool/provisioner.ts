@@ -23,7 +23,7 @@ import {
   storageClassAnnotation,
 } from "../../../kinds/core/persistent_volume_claim.ts";
 import { mutableCopy, type Observed } from "../../../kinds/kind.ts";
-import { isAlreadyExists, isNotFound } from "../../../kinds/meta/status_error.ts";
+import { ignoreNotFound, isAlreadyExists } from "../../../kinds/meta/status_error.ts";
 import {
   isReplicated,
   replicaRecordOf,
@@ -212,10 +212,7 @@ async function moveToTrash(options: ProvisionerOptions, volume: Volume): Promise
 }
 
 function findVolume(client: Client, name: string): Promise<Volume | undefined> {
-  return client.get(persistentVolumeKind, { name }).catch((error: unknown) => {
-    if (isNotFound(error)) return undefined;
-    throw error;
-  });
+  return client.get(persistentVolumeKind, { name }).catch(ignoreNotFound);
 }
 
 function awaitsProvisioningOnNode(

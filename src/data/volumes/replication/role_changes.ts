@@ -8,7 +8,7 @@
  */
 import { describeError } from "../../../env/log.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
-import { isNotFound } from "../../../kinds/meta/status_error.ts";
+import { ignoreNotFound } from "../../../kinds/meta/status_error.ts";
 import type { ReplicaRecord } from "../../../kinds/storage/replicated.ts";
 import { holdOf } from "../../../kinds/storage/volume_hold.ts";
 import { releaseHold } from "../hold/hold.ts";
@@ -121,11 +121,7 @@ async function installData(context: NodeContext, member: GroupMember): Promise<b
 
 /** Reads the other volumes of the group that are promoted together with this one. */
 async function readCoPromotedMembers({ client }: NodeContext, { promotion }: ReplicaRecord): Promise<GroupMember[]> {
-  const read = (name: string) =>
-    client.get(persistentVolumeKind, { name }).then(toGroupMember, (error: unknown) => {
-      if (!isNotFound(error)) throw error;
-      return undefined;
-    });
+  const read = (name: string) => client.get(persistentVolumeKind, { name }).then(toGroupMember, ignoreNotFound);
   const members = await Promise.all((promotion?.followers ?? []).map(({ volume }) => read(volume)));
   return members.filter((member) => member !== undefined);
 }

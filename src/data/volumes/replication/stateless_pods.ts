@@ -13,7 +13,7 @@ import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
-import { isConflict, isNotFound } from "../../../kinds/meta/status_error.ts";
+import { ignoreNotFoundOrConflict } from "../../../kinds/meta/status_error.ts";
 import { fencingMs } from "../../../kinds/storage/replicated.ts";
 import { appKeyOf, appsWithFailover } from "../../../wherry_api/deploy/failover.ts";
 import { isOutOfService, isRuntimeDown } from "../../../wherry_api/node/runtime_down.ts";
@@ -59,9 +59,7 @@ export async function moveStatelessPods(
     for (const { metadata } of pods.filter((pod) => apps.has(appKeyOf(pod) ?? ""))) {
       log.info("replacing a pod of a lost node", { pod: `${metadata.namespace}/${metadata.name}`, node: name });
       const now = { gracePeriodSeconds: 0, preconditions: { uid: metadata.uid } };
-      await client.delete(podKind, metadata, now).catch((error: unknown) => {
-        if (!isNotFound(error) && !isConflict(error)) throw error;
-      });
+      await client.delete(podKind, metadata, now).catch(ignoreNotFoundOrConflict);
     }
     return again;
   };

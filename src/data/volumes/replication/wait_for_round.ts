@@ -5,7 +5,7 @@
 import { sleep } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
-import { isNotFound, StatusError } from "../../../kinds/meta/status_error.ts";
+import { ignoreNotFound, StatusError } from "../../../kinds/meta/status_error.ts";
 import { replicaRecordOf } from "../../../kinds/storage/replicated.ts";
 import type { VolumeCluster } from "../cluster.ts";
 import { readGroupStatus } from "./copy_status.ts";
@@ -68,10 +68,7 @@ export async function waitForReplacedDataOnStandby(
   { volumeName, holder }: ReplacedVolume,
 ): Promise<string | undefined> {
   const readRecord = (name: string) =>
-    cluster.client.get(persistentVolumeKind, { name }).then(replicaRecordOf, (error: unknown) => {
-      if (!isNotFound(error)) throw error;
-      return undefined;
-    });
+    cluster.client.get(persistentVolumeKind, { name }).then(replicaRecordOf, ignoreNotFound);
   const record = await readRecord(volumeName);
   if (record === undefined) return undefined;
   const names = [volumeName];

@@ -18,7 +18,7 @@ import { podTemplateKind } from "../../../kinds/core/pod_template.ts";
 import { replicationControllerKind } from "../../../kinds/core/replication_controller.ts";
 import { secretKind } from "../../../kinds/core/secret.ts";
 import type { Kind, KubeObject } from "../../../kinds/kind.ts";
-import { isNotFound } from "../../../kinds/meta/status_error.ts";
+import { ignoreNotFound } from "../../../kinds/meta/status_error.ts";
 import { isRecord } from "../../../lib/record.ts";
 import { listDeletionRecords, patchesToReplaceRecord, readDeletionRecord } from "../trash/deletion_records.ts";
 import { mappedNode } from "./node_map.ts";
@@ -94,7 +94,5 @@ async function planTrashRenames(client: Client, nodeMapFor: NodeMapLookup): Prom
 /** `client` must be the restore's own, because the templates of Jobs and pods are otherwise immutable. */
 export async function applyRename(client: Client, { plural, namespace, name, patch }: Rename): Promise<void> {
   for (const [kind] of sources.filter(([each]) => each.plural === plural))
-    await client.patch(kind, { namespace, name }, "application/merge-patch+json", patch).catch((error: unknown) => {
-      if (!isNotFound(error)) throw error;
-    });
+    await client.patch(kind, { namespace, name }, "application/merge-patch+json", patch).catch(ignoreNotFound);
 }

@@ -11,7 +11,7 @@ import { statefulSetKind } from "../../../kinds/apps/stateful_set.ts";
 import { cronJobKind } from "../../../kinds/batch/cron_job.ts";
 import type { PodSpec } from "../../../kinds/core/pod/spec.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
-import { isConflict, isNotFound } from "../../../kinds/meta/status_error.ts";
+import { ignoreNotFound, ignoreNotFoundOrConflict } from "../../../kinds/meta/status_error.ts";
 import type { DeepReadonly } from "../../../kinds/schema.ts";
 import { mappedNode, type NodeMap } from "./node_map.ts";
 
@@ -84,9 +84,7 @@ export async function applyRepin(client: Client, { resource, namespace, name, fi
     daemonSets: () => client.patch(daemonSetKind, object, type, patch),
     cronJobs: () => client.patch(cronJobKind, object, type, { spec: { jobTemplate: patch } }),
   };
-  await patchers[resource]().catch((error: unknown) => {
-    if (!isNotFound(error)) throw error;
-  });
+  await patchers[resource]().catch(ignoreNotFound);
 }
 
 /**
@@ -106,8 +104,8 @@ async function repinStatefulSet(client: Client, name: ObjectName, patch: unknown
   await client.patch(statefulSetKind, name, type, { status: { currentRevision: null } }, { subresource: "status" });
   for (const pod of (await client.listAll(podKind, { namespace: name.namespace })).items) {
     if (pod.spec.nodeName || !pod.metadata.ownerReferences?.some(({ uid }) => uid === metadata.uid)) continue;
-    await client.delete(podKind, pod.metadata, { preconditions: { uid: pod.metadata.uid } }).catch((error: unknown) => {
-      if (!isNotFound(error) && !isConflict(error)) throw error;
-    });
+    await client
+      .delete(podKind, pod.metadata, { preconditions: { uid: pod.metadata.uid } })
+      .catch(ignoreNotFoundOrConflict);
   }
 }

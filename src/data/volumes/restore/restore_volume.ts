@@ -11,7 +11,7 @@ import { retryOnConflict } from "../../../client/retry_on_conflict.ts";
 import { rfc3339 } from "../../../env/clock.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import type { Kind, KubeObject, Observed } from "../../../kinds/kind.ts";
-import { isNotFound, StatusError } from "../../../kinds/meta/status_error.ts";
+import { ignoreNotFound, StatusError } from "../../../kinds/meta/status_error.ts";
 import {
   firstReplicaRecord,
   isReplicated,
@@ -91,10 +91,7 @@ export function getIfExists<T extends KubeObject>(
   kind: Kind<T>,
   name: ObjectName,
 ): Promise<Observed<T> | undefined> {
-  return client.get(kind, name).catch((error: unknown) => {
-    if (isNotFound(error)) return undefined;
-    throw error;
-  });
+  return client.get(kind, name).catch(ignoreNotFound);
 }
 
 /** Throws if the volume has a hold that this restore cannot take over, or a pod that must not be stopped. */

@@ -13,7 +13,7 @@ import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import type { PodSpec } from "../../../kinds/core/pod/spec.ts";
 import { type Pod, podKind } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
-import { isAlreadyExists, isConflict, isNotFound } from "../../../kinds/meta/status_error.ts";
+import { ignoreNotFoundOrConflict, isAlreadyExists } from "../../../kinds/meta/status_error.ts";
 import type { DeepReadonly } from "../../../kinds/schema.ts";
 import { replicaRecordOf, replicaRecordPatch } from "../../../kinds/storage/replicated.ts";
 import { holdOf } from "../../../kinds/storage/volume_hold.ts";
@@ -335,9 +335,7 @@ const isStateless = ({ metadata, spec }: Observed<Pod>) =>
 
 async function deletePod(client: Client, { metadata }: Observed<Pod>, gracePeriodSeconds?: number): Promise<void> {
   const deleteOptions = { gracePeriodSeconds, preconditions: { uid: metadata.uid } };
-  await client.delete(podKind, metadata, deleteOptions).catch((error: unknown) => {
-    if (!isNotFound(error) && !isConflict(error)) throw error;
-  });
+  await client.delete(podKind, metadata, deleteOptions).catch(ignoreNotFoundOrConflict);
 }
 
 async function holdUntilRestored(

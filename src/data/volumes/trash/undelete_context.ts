@@ -1,6 +1,6 @@
 /** The request type, output functions and polling helpers that the modules of `wherry undelete` share. */
 import { sleep } from "../../../env/clock.ts";
-import { isNotFound } from "../../../kinds/meta/status_error.ts";
+import { ignoreNotFound } from "../../../kinds/meta/status_error.ts";
 import type { VolumeCluster } from "../cluster.ts";
 import type { Deletion } from "./deletions.ts";
 
@@ -30,11 +30,7 @@ export interface UndeleteContext extends VolumeCluster {
 const waitLimitMs = 120_000;
 const pollMs = 500;
 
-export const undefinedIfNotFound = <T>(work: Promise<T>) =>
-  work.catch((error: unknown) => {
-    if (isNotFound(error)) return undefined;
-    throw error;
-  });
+export const undefinedIfNotFound = <T>(work: Promise<T>) => work.catch(ignoreNotFound);
 
 /**
  * Calls `check` repeatedly. `check` returns a reason to keep waiting, or undefined when the wait is over. Resolves to

@@ -9,7 +9,7 @@ import { retryOnConflict } from "../../../../client/retry_on_conflict.ts";
 import { configMapKind } from "../../../../kinds/core/config_map.ts";
 import { podKind } from "../../../../kinds/core/pod.ts";
 import { mutableCopy } from "../../../../kinds/kind.ts";
-import { isNotFound, StatusError } from "../../../../kinds/meta/status_error.ts";
+import { ignoreNotFound, StatusError } from "../../../../kinds/meta/status_error.ts";
 import { type PathHold, parsePathHolds, pathHoldsConfigMapRef } from "../../../../wherry_api/storage/path_hold.ts";
 import type { VolumeCluster } from "../../cluster.ts";
 import type { GroupStopOptions } from "../../hold/hold.ts";
@@ -31,10 +31,7 @@ export const pathDigest = (path: string): string => createHash("sha256").update(
 const describePath = ({ nodeName, path }: NodePath) => `${path} on node "${nodeName}"`;
 
 function getHoldsConfigMap(client: Pick<Client, "get">, nodeName: string) {
-  return client.get(configMapKind, pathHoldsConfigMapRef(nodeName)).catch((error: unknown) => {
-    if (isNotFound(error)) return undefined;
-    throw error;
-  });
+  return client.get(configMapKind, pathHoldsConfigMapRef(nodeName)).catch(ignoreNotFound);
 }
 
 export async function pathHoldOf(
