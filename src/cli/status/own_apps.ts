@@ -1,12 +1,11 @@
 /** The part of `wherry status` that a user without rights on the nodes can see. */
 
 import { recordLabel } from "../../apps/deploy/record/keys.ts";
-import { rollbackFindings, unfinishedRollbackFindings } from "../../apps/deploy/trial/findings.ts";
+import { releaseFindings } from "../../apps/deploy/trial/findings.ts";
 import { updateReports } from "../../apps/deploy/updates/report.ts";
 import { resourcePath } from "../../client/rest/api_connection.ts";
 import { findObject, readList } from "../../client/rest/object.ts";
 import { sourceFindings } from "../../health/diagnosis/findings/source_findings.ts";
-import { outsideForks } from "../../health/diagnosis/outside_forks.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { podKind } from "../../kinds/core/pod.ts";
@@ -47,10 +46,7 @@ async function reportOf(cli: Cli, namespace: string | undefined, checkOptions: {
   const health = await readApps(cli, { pods, services, closedRoutes, namespaces }, checkOptions, namespace);
   if (health instanceof StatusError) throw health;
   const records = await readList(api, configMapKind, namespace, { labelSelector: recordLabel }).catch(() => []);
-  const releaseProblems = outsideForks(
-    [...unfinishedRollbackFindings(records), ...rollbackFindings(records, cli.env.clock.now())],
-    namespaces,
-  );
+  const releaseProblems = releaseFindings(records, namespaces, cli.env.clock.now());
   const own =
     namespace && (await findObject(api, resourcePath(namespaceKind, undefined, namespace)).catch(() => undefined));
   const updates = updateReports(own ? [own] : namespaces, records, cli.env.clock.now());

@@ -5,7 +5,7 @@ import type { Observed } from "../../kinds/kind.ts";
 /** Spelled out, because importing it would add the schema of a fork's record to the console's first load. */
 const forkOfLabel = "wherry.io/fork-of";
 
-type Namespaces = readonly Observed<Namespace>[];
+export type Namespaces = readonly Observed<Namespace>[];
 
 export const originOfFork = (namespaces: Namespaces, name: string | undefined) =>
   namespaces.find(({ metadata }) => metadata.name === name)?.metadata.labels?.[forkOfLabel];

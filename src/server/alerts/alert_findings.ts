@@ -26,7 +26,7 @@ import {
 import { diskFindings } from "../../health/diagnosis/findings/host_findings.ts";
 import { manifestFindings } from "../../health/diagnosis/findings/manifest_findings.ts";
 import { sourceFindings } from "../../health/diagnosis/findings/source_findings.ts";
-import { originOfFork, outsideForks } from "../../health/diagnosis/outside_forks.ts";
+import { type Namespaces, originOfFork, outsideForks } from "../../health/diagnosis/outside_forks.ts";
 import { drillFindings } from "../../health/diagnosis/storage/drill_findings.ts";
 import { failoverFindings } from "../../health/diagnosis/storage/failovers.ts";
 import { daemonSetKind } from "../../kinds/apps/daemon_set.ts";
@@ -129,7 +129,7 @@ export async function collectAlertFindings(sources: FindingSources): Promise<Fin
     ...drillFindings(snapshot.backupObjects?.namespaces, pods.items),
     ...(await gitSourceFindings(client)),
     ...(await updateFindings(client, namespaces, clock.now())),
-    ...outsideForks(await releaseFindings(client, clock.now()), namespaces),
+    ...(await readReleaseFindings(client, namespaces, clock.now())),
   ];
 }
 
@@ -157,7 +157,7 @@ async function updateFindings(client: Client, namespaces: readonly UpdatedNamesp
   return updateReports(namespaces, items, nowMs).flatMap(({ problems }) => problems);
 }
 
-async function releaseFindings(client: Client, nowMs: number): Promise<Finding[]> {
+async function readReleaseFindings(client: Client, namespaces: Namespaces, nowMs: number): Promise<Finding[]> {
   const { items } = await client.list(configMapKind, { labelSelector: recordLabel });
   // Most clusters never have such a release, and need not load the code.
   const records = items.filter(
@@ -165,8 +165,8 @@ async function releaseFindings(client: Client, nowMs: number): Promise<Finding[]
       /"(isAutomatic|notRolledBack)"/.test(data?.[releasesKey] ?? "") || data?.[marksKey]?.includes('"dataRollback"'),
   );
   if (records.length === 0) return [];
-  const { rollbackFindings, unfinishedRollbackFindings } = await import("../../apps/deploy/trial/findings.ts");
-  return [...unfinishedRollbackFindings(records), ...rollbackFindings(records, nowMs)];
+  const { releaseFindings } = await import("../../apps/deploy/trial/findings.ts");
+  return releaseFindings(records, namespaces, nowMs);
 }
 
 async function readBackupState(client: Client, nowMs: number): Promise<ClusterSnapshot["backups"]> {

@@ -3,6 +3,7 @@
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { wherryCommand } from "../../../health/diagnosis/command_text.ts";
 import type { Finding } from "../../../health/diagnosis/finding.ts";
+import { type Namespaces, outsideForks } from "../../../health/diagnosis/outside_forks.ts";
 import { isWithinGracePeriod } from "../../../health/diagnosis/pod_view.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import { releasesKey } from "../record/keys.ts";
@@ -14,7 +15,7 @@ import { failedApplyText, interruptedApplyText } from "./conclusion.ts";
 const reportedForMs = 24 * 3_600_000;
 
 /** `records` are the ConfigMaps of the deployment records. Git sources and automatic updates report their own. */
-export function rollbackFindings(records: readonly AnyObject[], nowMs: number): Finding[] {
+function rollbackFindings(records: readonly AnyObject[], nowMs: number): Finding[] {
   return records.flatMap((record): Finding[] => {
     const [current, previous] = appliedReleases(parseReleases(fieldOf(record, "data", releasesKey)));
     const isRolledBack = current?.isAutomatic === true && current.outcome === "deployed";
@@ -67,3 +68,7 @@ export function unfinishedRollbackFindings(records: readonly AnyObject[]): Findi
     ];
   });
 }
+
+/** What `status` and alerts report about the releases of the apps outside forks. */
+export const releaseFindings = (records: readonly AnyObject[], namespaces: Namespaces | undefined, nowMs: number) =>
+  outsideForks([...unfinishedRollbackFindings(records), ...rollbackFindings(records, nowMs)], namespaces);

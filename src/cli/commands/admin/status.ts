@@ -1,6 +1,6 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import { recordLabel } from "../../../apps/deploy/record/keys.ts";
-import { rollbackFindings, unfinishedRollbackFindings } from "../../../apps/deploy/trial/findings.ts";
+import { releaseFindings } from "../../../apps/deploy/trial/findings.ts";
 import { updateReports } from "../../../apps/deploy/updates/report.ts";
 import { readList } from "../../../client/rest/object.ts";
 import { backupProblem } from "../../../data/backup/backup_problem.ts";
@@ -249,10 +249,7 @@ function statusCommand(cli: Cli, checkOptions: { readonly isFresh: boolean }) {
       lines.push(...(survival?.lines ?? []));
       Object.assign(report, survival?.report);
       const records = await readList(api, configMapKind, undefined, { labelSelector: recordLabel }).catch(() => []);
-      const rollbacks = outsideForks(
-        [...unfinishedRollbackFindings(records), ...rollbackFindings(records, now)],
-        namespaces,
-      );
+      const rollbacks = releaseFindings(records, namespaces, now);
       areAppsUp = areAppsUp && !rollbacks.some(({ severity }) => severity === "high");
       const updates = updateReports(namespaces ?? [], records, now);
       const updateProblems = updates.flatMap(({ problems }) => problems);
