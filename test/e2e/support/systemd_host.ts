@@ -56,18 +56,33 @@ async function buildBaseRoot(): Promise<void> {
   }
 }
 
-/** This process's directory in each cgroup hierarchy. */
-function ownCgroups(): string[] {
-  const base = "/sys/fs/cgroup";
+const cgroupRoot = "/sys/fs/cgroup";
+const hasCgroupsV2 = existsSync(`${cgroupRoot}/cgroup.procs`);
+
+/**
+ * The parent of the hosts' cgroups in each hierarchy. With cgroups v1, it is this process's cgroup. With v2, it is the
+ * root, because no other cgroup can both have processes and pass on the memory controller.
+ */
+function parentCgroups(): string[] {
+  if (hasCgroupsV2) return [cgroupRoot];
   return procFile(process.pid, "cgroup")
     .trim()
     .split("\n")
     .map((line) => {
       const [, controllers = "", path = ""] = line.split(":");
-      const unified = existsSync(`${base}/cgroup.procs`) ? "" : "unified";
-      return join(base, controllers.replace("name=", "") || unified, path);
+      return join(cgroupRoot, controllers.replace("name=", "") || "unified", path);
     })
     .filter((directory) => existsSync(directory));
+}
+
+/** The root of a container's cgroup namespace is not the real root, so this fails there while it has processes. */
+function enableMemoryController(): void {
+  try {
+    writeFileSync(`${cgroupRoot}/cgroup.subtree_control`, "+memory");
+  } catch (cause) {
+    const hint = "run the test outside a container, or in one with --cgroupns=host";
+    throw new Error(`Cannot enable the memory controller in ${cgroupRoot}: ${hint}`, { cause });
+  }
 }
 
 function removeCgroup(directory: string): void {
@@ -145,7 +160,7 @@ export class SystemdHost {
   }
 
   get #cgroups(): string[] {
-    return ownCgroups().map((directory) => join(directory, this.name));
+    return parentCgroups().map((directory) => join(directory, this.name));
   }
 
   get #pidFile(): string {
@@ -249,6 +264,7 @@ export class SystemdHost {
 
   /** Limits the whole host, so that a program in it can use up its memory and not this machine's. */
   limitMemory(bytes: number): void {
+    if (hasCgroupsV2) enableMemoryController();
     const paths = this.#cgroups.flatMap((cgroup) => [`${cgroup}/memory.limit_in_bytes`, `${cgroup}/memory.max`]);
     const path = paths.find((one) => existsSync(one));
     if (path === undefined) throw new Error(`Cannot limit ${this.name}: its cgroup has no memory controller`);
