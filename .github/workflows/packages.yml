@@ -40,3 +40,18 @@ jobs:
             dist/*.tar.xz
             dist/install.sh
             dist/SHA256SUMS
+
+  # The job above can build the arm64 executable, but cannot run it.
+  install-arm64:
+    needs: build
+    runs-on: ubuntu-24.04-arm
+    timeout-minutes: 15
+    steps:
+      - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
+        with:
+          name: packages
+          path: dist
+      - name: Install the package with the script
+        run: |
+          sudo sh dist/install.sh --yes --from dist
+          wherry version --client

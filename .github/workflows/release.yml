@@ -8,6 +8,11 @@ on:
 permissions:
   contents: read
 
+# If the tag is moved, the run for its old commit stops.
+concurrency:
+  group: ${{ github.workflow }}-${{ github.ref }}
+  cancel-in-progress: true
+
 jobs:
   # First, because a wrong tag should not fail only after hours of tests.
   notes:
@@ -64,5 +69,10 @@ jobs:
           GH_REPO: ${{ github.repository }}
           BUNDLE: ${{ steps.attest.outputs.bundle-path }}
         run: |
+          tagged=$(gh api "repos/$GH_REPO/commits/tags/$GITHUB_REF_NAME" --jq .sha)
+          if [ "$tagged" != "$GITHUB_SHA" ]; then
+            echo "error: $GITHUB_REF_NAME has moved to $tagged, but these files are from $GITHUB_SHA; use the run for the new commit" >&2
+            exit 1
+          fi
           cp "$BUNDLE" dist/provenance.sigstore.json
           gh release create "$GITHUB_REF_NAME" --verify-tag --title "Wherry ${GITHUB_REF_NAME#v}" --notes-file notes.md dist/*
