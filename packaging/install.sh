@@ -27,7 +27,7 @@ Flags:
   -y, --yes       Do not ask for confirmation
       --force     Install the archive even if the preflight checks fail
       --tune-host Apply the recommended kernel, Docker and clock settings without asking
-      --dry-run   Run the checks and list the changes, without making them
+      --dry-run   List the changes without making them; with the archive, also run the preflight checks
       --root DIR  Install the archive under DIR, for example into a disk image (default: /)
   -h, --help      Show this help
 
@@ -104,9 +104,8 @@ while [ $# -gt 0 ]; do
     --tune-host) tune=1 ;;
     --no-deb) no_deb=1 ;;
     --from) [ -n "${2:-}" ] || fail "--from requires a URL or a directory" 2; release_url=${2%/} has_from=1; shift ;;
-    --from=*) flag=$1; shift; set -- --from "${flag#--from=}" "$@"; continue ;;
-    --root) [ $# -gt 1 ] || fail "--root requires a directory" 2; root=${2%/}; shift ;;
-    --root=*) root=${1#--root=}; root=${root%/} ;;
+    --root) [ -n "${2:-}" ] || fail "--root requires a directory" 2; root=${2%/}; shift ;;
+    --from=* | --root=*) flag=$1; shift; set -- "${flag%%=*}" "${flag#*=}" "$@"; continue ;;
     --help | -h) usage; exit 0 ;;
     -*) usage >&2; fail "unknown flag $1" 2 ;;
     *) [ -z "$archive" ] || fail "expected one archive, but got both $archive and $1" 2; archive=$1 ;;

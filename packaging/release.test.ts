@@ -135,8 +135,12 @@ test("--from replaces the published address with another URL or a directory", as
   expect(mirrored).toMatchObject({ code: 0, out: expect.stringContaining(`/mirror/${deb}`) });
   served.delete(deb);
   expect(await install("deb", ["--yes", "--from", dist])).toMatchObject({ code: 0, installed: published(deb) });
-  expect(await install("deb", ["--from"])).toMatchObject(failure("--from requires", 2));
   expect(await install("deb", ["--from", dist, archive])).toMatchObject(failure("got both", 2));
+});
+
+test.each(["--from", "--root"])("an empty or missing value of %s is rejected", async (flag) => {
+  for (const args of [[flag], [flag, ""], [`${flag}=`]])
+    expect(await install("deb", ["--yes", ...args])).toMatchObject(failure(`${flag} requires`, 2));
 });
 
 test("nothing is installed in a dry run, or without a confirmation", async () => {
