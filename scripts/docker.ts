@@ -89,6 +89,8 @@ export async function ensureDocker(
       `Docker is not responding at DOCKER_HOST (${dockerHost}): start it, or unset DOCKER_HOST to use the local daemon`,
     );
   installMissing({ dockerd: "docker.io", containerd: "containerd", ...nodeDependencies }, report);
+  // A separate step, because docker-cli exists only since Debian 13. Before that, docker.io has the command.
+  installMissing({ docker: "docker-cli" }, report);
   if (existsSync("/run/systemd/system")) spawnSync("systemctl", ["start", "docker"]);
   for (let tries = 0; tries < 20; tries++) {
     if (await isDockerRunning()) return { startedHere: false, pid: undefined, stop: async () => undefined };
