@@ -11,6 +11,7 @@ import {
   type SettingName,
   settingNames,
 } from "../apps/deploy/settings/schema.ts";
+import { settingTable, Text } from "../apps/deploy/settings/table.ts";
 import { withChange } from "../apps/sources/definition_change.ts";
 import type { DraftDefinition } from "../apps/sources/load_commit.ts";
 import { defaultSettings, SourceChange, SourceSpec } from "../apps/sources/source.ts";
@@ -110,9 +111,35 @@ test("a later deploy names each reused setting, without a secret", () => {
   const reused = describeReusedSettings(saved, request);
   expect(reused).toHaveLength(settingNames.length - 2);
   expect(reused).toEqual(
-    expect.arrayContaining(["--password ann", "--no-https-redirect", '--release-command "./migrate up"', "--failover"]),
+    expect.arrayContaining(["--password ann", "--no-https-redirect", "--release-command './migrate up'", "--failover"]),
   );
   expect(reused.join()).not.toMatch(/secret|\$2b|--scale|--port/);
+});
+
+test("a later deploy quotes each reused value that a shell would change", () => {
+  const settings = { variables: {}, directories: [], probe: "/up?a&b", buildContext: "my app", files: ["$a.yaml"] };
+  const reused = describeReusedSettings(settings, { directory: "/shop", change: {}, hasEnvFile: false });
+  expect(reused).toEqual(["--probe '/up?a&b'", "--build-context 'my app'", "--file '$a.yaml'"]);
+});
+
+describe("a value that is too large to store", () => {
+  const long = "a".repeat(1025);
+  const texts = Object.values(settingTable).filter(({ schema }) => schema === Text);
+
+  test.each([
+    ...texts.map(({ flag }) => [flag, long]),
+    ["--profile", long],
+    ["--build-arg", `${long}=1`],
+    ["--volume", `data:/${long}`],
+  ])("is rejected in one line that names %s", async (flag, value) => {
+    await expect(changeOf(flag, value)).rejects.toThrow(new RegExp(`^${flag} is longer than 1024 characters: .+$`));
+  });
+
+  test("is rejected in the policy too", () => {
+    expect(() => policyChangeOf(flagsOf("--auto-update", long))).toThrow("--auto-update is longer than 1024");
+    const many = Array.from({ length: 101 }, (_, at) => `--allow-egress=h${at}.test`);
+    expect(() => policyChangeOf(flagsOf(...many))).toThrow("--allow-egress is given more than 100 times");
+  });
 });
 
 test.each([

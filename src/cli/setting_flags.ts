@@ -80,7 +80,7 @@ export async function settingsChangeOf(cli: Cli, parsedFlags: object): Promise<S
     name,
     value === false || value === "" ? null : value,
   ]);
-  return {
+  const change: SettingsChange = {
     ...Object.fromEntries(given),
     ...domainChangeOf(flags),
     probe: flags.probe === false ? "off" : flags.probe,
@@ -91,13 +91,30 @@ export async function settingsChangeOf(cli: Cli, parsedFlags: object): Promise<S
     scale: flags.scale && entriesOnce("--scale", flags.scale, parseScale),
     schedules: flags.schedule && entriesOnce("--schedule", flags.schedule, parseSchedule),
   };
+  checkSizes(settingTable, change);
+  return change;
 }
 
 /** Throws if a value is malformed. */
 export function policyChangeOf(flags: object): PolicyChange {
   const change: PolicyChange = Object.fromEntries(givenValues(policyTable, flags));
+  checkSizes(policyTable, change);
   checkPolicyValues(change);
   return change;
+}
+
+/** Throws if a value, a key of a map, or a list exceeds the limit of its stored form. */
+function checkSizes(table: Record<string, SettingDefinition>, change: object): void {
+  for (const [name, { schema, flag, argument }] of Object.entries(table)) {
+    const issue = schema
+      .safeParse(fieldOf(change, name))
+      .error?.issues.flatMap((one) => (one.code === "invalid_key" ? one.issues : one))
+      .find((one) => one.code === "too_big");
+    if (issue === undefined) continue;
+    if (issue.origin === "array") throw new UsageError(`${flag} is given more than ${issue.maximum} times: give fewer`);
+    const fix = argument === "command" ? "put the command in a script, and run that" : "shorten it";
+    throw new UsageError(`${flag} is longer than ${issue.maximum} characters: ${fix}`);
+  }
 }
 
 /** Whether the change has a part of the policy that a Git source does not store. */

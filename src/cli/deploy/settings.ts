@@ -10,6 +10,7 @@ import {
   settingNames,
 } from "../../apps/deploy/settings/schema.ts";
 import { settingTable, settingTexts } from "../../apps/deploy/settings/table.ts";
+import { quoted } from "../../health/diagnosis/command_text.ts";
 import { isRecord } from "../../lib/record.ts";
 
 export interface DeployRequest {
@@ -76,12 +77,12 @@ export function describeReusedSettings(settings: SavedSettings, { change, files 
     const { flag } = settingTable[name];
     return reusedTexts(name).flatMap((text) => {
       if (name === "httpsRedirect") return text === "off" ? "--no-https-redirect" : [];
-      return settings[name] === true ? flag : `${flag} ${name === "releaseCommand" ? JSON.stringify(text) : text}`;
+      return settings[name] === true ? flag : `${flag} ${quoted(text)}`;
     });
   };
   const flags = [
     ...settingNames.filter((name) => name !== "variables").flatMap(flagsOf),
-    ...(files === undefined ? (settings.files ?? []) : []).map((file) => `--file ${file}`),
+    ...(files === undefined ? (settings.files ?? []) : []).map((file) => `--file ${quoted(file)}`),
   ];
   const names = reusedTexts("variables");
   return names.length === 0 ? flags : [...flags, `the variable${names.length === 1 ? "" : "s"} ${names.join(", ")}`];
