@@ -155,7 +155,7 @@ export async function restoreCluster(cli: Cli, source: RestoreSource, flags: Clu
 async function askIfReplacesOriginal({ env: { terminal } }: Cli): Promise<boolean> {
   if (!terminal.inputIsTerminal || !terminal.outputIsTerminal) return false;
   await terminal.write(
-    "Does this cluster replace the original? It then continues the original's backups, and its schedule prunes the old ones. In a drill, answer no. [y/N] ",
+    "Does this cluster replace the original? It then continues the original's backups, and its schedule prunes the old ones. If you only practise, answer no. [y/N] ",
   );
   for await (const line of readLines(terminal.input())) return /^y(es)?$/i.test(line.trim());
   return false;

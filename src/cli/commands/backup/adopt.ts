@@ -17,7 +17,7 @@ export function define(cli: Cli) {
     .argument("[files...]", "Backups to adopt (default: all of this cluster's scheduled backups so far)")
     .addHelpText(
       "after",
-      "\nDo not run this in a restore drill: the backups of the original cluster would be pruned.\n\nExamples:\n  wherry backup adopt\n  wherry backup adopt wherry-20261123T120000Z.tar.gz.age",
+      "\nDo not run this in a cluster that you restored for practice: the backups of the original cluster would be pruned.\n\nExamples:\n  wherry backup adopt\n  wherry backup adopt wherry-20261123T120000Z.tar.gz.age",
     )
     .action(async (fileArguments) => {
       const { api } = await cli.session();

@@ -261,7 +261,7 @@ function backupFindings({ backups, servers }: ClusterSnapshot): Finding[] {
         id: "BackupsPaused",
         severity: "high",
         finding: `backups to ${backups.state.to} are paused, because this cluster was restored from a backup`,
-        risk: "nothing is backed up until you confirm that this cluster replaces the original. In a drill, turn the schedule off instead",
+        risk: "nothing is backed up until you confirm that this cluster replaces the original. If you practise, turn the schedule off",
         command: "wherry backup adopt",
         autoFixable: false,
       },

@@ -95,7 +95,7 @@ const cluster = {
 const backups = {
   NoBackup: withAlert("high; medium with several servers", "No backups are scheduled", "[Schedule them](../guides/backup-and-restore.md#scheduled-backups)"),
   BackupFailed: withAlert("high", "A scheduled backup failed or is overdue, or earlier backups have vanished from its destination", "`wherry backup schedule` shows the cause"),
-  BackupsPaused: withAlert("high", "A restored cluster takes no backups, because the original may still run", "`wherry backup adopt` if it replaces the original. In a drill, `wherry backup schedule --off`"),
+  BackupsPaused: withAlert("high", "A restored cluster takes no backups, because the original may still run", "`wherry backup adopt` if it replaces the original. If you only practise, `wherry backup schedule --off`"),
   VolumeBackupFailed: withAlert("high; low without a schedule", "A backup did not save a volume, a bind mount or a host path", retryBackupRemedy),
   VolumeBackupOverdue: withAlert("high", "The schedule has not saved such an item in time", retryBackupRemedy),
   VolumeBackupInconsistent: withAlert("medium; low without a schedule", "A volume was saved while its pods could write, or without the rest of its group", "Use [a replicated volume or a dump](../guides/backup-and-restore.md#databases)"),
