@@ -18,6 +18,7 @@ const testPrograms = {
   lego: "lego",
   nginx: "nginx",
   openssl: "openssl",
+  ping: "iputils-ping",
   restic: "restic",
   script: "bsdutils",
   unzip: "unzip",

@@ -1,7 +1,8 @@
 /**
  * Runs the Gateway API's conformance suite against dist/wherry, on one node in its own network namespace. It needs
  * root, Docker and Go, and is run by hand: `bun run gateway-conformance [FLAGS]`. FLAGS go to the suite, for example
- * `-run-test TCPRouteWeightedRouting`. The suite is built once. Its binary, log and report are in $GATEWAY_SUITE_DIR.
+ * `-run-test TCPRouteWeightedRouting`. The suite is built once for each version. Its binary, log and report are in
+ * $GATEWAY_SUITE_DIR.
  */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -30,7 +31,7 @@ const goOptions = { timeoutMs: 3_600_000, env: { CGO_ENABLED: "0" } };
 async function build(): Promise<void> {
   const goVersion = /\d+\.\d+/.exec(await must("go", ["env", "GOVERSION"]))?.[0];
   const cache = (await must("go", ["env", "GOMODCACHE"])).trim();
-  rmSync(join(directory, "api"), { recursive: true, force: true });
+  for (const name of Object.keys(modules)) rmSync(join(directory, name), { recursive: true, force: true });
   for (const [name, module] of Object.entries(modules)) {
     // An older Go downloads the module but then fails on its `go` directive, so check the directory, not the exit code.
     const { stderr } = await capture("go", ["-C", directory, "mod", "download", module], goOptions);
@@ -91,11 +92,18 @@ async function runSuite(host: DockerInNamespace): Promise<number> {
     ([, result, name = ""]) => isComplete && result === "SKIP" && !allowedSkips.test(name),
   );
   for (const [, , name] of skipped) console.log(`FAILED: ${name} was skipped`);
-  return skipped.length > 0 ? 1 : (child.exitCode ?? 1);
+  const hasPassedAny = results.some(([, result]) => result === "PASS");
+  if (!hasPassedAny) console.log(`FAILED: ${log} shows no test that passed`);
+  return skipped.length > 0 || !hasPassedAny ? 1 : (child.exitCode ?? 1);
 }
 
 mkdirSync(directory, { recursive: true });
-if (!existsSync(suite) || !existsSync(echo)) await build();
+const [versionsPath, versions] = [join(directory, "versions"), Object.values(modules).join("\n")];
+if (![suite, echo, versionsPath].every(existsSync) || readFileSync(versionsPath, "utf8") !== versions) {
+  rmSync(versionsPath, { force: true });
+  await build();
+  writeFileSync(versionsPath, versions);
+}
 const host = await DockerInNamespace.create("gateway-suite");
 try {
   await host.startDocker();

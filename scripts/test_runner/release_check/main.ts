@@ -20,7 +20,7 @@ import { runCheck } from "./check.ts";
 import { type ReleasePart, releaseParts } from "./parts.ts";
 import { type Attempt, failuresOf, hasPassed, parseCheckOptions, Results } from "./plan.ts";
 import { report } from "./table.ts";
-import { installTools } from "./tools.ts";
+import { checkEnvironment, installTools } from "./tools.ts";
 
 /** Only catches a part that hangs. The longest takes about two hours on two cores. */
 const timeLimit = "5h";
@@ -86,6 +86,7 @@ export async function checkRelease(root: string, args: readonly string[]) {
   const names = releaseParts.map(({ name }) => name);
   const options = parseCheckOptions(args, names);
   if (options.isList) return { text: options.names.join("\n"), isSuccess: true };
+  checkEnvironment(process.env);
 
   const directory = join(root, "dist", "release-check");
   const resultsPath = join(directory, "results.json");

@@ -8,6 +8,7 @@ import { runCheck } from "./check.ts";
 import { releaseParts } from "./parts.ts";
 import { type Attempt, failuresOf, parseCheckOptions, type Results } from "./plan.ts";
 import { report } from "./table.ts";
+import { checkEnvironment } from "./tools.ts";
 
 const root = join(import.meta.dirname, "..", "..", "..");
 const names = ["first", "second", "third"];
@@ -138,4 +139,11 @@ test("every allowed skip names a part that exists, and the manual names every pa
   expect(known).toEqual(expect.arrayContaining(allowedSkips.flatMap(({ runsIn }) => runsIn ?? [])));
   const manual = readFileSync(join(root, "docs/internals/testing.md"), "utf8");
   expect(known.filter((name) => !manual.includes(`\`${name.replace(/^upgrade-.*/, "upgrade-COMMIT")}\``))).toEqual([]);
+});
+
+test("the check rejects variables that would narrow a part, and names them all", () => {
+  const harmless = { PATH: "/bin", VERBOSE: "1", WHERRY_CACHE: "/cache" };
+  expect(() => checkEnvironment(harmless)).not.toThrow();
+  const narrowing = { ONLY: "cli", NO_LOAD: "1", WHERRY_EXECUTABLE: "/old", WHERRY_TEST_DOCKER: "installed" };
+  expect(() => checkEnvironment({ ...harmless, ...narrowing })).toThrow(`unset ${Object.keys(narrowing).join(" ")}`);
 });

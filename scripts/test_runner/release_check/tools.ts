@@ -5,6 +5,7 @@ import { delimiter, dirname, join } from "node:path";
 import { cacheDirectory } from "../../cache_directory.ts";
 import { installMissing } from "../../docker.ts";
 import { ensureGo, findGo } from "../../kubernetes_api/go.ts";
+import { UsageError } from "../options.ts";
 import { log } from "../test_run.ts";
 
 /** How a part's tests find a tool. */
@@ -70,6 +71,22 @@ const installers = {
 } satisfies Record<string, () => Location>;
 
 export type Tool = keyof typeof installers;
+
+/** Variables that select a part's cases, shorten it, or replace what it tests. A part sets those that it needs. */
+const testVariables = [
+  ...["ETCD_BESIDE_SEEDS", "FROM", "KUBECTL_RELEASES", "LEGO", "NO_LOAD", "ONLY", "REWRITE", "SEEDS", "SOAK_SECONDS"],
+  ...["UPGRADE_FROM", "UPGRADE_TEST", "WHERRY_EXECUTABLE"],
+];
+const changesTests = (name: string) => testVariables.includes(name) || name.startsWith("WHERRY_TEST_");
+
+/** Throws if a variable would let a part pass with less than its whole work. */
+export function checkEnvironment(env: NodeJS.ProcessEnv): void {
+  const names = Object.keys(env).filter(changesTests);
+  if (names.length > 0)
+    throw new UsageError(
+      `the environment would change what the release check tests. First run: unset ${names.join(" ")}`,
+    );
+}
 
 /** Returns the environment in which tests find the tools. Throws if a tool cannot be installed. */
 export function installTools(tools: readonly Tool[]): NodeJS.ProcessEnv {

@@ -141,10 +141,8 @@ try {
   await restartedPodNetwork.setRoutes(routesFor("auto"), thisNode);
   await until("the path MTU measurement", () => logLines.some((text) => text.includes('"bytes":1300')));
   await until("the route's new MTU", () => /mtu 1250/.test(run("ip", "route", "show", "10.42.1.0/24")));
-  if (spawnSync("ping", ["-V"]).status === 0) {
-    assert.equal(ping(1250).status, 0);
-    assert.match(ping(1251).stdout, /mtu ?= ?1250/);
-  }
+  assert.equal(ping(1250).status, 0);
+  assert.match(ping(1251).stdout, /mtu ?= ?1250/);
   runChecked(runOnRouter, "ip link set far mtu 1500");
 
   // If another process removes part of the pod network, `restore` must re-create it.
