@@ -5,12 +5,12 @@
 import { readList } from "../../client/rest/object.ts";
 import { type ClusterApp, clusterApps } from "../../health/diagnosis/apps.ts";
 import { wherryCommand } from "../../health/diagnosis/command_text.ts";
-import type { HealthState } from "../../health/diagnosis/diagnosis.ts";
 import type { Finding } from "../../health/diagnosis/finding.ts";
 import { diskForecastFindings } from "../../health/diagnosis/findings/forecast_findings.ts";
 import { healthFindings } from "../../health/diagnosis/findings/health_findings.ts";
 import type { ClosedRoute } from "../../health/diagnosis/observation.ts";
 import { outsideForks } from "../../health/diagnosis/outside_forks.ts";
+import { projectOf } from "../../health/diagnosis/project_of.ts";
 import { lostAccessControl } from "../../ingress/lost_access_control.ts";
 import { daemonSetKind } from "../../kinds/apps/daemon_set.ts";
 import { deploymentKind } from "../../kinds/apps/deployment.ts";
@@ -132,28 +132,28 @@ export async function readDiskFindings(cli: Cli): Promise<Finding[]> {
     : [];
 }
 
-const stateDisplayOrder: readonly (HealthState | "idle")[] = [
-  "down",
-  "degraded",
-  "failed",
-  "starting",
-  "healthy",
-  "completed",
-  "idle",
-  "stopped",
-];
+/** An app has the first of these states that one of its workloads has. */
+const stateOrder = ["down", "degraded", "failed", "starting", "stopped", "healthy", "idle", "completed"] as const;
+/** What these states mean for an app that also has a healthy workload. */
+const partialStates: Readonly<Record<string, string>> = { failed: "degraded", stopped: "partly stopped" };
+const maxNamesShown = 5;
 
-/** Counts apps by state, such as "1 down, 3 healthy". */
-export function formatAppCounts(apps: readonly ClusterApp[]): string {
+/** Groups workloads into apps as the console does, and names them by state, such as "1 down (a), 2 healthy (b, c)". */
+export function formatApps(workloads: readonly ClusterApp[]): string {
   // Nobody has stopped a scheduled command that has not run yet. The console calls it idle too.
-  const byState = Map.groupBy(apps, ({ kind, status: { state } }) =>
-    kind === "CronJob" && state === "stopped" ? "idle" : state,
-  );
-  return (
-    stateDisplayOrder
-      .flatMap((state) => (byState.has(state) ? `${byState.get(state)?.length} ${state}` : []))
-      .join(", ") || "none"
-  );
+  const stateOf = ({ kind, status: { state } }: ClusterApp) =>
+    kind === "CronJob" && state === "stopped" ? "idle" : state;
+  const worstFirst = workloads.toSorted((a, b) => stateOrder.indexOf(stateOf(a)) - stateOrder.indexOf(stateOf(b)));
+  const apps = Map.groupBy(worstFirst, (one) => [...new Set([one.namespace, projectOf(one).name])].join("/"));
+  const byState = Map.groupBy(apps, ([, members]) => {
+    const [worst = "", ...others] = members.map(stateOf);
+    return (others.includes("healthy") && partialStates[worst]) || worst;
+  });
+  const texts = [...byState].map(([state, group]) => {
+    const names = group.length > maxNamesShown ? "" : ` (${group.map(([name]) => name).join(", ")})`;
+    return `${group.length} ${state}${names}`;
+  });
+  return printable(texts.join(", ")) || "none";
 }
 
 /** Converts an app to its `-o json` representation. */

@@ -34,14 +34,14 @@ export function otherDataReport(input: ProtectionInput & { readonly nowMs: numbe
 }
 
 /**
- * Formats the "Other data" lines. Images with a good backup are omitted, and so are host paths that are not selected
- * for backup, because there can be many of both. A separate note gives the number of omitted host paths. Other items
- * with a good backup share one line.
+ * Formats the "Other data" lines. Images and dumps are omitted unless something is wrong, because a backup takes them
+ * with the app's volumes. A separate note counts the host paths that are not selected for backup. Other items with a
+ * good backup share one line.
  */
 export function otherDataLines({ otherData }: OtherDataReport): string[] {
   const shown = otherData.filter(({ kind, backup: { result } }) =>
-    kind === "image"
-      ? result !== "good"
+    kind === "image" || kind === "dump"
+      ? result !== "good" && result !== "none"
       : kind !== "host-path" || (result !== "not-requested" && result !== "excluded"),
   );
   const good = shown.filter(({ backup }) => backup.result === "good");

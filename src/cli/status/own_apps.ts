@@ -14,7 +14,7 @@ import { isForbidden, StatusError } from "../../kinds/meta/status_error.ts";
 import type { Cli } from "../cli.ts";
 import { readClosedRoutes } from "../doctor/closed_routes.ts";
 import { listSourcesOrEmpty } from "../sources/source_api.ts";
-import { appToJson, findingLines, formatAppCounts, readApps } from "./apps.ts";
+import { appToJson, findingLines, formatApps, readApps } from "./apps.ts";
 import { updateLines } from "./updates.ts";
 
 /** Calls `read` for all namespaces, or for the session's namespace if that is forbidden. */
@@ -65,7 +65,7 @@ async function reportOf(cli: Cli, namespace: string | undefined, checkOptions: {
     lines: [
       "Nodes and data:\tnot checked, because that needs rights in the whole cluster",
       ...(namespace === undefined ? [] : [`Namespace:\t${namespace}`]),
-      `Apps:\t${formatAppCounts(health.apps)}`,
+      `Apps:\t${formatApps(health.apps)}`,
       ...findingLines([...health.findings, ...releaseProblems, ...sourceProblems]),
       ...updateLines(updates),
       ...findingLines(updateProblems),

@@ -48,3 +48,14 @@ test("other data with a good backup shares one line", () => {
     "\t/srv/2: backup FAILED (last good: never)",
   ]);
 });
+
+test.each([
+  ["none", 0],
+  ["good", 0],
+  ["failed", 1],
+  ["overdue", 1],
+  ["excluded", 1],
+] as const)("a dump whose backup is %s gets %d lines", (result, count) => {
+  const dump = { id: "dump/shop/db", kind: "dump", title: "dump of pod shop/db", backup: { result } } as const;
+  expect(otherDataLines({ otherData: [dump], backupNotes: [] })).toHaveLength(count);
+});

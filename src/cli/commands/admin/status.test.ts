@@ -68,7 +68,6 @@ test("status counts a pod as ready by its condition, not by its phase", async ()
   };
   const { out } = await wherry(["status"], { respond });
   expect(out).toMatch(/^Pods: +1 ready, 1 completed, 1 not ready$/m);
-  expect(out).toMatch(/^Workloads: +0 deployments, 1 service$/m);
 });
 
 test("status reports a node's network problem", async () => {
@@ -219,7 +218,7 @@ describe("status with apps and disks", () => {
   test("exits with 1 if an app is down, but still reports clusterHealthy", async () => {
     const { code, out } = await wherry(["status"], { respond: clusterWithApp(1) });
     expect(out).toMatch(
-      /^Apps: +1 down\nProblem: +shop\/web is down: 0 of 1 pods ready\n +wherry why deployment\/web/m,
+      /^Apps: +1 down \(shop\)\nProblem: +shop\/web is down: 0 of 1 pods ready\n +wherry why deployment\/web/m,
     );
     expect(code).toBe(1);
     expect(JSON.parse((await wherry(["status", "-o", "json"], { respond: clusterWithApp(1) })).out)).toMatchObject({
@@ -231,7 +230,7 @@ describe("status with apps and disks", () => {
 
   test("exits with 0 if an app is scaled to zero", async () => {
     const { code, out } = await wherry(["status"], { respond: clusterWithApp(0) });
-    expect([code, out]).toEqual([0, expect.stringMatching(/^Apps: +1 stopped$/m)]);
+    expect([code, out]).toEqual([0, expect.stringMatching(/^Apps: +1 stopped \(shop\)$/m)]);
   });
 
   test("exits with 1 if a disk will be full within a day", async () => {

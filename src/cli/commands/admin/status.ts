@@ -35,7 +35,7 @@ import { listSourcesOrEmpty } from "../../sources/source_api.ts";
 import { sourceCounts } from "../../sources/source_details.ts";
 import { agentsText, inspectAgentIfNoKubeconfig, localAgentLines, readAgents } from "../../status/agents.ts";
 import { alertsLine } from "../../status/alerts.ts";
-import { appToJson, findingLines, formatAppCounts, readApps, readDiskFindings } from "../../status/apps.ts";
+import { appToJson, findingLines, formatApps, readApps, readDiskFindings } from "../../status/apps.ts";
 import { cloneReports } from "../../status/clones.ts";
 import { manifestCounts, readManifestsReports } from "../../status/manifests.ts";
 import { faultToleranceText, fullDisksText, readMembers, unreachableMembersText } from "../../status/members.ts";
@@ -148,6 +148,7 @@ function statusCommand(cli: Cli, checkOptions: { readonly isFresh: boolean }) {
         readList(api, nodeKind, undefined),
         readList(api, podKind, undefined),
         readList(api, serviceKind, undefined),
+        // A user who may not list these gets the report on their own apps.
         readList(api, deploymentKind, undefined),
       ]).catch((error: unknown) => {
         if (error instanceof StatusError && (error.code >= 500 || error.code === 403)) return error;
@@ -170,7 +171,7 @@ function statusCommand(cli: Cli, checkOptions: { readonly isFresh: boolean }) {
       }
       const backupObjects = await readBackupObjects(clientOf(api));
       const { namespaces } = backupObjects;
-      const [nodes, allPods, services, deployments] = objects;
+      const [nodes, allPods, services] = objects;
       const pods = outsideForks(allPods, namespaces);
       const now = cli.env.clock.now();
       const nodeReports: object[] = [];
@@ -223,10 +224,7 @@ function statusCommand(cli: Cli, checkOptions: { readonly isFresh: boolean }) {
       // An evicted pod never becomes ready. If nothing replaces it, its app is reported below.
       const notReady = pods.filter(({ status }) => status.reason !== "Evicted").length - ready - completed;
       report.pods = { ready, completed, notReady };
-      lines.push(
-        `Pods:\t${ready} ready, ${completed} completed, ${notReady} not ready`,
-        `Workloads:\t${pluralize(outsideForks(deployments, namespaces).length, "deployment")}, ${pluralize(outsideForks(services, namespaces).length, "service")}`,
-      );
+      lines.push(`Pods:\t${ready} ready, ${completed} completed, ${notReady} not ready`);
       const [apps, diskFindings, sources, survival] = await Promise.all([
         // "Closed routes" are the routes that the ingress proxy refuses to serve.
         readClosedRoutes(cli).then((closedRoutes) =>
@@ -241,7 +239,7 @@ function statusCommand(cli: Cli, checkOptions: { readonly isFresh: boolean }) {
         report.appsError = apps.message;
         areAppsUp = apps.code < 500;
       } else {
-        lines.push(`Apps:\t${formatAppCounts(apps.apps)}`, ...findingLines(apps.findings));
+        lines.push(`Apps:\t${formatApps(apps.apps)}`, ...findingLines(apps.findings));
         report.apps = apps.apps.map(appToJson);
         report.appProblems = apps.findings;
         areAppsUp = !apps.findings.some(({ severity }) => severity === "high");
@@ -326,8 +324,6 @@ function statusCommand(cli: Cli, checkOptions: { readonly isFresh: boolean }) {
       await printReport(isClusterHealthy);
     });
 }
-
-const pluralize = (count: number, noun: string) => `${count} ${noun}${count === 1 ? "" : "s"}`;
 
 const writeCheckPath = "/readyz/write";
 

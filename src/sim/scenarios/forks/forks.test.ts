@@ -76,7 +76,7 @@ scenario("a crashing fork is no problem of the cluster, and cannot roll back wit
   await cluster.sleep(300_000);
   expect((await shop.run("why deployment/web -n copy")).stdout).toMatch(/down|crash/i);
   const status = await shop.mustRun("status");
-  expect(status).toMatch(/Apps: +1 healthy\n/);
+  expect(status).toMatch(/Apps: +1 healthy \(shop\)\n/);
   expect(status).toContain(" 0 not ready");
   expect((await shop.run("doctor -o json")).stdout).not.toContain("copy/");
   expect((await shop.run("rollback shop --with-data -n copy")).stderr).toContain("copy is a fork");

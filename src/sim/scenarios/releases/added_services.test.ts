@@ -114,7 +114,9 @@ scenario(
     await prepare(cluster);
     await shop.mustRun(`deploy --release-command ${exitsWith(0)}`);
     await schedule(shop, "tidy=@daily tidy");
-    expect((await shop.run("status")).stdout).toMatch(/Apps: .*1 idle$/m);
+    const status = (await shop.run("status")).stdout;
+    expect(status).toMatch(/^Apps: +1 healthy \(shop\)$/m);
+    expect(status).not.toContain("Workloads:");
     const image = () => field(shop, "cronjob/web-tidy", "..image");
     const first = await image();
     await cluster.writeProjectFiles(projectDir, dockerfile(2));

@@ -167,7 +167,7 @@ async function checkUpdate({ entry, shop, reports }: Cell, { script, cause, visi
   for (const { text } of [alert, status]) expect(text).toMatch(/rolled back|runs again/);
   expect(alert.text).toMatch(cause);
   expect(alert.text.split("\n")).toHaveLength(1);
-  expect(status.text).toMatch(/^Apps: +1 healthy$/m);
+  expect(status.text).toMatch(/^Apps: +1 healthy \(shop\)$/m);
   expect(console.isGreen).toBe(true);
   if (entry === gitSource) expect(why.text).toMatch(/rolled back/);
   else expect(why).toMatchObject({ isGreen: true });
