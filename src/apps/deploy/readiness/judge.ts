@@ -43,7 +43,7 @@ export interface Readiness {
     | undefined;
   readonly failure?: Failure | undefined;
   /** Why a new pod gets no traffic. It is lasting if the pod has had the grace period, and does not seem to start. */
-  readonly refusal?: { readonly message: string; readonly isLasting: boolean } | undefined;
+  readonly refusal?: { readonly message: string; readonly isLasting: boolean; readonly mayBeSlow: boolean } | undefined;
   /** When a pod last became ready, or a crashed container was last restarted. 0 if that is not known. */
   readonly stableSinceMs: number;
 }
@@ -96,7 +96,7 @@ function refusalOf(pod: Observed<Pod>, nowMs: number): Readiness["refusal"] {
   const refusal = gateRefusalOf(pod);
   const readyAt = pod.status.conditions?.find(({ type }) => type === "ContainersReady")?.lastTransitionTime;
   const isLasting = refusal?.reason === "Failing" && nowMs - pastTimeMs(readyAt, nowMs) >= startupGraceMs;
-  return refusal && { message: gateRefusalText(refusal), isLasting };
+  return refusal && { message: gateRefusalText(refusal), isLasting, mayBeSlow: refusal.reason === "Starting" };
 }
 
 /** Returns 0 for a time in the future, so that a node whose clock is ahead cannot prolong a wait. */

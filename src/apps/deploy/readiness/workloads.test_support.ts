@@ -1,6 +1,7 @@
 import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { composeSettingsAnnotation } from "../../../wherry_api/deploy/compose_settings.ts";
+import { type GateRefusal, gateCondition } from "../../../wherry_api/deploy/gate.ts";
 import type { LiveWorkload } from "./workloads.ts";
 
 export const nowMs = Date.parse("2026-01-01T12:00:00Z");
@@ -15,13 +16,14 @@ export interface PodState {
   readonly hasCompleted?: boolean;
   readonly waitingReason?: string;
   readonly isNodeLost?: boolean;
+  readonly refusal?: GateRefusal;
 }
 
 const ago = (seconds: number) => new Date(nowMs - seconds * 1000).toISOString();
 const settings = JSON.stringify({ containers: { web: { staysExited: "on-success" } } });
 
 export function podWith(state: PodState): Observed<Pod> {
-  const { readyFor, crashedAgo, exit, hasCompleted, waitingReason, isNodeLost } = state;
+  const { readyFor, crashedAgo, exit, hasCompleted, waitingReason, isNodeLost, refusal } = state;
   const isReady = readyFor !== undefined;
   const reason = waitingReason ?? (crashedAgo === undefined || isReady ? undefined : "CrashLoopBackOff");
   const running = reason === undefined ? { running: { startedAt: ago(readyFor ?? 0) } } : { waiting: { reason } };
@@ -35,6 +37,7 @@ export function podWith(state: PodState): Observed<Pod> {
   const conditions = [
     { type: "ContainersReady", status: isReady || isNodeLost ? "True" : "False" },
     { type: "Ready", status: isReady ? "True" : "False", lastTransitionTime: ago(readyFor ?? 0) },
+    ...(refusal ? [{ type: gateCondition, status: "False", ...refusal }] : []),
   ];
   return {
     metadata: { name: "web-1", annotations: { [composeSettingsAnnotation]: settings } },

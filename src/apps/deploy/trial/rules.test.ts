@@ -199,6 +199,30 @@ test("a deploy that replaces no pod continues the open trial, and keeps its sign
   expect(trial).toMatchObject({ fallback: 1, migration: "it has run" });
 });
 
+const refused = (reason: "Starting" | "Failing"): Row => ({ pod: { refusal: { reason, message: "the cause" } } });
+const silent = domain("unreachable", { reason: "the cause" });
+
+test.each<[string, number, number, Row, string]>([
+  ["no response", 10, 300, { site: silent }, "it does not answer yet"],
+  ["no response just after a slow start", 100, 300, { site: silent, pod: ready(2) }, "it does not answer yet"],
+  ["no response", 45, 300, { site: silent }, "the cause"],
+  ["no response", 10, 10, { site: silent }, "the cause"],
+  ["an error", 10, 300, { site: domain("serverError", { status: 503, reason: "the cause" }) }, "the cause"],
+  ["a candidate that may be slow", 10, 300, refused("Starting"), "its new version is starting"],
+  ["a candidate that may be slow", 45, 300, refused("Starting"), "the cause"],
+  ["a candidate that may be slow", 10, 10, refused("Starting"), "the cause"],
+  ["a failing candidate", 10, 300, refused("Failing"), "the cause"],
+])("the message for %s after %d of %d s", (_, seconds, limit, { pod = ready(seconds), site }, expected) => {
+  const trial = { startedAt: "", workloads: [webRef], domains: { "shop.test/": true } };
+  const observation = { workloads: [deploymentWith([pod])], issues: [], ...noSite, ...site };
+  const { own } = judgeTrial(trial, observation, {
+    nowMs,
+    appliedAtMs: nowMs - seconds * 1000,
+    timeoutMs: limit * 1000,
+  });
+  expect(own[0]?.message).toContain(expected);
+});
+
 test("a trial that goes on expects what has worked at any of its deploys", () => {
   const baseline = (a: Answer, b: Answer) => ({ domains: { a, b }, ports: {} });
   const previous = release(1, "failed", { trial: { startedAt: "", baseline: baseline("success", "down") } });

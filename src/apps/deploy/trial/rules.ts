@@ -200,7 +200,8 @@ function judgeWorkloads(rules: Rules, observation: Observation): WorkloadFinding
       else found.closedPorts.push(portIssue);
     }
   }
-  for (const { object, message, isLasting } of refused) {
+  for (const { object, message: cause, isLasting, mayBeSlow } of refused) {
+    const message = mayBeSlow && !rules.isPastGrace && !rules.isLate ? "its new version is starting" : cause;
     const isFailing = isLasting && rules.isPastGrace && found.starting.length === 0;
     (isWatched(object) ? found.own : found.others).push(failIfLate({ object, message, isFailing }));
   }
@@ -224,7 +225,7 @@ function judgeDomains(rules: Rules, observation: Observation, workloads: Workloa
       if (comparison.note !== undefined) found.warnings.push(comparison.note);
       continue;
     }
-    const { verdict, message, isDefinitive } = comparison;
+    const { verdict, isDefinitive } = comparison;
     const object = check.result === "notServed" && !check.isLoop ? route : (workload ?? route);
     // The workload is stopped on purpose, or its own issue explains this and is counted against the same party.
     if (includesRef(verdict === "worse" && !isWatched(object) ? workloads.idle : workloads.notServing, object))
@@ -232,7 +233,11 @@ function judgeDomains(rules: Rules, observation: Observation, workloads: Workloa
     // An app responds with errors while its database starts, or is stopped.
     const isError = check.result === "serverError";
     const awaited = isError && verdict !== "new" && workloads.starting.find((one) => keyOf(one) !== keyOf(object));
-    const isFailing = isDefinitive && rules.isPastGrace && !includesRef(workloads.warmingUp, object);
+    const isWarm = rules.isPastGrace && !includesRef(workloads.warmingUp, object);
+    const isFailing = isDefinitive && isWarm;
+    // A pod that has just started often does not respond, so the details would only alarm the owner.
+    const isExpected = check.result === "unreachable" && !isDefinitive && !isWarm && !rules.isLate;
+    const message = isExpected ? "it does not answer yet" : comparison.message;
     const issue = failIfLate(
       awaited
         ? { object: awaited, isFailing: false, message: `it is starting, and ${message}` }
