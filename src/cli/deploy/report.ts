@@ -1,12 +1,15 @@
 /** Prints the outcome of `wherry deploy`. */
 import type { DeployResult } from "../../apps/deploy/deploy_app.ts";
+import { keyOf, refOf } from "../../apps/deploy/manifest.ts";
 import type { Preview } from "../../apps/deploy/preview.ts";
 import { isComposeWorkloadKind } from "../../apps/deploy/record/workloads.ts";
 import { savedLogsHint } from "../../apps/deploy/releases/release.ts";
 import { continuationText, failureDetails } from "../../apps/deploy/trial/conclusion.ts";
 import { SecretMasker } from "../../lib/secret_masker.ts";
+import { tlsAnnotation } from "../../wherry_api/networking/tls_annotation.ts";
 import type { Cli } from "../cli.ts";
 import { ExitError } from "../errors.ts";
+import { trustInternalCaHint } from "../objects/expose_host.ts";
 import { printableLines } from "../sources/source_details.ts";
 import { printAddresses } from "./addresses.ts";
 
@@ -38,6 +41,13 @@ export async function printChanges(cli: Cli, preview: Preview, { showsFields = f
   }
 }
 
+function changesInternalDomain({ bundle, preview }: DeployResult): boolean {
+  const changed = preview.changes.flatMap(({ object, action }) => (action === "unchanged" ? [] : keyOf(object)));
+  return bundle.manifests.some(
+    (one) => one.object.metadata?.annotations?.[tlsAnnotation] === "internal" && changed.includes(keyOf(refOf(one))),
+  );
+}
+
 /** Throws if the release has failed, whether or not it was rolled back, or if a conversion for failover has. */
 export async function reportDeploy(cli: Cli, { name, result, variables }: DeployedApp): Promise<void> {
   const { bundle, preview, release, conclusion } = result;
@@ -49,7 +59,9 @@ export async function reportDeploy(cli: Cli, { name, result, variables }: Deploy
     for (const warning of conclusion?.warnings ?? []) await cli.warn(printableLines(`warning: ${warning}`));
     if (result.hasConversionFailed) throw new ExitError(1);
     await cli.warn(release === undefined ? `${name} is up to date` : `Deployed ${releaseLabel}`);
-    if (conclusion?.continues && release !== undefined) await cli.warn(continuationText(conclusion.continues));
+    const continuation = continuationText(conclusion?.continues);
+    if (continuation !== undefined && release !== undefined) await cli.warn(continuation);
+    if (changesInternalDomain(result)) await cli.warn(trustInternalCaHint);
     return printAddresses(cli, bundle);
   }
   if (conclusion.isReplaced) throw new Error(printableLines(conclusion.message));

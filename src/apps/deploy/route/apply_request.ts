@@ -36,6 +36,7 @@ export async function applyRequest(context: DeployContext, loaded: RequestToAppl
     return false;
   }
   for (const text of conclusion?.warnings ?? []) await context.report({ type: "note", text });
-  if (conclusion?.continues) await context.report({ type: "progress", text: continuationText(conclusion.continues) });
+  const continuation = continuationText(conclusion?.continues);
+  if (continuation !== undefined) await context.report({ type: "progress", text: continuation });
   return !hasConversionFailed;
 }

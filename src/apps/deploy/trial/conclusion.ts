@@ -70,12 +70,9 @@ export function failureDetails(failure: Extract<Conclusion, { outcome: "failed" 
   ];
 }
 
-export function continuationText({ fallback, migration }: Continuation): string {
-  const result =
-    migration !== undefined
-      ? `it is not rolled back, because ${migration}`
-      : fallback === undefined
-        ? "it is marked as failed"
-        : `Wherry goes back to release ${fallback}`;
+/** Undefined if no rollback is in question, as in a first deploy. */
+export function continuationText({ fallback, migration }: Continuation = {}): string | undefined {
+  if (fallback === undefined) return undefined;
+  const result = migration ? `it is not rolled back, because ${migration}` : `Wherry goes back to release ${fallback}`;
   return `The trial continues on the server for about a minute. If this release fails, ${result}.`;
 }

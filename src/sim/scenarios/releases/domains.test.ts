@@ -175,3 +175,14 @@ scenario("a restore in place brings back neither a removed domain nor a renamed 
   expect(await shop.mustRun("restore /mnt/backups -n shop --in-place")).toMatch(/stay removed.*a\.test/);
   expect(await shop.mustRun("get deployment,ingress -n shop -o jsonpath={.items[*].metadata.name}")).toBe("store web");
 });
+
+scenario("a first deploy says how to get the internal CA, and nothing about its trial", async (shop, cluster) => {
+  await cluster.writeProjectFiles(
+    projectDir,
+    composeFile(service("web", { expose: [80], command: "sim print $LEVEL" })),
+  );
+  const { stdout, stderr } = await shop.run("deploy --host a.test --tls internal");
+  expect(stdout).toBe("https://a.test\n");
+  expect(stderr).toMatch(/Deployed release 1 of shop\n.*wherry get configmap wherry-internal-authority.*\n$/);
+  expect(await shop.mustRun("deploy -e LEVEL=2")).not.toContain("wherry-internal-authority");
+});
