@@ -1,4 +1,5 @@
 import { expect, test } from "bun:test";
+import { holdAnnotation } from "../../kinds/storage/volume_hold.ts";
 import { diagnose } from "./causes/diagnose.ts";
 import { type ClusterSnapshot, clusterFindings } from "./findings/cluster_findings.ts";
 import type { Observation } from "./observation.ts";
@@ -136,6 +137,16 @@ const annotatedVolume = (name: string, value: object, spec: object = volume().sp
   ...volume(),
   metadata: { name: "pv1", annotations: { [name]: JSON.stringify({ version: 1, ...value }) } },
   spec,
+});
+
+test.each([
+  ["restore", "the PVC shop/ledger is held because its data is not back yet"],
+  ["move", "the data of the PVC shop/ledger is on the node n2, which is no longer in the cluster"],
+])("a volume of a removed node that a %s holds is reported as: %s", (operation, finding) => {
+  const hold = { operation, reason: "its data is not back yet", finish: "wherry finish", since: atMinute(9) };
+  const volumes = [annotatedVolume(holdAnnotation, hold)];
+  const { findings } = diagnoseCluster({ pods: [pod("db-0", specWithPvc)], nodes: [n1], volumes });
+  expect(findings.find(({ id }) => id === "VolumeOnRemovedNode")).toMatchObject({ severity: "high", finding });
 });
 
 test("the remedy for a lost volume restores from its last good backup", () => {

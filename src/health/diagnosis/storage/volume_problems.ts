@@ -75,9 +75,12 @@ function unavailableNodeProblems({ nodes, pods, volumes = [] }: StorageState): V
 function withHoldRemedy(problem: VolumeProblem, hold: VolumeHold | undefined): VolumeProblem {
   if (hold === undefined) return problem;
   const text = `The volume is held because ${hold.reason}. If that operation is no longer running, finish it with`;
+  // A restore is expected to find the node or the directory missing, as on a new server.
+  const summary =
+    hold.operation === "restore" ? `the PVC ${problem.about} is held because ${hold.reason}` : problem.cause.summary;
   return {
     ...problem,
-    cause: { ...problem.cause, remedy: { text, command: hold.finish } },
+    cause: { ...problem.cause, summary, remedy: { text, command: hold.finish } },
     riskSuffix: ` while the volume is held, because ${hold.reason}`,
     hint: "if it is no longer running",
   };
