@@ -245,7 +245,7 @@ test("a restored cluster writes nothing to the original's destination until it a
     await wherry("backup adopt");
     await sim.clock.advance(40_000);
     expect(await archives()).toHaveLength(2);
-    expect((await run("status")).stdout).toContain("last taken");
+    expect((await run("status")).stdout).toMatch(/last taken \S+ by the schedule/);
   }));
 
 test("a cluster is not restored on a host whose LAN is in the cluster's ranges", () =>

@@ -284,7 +284,7 @@ function statusCommand(cli: Cli, checkOptions: { readonly isFresh: boolean }) {
         };
         isClusterHealthy = isClusterHealthy && backupsProblem === undefined;
         lines.push(
-          `Backups:\t${backupsProblem ?? `${backups.last === undefined ? (backups.running ? "the first is running" : "none taken yet") : `last taken ${backups.last}`}, destination ${backups.to}`}`,
+          `Backups:\t${backupsProblem ?? `${backups.last === undefined ? (backups.running ? "the first is running" : "none taken yet by the schedule") : `last taken ${backups.last} by the schedule`}, destination ${backups.to}`}`,
         );
       }
       const drills = drillStatus(backupObjects.namespaces ?? [], backups?.drill, now);

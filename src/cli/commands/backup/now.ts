@@ -1,10 +1,13 @@
 import { Command } from "@commander-js/extra-typings";
 import { backupApiPath } from "../../../data/backup/archive.ts";
+import { type Encryption, lowScryptWorkFactor } from "../../../data/backup/encryption.ts";
 import { saveBackup } from "../../../data/backup/save.ts";
+import { isSameDestination } from "../../../data/backup/schedule.ts";
 import { checkDestination } from "../../../data/volumes/backup/destination_history.ts";
+import { findScheduleToReplace } from "../../../data/volumes/backup/schedule_objects.ts";
 import { formatFileSize } from "../../../lib/byte_size.ts";
 import { bucketHelp, isBucket, openDestination, resolveLocation, s3AccessOf } from "../../backup/destination.ts";
-import { lowerWorkFactorOnSmallHost, readEncryptionKey } from "../../backup/keys.ts";
+import { lowerWorkFactorOnSmallHost, passphraseVariable, readEncryptionKey } from "../../backup/keys.ts";
 import {
   commandLimitOption,
   dumpLimitOption,
@@ -12,19 +15,25 @@ import {
   prepareVolumeDataBackup,
 } from "../../backup/volume_data.ts";
 import type { Cli } from "../../cli.ts";
+import { localNodeName } from "../../compose/files.ts";
 import { ExitError, UsageError } from "../../errors.ts";
 import { collect } from "../../flags.ts";
 import { connectVolumeCluster } from "../../volumes/volume_cluster.ts";
+
+const keyText = (key: Encryption) => ("passphrase" in key ? key.passphrase : key.recipients.toSorted().join());
 
 export function define(cli: Cli) {
   return new Command()
     .description(
       "Back up the cluster's objects and keys to an encrypted file, and its volumes, bind mounts and local images with restic",
     )
-    .requiredOption("--to <destination>", "Local directory or s3://BUCKET/PREFIX")
+    .option(
+      "--to <destination>",
+      "Local directory or s3://BUCKET/PREFIX (default: the schedule's destination, with its settings)",
+    )
     .option(
       "--passphrase-file <file>",
-      "Encrypt with the passphrase in this file (default: $WHERRY_BACKUP_PASSPHRASE, or a prompt)",
+      "Encrypt with the passphrase in this file (default: $WHERRY_BACKUP_PASSPHRASE, the schedule's key for its destination, or a prompt)",
     )
     .option("-r, --recipient <key>", "Encrypt to this age public key (age1...); may be repeated", collect)
     .option("--volumes", "Fail if a node lacks restic or does not see the destination (default: only warn)")
@@ -37,8 +46,8 @@ export function define(cli: Cli) {
     .addOption(memoryLimitOption)
     .addOption(commandLimitOption)
     .addOption(dumpLimitOption)
-    .addHelpText("after", `${bucketHelp}\n\nExample:\n  wherry backup now --to /mnt/backups`)
-    .action(async ({ to, volumes, bindMounts, publicImages, acceptMissing, ...flags }) => {
+    .addHelpText("after", `${bucketHelp}\n\nExamples:\n  wherry backup now\n  wherry backup now --to /mnt/backups`)
+    .action(async ({ volumes, bindMounts, publicImages, acceptMissing, ...flags }) => {
       const { memoryLimit: memoryLimitBytes, commandLimit: commandLimitMs, dumpLimit: dumpLimitBytes } = flags;
       const [volumeOnlyFlag] =
         Object.entries({
@@ -51,25 +60,50 @@ export function define(cli: Cli) {
       if (volumes === false && volumeOnlyFlag !== undefined)
         throw new UsageError(`${volumeOnlyFlag} has no effect with --no-volumes: remove one of them`);
       const { api } = await cli.session();
-      const destination = await openDestination(cli, to);
+      const { client } = await connectVolumeCluster(cli);
+      const hasKey =
+        (flags.passphraseFile ?? flags.recipient) !== undefined || Boolean(cli.env.environment[passphraseVariable]);
+      const schedule = await findScheduleToReplace(client);
+      const location = flags.to ?? schedule?.to;
+      if (location === undefined)
+        throw new UsageError("--to is required without a backup schedule: specify a directory or s3://BUCKET/PREFIX");
+      const to = resolveLocation(cli, location);
+      const defaults = flags.to === undefined ? schedule : undefined;
+      const s3 = isBucket(to) ? (defaults?.s3 ?? (await s3AccessOf(cli))) : undefined;
+      const destination = await openDestination(cli, to, s3);
+      if (defaults && !isBucket(to) && (await localNodeName(cli)) === undefined)
+        throw new UsageError(
+          `the schedule's destination ${to} is on the servers: run this command on one. If this host mounts it too, add --to ${to}`,
+        );
       // Fail early if the destination is inaccessible.
       await destination.list();
-      const encryption = await lowerWorkFactorOnSmallHost(
-        await readEncryptionKey(cli, flags),
-        cli.env.memoryBytes,
-        cli.warn,
-      );
-      await checkDestination((await connectVolumeCluster(cli)).client, destination, { acceptMissing });
-      const settings = { bindMounts: bindMounts ?? true, publicImages, commandLimitMs, dumpLimitBytes };
-      const target = {
-        to: resolveLocation(cli, to),
-        s3: isBucket(to) ? await s3AccessOf(cli) : undefined,
-        memoryLimitBytes,
+      const scheduleKey = schedule && isSameDestination(schedule.to, to) ? schedule.encryption : undefined;
+      const key = hasKey ? undefined : scheduleKey;
+      if (key !== undefined) await cli.warn(`Backing up to ${to}, with the key of the schedule`);
+      // The schedule's own archives have the lighter key derivation, and the console can open no other.
+      const encryption =
+        key === undefined
+          ? await lowerWorkFactorOnSmallHost(await readEncryptionKey(cli, flags), cli.env.memoryBytes, cli.warn)
+          : { ...key, workFactor: lowScryptWorkFactor };
+      if (scheduleKey !== undefined && keyText(scheduleKey) !== keyText(encryption))
+        await cli.warn(
+          `warning: this backup has another key than the schedule's. Keep both: a restore from ${to} needs the key of the newest backup`,
+        );
+      await checkDestination(client, destination, { acceptMissing });
+      const stored = defaults?.volumes || defaults?.pausedVolumes;
+      const settings = {
+        bindMounts: bindMounts ?? stored?.bindMounts ?? true,
+        publicImages: publicImages ?? stored?.publicImages,
+        commandLimitMs: commandLimitMs ?? stored?.commandLimitMs,
+        dumpLimitBytes: dumpLimitBytes ?? stored?.dumpLimitBytes,
       };
-      const volumeData =
-        volumes === false
-          ? undefined
-          : await prepareVolumeDataBackup(cli, { target, destination, encryption, settings });
+      const target = { to, s3, memoryLimitBytes: memoryLimitBytes ?? stored?.memoryLimitBytes };
+      const skipsVolumes = (volumes ?? volumeOnlyFlag ?? defaults?.volumes) === false;
+      if (skipsVolumes && volumes === undefined)
+        await cli.warn("warning: like the schedule, this backup has no volume data. To save it, add --volumes");
+      const volumeData = skipsVolumes
+        ? undefined
+        : await prepareVolumeDataBackup(cli, { target, destination, encryption, settings });
       const path = backupApiPath(volumeData?.hasVolumeData ?? false);
       const archive = await api.stream({ method: "GET", path, accept: "*/*" });
       const saved = await saveBackup({ archive, encryption, destination, nowMs: cli.env.clock.now() });

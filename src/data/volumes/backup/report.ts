@@ -49,6 +49,8 @@ export function describeProgress(progress: TransferReport): string {
  */
 export function describeOutcome({ item, saved, gap, excludes, frozenMs = 0 }: ItemOutcome): string {
   if (saved === undefined) return `${item.title}: NOT SAVED: ${gap?.reason}`;
+  // A restored cluster does not know the size of an image that the destination already has.
+  if (item.kind === "image" && saved.bytes === 0 && gap === undefined) return `${item.title}: unchanged`;
   const size = `${item.title}: ${formatBytes(saved.bytes)} (${formatBytes(saved.addedBytes)} new)`;
   if (gap !== undefined) return `${size}, INCONSISTENT: ${gap.reason}`;
   const consistencySuffixes = {
