@@ -128,7 +128,6 @@ export const steps: Readonly<Record<string, (journey: Journey) => Promise<void>>
     const newerContent = [...content].filter(([path]) => newerPaths.includes(path));
     for (const path of newerPaths) content.delete(path);
     await owner.mustRun("restore", owner.backups, "-n", app.name, "--in-place");
-    // A restore does not wait for the app, so `status` must show when the site is back.
     await checkHealthy(journey);
     await checkSite(journey, app.firstVersion);
     for (const [path, text] of newerContent)

@@ -8,6 +8,7 @@ import { wherry } from "../../cluster.test_support.ts";
 test.each([
   ["--in-place", "it requires --namespace or --volume"],
   ["-n shop --data-dir /srv", "--namespace and --data-dir cannot be used together"],
+  ["-n shop --timeout 1m", "--timeout requires --in-place"],
   ["-n shop --path a", "it requires --volume"],
   ["--volume data --path a/../../b", "inside the volume"],
   ["--volume data --no-volumes", "--no-volumes and --volume cannot be used together"],

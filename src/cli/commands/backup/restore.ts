@@ -2,26 +2,28 @@ import { Command, InvalidArgumentError, Option } from "@commander-js/extra-typin
 import { findLocalNode } from "../../../cluster/installation/local_node.ts";
 import { BackupError } from "../../../data/backup/backup_error.ts";
 import { keyFileName } from "../../../data/backup/names.ts";
-import { objectNamesInBackup } from "../../../data/backup/objects.ts";
+import { objectNamesInBackup, readNamespaceFromBackup } from "../../../data/backup/objects.ts";
 import { checkHasNoCluster } from "../../../data/backup/restore.ts";
 import type { RestoreContext } from "../../../data/volumes/restore/context.ts";
 import { parseNodeMap } from "../../../data/volumes/restore/node_map.ts";
+import { findOtherReleases } from "../../../data/volumes/restore/other_releases.ts";
 import { planDataRestore, UnknownClaimError } from "../../../data/volumes/restore/plan_data.ts";
 import { BackupDataReader } from "../../../data/volumes/restore/restore_data.ts";
 import {
   describeNamespacePlan,
   planNamespaceRestore,
   previewObjects,
-  restoreNamespace,
+  runNamespacePlan,
 } from "../../../data/volumes/restore/restore_namespace.ts";
 import { describePlan, readBackupOrigin, readClusterUid, runPlan } from "../../../data/volumes/restore/run_plan.ts";
 import { dnsLabelProblems, dnsSubdomainProblems } from "../../../kinds/machinery/names.ts";
 import { restoreCluster } from "../../backup/restore_cluster.ts";
 import { createRestoreContext } from "../../backup/restore_context.ts";
+import { restoreAndCheckApps } from "../../backup/restore_in_place.ts";
 import { type OpenedSource, openSource, parsePointInTime } from "../../backup/restore_source.ts";
 import type { Cli } from "../../cli.ts";
 import { ExitError, UsageError } from "../../errors.ts";
-import { commaSeparated, parseInteger } from "../../flags.ts";
+import { commaSeparated, parseDurationMs, parseInteger } from "../../flags.ts";
 import { rejectEmptyNamespace } from "../../global_flags.ts";
 import { absolutePath, baseName } from "../../path.ts";
 
@@ -59,6 +61,11 @@ export function define(cli: Cli) {
     .option(
       "--in-place",
       "Replace the data of existing claims and bind mounts. Their pods are restarted, and the old data goes to the trash",
+    )
+    .option(
+      "--timeout <duration>",
+      "With --in-place and without --volume, how long the app may take to serve again; 0 does not wait (default: 5m)",
+      parseDurationMs,
     )
     .option("--allow-mixed", "Restore even if other volumes of the same workload keep newer data")
     .option("--allow-second-writer", "Re-create a workload even if another one now writes to its data")
@@ -108,11 +115,12 @@ export function define(cli: Cli) {
       const show = flags.dryRun ? cli.print : cli.warn;
       if (scope === "namespace" && (data !== undefined || !(inPlace || flags.mapNode))) {
         const options = { ...flags, data };
+        const plan = await planNamespaceRestore(context, backup, namespace, revision, options);
         if (!flags.dryRun) {
-          if (await restoreNamespace(context, backup, namespace, revision, options)) return;
+          const restore = () => runNamespacePlan(context, plan, options);
+          if (await (inPlace ? restoreAndCheckApps(cli, plan, restore, flags.timeout) : restore())) return;
           throw new ExitError(1);
         }
-        const plan = await planNamespaceRestore(context, backup, namespace, revision, options);
         const { created } = await previewObjects(context.client, plan);
         for (const line of [...describeNamespacePlan(plan), ...created.map((name) => `${name} will be created`)])
           await show(line);
@@ -138,8 +146,15 @@ export function define(cli: Cli) {
       ).catch((error: unknown) => {
         throw error instanceof UnknownClaimError ? new UsageError(error.message) : error;
       });
-      for (const line of [origin.text, ...describePlan(plan)]) await show(line);
-      if (!flags.dryRun) await runPlan(context, data, plan);
+      const isSaved = objectNamesInBackup(backup, "namespaces", revision).includes(namespace);
+      const replacesVolume = inPlace && isSaved && flags.path === undefined && flags.newName === undefined;
+      const saved = replacesVolume ? readNamespaceFromBackup(backup, namespace, revision, env.random).objects : [];
+      const others = replacesVolume ? await findOtherReleases(context.client, namespace, saved) : [];
+      const warnings = others.map(({ warning }) => `WARNING: ${warning}`);
+      for (const line of [origin.text, ...describePlan(plan), ...warnings]) await show(line);
+      if (flags.dryRun) return;
+      await runPlan(context, data, plan);
+      for (const line of others.flatMap(({ advice }) => advice)) await cli.warn(line);
     });
 }
 
@@ -189,6 +204,7 @@ const flagRules: readonly (readonly [key: string, flag: string, scopes: readonly
   ["volume", "--volume", ["volume"], "a dump belongs to a pod"],
   ["path", "--path", ["volume"], "it requires --volume"],
   ["inPlace", "--in-place", ["namespace", "volume"], "it requires --namespace or --volume"],
+  ["timeout", "--timeout", ["namespace"], "it requires --namespace, without --volume"],
   ["allowMixed", "--allow-mixed", ["namespace", "volume"], "it requires --namespace or --volume"],
   ["allowSecondWriter", "--allow-second-writer", ["namespace"], "it requires --namespace, without --volume"],
   ["allowNewUsers", "--allow-new-users", ["namespace"], "it requires --namespace, without --volume"],
@@ -216,6 +232,8 @@ function checkFlags(scope: Scope, flags: Flags): void {
     throw new UsageError(`--no-volumes and ${flagNeedingData} cannot be used together`);
   if (flags.fromOtherCluster && !flags.inPlace)
     throw new UsageError("--from-other-cluster requires --in-place: a restore that replaces nothing needs neither");
+  if (flags.timeout !== undefined && !flags.inPlace)
+    throw new UsageError("--timeout requires --in-place: no other restore waits for the app");
   const { newName } = flags;
   const [problem] =
     newName === undefined ? [] : (scope === "volume" ? dnsSubdomainProblems : dnsLabelProblems)(newName);

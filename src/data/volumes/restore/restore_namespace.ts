@@ -38,6 +38,7 @@ import { type BackedUpStorage, NamespaceVolumeRestorer, readVolumeState } from "
 import { newerDataInTrash } from "./newer_in_trash.ts";
 import { withNodeNames } from "./node_names.ts";
 import { loadImage } from "./operations.ts";
+import { findOtherReleases, type OtherRelease } from "./other_releases.ts";
 import { type DataRestoreOptions, willBeWritten } from "./plan.ts";
 import { type DataPlan, planDataRestore } from "./plan_data.ts";
 import { describeHostAndPortConflicts, describeOwnershipChange } from "./present_owners.ts";
@@ -67,6 +68,7 @@ export interface NamespacePlan {
   readonly storage: BackedUpStorage;
   readonly dataPlan: DataPlan | undefined;
   readonly images: readonly (SavedImage & SourceBackup)[];
+  readonly otherReleases: readonly OtherRelease[];
   readonly warnings: readonly string[];
 }
 
@@ -132,8 +134,10 @@ export async function planNamespaceRestore(
       ...(isCopy ? withoutSharedWrites(markedAsCopy(each, copyMark)) : { copy: each }),
     }));
   const isImageUsed = imageUsagePredicate(() => originals);
+  const replacesData = options.inPlace && !isCopy && dataPlan?.groups.flat().some(willBeWritten);
+  const otherReleases = replacesData ? await findOtherReleases(client, namespace, originals) : [];
   return {
-    ...{ namespace, origin, originals, dataPlan },
+    ...{ namespace, origin, originals, dataPlan, otherReleases },
     missingCopyMark: needsCopyMark ? copyMark : undefined,
     restorable: preparedObjects.flatMap(({ copy }) => copy ?? []),
     storage: {
@@ -142,6 +146,7 @@ export async function planNamespaceRestore(
     },
     images: data?.contents.images(isImageUsed).filter(({ names }) => names.some(isImageUsed)) ?? [],
     warnings: [
+      ...otherReleases.map(({ warning }) => warning),
       ...removedWarnings(removed),
       ...preparedObjects.flatMap(({ label, warning }) => (warning === undefined ? [] : [`${label} ${warning}`])),
       ...imagesOfWorkloads(data?.contents, originals).missing.map(({ text }) => text),
@@ -249,13 +254,25 @@ export async function restoreNamespace(
   revision: number | undefined,
   options: NamespaceRestoreOptions = {},
 ): Promise<boolean> {
-  const { data, allowEmpty = false } = options;
   const plan = await planNamespaceRestore(context, backup, sourceNamespace, revision, options);
+  return runNamespacePlan(context, plan, options);
+}
+
+export async function runNamespacePlan(
+  context: RestoreContext,
+  plan: NamespacePlan,
+  { data, allowEmpty = false, inPlace = false }: NamespaceRestoreOptions,
+): Promise<boolean> {
   const { namespace, restorable, dataPlan } = plan;
-  for (const line of describeNamespacePlan(plan)) await context.warn(line);
+  // In place, the nodes usually have the images. One that is loaded is reported then.
+  for (const line of describeNamespacePlan(inPlace ? { ...plan, images: [] } : plan)) await context.warn(line);
   const volumesToWrite = dataPlan?.groups.flat().filter(willBeWritten) ?? [];
   const isRestoredWithData = (name: string) => volumesToWrite.some(({ claimName }) => claimName === name);
-  const creator = new ObjectCreator(context, volumesToWrite.length > 0);
+  const creator = new ObjectCreator(context, {
+    hasRestoredData: volumesToWrite.length > 0,
+    hasReleaseAdvice: plan.otherReleases.length > 0,
+    listsUnchanged: !inPlace,
+  });
 
   if (plan.missingCopyMark !== undefined)
     await context.client.patch(namespaceKind, { name: namespace }, "application/merge-patch+json", {
@@ -281,10 +298,14 @@ export async function restoreNamespace(
     const object = claim === undefined ? each.object : volumeRestorer.claimToCreate(each.object, claim);
     if (object !== undefined) await creator.create({ ...each, object });
   }
+  if (inPlace && creator.unchangedCount > 0)
+    await context.print(`Objects that already exist are unchanged (${creator.unchangedCount})`);
   await creator.restoreOwnerReferences(plan);
   for (const line of await describeHostAndPortConflicts(context.client, namespace))
     await context.warn(`WARNING: ${line}`);
-  return (await volumeRestorer.reportOutcomes()) && creator.isComplete && !hasImageFailed;
+  const hasAllVolumes = await volumeRestorer.reportOutcomes();
+  for (const line of plan.otherReleases.flatMap(({ advice }) => advice)) await context.warn(line);
+  return hasAllVolumes && creator.isComplete && !hasImageFailed;
 }
 
 /** Loads the saved images into the nodes. Resolves to true if each one was loaded, or can be pulled. */
@@ -310,38 +331,46 @@ async function restoreImages(
 }
 
 /** An app's Secrets are changed by deploying it, not by hand. Those of its releases are only history. */
-export function changedSecretText(secret: RestorableObject): string | undefined {
+export function changedSecretText(secret: RestorableObject, hasReleaseAdvice = false): string | undefined {
   const labelOf = (name: string) => fieldOf(secret.object, "metadata", "labels", name);
   if (labelOf(releaseLabel) !== undefined) return undefined;
   const [app, { namespace }] = [labelOf(composeProjectLabel), metadataOf(secret.object)];
+  if (app !== undefined && hasReleaseAdvice) return undefined;
   return app === undefined
     ? `WARNING: ${objectDisplayName(secret)} has changed since the backup. If the restored data needs its old values, delete it and restore again`
     : `note: ${app} keeps its current settings, which differ from the backup's. If the restored data needs the earlier ones, go back with: wherry rollback ${app} -n ${namespace}`;
 }
 
+type CreatorOptions = Readonly<Record<"hasRestoredData" | "hasReleaseAdvice" | "listsUnchanged", boolean>>;
+
 class ObjectCreator {
   isComplete = true;
+  unchangedCount = 0;
   readonly #context: RestoreContext;
-  readonly #hasRestoredData: boolean;
+  readonly #options: CreatorOptions;
   readonly #created: RestorableObject[] = [];
   readonly #warnings = new Set<string>();
 
-  constructor(context: RestoreContext, hasRestoredData: boolean) {
+  constructor(context: RestoreContext, options: CreatorOptions) {
     this.#context = context;
-    this.#hasRestoredData = hasRestoredData;
+    this.#options = options;
   }
 
   /** Creates the object unless it already exists. Returns false if that fails. */
   async create(each: RestorableObject): Promise<boolean> {
     const { client, print, warn, formatError } = this.#context;
+    const { hasRestoredData, hasReleaseAdvice, listsUnchanged } = this.#options;
     const label = objectDisplayName(each);
     try {
       const isCreated = (await createIfMissing(client, each)) !== undefined;
-      await print(isCreated ? `${label} restored` : `${label} already exists, unchanged`);
+      if (isCreated || listsUnchanged) await print(`${label} ${isCreated ? "restored" : "already exists, unchanged"}`);
+      else this.unchangedCount++;
       if (isCreated) this.#created.push(each);
-      else if (each.plural === "secrets" && each.object.data !== undefined && this.#hasRestoredData) {
+      else if (each.plural === "secrets" && each.object.data !== undefined && hasRestoredData) {
         const existing: RestorableObject["object"] = { ...(await client.get(kindOf(each), metadataOf(each.object))) };
-        const text = isDeepStrictEqual(existing.data, each.object.data) ? undefined : changedSecretText(each);
+        const text = isDeepStrictEqual(existing.data, each.object.data)
+          ? undefined
+          : changedSecretText(each, hasReleaseAdvice);
         if (text !== undefined && !this.#warnings.has(text)) await warn(text);
         if (text !== undefined) this.#warnings.add(text);
       }

@@ -100,10 +100,11 @@ export class SimCluster implements DeployCluster {
     this.#writtenPaths.set(directory, Object.keys(texts));
   }
 
-  wherry(checkout: Checkout, argv: readonly string[], killAfterMs: number): Promise<CommandResult> {
+  wherry(checkout: Checkout, argv: readonly string[], killAfterMs: number, environment = {}): Promise<CommandResult> {
     return runWherry(this.#sim, this.node, argv, {
       directory: this.#directoryOf(checkout),
       killAfterMs,
+      environment,
       clockOffsetMs: this.clientClockOffsetMs,
       httpRelay: this.clientRelay,
       stalledUntilMs: () => this.#clientsStalledUntilMs,

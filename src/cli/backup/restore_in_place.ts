@@ -1,0 +1,48 @@
+/** Checks the outcome of a restore that replaces the data of a namespace's apps. */
+import { listRecords } from "../../apps/deploy/record/store.ts";
+import { observeBeforeRestart } from "../../apps/deploy/trial/restart.ts";
+import { defaultTrialTimeoutMs } from "../../apps/deploy/trial/run.ts";
+import { willBeWritten } from "../../data/volumes/restore/plan.ts";
+import type { NamespacePlan } from "../../data/volumes/restore/restore_namespace.ts";
+import { describeError } from "../../env/log.ts";
+import { humanDuration } from "../../lib/duration.ts";
+import type { Cli } from "../cli.ts";
+import { printable } from "../output/table.ts";
+
+/** Runs `restore`, and waits for the apps that served before. Returns whether it is complete, and they serve again. */
+export async function restoreAndCheckApps(
+  cli: Cli,
+  { namespace, dataPlan, otherReleases }: NamespacePlan,
+  restore: () => Promise<boolean>,
+  timeoutMs = defaultTrialTimeoutMs,
+): Promise<boolean> {
+  const times = (dataPlan?.groups.flat() ?? []).filter(willBeWritten).map(({ data }) => data?.time);
+  if (times.length === 0) return restore();
+  const context = { api: (await cli.session()).api, clock: cli.env.clock };
+  const records = timeoutMs === 0 ? [] : await listRecords(context.api, namespace);
+  // A check that cannot be made must not prevent the restore, or hide its result.
+  const unchecked = (name: string, error: unknown) => ({
+    hasFailed: false,
+    text: `${name} could not be checked: ${describeError(error)}`,
+  });
+  const checks = await Promise.all(
+    records.map((one) =>
+      observeBeforeRestart(context, one, timeoutMs).catch((error) => async () => unchecked(one.id.name, error)),
+    ),
+  );
+  if (!(await restore())) return false;
+  const notice = `Waiting up to ${humanDuration(timeoutMs)} for the app to serve again. The restore itself has finished`;
+  const timer = context.clock.schedule(10_000, () => void cli.warn(notice));
+  const outcomes = await Promise.all(
+    checks.map((check) => check().catch((error) => ({ ...unchecked("The app", error), hasFailed: true }))),
+  );
+  timer.cancel();
+  const volumes = `${times.length} volume${times.length === 1 ? "" : "s"}`;
+  const restored = `Restored ${volumes} of ${namespace} to ${[...new Set(times)].join(" and ")}`;
+  const line = printable([restored, ...outcomes.map(({ text }) => text)].join(". "));
+  if (!outcomes.some(({ hasFailed }) => hasFailed)) return cli.print(line).then(() => true);
+  await cli.warn(`error: ${line}`);
+  const advice = otherReleases.flatMap((one) => one.advice);
+  for (const text of advice.length > 0 ? advice : ["To find the cause, run: wherry status"]) await cli.warn(text);
+  return false;
+}

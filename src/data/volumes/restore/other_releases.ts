@@ -1,0 +1,66 @@
+/** Finds the apps whose saved data belongs to another release than the one that runs, and so may not fit it. */
+
+import { recordLabel, releasesKey } from "../../../apps/deploy/record/keys.ts";
+import type { DeploymentRecord } from "../../../apps/deploy/record/record.ts";
+import { parseRecord } from "../../../apps/deploy/record/store.ts";
+import { parseReleases, type Release } from "../../../apps/deploy/releases/release.ts";
+import type { Client } from "../../../client/client.ts";
+import { anyObject } from "../../../client/rest/object.ts";
+import { configMapKind } from "../../../kinds/core/config_map.ts";
+import { fieldOf } from "../../../lib/record.ts";
+import type { BackedUpObject } from "../../backup/objects.ts";
+import { metadataOf } from "../trash/undeleted_objects.ts";
+
+export interface OtherRelease {
+  readonly warning: string;
+  /** The ways on. The owner must choose, because the migration may be the reason for the restore. */
+  readonly advice: readonly string[];
+}
+
+/** The releases that were applied completely, newest first. */
+const releasesIn = (record: unknown) =>
+  parseReleases(fieldOf(record, "data", releasesKey)).filter((one) => one.outcome === "deployed" || one.failure);
+
+/** The editors of the namespace can write the record, and an administrator may paste the command. */
+const plain = (text: string) => text.replace(/[^\w.:-]/g, "_");
+
+const originalOf = ({ number, restores = number }: Release) => restores;
+
+export async function findOtherReleases(
+  client: Client,
+  namespace: string,
+  saved: readonly BackedUpObject[],
+): Promise<OtherRelease[]> {
+  const { items } = await client.listAll(configMapKind, { namespace, labelSelector: recordLabel });
+  return items.flatMap((live) => {
+    const earlier = saved.find(
+      (one) => one.plural === "configmaps" && metadataOf(one.object).name === live.metadata.name,
+    );
+    const [record, releases, [before]] = [parseRecord(anyObject(live)), releasesIn(live), releasesIn(earlier?.object)];
+    const [now] = releases;
+    if (record === undefined || now === undefined || before === undefined) return [];
+    // An app that was installed again reuses the numbers.
+    const listed = releases.find(({ number, at }) => number === before.number && at === before.at);
+    if (listed !== undefined && originalOf(listed) === originalOf(now)) return [];
+    const name = plain(record.id.name);
+    const deploy = commandThatMigrates(record, now);
+    return {
+      warning: `the backup's data is from release ${before.number} of ${name}, but release ${now.number} stays deployed. If a migration lies between them, the app may fail on this data`,
+      advice: [
+        listed?.isSaved
+          ? `To go back to the code of the restored data, run: wherry rollback ${name} ${listed.number} -n ${namespace}`
+          : `To go back to the code of the restored data, deploy the files of ${plain(before.at)} again, because that release is no longer kept`,
+        ...(deploy ? [`To keep the code, and run its migrations on the restored data, run: ${deploy}`] : []),
+      ],
+    };
+  });
+}
+
+/** Undefined if the app has no one-shot step that a deploy runs again. */
+function commandThatMigrates({ id, owner, objects }: DeploymentRecord, { completed = [] }: Release) {
+  const hasStep = completed.length > 0 || objects.some(({ kind, isOrphan }) => kind === "Job" && !isOrphan);
+  if (id.type !== "compose" || !hasStep) return undefined;
+  return owner.type === "source"
+    ? `wherry source sync ${plain(owner.name)}`
+    : `wherry deploy --name ${plain(id.name)} --saved-files -n ${plain(id.namespace)}`;
+}
