@@ -73,7 +73,11 @@ export async function openSource(
     await cli.warn(`Using ${other}, the backup of ${parseBackupName(other)?.created}`);
     return { ...(await archives.readRestoreSource(other)), openOther };
   };
-  return openOther(name);
+  return openOther(name).catch((error: unknown) => {
+    if (error instanceof WrongKeyError && files.some((other) => other < name && parseBackupName(other)))
+      error.message += `. An earlier backup may have this key: name its file, which wherry backup list ${location} shows`;
+    throw error;
+  });
 }
 
 /** Returns the newest archive of a directory or bucket. Any other argument is returned as it is. */

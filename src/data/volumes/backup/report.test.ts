@@ -1,5 +1,6 @@
 import { expect, test } from "bun:test";
-import { describeOutcome, type ItemOutcome } from "./report.ts";
+import type { ItemOutcome } from "./outcome.ts";
+import { describeOutcome } from "./report.ts";
 
 test("an image that an earlier backup has is not called empty if its size is unknown", () => {
   // Safe cast: the line uses no other field.

@@ -28,7 +28,7 @@ test("for a new cluster, chooses the latest backup that is not newer than the gi
   await expect(choose(files, clusterUidsByFile, undefined, "2026-10-01")).rejects.toThrow(
     "oldest is from 2026-11-01T03:00:00Z",
   );
-  await expect(choose(["notes.txt"], {})).rejects.toThrow("there are no backups in /b");
+  await expect(choose(["notes.txt"], {})).rejects.toThrow(/there are no backups in \/b\. .*mounted/);
   await expect(choose([...files, scheduledBackup(4, "b")], clusterUidsByFile)).rejects.toThrow("several clusters");
   await expect(choose(files, { ...clusterUidsByFile, [backupOnDay(3)]: "b" })).rejects.toThrow("several clusters");
 });

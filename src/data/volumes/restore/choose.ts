@@ -49,7 +49,8 @@ export async function chooseBackup(query: BackupQuery, reader: ArchiveReader): P
       // A backup for a fork has the data of only one app.
       return parsed === undefined || parsed.fork !== undefined ? [] : [{ name, ...parsed }];
     });
-  if (backups.length === 0) throw new BackupError(`there are no backups in ${source}`);
+  const mountAdvice = source.startsWith("s3://") ? "" : ". If it is a share or a disk, check that it is mounted";
+  if (backups.length === 0) throw new BackupError(`there are no backups in ${source}${mountAdvice}`);
   const isEarlyEnough = ({ created }: BackupName) => atMs === undefined || Date.parse(created) <= atMs;
   const allBackupsTooNewError = (oldest: BackupName | undefined) =>
     new BackupError(

@@ -112,6 +112,7 @@ scenario("backup now uses the destination and the key of the schedule", async (s
   await cluster.sleep(2000);
   await cluster.writeProjectFiles(projectDir, { key: "another passphrase" });
   expect(await shop.mustRun("backup now --to /mnt/backups --passphrase-file key")).toContain("another key");
+  expect((await shop.run("restore /mnt/backups --data-dir /srv/new")).stderr).toContain("An earlier backup may");
   await cluster.node.hostDisk.makeDirectory("/mnt/other");
   expect((await withoutPassphrase("backup now --to /mnt/other")).stderr).toContain("no passphrase or key");
   expect((await shop.run("backup now")).stderr).toContain("is on the servers");
