@@ -68,6 +68,7 @@ test("status counts a pod as ready by its condition, not by its phase", async ()
   };
   const { out } = await wherry(["status"], { respond });
   expect(out).toMatch(/^Pods: +1 ready, 1 completed, 1 not ready$/m);
+  expect(out).toMatch(/^Workloads: +0 deployments, 1 service$/m);
 });
 
 test("status reports a node's network problem", async () => {

@@ -148,7 +148,6 @@ function statusCommand(cli: Cli, checkOptions: { readonly isFresh: boolean }) {
         readList(api, nodeKind, undefined),
         readList(api, podKind, undefined),
         readList(api, serviceKind, undefined),
-        // A user who may not list these gets the report on their own apps.
         readList(api, deploymentKind, undefined),
       ]).catch((error: unknown) => {
         if (error instanceof StatusError && (error.code >= 500 || error.code === 403)) return error;
@@ -171,7 +170,7 @@ function statusCommand(cli: Cli, checkOptions: { readonly isFresh: boolean }) {
       }
       const backupObjects = await readBackupObjects(clientOf(api));
       const { namespaces } = backupObjects;
-      const [nodes, allPods, services] = objects;
+      const [nodes, allPods, services, deployments] = objects;
       const pods = outsideForks(allPods, namespaces);
       const now = cli.env.clock.now();
       const nodeReports: object[] = [];
@@ -224,7 +223,10 @@ function statusCommand(cli: Cli, checkOptions: { readonly isFresh: boolean }) {
       // An evicted pod never becomes ready. If nothing replaces it, its app is reported below.
       const notReady = pods.filter(({ status }) => status.reason !== "Evicted").length - ready - completed;
       report.pods = { ready, completed, notReady };
-      lines.push(`Pods:\t${ready} ready, ${completed} completed, ${notReady} not ready`);
+      lines.push(
+        `Pods:\t${ready} ready, ${completed} completed, ${notReady} not ready`,
+        `Workloads:\t${pluralize(outsideForks(deployments, namespaces).length, "deployment")}, ${pluralize(outsideForks(services, namespaces).length, "service")}`,
+      );
       const [apps, diskFindings, sources, survival] = await Promise.all([
         // "Closed routes" are the routes that the ingress proxy refuses to serve.
         readClosedRoutes(cli).then((closedRoutes) =>
@@ -324,6 +326,8 @@ function statusCommand(cli: Cli, checkOptions: { readonly isFresh: boolean }) {
       await printReport(isClusterHealthy);
     });
 }
+
+const pluralize = (count: number, noun: string) => `${count} ${noun}${count === 1 ? "" : "s"}`;
 
 const writeCheckPath = "/readyz/write";
 

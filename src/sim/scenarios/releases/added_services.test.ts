@@ -114,9 +114,7 @@ scenario(
     await prepare(cluster);
     await shop.mustRun(`deploy --release-command ${exitsWith(0)}`);
     await schedule(shop, "tidy=@daily tidy");
-    const status = (await shop.run("status")).stdout;
-    expect(status).toMatch(/^Apps: +1 healthy \(shop\)$/m);
-    expect(status).not.toContain("Workloads:");
+    expect((await shop.run("status")).stdout).toMatch(/^Apps: +1 healthy \(shop\)$/m);
     const image = () => field(shop, "cronjob/web-tidy", "..image");
     const first = await image();
     await cluster.writeProjectFiles(projectDir, dockerfile(2));
