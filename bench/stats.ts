@@ -44,8 +44,14 @@ export function residentSetSize(pid: number): number {
   return bytesIn(`/proc/${pid}/status`, "VmRSS");
 }
 
+/** A process that has exited since it was listed, such as runc, uses no memory. */
 function bytesIn(path: string, field: string): number {
-  return Number(new RegExp(`^${field}:\\s+(\\d+) kB`, "m").exec(readFileSync(path, "utf8"))?.[1] ?? 0) * 1024;
+  try {
+    return Number(new RegExp(`^${field}:\\s+(\\d+) kB`, "m").exec(readFileSync(path, "utf8"))?.[1] ?? 0) * 1024;
+  } catch (error) {
+    if (error instanceof Error && "code" in error && (error.code === "ENOENT" || error.code === "ESRCH")) return 0;
+    throw error;
+  }
 }
 
 /** The CPU time used so far, in seconds. Linux counts it in ticks of 10 ms. */
