@@ -9,7 +9,7 @@ import { humanDuration } from "../../lib/duration.ts";
 import type { Cli } from "../cli.ts";
 import { printable } from "../output/table.ts";
 
-/** Runs `restore`, and waits for the apps that served before. Returns whether it is complete, and they serve again. */
+/** Runs `restore`, and waits for the apps that are not stopped. Returns whether it is complete, and they serve. */
 export async function restoreAndCheckApps(
   cli: Cli,
   { namespace, dataPlan, otherReleases }: NamespacePlan,
@@ -42,7 +42,6 @@ export async function restoreAndCheckApps(
   const line = printable([restored, ...outcomes.map(({ text }) => text)].join(". "));
   if (!outcomes.some(({ hasFailed }) => hasFailed)) return cli.print(line).then(() => true);
   await cli.warn(`error: ${line}`);
-  const advice = otherReleases.flatMap((one) => one.advice);
-  for (const text of advice.length > 0 ? advice : ["To find the cause, run: wherry status"]) await cli.warn(text);
+  await cli.warn(otherReleases.length > 0 ? "Run one of the commands above" : "To find the cause, run: wherry status");
   return false;
 }

@@ -64,7 +64,12 @@ export async function openSource(
     { source: location, files: finished, atMs: flags.at, clusterUid },
     archives,
   );
-  await archives.rejectUndecryptableFromSameCluster(undecryptableArchives, name);
+  const withKeyAdvice = (error: unknown): never => {
+    if (error instanceof WrongKeyError && files.filter(parseBackupName).length > 1)
+      error.message += `. An earlier backup may have this key: name its file, which wherry backup list ${location} shows`;
+    throw error;
+  };
+  await archives.rejectUndecryptableFromSameCluster(undecryptableArchives, name).catch(withKeyAdvice);
   if (otherClusterArchives.length > 0)
     await cli.warn(`Ignoring newer backups of another cluster: ${otherClusterArchives.join(", ")}`);
   if (undecryptableArchives.length > 0)
@@ -73,11 +78,7 @@ export async function openSource(
     await cli.warn(`Using ${other}, the backup of ${parseBackupName(other)?.created}`);
     return { ...(await archives.readRestoreSource(other)), openOther };
   };
-  return openOther(name).catch((error: unknown) => {
-    if (error instanceof WrongKeyError && files.some((other) => other < name && parseBackupName(other)))
-      error.message += `. An earlier backup may have this key: name its file, which wherry backup list ${location} shows`;
-    throw error;
-  });
+  return openOther(name).catch(withKeyAdvice);
 }
 
 /** Returns the newest archive of a directory or bucket. Any other argument is returned as it is. */

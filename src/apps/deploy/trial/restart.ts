@@ -1,15 +1,15 @@
 /** Judges an app that is restarted without a deploy, as by a restore, against how it served before. */
 import type { DeployContext } from "../context.ts";
-import { baselineOf, probeAdvice } from "../readiness/baseline.ts";
+import { baselineOf, keptBaseline, probeAdvice } from "../readiness/baseline.ts";
 import { readinessOf } from "../readiness/judge.ts";
 import { readSite } from "../readiness/site.ts";
 import { readWorkloads } from "../readiness/workloads.ts";
 import type { DeploymentRecord } from "../record/record.ts";
+import { readReleases } from "../releases/ledger.ts";
 import { judgeCopy } from "./copy.ts";
-import { failureText, judgeTrial } from "./rules.ts";
+import { failureText } from "./rules.ts";
 
 export interface RestartOutcome {
-  /** True only if the app served before, and does not now. */
   readonly hasFailed: boolean;
   readonly text: string;
 }
@@ -17,7 +17,7 @@ export interface RestartOutcome {
 /** A container without a probe is briefly ready between crashes. */
 const servesForMs = 5000;
 
-/** Observes the app before the restart. The returned function waits for it afterwards, unless it did not serve. */
+/** Observes the app before the restart. The returned function waits for it afterwards, unless it is stopped. */
 export async function observeBeforeRestart(
   { api, clock }: Pick<DeployContext, "api" | "clock">,
   record: DeploymentRecord,
@@ -28,16 +28,10 @@ export async function observeBeforeRestart(
   const nowMs = clock.now();
   const workloads = await readWorkloads(api, objects, nowMs);
   const stopped = workloads.filter((one) => readinessOf(one, nowMs).stage === "idle").map(({ ref }) => ref.name);
-  if (stopped.length > 0 && stopped.length === workloads.length)
+  if (stopped.length === objects.length)
     return async () => ({ hasFailed: false, text: `${name} is stopped, and was not checked` });
-  const site = await readSite(api, objects, workloads);
-  const baseline = baselineOf(site);
-  const trial = { startedAt: "", workloads: objects, baseline };
-  const before = judgeTrial(trial, { ...site, workloads, issues: [] }, { nowMs, appliedAtMs: nowMs, timeoutMs });
-  if (workloads.length === 0 || before.own.length + before.others.length > 0) {
-    const text = `${name} did not serve before, and was not waited for. To check it, run: wherry status`;
-    return async () => ({ hasFailed: false, text });
-  }
+  const releases = await readReleases(api, record.id);
+  const baseline = baselineOf(await readSite(api, objects, workloads), keptBaseline(releases));
   return async () => {
     const context = { api, clock, report: () => undefined };
     const { own, others } = await judgeCopy(context, { objects, baseline, timeoutMs, servesForMs });
@@ -45,6 +39,12 @@ export async function observeBeforeRestart(
     if (issue !== undefined)
       return { hasFailed: true, text: `${name} DOES NOT SERVE: ${failureText(issue).replace(probeAdvice, "")}` };
     const state = stopped.length > 0 ? `runs again, apart from the stopped ${stopped.join(", ")}` : "serves again";
-    return { hasFailed: false, text: `${name} ${state}` };
+    // A release that was still on trial is rolled back if it fails on the restored data.
+    const [newest] = await readReleases(api, record.id);
+    const isRolledBack = newest?.restores !== undefined && newest.number !== releases[0]?.number;
+    return {
+      hasFailed: false,
+      text: `${name} ${state}${isRolledBack ? `, rolled back to release ${newest.restores}` : ""}`,
+    };
   };
 }

@@ -62,7 +62,7 @@ for (const [origin, deploy] of Object.entries(deployers))
       expect(stderr).toMatch(/WARNING: .* from release 1 of shop, but release \d stays.*DOES NOT SERVE.*status 500/s);
       expect(stderr).not.toContain("--probe");
       expect([code, site.status]).toEqual([1, 500]);
-      const command = new RegExp(`DOES NOT SERVE[^]*${way}.*, run: wherry (.*)`).exec(stderr)?.[1];
+      const command = new RegExp(`${way}.*, run: wherry (.*)`).exec(stderr)?.[1];
       await shop.mustRun(command ?? stderr);
       // Only the first way runs a migration, and the restores run none.
       expect(site).toEqual({ status: 200, migrations: 3 });
@@ -73,7 +73,7 @@ for (const [origin, deploy] of Object.entries(deployers))
     expect(output).not.toMatch(/WARNING|already exists, unchanged|will be loaded/);
   });
 
-scenario("a restore in place waits for no app that did not serve, and a dry run for none", async (shop, cluster) => {
+scenario("a restore in place checks an app that was down before, but no stopped one", async (shop, cluster) => {
   const site = simulateSchema(cluster);
   await deployers.directory?.(shop, 1);
   await shop.mustRun("backup now --to /mnt/backups --volumes");
@@ -90,15 +90,25 @@ scenario("a restore in place waits for no app that did not serve, and a dry run 
   expect(await quickly(`${restore} --timeout 0`)).toContain("wherry rollback shop 1 -n shop");
   await cluster.sleep(10_000);
   expect(site.status).toBe(500);
-  expect(await quickly(restore)).toContain("shop did not serve before");
+  expect(await shop.run(restore)).toMatchObject({ code: 1, stderr: expect.stringContaining("DOES NOT SERVE") });
   await shop.mustRun("compose -p shop stop");
   expect(await quickly(restore)).toContain("shop is stopped");
+});
+
+scenario("a restore in place says that it has caused the rollback of a release on trial", async (shop, cluster) => {
+  simulateSchema(cluster);
+  await deployers.directory?.(shop, 1);
+  await cluster.sleep(70_000);
+  await shop.mustRun("backup now --to /mnt/backups --volumes");
+  await shop.mustRun("deploy -e LEVEL=2");
+  expect(await shop.mustRun(restore)).toMatch(/shop serves again, rolled back to release 1$/m);
 });
 
 scenario("backup now uses the destination and the key of the schedule", async (shop, cluster) => {
   const withoutPassphrase = (line: string) =>
     cluster.wherry({ host: "node", project: "shop" }, line.split(" "), 600_000, { WHERRY_BACKUP_PASSPHRASE: "" });
   expect(await withoutPassphrase("backup now")).toMatchObject({ code: 2, stderr: expect.stringContaining("--to") });
+  await deployers.directory?.(shop, 1);
   await shop.mustRun("backup schedule @yearly --to /mnt/backups --no-volumes");
   await cluster.sleep(40_000);
   for (const line of ["backup now", "backup now --to /mnt/backups/"]) {
@@ -112,7 +122,8 @@ scenario("backup now uses the destination and the key of the schedule", async (s
   await cluster.sleep(2000);
   await cluster.writeProjectFiles(projectDir, { key: "another passphrase" });
   expect(await shop.mustRun("backup now --to /mnt/backups --passphrase-file key")).toContain("another key");
-  expect((await shop.run("restore /mnt/backups --data-dir /srv/new")).stderr).toContain("An earlier backup may");
+  for (const target of ["--data-dir /srv/new", "-n shop --in-place"])
+    expect((await shop.run(`restore /mnt/backups ${target}`)).stderr).toContain("An earlier backup may");
   await cluster.node.hostDisk.makeDirectory("/mnt/other");
   expect((await withoutPassphrase("backup now --to /mnt/other")).stderr).toContain("no passphrase or key");
   expect((await shop.run("backup now")).stderr).toContain("is on the servers");
