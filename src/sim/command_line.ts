@@ -27,6 +27,8 @@ export interface CommandOptions {
   readonly environment?: Readonly<Record<string, string>>;
   /** Sends SIGKILL after this time. */
   readonly killAfterMs?: number | undefined;
+  /** Presses Ctrl-C when the command has printed this text. */
+  readonly interruptAt?: string | undefined;
 }
 
 export interface WorkingDirectory {
@@ -132,13 +134,17 @@ export async function runWherry(
 export async function runInProcess(
   argv: readonly string[],
   io: HostIo,
-  { input = "", killAfterMs }: Omit<CommandOptions, "environment">,
+  { input = "", killAfterMs, interruptAt }: Omit<CommandOptions, "environment">,
 ): Promise<CommandResult> {
   const lifetime = new ProcessLifetime();
   const abortOnExit = new AbortController();
   const output = { stdout: "", stderr: "" };
+  const interruptionNotes = new Set<() => readonly string[]>();
   const writer = (stream: keyof typeof output) => async (text: string | Uint8Array) => {
     output[stream] += typeof text === "string" ? text : Buffer.from(text).toString();
+    if (interruptAt === undefined || !output[stream].includes(interruptAt)) return;
+    for (const note of [...interruptionNotes].flatMap((notes) => notes())) output.stderr += `\nnote: ${note}\n`;
+    lifetime.end();
   };
   const terminal: Terminal = {
     write: writer("stdout"),
@@ -181,6 +187,10 @@ export async function runInProcess(
     hostInspector: { inspect: async () => throwUnavailable(), run: throwUnavailable },
     commandRunner: { start: throwUnavailable },
     uninstall: { list: throwUnavailable, remove: throwUnavailable },
+    onInterrupt(notes) {
+      interruptionNotes.add(notes);
+      return () => void interruptionNotes.delete(notes);
+    },
     ...io,
     clock: lifetime.bindClock(clock),
     disk: lifetime.bind(io.disk),

@@ -17,6 +17,7 @@ export async function createRestoreContext(cli: Cli): Promise<RestoreContext> {
     print: cli.print,
     warn: cli.warn,
     formatError,
+    onInterrupt: cli.env.onInterrupt,
     progress(label) {
       let [lastPrintedMs, isLineVisible] = [0, false];
       return {

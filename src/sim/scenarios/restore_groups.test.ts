@@ -43,8 +43,10 @@ async function startCluster(sim: Simulation, options: SimulatedNodeOptions = {})
   const { clock } = sim;
   const node = new SimulatedNode(sim, options);
   await clock.complete(node.start(), 60_000);
-  const startCommand = (line: string, runOptions: { input?: string; killAfterMs?: number } = {}) =>
-    runWherry(sim, node, line.split(" "), runOptions);
+  const startCommand = (
+    line: string,
+    runOptions: { input?: string; killAfterMs?: number; interruptAt?: string } = {},
+  ) => runWherry(sim, node, line.split(" "), runOptions);
   const run = (line: string, runOptions = {}) => clock.complete(startCommand(line, runOptions), 600_000);
   const wherry = async (line: string, input = "") => {
     const result = await run(line, { input });
@@ -650,3 +652,19 @@ test("a restore of two groups that fails partway prints the command to continue"
     await wherry(command);
     expect(await contentsAfterRestart()).toEqual(["old", "old"]);
   }));
+
+test.each(["stopping pod", "data restored with"])(
+  'after Ctrl-C at "%s", a restore of two groups prints a command that finishes both',
+  (interruptAt) =>
+    simulate(1, async (sim) => {
+      const { startCommand, wherry, contentsAfterRestart } = await startTwoBackedUpServices(sim);
+      const interrupted = startCommand("restore /mnt/backups -n shop --in-place", { interruptAt });
+      const { stderr } = await sim.clock.complete(interrupted, 600_000);
+      const [, command = stderr] = /note: the restore is unfinished.* run: wherry (.*)/.exec(stderr) ?? [];
+      // The hold's command is the one that `wherry why` shows.
+      if (interruptAt === "stopping pod") expect(await wherry("get pv -o json")).toContain(`wherry ${command}\\"`);
+      await sim.clock.advance(5000);
+      await wherry(command);
+      expect(await contentsAfterRestart()).toEqual(["old", "old"]);
+    }),
+);

@@ -12,6 +12,8 @@ export interface RestoreContext extends VolumeCluster {
   warn(line: string): Promise<void>;
   /** Formats an error for the user. `failedAction` is put before the message. */
   formatError(error: unknown, failedAction?: string): string;
+  /** Prints `notes` if Ctrl-C ends the process, until the returned function is called. */
+  readonly onInterrupt?: ((notes: () => readonly string[]) => () => void) | undefined;
   /** Creates a progress indicator with the given label. */
   progress(label: string): { show(progress: RestoreProgress): void; clear(): Promise<void> };
 }

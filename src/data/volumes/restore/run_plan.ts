@@ -91,23 +91,25 @@ export function describePlan(plan: DataPlan): string[] {
   ];
 }
 
+const isWritten = ({ write }: PreparedMember) => write !== undefined;
+const hasWrites = (group: readonly PreparedMember[]) => group.some(isWritten);
+
 const shellQuote = (text: string) => (/^[\w./:=@-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`);
 
 /**
- * Returns the command that the user must run to finish the restore if it is interrupted at this group. If possible, the
- * command selects only this group, by naming one of its volumes. Groups that are already done are then not restored
- * again.
+ * Returns the command that the user must run to finish the restore if it is interrupted at this group. For the last
+ * group, it names one of its volumes if possible, so that the finished groups are not restored again. For any other, it
+ * repeats the whole restore, because the app would otherwise run on data from two points in time.
  */
 function finishCommandFor(
   { source, nodeMap }: BackupDataReader,
   plan: DataPlan,
-  groupMembers: readonly PreparedMember[],
+  group: readonly PreparedMember[],
 ): string {
   const { namespace, newName, path, revision, inPlace, allowMixed, fromOtherCluster } = plan.request;
   const canNarrowToVolume = inPlace && !allowMixed && plan.namespace === namespace;
-  const claim =
-    plan.request.claim ??
-    (canNarrowToVolume ? (groupMembers.at(-1)?.claimName ?? groupMembers.at(-1)?.saved?.path) : undefined);
+  const named = canNarrowToVolume && group === plan.groups.findLast(hasWrites) ? group.findLast(isWritten) : undefined;
+  const claim = plan.request.claim ?? named?.claimName ?? named?.saved?.path;
   const values = {
     namespace,
     volume: claim,
@@ -167,7 +169,7 @@ async function prepareRun(
   group: readonly PreparedMember[],
 ) {
   const writes = group.flatMap((member) => (member.write === undefined ? [] : [{ ...member, ...member.write }]));
-  const finishCommand = plan.finishCommand ?? finishCommandFor(backupReader, plan, writes);
+  const finishCommand = plan.finishCommand ?? finishCommandFor(backupReader, plan, group);
   const runId = (await interruptedRunId(context, group)) ?? newRunId(context);
   const staged: StagedMember[] = [];
   const stages = writes.map((member, index) => async () => {
@@ -202,14 +204,20 @@ export async function runPlan(
   beforeCommit?: () => Promise<void>,
 ): Promise<void> {
   const runs: GroupRun[] = [];
-  for (const group of plan.groups.filter((members) => members.some(({ write }) => write !== undefined)))
-    runs.push(await prepareRun(context, backupReader, plan, group));
+  for (const group of plan.groups.filter(hasWrites)) runs.push(await prepareRun(context, backupReader, plan, group));
   let [finishedCount, changedGroupCount] = [0, 0];
+  let stopListening: (() => void) | undefined;
+  const interruptionNotes = () =>
+    runs
+      .slice(finishedCount, finishedCount + 1)
+      .map((run) => `the restore is unfinished, and the app may stay stopped. To finish it, run: ${run.finishCommand}`);
   try {
     for (const [index, run] of runs.entries())
       if (!runs.slice(0, index).some((earlier) => haveOverlappingPaths(earlier, run)))
         for (const stage of run.stages) await stage();
     await beforeCommit?.();
+    // A caller that has its own command also has its own note.
+    if (plan.finishCommand === undefined) stopListening = context.onInterrupt?.(interruptionNotes);
     for (const { group, writes, finishCommand, stages, labels } of runs) {
       // The callback runs only if the group fails partway through its commit.
       const restored = await restoreGroup(stages, () => {
@@ -236,9 +244,14 @@ export async function runPlan(
         `Restored before the failure: ${labels.join(", ")}. Replaced data is kept, as described above`,
       );
     }
-    for (const { labels, finishCommand } of changedGroupCount > 0 ? unchangedRuns : [])
-      await context.warn(`Not restored: ${labels}. To continue, run: ${finishCommand}`);
+    const [next] = unchangedRuns;
+    if (changedGroupCount > 0 && next !== undefined) {
+      const labels = unchangedRuns.map((run) => run.labels);
+      await context.warn(`Not restored: ${labels.join(", ")}. To continue, run: ${next.finishCommand}`);
+    }
     throw error;
+  } finally {
+    stopListening?.();
   }
   // For each replicated volume, wait until the restored data has reached the standby node. `holder` is the node that
   // serves the volume.
