@@ -12,7 +12,7 @@ import { printable } from "../output/table.ts";
 /** Runs `restore`, and waits for the apps that are not stopped. Returns whether it is complete, and they serve. */
 export async function restoreAndCheckApps(
   cli: Cli,
-  { namespace, dataPlan, otherReleases }: NamespacePlan,
+  { namespace, dataPlan, otherReleases }: Pick<NamespacePlan, "namespace" | "dataPlan" | "otherReleases">,
   restore: () => Promise<boolean>,
   timeoutMs = defaultTrialTimeoutMs,
 ): Promise<boolean> {

@@ -645,7 +645,7 @@ test("a restore of two groups that fails partway prints the command to continue"
         await runExpectingFailure("restore /mnt/backups -n shop --in-place"),
       ) ?? [];
     failNextTrashMove(node, /wal$/);
-    expect(command).toContain("--volume wal --in-place");
+    expect(command).toContain("--volume wal --timeout 5m --in-place");
     expect(await runExpectingFailure("restore /mnt/backups -n shop --in-place")).toMatch(
       /Restored before the failure: \S+data\./,
     );
@@ -664,7 +664,7 @@ test.each(["stopping pod", "data restored with"])(
       // The hold's command is the one that `wherry why` shows.
       if (interruptAt === "stopping pod") expect(await wherry("get pv -o json")).toContain(`wherry ${command}\\"`);
       await sim.clock.advance(5000);
-      await wherry(command);
+      expect(await wherry(command)).toMatch(/^Restored \d volumes? of shop/m);
       expect(await contentsAfterRestart()).toEqual(["old", "old"]);
     }),
 );

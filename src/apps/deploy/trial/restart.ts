@@ -41,10 +41,9 @@ export async function observeBeforeRestart(
     const state = stopped.length > 0 ? `runs again, apart from the stopped ${stopped.join(", ")}` : "serves again";
     // A release that was still on trial is rolled back if it fails on the restored data.
     const [newest] = await readReleases(api, record.id);
-    const isRolledBack = newest?.restores !== undefined && newest.number !== releases[0]?.number;
-    return {
-      hasFailed: false,
-      text: `${name} ${state}${isRolledBack ? `, rolled back to release ${newest.restores}` : ""}`,
-    };
+    if (newest?.restores === undefined || newest.number === releases[0]?.number)
+      return { hasFailed: false, text: `${name} ${state}` };
+    const advice = "Ignore the commands above: to update it again, deploy the newer files";
+    return { hasFailed: false, text: `${name} ${state}, rolled back to release ${newest.restores}. ${advice}` };
   };
 }

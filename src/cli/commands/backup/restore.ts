@@ -64,7 +64,7 @@ export function define(cli: Cli) {
     )
     .option(
       "--timeout <duration>",
-      "With --in-place and without --volume, how long the app may take to serve again; 0 does not wait (default: 5m)",
+      "With --in-place, how long the app may take to serve again; 0 does not wait (default: 5m, or 0 with --volume)",
       parseDurationMs,
     )
     .option("--allow-mixed", "Restore even if other volumes of the same workload keep newer data")
@@ -153,8 +153,14 @@ export function define(cli: Cli) {
       const warnings = others.map(({ warning }) => `WARNING: ${warning}`);
       for (const line of [origin.text, ...describePlan(plan), ...warnings]) await show(line);
       if (flags.dryRun) return;
-      await runPlan(context, data, plan);
-      for (const line of others.flatMap(({ advice }) => advice)) await cli.warn(line);
+      const restore = async () => {
+        await runPlan(context, data, plan);
+        for (const line of others.flatMap(({ advice }) => advice)) await cli.warn(line);
+        return true;
+      };
+      const outline = { namespace, dataPlan: plan, otherReleases: others };
+      if (!(await (flags.timeout ? restoreAndCheckApps(cli, outline, restore, flags.timeout) : restore())))
+        throw new ExitError(1);
     });
 }
 
@@ -204,7 +210,7 @@ const flagRules: readonly (readonly [key: string, flag: string, scopes: readonly
   ["volume", "--volume", ["volume"], "a dump belongs to a pod"],
   ["path", "--path", ["volume"], "it requires --volume"],
   ["inPlace", "--in-place", ["namespace", "volume"], "it requires --namespace or --volume"],
-  ["timeout", "--timeout", ["namespace"], "it requires --namespace, without --volume"],
+  ["timeout", "--timeout", ["namespace", "volume"], "it requires --namespace or --volume"],
   ["allowMixed", "--allow-mixed", ["namespace", "volume"], "it requires --namespace or --volume"],
   ["allowSecondWriter", "--allow-second-writer", ["namespace"], "it requires --namespace, without --volume"],
   ["allowNewUsers", "--allow-new-users", ["namespace"], "it requires --namespace, without --volume"],

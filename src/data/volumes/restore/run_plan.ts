@@ -116,6 +116,8 @@ function finishCommandFor(
     "new-name": newName === namespace && claim ? undefined : newName,
     path,
     revision,
+    // Without this, the restore of one volume does not check the app, as the whole restore would have.
+    timeout: named && plan.request.claim === undefined ? "5m" : undefined,
   };
   const switches = {
     "in-place": inPlace,

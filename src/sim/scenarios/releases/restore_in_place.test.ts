@@ -91,6 +91,12 @@ scenario("a restore in place checks an app that was down before, but no stopped 
   await cluster.sleep(10_000);
   expect(site.status).toBe(500);
   expect(await shop.run(restore)).toMatchObject({ code: 1, stderr: expect.stringContaining("DOES NOT SERVE") });
+  const volume = `${restore} --volume data`;
+  await quickly(volume);
+  expect(await shop.run(`${volume} --timeout 5m`)).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining("DOES NOT SERVE"),
+  });
   await shop.mustRun("compose -p shop stop");
   expect(await quickly(restore)).toContain("shop is stopped");
 });
@@ -101,7 +107,7 @@ scenario("a restore in place says that it has caused the rollback of a release o
   await cluster.sleep(70_000);
   await shop.mustRun("backup now --to /mnt/backups --volumes");
   await shop.mustRun("deploy -e LEVEL=2");
-  expect(await shop.mustRun(restore)).toMatch(/shop serves again, rolled back to release 1$/m);
+  expect(await shop.mustRun(restore)).toMatch(/shop serves again, rolled back to release 1\. Ignore/);
 });
 
 scenario("backup now uses the destination and the key of the schedule", async (shop, cluster) => {
