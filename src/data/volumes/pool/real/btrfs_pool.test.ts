@@ -62,7 +62,8 @@ describe.skipIf(!canRun)("the btrfs pool (needs root) (needs btrfs)", () => {
     nodes = [createNode("a"), createNode("b")];
   });
   afterAll(async () => {
-    await unmountAll(directory);
+    // A mount namespace that another test created meanwhile has a copy of each pool, which keeps the pool's disk busy.
+    await unmountAll(directory, /* lazily */ true);
     rmSync(directory, { recursive: true });
   });
 
@@ -168,7 +169,6 @@ describe.skipIf(!canRun)("the btrfs pool (needs root) (needs btrfs)", () => {
     await unmountAll(pool.root);
     const { totalBytes } = await createNode("shared").pool.ensureHeadroom();
     expect([totalBytes, await read("v")]).toEqual([statSync(image).size, { file: "written last" }]);
-    await unmountAll(disk);
   });
 
   test("after a scrub finds damage in a standby copy, only a full transfer can replace the copy", async () => {
@@ -275,7 +275,6 @@ describe.skipIf(!canRun)("the btrfs pool (needs root) (needs btrfs)", () => {
     await pool.create("next", 64 * mebibyte);
     await write("next", "file", "x".repeat(32 * mebibyte));
     await pool.snapshot("next", "synced");
-    await unmountAll(disk);
   });
 
   test("after a restart, a missing image file is reported instead of being re-created", async () => {
