@@ -29,7 +29,7 @@ export async function observeBeforeRestart(
   const workloads = await readWorkloads(api, objects, nowMs);
   const stopped = workloads.filter((one) => readinessOf(one, nowMs).stage === "idle").map(({ ref }) => ref.name);
   if (stopped.length === objects.length)
-    return async () => ({ hasFailed: false, text: `${name} is stopped, and was not checked` });
+    return async () => ({ hasFailed: false, text: `${name} has no running service, and was not checked` });
   const releases = await readReleases(api, record.id);
   const baseline = baselineOf(await readSite(api, objects, workloads), keptBaseline(releases));
   return async () => {

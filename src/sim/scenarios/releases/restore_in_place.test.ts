@@ -98,7 +98,7 @@ scenario("a restore in place checks an app that was down before, but no stopped 
     stderr: expect.stringContaining("DOES NOT SERVE"),
   });
   await shop.mustRun("compose -p shop stop");
-  expect(await quickly(restore)).toContain("shop is stopped");
+  expect(await quickly(restore)).toContain("shop has no running service");
 });
 
 scenario("a restore in place says that it has caused the rollback of a release on trial", async (shop, cluster) => {
