@@ -18,6 +18,7 @@ import { nodeRed } from "./apps/node_red.ts";
 import { wagtail } from "./apps/wagtail.ts";
 import { wordpress } from "./apps/wordpress.ts";
 import { forks } from "./forks.ts";
+import { cleanUpOnInterrupt } from "./interrupt.ts";
 import { runJourney } from "./journeys/journey.ts";
 import { templatesJourney } from "./journeys/templates.ts";
 import { updatesJourney } from "./journeys/updates.ts";
@@ -80,16 +81,14 @@ async function onNewServer(
   run: (host: DockerInNamespace) => Promise<boolean>,
 ): Promise<boolean> {
   const host = await DockerInNamespace.create(`real-apps-${process.pid}`);
-  const interrupt = () => void host.destroy().finally(() => process.exit(130));
-  process.once("SIGINT", interrupt);
+  const destroy = cleanUpOnInterrupt(() => host.destroy());
   try {
     await host.startDocker();
     await loadImages(host, images);
     await host.startNode({ program: ["env", `PATH=${pathForBuilds()}`, executable] });
     return await run(host);
   } finally {
-    await host.destroy();
-    process.off("SIGINT", interrupt);
+    await destroy();
   }
 }
 

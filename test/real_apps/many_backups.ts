@@ -3,6 +3,7 @@
  * backup leaves it frozen. It needs root, Debian, Docker and restic: `bun run many-backups [--count N] [--no-load]`.
  * `--no-load` is for a host that is busy already.
  */
+
 import assert from "node:assert/strict";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { availableParallelism, loadavg } from "node:os";
@@ -11,6 +12,7 @@ import { parseArgs } from "node:util";
 import { DockerInNamespace } from "../e2e/support/docker_in_namespace.ts";
 import { executable } from "../e2e/support/node_under_test.ts";
 import { wherry } from "../e2e/support/volume_cluster.ts";
+import { cleanUpOnInterrupt } from "./interrupt.ts";
 import { loadImages } from "./load_images.ts";
 
 const { values } = parseArgs({
@@ -36,7 +38,7 @@ const cleanUp = () => {
   for (const burner of burners) burner.kill();
   return host.destroy();
 };
-process.once("SIGINT", () => void cleanUp().finally(() => process.exit(130)));
+const finish = cleanUpOnInterrupt(cleanUp);
 const [project, backups] = [join(host.directory, "shop"), join(host.directory, "backups")];
 const run = (...args: string[]) => wherry(host, args, { cwd: project, timeoutMs: 600_000 });
 const sql = (statement: string) =>
@@ -68,6 +70,6 @@ try {
   console.error(host.nodeLog().slice(-4000));
   throw error;
 } finally {
-  await cleanUp();
+  await finish();
 }
 process.exit(0);

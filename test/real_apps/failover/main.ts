@@ -3,6 +3,7 @@
  * measures how long their domains take to show their data again. It needs root, Debian, Docker and btrfs-progs, and is
  * run by hand: `bun run failover`.
  */
+
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { mkdir } from "node:fs/promises";
@@ -14,6 +15,7 @@ import { eventually } from "../../e2e/support/command.ts";
 import type { DockerInNamespace } from "../../e2e/support/docker_in_namespace.ts";
 import { executable } from "../../e2e/support/node_under_test.ts";
 import { slowMs, VolumeCluster, wherry } from "../../e2e/support/volume_cluster.ts";
+import { cleanUpOnInterrupt } from "../interrupt.ts";
 import { loadImages } from "../load_images.ts";
 import { Owner } from "../owner.ts";
 import { checkSite, type Journey, publish, steps } from "../steps.ts";
@@ -114,7 +116,7 @@ if (process.argv.length > 2 || !existsSync(executable)) {
   process.exit(2);
 }
 const cluster = await VolumeCluster.create(`fo${process.pid}`);
-process.once("SIGINT", () => void cluster.destroy().finally(() => process.exit(130)));
+const destroy = cleanUpOnInterrupt(() => cluster.destroy());
 try {
   await loseServer(cluster);
 } catch (error) {
@@ -125,5 +127,5 @@ try {
   for (const command of ["status", "get pods -A -o wide"])
     console.error((await running.at(-1)?.wherry(...command.split(" ")))?.stdout ?? "");
 } finally {
-  await cluster.destroy();
+  await destroy();
 }

@@ -1,4 +1,5 @@
 import { describeError } from "../../../src/env/log.ts";
+import { cleanUpOnInterrupt } from "../interrupt.ts";
 import type { RealApp } from "../real_app.ts";
 import { FreshServer } from "./fresh_server.ts";
 
@@ -14,8 +15,7 @@ export interface Journey extends Pick<RealApp, "name" | "images"> {
 /** Prints each step's result, and resolves to whether all have passed. */
 export async function runJourney({ name, domain, images, steps, hasOnlyIpv6 }: Journey): Promise<boolean> {
   const server = await FreshServer.create(domain, hasOnlyIpv6);
-  const interrupt = () => void server.destroy().finally(() => process.exit(130));
-  process.once("SIGINT", interrupt);
+  const destroy = cleanUpOnInterrupt(() => server.destroy());
   try {
     const allSteps: Journey["steps"] = { install: () => server.install(images), ...steps };
     for (const [title, step] of Object.entries(allSteps)) {
@@ -30,7 +30,6 @@ export async function runJourney({ name, domain, images, steps, hasOnlyIpv6 }: J
     }
     return true;
   } finally {
-    await server.destroy();
-    process.off("SIGINT", interrupt);
+    await destroy();
   }
 }

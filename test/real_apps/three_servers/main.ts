@@ -1,10 +1,12 @@
 /** Grows from one server to three on hosts with systemd, and loses each in turn. It is run by hand. */
+
 import { existsSync, mkdirSync, mkdtempSync, readdirSync } from "node:fs";
 import { loadavg, tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { previousRelease } from "../../../scripts/earlier_releases.ts";
 import { executable } from "../../e2e/support/node_under_test.ts";
+import { cleanUpOnInterrupt } from "../interrupt.ts";
 import { Lab, type Stages } from "./lab.ts";
 import { tutorialStages } from "./tutorial.ts";
 import { visitorStages } from "./visitors.ts";
@@ -80,9 +82,8 @@ for (const { name, stages } of chosen) {
     usageError(`${directory} has other files: name another directory`);
   const lab = new Lab(directory);
   lab.saveNotes();
-  const interrupt = () => void lab.destroy().finally(() => process.exit(130));
-  if (keep === undefined) process.once("SIGINT", interrupt);
+  const destroy = keep === undefined ? cleanUpOnInterrupt(() => lab.destroy()) : undefined;
   if (!down && !(await runStages(name, stages, lab, until))) process.exitCode = 1;
-  if (keep === undefined || down) await lab.destroy();
-  process.off("SIGINT", interrupt);
+  if (destroy !== undefined) await destroy();
+  else if (down) await lab.destroy();
 }

@@ -3,6 +3,7 @@
  * needs root, Debian and Docker, and is run by hand: `bun run year [--vm] [APP...] [EVENT...]`. FROM names the
  * executable that the server starts with (default: dist/wherry).
  */
+
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { describeError } from "../../../src/env/log.ts";
@@ -12,6 +13,7 @@ import { gitea } from "../apps/gitea.ts";
 import { nodeRed } from "../apps/node_red.ts";
 import { wagtail } from "../apps/wagtail.ts";
 import { wordpress } from "../apps/wordpress.ts";
+import { cleanUpOnInterrupt } from "../interrupt.ts";
 import { Owner } from "../owner.ts";
 import type { RealApp } from "../real_app.ts";
 import { checkSite, type Journey, publish } from "../steps.ts";
@@ -159,7 +161,7 @@ function chosen<T extends { readonly name: string }>(all: readonly T[]): readonl
 
 const server = await Server.create();
 const visits = new AbortController();
-process.once("SIGINT", () => void server.destroy().finally(() => process.exit(130)));
+const destroy = cleanUpOnInterrupt(() => server.destroy());
 try {
   await server.start(firstExecutable);
   await server.loadImages(chosen(apps));
@@ -187,5 +189,5 @@ try {
   await reportFailure(server.host, error);
 } finally {
   visits.abort();
-  await server.destroy();
+  await destroy();
 }
