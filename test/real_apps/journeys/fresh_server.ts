@@ -119,7 +119,7 @@ export class FreshServer {
     writePackages(executable, shared, [], { compress: false });
     const hasImages = Object.keys(images).length > 0;
     const built = hasImages ? buildImages(images) : {};
-    if (this.#internet) await this.#internet.start(Object.values(built));
+    if (this.#internet) await this.#internet.start(built);
     else {
       if (hasImages)
         await must("docker", ["save", "-o", join(shared, "images.tar"), ...Object.values(built)], { timeoutMs });

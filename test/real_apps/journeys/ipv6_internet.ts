@@ -2,7 +2,7 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { openSync } from "node:fs";
 import { mkdir, writeFile } from "node:fs/promises";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import { installMissing } from "../../../scripts/docker.ts";
 import { pki } from "../../../src/control/ingress/certificates.test_support.ts";
 import { eventually, must } from "../../e2e/support/command.ts";
@@ -25,12 +25,12 @@ export class Ipv6Internet {
     this.#directory = directory;
   }
 
-  /** The registry serves `images` from this machine's Docker. */
-  async start(images: readonly string[]): Promise<void> {
+  /** The registry serves the images of this machine's Docker under the names that are their keys. */
+  async start(images: Readonly<Record<string, string>>): Promise<void> {
     installMissing({ pebble: "pebble" }, console.log);
     const file = (name: string) => join(this.#directory, name);
     await mkdir(file("images"));
-    const unpack = ['docker save "$@" | tar -x -C "$0"', file("images"), ...images];
+    const unpack = ['docker save "$@" | tar -x -C "$0"', file("images"), ...Object.values(images)];
     await must("sh", ["-c", ...unpack], { timeoutMs: 900_000 });
     await this.#network.inside("ip", "link", "set", "lo", "up");
     await this.#network.inside("ip", "address", "add", `${ipv6Router}/64`, "dev", "wharf0", "nodad");
@@ -56,6 +56,8 @@ export class Ipv6Internet {
       join(import.meta.dirname, "../../e2e/programs/archive_registry.ts"),
       file("images"),
     );
+    for (const [name, image] of Object.entries(images))
+      await this.#curl(`http://[::1]:5000/${basename(name)}/move/${basename(image)}`);
   }
 
   async #listen(port: number, ...command: string[]): Promise<void> {
