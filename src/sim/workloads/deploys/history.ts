@@ -91,6 +91,10 @@ export class History {
       risks.push("another namespace");
     if (this.attempts.some((earlier) => (earlier.entryPoint === "git") !== (entryPoint === "git")))
       risks.push("another owner");
+    // `wherry deploy` removes an app's last domain only with --no-host.
+    const hadRoute = this.#services.some(({ service, mayBeRunning }) => mayBeRunning && service.route !== undefined);
+    if (entryPoint.endsWith("deploy") && hadRoute && project.services.every(({ route }) => route === undefined))
+      risks.push("the last domain");
     return [...new Set(risks)];
   }
 

@@ -31,12 +31,24 @@ export async function readFromEachContainer(containers: readonly Container[], pa
   return (await Promise.all(containers.map((container) => container.read(path)))).flatMap((text) => text ?? []);
 }
 
+/** Reads the markers at `path`. If nothing is mounted there, the data may have moved to another mount. */
+async function readMarkers(containers: readonly Container[], path: string): Promise<string[]> {
+  const mounted = new Set(containers.flatMap(({ writableMounts }) => [...writableMounts.keys()]));
+  const paths = mounted.has(path) ? [path] : [path, ...mounted];
+  return (await Promise.all(paths.map((one) => readFromEachContainer(containers, `${one}/${markerFile}`)))).flat();
+}
+
 export class Markers {
   readonly #violations: Violations;
   /** What the services saw after each deploy, oldest first. */
   #observations: MountObservation[] = [];
   /** The marker of each named volume and directory. It is remembered even while the data is not mounted. */
   readonly #markersByDataId = new Map<string, string>();
+  /**
+   * Each "SERVICE PATH" of a deploy in which the user confirmed a loss at that path, for any service. If that deploy
+   * fails, it leaves the service behind, and a later rename to its name looks like an update. Wherry then does not ask.
+   */
+  readonly #confirmedEmpty = new Set<string>();
   #markerCount = 0;
 
   constructor(violations: Violations) {
@@ -49,6 +61,12 @@ export class Markers {
 
   setExpected(dataId: string, marker: string): void {
     this.#markersByDataId.set(dataId, marker);
+  }
+
+  noteConfirmedLoss(project: Project, isLossAllowed: (path: string) => boolean): void {
+    for (const service of project.services)
+      for (const path of dataIdsByPath(project, service).keys())
+        if (isLossAllowed(path)) this.#confirmedEmpty.add(`${service.name} ${path}`);
   }
 
   /** Forgets the markers of data that a command was asked to delete. */
@@ -74,7 +92,7 @@ export class Markers {
         this.#observations.findLast((observation) => observation.serviceId === serviceId && observation.path === path)
           ?.marker,
       ];
-      const found = await readFromEachContainer(replicas, `${path}/${markerFile}`);
+      const found = await readMarkers(replicas, path);
       if (found.some((text) => accepted.includes(text))) continue;
       // Report a loss only if the container still runs. On a real cluster, it may have stopped before the file was
       // read.
@@ -103,6 +121,7 @@ export class Markers {
           service.name === name || (service.serviceId === serviceId && !dataIdsByPath(project, service).has(path)),
       );
     this.#observations = [...this.#observations.filter((observation) => !isSuperseded(observation)), ...observations];
+    for (const { name, path } of observations) this.#confirmedEmpty.delete(`${name} ${path}`);
   }
 
   async #check(project: Project, service: Service, replicas: Container[], isLossAllowed: (path: string) => boolean) {
@@ -113,10 +132,17 @@ export class Markers {
       if (isLossAllowed(path)) continue;
       const pathObservations = serviceObservations.filter((observation) => observation.path === path);
       const [last, dataId] = [pathObservations.at(-1), mounts.get(path)];
+      // A renamed service without the mount looks like a new one. Its volume is kept, and checked if it is used again.
+      const isExcused = last?.dataId.startsWith("anonymous")
+        ? this.#confirmedEmpty.has(`${name} ${path}`)
+        : dataId === undefined;
+      if (last !== undefined && last.name !== name && isExcused) continue;
       // A service that is renamed back to an earlier name may also get back the data that it had under that name.
       const earlier = [last, pathObservations.find((observation) => observation.name === name)];
       const expected = last?.marker ?? this.#markersByDataId.get(dataId ?? "");
-      const found = await readFromEachContainer(replicas, `${path}/${markerFile}`);
+      const found = await (dataId === undefined
+        ? readMarkers(replicas, path)
+        : readFromEachContainer(replicas, `${path}/${markerFile}`));
       const isFound = found.some(
         (text) => text === expected || earlier.some((observation) => observation?.marker === text),
       );
