@@ -6,6 +6,8 @@
 import type { DeployEvent } from "../../apps/deploy/context.ts";
 import type { ObjectRef } from "../../apps/deploy/manifest.ts";
 import type { RemovalRequest } from "../../apps/deploy/plan/plan.ts";
+import type { RecordedMount } from "../../apps/deploy/record/record.ts";
+import { readRecord } from "../../apps/deploy/record/store.ts";
 import { previewRemoval } from "../../apps/deploy/remove.ts";
 import { readLines } from "../../client/rest/watch.ts";
 import { abortAfter } from "../../env/clock.ts";
@@ -36,6 +38,9 @@ export interface ProjectDeleteOptions {
   printDeleted(object: ObjectRef): Promise<void>;
 }
 
+const isWritableBindMount = ({ backing: { type }, isWritable }: RecordedMount) =>
+  (type === "hostPath" || type === "nfs") && isWritable;
+
 /** Deletes the project. Returns false if there was nothing to delete. */
 export async function deleteProject(
   cli: Cli,
@@ -53,9 +58,12 @@ export async function deleteProject(
   };
   const claims = deletedObjectsOf(await previewRemoval(context, { ...baseRequest, volumes: true })).filter(isClaim);
   const claimNames = claims.map(({ name }) => name).join(", ");
-  // A project without volumes is removed completely, including its record of which variables had values.
+  // A project without data is removed completely, including its record. For data in a bind mount, only the record
+  // tells a later deploy from another host where it is.
+  const record = await readRecord(context.api, { type: "compose", name: target.name, namespace: target.namespace });
+  const hasBindData = record?.services.some(({ mounts }) => mounts.some(isWritableBindMount)) === true;
   const shouldDeleteVolumes =
-    options.volumes ?? (claims.length === 0 || (await confirmVolumeDeletion(cli, claimNames)));
+    options.volumes ?? (claims.length === 0 ? !hasBindData : await confirmVolumeDeletion(cli, claimNames));
   const request = { ...baseRequest, volumes: shouldDeleteVolumes };
   // Exit with code 2 if a hazard was not accepted.
   const preview = await withAllowFlagHints(checkRemoval(cli, request), 2);

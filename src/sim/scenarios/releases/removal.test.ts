@@ -80,3 +80,15 @@ scenario(
     expect((await shop.mustRun("get secrets -n shop -o name")).trim()).toBe("secret/wherry-settings-shop");
   },
 );
+
+scenario("a removal remembers a writable file, so that another host cannot start without it", async (shop, cluster) => {
+  const files = composeFile(service("db", { volumes: ["./app.db:/app.db"] }));
+  const node = { ...projectDir, host: "node" as const };
+  await cluster.writeProjectFiles(node, { ...files, "app.db": "rows" });
+  await cluster.writeProjectFiles(projectDir, files);
+  for (const removal of ["compose down", "delete -f compose.yaml"]) {
+    for (const line of ["compose up -d", removal])
+      expect(await cluster.wherry(node, line.split(" "), 200_000)).toMatchObject({ code: 0 });
+    expect((await shop.run("compose up -d")).stderr).toContain("--allow data:db:/app.db");
+  }
+});

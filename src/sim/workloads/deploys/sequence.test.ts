@@ -64,3 +64,12 @@ test("a route that gets a login counts as closed", async () => {
   const operations = [up, login, up, login, up];
   expect((await simulatePlan(1, { setup: { ...setup, hasRoute: true }, operations })).value.violations).toEqual([]);
 });
+
+test.each(["down", "delete"] as const)(
+  "after %s, a deploy from another host finds a bind mount's data",
+  async (type) => {
+    const removal: Operation = { type, volumes: false, confirms: false, skipsWaitForStop: false };
+    const operations = [up, removal, { ...up, entry: "laptop-deploy" as const }];
+    expect((await simulatePlan(1, { setup: { ...setup, storage: "bind" }, operations })).value.violations).toEqual([]);
+  },
+);
