@@ -65,7 +65,10 @@ export class Ipv6Internet {
     const env = { ...process.env, PEBBLE_VA_NOSLEEP: "1" };
     const enter = `--net=/var/run/netns/${this.#network.name}`;
     this.#running.push(spawn("nsenter", [enter, ...command], { env, stdio: ["ignore", log, log] }));
-    await eventually(`port ${port}`, () => this.#network.inside("ss", "-Hltn", `sport = :${port}`));
+    await eventually(
+      `port ${port}`,
+      async () => (await this.#network.inside("ss", "-Hltn", `sport = :${port}`)) !== "",
+    );
   }
 
   #curl(...args: string[]): Promise<string> {
