@@ -6,7 +6,7 @@
 import type { DeployEvent } from "../../apps/deploy/context.ts";
 import type { ObjectRef } from "../../apps/deploy/manifest.ts";
 import type { RemovalRequest } from "../../apps/deploy/plan/plan.ts";
-import type { RecordedMount } from "../../apps/deploy/record/record.ts";
+import { isWritableBindMount } from "../../apps/deploy/record/record.ts";
 import { readRecord } from "../../apps/deploy/record/store.ts";
 import { previewRemoval } from "../../apps/deploy/remove.ts";
 import { readLines } from "../../client/rest/watch.ts";
@@ -37,9 +37,6 @@ export interface ProjectDeleteOptions {
   readonly timeoutMs: number;
   printDeleted(object: ObjectRef): Promise<void>;
 }
-
-const isWritableBindMount = ({ backing: { type }, isWritable }: RecordedMount) =>
-  (type === "hostPath" || type === "nfs") && isWritable;
 
 /** Deletes the project. Returns false if there was nothing to delete. */
 export async function deleteProject(

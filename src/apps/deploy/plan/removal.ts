@@ -18,7 +18,7 @@ import { objectName } from "../../compose/names.ts";
 import { keyOf, type ObjectRef, refOf } from "../manifest.ts";
 import { accessRestrictionTypes } from "../record/exposure.ts";
 import type { DeploymentRecord, RecordedService } from "../record/record.ts";
-import { remembersVariables } from "../record/record.ts";
+import { isWritableBindMount, remembersVariables } from "../record/record.ts";
 import { projectOf } from "../record/workloads.ts";
 import { savedFilesLabel, savedSettingsSecretName } from "../route/protocol.ts";
 import { parseSettingsSecret } from "../settings/saved.ts";
@@ -329,15 +329,11 @@ function nextRecord(scope: Scope, deleted: readonly LiveObject[]): DeploymentRec
   const claims = ofKinds(remaining, "PersistentVolumeClaim");
   const remainingWorkloads = ofKinds(remaining, "Deployment", "DaemonSet", "StatefulSet", "Job", "CronJob");
   const keepsMountInRecord = (workload: string, mount: Mount) => {
-    const { type } = mount.backing;
-    if (type === "imageVolume") return claims.some(({ object }) => imageVolumeOf(object)?.service === workload);
-    // Wherry never deletes a host or NFS directory, so a writable mount stays in the record. The mount is dropped only
-    // if the request deletes volumes and covers this mount path.
-    if (type === "hostPath" || type === "nfs")
-      return (
-        mount.isWritable &&
-        (!request.volumes || request.declaredMounts?.some(({ path }) => path === mount.path) === false)
-      );
+    if (mount.backing.type === "imageVolume")
+      return claims.some(({ object }) => imageVolumeOf(object)?.service === workload);
+    // A bind mount is dropped only if the request deletes volumes and covers its path.
+    if (isWritableBindMount(mount))
+      return !request.volumes || request.declaredMounts?.some(({ path }) => path === mount.path) === false;
     return claims.some((claim) => mountsClaim(mount, claim));
   };
   const services = record.services.flatMap((service) => {

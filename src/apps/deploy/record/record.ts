@@ -58,6 +58,10 @@ export const RecordedMount = z.extend(Mount, {
 });
 export type RecordedMount = z.infer<typeof RecordedMount>;
 
+/** Whether the mount writes to a host or NFS path. Wherry never deletes one, and only the record says where it is. */
+export const isWritableBindMount = ({ backing: { type }, isWritable }: Mount): boolean =>
+  (type === "hostPath" || type === "nfs") && isWritable;
+
 /** Maps a Compose volume or bind source (`identity`) to the storage that holds its data (`backing`). */
 export const RecordedData = z.object({ identity: DataIdentity, backing: Backing });
 export type RecordedData = z.infer<typeof RecordedData>;
