@@ -135,6 +135,19 @@ const dataKeysOf = (service: RecordedService) =>
     ...[dataKey(backing, service.namespace) ?? []].flat(),
   ]);
 
+type KeysOf = (service: RecordedService) => string[];
+const overlap = (a: RecordedService, b: RecordedService, keysOf: KeysOf) =>
+  keysOf(a).some((key) => keysOf(b).includes(key));
+
+const hasSameImage = (a: RecordedService, b: RecordedService) =>
+  repositoryWithoutServiceName(a) === repositoryWithoutServiceName(b);
+
+/** A new service's mounts do not list its image's volumes yet, so the same image stands for them. */
+const takesOverMounts = (old: RecordedService, next: RecordedService) =>
+  overlap(old, next, dataKeysOf) ||
+  overlap(old, next, pathsOf) ||
+  (hasSameImage(old, next) && old.mounts.some(({ backing }) => backing.type === "imageVolume"));
+
 /**
  * Returns the service that `next` was most likely renamed from, if any. The files do not mark renames, so each service
  * that is missing from the files is scored by what it shares with `next`.
@@ -149,13 +162,12 @@ function renamedFrom(
   const isOneAddedAndOneRemoved =
     added.length === 1 && missingServices.filter(({ isRemoved }) => !isRemoved).length === 1;
   const score = (old: RecordedService, candidate = next) => {
-    const shares = (keysOf: (service: RecordedService) => string[]) =>
-      keysOf(old).some((key) => keysOf(candidate).includes(key));
+    const shares = (keysOf: KeysOf) => overlap(old, candidate, keysOf);
     if (old.isRemoved) return shares(dataKeysOf) ? 2 : 0;
     const isSameWorkload = old.workload === candidate.workload && old.namespace === candidate.namespace;
     const evidence: readonly [boolean, number][] = [
       [shares(dataKeysOf), 4],
-      [repositoryWithoutServiceName(old) === repositoryWithoutServiceName(candidate), 2],
+      [hasSameImage(old, candidate), 2],
       [isSameWorkload, 1],
       [shares(pathsOf), 1],
       [shares(settingsOf), 1],
@@ -163,6 +175,12 @@ function renamedFrom(
     ];
     return evidence.reduce((sum, [applies, weight]) => sum + (applies ? weight : 0), 0);
   };
-  const isBestMatch = (old: RecordedService) => added.every((other) => score(old, other) <= score(old));
-  return missingServices.filter((old) => score(old) >= 2 && isBestMatch(old)).sort((a, b) => score(b) - score(a))[0];
+  const isBestMatch = (old: RecordedService) => {
+    const matches = added.filter((one) => score(old, one) >= 2);
+    // A worker or a migration often has the same image. It must not hide the service that takes over the mounts.
+    const withMounts = matches.filter((one) => takesOverMounts(old, one));
+    const rivals = withMounts.length > 0 ? withMounts : matches;
+    return rivals.includes(next) && rivals.every((other) => score(old, other) <= score(old));
+  };
+  return missingServices.filter(isBestMatch).sort((a, b) => score(b) - score(a))[0];
 }

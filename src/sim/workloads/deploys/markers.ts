@@ -45,8 +45,8 @@ export class Markers {
   /** The marker of each named volume and directory. It is remembered even while the data is not mounted. */
   readonly #markersByDataId = new Map<string, string>();
   /**
-   * Each "SERVICE PATH" of a deploy in which the user confirmed a loss at that path, for any service. If that deploy
-   * fails, it leaves the service behind, and a later rename to its name looks like an update. Wherry then does not ask.
+   * Each "SERVICE:PATH" for which the user confirmed an empty volume. If that deploy fails, it leaves the service and
+   * its volume behind. A later rename to its name is then an update of that service, and Wherry does not ask again.
    */
   readonly #confirmedEmpty = new Set<string>();
   #markerCount = 0;
@@ -63,10 +63,8 @@ export class Markers {
     this.#markersByDataId.set(dataId, marker);
   }
 
-  noteConfirmedLoss(project: Project, isLossAllowed: (path: string) => boolean): void {
-    for (const service of project.services)
-      for (const path of dataIdsByPath(project, service).keys())
-        if (isLossAllowed(path)) this.#confirmedEmpty.add(`${service.name} ${path}`);
+  noteConfirmedHazards(ids: readonly string[]): void {
+    for (const id of ids) if (id.startsWith("data:")) this.#confirmedEmpty.add(id.slice("data:".length));
   }
 
   /** Forgets the markers of data that a command was asked to delete. */
@@ -121,7 +119,7 @@ export class Markers {
           service.name === name || (service.serviceId === serviceId && !dataIdsByPath(project, service).has(path)),
       );
     this.#observations = [...this.#observations.filter((observation) => !isSuperseded(observation)), ...observations];
-    for (const { name, path } of observations) this.#confirmedEmpty.delete(`${name} ${path}`);
+    for (const { name, path } of observations) this.#confirmedEmpty.delete(`${name}:${path}`);
   }
 
   async #check(project: Project, service: Service, replicas: Container[], isLossAllowed: (path: string) => boolean) {
@@ -134,7 +132,7 @@ export class Markers {
       const [last, dataId] = [pathObservations.at(-1), mounts.get(path)];
       // A renamed service without the mount looks like a new one. Its volume is kept, and checked if it is used again.
       const isExcused = last?.dataId.startsWith("anonymous")
-        ? this.#confirmedEmpty.has(`${name} ${path}`)
+        ? this.#confirmedEmpty.has(`${name}:${path}`)
         : dataId === undefined;
       if (last !== undefined && last.name !== name && isExcused) continue;
       // A service that is renamed back to an earlier name may also get back the data that it had under that name.

@@ -83,7 +83,7 @@ export class Model {
   recordConfirmedHazards({ hazards, output }: Outcome): void {
     this.#confirmedHazards.push(...hazards.map((id) => ({ id, output })));
     this.#hasConfirmedTwoWriters ||= this.hasConfirmed("writer");
-    if (this.deploying) this.markers.noteConfirmedLoss(this.deploying, (path) => this.hasConfirmed("data", path));
+    this.markers.noteConfirmedHazards(hazards);
   }
 
   /**

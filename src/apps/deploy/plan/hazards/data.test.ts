@@ -32,6 +32,7 @@ const withHtmlDirectory = (content: string) => ({
 });
 const addDockerfileVolume: ScenarioStep = (cluster) => cluster.addImageVolume("db", "/data");
 const withUploadsVolume = { ...withNamedVolume, volumes: "data: {name: uploads}" };
+const timeZone = "environment: {TZ: UTC}";
 const blog = { name: "blog", namespace: "blog" };
 const withConfigFile = (file: string) => ({
   services: serviceWithVolumes("db", `./${file}:/etc/app`),
@@ -219,6 +220,41 @@ const cases: HazardTestCase[] = [
   [
     "a rename, and a new service with the same image",
     [withAnonymousVolume, { services: `${serviceWithVolumes("pg", "/data")}, ${service("worker")}` }],
+    ["data:pg:/data"],
+  ],
+  ...["/data", "data:/data"].flatMap((volume) =>
+    [[], [composeDown]].map((between): HazardTestCase => {
+      const fields = (source: string) => `environment: {USER: shop}, volumes: ["${source}"]`;
+      return [
+        `a rename with another image loses ${volume} beside a new service with the old image (down: ${between.length > 0})`,
+        [
+          { services: service("db", fields(volume)) },
+          ...between,
+          { services: `${service("pg", fields("/data"), "pg:1")}, ${service("migrate", "environment: {USER: shop}")}` },
+        ],
+        ["data:pg:/data"],
+      ];
+    }),
+  ),
+  [
+    "a renamed service with an image volume, beside another renamed service that mounts the same path",
+    [
+      { services: `${service("db", timeZone)}, ${service("git", `${timeZone}, volumes: ["data:/data"]`, "git:1")}` },
+      addDockerfileVolume,
+      {
+        services: `${service("pg", timeZone)}, ${service("code", `${timeZone}, volumes: ["data:/data"]`, "git:1")}`,
+        prunes: true,
+      },
+    ],
+    ["data:pg:/data"],
+  ],
+  [
+    "a renamed service with an image volume, beside a new service that mounts the same path",
+    [
+      { services: service("db", timeZone) },
+      addDockerfileVolume,
+      { services: `${service("pg", timeZone)}, ${service("files", `${timeZone}, volumes: ["data:/data"]`, "s3:1")}` },
+    ],
     ["data:pg:/data"],
   ],
   [
