@@ -1,6 +1,7 @@
 import { Command } from "@commander-js/extra-typings";
 import { readLines } from "../../../client/rest/watch.ts";
-import { isMissingPrimaryData, listDeletions, purgeDeletion } from "../../../data/volumes/trash/deletions.ts";
+import { isMissingPrimaryData, purgeDeletion } from "../../../data/volumes/trash/deletions.ts";
+import { selectForPurge } from "../../../data/volumes/trash/purge_selection.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { rejectEmptyNamespace } from "../../global_flags.ts";
@@ -26,8 +27,8 @@ export function define(cli: Cli) {
       if (target === undefined) rejectEmptyNamespace(cli.flags);
       const namespace = target?.namespace ?? cli.flags.namespace;
       const cluster = await connectVolumeCluster(cli);
-      const trash = await listDeletions(cluster, { withSizes: true });
-      const matchingDeletions = trash.deletions.filter(
+      const { trash, selected, pending } = await selectForPurge(
+        { ...cluster, print: cli.print, warn: cli.warn },
         (each) =>
           (id === undefined || each.id === id) &&
           (namespace === undefined || each.namespace === namespace) &&
@@ -36,18 +37,20 @@ export function define(cli: Cli) {
             (each.kind === target.kind && each.name === target.name)),
       );
       await warnAboutUnreachableNodes(cli, trash);
-      if (matchingDeletions.length === 0 && !all)
+      if (selected.length === 0 && !all)
         throw new Error("nothing in the trash matches. To see what is there: wherry undelete --list");
-      if (matchingDeletions.length === 0) await cli.print("There is nothing to purge.");
-      else if (!yes && !(await confirm(cli, trashTable(matchingDeletions, cli.env.clock.now()))))
+      if (selected.length === 0) await cli.print("There is nothing to purge.");
+      else if (!yes && !(await confirm(cli, trashTable(selected, cli.env.clock.now()))))
         return cli.print("Nothing was purged.");
-      for (const deletion of matchingDeletions) {
+      for (const deletion of selected) {
         await purgeDeletion(cluster, deletion);
         await cli.print(`${deletion.kind}/${deletion.name} purged (${deletion.id})`);
       }
+      if (pending !== undefined)
+        throw new Error(`${pending}, so its data was not purged. When it is gone, see: wherry undelete --list`);
       // Unreachable nodes were not purged. They may still hold data that the user wanted to purge in two cases: with
       // --all, or if some of the selected data was not found on any reachable node.
-      const dataMayRemain = all || matchingDeletions.some(isMissingPrimaryData);
+      const dataMayRemain = all || selected.some(isMissingPrimaryData);
       if (trash.unreachableNodes.size > 0 && dataMayRemain)
         throw new Error(
           `data may remain on ${[...trash.unreachableNodes.keys()].join(", ")}. When it is reachable again, see: wherry undelete --list`,
