@@ -139,15 +139,6 @@ type KeysOf = (service: RecordedService) => string[];
 const overlap = (a: RecordedService, b: RecordedService, keysOf: KeysOf) =>
   keysOf(a).some((key) => keysOf(b).includes(key));
 
-const hasSameImage = (a: RecordedService, b: RecordedService) =>
-  repositoryWithoutServiceName(a) === repositoryWithoutServiceName(b);
-
-/** A new service's mounts do not list its image's volumes yet, so the same image stands for them. */
-const takesOverMounts = (old: RecordedService, next: RecordedService) =>
-  overlap(old, next, dataKeysOf) ||
-  overlap(old, next, pathsOf) ||
-  (hasSameImage(old, next) && old.mounts.some(({ backing }) => backing.type === "imageVolume"));
-
 /**
  * Returns the service that `next` was most likely renamed from, if any. The files do not mark renames, so each service
  * that is missing from the files is scored by what it shares with `next`.
@@ -167,7 +158,7 @@ function renamedFrom(
     const isSameWorkload = old.workload === candidate.workload && old.namespace === candidate.namespace;
     const evidence: readonly [boolean, number][] = [
       [shares(dataKeysOf), 4],
-      [hasSameImage(old, candidate), 2],
+      [repositoryWithoutServiceName(old) === repositoryWithoutServiceName(candidate), 2],
       [isSameWorkload, 1],
       [shares(pathsOf), 1],
       [shares(settingsOf), 1],
@@ -175,12 +166,13 @@ function renamedFrom(
     ];
     return evidence.reduce((sum, [applies, weight]) => sum + (applies ? weight : 0), 0);
   };
-  const isBestMatch = (old: RecordedService) => {
-    const matches = added.filter((one) => score(old, one) >= 2);
-    // A worker or a migration often has the same image. It must not hide the service that takes over the mounts.
-    const withMounts = matches.filter((one) => takesOverMounts(old, one));
-    const rivals = withMounts.length > 0 ? withMounts : matches;
-    return rivals.includes(next) && rivals.every((other) => score(old, other) <= score(old));
-  };
-  return missingServices.filter(isBestMatch).sort((a, b) => score(b) - score(a))[0];
+  const bestMatch = (rivalsFor: (old: RecordedService) => readonly RecordedService[]) =>
+    missingServices
+      .filter((old) => score(old) >= 2 && rivalsFor(old).includes(next))
+      .filter((old) => rivalsFor(old).every((other) => score(old, other) <= score(old)))
+      .sort((a, b) => score(b) - score(a))[0];
+  // A worker or a migration often has the same image. It must not hide the service that takes over the mounts.
+  const withSameMounts = (old: RecordedService) =>
+    added.filter((one) => overlap(old, one, dataKeysOf) || overlap(old, one, pathsOf));
+  return bestMatch(() => added) ?? bestMatch(withSameMounts);
 }

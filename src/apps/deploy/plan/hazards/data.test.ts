@@ -232,7 +232,8 @@ const cases: HazardTestCase[] = [
           ...between,
           { services: `${service("pg", fields("/data"), "pg:1")}, ${service("migrate", "environment: {USER: shop}")}` },
         ],
-        ["data:pg:/data"],
+        // Either service may be the successor. One that mounts nothing can lose only an anonymous volume.
+        ["data:pg:/data", ...(volume === "/data" ? ["data:migrate:/data"] : [])],
       ];
     }),
   ),
@@ -254,6 +255,19 @@ const cases: HazardTestCase[] = [
       { services: service("db", timeZone) },
       addDockerfileVolume,
       { services: `${service("pg", timeZone)}, ${service("files", `${timeZone}, volumes: ["data:/data"]`, "s3:1")}` },
+    ],
+    ["data:pg:/data", "data:files:/data"],
+  ],
+  [
+    "a renamed service that moves its anonymous volume, beside another renamed service that mounts the old path",
+    [
+      {
+        services: `${service("db", `${timeZone}, volumes: ["/data"]`)}, ${service("git", `${timeZone}, volumes: ["data:/data"]`, "git:1")}`,
+      },
+      {
+        services: `${service("pg", `${timeZone}, volumes: ["/other"]`)}, ${service("code", `${timeZone}, volumes: ["data:/data"]`, "git:1")}`,
+        prunes: true,
+      },
     ],
     ["data:pg:/data"],
   ],
