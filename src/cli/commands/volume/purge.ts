@@ -27,7 +27,7 @@ export function define(cli: Cli) {
       if (target === undefined) rejectEmptyNamespace(cli.flags);
       const namespace = target?.namespace ?? cli.flags.namespace;
       const cluster = await connectVolumeCluster(cli);
-      const { trash, selected, pending } = await selectForPurge(
+      const { trash, selected, pendingIds } = await selectForPurge(
         { ...cluster, print: cli.print, warn: cli.warn },
         (each) =>
           (id === undefined || each.id === id) &&
@@ -42,12 +42,14 @@ export function define(cli: Cli) {
       if (selected.length === 0) await cli.print("There is nothing to purge.");
       else if (!yes && !(await confirm(cli, trashTable(selected, cli.env.clock.now()))))
         return cli.print("Nothing was purged.");
-      for (const deletion of selected) {
+      for (const deletion of selected.filter((each) => !pendingIds.includes(each.id))) {
         await purgeDeletion(cluster, deletion);
         await cli.print(`${deletion.kind}/${deletion.name} purged (${deletion.id})`);
       }
-      if (pending !== undefined)
-        throw new Error(`${pending}, so its data was not purged. When it is gone, see: wherry undelete --list`);
+      if (pendingIds.length > 0)
+        throw new Error(
+          `did not purge ${pendingIds.join(", ")}, because a volume is still being deleted. To see which, run: wherry get pv. When it is gone, run this command again`,
+        );
       // Unreachable nodes were not purged. They may still hold data that the user wanted to purge in two cases: with
       // --all, or if some of the selected data was not found on any reachable node.
       const dataMayRemain = all || selected.some(isMissingPrimaryData);

@@ -1,34 +1,36 @@
 /** Finds what `wherry volume purge` deletes. A deletion is listed before its volumes have reached the trash. */
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
+import { trashNodeOf } from "./claim_plan.ts";
 import { type Deletion, isMissingPrimaryData, listDeletions, type TrashContents } from "./deletions.ts";
 import { type UndeleteContext, waitWhile } from "./undelete_context.ts";
 
 export interface PurgeSelection {
   readonly trash: TrashContents;
   readonly selected: readonly Deletion[];
-  /** Why some of the selected data has not reached the trash within the time limit. */
-  readonly pending?: string | undefined;
+  /** The IDs of the selected deletions with a volume that has not reached the trash within the time limit. */
+  readonly pendingIds: readonly string[];
 }
 
-/** Waits for the selected deletions' volumes, unless a node is unreachable and may never move its own. */
+/** Waits for the selected deletions' volumes, except for those whose node is unreachable or was removed. */
 export async function selectForPurge(
   context: UndeleteContext,
   isSelected: (deletion: Deletion) => boolean,
 ): Promise<PurgeSelection> {
-  const list = async () => {
-    const trash = await listDeletions(context, { withSizes: true });
-    return { trash, selected: trash.deletions.filter(isSelected) };
-  };
-  const first = await list();
-  const incomplete = first.selected.filter(isMissingPrimaryData);
-  if (incomplete.length === 0 || first.trash.unreachableNodes.size > 0) return first;
-  const claims = incomplete.flatMap(({ recordSummary }) => recordSummary?.claims ?? []);
-  // A node moves the data to the trash before it deletes the PersistentVolume.
-  const pending = await waitWhile(context, async () => {
-    const { items } = await context.client.listAll(persistentVolumeKind);
-    const leaving = items.filter(({ spec }) => spec.persistentVolumeReclaimPolicy === "Delete");
-    const claim = claims.find(({ uid }) => leaving.some(({ spec }) => spec.claimRef?.uid === uid));
-    return claim && `the volume of the claim ${claim.name} is still being deleted`;
+  const first = await listDeletions(context, { withSizes: true });
+  const selected = first.deletions.filter(isSelected);
+  let pending = selected.filter(isMissingPrimaryData);
+  if (pending.length === 0) return { trash: first, selected, pendingIds: [] };
+  await waitWhile(context, async () => {
+    const leavingUids = (await context.client.listAll(persistentVolumeKind)).items
+      .filter((volume) => volume.spec.persistentVolumeReclaimPolicy === "Delete")
+      .filter((volume) => first.retentionMsByNode.has(trashNodeOf(volume) ?? ""))
+      .map(({ spec }) => spec.claimRef?.uid);
+    pending = pending.filter(({ recordSummary }) => recordSummary?.claims.some(({ uid }) => leavingUids.includes(uid)));
+    const [deletion] = pending;
+    return deletion && `a volume of ${deletion.kind}/${deletion.name} is still being deleted`;
   });
-  return { ...(await list()), pending };
+  const trash = await listDeletions(context, { withSizes: true });
+  // Anything that was deleted during the wait was still in use when the user gave the command.
+  const ids = new Set(selected.map(({ id }) => id));
+  return { trash, selected: trash.deletions.filter(({ id }) => ids.has(id)), pendingIds: pending.map(({ id }) => id) };
 }

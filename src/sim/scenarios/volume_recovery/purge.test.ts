@@ -6,6 +6,7 @@ import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume
 import { replicaRecordOf } from "../../../kinds/storage/replicated.ts";
 import { loadLazyModules } from "../../lazy_modules.test_support.ts";
 import { simulationTimeoutMs } from "../../limits.test_support.ts";
+import type { SimulatedNode } from "../../node.ts";
 import { simulate } from "../../simulation.ts";
 import { boot, claim, workload } from "./cluster.test_support.ts";
 
@@ -22,7 +23,7 @@ async function startDeletion(cluster: Awaited<ReturnType<typeof boot>>, storageC
   await until("a standby copy", async () =>
     (await cluster.volumes()).every((one) => (replicaRecordOf(one)?.state ?? "Protected") === "Protected"),
   );
-  const [{ client }] = cluster.nodes;
+  const { client } = cluster.nodes.at(-1) as SimulatedNode;
   const patch = (change: object) =>
     client.patch(persistentVolumeClaimKind, { namespace: "shop", name: "data" }, "application/json-patch+json", [
       change,
@@ -52,12 +53,39 @@ test("a purge fails if a volume does not reach the trash in time, and can be rep
   simulate(1, async (sim) => {
     const cluster = await boot(sim, 1);
     const { release } = await startDeletion(cluster, "local-path");
-    expect(await cluster.tryWherry("volume purge namespace shop --yes")).toMatchObject({
+    const [deletion] = await cluster.listTrash();
+    const command = `volume purge --id ${deletion?.id} --yes`;
+    expect(await cluster.tryWherry(command)).toMatchObject({
       code: 1,
-      text: expect.stringContaining("claim data is still being deleted, so its data was not purged"),
+      stdout: "",
+      text: expect.stringContaining(`did not purge ${deletion?.id}`),
     });
     await cluster.complete(release());
-    await cluster.until("the volume's deletion", async () => (await cluster.volumes()).length === 0);
-    await cluster.wherry("volume purge namespace shop --yes");
+    await cluster.wherry(command);
+    await sim.clock.advance(10_000);
     expect(await cluster.listTrash()).toEqual([]);
+  }));
+
+test("a purge leaves what was deleted while it waited", () =>
+  simulate(1, async (sim) => {
+    const cluster = await boot(sim, 1);
+    const { release } = await startDeletion(cluster, "local-path");
+    await cluster.until("the pod's end", () => cluster.fileContents().length === 0);
+    await cluster.installAndWrite("new", claim("wal"), workload(["wal"]));
+    await cluster.wherry("delete deployment db");
+    const { client } = cluster.nodes[0] as SimulatedNode;
+    sim.clock.schedule(10_000, () => client.delete(persistentVolumeClaimKind, { namespace: "default", name: "wal" }));
+    sim.clock.schedule(70_000, release);
+    await cluster.wherry("volume purge --all --yes");
+    expect(await cluster.listTrash()).toMatchObject([{ name: "wal" }]);
+  }));
+
+test("a purge does not wait for a volume on a removed node", () =>
+  simulate(1, async (sim) => {
+    const cluster = await boot(sim, 3);
+    await startDeletion(cluster, "local-path");
+    cluster.nodes[0]?.cutPower();
+    await sim.clock.advance(60_000);
+    await cluster.wherry("delete node n1");
+    expect(await cluster.wherry("volume purge namespace shop --yes")).not.toContain("waiting");
   }));
