@@ -153,11 +153,15 @@ export function tutorialStages(third: "server" | "witness"): Stages {
       const failures = await underVisits(lab, [first], async () => {
         output = await lab.run(first, lab.tutorial.script("--failover"));
       });
-      const stops = [...output.matchAll(/after a stop of (\d+) s/g)].map(([, seconds]) => Number(seconds));
-      console.log(`   the apps were stopped for ${stops.join(" s and ")} s`);
-      assert.equal(stops.length, domains.length, output);
-      // A hold has a time limit, which an overloaded machine can exceed.
-      if (Math.max(...stops) * 1000 < maxHoldMs) assert.deepEqual(failures, [], "reads have failed");
+      const outcomes = output.match(/the volumes are replicated\b.*/g) ?? [];
+      console.log(outcomes.map((outcome) => `   ${outcome}`).join("\n"));
+      assert.equal(outcomes.length, domains.length, output);
+      // A busy machine can exceed a hold's time limit, and also the conversion's wait, which then reports no duration.
+      const stopsMs = outcomes.map((outcome) =>
+        outcome.includes("not ready yet") ? Infinity : Number(/after a stop of (\d+) s/.exec(outcome)?.[1]) * 1000,
+      );
+      assert(!stopsMs.some(Number.isNaN), `a conversion has not stopped its app: ${output}`);
+      if (Math.max(...stopsMs) < maxHoldMs) assert.deepEqual(failures, [], "reads have failed");
       for (const domain of domains)
         await lab.internet.point(
           domain,

@@ -73,6 +73,25 @@ test("an app whose volumes are on two servers is converted with one short stop, 
     }
   }));
 
+test("an app that starts too slowly for the conversion's wait is converted, and keeps its old data until it is ready", () =>
+  onSite(async (site) => {
+    const [n1] = site.nodes;
+    const command = "sim sleep 80000 listen 0.0.0.0:3000 200 sleep 86400000";
+    await site.writeCompose({ db: withVolume("data", { command }) }, { data: {} });
+    await site.only(n1, () => site.mustRun("deploy --host db=shop.example.com"));
+    const [oldId, oldDirectory = ""] = [idsOf(site)[0], site.running("db")[0]?.directory];
+    const hasOldData = () => n1.files.directories.has(oldDirectory);
+
+    const deploy = site.mustRun("deploy --failover");
+    await site.until("the restart", () => idsOf(site).some((id) => id !== oldId));
+    await site.sleep(79_000);
+    expect(hasOldData()).toBe(true);
+    expect(await deploy).toMatch(/their services are not ready yet[\s\S]*failover is on/);
+    expect(await site.mustRun("get deployment db -n shop")).toContain("1/1");
+    expect(await site.isArmed()).toBe(true);
+    await site.until("the trash", () => !hasOldData());
+  }));
+
 test("a drain holds the visitors of an app with failover until it runs on another server", () =>
   onSite(async (site) => {
     const [n1] = site.nodes;
