@@ -31,8 +31,8 @@ const sitesAt = (lab: Lab, hosts: readonly SystemdHost[]) =>
   );
 
 /**
- * Runs `work` under visits, and resolves to the reads that have failed. No write may be lost, unless `work` returns the
- * time of a power cut. Then only those shortly before that time may be.
+ * Runs `work` under visits, and resolves to the failed reads of each domain. No write may be lost, unless `work` returns
+ * the time of a power cut. Then only those shortly before that time may be.
  */
 async function underVisits(lab: Lab, hosts: readonly SystemdHost[], work: () => Promise<number | undefined>) {
   let cutMs: number | undefined;
@@ -57,11 +57,11 @@ async function underVisits(lab: Lab, hosts: readonly SystemdHost[], work: () => 
     );
     if (process.env.VERBOSE) console.log(failures.join("\n"));
   }
-  return all.flatMap(describeFailures);
+  return all.map(describeFailures);
 }
 
 async function withoutFailures(lab: Lab, host: SystemdHost, work: () => Promise<undefined>): Promise<void> {
-  assert.deepEqual(await underVisits(lab, [host], work), [], "reads have failed");
+  assert.deepEqual((await underVisits(lab, [host], work)).flat(), [], "reads have failed");
 }
 
 async function deploySites(lab: Lab): Promise<void> {
@@ -156,12 +156,13 @@ export function tutorialStages(third: "server" | "witness"): Stages {
       const outcomes = output.match(/the volumes are replicated\b.*/g) ?? [];
       console.log(outcomes.map((outcome) => `   ${outcome}`).join("\n"));
       assert.equal(outcomes.length, domains.length, output);
-      // A busy machine can exceed a hold's time limit, and also the conversion's wait, which then reports no duration.
-      const stopsMs = outcomes.map((outcome) =>
-        outcome.includes("not ready yet") ? Infinity : Number(/after a stop of (\d+) s/.exec(outcome)?.[1]) * 1000,
-      );
-      assert(!stopsMs.some(Number.isNaN), `a conversion has not stopped its app: ${output}`);
-      if (Math.max(...stopsMs) < maxHoldMs) assert.deepEqual(failures, [], "reads have failed");
+      // The tutorial converts the apps in the order of `domains`.
+      for (const [index, outcome] of outcomes.entries()) {
+        // A busy machine can exceed the conversion's wait, and a hold's time limit.
+        if (outcome.includes("not ready yet")) continue;
+        const seconds = /after a stop of (\d+) s/.exec(outcome)?.[1] ?? assert.fail(`no app was stopped: ${output}`);
+        if (Number(seconds) * 1000 < maxHoldMs) assert.deepEqual(failures[index], [], "reads have failed");
+      }
       for (const domain of domains)
         await lab.internet.point(
           domain,
