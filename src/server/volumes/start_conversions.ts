@@ -17,6 +17,7 @@ import {
   type ConversionRequest,
   conversionsPath,
 } from "../../wherry_api/deploy/failover.ts";
+import { maxHoldMs } from "../../wherry_api/networking/holds.ts";
 import { forkOfLabel } from "../../wherry_api/storage/fork.ts";
 import type { ApiServer } from "../api/api_server.ts";
 import type { CallerRoute } from "../api/caller_routes.ts";
@@ -62,7 +63,7 @@ export function conversionRoute(
     }
     const { members, problems } = await checkConversion(context, request);
     const volumes = members.map(({ claim, usedBytes, size }) => `${claim} (${formatBytes(usedBytes)} of ${size})`);
-    const note = `these volumes become replicated, and can then hold no more than their size: ${volumes.join(", ")}. They are copied while the app runs, and their services then stop briefly`;
+    const note = `these volumes become replicated, and can then hold no more than their size: ${volumes.join(", ")}. They are copied while the app runs, and their services then restart. Visitors wait for up to ${maxHoldMs / 1000} s, and get errors after that`;
     const check = { problems, notes: members.length === 0 ? [] : [note] };
     if (isDryRun || problems.length > 0 || members.length === 0) return check;
     const id = nameSuffix(random, 10);

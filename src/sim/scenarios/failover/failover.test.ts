@@ -86,7 +86,7 @@ test("an app that starts too slowly for the conversion's wait is converted, and 
     await site.until("the restart", () => idsOf(site).some((id) => id !== oldId));
     await site.sleep(79_000);
     expect(hasOldData()).toBe(true);
-    expect(await deploy).toMatch(/their services are not ready yet[\s\S]*failover is on/);
+    expect(await deploy).toMatch(/wait for up to 30 s[\s\S]*their services are not ready yet[\s\S]*failover is on/);
     expect(await site.mustRun("get deployment db -n shop")).toContain("1/1");
     expect(await site.isArmed()).toBe(true);
     await site.until("the trash", () => !hasOldData());
