@@ -31,8 +31,8 @@ const sitesAt = (lab: Lab, hosts: readonly SystemdHost[]) =>
   );
 
 /**
- * Runs `work` under visits, and resolves to the failed reads of each domain. No write may be lost, unless `work` returns
- * the time of a power cut. Then only those shortly before that time may be.
+ * Runs `work` under visits, and resolves to the failed reads of each domain. No write may be lost, unless `work`
+ * returns the time of a power cut. Then only those shortly before that time may be.
  */
 async function underVisits(lab: Lab, hosts: readonly SystemdHost[], work: () => Promise<number | undefined>) {
   let cutMs: number | undefined;
