@@ -1,5 +1,5 @@
 /** The commits from which an upgrade is promised. Each also has stored data in test/fixtures/releases. */
 
-export const previousRelease = "cde1889";
-export const earlierReleases = ["356f0a1", "41dc87e", "8bff029", "02d5d53", previousRelease] as const;
+export const previousRelease = "7813330";
+export const earlierReleases = ["356f0a1", "41dc87e", "8bff029", "02d5d53", "cde1889", previousRelease] as const;
 export type EarlierRelease = (typeof earlierReleases)[number];
