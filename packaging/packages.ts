@@ -44,7 +44,7 @@ Maintainer: The Wherry project
 Installed-Size: ${kilobytes}
 Depends: nftables, iproute2, util-linux
 Recommends: ${recommendedDocker}, restic (>= 0.14), btrfs-progs, git, openssh-client
-Suggests: btrfs-progs, lego
+Suggests: lego
 Section: admin
 Priority: optional${homepage === undefined ? "" : `\nHomepage: ${homepage}`}
 Description: Run sites with HTTPS, databases and backups on small servers
