@@ -31,7 +31,7 @@ The IDs are stable, so scripts and an alert's \`ignore\` list can use them.
 
 - **High** means data loss or an outage, now or soon. **Medium** means that one more failure would cause that. **Low** is
   informational, and is sent as an alert only with \`minSeverity: low\`.
-- Only \`wherry doctor\` checks [the local host](#the-local-host).
+- Only \`wherry doctor\` checks [the local host](#the-local-host), and reports \`TrashKeepsData\`.
 - Only administrators see the findings about restic, pools and kept data, because those come from the nodes.
 
 ${Object.entries(findingCatalog).map(section).join("\n\n")}

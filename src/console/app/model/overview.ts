@@ -1,6 +1,6 @@
 /**
  * Computes the problems (findings) that the overview page shows. It runs the same checks as `wherry doctor`, except for
- * the checks of the local host. The functions here are pure.
+ * those of the local host and of the data that never expires in the trash. The functions here are pure.
  */
 
 import type { Source } from "../../../apps/sources/source.ts";
