@@ -11,6 +11,8 @@ import type { IssueSecretToken } from "../control/access/token_secrets.ts";
 import { runAllControllers } from "../control/controllers.ts";
 import type { CertificateOptions } from "../control/ingress/certificates.ts";
 import { startScheduler } from "../control/scheduler/scheduler.ts";
+import type { BackupDependencies } from "../data/volumes/backup/scheduler/scheduled_backup.ts";
+import { runBackupSchedule } from "../data/volumes/backup/scheduler/scheduler.ts";
 import { DeletionRecorder } from "../data/volumes/trash/deletion_recorder.ts";
 import { describeError } from "../env/log.ts";
 import { formatHexId } from "../store/membership/members_file.ts";
@@ -25,8 +27,6 @@ import { runBuildCleanUp } from "./builds/start_clean_up.ts";
 import { clusterChecks } from "./checks/cluster_checks.ts";
 import type { Config } from "./config/config.ts";
 import { streamBackupArchive } from "./datastore/backup_archive.ts";
-import { runBackupSchedule } from "./datastore/backup_schedule.ts";
-import type { BackupDependencies } from "./datastore/scheduled_backup.ts";
 import { reportUnsupportedSchedule } from "./datastore/unsupported_schedule.ts";
 import type { DrillStarter } from "./drills/open_drills.ts";
 import { keepImages } from "./images/keep_images.ts";
@@ -82,7 +82,7 @@ export function startScheduledBackups(
     streamBackupArchive({ ...api, ...env, config, client, store: cluster }, hasVolumeData);
   const storeClusterId = () => formatHexId(cluster.status().clusterId);
   const prepareVolumes: NonNullable<BackupDependencies["prepareVolumes"]> = async (backup) => {
-    const { prepareScheduledVolumes } = await import("./datastore/scheduled_volumes.ts");
+    const { prepareScheduledVolumes } = await import("../data/volumes/backup/scheduler/scheduled_volumes.ts");
     return prepareScheduledVolumes({ ...backup, client, nodeRpc, clock: env.clock, random: env.random });
   };
   const options = {

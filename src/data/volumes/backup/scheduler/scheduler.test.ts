@@ -1,21 +1,21 @@
 import { describe, expect, test } from "bun:test";
-import { type TestCluster, testCluster } from "../../control/cluster.test_support.ts";
-import { BackupError } from "../../data/backup/backup_error.ts";
-import { backupProblem } from "../../data/backup/backup_problem.ts";
+import { type TestCluster, testCluster } from "../../../../control/cluster.test_support.ts";
+import { rfc3339 } from "../../../../env/clock.ts";
+import { configMapKind } from "../../../../kinds/core/config_map.ts";
+import { eventKind } from "../../../../kinds/core/event.ts";
+import { secretKind } from "../../../../kinds/core/secret.ts";
+import { simulate } from "../../../../sim/simulation.ts";
+import { BackupError } from "../../../backup/backup_error.ts";
+import { backupProblem } from "../../../backup/backup_problem.ts";
 import {
   type BackupSchedule,
   BackupState,
   scheduleKey,
   scheduleObjectRef,
   serializeSchedule,
-} from "../../data/backup/schedule.ts";
-import { rfc3339 } from "../../env/clock.ts";
-import { configMapKind } from "../../kinds/core/config_map.ts";
-import { eventKind } from "../../kinds/core/event.ts";
-import { secretKind } from "../../kinds/core/secret.ts";
-import { simulate } from "../../sim/simulation.ts";
-import { runBackupSchedule } from "./backup_schedule.ts";
+} from "../../../backup/schedule.ts";
 import type { BackupAttempt, BackupResult } from "./scheduled_backup.ts";
+import { runBackupSchedule } from "./scheduler.ts";
 
 const minuteMs = 60_000;
 

@@ -2,12 +2,13 @@
  * Saves the volume data of a scheduled backup. A failure is recorded, but never fails the backup of the Kubernetes
  * objects.
  */
-import type { Destination } from "../../data/backup/destination.ts";
-import type { Encryption } from "../../data/backup/encryption.ts";
-import type { BackupSchedule } from "../../data/backup/schedule.ts";
-import { prepareVolumeBackup, type VolumeBackupOptions } from "../../data/volumes/backup/prepare_backup.ts";
-import { describeProgress, summariseProblems } from "../../data/volumes/backup/report.ts";
-import { describeError } from "../../env/log.ts";
+
+import { describeError } from "../../../../env/log.ts";
+import type { Destination } from "../../../backup/destination.ts";
+import type { Encryption } from "../../../backup/encryption.ts";
+import type { BackupSchedule } from "../../../backup/schedule.ts";
+import { prepareVolumeBackup, type VolumeBackupOptions } from "../prepare_backup.ts";
+import { describeProgress, summariseProblems } from "../report.ts";
 
 export interface ScheduledVolumesOptions extends Pick<VolumeBackupOptions, "client" | "nodeRpc" | "clock" | "random"> {
   readonly schedule: BackupSchedule;

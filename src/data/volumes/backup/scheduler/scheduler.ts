@@ -3,24 +3,24 @@
  * ConfigMap. A schedule's `to` field is the backup destination.
  */
 
-import type { Client } from "../../client/client.ts";
-import { EventRecorder } from "../../client/events.ts";
-import { dumpAnnotation } from "../../cluster/inventory/item.ts";
-import { isPodReady, isPodTerminal } from "../../control/pod_state.ts";
-import { nextScheduledTime } from "../../control/workloads/cron_job/schedule_times.ts";
-import { BackupError } from "../../data/backup/backup_error.ts";
-import { lostBackupsPhrase } from "../../data/backup/backup_problem.ts";
-import { parseBackupName } from "../../data/backup/names.ts";
-import { type BackupSchedule, BackupState, publicSettingsOf, scheduleObjectRef } from "../../data/backup/schedule.ts";
-import { lastArchive } from "../../data/volumes/backup/destination_history.ts";
-import { findSchedule } from "../../data/volumes/backup/schedule_objects.ts";
-import { rfc3339, sleepUntilNextTick } from "../../env/clock.ts";
-import { describeError } from "../../env/log.ts";
-import { parseSchedule } from "../../kinds/batch/cron_schedule.ts";
-import { configMapKind } from "../../kinds/core/config_map.ts";
-import { podKind } from "../../kinds/core/pod.ts";
-import { mutableCopy } from "../../kinds/kind.ts";
-import { ignoreNotFound } from "../../kinds/meta/status_error.ts";
+import type { Client } from "../../../../client/client.ts";
+import { EventRecorder } from "../../../../client/events.ts";
+import { dumpAnnotation } from "../../../../cluster/inventory/item.ts";
+import { isPodReady, isPodTerminal } from "../../../../control/pod_state.ts";
+import { nextScheduledTime } from "../../../../control/workloads/cron_job/schedule_times.ts";
+import { rfc3339, sleepUntilNextTick } from "../../../../env/clock.ts";
+import { describeError } from "../../../../env/log.ts";
+import { parseSchedule } from "../../../../kinds/batch/cron_schedule.ts";
+import { configMapKind } from "../../../../kinds/core/config_map.ts";
+import { podKind } from "../../../../kinds/core/pod.ts";
+import { mutableCopy } from "../../../../kinds/kind.ts";
+import { ignoreNotFound } from "../../../../kinds/meta/status_error.ts";
+import { BackupError } from "../../../backup/backup_error.ts";
+import { lostBackupsPhrase } from "../../../backup/backup_problem.ts";
+import { parseBackupName } from "../../../backup/names.ts";
+import { type BackupSchedule, BackupState, publicSettingsOf, scheduleObjectRef } from "../../../backup/schedule.ts";
+import { lastArchive } from "../destination_history.ts";
+import { findSchedule } from "../schedule_objects.ts";
 import {
   type BackupAttempt,
   type BackupDependencies,

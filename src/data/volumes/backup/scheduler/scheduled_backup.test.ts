@@ -1,16 +1,16 @@
 import { describe, expect, test } from "bun:test";
 import { generateX25519Identity, identityToRecipient } from "age-encryption";
-import { Client } from "../../client/client.ts";
-import { TestBucket, testAccess } from "../../data/backup/bucket.test_support.ts";
-import { backupName } from "../../data/backup/names.ts";
-import type { BackupSchedule } from "../../data/backup/schedule.ts";
-import { type Clock, rfc3339 } from "../../env/clock.ts";
-import { namespaceKind } from "../../kinds/core/namespace.ts";
-import { VirtualClock } from "../../sim/clock.ts";
-import { SimulatedDisk } from "../../sim/devices/disk.ts";
-import { FakeApi } from "../../sim/fake_api.ts";
-import { SeededRandom } from "../../sim/random.ts";
-import { silentLog } from "../../store/log.test_support.ts";
+import { Client } from "../../../../client/client.ts";
+import { type Clock, rfc3339 } from "../../../../env/clock.ts";
+import { namespaceKind } from "../../../../kinds/core/namespace.ts";
+import { VirtualClock } from "../../../../sim/clock.ts";
+import { SimulatedDisk } from "../../../../sim/devices/disk.ts";
+import { FakeApi } from "../../../../sim/fake_api.ts";
+import { SeededRandom } from "../../../../sim/random.ts";
+import { silentLog } from "../../../../store/log.test_support.ts";
+import { TestBucket, testAccess } from "../../../backup/bucket.test_support.ts";
+import { backupName } from "../../../backup/names.ts";
+import type { BackupSchedule } from "../../../backup/schedule.ts";
 import { runScheduledBackup } from "./scheduled_backup.ts";
 
 const encryption = { recipients: [await identityToRecipient(await generateX25519Identity())] };

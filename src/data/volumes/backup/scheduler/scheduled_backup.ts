@@ -2,23 +2,23 @@
  * Runs one scheduled backup: checks the destination, writes and verifies the archive, saves the volumes, then prunes.
  */
 
-import type { Client } from "../../client/client.ts";
-import type { NodeRpcClient } from "../../cluster/rpc/operation.ts";
-import { lowScryptWorkFactor } from "../../data/backup/encryption.ts";
-import { backupOwnerOf } from "../../data/backup/names.ts";
-import type { PruneResult } from "../../data/backup/prune.ts";
-import { saveBackup } from "../../data/backup/save.ts";
+import type { Client } from "../../../../client/client.ts";
+import type { NodeRpcClient } from "../../../../cluster/rpc/operation.ts";
+import { sleep } from "../../../../env/clock.ts";
+import type { Env } from "../../../../env/env.ts";
+import { namespaceKind } from "../../../../kinds/core/namespace.ts";
+import { lowScryptWorkFactor } from "../../../backup/encryption.ts";
+import { backupOwnerOf } from "../../../backup/names.ts";
+import type { PruneResult } from "../../../backup/prune.ts";
+import { saveBackup } from "../../../backup/save.ts";
 import {
   type BackupSchedule,
   destinationAt,
   type KeptBackup,
   scheduleIdOf,
   type VolumeState,
-} from "../../data/backup/schedule.ts";
-import { addBackupToHistory, checkDestination } from "../../data/volumes/backup/destination_history.ts";
-import { sleep } from "../../env/clock.ts";
-import type { Env } from "../../env/env.ts";
-import { namespaceKind } from "../../kinds/core/namespace.ts";
+} from "../../../backup/schedule.ts";
+import { addBackupToHistory, checkDestination } from "../destination_history.ts";
 import type { prepareScheduledVolumes, ScheduledVolumesOptions } from "./scheduled_volumes.ts";
 
 export interface BackupDependencies extends Pick<Env, "clock" | "log" | "disk" | "httpClient"> {
@@ -107,7 +107,7 @@ export async function runScheduledBackup(
   // Read the schedule again before pruning, because --keep may have been raised during the upload.
   const currentSchedule = await attempt.rereadSchedule();
   if (currentSchedule === undefined) return { name };
-  const { maintainDestination } = await import("../../data/volumes/backup/maintenance.ts");
+  const { maintainDestination } = await import("../maintenance.ts");
   // The state of the last integrity check of the volume data. Passing it as `previousCheck` enables further checks,
   // which are needed only if volumes are backed up or the last check failed.
   const { checked, checkedPart, checkProblem } = attempt.previousState ?? {};
