@@ -139,6 +139,11 @@ export interface ListenOptions {
    * host-local listeners.
    */
   readonly tls?: { readonly certificatePem: string; readonly privateKeyPem: string; readonly clientCaPem: string };
+  /**
+   * Without TLS, measures what precedes HTTP on a connection, such as a PROXY header, and is skipped. It gets all bytes
+   * so far, and must stop returning "incomplete" at some length.
+   */
+  readonly prefixLength?: ((bytes: Buffer) => number | "incomplete") | undefined;
 }
 
 export interface HttpListener {

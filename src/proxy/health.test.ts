@@ -1,8 +1,13 @@
 import { expect, test } from "bun:test";
+import { once } from "node:events";
+import { connect } from "node:net";
+import { text } from "node:stream/consumers";
+import type { Log } from "../env/log.ts";
+import { realHttpServer } from "../env/real/http/server.ts";
 import { nodeKind } from "../kinds/core/node.ts";
 import { storedObject } from "../kinds/machinery/validation.test_support.ts";
 import { SteppedClock } from "./dataplane/http/peers.test_support.ts";
-import { createHealthHandler, type ProxyHealth } from "./health.ts";
+import { createHealthHandler, type ProxyHealth, proxyHeaderLength } from "./health.ts";
 
 const nodeWithTaint = (key: string) => storedObject(nodeKind, { spec: { taints: [{ key, effect: "NoSchedule" }] } });
 
@@ -44,4 +49,35 @@ test.each<[string, () => Promise<unknown>]>([
   expect(await statuses).toEqual([503, 503, 200]);
   confirmQuorum = async () => {};
   expect(await statusOf("/readyz")).toBe(200);
+});
+
+const binary = (hex: string) => `\r\n\r\n\0\r\nQUIT\n${Buffer.from(hex, "hex").toString("latin1")}`;
+
+test.each([
+  ["no PROXY header", "", 200],
+  ["a text header", "PROXY TCP4 192.0.2.1 192.0.2.2 40000 10256\r\n", 200],
+  ["a text header without addresses", "PROXY UNKNOWN\r\n", 200],
+  ["a binary header", binary("2111000cc0000201c00002029c402810"), 200],
+  ["a binary header without addresses", binary("20000000"), 200],
+  ["a broken header", "PROXY nonsense\r\n", 400],
+])("a check with %s is answered, however it is split", async (_, header, status) => {
+  const log: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () => log };
+  const respond = async () => new Response("ok");
+  const options = { address: "127.0.0.1", port: 0, prefixLength: proxyHeaderLength };
+  const listener = await realHttpServer(log).listen(options, { fetch: respond, upgrade: respond });
+  const bytes = Buffer.from(`${header}GET /readyz HTTP/1.1\r\nHost: node\r\nConnection: close\r\n\r\n`, "latin1");
+  try {
+    for (const at of [3, header.length, header.length + 5, bytes.length]) {
+      const socket = connect(listener.port, "127.0.0.1").setNoDelay();
+      await once(socket, "connect");
+      const response = text(socket);
+      socket.write(bytes.subarray(0, at));
+      // The server reads the first part while another connection makes a round trip.
+      await (await fetch(`http://127.0.0.1:${listener.port}/`)).text();
+      if (socket.writable && at < bytes.length) socket.write(bytes.subarray(at));
+      expect(await response).toStartWith(`HTTP/1.1 ${status}`);
+    }
+  } finally {
+    await listener.close(0);
+  }
 });

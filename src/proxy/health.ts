@@ -4,6 +4,7 @@ import { type Clock, rfc3339, withinTime } from "../env/clock.ts";
 import type { HttpHandler } from "../env/http.ts";
 import type { Node } from "../kinds/core/node.ts";
 import type { Observed } from "../kinds/kind.ts";
+import { parseProxyHeader } from "./dataplane/http/edge/proxy_header.ts";
 
 export interface ProxyHealth {
   /** When the proxy last acknowledged its state. Undefined until it first does. */
@@ -15,6 +16,13 @@ export interface ProxyHealth {
 function isEligible(node: Observed<Node> | undefined): boolean {
   if (node === undefined || node.metadata.deletionTimestamp !== undefined) return false;
   return !node.spec.taints?.some(({ key }) => key === "ToBeDeletedByClusterAutoscaler");
+}
+
+/** Some load balancers send their PROXY header with checks too. Anyone may, because its address is not used. */
+export function proxyHeaderLength(bytes: Buffer): number | "incomplete" {
+  const header = parseProxyHeader(bytes);
+  if (header === "invalid") return 0;
+  return header === "incomplete" ? header : header.length;
 }
 
 /** Longer than an election, and shorter than load balancers wait for a response. */

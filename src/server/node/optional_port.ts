@@ -8,7 +8,7 @@ import type { Lifecycle } from "../lifecycle.ts";
 const retryMs = 30_000;
 
 /** A port that a node can run without. */
-export interface OptionalPort {
+export interface OptionalPort extends Pick<ListenOptions, "prefixLength"> {
   /** The flag that sets the port. */
   readonly flag: string;
   readonly purpose: string;
@@ -27,14 +27,14 @@ export const kubeletPortOf = ({ bindAddress, kubeletPort }: Config) => ({
 
 /** Opens the port as soon as it is free, and logs that. Resolves to undefined if the node stops first. Never throws. */
 export async function listenWhenFree(
-  { flag, purpose, address, port, tls, handler }: OptionalPort,
+  { flag, purpose, address, port, tls, prefixLength, handler }: OptionalPort,
   { http, clock, log }: Pick<Env, "http" | "clock" | "log">,
   lifecycle: Lifecycle,
 ): Promise<HttpListener | undefined> {
   const { stopSignal } = lifecycle;
   for (let attempt = 1; !stopSignal.aborted; attempt++) {
     try {
-      const listener = await http.listen({ address, port, ...(tls && { tls: await tls() }) }, handler);
+      const listener = await http.listen({ address, port, prefixLength, ...(tls && { tls: await tls() }) }, handler);
       if (stopSignal.aborted) {
         await listener.close(0);
         break;

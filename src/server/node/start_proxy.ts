@@ -11,7 +11,7 @@ import type { Pod } from "../../kinds/core/pod.ts";
 import { runAddressAnnouncer } from "../../node/load_balancer/announcer.ts";
 import { runHostReport } from "../../node/status/host_report.ts";
 import { type ProxyController, startProxyController } from "../../proxy/controller.ts";
-import { createHealthHandler, type ProxyHealth } from "../../proxy/health.ts";
+import { createHealthHandler, type ProxyHealth, proxyHeaderLength } from "../../proxy/health.ts";
 import { withHttpPortStatus } from "../../proxy/http_ports.ts";
 import { type DnsOptions, dnsConfigMapNames } from "../../proxy/observed_dns.ts";
 import type { ProxyLink } from "../../proxy/state.ts";
@@ -87,7 +87,7 @@ export function serveProxyHealth(
   const handler = createHealthHandler(health, () => access.confirmQuorum(), env.clock);
   const options = { flag: "--proxy-health-port", purpose: "health checks for load balancers", address, port, handler };
   let isListening = false;
-  const listening = listenWhenFree(options, env, lifecycle).then((listener) => {
+  const listening = listenWhenFree({ ...options, prefixLength: proxyHeaderLength }, env, lifecycle).then((listener) => {
     isListening = listener !== undefined;
   });
   lifecycle.trackTask("proxy health port", listening);

@@ -1,7 +1,7 @@
 /** The real HTTP server: listens, terminates TLS, and serves HTTP/1.1, upgrades and HTTP/2. */
 
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
-import type { Socket } from "node:net";
+import { createServer as createTcpServer, type Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import { createServer as createTlsServer, TLSSocket } from "node:tls";
 import {
@@ -66,7 +66,14 @@ async function listen(
       key: options.tls.privateKeyPem,
       ca: options.tls.clientCaPem,
     });
-  const server = tlsServer ?? http1;
+  const { prefixLength } = options;
+  const tcpServer =
+    prefixLength &&
+    createTcpServer((socket) => {
+      track(socket);
+      skipPrefix(socket, prefixLength, () => http1.emit("connection", socket));
+    });
+  const server = tlsServer ?? tcpServer ?? http1;
   const connections = new Map<Socket, ConnectionActivity>();
   const track = (socket: Socket) => {
     connections.set(socket, { activeRequests: 0, idleSince: performance.now(), hasReceivedRequest: false });
@@ -104,7 +111,7 @@ async function listen(
     });
     if (activity) activity.session = session;
   });
-  if (!tlsServer) http1.on("connection", track);
+  if (server === http1) http1.on("connection", track);
   http1.on("request", (request, response) => {
     const { socket } = request;
     countRequest(socket, 1);
@@ -183,6 +190,20 @@ async function listen(
       await stopped;
     },
   };
+}
+
+function skipPrefix(socket: Socket, lengthOf: NonNullable<ListenOptions["prefixLength"]>, onSkipped: () => void): void {
+  let bytes = Buffer.alloc(0);
+  const onData = (chunk: Buffer) => {
+    bytes = Buffer.concat([bytes, chunk]);
+    const length = lengthOf(bytes);
+    if (length === "incomplete") return;
+    socket.off("data", onData).pause();
+    if (length < bytes.length) socket.unshift(bytes.subarray(length));
+    onSkipped();
+    socket.resume();
+  };
+  socket.on("data", onData);
 }
 
 /** The activity on one connection. */
