@@ -3,7 +3,7 @@ import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { realClock } from "../../env/real/clock.ts";
 import { realHttpClient } from "../../env/real/http/client.ts";
-import { type AlertPayload, deliver } from "./deliver.ts";
+import { type AlertPayload, deliver, sendHeartbeat } from "./deliver.ts";
 import type { WebhookTarget } from "./settings.ts";
 
 const received: { readonly request: string; readonly body: string }[] = [];
@@ -18,6 +18,7 @@ const server = createServer(async (request, response) => {
   if (redirectStatus !== undefined)
     response.writeHead(Number(redirectStatus), { location: `/after-${redirectStatus}` }).end();
   else if (url === "/no-body") response.writeHead(200, { "content-length": 10 }).flushHeaders();
+  else if (url.startsWith("/says/")) response.end(decodeURIComponent(url.slice("/says/".length)));
   else if (url === "/busy") response.writeHead(requestsTo(url).length === 1 ? 429 : 204).end();
   else response.writeHead(url === "/broken" ? 500 : 200).end();
 });
@@ -36,11 +37,24 @@ const message: AlertPayload = {
   alerts: [],
 };
 
-function send(path: string, format: WebhookTarget["format"] = "slack"): Promise<void> {
-  const webhook = `http://127.0.0.1:${(server.address() as AddressInfo).port}${path}`;
-  const mailer = { send: async () => undefined };
-  return deliver({ webhook, format, headers: {} }, message, { clock: realClock, httpClient: realHttpClient, mailer });
-}
+const origin = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+const context = { clock: realClock, httpClient: realHttpClient, mailer: { send: async () => undefined } };
+
+const send = (path: string, format: WebhookTarget["format"] = "slack") =>
+  deliver({ webhook: origin + path, format, headers: {} }, message, context);
+
+test("a heartbeat fails if the monitor says that it has ignored it", async () => {
+  for (const body of ["OK", "", '{"ok":true}']) await sendHeartbeat(`${origin}/says/${body}`, context);
+  for (const body of ["OK (not found)", "OK (rate limited)\n"])
+    await expect(sendHeartbeat(`${origin}/says/${encodeURIComponent(body)}`, context)).rejects.toThrow(body.trim());
+});
+
+test.each(["a", "я", "漢", "😀"])("a long message of %s is cut to ntfy's limit, between characters", async (letter) => {
+  await deliver({ ntfy: `${origin}/topic` }, { ...message, body: `x${letter.repeat(5000)}` }, context);
+  const sent: string = JSON.parse(requestsTo("/").at(-1)?.body ?? "").message;
+  expect(Buffer.byteLength(sent)).toBeWithin(3000, 4096);
+  expect(sent).toMatch(new RegExp(`^x(${letter})+\\.{3}$`, "u"));
+});
 
 test.each([301, 302, 303])(
   "a %d redirect is a failure, because following it would drop the message",

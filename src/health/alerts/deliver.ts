@@ -1,5 +1,5 @@
 /** Sends an alert message to one target: an ntfy topic, a webhook or an email address. */
-import type { Clock } from "../../env/clock.ts";
+import { type Clock, withinTime } from "../../env/clock.ts";
 import { type HttpClient, ResponseTooLarge } from "../../env/http.ts";
 import type { Mailer } from "../../env/mailer.ts";
 import { OutboundError, retryAfterMs } from "../../env/outbound.ts";
@@ -41,10 +41,14 @@ export class DeliveryRejected extends Error {
 
 /** The timeout of a whole delivery, including retries. */
 const deliveryTimeoutMs = 20_000;
-const [ntfyMaxLength, discordMaxLength, teamsMaxLength] = [3500, 1900, 10_000];
+const heartbeatBodyTimeoutMs = 2000;
+/** ntfy makes an attachment of more than 4,096 bytes, or rejects it. */
+const [ntfyMaxBytes, discordMaxLength, teamsMaxLength] = [3500, 1900, 10_000];
 
 const truncate = (text: string, maxLength: number) =>
   text.length > maxLength ? `${text.slice(0, maxLength)}...` : text;
+const truncateBytes = (text: string, maxBytes: number) =>
+  truncate(text, new TextEncoder().encodeInto(text, new Uint8Array(maxBytes)).read);
 
 /**
  * Sends the message to the target. Error messages name the target's host but not the URL's path, which may be secret.
@@ -70,11 +74,12 @@ export async function deliver(target: Target, message: AlertPayload, context: De
     return;
   }
   const [url, headers, body] = "ntfy" in target ? ntfyRequest(target, message) : webhookRequest(target, message);
-  await sendRequest(context, url, {
+  const response = await sendRequest(context, url, {
     method: "POST",
     headers: { ...headers, "content-type": "application/json" },
     body: JSON.stringify(body),
   });
+  void response.body?.cancel().catch(() => undefined);
 }
 
 /** Calls the heartbeat URL (a dead man's switch). */
@@ -82,14 +87,21 @@ export async function sendHeartbeat(
   url: string,
   context: Pick<DeliveryContext, "clock" | "httpClient">,
 ): Promise<void> {
-  await sendRequest(context, url, { method: "GET" });
+  const response = await sendRequest(context, url, { method: "GET" });
+  const reading = response.text().catch(() => undefined);
+  const text = (await withinTime(context.clock, heartbeatBodyTimeoutMs, reading))?.trim() ?? "";
+  // healthchecks.io responds with 200 even if it ignores the ping.
+  const advice = { "OK (not found)": "Copy the check's ping URL again", "OK (rate limited)": "Wait for a minute" };
+  const [, step] = Object.entries(advice).find(([body]) => body === text) ?? [];
+  if (step) throw new DeliveryRejected(`${new URL(url).host} ignored the heartbeat, and responded "${text}". ${step}`);
 }
 
+/** Returns a 2xx response, whose body is unread. */
 async function sendRequest(
   { clock, httpClient }: Pick<DeliveryContext, "clock" | "httpClient">,
   url: string,
   init: RequestInit,
-): Promise<void> {
+): Promise<Response> {
   const { host } = new URL(url);
   // A POST is retried only if the target did not process it, to avoid duplicate alerts. The `stream` option makes
   // `fetch` return without waiting for the body, because a 2xx status already confirms delivery.
@@ -101,7 +113,7 @@ async function sendRequest(
     throw new Error(`${host} does not respond`);
   });
   const { ok, status, headers } = response;
-  if (ok) return void response.body?.cancel().catch(() => undefined);
+  if (ok) return response;
   const location = headers.get("location");
   if (status < 400 && location !== null && URL.canParse(location, url))
     throw new DeliveryRejected(
@@ -125,7 +137,13 @@ function ntfyRequest(
   const authorization = token === undefined ? basicAuth : `Bearer ${token}`;
   const [priority, tag] =
     status === "firing" ? (isHighSeverity ? [5, "rotating_light"] : [3, "warning"]) : [2, "white_check_mark"];
-  const payload = { topic: pathname.slice(1), title, message: truncate(body, ntfyMaxLength), priority, tags: [tag] };
+  const payload = {
+    topic: pathname.slice(1),
+    title,
+    message: truncateBytes(body, ntfyMaxBytes),
+    priority,
+    tags: [tag],
+  };
   return [origin, authorization === undefined ? {} : { authorization }, payload];
 }
 
