@@ -90,7 +90,7 @@ install_deb() {
   # apt reads the file as the user _apt.
   chmod a+rX "$scratch" "$package"
   apt-get update || echo "warning: cannot update all package lists; continuing with the lists that this host has" >&2
-  apt-get install --yes --no-remove -o DPkg::Lock::Timeout=300 "$package" || fail "apt-get cannot install $name; fix the problem above, and try again"
+  apt-get install --yes --install-recommends --no-remove -o DPkg::Lock::Timeout=300 "$package" || fail "apt-get cannot install $name; fix the problem above, and try again"
   [ -z "$tune" ] || wherry doctor --before-install --fix --yes || true
 }
 
