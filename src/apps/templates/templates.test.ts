@@ -1,6 +1,7 @@
 // biome-ignore-all lint/suspicious/noTemplateCurlyInString: they are Compose variables
 import { expect, test } from "bun:test";
 import { listAt } from "../../lib/record.ts";
+import { databaseVersionOf } from "../compose/template/database_version.ts";
 import { readWithPlaceholders } from "../deploy/generated_values.ts";
 import { readInput } from "../deploy/read/read.ts";
 import { toFileTree } from "../deploy/settings/definition.ts";
@@ -36,7 +37,9 @@ test.each(builtInTemplates.map((one) => [one.name, one] as const))(
     const { problem, notes, objects, ingresses, variables } = await convert(template);
     expect([problem, notes]).toEqual([undefined, []]);
     expect(ingresses.flatMap((one) => listAt(one, "spec", "rules"))).toMatchObject([{ host: "app.example.com" }]);
-    expect(JSON.stringify(objects)).not.toMatch(/LoadBalancer|hostPort|hostPath|:latest/);
+    expect(JSON.stringify(objects)).not.toMatch(/LoadBalancer|hostPort|hostPath|imagePullPolicy":"Always/);
+    const images = JSON.stringify(objects).match(/(?<="image":")[^"]+/g) ?? [];
+    for (const image of images) expect(image).toMatch(databaseVersionOf(image) ? /:\d+$/ : /:latest$/);
     for (const one of objects.filter(({ kind }) => kind === "Deployment"))
       expect(JSON.stringify(one)).toContain('"readinessProbe":{"exec"');
     const generated = Object.fromEntries(variables.flatMap(({ name, generate }) => (generate ? [[name, "x"]] : [])));

@@ -9,14 +9,19 @@ test("an app with an unsupported image gets a command that changes only that ima
       const findings = unsupportedImageFindings({ name: "a", namespace: "b" }, { files, settings: { variables } });
       return findings.map(({ command }) => command.replace("wherry deploy --name a -n b ", ""));
     });
-  const older = (text: string) =>
-    text.replace("press:7", "press:6").replace("-1.27}", "-1.25}").replace("-5}", "-4.1}");
+  const withTags = (wordpress: string, gitea: string, nodeRed: string) => (text: string) =>
+    text
+      .replace("press:latest", `press:${wordpress}`)
+      .replace("GITEA_VERSION:-latest", `GITEA_VERSION:-${gitea}`)
+      .replace("RED_VERSION:-latest", `RED_VERSION:-${nodeRed}`);
+  const older = withTags("6", "1.25", "4.1");
   expect(commands((text) => text)).toEqual([]);
   expect(commands(older)).toEqual([
     "--template wordpress --allow data:files",
-    "--saved-files -e GITEA_VERSION=1.27",
-    "--saved-files -e NODE_RED_VERSION=5",
+    "--saved-files -e GITEA_VERSION=latest",
+    "--saved-files -e NODE_RED_VERSION=latest",
   ]);
+  expect(commands(withTags("7", "1.27", "5"))).toEqual(["--saved-files -e GITEA_VERSION=latest"]);
   const edited = (text: string) => older(text).replace("mariadb:10", "mariadb:11");
-  expect(commands(edited, { GITEA_VERSION: "1.27", NODE_RED_VERSION: "5" })).toEqual(["wherry console"]);
+  expect(commands(edited, { GITEA_VERSION: "28", NODE_RED_VERSION: "latest" })).toEqual(["wherry console"]);
 });

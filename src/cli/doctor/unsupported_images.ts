@@ -6,7 +6,7 @@ import { builtInTemplates } from "../../apps/templates/catalog.ts";
 import { wherryCommand } from "../../health/diagnosis/command_text.ts";
 import type { Finding } from "../../health/diagnosis/finding.ts";
 
-/** By template, the tags of its first image that are no longer updated. */
+/** By template, the ended tags of its first image. Templates follow `latest`, so only older apps have one. */
 const endedTags = new Map(
   Object.entries({
     wordpress: {
@@ -14,8 +14,8 @@ const endedTags = new Map(
       risk: "anyone can run code on WordPress 6.9.4, the last version of that image (CVE-2026-63030). A new image does not update WordPress itself, whose code is in its volume: first update it on its page /wp-admin/update-core.php",
     },
     gitea: {
-      pattern: /^1\.(1?\d|2[0-6]|27\.0)\b/,
-      risk: "if it has a public repository, anyone can read Gitea's files (CVE-2026-59774). Take a backup first, because Gitea cannot return to an older version",
+      pattern: /^1\b/,
+      risk: "in 1.27, anyone who can push can take over an administrator's session (CVE-2026-96594). Before 1.27.1, a public repository lets anyone read Gitea's files (CVE-2026-59774). Take a backup first, because Gitea cannot return to an older version",
     },
     "node-red": { pattern: /^[1-4](\.\d+)?(-|$)/, risk: "holes in Node-RED and Node.js stay open" },
   }),

@@ -19,7 +19,11 @@ async function deploy(server: FreshServer, template: string) {
 export const templatesJourney: Journey = {
   name: "templates",
   domain: domainOf("gitea"),
-  images: { "gitea/gitea:1.27": "gitea:1.25.5", "postgres:15": "postgres:15", "nodered/node-red:5": "node-red:4.1" },
+  images: {
+    "gitea/gitea:latest": "gitea:1.25.5",
+    "postgres:15": "postgres:15",
+    "nodered/node-red:latest": "node-red:4.1",
+  },
   steps: {
     async Gitea(server) {
       const { visitor } = server;

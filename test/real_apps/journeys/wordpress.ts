@@ -68,7 +68,7 @@ async function checkSite(server: FreshServer): Promise<void> {
 export const wordpressJourney: Journey = {
   name: "wordpress-journey",
   domain,
-  images: { "wordpress:7": "wordpress:6", "mariadb:10": "mariadb:10" },
+  images: { "wordpress:latest": "wordpress:6", "mariadb:10": "mariadb:10" },
   steps: {
     "deploy the template, and set up nightly backups": (server) =>
       inConsole(server, async (page) => {

@@ -8,7 +8,7 @@ export const gitea = `# description: Git hosting with issues and pull requests, 
 
 services:
   gitea:
-    image: gitea/gitea:\${GITEA_VERSION:-1.27}
+    image: gitea/gitea:\${GITEA_VERSION:-latest}
     restart: unless-stopped
     depends_on:
       db:

@@ -7,7 +7,7 @@ export const nodeRed = `# description: An editor for flows that connect devices 
 
 services:
   node-red:
-    image: nodered/node-red:\${NODE_RED_VERSION:-5}
+    image: nodered/node-red:\${NODE_RED_VERSION:-latest}
     restart: unless-stopped
     environment:
       SERVICE_URL_NODERED_1880:

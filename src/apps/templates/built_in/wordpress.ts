@@ -8,7 +8,7 @@ export const wordpress = `# description: A website or blog, with MariaDB
 
 services:
   wordpress:
-    image: wordpress:7
+    image: wordpress:latest
     restart: unless-stopped
     depends_on:
       db:
