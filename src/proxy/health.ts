@@ -4,7 +4,7 @@ import { type Clock, rfc3339, withinTime } from "../env/clock.ts";
 import type { HttpHandler } from "../env/http.ts";
 import type { Node } from "../kinds/core/node.ts";
 import type { Observed } from "../kinds/kind.ts";
-import { parseProxyHeader } from "./dataplane/http/edge/proxy_header.ts";
+import { parseProxyHeader } from "../protocols/proxy/proxy_header.ts";
 
 export interface ProxyHealth {
   /** When the proxy last acknowledged its state. Undefined until it first does. */

@@ -1,12 +1,12 @@
 import { Buffer } from "node:buffer";
 import { clientKey } from "../../../../ingress/cidr.ts";
+import { parseProxyHeader } from "../../../../protocols/proxy/proxy_header.ts";
 import type { StreamEvents } from "../../relay/stream.ts";
 import type { Client, ClientConnection, ClientEvents, ClientRequest, PublicListener } from "../interfaces.ts";
 import { parseClientHello } from "../tls/client_hello.ts";
 import type { AcceptedWire } from "../transport/wire.ts";
 import type { BufferingConnection, Usage } from "./client_limits.ts";
 import type { ConnectionWithTimeouts, SharedListenerState } from "./edge.ts";
-import { parseProxyHeader } from "./proxy_header.ts";
 import { type ClientOrigin, canonicalAddress, originOf } from "./trusted_proxy.ts";
 
 /** The part of the listener that the HTTP/1.1 and HTTP/2 protocol handlers use. */

@@ -1,6 +1,6 @@
 /** Parses the header of HAProxy's PROXY protocol, versions 1 and 2. Does no I/O. */
 import { Buffer } from "node:buffer";
-import { formatIp, parseIp } from "../../../../lib/ip.ts";
+import { formatIp, parseIp } from "../../lib/ip.ts";
 
 export type ProxyHeader =
   | "incomplete"

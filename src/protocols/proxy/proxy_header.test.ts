@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { proxyProtocolHeader } from "../../relay/proxy_protocol.ts";
+import { proxyProtocolHeader } from "../../proxy/dataplane/relay/proxy_protocol.ts";
 import { parseProxyHeader } from "./proxy_header.ts";
 
 const parse = (text: string) => parseProxyHeader(Buffer.from(text, "latin1"));
