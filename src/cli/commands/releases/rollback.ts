@@ -2,6 +2,7 @@ import { Command } from "@commander-js/extra-typings";
 import type { DeployContext } from "../../../apps/deploy/context.ts";
 import { withoutKeptData } from "../../../apps/deploy/plan/service_outcomes.ts";
 import type { Preview } from "../../../apps/deploy/preview.ts";
+import type { DeploymentId } from "../../../apps/deploy/record/record.ts";
 import {
   planManualRollback,
   previewManualRollback,
@@ -9,6 +10,7 @@ import {
 } from "../../../apps/deploy/releases/manual_rollback.ts";
 import { findOwningSource } from "../../../apps/sources/owning_source.ts";
 import type { Cli } from "../../cli.ts";
+import { composeContext } from "../../compose/deployment.ts";
 import { localDirectories } from "../../compose/files.ts";
 import { allowOption, checkPreview, reportAllowedHazards, withAllowFlagHints } from "../../compose/hazards.ts";
 import { releasePortReservations } from "../../compose/port_reservations.ts";
@@ -40,9 +42,10 @@ export function define(cli: Cli) {
     )
     .action(async (app, number, flags) => {
       rejectEmptyNamespace(cli.flags);
-      const context = await sanitizingDeployContext(cli);
+      const record = await findApp(cli, app);
+      const context = await sanitizingDeployContext(cli, record.id.type);
       const request = {
-        record: await findApp(cli, app),
+        record,
         findSource: findOwningSource,
         number,
         runsJobs: flags.runJobs,
@@ -90,11 +93,11 @@ export function define(cli: Cli) {
  * Returns a deploy context that strips control characters from messages. Messages can quote stored release data, which
  * other users can edit.
  */
-async function sanitizingDeployContext(cli: Cli): Promise<DeployContext> {
-  const context = await deployContext(cli);
+async function sanitizingDeployContext(cli: Cli, type: DeploymentId["type"]): Promise<DeployContext> {
+  const context = await (type === "compose" ? composeContext(cli) : deployContext(cli));
   const report: DeployContext["report"] = (event) => {
     if (event.type !== "object") return context.report({ ...event, text: printableLines(event.text) });
-    return event.action === "unchanged" ? undefined : context.report(event);
+    return type !== "compose" && event.action === "unchanged" ? undefined : context.report(event);
   };
   return { ...context, report };
 }
