@@ -56,7 +56,7 @@ export interface Bundle {
   readonly domain?: string | undefined;
   /** The files and settings that the objects were made from. The release stores them. */
   readonly definition?: AppDefinition | undefined;
-  /** The settings of a `wherry deploy`. If its build fails, they are kept for the next one. */
+  /** The settings of a `wherry deploy`. If it fails, they are kept for the next one (settings/pending.ts). */
   readonly requestedSettings?: SavedSettings | undefined;
   /** The manager of this deployment, such as a Git source (default: a user who deploys manually). */
   readonly owner?: Owner | undefined;

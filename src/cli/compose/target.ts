@@ -47,8 +47,10 @@ export interface TargetProject {
 }
 
 export interface TargetWithFiles extends TargetProject {
-  /** True if the definition's settings include the flags of this command, and those of an earlier failed build. */
+  /** True if the definition's settings include the flags of this command, and those of an earlier failed deploy. */
   readonly hasNewSettings?: boolean | undefined;
+  /** The variables that those flags remove. */
+  readonly removedVariables?: readonly string[] | undefined;
   /** The numbers of `up --scale`, which override the files and the settings. */
   readonly replicas?: ReadonlyMap<string, number> | undefined;
   readonly definition: ProjectDefinition;

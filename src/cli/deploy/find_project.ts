@@ -6,13 +6,11 @@ import { composeFileNames } from "../../apps/compose/file_names.ts";
 import { normalisedProjectName } from "../../apps/compose/namespace.ts";
 import { findFork } from "../../apps/deploy/fork/find.ts";
 import { readRecord } from "../../apps/deploy/record/store.ts";
+import { differingFlags, findPendingSettings } from "../../apps/deploy/settings/pending.ts";
 import { appsDeployedFrom, readSettings } from "../../apps/deploy/settings/saved.ts";
 import type { SavedSettings } from "../../apps/deploy/settings/schema.ts";
 import { appKindOf, checkSettings } from "../../apps/deploy/settings/schema.ts";
-import {
-  findPendingSettings,
-  readDefinition as readSavedDefinition,
-} from "../../apps/deploy/settings/stored_definition.ts";
+import { readDefinition as readSavedDefinition } from "../../apps/deploy/settings/stored_definition.ts";
 import type { Cli } from "../cli.ts";
 import {
   checkedProjectName,
@@ -56,8 +54,9 @@ export async function findProject(
   const { api } = await cli.session();
   const target = await resolveTarget(cli, await readWithoutSettings(cli, request, detectedWithoutSettings));
   const fork = await findFork(api, target.namespace);
-  const pending = await findPendingSettings(api, target);
-  const saved = pending ?? (await readSettings(api, target));
+  const deployed = await readSettings(api, target);
+  const pending = request.dropsFailedFlags ? undefined : await findPendingSettings(api, target);
+  const saved = pending?.settings ?? deployed;
   if (request.name === undefined && !saved?.directories.includes(request.directory))
     await checkNameIsUnambiguous(cli, target, request.directory, saved, fork !== undefined);
   const hints = { ...filesToDeploy(saved, request), host: request.change.host ?? undefined };
@@ -80,13 +79,24 @@ export async function findProject(
   const reused = describeReusedSettings(settings, request).filter((flag) => !fork || !/^--(host|redirect) /.test(flag));
   if (reused.length > 0)
     await cli.warn(
-      printableLines(`Kept from the last deploy${pending ? ", whose build failed" : ""}: ${reused.join(", ")}`),
+      printableLines(`Kept from the last deploy${pending ? `, ${pending.fate}` : ""}: ${reused.join(", ")}`),
+    );
+  const changedNow = differingFlags(saved, settings);
+  const inherited = saved && deployed ? differingFlags(deployed, saved).filter((one) => !changedNow.includes(one)) : [];
+  if (inherited.length > 0)
+    await cli.warn(
+      printableLines(
+        `note: this deploy repeats the failed deploy's change of ${inherited.join(", ")}. If that was the mistake, add --drop-failed-flags`,
+      ),
     );
   for (const note of [...domainNotes, ...unsavedSettingNotes(saved, request.change)])
     await cli.warn(printableLines(note));
   for (const note of detected.notes) await cli.warn(`note: ${note}. To deploy other files, name them with -f`);
   if (projectSources !== undefined) await warnAboutOverriddenVariables(cli, projectSources, settings);
-  return withGeneratedValues(cli, { name, namespace, definition, hasNewSettings: true });
+  const removedVariables = Object.keys({ ...deployed?.variables, ...request.change.variables }).filter(
+    (variable) => !Object.hasOwn(settings.variables, variable),
+  );
+  return withGeneratedValues(cli, { name, namespace, definition, hasNewSettings: true, removedVariables });
 }
 
 async function readWithoutSettings(

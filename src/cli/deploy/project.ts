@@ -8,9 +8,12 @@ import { type Preview, withEdits } from "../../apps/deploy/preview.ts";
 import { unusedVariablesNotes } from "../../apps/deploy/read/convert.ts";
 import { isClosedByLabels } from "../../apps/deploy/record/exposure.ts";
 import { readRecord } from "../../apps/deploy/record/store.ts";
+import { RehearsalError } from "../../apps/deploy/rehearsal/rehearse.ts";
+import { keepRehearsedSettings } from "../../apps/deploy/settings/pending.ts";
 import { resolvePolicy } from "../../apps/deploy/updates/policy.ts";
 import { resourcePath } from "../../client/rest/api_connection.ts";
 import { findObject } from "../../client/rest/object.ts";
+import { describeError } from "../../env/log.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";
 import type { Cli } from "../cli.ts";
 import { buildInCluster } from "../compose/builds/cluster.ts";
@@ -83,6 +86,13 @@ export async function deployProject(
     policy: request.policy,
     images: { pulls: request.pull },
     onPreviewed: () => recordBuilds(api, target, builds, images),
+  }).catch(async (error: unknown) => {
+    const { settings } = target.definition;
+    if (error instanceof RehearsalError && error.failure !== undefined && settings !== undefined)
+      await keepRehearsedSettings(api, target, settings).catch((cause: unknown) =>
+        cli.warn(`note: the flags are not kept for the next deploy: ${describeError(cause)}`),
+      );
+    throw error;
   });
   return { name: target.name, result, variables: target.definition.settings?.variables };
 }
@@ -133,7 +143,7 @@ async function checkNothingIsDropped(cli: Cli, target: TargetWithFiles, request:
   const automatic = ["PORT", ...databases.map(([, { urlVariable }]) => urlVariable)];
   const lost = deployedVariables.filter(
     (variable) =>
-      !automatic.includes(variable) && !(variable in variables || variable in (request.change.variables ?? {})),
+      !automatic.includes(variable) && !(variable in variables || target.removedVariables?.includes(variable)),
   );
   if (lost.length > 0)
     throw wouldLoseError(

@@ -21,6 +21,8 @@ export interface DeployRequest {
   readonly files?: string[] | undefined;
   readonly change: SettingsChange;
   readonly hasEnvFile: boolean;
+  /** True to start from the running release's settings, even if a failed deploy has left others. */
+  readonly dropsFailedFlags?: boolean | undefined;
   /** True to run every build step again (--no-cache). */
   readonly noCache?: boolean | undefined;
   /** True to ask the registries for newer images (--pull). */

@@ -218,6 +218,13 @@ export function withChangedContent<T extends object>(secret: T, change: (content
   }
 }
 
+export const writePendingSettings = (api: RestClient, id: DeploymentId, number: number, settings: object) =>
+  retryOnConflict(async () => {
+    const stored = fieldOf(await findObject(api, pathOf(id, number)), "data");
+    const data = Object.assign({}, stored, { [pendingKey]: Buffer.from(JSON.stringify(settings)).toString("base64") });
+    await writeSecret(api, id, number, { data, containerLogs: [] });
+  });
+
 /** Returns undefined if the settings are missing or damaged. */
 export async function readPendingSettings(api: RestClient, id: DeploymentId, number: number): Promise<unknown> {
   const json = decodeSecretValue(await findObject(api, pathOf(id, number)), pendingKey).toString();

@@ -18,6 +18,7 @@ import type { PlanOptions } from "../plan/plan.ts";
 import { observe } from "../record/observe.ts";
 import type { DeploymentId } from "../record/record.ts";
 import { ignoreForbiddenOrNotFound, readRecord, writeRecord } from "../record/store.ts";
+import { settlePendingSettings } from "../settings/pending.ts";
 import { readDefinition } from "../settings/stored_definition.ts";
 import { interruptTrial, planTrial } from "../trial/open.ts";
 import type { Trial } from "../trial/rules.ts";
@@ -152,7 +153,8 @@ export class ReleaseRecorder {
     // were not recorded, the next rollback would choose the same release again instead of an older one.
     const staysOnSameRelease =
       restoredReleaseNumber === undefined || restoredReleaseNumber === (latest?.restores ?? latest?.number);
-    await this.#dropPendingSettings(id, previousReleases);
+    const wereOffered = this.#bundle.requestedSettings !== undefined;
+    await settlePendingSettings(this.#context, id, previousReleases, this.#origin, wereOffered);
     if (changesNothing && staysOnSameRelease && latest?.outcome === "deployed")
       return this.#updateDefinition(id, latest.number).catch(ignoreForbiddenOrNotFound);
     const snapshot = snapshotOf(this.#bundle, observed, this.#manifestFilter);
@@ -214,14 +216,6 @@ export class ReleaseRecorder {
     if (content === undefined || JSON.stringify(content.definition) === JSON.stringify(stored?.definition)) return;
     const logs = await readLogs(api, id, number);
     await writeContent(api, id, number, content, logs);
-  }
-
-  async #dropPendingSettings(id: DeploymentId, releases: readonly Release[]): Promise<void> {
-    const failed = releases.find(({ hasPendingSettings }) => hasPendingSettings);
-    if (failed === undefined) return;
-    await updateReleases(this.#context.api, id, (all) => all.map((one) => ({ ...one, hasPendingSettings: undefined })));
-    const text = `the flags of release ${failed.number}, whose build failed, are not applied. Give them again if you need them`;
-    if (this.#bundle.requestedSettings === undefined) await this.#context.report({ type: "note", text });
   }
 
   /** Edits in the console do not reach the user's directory, so a deploy of that directory undoes them. */

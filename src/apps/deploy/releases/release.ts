@@ -91,7 +91,7 @@ export const Release = z.object({
   outcome: z.enum(["unfinished", "deployed", "failed"]),
   /** True if an image build failed. Nothing was applied in that case. */
   isFailedBuild: z.optional(z.boolean()),
-  /** True if the failed build's Secret holds settings that the next `wherry deploy` starts from. */
+  /** True if the release's Secret holds settings for the next `wherry deploy`. See ../settings/pending.ts. */
   hasPendingSettings: z.optional(z.boolean()),
   /** The workloads, Services and routes that are still on trial. Only the current release has any. */
   onTrial: z.optional(TrialWorkloads),

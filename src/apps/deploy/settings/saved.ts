@@ -84,7 +84,11 @@ export async function withoutRolledBackSettings(
 async function settingsOfLastRelease(api: RestClient, project: ProjectRef): Promise<SavedSettings | undefined> {
   const id = { type: "compose", ...project } as const;
   const release = (await readReleases(api, id)).find(({ isSaved }) => isSaved);
-  const content = release && (await readContent(api, id, release.number));
+  return release && settingsOfRelease(api, project, release.number);
+}
+
+export async function settingsOfRelease(api: RestClient, project: ProjectRef, number: number) {
+  const content = await readContent(api, { ...project, type: "compose" }, number);
   return parseSettingsSecret(content?.objects.find(({ metadata }) => metadata.name === secretName(project.name)));
 }
 

@@ -1,4 +1,4 @@
-/** Reads an app's definition and pending settings from its releases, or from where earlier versions saved its files. */
+/** Reads an app's definition from its releases, or from where earlier versions saved its files. */
 import { z } from "zod";
 import { type RestClient, resourcePath } from "../../../client/rest/api_connection.ts";
 import { type AnyObject, findObject } from "../../../client/rest/object.ts";
@@ -11,12 +11,12 @@ import type { ObjectRef } from "../manifest.ts";
 import { limits } from "../read/input.ts";
 import type { DeploymentId } from "../record/record.ts";
 import { ignoreForbiddenOrNotFound } from "../record/store.ts";
-import { type ReleaseContent, readContent, readPendingSettings } from "../releases/content.ts";
+import { type ReleaseContent, readContent } from "../releases/content.ts";
 import { readReleases } from "../releases/ledger.ts";
 import { appliedReleases } from "../releases/release.ts";
 import { savedFilesSecretName, savedObjectsKey, savedRequestKey } from "../route/protocol.ts";
 import { AppDefinition } from "./definition.ts";
-import { AppSettings, SavedSettings, settingsOf } from "./schema.ts";
+import { AppSettings, settingsOf } from "./schema.ts";
 
 /** The fields of the deploy request that earlier versions saved. */
 const LegacyRequest = AppSettings.extend({
@@ -47,14 +47,6 @@ export async function readDefinition(api: RestClient, id: DeploymentId, { accept
   const definition = content && definitionIn(content);
   if (definition !== undefined || content?.definition === null || !acceptsOlderFiles) return definition;
   return definitionOfRequest(await readLegacyRequest(api, id));
-}
-
-/** Returns the settings of a deploy whose build failed, unless the app has been deployed since. */
-export async function findPendingSettings(api: RestClient, project: ProjectRef): Promise<SavedSettings | undefined> {
-  const id = { type: "compose", name: project.name, namespace: project.namespace } as const;
-  const failed = (await readReleases(api, id).catch(ignoreForbiddenOrNotFound))?.find((one) => one.hasPendingSettings);
-  const stored = failed && (await readPendingSettings(api, id, failed.number).catch(ignoreForbiddenOrNotFound));
-  return SavedSettings.safeParse(stored).data;
 }
 
 const findLegacySecret = (api: RestClient, { namespace, name }: ProjectRef) =>

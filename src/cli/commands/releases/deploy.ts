@@ -29,6 +29,7 @@ export function define(cli: Cli) {
     .option("--no-cache", "Run every build step again")
     .option("--remove-orphans", "Remove what is no longer in the files, except volumes")
     .addOption(allowOption)
+    .option("--drop-failed-flags", "Forget the flags of the last deploy if it failed (default: use them again)")
     .option("--skip-rehearsal", "Deploy without a rehearsal this once")
     .option("--no-auto-rollback", "Leave a release that fails in place")
     .option(
@@ -59,6 +60,7 @@ export function define(cli: Cli) {
         files: flags.file?.map((file) => posix.relative(directory, absolutePath(directory, file)) || "."),
         change: await settingsChangeOf(cli, flags),
         hasEnvFile: "envFile" in flags,
+        dropsFailedFlags: flags.dropFailedFlags,
         pull: flags.pull,
         noCache: !flags.cache,
         prunes: flags.removeOrphans,

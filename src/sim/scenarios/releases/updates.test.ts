@@ -102,6 +102,20 @@ scenario("a bad image is tried once, and the other services are still updated", 
   expect(await shop.mustRun("get rolebindings -n shop")).not.toContain("auto-update");
 });
 
+scenario("the flags of a failed rehearsal wait for the corrected deploy, and no update uses them", async (shop) => {
+  await install(shop);
+  const broken = { ...services, ...service("web", { image: webImage, command: "sim exit 1" }) };
+  const text = JSON.stringify({ name: "shop", services: broken, volumes: { data: {} } });
+  await shop.cluster.writeProjectFiles(projectDir, { "compose.yaml": text });
+  expect((await shop.run("deploy --rehearse -e BUCKET=invoices")).stderr).toContain("the rehearsal of shop has failed");
+  publish(shop, { web: 2 });
+  await nextCheck(shop);
+  expect([await running(shop), (await savedRequest(shop.cluster)).variables]).toEqual(["db 1, web 2", {}]);
+  await shop.cluster.writeProjectFiles(projectDir, files);
+  expect(await shop.mustRun("deploy")).toContain("whose rehearsal failed: the variable BUCKET");
+  expect((await savedRequest(shop.cluster)).variables).toEqual({ BUCKET: "invoices" });
+});
+
 scenario("an app is updated although its first deploy ended before its images were recorded", async (shop) => {
   publish(shop, { web: 1 });
   const web = service("web", { image: webImage, command: "sim listen 0.0.0.0:80 200", expose: [80] });
