@@ -1,3 +1,4 @@
+/** The steps that apply a bundle: approve a plan, convert volumes, and execute the plan under the lock. */
 import { readAnyList } from "../../client/rest/object.ts";
 import { describeError } from "../../env/log.ts";
 import { leaseKind } from "../../kinds/coordination/lease.ts";
@@ -7,42 +8,45 @@ import type { AnyKind } from "../../kinds/kind.ts";
 import { isAlreadyExists, isForbidden } from "../../kinds/meta/status_error.ts";
 import { hasFailoverMark } from "../../wherry_api/deploy/failover.ts";
 import { type Bundle, implicitNamespace } from "./bundle.ts";
-import { type DeployContext, DeployError, HazardError } from "./context.ts";
+import { type DeployContext, DeployError, type DeployEvent, HazardError } from "./context.ts";
 import type { CheckedPlan } from "./dry_run.ts";
-import { type ExecuteOptions, execute } from "./execute/execute.ts";
+import { type ExecuteOptions, Execution } from "./execute/execute.ts";
 import { convertVolumes, finishFailover } from "./execute/failover.ts";
 import { withLock } from "./execute/lock.ts";
 import { isLoadBalancerService, reportHostAndPortConflicts, reportOutcomes } from "./execute/outcome.ts";
 import { waitForOldPodsToStop } from "./execute/rollout.ts";
 import { reportStandbyObstacles } from "./execute/standby_notes.ts";
-import { fitToFork } from "./fork/fit_bundle.ts";
 import { storeValues } from "./generated_values.ts";
 import { keyOf, type Manifest, refOf, type Target } from "./manifest.ts";
 import { createObject, deleteObject } from "./objects.ts";
 import { usesRollingUpdate } from "./plan/rolling_updates.ts";
-import { checkBundle, type Preview, type PreviewOptions } from "./preview.ts";
+import { type BundlePlan, checkBundle, type Preview, type PreviewOptions } from "./preview.ts";
 import { type DeploymentRecord, recordLabel } from "./record/record.ts";
 import { isComposeWorkloadKind } from "./record/workloads.ts";
 import { type ReleaseOrigin, ReleaseRecorder } from "./releases/recorder.ts";
 import type { Trial } from "./trial/rules.ts";
 
-export interface ApplyBundleOptions extends PreviewOptions, Omit<ExecuteOptions, "onRecorded" | "beforePodsGo"> {
+export interface ApplyBundleOptions extends PreviewOptions, Omit<ExecuteOptions, "beforePodsGo"> {
   /**
    * Where the deploy came from. If set, the deploy is recorded in the release history. Unnamed sets of manifests have
    * no release history.
    */
   readonly release?: ReleaseOrigin | undefined;
-  /** Called with the number of the new release, before its first change. */
-  readonly onRelease?: ((release: number | undefined) => void) | undefined;
   /** Whether to wait until the rolling updates of Compose services have stopped their old pods. */
   readonly waitsForOldPodsToStop?: boolean | undefined;
-  /**
-   * Called after the first check has passed, before anything is written. The hook can still cause workloads to be
-   * re-created, because the `mustRecreate` callback is consulted again afterwards.
-   */
+  /** Gets the plan that will be applied, before the lock is taken. */
   readonly onPreviewed?: ((preview: Preview) => Promise<void>) | undefined;
-  /** Called after all checks have passed and the namespaces exist, before any other object is applied. */
+  /** Gets the plan under the lock, before the first change. It throws to prevent that. */
   readonly onChecked?: ((preview: Preview) => Promise<void>) | undefined;
+}
+
+/** A plan that has no problem, and the digest that its options ask for. */
+export interface ApprovedPlan extends BundlePlan {
+  /** As it was given. `inputs` has it as a fork gets it. */
+  readonly bundle: Bundle;
+  readonly options: ApplyBundleOptions;
+  /** What was reported while this deploy converted volumes. Undefined if it has converted none. */
+  readonly conversionEvents?: readonly DeployEvent[] | undefined;
 }
 
 export interface ApplyResult {
@@ -74,136 +78,190 @@ export interface ApplyResult {
  */
 export async function applyBundle(
   context: DeployContext,
-  given: Bundle,
+  bundle: Bundle,
   options: ApplyBundleOptions = {},
 ): Promise<ApplyResult> {
-  const bundle = await fitToFork(context.api, given);
-  if (options.release === undefined) return checkAndExecute(context, bundle, options, undefined);
-  const recorder = new ReleaseRecorder(context, bundle, options.release, options.only);
+  const plan = await convertPlannedVolumes(context, await approvePlan(context, bundle, options));
+  await options.onPreviewed?.(plan.preview);
+  return applyPlan(context, plan);
+}
+
+/** Plans, unless `earlier` is still valid. Throws as `requireApproved` does, and changes nothing. */
+export async function approvePlan(
+  context: DeployContext,
+  bundle: Bundle,
+  options: ApplyBundleOptions,
+  earlier?: BundlePlan,
+): Promise<ApprovedPlan> {
+  return { ...requireApproved(await checkBundle(context, bundle, options, earlier), options.digest), bundle, options };
+}
+
+/** Reads the cluster again, and plans again if it has changed. */
+export async function confirmPlan(context: DeployContext, plan: ApprovedPlan): Promise<BundlePlan> {
+  const { bundle, options } = plan;
+  return requireApproved(await checkBundle(context, bundle, options, plan, { alwaysObserves: true }), options.digest);
+}
+
+const maxConversions = 3;
+
+/** Converts the volumes that must be replicated before the apply, and returns the plan for the converted app. */
+export async function convertPlannedVolumes(context: DeployContext, approved: ApprovedPlan): Promise<ApprovedPlan> {
+  const conversionEvents: DeployEvent[] = [];
   const report: DeployContext["report"] = (event) => {
-    recorder.events.push(event);
+    conversionEvents.push(event);
     return context.report(event);
   };
+  let plan = approved;
+  for (let count = 0; plan.plan.failover?.conversions.length; count++) {
+    if (count === maxConversions) throw new DeployError('the volumes are still not replicated. Run "wherry doctor"');
+    for (const text of plan.preview.notes) if (!hasNote(conversionEvents, text)) await report({ type: "note", text });
+    await convertVolumes({ ...context, report }, plan.bundle.namespace, plan.plan.failover);
+    // The approved plan has passed its check, and the conversion has made its digest stale.
+    const next = await approvePlan(context, plan.bundle, { ...plan.options, digest: undefined }).catch((error) =>
+      failAfterConversion(context, error),
+    );
+    plan = { ...next, conversionEvents };
+  }
+  return plan;
+}
+
+const hasNote = (events: readonly DeployEvent[], text: string) =>
+  events.some((one) => one.type === "note" && one.text === text);
+
+async function failAfterConversion({ report }: DeployContext, error: unknown): Promise<never> {
+  await report({ type: "note", text: "the volumes are converted. To finish the deploy, run it again" });
+  throw error;
+}
+
+/** Gets the number of the new release, before its first change. */
+type OnRelease = (release: number | undefined) => void;
+
+/** Applies the plan as a release. Throws DeployError, and changes nothing, if the check under the lock fails. */
+export async function applyPlan(given: DeployContext, plan: ApprovedPlan, onRelease?: OnRelease): Promise<ApplyResult> {
+  const { options, conversionEvents = [] } = plan;
+  const recorder = options.release && new ReleaseRecorder(given, plan.inputs.bundle, options.release, options.only);
+  recorder?.events.push(...conversionEvents);
+  const recording: DeployContext = {
+    ...given,
+    report: (event) => {
+      if (event.type === "note" && hasNote(conversionEvents, event.text)) return;
+      recorder?.events.push(event);
+      return given.report(event);
+    },
+  };
+  const { context, errors } = withErrorCollection(recording);
+  // These errors do not fail the release.
+  const untouched = withErrorCollection(recording);
   try {
-    const result = await checkAndExecute({ ...context, report }, bundle, options, recorder);
-    return {
-      ...result,
-      trial: recorder.trial,
-      release: await recorder.finish(result.isComplete ? "deployed" : "failed"),
-    };
+    const { checked, preview, record } = await withConfirmedPlan(context, plan, (locked, confirmed) =>
+      executePlan(locked, plan, confirmed, recorder, onRelease),
+    );
+    const manifests = manifestsOf(checked);
+    if (errors.length === 0) await reportFailures(context, untouched.context, checked, recorder?.trial);
+    const hasConversionFailed =
+      errors.length === 0 &&
+      checked.isComposeProject &&
+      manifests.some(({ object }) => hasFailoverMark(object)) &&
+      !(await finishFailover(untouched.context, plan.inputs.bundle, plan.plan.failover, manifests));
+    if (errors.length === 0) await reportStandbyObstacles(context, checked.observed, lastOfEach(manifests));
+    if (errors.length === 0 && checked.isComposeProject && options.waitsForOldPodsToStop)
+      await Promise.all(
+        lastOfEach(manifests).flatMap((one) => (usesRollingUpdate(one) ? waitForOldPodsToStop(context, one) : [])),
+      );
+    const allErrors = [...errors, ...untouched.errors];
+    const [isOk, isComplete, trial] = [allErrors.length === 0, errors.length === 0, recorder?.trial];
+    const release = await recorder?.finish(isComplete ? "deployed" : "failed");
+    return { isOk, isComplete, hasConversionFailed, errors: allErrors, preview, record, trial, release };
   } catch (error) {
-    recorder.events.push({ type: "error", text: describeError(error) });
-    await recorder.finish("unfinished");
+    recorder?.events.push({ type: "error", text: describeError(error) });
+    await recorder?.finish("unfinished");
+    if (plan.conversionEvents !== undefined) return failAfterConversion(given, error);
     throw error;
   }
 }
 
-async function checkAndExecute(
-  baseContext: DeployContext,
-  bundle: Bundle,
-  options: ApplyBundleOptions,
-  recorder: ReleaseRecorder | undefined,
-  conversionsLeft = 3,
-): Promise<ApplyResult> {
-  const { context, errors } = withErrorCollection(baseContext);
-  const firstCheck = requireApproved(await checkBundle(context, bundle, options), options.digest);
-  const { failover } = firstCheck.plan;
-  if (failover !== undefined && failover.conversions.length > 0) {
-    if (conversionsLeft === 0) throw new DeployError('the volumes are still not replicated. Run "wherry doctor"');
-    const { notes } = firstCheck.preview;
-    for (const text of notes) await context.report({ type: "note", text });
-    await convertVolumes(context, bundle.namespace, failover);
-    const report: DeployContext["report"] = (event) =>
-      event.type === "note" && notes.includes(event.text) ? undefined : baseContext.report(event);
-    // The approved plan has passed its check, and the conversion has made its digest stale.
-    const approved = { ...options, digest: undefined };
-    try {
-      return await checkAndExecute({ ...baseContext, report }, bundle, approved, recorder, conversionsLeft - 1);
-    } catch (error) {
-      await context.report({ type: "note", text: "the volumes are converted. To finish the deploy, run it again" });
-      throw error;
-    }
-  }
-  await options.onPreviewed?.(firstCheck.preview);
-  const executePlan = async (
-    lockedContext: DeployContext,
-    checked: CheckedPlan,
-    createdNamespaces: readonly Manifest[],
-  ) => {
-    const preview = withCreatedNamespaces(checked.preview, firstCheck.preview, createdNamespaces);
-    for (const text of preview.notes) await context.report({ type: "note", text });
-    const { namespace, project, projectName: name = project, generated = {} } = bundle;
-    if (name !== undefined) await storeValues(lockedContext.api, { namespace, name }, generated);
-    await options.onChecked?.(preview);
-    const isCreated = (key: string) => createdNamespaces.some((one) => keyOf(refOf(one)) === key);
-    for (const one of createdNamespaces)
-      await context.report({ type: "object", object: refOf(one), action: "created" });
-    const report: DeployContext["report"] = (event) =>
-      event.type === "object" && isCreated(keyOf(event.object)) ? undefined : context.report(event);
-    const onRecorded = async () => {
-      if (await recorder?.start(checked)) options.onRelease?.(recorder?.trial?.release);
-    };
-    const beforePodsGo = async (workload: Target) => recorder?.keepLogsOf(checked, workload);
-    const record = await execute({ ...lockedContext, report }, checked, { ...options, onRecorded, beforePodsGo });
-    // Make sure that the release recorder has started. `execute` normally starts it through `onRecorded`, but not if an
-    // image pull fails or nothing changes.
-    await onRecorded();
-    return { checked, preview, record };
-  };
-  const { checked, preview, record } =
-    firstCheck.isNoOp && !(await needsRecreation(firstCheck, options))
-      ? await executePlan(context, firstCheck, [])
-      : await withNamespaces(context, bundle, firstCheck.preview, (createdNamespaces, keepNamespaces) =>
-          withLock(context, firstCheck.plan.record?.id, async (lockedContext) => {
-            // The bundle usually needs a second check. Another deploy may have changed the cluster while this deploy
-            // waited for the lock. Also, admission policies could not evaluate objects whose namespace did not exist
-            // yet.
-            const canSkipRecheck =
-              firstCheck.plan.record === undefined && createdNamespaces.length === 0 && !options.onPreviewed;
-            const finalCheck = canSkipRecheck
-              ? firstCheck
-              : requireApproved(await checkBundle(lockedContext, bundle, options), options.digest);
-            keepNamespaces();
-            return executePlan(lockedContext, finalCheck, createdNamespaces);
-          }),
-        );
-  // These errors do not fail the release.
-  const untouched = withErrorCollection(baseContext);
-  let hasConversionFailed = false;
-  if (errors.length === 0) {
-    const isComposeProject = bundle.project !== undefined;
-    const changedKeys = [...checked.decisions].flatMap(([step, { action }]) =>
-      step.type === "apply" && action !== "unchanged" ? keyOf(refOf(step.manifest)) : [],
-    );
-    // A plan can apply an object twice, so use each object's last manifest. Skip a Compose project's LoadBalancer
-    // Services, because `reportOutcomes` checks them.
-    const lastManifestByKey = new Map(manifestsOf(checked).map((one) => [keyOf(refOf(one)), one]));
-    const objectsToCheckForConflicts = [...lastManifestByKey.values()].filter(
-      (one) => !(isComposeProject && isLoadBalancerService(one)),
-    );
-    const ownKeys = [...changedKeys, ...(recorder?.trial?.workloads ?? []).map(keyOf)];
-    const isOwn = (one: Manifest) => !isComposeWorkloadKind(one.kind) || ownKeys.includes(keyOf(refOf(one)));
-    const started = isComposeProject ? manifestsOf(checked) : [];
-    await Promise.all([
-      reportOutcomes(context, started.filter(isOwn)),
-      reportOutcomes(
-        untouched.context,
-        started.filter((one) => !isOwn(one)),
-      ),
-      reportHostAndPortConflicts(context, objectsToCheckForConflicts, (one) => changedKeys.includes(keyOf(refOf(one)))),
-    ]);
-    if (errors.length === 0 && started.some(({ object }) => hasFailoverMark(object)))
-      hasConversionFailed = !(await finishFailover(untouched.context, bundle, failover, started));
-    if (errors.length === 0) await reportStandbyObstacles(context, checked.observed, [...lastManifestByKey.values()]);
-    if (isComposeProject && options.waitsForOldPodsToStop && errors.length === 0)
-      await Promise.all(
-        [...lastManifestByKey.values()].filter(usesRollingUpdate).map((one) => waitForOldPodsToStop(context, one)),
-      );
-  }
-  const allErrors = [...errors, ...untouched.errors];
-  const [isOk, isComplete] = [allErrors.length === 0, errors.length === 0];
-  return { isOk, isComplete, hasConversionFailed, errors: allErrors, preview, record };
+interface Confirmed {
+  readonly checked: CheckedPlan;
+  readonly createdNamespaces: readonly Manifest[];
 }
+
+/** If the plan writes anything, creates its namespaces, takes the lock and confirms the plan before it runs `work`. */
+function withConfirmedPlan<T>(
+  context: DeployContext,
+  plan: ApprovedPlan,
+  work: (context: DeployContext, confirmed: Confirmed) => Promise<T>,
+): Promise<T> {
+  if (plan.isNoOp) return work(context, { checked: plan, createdNamespaces: [] });
+  return withNamespaces(context, plan.inputs.bundle, plan.preview, (createdNamespaces, keepNamespaces) =>
+    withLock(context, plan.plan.record?.id, async (locked) => {
+      let checked: CheckedPlan = plan;
+      // Admission policies could not evaluate the objects whose namespace did not exist.
+      if (createdNamespaces.length > 0) checked = await approvePlan(locked, plan.bundle, plan.options);
+      // Another deploy may have run since the plan was made. Unnamed manifests have no lock that would prevent that.
+      else if (plan.plan.record !== undefined || plan.options.onPreviewed) checked = await confirmPlan(locked, plan);
+      keepNamespaces();
+      return work(locked, { checked, createdNamespaces });
+    }),
+  );
+}
+
+async function executePlan(
+  context: DeployContext,
+  { inputs: { bundle }, options, preview: firstPreview }: ApprovedPlan,
+  { checked, createdNamespaces }: Confirmed,
+  recorder: ReleaseRecorder | undefined,
+  onRelease: OnRelease | undefined,
+) {
+  const preview = withCreatedNamespaces(checked.preview, firstPreview, createdNamespaces);
+  const { namespace, project, projectName: name = project, generated = {} } = bundle;
+  const createdKeys = createdNamespaces.map((one) => keyOf(refOf(one)));
+  const report: DeployContext["report"] = (event) =>
+    event.type === "object" && createdKeys.includes(keyOf(event.object)) ? undefined : context.report(event);
+  const beforePodsGo = async (workload: Target) => recorder?.keepLogsOf(checked, workload);
+  const execution = new Execution({ ...context, report }, checked, { ...options, beforePodsGo });
+  const startRelease = async () => (await recorder?.start(checked)) && onRelease?.(recorder?.trial?.release);
+
+  for (const text of preview.notes) await context.report({ type: "note", text });
+  if (name !== undefined) await storeValues(context.api, { namespace, name }, generated);
+  await options.onChecked?.(preview);
+  for (const one of createdNamespaces) await context.report({ type: "object", object: refOf(one), action: "created" });
+  await execution.prepare();
+  if (!checked.isNoOp) await startRelease();
+  const record = await execution.run();
+  // A release needs the record, which a deploy without changes writes only at its end.
+  if (checked.isNoOp) await startRelease();
+  return { checked, preview, record };
+}
+
+/** Reports taken hosts and ports, and the services that do not start. `untouched` gets those of other releases. */
+async function reportFailures(
+  context: DeployContext,
+  untouched: DeployContext,
+  checked: CheckedPlan,
+  trial: Trial | undefined,
+): Promise<void> {
+  const changedKeys = [...checked.decisions].flatMap(([step, { action }]) =>
+    step.type === "apply" && action !== "unchanged" ? keyOf(refOf(step.manifest)) : [],
+  );
+  const ownKeys = [...changedKeys, ...(trial?.workloads ?? []).map(keyOf)];
+  const isOwn = (one: Manifest) => !isComposeWorkloadKind(one.kind) || ownKeys.includes(keyOf(refOf(one)));
+  const started = checked.isComposeProject ? manifestsOf(checked) : [];
+  const others = started.filter((one) => !isOwn(one));
+  // `reportOutcomes` checks a Compose project's LoadBalancer Services.
+  const mayConflict = lastOfEach(manifestsOf(checked)).filter(
+    (one) => !(checked.isComposeProject && isLoadBalancerService(one)),
+  );
+  await Promise.all([
+    reportOutcomes(context, started.filter(isOwn)),
+    reportOutcomes(untouched, others),
+    reportHostAndPortConflicts(context, mayConflict, (one) => changedKeys.includes(keyOf(refOf(one)))),
+  ]);
+}
+
+/** A plan can apply an object twice. */
+const lastOfEach = (manifests: readonly Manifest[]) => [
+  ...new Map(manifests.map((one) => [keyOf(refOf(one)), one])).values(),
+];
 
 /** Wraps the context so that the text of each reported error is also collected in `errors`. */
 export function withErrorCollection(baseContext: DeployContext): { context: DeployContext; errors: readonly string[] } {
@@ -219,7 +277,7 @@ export function withErrorCollection(baseContext: DeployContext): { context: Depl
  * Returns the plan unchanged. Throws DeployError if the plan has problems, or if it differs from the previewed plan
  * that `digest` identifies.
  */
-export function requireApproved(checked: CheckedPlan, digest: string | undefined): CheckedPlan {
+export function requireApproved<Plan extends CheckedPlan>(checked: Plan, digest: string | undefined): Plan {
   const { preview, unconfirmed } = checked;
   const { problems } = preview;
   if (problems.length > 0) {
@@ -233,12 +291,6 @@ export function requireApproved(checked: CheckedPlan, digest: string | undefined
 
 const manifestsOf = ({ plan }: CheckedPlan) =>
   plan.steps.flatMap((step) => (step.type === "apply" ? step.manifest : []));
-
-async function needsRecreation(checked: CheckedPlan, { mustRecreate }: PreviewOptions): Promise<boolean> {
-  for (const manifest of manifestsOf(checked).filter(({ kind }) => isComposeWorkloadKind(kind)))
-    if (await mustRecreate?.(manifest)) return true;
-  return false;
-}
 
 /**
  * Returns `finalPreview` with `createdNamespaces` shown as new. These namespaces already existed when `finalPreview`

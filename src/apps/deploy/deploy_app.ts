@@ -1,16 +1,24 @@
 /** The one deploy sequence. `wherry deploy`, the Compose commands, the console and Git sources all run it. */
 import { ComposeError } from "../compose/compose_error.ts";
-import { type ApplyBundleOptions, type ApplyResult, applyBundle, requireApproved } from "./apply.ts";
+import {
+  type ApplyBundleOptions,
+  type ApplyResult,
+  type ApprovedPlan,
+  applyPlan,
+  approvePlan,
+  confirmPlan,
+  convertPlannedVolumes,
+  requireApproved,
+} from "./apply.ts";
 import { ServiceBuildFailed } from "./builds/build_services.ts";
 import type { Bundle } from "./bundle.ts";
 import type { DeployContext, DeployEvent } from "./context.ts";
 import { LockExpiredError } from "./execute/lock.ts";
 import { isStopped } from "./execute/stopped.ts";
-import { fitToFork } from "./fork/fit_bundle.ts";
 import { type ImageOptions, resolveImages } from "./images/resolve.ts";
 import { keyOf, type ObjectRef, refOf } from "./manifest.ts";
 import { deploymentIdOf } from "./plan/comparison.ts";
-import { checkBundle, type Preview, preview } from "./preview.ts";
+import { type BundlePlan, checkBundle, type Preview } from "./preview.ts";
 import { readinessOf } from "./readiness/judge.ts";
 import { readWorkloads } from "./readiness/workloads.ts";
 import { requireNoDataRollback } from "./record/marks.ts";
@@ -34,6 +42,8 @@ export interface App {
   /** The objects, with placeholders or the current images for the services that must be built. */
   readonly bundle: Bundle;
   readonly options: ApplyBundleOptions & { readonly release: ReleaseOrigin };
+  /** A plan that the entry point has made already. It is used while it is valid. */
+  readonly plan?: BundlePlan | undefined;
   /** Gets the plan before anything is built or changed, and throws to reject it. */
   readonly review?: ((plan: Preview) => Promise<void>) | undefined;
   /** Pulls and builds the images. Undefined if there is nothing to do. */
@@ -57,29 +67,94 @@ export interface DeployResult extends ApplyResult {
 
 /** Throws, and changes no workload, if the plan is rejected, or a build or a rehearsal fails. */
 export async function deployApp(context: DeployContext, app: App): Promise<DeployResult> {
-  const id = deploymentIdOf(app.bundle);
-  let policy = await resolvePolicy(context, app.bundle, app.policy);
-  if (id !== undefined) await requireNoDataRollback(context, id, app.options.allow);
-  if (app.review !== undefined || app.build !== undefined) await plan(context, app);
-  const {
-    bundle: built,
-    options,
-    undoCommand,
-  } = await build(context, app)
-    .then(async (ready) => {
-      if (!policy.rehearses && ready.bundle.withMovedTag?.length)
-        policy = await resolvePolicy(context, ready.bundle, app.policy);
-      return rehearseIfOn(context, ready, policy);
-    })
-    .catch(async (error: unknown) => {
-      // The owner fixes the app and deploys again, perhaps without the flag.
-      const isAppsFault =
-        error instanceof ServiceBuildFailed || (error instanceof RehearsalError && error.failure !== undefined);
-      if (isAppsFault) await policy.save();
-      throw error;
-    });
-  const bundle = await fitToFork(context.api, built);
-  const trial = prepareTrial(app, bundle);
+  const policy = await resolvePolicy(context, app.bundle, app.policy);
+  const reviewed = await planFiles(context, app);
+  await app.review?.(reviewed.preview);
+  const built = await build(context, app, policy);
+  const resolved = await resolveImages(context, built.bundle, built.options, app.images);
+  const planned = await planWithImages(context, reviewed, resolved);
+  const rehearsed = await rehearseIfOn(context, app, planned, policy);
+  const converted = await convertPlannedVolumes(context, rehearsed.plan);
+  await app.options.onPreviewed?.(converted.preview);
+  const trial = prepareTrial(app, converted.inputs.bundle);
+  try {
+    const { result, applied } = await apply(context, app, converted, trial.start);
+    await policy.save();
+    const verdict = await trial.conclude(result);
+    const conclusion = await withUnreplaced(context, deploymentIdOf(app.bundle), verdict, result, applied);
+    return { ...result, bundle: converted.inputs.bundle, conclusion: withUndo(conclusion, rehearsed.undoCommand) };
+  } finally {
+    trial.detach();
+  }
+}
+
+/** Plans before anything is built or pulled. */
+async function planFiles(context: DeployContext, { bundle, options, plan }: App): Promise<ApprovedPlan> {
+  const id = deploymentIdOf(bundle);
+  if (id !== undefined) await requireNoDataRollback(context, id, options.allow);
+  return approvePlan(context, bundle, options, plan);
+}
+
+async function build(context: DeployContext, app: App, policy: Policy): Promise<Pick<App, "bundle" | "options">> {
+  const { bundle, options } = app;
+  const built = await app.build?.().catch(async (error: unknown) => {
+    // A mistyped path has built nothing, and must not be kept as a pending setting.
+    if (error instanceof ServiceBuildFailed && !["Superseded", "InvalidContext"].includes(error.failure.reason))
+      await recordFailedBuild(context, bundle, { ...options.release, buildLog: error.log });
+    // The built image may lack something, such as a port. The corrected command then needs the other settings too.
+    else if (error instanceof ComposeError)
+      await recordFailedBuild(context, bundle, { ...options.release, buildLog: `${error.message}\n` });
+    // The owner fixes the app and deploys again, perhaps without the flag.
+    if (error instanceof ServiceBuildFailed) await policy.save();
+    throw error;
+  });
+  if (built === undefined) return { bundle, options };
+  return { bundle: built.bundle, options: { ...options, release: { ...options.release, buildLog: built.buildLog } } };
+}
+
+/** Keeps the reviewed plan if the build and the tags have changed nothing. */
+async function planWithImages(
+  context: DeployContext,
+  reviewed: ApprovedPlan,
+  { bundle, options }: Pick<App, "bundle" | "options">,
+): Promise<ApprovedPlan> {
+  const checked = await checkBundle(context, bundle, options, reviewed);
+  // The user has approved a plan with placeholders and tags. A change in the cluster before the next line fails that
+  // check, and a later one makes the new digest stale, so none goes unnoticed.
+  if (options.digest !== undefined && options.digest !== checked.preview.digest) await confirmPlan(context, reviewed);
+  const digest = options.digest && checked.preview.digest;
+  return { ...requireApproved(checked, digest), bundle, options: { ...options, digest } };
+}
+
+async function rehearseIfOn(
+  context: DeployContext,
+  app: App,
+  plan: ApprovedPlan,
+  policy: Policy,
+): Promise<{ readonly plan: ApprovedPlan; readonly undoCommand?: string | undefined }> {
+  const { bundle, options } = plan;
+  const id = deploymentIdOf(bundle);
+  const { rehearses, allowEgress, notes } =
+    !policy.rehearses && bundle.withMovedTag?.length ? await resolvePolicy(context, bundle, app.policy) : policy;
+  if (!rehearses || id === undefined) {
+    if (notes.length === 0) return { plan };
+    return { plan: await approvePlan(context, { ...bundle, notes: [...bundle.notes, ...notes] }, options) };
+  }
+  const rehearsed = await rehearse(context, id, plan, allowEgress).catch(async (error: unknown) => {
+    // The app is at fault, as after a failed build.
+    if (error instanceof RehearsalError && error.failure !== undefined) await policy.save();
+    throw error;
+  });
+  if (rehearsed === undefined) return { plan };
+  const { backup, backupOf, undoCommand, requireCurrent } = rehearsed;
+  const onChecked = (checked: Preview) => requireCurrent().then(() => options.onChecked?.(checked));
+  const release = options.release && { ...options.release, backup, backupOf };
+  // A rehearsal takes minutes.
+  return { plan: await approvePlan(context, bundle, { ...options, onChecked, release }), undoCommand };
+}
+
+/** Applies the plan, and once more if the command has stalled for so long that its lock has expired. */
+async function apply(context: DeployContext, app: App, plan: ApprovedPlan, startTrial: (release?: number) => void) {
   const applied: ObjectEvent[] = [];
   const report: DeployContext["report"] = (event) => {
     if (event.type === "object") applied.push(event);
@@ -87,25 +162,19 @@ export async function deployApp(context: DeployContext, app: App): Promise<Deplo
     const isRepeated = event.type === "error" && event.isFailedJob && app.trial !== undefined;
     return context.report(isRepeated ? { type: "progress", text: event.text } : event);
   };
-  try {
-    const apply = (signal = context.signal, given = options): Promise<ApplyResult> =>
-      applyBundle({ ...context, report, signal }, bundle, { ...given, onRelease: trial.start }).catch(
-        async (error: unknown) => {
-          if (!(error instanceof LockExpiredError)) throw error;
-          await context.report({ type: "progress", text: `${error.message}. Repeating the deploy` });
-          // The first attempt has passed these checks, and they would reject its own changes.
-          return apply(signal, { ...options, digest: undefined, onChecked: undefined });
-        },
-      );
-    const result = await (app.attach?.(apply) ?? apply());
-    await policy.save();
-    const conclusion = await withUnreplaced(context, id, await trial.conclude(result), result, applied);
-    const canUndo = conclusion?.outcome === "failed" && undoCommand !== undefined;
-    return { ...result, bundle, conclusion: canUndo ? { ...conclusion, undoCommand } : conclusion };
-  } finally {
-    trial.detach();
-  }
+  const attempt = (signal = context.signal, current = plan): Promise<ApplyResult> =>
+    applyPlan({ ...context, report, signal }, current, startTrial).catch(async (error: unknown) => {
+      if (!(error instanceof LockExpiredError)) throw error;
+      await context.report({ type: "progress", text: `${error.message}. Repeating the deploy` });
+      // The first attempt has passed these checks, and they would reject its own changes.
+      const options = { ...plan.options, digest: undefined, onChecked: undefined };
+      return attempt(signal, await approvePlan({ ...context, signal }, plan.bundle, options));
+    });
+  return { result: await (app.attach?.(attempt) ?? attempt()), applied };
 }
+
+const withUndo = (conclusion: Conclusion | undefined, undoCommand: string | undefined) =>
+  conclusion?.outcome === "failed" && undoCommand !== undefined ? { ...conclusion, undoCommand } : conclusion;
 
 type ObjectEvent = Extract<DeployEvent, { readonly type: "object" }>;
 
@@ -140,54 +209,6 @@ async function withUnreplaced(
   const isOnlyPrevious =
     unreplaced.length > 0 && applied.every(({ object, action }) => !isService(object) || action === "unchanged");
   return { ...conclusion, unreplaced, starting, ...(isOnlyPrevious && { noRollbackReason: undefined }) };
-}
-
-async function plan(context: DeployContext, { bundle, options, review }: App): Promise<void> {
-  const checked = requireApproved(await checkBundle(context, bundle, options), options.digest);
-  await review?.(checked.preview);
-}
-
-/** Builds the images, and resolves the tags. */
-async function build(context: DeployContext, app: App): Promise<Pick<App, "bundle" | "options">> {
-  const { bundle, options } = app;
-  const built = await app.build?.().catch(async (error: unknown) => {
-    // A mistyped path has built nothing, and must not be kept as a pending setting.
-    if (error instanceof ServiceBuildFailed && !["Superseded", "InvalidContext"].includes(error.failure.reason))
-      await recordFailedBuild(context, bundle, { ...options.release, buildLog: error.log });
-    // The built image may lack something, such as a port. The corrected command then needs the other settings too.
-    else if (error instanceof ComposeError)
-      await recordFailedBuild(context, bundle, { ...options.release, buildLog: `${error.message}\n` });
-    throw error;
-  });
-  const release = built ? { ...options.release, buildLog: built.buildLog } : options.release;
-  let planned = (app.review ?? app.build) && Promise.resolve();
-  const beforePull = () => (planned ??= plan(context, app));
-  const ready = await resolveImages(
-    context,
-    built?.bundle ?? bundle,
-    { ...options, release },
-    { ...app.images, beforePull },
-  );
-  if (options.digest === undefined) return ready;
-  // The user has approved a plan with placeholders and tags. A change in the cluster before the second line fails that
-  // check, and a later one makes the new digest stale, so none goes unnoticed.
-  const { digest } = await preview(context, ready.bundle, ready.options);
-  requireApproved(await checkBundle(context, bundle, options), options.digest);
-  return { bundle: ready.bundle, options: { ...ready.options, digest } };
-}
-
-async function rehearseIfOn(
-  context: DeployContext,
-  { bundle, options }: Pick<App, "bundle" | "options">,
-  { rehearses, allowEgress, notes }: Policy,
-): Promise<Pick<App, "bundle" | "options"> & { readonly undoCommand?: string | undefined }> {
-  const id = deploymentIdOf(bundle);
-  if (!rehearses || id === undefined) return { bundle: { ...bundle, notes: [...bundle.notes, ...notes] }, options };
-  const rehearsed = await rehearse(context, id, bundle, options, allowEgress);
-  if (rehearsed === undefined) return { bundle, options };
-  const { backup, backupOf, undoCommand, requireCurrent } = rehearsed;
-  const onChecked = (checked: Preview) => requireCurrent().then(() => options.onChecked?.(checked));
-  return { bundle, undoCommand, options: { ...options, onChecked, release: { ...options.release, backup, backupOf } } };
 }
 
 /** The trial starts before the release's first change, so that it is decided even if the caller is gone by then. */

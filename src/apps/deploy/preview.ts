@@ -3,6 +3,7 @@
  * runs.
  */
 
+import { isDeepStrictEqual } from "node:util";
 import type { RestClient } from "../../client/rest/api_connection.ts";
 import type { Bundle } from "./bundle.ts";
 import type { DeployContext } from "./context.ts";
@@ -13,6 +14,7 @@ import { fitToFork } from "./fork/fit_bundle.ts";
 import { deploymentIdOf } from "./plan/comparison.ts";
 import { planDeploy } from "./plan/deploy.ts";
 import type { ClusterSnapshot } from "./plan/plan.ts";
+import { areSameInputs, inputsOf, type PlanInputs } from "./plan_inputs.ts";
 import type { Preview, PreviewOptions } from "./preview_types.ts";
 import { observe } from "./record/observe.ts";
 import { editsOf } from "./settings/edits.ts";
@@ -35,30 +37,66 @@ export async function withEdits(api: RestClient, bundle: Bundle, result: Preview
   return current && definition ? { ...result, edits: editsOf(current, definition) } : result;
 }
 
+/** A checked plan, with what it was computed from. */
+export interface BundlePlan extends CheckedPlan {
+  readonly inputs: PlanInputs;
+  /** When the cluster was read for the dry runs, on the monotonic clock. */
+  readonly checkedAtMs: number;
+}
+
+/** Dry runs also depend on what no snapshot has, such as rights and quotas. So a plan is computed again after this. */
+const maxPlanAgeMs = 10_000;
+
+/**
+ * Plans and dry-runs. Returns `earlier` instead if it is recent, and the bundle, the options and the cluster are as they
+ * were. The cluster is not read for that if `earlier` writes, because such a plan is checked again under the lock.
+ */
 export async function checkBundle(
   context: DeployContext,
   given: Bundle,
   options: PreviewOptions,
-): Promise<CheckedPlan> {
+  earlier?: BundlePlan,
+  { alwaysObserves = false } = {},
+): Promise<BundlePlan> {
+  const checkedAtMs = context.clock.monotonicMs();
   const bundle = await fitToFork(context.api, given);
-  const inCluster = await observe(context.api, bundle, options);
-  const isNew =
-    bundle.manifests.some(({ namespace }) => namespace === bundle.namespace) &&
-    !inCluster.objects.some(({ namespace }) => namespace === bundle.namespace);
-  const observed = {
-    ...inCluster,
-    endedFork: isNew ? await findEndedFork(context.api, bundle.namespace, context.clock.now()) : undefined,
-    hostPathHasFiles: await inspectChangedHostPaths(context, bundle, inCluster),
-    hostFirewall: await context.hostFirewall?.(),
-  };
-  const planned = planDeploy(observed, bundle, {
-    ...options,
-    recreatedJobs: await findJobsToRecreate(bundle, options),
-  });
+  const inputs = await inputsOf(bundle, options);
+  const isReusable =
+    earlier !== undefined &&
+    checkedAtMs - earlier.checkedAtMs < maxPlanAgeMs &&
+    areSameInputs(inputs, earlier.inputs, earlier.observed);
+  if (isReusable && !alwaysObserves && isLocked(earlier)) return { ...earlier, inputs };
+  const observed = await observeAll(context, bundle, options);
+  if (isReusable && isDeepStrictEqual(observed, earlier.observed)) return { ...earlier, inputs };
+  const recreatedJobs = inputs.recreated.flatMap(({ kind, name }) => (kind === "Job" ? name : []));
+  const planned = planDeploy(observed, bundle, { ...options, recreatedJobs });
   const { problems = [], notes = [] } =
     (planned.failover && (await requestConversion(context, bundle.namespace, planned.failover, true))) ?? {};
   const plan = { ...planned, problems: [...problems, ...planned.problems], notes: [...planned.notes, ...notes] };
-  return checkPlan(context, { observed, plan, bundle, namespace: bundle.namespace, project: bundle.project }, options);
+  const { namespace, project } = bundle;
+  return {
+    ...(await checkPlan(context, { observed, plan, bundle, namespace, project }, options)),
+    inputs,
+    checkedAtMs,
+  };
+}
+
+const isLocked = ({ isNoOp, plan }: CheckedPlan) => !isNoOp && plan.record !== undefined;
+
+async function observeAll(context: DeployContext, bundle: Bundle, options: PreviewOptions): Promise<ClusterSnapshot> {
+  const [inCluster, hostFirewall] = await Promise.all([
+    observe(context.api, bundle, options),
+    context.hostFirewall?.(),
+  ]);
+  const isNew =
+    bundle.manifests.some(({ namespace }) => namespace === bundle.namespace) &&
+    !inCluster.objects.some(({ namespace }) => namespace === bundle.namespace);
+  return {
+    ...inCluster,
+    endedFork: isNew ? await findEndedFork(context.api, bundle.namespace, context.clock.now()) : undefined,
+    hostPathHasFiles: await inspectChangedHostPaths(context, bundle, inCluster),
+    hostFirewall,
+  };
 }
 
 /** If a host path is no longer mounted, finds out which of the old and new paths have files. */
@@ -73,15 +111,4 @@ async function inspectChangedHostPaths({ hasFiles }: DeployContext, bundle: Bund
     if (answer !== undefined) result.set(path, answer);
   }
   return result;
-}
-
-async function findJobsToRecreate(
-  { manifests }: Bundle,
-  { only: includesManifest, mustRecreate }: PreviewOptions,
-): Promise<string[]> {
-  const names: string[] = [];
-  for (const one of manifests)
-    if (one.kind.kind === "Job" && includesManifest?.(one) !== false && (await mustRecreate?.(one)))
-      names.push(one.name);
-  return names;
 }

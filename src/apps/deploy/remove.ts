@@ -3,7 +3,7 @@ import { objectName } from "../compose/names.ts";
 import { type ApplyResult, requireApproved, withErrorCollection } from "./apply.ts";
 import type { DeployContext } from "./context.ts";
 import { type CheckedPlan, checkPlan } from "./dry_run.ts";
-import { execute } from "./execute/execute.ts";
+import { Execution } from "./execute/execute.ts";
 import { withLock } from "./execute/lock.ts";
 import { deleteGeneratedValues } from "./generated_values.ts";
 import { keyOf, refOf } from "./manifest.ts";
@@ -36,7 +36,9 @@ export async function applyRemoval(
     for (const text of checkedPlan.preview.notes) await context.report({ type: "note", text });
     if (name !== undefined && checkedPlan.plan.record !== undefined)
       await recordPodStates(lockedContext, checkedPlan.plan.record.id);
-    const record = await execute(lockedContext, checkedPlan, options);
+    const execution = new Execution(lockedContext, checkedPlan, options);
+    await execution.prepare();
+    const record = await execution.run();
     // `request.forgets` means that the removal is permanent: it also deletes the project's saved files, variables and
     // deployment record.
     const isFullyRemoved = request.forgets && !request.workloads && record === undefined && errors.length === 0;

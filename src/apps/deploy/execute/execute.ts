@@ -48,28 +48,11 @@ export interface ExecuteOptions extends Pick<PreviewOptions, "graceSeconds"> {
    * routes (default: 5 minutes). If given, it is also the time limit of a release command that has none of its own.
    */
   readonly readyTimeoutMs?: number | undefined;
-  /**
-   * Called after the images have been pulled and the deployment record has been written, but before any workload is
-   * changed.
-   */
-  readonly onRecorded?: (() => Promise<void>) | undefined;
   /** Called before a workload's pods are stopped, replaced or deleted. */
   readonly beforePodsGo?: ((workload: Target) => Promise<void>) | undefined;
 }
 
 type StepOf<Type extends Step["type"]> = Extract<Step, { readonly type: Type }>;
-
-/**
- * Executes the plan and returns the deployment record. Reports each failed step as an error event. Throws if the deploy
- * is interrupted.
- */
-export function execute(
-  context: DeployContext,
-  checked: CheckedPlan,
-  options: ExecuteOptions,
-): Promise<DeploymentRecord | undefined> {
-  return new Execution(context, checked, options).run();
-}
 
 class DependencyError extends Error {
   readonly unmet: UnmetDependency;
@@ -80,7 +63,8 @@ class DependencyError extends Error {
   }
 }
 
-class Execution {
+/** Call `prepare`, and then `run`. Each failed step is reported as an error event. Both throw if interrupted. */
+export class Execution {
   readonly #context: DeployContext;
   readonly #checkedPlan: CheckedPlan;
   readonly #options: ExecuteOptions;
@@ -101,6 +85,7 @@ class Execution {
    */
   #undeletedObject: Target | undefined;
   #mayWriteRecord = true;
+  #failedPull: { readonly record: DeploymentRecord | undefined } | undefined;
   readonly #oldWriters: OldWriters;
 
   constructor(context: DeployContext, checked: CheckedPlan, options: ExecuteOptions) {
@@ -117,23 +102,27 @@ class Execution {
     );
   }
 
-  run(): Promise<DeploymentRecord | undefined> {
-    const stopListening = this.#context.onInterrupt?.(() => this.#oldWriters.interruptionNotes());
-    return this.#runPlan().finally(stopListening);
-  }
-
-  async #runPlan(): Promise<DeploymentRecord | undefined> {
+  /** Pulls the images and writes the record. It changes no workload. */
+  async prepare(): Promise<void> {
     const { plan, observed, isNoOp } = this.#checkedPlan;
     const pulls = plan.steps.filter((step) => step.type === "pull");
     const credentialSteps = plan.steps.filter((step) => step.type === "apply" && isNeededToPull(step.manifest, pulls));
     if (credentialSteps.length > 0) await this.#saveRecord();
     for (const step of credentialSteps) await this.#runOnce(step);
-    if (!(await this.#runAll(pulls))) return credentialSteps.length > 0 ? this.#saveRecord() : observed.record;
-    if (!isNoOp) {
-      await this.#saveRecord();
-      await this.#options.onRecorded?.();
-    }
-    for (const group of groupSteps(plan.steps)) {
+    if (!(await this.#runAll(pulls)))
+      this.#failedPull = { record: credentialSteps.length > 0 ? await this.#saveRecord() : observed.record };
+    else if (!isNoOp) await this.#saveRecord();
+  }
+
+  /** Executes the other steps, unless a pull has failed. Returns the deployment record. */
+  async run(): Promise<DeploymentRecord | undefined> {
+    if (this.#failedPull !== undefined) return this.#failedPull.record;
+    const stopListening = this.#context.onInterrupt?.(() => this.#oldWriters.interruptionNotes());
+    return this.#runSteps().finally(stopListening);
+  }
+
+  async #runSteps(): Promise<DeploymentRecord | undefined> {
+    for (const group of groupSteps(this.#checkedPlan.plan.steps)) {
       const isOk = await this.#runAll(group);
       // A "release" step detaches a PVC from its owners. Stop if it fails, because deleting the owners would delete the
       // PVC.

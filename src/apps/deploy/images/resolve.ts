@@ -41,8 +41,6 @@ export interface ImageOptions {
 interface ResolveOptions extends ImageOptions {
   /** Creates no pod, and so finds only the tags that have moved on the nodes. */
   readonly isDryRun?: boolean | undefined;
-  /** Runs before each pull, and throws to prevent it. */
-  readonly beforePull?: (() => Promise<void>) | undefined;
 }
 
 const lookUpTimeoutMs = 5000;
@@ -133,7 +131,7 @@ async function askNodes(
   context: DeployContext,
   uses: readonly TagUse[],
   objects: readonly LiveObject[],
-  { pulls = false, isDryRun, beforePull }: ResolveOptions,
+  { pulls = false, isDryRun }: ResolveOptions,
 ): Promise<NodeImage[]> {
   const use = uses.find(({ running }) => running.length > 0) ?? uses[0];
   if (use === undefined) return [];
@@ -141,7 +139,6 @@ async function askNodes(
   const isKnown = uses.some(({ isDeployed, current }) => isDeployed || current !== undefined);
   const pull = async (imagePullPolicy: string | undefined, mustSucceed = false) => {
     if (isDryRun) return [];
-    await beforePull?.();
     const containers = [{ ...container, ...(imagePullPolicy && { imagePullPolicy }) }];
     const fail = (cause: string, reason: RegistryError["reason"]) =>
       new RegistryError(`nothing was changed, because ${cause}`, { image, reason });

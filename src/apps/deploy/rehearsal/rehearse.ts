@@ -6,12 +6,11 @@ import { ingressKind } from "../../../kinds/networking/ingress.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import type { CreatedFork } from "../../../wherry_api/storage/fork_api.ts";
-import { type ApplyBundleOptions, applyBundle, requireApproved } from "../apply.ts";
+import { type ApplyBundleOptions, type ApprovedPlan, applyBundle } from "../apply.ts";
 import type { Bundle } from "../bundle.ts";
 import { type DeployContext, DeployError, HazardError } from "../context.ts";
 import type { CheckedPlan } from "../dry_run.ts";
 import { type Manifest, type ObjectRef, refOf } from "../manifest.ts";
-import { checkBundle } from "../preview.ts";
 import type { DeploymentId } from "../record/record.ts";
 import { isTopLevelWorkload } from "../record/workloads.ts";
 import { type ReleaseContent, readContent } from "../releases/content.ts";
@@ -72,12 +71,10 @@ const reportProgress = (context: DeployContext, text: string) =>
 export async function rehearse(
   context: DeployContext,
   id: DeploymentId,
-  bundle: Bundle,
-  options: ApplyBundleOptions,
+  checked: ApprovedPlan,
   allowEgress: readonly string[],
 ): Promise<Rehearsed | undefined> {
-  const checked = requireApproved(await checkBundle(context, bundle, options), options.digest);
-  const { observed } = checked;
+  const { bundle, options, observed } = checked;
   const say = (text: string) => reportProgress(context, text);
   const isStateful = hasData(observed, bundle);
   const isDeployed = observed.objects.some(

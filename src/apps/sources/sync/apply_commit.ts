@@ -7,7 +7,7 @@ import { deployApp } from "../../deploy/deploy_app.ts";
 import { gitSyncHolderIdentity, LockLostError } from "../../deploy/execute/lock.ts";
 import { RegistryError } from "../../deploy/execute/pull.ts";
 import { deploymentIdOf } from "../../deploy/plan/comparison.ts";
-import { type Preview, preview } from "../../deploy/preview.ts";
+import { checkBundle, type Preview, preview } from "../../deploy/preview.ts";
 import { writeRecordFromBundle } from "../../deploy/record/adopt.ts";
 import { readRecord } from "../../deploy/record/store.ts";
 import { RehearsalError } from "../../deploy/rehearsal/rehearse.ts";
@@ -89,7 +89,8 @@ export async function applyCommit(
   const isRetry = unfinished?.commitId === commit.id && unfinished.revision === revision;
   // Do not retry if a user has stopped a service since the first attempt, because the apply would start it again.
   if (isRetry) await requireNoNewStop(attempt.api, bundle, unfinished.stops);
-  const previewResult = await preview(attempt, bundle, options);
+  const plan = await checkBundle(attempt, bundle, options);
+  const previewResult = plan.preview;
   const switchHazards = projectSwitchHazards(deployment ?? replacedLegacyProject(state.legacyProject, bundle), bundle);
   requireNoProblems(previewResult, switchHazards);
   const nextStep = `Nothing was changed. To accept that, run: wherry source approve ${name} ${shortCommit(commit)}`;
@@ -113,7 +114,7 @@ export async function applyCommit(
   // The images were built in the background, and the polls follow the trial, so that both survive a leader change.
   const { pull, skipRehearsal } = state.pendingRequest(source);
   const policy = { ...sourcePolicyOf(definition.spec), skipRehearsal };
-  const app = { bundle, policy, images: { pulls: pull }, options: { ...options, onChecked, release } };
+  const app = { bundle, plan, policy, images: { pulls: pull }, options: { ...options, onChecked, release } };
   const result = await deployApp({ ...attempt, holder, report: outputLogger(state, source, commit) }, app).catch(
     (cause) => {
       const lacksUndo = cause instanceof HazardError && cause.hazards.some(({ id }) => id === noUndoHazardId);

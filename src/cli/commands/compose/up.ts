@@ -200,25 +200,19 @@ export function define(cli: Cli) {
     );
     const workloadsToRecreate = new Set([...workloadsOf(servicesToRecreate), ...workloadsWithNewVolumes]);
     const hasImageWork = imagePlan.pulls.length + imagePlan.builds.length > 0;
-    let deploymentWithImages = deployment;
     const build = async () => {
       await printNotes();
-      deploymentWithImages = await prepareImages(cli, deployment, imagePlan, flags);
-      return deploymentWithImages;
+      return prepareImages(cli, deployment, imagePlan, flags);
     };
     if (!hasImageWork) await printNotes();
-    let signal: AbortSignal | undefined;
-    const onPreviewed = async () => {
-      await stopOrStartServices(cli, target, resumeRequest, signal);
-    };
-    const start = async (apply: (signal?: AbortSignal) => Promise<ApplyResult>) => {
+    const start = async (apply: (signal?: AbortSignal) => Promise<ApplyResult>, signal?: AbortSignal) => {
       if (volumeRenewal !== undefined) {
-        await checkDeployment(cli, deploymentWithImages, options);
         await performRemoval(await composeContext(cli), volumeRenewal);
         await cli.warn(
           `note: the earlier anonymous volumes are in the trash: see wherry undelete --list -n ${target.namespace}`,
         );
       }
+      await stopOrStartServices(cli, target, resumeRequest, signal);
       const result = await apply(signal);
       if (!result.isOk) throw new ExitError(1);
       return result;
@@ -235,12 +229,9 @@ export function define(cli: Cli) {
       exitCodeFrom: flags.exitCodeFrom && objectName(flags.exitCodeFrom),
     };
     const startAttached: typeof start = (apply) =>
-      runAttached(cli, target, attachOptions, (interrupt) => {
-        signal = interrupt;
-        return start(apply);
-      });
+      runAttached(cli, target, attachOptions, (interrupt) => start(apply, interrupt));
     await deployServices(cli, deployment, {
-      ...{ ...options, onPreviewed, build: hasImageWork ? build : undefined },
+      ...{ ...options, build: hasImageWork ? build : undefined },
       attach: flags.detach || flags.wait ? start : startAttached,
       mustRecreate: ({ name }: Manifest) => workloadsToRecreate.has(name),
     });
