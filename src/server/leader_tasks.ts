@@ -11,7 +11,6 @@ import type { IssueSecretToken } from "../control/access/token_secrets.ts";
 import { runAllControllers } from "../control/controllers.ts";
 import type { CertificateOptions } from "../control/ingress/certificates.ts";
 import { startScheduler } from "../control/scheduler/scheduler.ts";
-import type { BackupDependencies } from "../data/volumes/backup/scheduler/scheduled_backup.ts";
 import { runBackupSchedule } from "../data/volumes/backup/scheduler/scheduler.ts";
 import { DeletionRecorder } from "../data/volumes/trash/deletion_recorder.ts";
 import { describeError } from "../env/log.ts";
@@ -78,23 +77,10 @@ export function startScheduledBackups(
     lifecycle.trackTask("scheduled backups", runWhileLeader(store, lifecycle.stopSignal, report));
     return;
   }
-  const streamArchive = (hasVolumeData: boolean) =>
+  const createArchive = (hasVolumeData: boolean) =>
     streamBackupArchive({ ...api, ...env, config, client, store: cluster }, hasVolumeData);
   const storeClusterId = () => formatHexId(cluster.status().clusterId);
-  const prepareVolumes: NonNullable<BackupDependencies["prepareVolumes"]> = async (backup) => {
-    const { prepareScheduledVolumes } = await import("../data/volumes/backup/scheduler/scheduled_volumes.ts");
-    return prepareScheduledVolumes({ ...backup, client, nodeRpc, clock: env.clock, random: env.random });
-  };
-  const options = {
-    ...env,
-    client,
-    nodeRpc,
-    streamArchive,
-    storeClusterId,
-    prepareVolumes,
-    nodeName: config.nodeName,
-    log,
-  };
+  const options = { ...env, client, nodeRpc, createArchive, storeClusterId, nodeName: config.nodeName, log };
   lifecycle.trackTask(
     "scheduled backups",
     backupsUnblocked.then(() =>

@@ -1,24 +1,18 @@
-/**
- * Backs up volume data for `wherry backup now`, and defines the related flags. Progress and results go to standard
- * error.
- */
+/** The flags of `wherry backup now` for volume data, and its progress and results, which go to standard error. */
 import { InvalidArgumentError, Option } from "@commander-js/extra-typings";
-import { addBackupToHistory } from "../../data/volumes/backup/destination_history.ts";
-import { prepareVolumeBackup, type VolumeBackupOptions } from "../../data/volumes/backup/prepare_backup.ts";
 import {
   describeMissingData,
   describeOutcome,
   describeProgress,
   type OverallResult,
   overallResultOf,
+  type VolumeBackupReport,
 } from "../../data/volumes/backup/report.ts";
 import type { BackupProgress } from "../../data/volumes/backup/volume_backup.ts";
-import { describeError } from "../../env/log.ts";
 import { integerValue, tryParseQuantity } from "../../kinds/machinery/quantity.ts";
 import { parseGoDurationMs } from "../../kinds/meta/timestamp.ts";
 import type { Cli } from "../cli.ts";
 import { printable } from "../output/table.ts";
-import { connectVolumeCluster } from "../volumes/volume_cluster.ts";
 
 const minMemoryBytes = 128 * 1024 ** 2;
 
@@ -48,51 +42,10 @@ export const commandLimitOption = new Option(
   throw new InvalidArgumentError("It must be a duration from 1s to 168h, such as 2h.");
 });
 
-/**
- * Prepares the backup of volume data. Call this before creating the archive, and call the returned `save` after storing
- * the archive. If the backup fails, `save` prints the error and returns "failed" instead of throwing.
- */
-export async function prepareVolumeDataBackup(
-  cli: Cli,
-  options: Pick<VolumeBackupOptions, "target" | "destination" | "encryption" | "settings">,
-): Promise<{ readonly hasVolumeData: boolean; save(backupName: string, sha256: string): Promise<OverallResult> }> {
-  const output = new ProgressOutput(cli);
-  const cluster = await connectVolumeCluster(cli);
-  const preparation = prepareVolumeBackup({
-    ...cluster,
-    ...options,
-    random: cli.env.random,
-    signal: new AbortController().signal,
-    onProgress: (progress) => output.show(progress),
-  });
-  const { hasVolumeData = false } = (await preparation.catch(() => undefined)) ?? {};
-  const save = async (backupName: string, sha256: string): Promise<OverallResult> => {
-    try {
-      const report = await (await preparation).save(backupName, sha256);
-      for (const { severity, text } of describeMissingData(report))
-        await output.printLine(severity === "error" ? text : `${severity}: ${text}`);
-      const verdict = overallResultOf(report);
-      if (verdict !== "saved")
-        await output.printLine(
-          "WARNING: this backup is INCOMPLETE. It has the cluster's objects, but see the lines above",
-        );
-      await output.flush();
-      if (hasVolumeData) await addBackupToHistory(cluster.client, options.destination, backupName);
-      return verdict;
-    } catch (error) {
-      await output.printLine(
-        `error: the cluster's objects were saved, but not all volume data: ${describeError(error)}`,
-      );
-      return "failed";
-    }
-  };
-  return { hasVolumeData, save };
-}
-
 const logIntervalMs = 30_000;
 
 /** On a terminal, one line shows the current progress. Otherwise, progress is printed every 30 seconds. */
-class ProgressOutput {
+export class VolumeDataOutput {
   readonly #cli: Cli;
   #pendingWrites = Promise.resolve();
   #loggedAtMs: number;
@@ -106,21 +59,28 @@ class ProgressOutput {
     const { terminal, clock } = this.#cli.env;
     if ("finished" in progress) {
       // Print an item now only if it was saved. `gap` is set if it was not, and those items are reported at the end.
-      if (progress.finished.gap === undefined) void this.printLine(describeOutcome(progress.finished));
+      if (progress.finished.gap === undefined) void this.#printLine(describeOutcome(progress.finished));
     } else if (terminal.outputIsTerminal)
       void this.#write(printable(describeProgress(progress)).slice(0, (terminal.size()?.columns || 80) - 1));
     else if (clock.monotonicMs() - this.#loggedAtMs >= logIntervalMs) {
       this.#loggedAtMs = clock.monotonicMs();
-      void this.printLine(describeProgress(progress));
+      void this.#printLine(describeProgress(progress));
     }
   }
 
-  printLine(text: string): Promise<void> {
-    return this.#write(`${printable(text)}\n`);
+  /** Prints what is missing from the backup, and waits for all output. */
+  async finish(report: VolumeBackupReport): Promise<OverallResult> {
+    for (const { severity, text } of describeMissingData(report))
+      void this.#printLine(severity === "error" ? text : `${severity}: ${text}`);
+    const result = overallResultOf(report);
+    if (result !== "saved")
+      void this.#printLine("WARNING: this backup is INCOMPLETE. It has the cluster's objects, but see the lines above");
+    await this.#pendingWrites;
+    return result;
   }
 
-  flush(): Promise<void> {
-    return this.#pendingWrites;
+  #printLine(text: string): Promise<void> {
+    return this.#write(`${printable(text)}\n`);
   }
 
   #write(text: string): Promise<void> {

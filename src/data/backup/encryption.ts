@@ -25,6 +25,10 @@ export type Encryption =
  */
 export const lowScryptWorkFactor = 15;
 
+/** Returns a schedule's key with the cost at which a server can use it. */
+export const withLowWorkFactor = (key: Encryption): Encryption =>
+  "passphrase" in key ? { ...key, workFactor: lowScryptWorkFactor } : key;
+
 /** The passphrase or the secret keys to decrypt a backup with. */
 export type Decryption = { readonly passphrase: string } | { readonly identities: readonly string[] };
 

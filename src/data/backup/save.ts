@@ -26,7 +26,7 @@ export interface SaveOptions {
   readonly destination: Destination;
   readonly nowMs: number;
   /** The cluster and schedule to record in the file name. Absent for a manual backup. */
-  readonly owner?: Owner | ForkOwner;
+  readonly owner?: Owner | ForkOwner | undefined;
   /** Called after each chunk, to yield to other work. If it throws, the backup is abandoned. */
   readonly yieldToOthers?: () => Promise<void>;
 }

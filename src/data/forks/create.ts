@@ -36,7 +36,7 @@ import { objectsOfApp, readLiveNamespace, savedNamespace } from "./original.ts";
 import { fillClaim } from "./restore.ts";
 import { checkDiskSpace, checkMemory, measure } from "./room.ts";
 import { checkHostsAreFree, passwordSecret, planRoutes, type Routes } from "./routes.ts";
-import { chooseEarlierBackup, type ForkSource, openForkSource, requireDestination, takeBackup } from "./source.ts";
+import { backUpForFork, chooseEarlierBackup, type ForkSource, openForkSource, requireDestination } from "./source.ts";
 import { saveSourceVariables } from "./source_variables.ts";
 import { inStartOrder } from "./start_order.ts";
 import { entryIn, itemsOf, planVolumes } from "./volumes.ts";
@@ -205,7 +205,7 @@ async function fill(
   const { schedule, items, routes, nodeOf } = prepared;
   let { source } = prepared;
   if (source === undefined && schedule !== undefined) {
-    const backup = await takeBackup(
+    const backup = await backUpForFork(
       context,
       schedule,
       name,

@@ -1,25 +1,25 @@
 /** Takes, chooses and opens the backup that a fork's data comes from. */
 
 import type { Item } from "../../cluster/inventory/item.ts";
-import { sleep } from "../../env/clock.ts";
+import type { Timer } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import type { ForkRequest } from "../../wherry_api/storage/fork_api.ts";
 import type { Backup } from "../backup/archive.ts";
 import { BackupError } from "../backup/backup_error.ts";
 import type { Destination } from "../backup/destination.ts";
-import { lowScryptWorkFactor } from "../backup/encryption.ts";
+import { withLowWorkFactor } from "../backup/encryption.ts";
 import { backupOwnerOf, keyFileName, manifestFileName, parseBackupName } from "../backup/names.ts";
-import { saveBackup } from "../backup/save.ts";
 import { type BackupSchedule, isRunningBackup } from "../backup/schedule.ts";
-import { checkDestination, hasRepository } from "../volumes/backup/destination_history.ts";
+import { hasRepository } from "../volumes/backup/destination_history.ts";
 import { type DataManifest, readManifest } from "../volumes/backup/manifest.ts";
 import { hasFailed } from "../volumes/backup/outcome.ts";
 import { findPassword } from "../volumes/backup/password.ts";
-import { prepareVolumeBackup } from "../volumes/backup/prepare_backup.ts";
 import { describeOutcome, describeProgress } from "../volumes/backup/report.ts";
 import { type Repository, repositoryName } from "../volumes/backup/repository.ts";
 import type { Snapshot } from "../volumes/backup/restic.ts";
 import { findBackupState, findSchedule } from "../volumes/backup/schedule_objects.ts";
+import { takeBackup } from "../volumes/backup/take_backup.ts";
+import type { BackupProgress } from "../volumes/backup/volume_backup.ts";
 import type { ContentsSource, DataManifests } from "../volumes/restore/contents.ts";
 import { readyNodes } from "../volumes/restore/group_node.ts";
 import { listSnapshots } from "../volumes/restore/operations.ts";
@@ -53,43 +53,35 @@ const clusterTagOf = async ({ client }: ForkContext) =>
   backupOwnerOf((await readClusterUid(client)) ?? "", "", "").cluster;
 
 /** Saves the cluster's objects and only these items, and returns the archive's name. Throws if an item is not saved. */
-export async function takeBackup(
+export async function backUpForFork(
   context: ForkContext,
   schedule: BackupSchedule,
   fork: string,
   items: readonly Item[],
   output: ForkOutput,
 ): Promise<string> {
-  const { client, clock, signal } = context;
-  const { to, s3, encryption: key } = schedule;
+  const { clock, signal } = context;
+  const { to, s3 } = schedule;
   const settings = { ...(schedule.volumes || schedule.pausedVolumes), bindMounts: true };
-  const encryption = "passphrase" in key ? { ...key, workFactor: lowScryptWorkFactor } : key;
+  const target = { to, s3, memoryLimitBytes: settings.memoryLimitBytes };
+  let waiting: Timer | undefined;
+  const onProgress = (progress: BackupProgress) => {
+    waiting?.cancel();
+    if (!("finished" in progress)) output({ type: "progress", text: describeProgress(progress) });
+    else if (progress.finished.saved) output({ type: "line", text: `Saved ${describeOutcome(progress.finished)}` });
+  };
   const work = async (destination: Destination) => {
-    let hasProgress = false;
-    await checkDestination(client, destination);
-    const volumes = await prepareVolumeBackup({
-      ...{ ...context, destination, encryption, settings },
-      target: { to, s3, memoryLimitBytes: settings.memoryLimitBytes },
-      only: new Set(items.map(({ id }) => id)),
-      onProgress(progress) {
-        hasProgress = true;
-        if (!("finished" in progress)) output({ type: "progress", text: describeProgress(progress) });
-        else if (progress.finished.saved) output({ type: "line", text: `Saved ${describeOutcome(progress.finished)}` });
-      },
-    });
-    const { name } = await saveBackup({
-      ...{ archive: await context.createArchive(volumes.hasVolumeData), encryption, destination, nowMs: clock.now() },
+    const { name, report } = await takeBackup({
+      ...{ ...context, destination, encryption: withLowWorkFactor(schedule.encryption) },
       owner: { cluster: await clusterTagOf(context), fork },
-      yieldToOthers: () => sleep(clock, 0).then(() => signal.throwIfAborted()),
-    });
-    const waiting = clock.schedule(quietMs, () => {
-      if (!hasProgress) output({ type: "line", text: "Waiting for the node, which finishes other backup work first" });
-    });
-    const report = await volumes.save(name).finally(() => waiting.cancel());
-    const [problem] = [
-      ...report.items.filter((one) => hasFailed(one) && !one.saved).map(describeOutcome),
-      ...report.problems,
-    ];
+      volumes: { target, settings, only: new Set(items.map(({ id }) => id)), onProgress },
+      onArchiveSaved() {
+        const text = "Waiting for the node, which finishes other backup work first";
+        waiting = clock.schedule(quietMs, () => output({ type: "line", text }));
+      },
+    }).finally(() => waiting?.cancel());
+    const unsaved = report?.items.find((one) => hasFailed(one) && !one.saved);
+    const problem = unsaved ? describeOutcome(unsaved) : report?.problems[0];
     if (problem !== undefined) throw new BackupError(problem);
     return name;
   };

@@ -1,19 +1,13 @@
 import { Command } from "@commander-js/extra-typings";
 import { backupApiPath } from "../../../data/backup/archive.ts";
-import { type Encryption, lowScryptWorkFactor } from "../../../data/backup/encryption.ts";
-import { saveBackup } from "../../../data/backup/save.ts";
+import { type Encryption, withLowWorkFactor } from "../../../data/backup/encryption.ts";
 import { isSameDestination } from "../../../data/backup/schedule.ts";
-import { checkDestination } from "../../../data/volumes/backup/destination_history.ts";
 import { findScheduleToReplace } from "../../../data/volumes/backup/schedule_objects.ts";
+import { takeBackup } from "../../../data/volumes/backup/take_backup.ts";
 import { formatFileSize } from "../../../lib/byte_size.ts";
 import { bucketHelp, isBucket, openDestination, resolveLocation, s3AccessOf } from "../../backup/destination.ts";
 import { lowerWorkFactorOnSmallHost, passphraseVariable, readEncryptionKey } from "../../backup/keys.ts";
-import {
-  commandLimitOption,
-  dumpLimitOption,
-  memoryLimitOption,
-  prepareVolumeDataBackup,
-} from "../../backup/volume_data.ts";
+import { commandLimitOption, dumpLimitOption, memoryLimitOption, VolumeDataOutput } from "../../backup/volume_data.ts";
 import type { Cli } from "../../cli.ts";
 import { localNodeName } from "../../compose/files.ts";
 import { ExitError, UsageError } from "../../errors.ts";
@@ -60,10 +54,10 @@ export function define(cli: Cli) {
       if (volumes === false && volumeOnlyFlag !== undefined)
         throw new UsageError(`${volumeOnlyFlag} has no effect with --no-volumes: remove one of them`);
       const { api } = await cli.session();
-      const { client } = await connectVolumeCluster(cli);
+      const cluster = await connectVolumeCluster(cli);
       const hasKey =
         (flags.passphraseFile ?? flags.recipient) !== undefined || Boolean(cli.env.environment[passphraseVariable]);
-      const schedule = await findScheduleToReplace(client);
+      const schedule = await findScheduleToReplace(cluster.client);
       const location = flags.to ?? schedule?.to;
       if (location === undefined)
         throw new UsageError("--to is required without a backup schedule: specify a directory or s3://BUCKET/PREFIX");
@@ -84,12 +78,11 @@ export function define(cli: Cli) {
       const encryption =
         key === undefined
           ? await lowerWorkFactorOnSmallHost(await readEncryptionKey(cli, flags), cli.env.memoryBytes, cli.warn)
-          : { ...key, workFactor: lowScryptWorkFactor };
+          : withLowWorkFactor(key);
       if (scheduleKey !== undefined && keyText(scheduleKey) !== keyText(encryption))
         await cli.warn(
           `warning: this backup has another key than the schedule's. Keep both: a restore from ${to} needs the key of the newest backup`,
         );
-      await checkDestination(client, destination, { acceptMissing });
       const stored = defaults?.volumes || defaults?.pausedVolumes;
       const settings = {
         bindMounts: bindMounts ?? stored?.bindMounts ?? true,
@@ -101,14 +94,17 @@ export function define(cli: Cli) {
       const skipsVolumes = (volumes ?? volumeOnlyFlag ?? defaults?.volumes) === false;
       if (skipsVolumes && volumes === undefined)
         await cli.warn("warning: like the schedule, this backup has no volume data. To save it, add --volumes");
-      const volumeData = skipsVolumes
-        ? undefined
-        : await prepareVolumeDataBackup(cli, { target, destination, encryption, settings });
-      const path = backupApiPath(volumeData?.hasVolumeData ?? false);
-      const archive = await api.stream({ method: "GET", path, accept: "*/*" });
-      const saved = await saveBackup({ archive, encryption, destination, nowMs: cli.env.clock.now() });
-      await cli.print(`${destination.name}/${saved.name} ${formatFileSize(saved.bytes)}, read back and verified`);
-      const volumeOutcome = await volumeData?.save(saved.name, saved.sha256);
+      const output = new VolumeDataOutput(cli);
+      const { report } = await takeBackup({
+        ...{ ...cluster, destination, encryption, acceptMissing, random: cli.env.random },
+        signal: new AbortController().signal,
+        volumes: skipsVolumes ? undefined : { target, settings, onProgress: (progress) => output.show(progress) },
+        createArchive: (hasVolumeData) =>
+          api.stream({ method: "GET", path: backupApiPath(hasVolumeData), accept: "*/*" }),
+        onArchiveSaved: ({ name, bytes }) =>
+          cli.print(`${destination.name}/${name} ${formatFileSize(bytes)}, read back and verified`),
+      });
+      const volumeOutcome = report && (await output.finish(report));
       // "unavailable" means that a node lacks restic or cannot access the destination. That is an error only with an
       // explicit --volumes.
       if (volumeOutcome === "failed" || (volumeOutcome === "unavailable" && volumes === true)) throw new ExitError(1);

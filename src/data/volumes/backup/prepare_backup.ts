@@ -1,6 +1,6 @@
 /**
  * Determines which items (volumes, host paths, dumps and images) a backup should contain, and which nodes can save
- * them. Used by the CLI, the web console and scheduled backups. The "archive" is the backup's file of API objects.
+ * them. The "archive" is the backup's file of API objects.
  */
 
 import type { ItemStatuses } from "../../../cluster/inventory/backup_status.ts";

@@ -56,7 +56,8 @@ async function withSchedule(
       storeClusterId: failIfCalled,
       disk: failIfCalled as never,
       httpClient: { fetch: failIfCalled },
-      streamArchive: failIfCalled,
+      random: { bytes: failIfCalled } as never,
+      createArchive: failIfCalled,
       nodeRpc: { call: failIfCalled, stream: failIfCalled },
     };
     const startScheduler = () =>
