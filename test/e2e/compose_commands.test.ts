@@ -209,7 +209,7 @@ test.concurrent("up and apply release a held port, but not one on which a proces
       app.try("wherry compose up -d"),
       app.run("wherry apply -n applied -f applied/compose.yaml"),
     ]);
-    expect(taken).toMatchObject(failure("(8071/TCP). A node holds a port for up to five minutes"));
+    expect(taken).toMatchObject(failure("(8071/TCP). The port is published automatically once it is free"));
   } finally {
     await app.try("kill $(cat *.pid)");
   }

@@ -6,6 +6,7 @@ import { describeError } from "../../env/log.ts";
 import { BrokenPipe } from "../../env/terminal.ts";
 import { logRemovedText } from "../../kinds/core/pod/waiting_container.ts";
 import { podKind } from "../../kinds/core/pod.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { Cli } from "../cli.ts";
 import { type Container, listContainers, type ServiceSelection } from "./containers.ts";
 import type { TargetProject } from "./target.ts";
@@ -27,9 +28,9 @@ const colors = [36, 33, 32, 35, 34];
 /** Pads the fraction of a timestamp to nine digits, so that timestamps can be compared as strings. */
 const padTimestamp = (time: string) => time.replace(/(?:\.(\d+))?Z$/, (_, digits = "") => `.${digits.padEnd(9, "0")}Z`);
 
-/** A node of an earlier release does not say that it has removed the log of an evicted pod. */
+/** The container has run, so its node rejects the request only if it no longer has the container. */
 const isLogRemoved = ({ pod }: Container, error: unknown) =>
-  describeError(error).includes(logRemovedText) || pod.status.reason === "Evicted";
+  (error instanceof StatusError && error.code === 400) || pod.status.reason === "Evicted";
 
 export class LogPrinter {
   readonly #cli: Cli;

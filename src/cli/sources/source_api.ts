@@ -9,8 +9,7 @@ import type { PreviewChange } from "../../apps/sources/previews/previews.ts";
 import { Source, SourceList, sourcesPath } from "../../apps/sources/source.ts";
 import { shortCommit } from "../../apps/sources/source_text.ts";
 import { sleep } from "../../env/clock.ts";
-import { describeError } from "../../env/log.ts";
-import { isForbidden, isNotFound } from "../../kinds/meta/status_error.ts";
+import { isForbidden, isNotFound, StatusError } from "../../kinds/meta/status_error.ts";
 import type { Cli } from "../cli.ts";
 import { reportPendingCertificates } from "../deploy/pending_certificates.ts";
 import { ExitError } from "../errors.ts";
@@ -58,9 +57,10 @@ export function callSourceApiAndConfirm(
   body: object,
 ): Promise<Source> {
   return callSourceApi(cli, method, path, body).catch(async (error: unknown) => {
-    const [text = "", flags] = describeError(error).split("\nNothing was changed. To accept that, add: --allow ");
-    if (flags === undefined || !(await acceptsHazards(cli, [{ id: flags, text }]))) throw error;
-    return callSourceApi(cli, method, path, { ...body, allow: flags.trim().split(" --allow ") });
+    const causes = error instanceof StatusError && error.reason === "NeedsApproval" ? error.details?.causes : undefined;
+    const hazards = causes?.map(({ field = "", message = "" }) => ({ id: field, text: message }));
+    if (hazards === undefined || !(await acceptsHazards(cli, hazards))) throw error;
+    return callSourceApi(cli, method, path, { ...body, allow: hazards.map(({ id }) => id) });
   });
 }
 

@@ -2,3 +2,21 @@
 export class BackupError extends Error {
   override readonly name = "BackupError";
 }
+
+/** A safety check has failed, which the user may override. */
+export class OverridableError extends BackupError {
+  readonly option: OverrideOption;
+
+  constructor(option: OverrideOption, message: string) {
+    super(message);
+    this.option = option;
+  }
+}
+
+/** The field of a request that overrides the check. The CLI has a flag of the same name. */
+export type OverrideOption =
+  | "acceptMissing"
+  | "allowMixed"
+  | "allowSecondWriter"
+  | "allowNewUsers"
+  | "fromOtherCluster";

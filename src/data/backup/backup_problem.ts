@@ -34,9 +34,3 @@ export function backupProblem(
     return `MISSED, ${lastBackupText}: a backup to ${to} was due at ${due}`;
   return undefined;
 }
-
-/**
- * The start of the error message for a destination that has lost its backups. The web console looks for this phrase to
- * offer a recovery action.
- */
-export const lostBackupsPhrase = "earlier backups have vanished from";

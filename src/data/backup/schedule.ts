@@ -124,6 +124,8 @@ export const BackupState = z.object({
   progress: z.string().optional(),
   /** The error of the last attempt, if it failed. */
   problem: z.string().optional(),
+  /** Set if that attempt failed because earlier backups are missing from the destination. */
+  vanished: z.literal("true").optional(),
   /** The time of the last attempt, if it failed. */
   tried: z.string().optional(),
   /** Why old backups could not be deleted after the last backup. */

@@ -17,7 +17,10 @@ export interface ServerAddress {
 }
 
 export const nodeUnreachableError = (nodeName: string, why: string): StatusError =>
-  new StatusError(503, "ServiceUnavailable", `cannot reach node "${nodeName}": ${why}`, {});
+  new StatusError(503, "ServiceUnavailable", `cannot reach node "${nodeName}": ${why}`, {
+    kind: "nodes",
+    name: nodeName,
+  });
 
 export const isNodeUnreachable = (error: unknown, nodeName: string): boolean =>
-  error instanceof StatusError && error.message.startsWith(nodeUnreachableError(nodeName, "").message);
+  error instanceof StatusError && error.code === 503 && error.details?.name === nodeName;

@@ -126,9 +126,10 @@ async function addressOutcome(api: RestClient, { namespace, name }: ObjectRef): 
   );
   if (failedCondition !== undefined) {
     const ports = spec.ports?.map(({ port }) => port).join(", ");
-    const portHoldHint = failedCondition.message?.includes("a process on ")
-      ? ". A node holds a port for up to five minutes after its process exits. The port is then published automatically"
-      : "";
+    const portHoldHint =
+      failedCondition.reason === "PortTaken"
+        ? ". The port is published automatically once it is free, which can be five minutes after a process exits"
+        : "";
     return { problem: `cannot publish ${ports}: ${failedCondition.message}${portHoldHint}`, mayBeTransient: true };
   }
   if (spec.type === "LoadBalancer") return loadBalancer?.ingress?.length ? "ok" : "pending";

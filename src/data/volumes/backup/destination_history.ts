@@ -14,8 +14,8 @@ import { namespaceKind } from "../../../kinds/core/namespace.ts";
 import { mutableCopy } from "../../../kinds/kind.ts";
 import { ignoreNotFound } from "../../../kinds/meta/status_error.ts";
 import { tryParseJsonAs } from "../../../lib/json/try_parse.ts";
-import { BackupError } from "../../backup/backup_error.ts";
-import { lostBackupsPhrase, whyPaused } from "../../backup/backup_problem.ts";
+import { BackupError, OverridableError } from "../../backup/backup_error.ts";
+import { whyPaused } from "../../backup/backup_problem.ts";
 import type { Destination } from "../../backup/destination.ts";
 import { backupOwnerOf, parseBackupName } from "../../backup/names.ts";
 import {
@@ -172,7 +172,9 @@ export async function checkDestination(
     });
   }
   const loss = describeLoss(to, inspection);
-  if (loss !== undefined) throw new BackupError(`${lostBackupsPhrase} ${to}, so nothing was written there. ${loss}`);
+  if (loss === undefined) return;
+  const message = `earlier backups have vanished from ${to}, so nothing was written there. ${loss}`;
+  throw new OverridableError("acceptMissing", message);
 }
 
 /**
@@ -202,7 +204,7 @@ async function mayHaveOwnArchives(client: Client, destination: Destination): Pro
 export async function describeLostBackups(client: Client, destination: Destination): Promise<string | undefined> {
   const inspection = await inspectDestination(client, destination);
   const loss = inspection.isLossAccepted ? undefined : describeLoss(destination.name, inspection);
-  return loss && `${lostBackupsPhrase} ${destination.name}. ${loss}`;
+  return loss && `earlier backups have vanished from ${destination.name}. ${loss}`;
 }
 
 async function inspectDestination(client: Client, destination: Destination) {

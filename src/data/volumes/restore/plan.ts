@@ -4,7 +4,7 @@
  *
  * `saved` is an item as it is in the backup, and `live` is the same item in the running cluster.
  */
-import { BackupError } from "../../backup/backup_error.ts";
+import { BackupError, OverridableError } from "../../backup/backup_error.ts";
 import type { BackupContents, ChosenSnapshot, MissingData } from "./contents.ts";
 import { memberDisplayName, type RestoreGroupMember } from "./members.ts";
 
@@ -100,7 +100,8 @@ export function planGroup<T extends ChosenMember & { readonly presence: Presence
   if (membersToWrite.length === 0) return planned;
   const replaced = planned.filter(({ action }) => action === "replace");
   if (otherClusterUid !== undefined && replaced.length > 0 && !fromOtherCluster)
-    throw new BackupError(
+    throw new OverridableError(
+      "fromOtherCluster",
       `this backup is of ANOTHER CLUSTER (${otherClusterUid}), and would replace the data of ${formatMemberList(replaced)}, so nothing was restored. Use a backup of this cluster, or restore with --new-name. If you mean to replace the data, add --from-other-cluster`,
     );
 
@@ -137,7 +138,8 @@ function mixedDataError(
     withoutBackup.length === 0
       ? "To restore all of them, add --in-place"
       : "Use another backup, or restore with --new-name";
-  return new BackupError(
+  return new OverridableError(
+    "allowMixed",
     `a workload uses ${formatMemberList(membersToWrite)} together with ${formatMemberList(blockingMembers)}, and would start on data of different times, so nothing was restored. ${causes.join("")}${nextStep}. If they need not match, add --allow-mixed`,
   );
 }

@@ -22,7 +22,7 @@ import { holdOf } from "../../../kinds/storage/volume_hold.ts";
 import { isWithin } from "../../../wherry_api/storage/host_paths.ts";
 import { composeServiceOf, imageVolumeOf, isSameService } from "../../../wherry_api/storage/image_volumes.ts";
 import { describePathHold } from "../../../wherry_api/storage/path_hold.ts";
-import { BackupError } from "../../backup/backup_error.ts";
+import { BackupError, OverridableError } from "../../backup/backup_error.ts";
 import { readInventoryInput } from "../groups/read_inventory.ts";
 import { volumeHeldError } from "../hold/hold.ts";
 import type { ChosenSnapshot } from "./contents.ts";
@@ -337,7 +337,8 @@ function checkStillMounted({ request, live }: PlanningContext, member: PlannedMe
   if (usedBy === undefined) return [];
   const advice = `To run it on that data, delete ${usedBy.name} and restore the namespace again`;
   if (usedBy.mountsOtherStorage && request.inPlace && request.claim === undefined && !request.allowMixed)
-    throw new BackupError(
+    throw new OverridableError(
+      "allowMixed",
       `${usedBy.name} now mounts other storage in place of the ${memberDisplayName(member)}, and would not use the restored data, so nothing was restored. ${advice}. To restore the files anyway and copy them yourself, add --allow-mixed`,
     );
   return [`${usedBy.name} no longer mounts it, and keeps the data that it has. ${advice}`];
@@ -358,7 +359,8 @@ function checkForMissingBindMounts({ request, saved, live }: PlanningContext, me
   if (paths.length === 0) return [];
   const problem = `was last used together with ${paths.join(", ")}, which this backup does not have`;
   if (member.action === "replace" && !request.allowMixed)
-    throw new BackupError(
+    throw new OverridableError(
+      "allowMixed",
       `${memberDisplayName(member)} ${problem}, so nothing was restored. To restore all of them, use ${formerGroup?.backup}. If they need not match, add --allow-mixed`,
     );
   return [`it ${problem}. ${formerGroup?.backup} has all of them`];
@@ -481,7 +483,8 @@ const preparePath: Prepare = async (planning, member, { snapshot, time }, nodeNa
       item.workloads.some(({ isIdle }) => !isIdle),
   );
   if (conflictingItem !== undefined && member.action === "replace" && !request.allowMixed)
-    throw new BackupError(
+    throw new OverridableError(
+      "allowMixed",
       `the namespace ${conflictingItem.namespace} also writes to ${path} on node ${nodeName}, so nothing was restored. To replace that path for both namespaces, add --allow-mixed`,
     );
   await checkPathRestorable(context, target);

@@ -12,7 +12,7 @@ import { fieldOf } from "../../../lib/record.ts";
 import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import { isMarkedAsCopy } from "../../../wherry_api/storage/namespace_copy.ts";
 import type { Backup } from "../../backup/archive.ts";
-import { BackupError } from "../../backup/backup_error.ts";
+import { BackupError, OverridableError } from "../../backup/backup_error.ts";
 import { type BackedUpObject, objectNamesInBackup, readNamespaceFromBackup } from "../../backup/objects.ts";
 import { mayHoldGeneratedData, type RestorableObject, restorableObjects } from "../../backup/restored_objects.ts";
 import { isSameWriter, secondWriterProblem, writersIn } from "../groups/second_writers.ts";
@@ -101,7 +101,8 @@ export async function planNamespaceRestore(
     ? undefined
     : await describeOwnershipChange(client, namespace, originalsInTarget, isCopy);
   if (otherUsersProblem !== undefined)
-    throw new BackupError(
+    throw new OverridableError(
+      "allowNewUsers",
       `nothing was restored: ${otherUsersProblem}. To restore beside it, use --new-name with an unused name`,
     );
   if (!isCopy && !options.allowSecondWriter)
@@ -206,7 +207,7 @@ async function checkNoSecondWriter(
       return writersIn(savedInventoryInput(backup, names, revision, random)).some((each) => isSameWriter(each, other));
     },
   });
-  if (problem !== undefined) throw new BackupError(`nothing was restored: ${problem}`);
+  if (problem !== undefined) throw new OverridableError("allowSecondWriter", `nothing was restored: ${problem}`);
 }
 
 /** Returns the names of the missing claims that will be bound to a volume that still has their data. */

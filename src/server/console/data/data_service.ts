@@ -7,7 +7,7 @@ import type { Authorizer } from "../../../api/authorization.ts";
 import type { Identity } from "../../../api/core.ts";
 import { readJson } from "../../../api/http/wherry/json_body.ts";
 import { backupApiPath } from "../../../data/backup/archive.ts";
-import { BackupError } from "../../../data/backup/backup_error.ts";
+import { BackupError, OverridableError } from "../../../data/backup/backup_error.ts";
 import { removeSchedule } from "../../../data/volumes/backup/schedule_objects.ts";
 import { type VolumeCluster, volumeClusterFromApi } from "../../../data/volumes/cluster.ts";
 import { isMissingPrimaryData, listDeletions, purgeDeletion } from "../../../data/volumes/trash/deletions.ts";
@@ -52,6 +52,10 @@ export class DataService {
       const result = await this.#route(request, caller);
       return Response.json(result ?? {}, { headers: { "cache-control": "no-store" } });
     } catch (error) {
+      if (error instanceof OverridableError) {
+        const causes = [{ reason: "OverrideRequired", field: error.option, message: error.message }];
+        throw new StatusError(409, "Conflict", error.message, { causes });
+      }
       if (error instanceof BackupError || error instanceof DiskError)
         throw new StatusError(409, "Conflict", error.message);
       throw error;

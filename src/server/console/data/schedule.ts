@@ -3,7 +3,7 @@
 import type { Client } from "../../../client/client.ts";
 import { nodeOfVolume } from "../../../cluster/inventory/volume_items.ts";
 import { BackupError } from "../../../data/backup/backup_error.ts";
-import { backupProblem, lostBackupsPhrase } from "../../../data/backup/backup_problem.ts";
+import { backupProblem } from "../../../data/backup/backup_problem.ts";
 import { encryptBackup } from "../../../data/backup/encryption.ts";
 import { keyFileName, parseBackupName } from "../../../data/backup/names.ts";
 import { policyOf } from "../../../data/backup/retention.ts";
@@ -62,7 +62,7 @@ export async function backupsOverview({ client, clock, destinations }: BackupCon
       problems.push(`The backups cannot be listed: ${describeError(error)}`);
       return [[], undefined] as const;
     });
-  const lastRunReportedLoss = state?.problem?.includes(lostBackupsPhrase) === true;
+  const lastRunReportedLoss = state?.vanished !== undefined;
   if (lossMessage !== undefined && !lastRunReportedLoss) problems.push(`The ${lossMessage}`);
   const scheduleProblem = state && backupProblem(state, clock.now());
   if (scheduleProblem !== undefined) problems.push(scheduleProblem);

@@ -24,17 +24,6 @@ interface RestoreFormProps {
   readonly cancel: () => void;
 }
 
-/**
- * When a safety check fails, the server's error suggests a flag that overrides the check. The form looks for these
- * phrases in the error.
- */
-const overrideHints = {
-  allowMixed: "add --allow-mixed",
-  allowSecondWriter: "add --allow-second-writer",
-  allowNewUsers: "add --allow-new-users",
-  fromOtherCluster: "add --from-other-cluster",
-};
-
 type ClaimPreview = RestorePreview["claims"][number];
 
 function describeClaimRestore(preview: ClaimPreview, path: string | undefined): string {
@@ -146,8 +135,8 @@ export function RestoreForm({ access, scope, isForApp, cancel }: RestoreFormProp
         )}
         {(["allowMixed", "allowSecondWriter", "allowNewUsers", "fromOtherCluster"] as const).map(
           (name) =>
-            // Show the checkbox that overrides a safety check only after a server error has suggested its flag.
-            (overrides[name] || failure?.message.includes(overrideHints[name])) && (
+            // Show the checkbox that overrides a safety check only after that check has failed.
+            (overrides[name] || failure?.causes.some(({ field }) => field === name)) && (
               <Choice
                 key={name}
                 checked={overrides[name]}

@@ -1,5 +1,4 @@
 import { useState } from "preact/hooks";
-import { lostBackupsPhrase } from "../../../../data/backup/backup_problem.ts";
 import { type BackupsOverview, dataPath, type ScheduleSummary } from "../../../../wherry_api/storage/data_api.ts";
 import { fetchJson } from "../../api.ts";
 import { Card, Failure } from "../../components.tsx";
@@ -175,7 +174,7 @@ function ScheduleForm({ schedule: polled, hasLostBackups }: ScheduleFormProps) {
             </Choice>
           </div>
         )}
-        {(hasLostBackups || acceptMissing || failure?.message.includes(lostBackupsPhrase)) && (
+        {(hasLostBackups || acceptMissing || failure?.causes.some(({ field }) => field === "acceptMissing")) && (
           <Choice checked={acceptMissing} onChange={setAcceptMissing}>
             {text.acceptMissing}
           </Choice>

@@ -56,7 +56,7 @@ async function withSchedule(
       storeClusterId: failIfCalled,
       disk: failIfCalled as never,
       httpClient: { fetch: failIfCalled },
-      random: { bytes: failIfCalled } as never,
+      random: sim.random,
       createArchive: failIfCalled,
       nodeRpc: { call: failIfCalled, stream: failIfCalled },
     };
@@ -158,7 +158,8 @@ describe("a hung destination", () => {
         storeClusterId: failIfCalled,
         disk: failIfCalled as never,
         httpClient: { fetch: failIfCalled },
-        streamArchive: failIfCalled,
+        random: sim.random,
+        createArchive: failIfCalled,
         nodeRpc: { call: failIfCalled, stream: failIfCalled },
       };
       const leadership = new AbortController();

@@ -15,8 +15,7 @@ import { configMapKind } from "../../../../kinds/core/config_map.ts";
 import { podKind } from "../../../../kinds/core/pod.ts";
 import { mutableCopy } from "../../../../kinds/kind.ts";
 import { ignoreNotFound } from "../../../../kinds/meta/status_error.ts";
-import { BackupError } from "../../../backup/backup_error.ts";
-import { lostBackupsPhrase } from "../../../backup/backup_problem.ts";
+import { BackupError, OverridableError } from "../../../backup/backup_error.ts";
 import { parseBackupName } from "../../../backup/names.ts";
 import { type BackupSchedule, BackupState, publicSettingsOf, scheduleObjectRef } from "../../../backup/schedule.ts";
 import { lastArchive } from "../destination_history.ts";
@@ -68,8 +67,7 @@ export function dueAt(schedule: BackupSchedule, state: BackupState | undefined, 
   if (state?.set !== schedule.configuredAt) return Date.parse(schedule.configuredAt);
   // `tried` is the time of the last attempt, and is set only if that attempt failed. `last` is the time of the last
   // successful backup. `restored` is set if the cluster has just been restored from a backup.
-  if (state.tried !== undefined)
-    return Date.parse(state.tried) + (state.problem?.includes(lostBackupsPhrase) ? lostBackupsRetryMs : retryMs);
+  if (state.tried !== undefined) return Date.parse(state.tried) + (state.vanished ? lostBackupsRetryMs : retryMs);
   if (state.last === undefined || state.restored !== undefined) return Date.parse(schedule.configuredAt);
   const parsed = parseSchedule(schedule.schedule);
   if (typeof parsed === "string") return undefined;
@@ -278,6 +276,7 @@ class Scheduler {
       ...carriedOverFields,
       due,
       problem,
+      vanished: error instanceof OverridableError && error.option === "acceptMissing" ? "true" : undefined,
       tried: triedAt,
     });
     log.error("the cluster could not be backed up", { to, error: problem });
