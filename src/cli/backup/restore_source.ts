@@ -99,7 +99,7 @@ async function withoutRunningBackup(cli: Cli, location: string, files: readonly 
   if (running.length === 0) return others;
   if (!others.some(parseBackupName))
     throw new BackupError(
-      `the only backup in ${location} is still running. Try again when it has finished: wherry backup schedule shows its progress`,
+      `the only backup in ${location} is still running. Try again when it has finished: wherry backup list marks it until then`,
     );
   await cli.warn(`Ignoring ${running.join(", ")}, because that backup is still running`);
   return others;

@@ -37,10 +37,8 @@ export function define(cli: Cli) {
       const backups = await listBackups(destination);
       if (backups.length === 0) return cli.print(`There are no backups in ${destination.name}.`);
       const now = cli.env.clock.now();
-      const running = await runningBackupsAmong(
-        cli,
-        backups.map(({ name }) => name),
-      );
+      const files = (await destination.list()).map(({ name }) => name);
+      const running = await runningBackupsAmong(cli, files);
       const remarkOn = (name: string) => {
         const fork = parseBackupName(name)?.fork?.fork;
         if (fork !== undefined) return ` (not a full backup: taken for the fork ${fork})`;

@@ -55,6 +55,7 @@ export class NodeBackup {
   readonly #slowDumpLock = new Mutex();
   /** One lock per namespace, so that two backups never freeze its pods or run its backup commands at the same time. */
   readonly #namespaceLocks = new Map<string, Mutex>();
+  readonly #runningRequests = new Set<SaveRequest>();
 
   constructor(effects: NodeBackupEffects) {
     this.#effects = effects;
@@ -72,14 +73,17 @@ export class NodeBackup {
     const { disk } = this.#effects;
     const { localImages, imageProblems } = await findImagesToSave(this.#effects, images, exactImages);
     const resticProblem = await (async () => this.#restic().version())().then(() => undefined, describeError);
-    return { resticProblem, localImages, imageProblems, hasFile: file !== undefined && (await disk.exists(file)) };
+    const hasFile = file !== undefined && (await disk.exists(file));
+    const runningBackups = [...this.#runningRequests].map(({ backup }) => backup);
+    return { resticProblem, localImages, imageProblems, hasFile, runningBackups };
   }
 
-  async save(
-    request: SaveRequest,
-    { signal, report }: OperationContext<SaveProgress>,
-    buildTags = tagsOf,
-  ): Promise<SaveResult> {
+  save(request: SaveRequest, context: OperationContext<SaveProgress>, buildTags = tagsOf): Promise<SaveResult> {
+    this.#runningRequests.add(request);
+    return this.#save(request, context, buildTags).finally(() => this.#runningRequests.delete(request));
+  }
+
+  async #save(request: SaveRequest, { signal, report }: OperationContext<SaveProgress>, buildTags: typeof tagsOf) {
     const { backup, repository: repositoryConfig } = request;
     const repository = this.#restic().open(repositoryConfig, signal);
     const parentSnapshots = await this.#resticLock.run(signal, () => this.#findParentSnapshots(repository, request));

@@ -34,6 +34,8 @@ const PreflightResult = z.object({
   /** The requested images for which Docker returned an error. */
   imageProblems: z.array(z.object({ image: z.string(), problem: z.string(), isInvalidName: z.boolean() })).optional(),
   hasFile: z.boolean(),
+  /** The archives whose data the node is saving. Absent if it runs an earlier release. */
+  runningBackups: z.array(z.string()).optional(),
 });
 export type PreflightResult = z.infer<typeof PreflightResult>;
 

@@ -28,7 +28,7 @@ import { type CheckedNode, checkNode, checkSharedDirectory, type PreflightOption
 import { withSizeLimit } from "./read_only_mounts.ts";
 import { readItemStatuses } from "./record_status.ts";
 import type { VolumeBackupReport } from "./report.ts";
-import { type Repository, repositoryName } from "./repository.ts";
+import { encryptPassword, type Repository, repositoryName } from "./repository.ts";
 import { type BackupPlan, type BackupProgress, VolumeBackup } from "./volume_backup.ts";
 
 export interface VolumeBackupOptions extends PreflightOptions {
@@ -98,7 +98,8 @@ export async function prepareVolumeBackup(options: VolumeBackupOptions): Promise
   );
   const plan: BackupPlan = {
     ...{ items, statuses, nodeProblems, hasCapableNode },
-    password: hasVolumeData ? password : undefined,
+    // The slow key derivation comes before the archive, so that the nodes start as soon as that is visible.
+    key: hasVolumeData ? { password, file: await encryptPassword(password, options.encryption) } : undefined,
     clusterUid: inventoryInput.namespaces?.find(({ metadata }) => metadata.name === "kube-system")?.metadata.uid ?? "",
     newCopies: (inventoryInput.namespaces ?? [])
       .filter(isMarkedAsCopy)

@@ -42,18 +42,9 @@ export function repositoryLocation({ to, password }: Pick<Repository, "to" | "pa
   return `${to.replace(/\/+$/, "")}/${repositoryName(password)}`;
 }
 
-/** Stores the encrypted password next to the archive named `backupName`, verifies it, and returns its SHA-256. */
-export async function writeKeyFile(
-  destination: Destination,
-  backupName: string,
-  password: string,
-  encryption: Encryption,
-): Promise<string> {
-  const encrypted = Buffer.concat(
-    await Array.fromAsync(await encryptBackup(singleChunk(Buffer.from(password)), encryption)),
-  );
-  await writeSmallFile(destination, keyFileName(backupName), encrypted);
-  return createHash("sha256").update(encrypted).digest("hex");
+/** Returns the content of a key file. */
+export async function encryptPassword(password: string, encryption: Encryption): Promise<Buffer> {
+  return Buffer.concat(await Array.fromAsync(await encryptBackup(singleChunk(Buffer.from(password)), encryption)));
 }
 
 /** Stores the file, and verifies it by reading it back. */

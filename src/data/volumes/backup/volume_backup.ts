@@ -4,6 +4,7 @@
  * together.
  */
 
+import { createHash } from "node:crypto";
 import type { ItemStatuses } from "../../../cluster/inventory/backup_status.ts";
 import { takeInventory } from "../../../cluster/inventory/inventory.ts";
 import type { Item } from "../../../cluster/inventory/item.ts";
@@ -11,7 +12,6 @@ import { rfc3339 } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { Destination } from "../../backup/destination.ts";
-import type { Encryption } from "../../backup/encryption.ts";
 import { keyFileName } from "../../backup/names.ts";
 import type { VolumeCluster } from "../cluster.ts";
 import { readInventoryInput } from "../groups/read_inventory.ts";
@@ -37,7 +37,7 @@ import { type BackupSettings, jobsOf, reasonToLeaveOut } from "./plan.ts";
 import type { NodeProblem } from "./preflight.ts";
 import { type BackupAttempt, dropItemStatuses, recordOutcomes } from "./record_status.ts";
 import type { VolumeBackupReport } from "./report.ts";
-import { type Repository, writeKeyFile } from "./repository.ts";
+import { type Repository, writeSmallFile } from "./repository.ts";
 
 /** A progress event. An item is reported as `finished` once the results of its whole group are known. */
 export type BackupProgress = TransferReport | { readonly finished: ItemOutcome };
@@ -52,8 +52,8 @@ export interface BackupPlan {
   readonly nodeProblems: ReadonlyMap<string, NodeProblem>;
   /** Whether at least one node has both restic and access to the destination. */
   readonly hasCapableNode: boolean;
-  /** The restic password. Undefined if the backup has no volume data. */
-  readonly password: string | undefined;
+  /** The restic password, and its encrypted form. Undefined if the backup has no volume data. */
+  readonly key: { readonly password: string; readonly file: Buffer } | undefined;
   readonly clusterUid: string;
   /** The namespaces that a restore has copied within the last week, such as for a drill. */
   readonly newCopies: readonly string[];
@@ -66,7 +66,6 @@ interface Options extends VolumeCluster {
   readonly target: Omit<Repository, "password">;
   /** File access to the same backup location, for writing the manifest and the key file. */
   readonly destination: Destination;
-  readonly encryption: Encryption;
   readonly settings: BackupSettings;
   readonly signal: AbortSignal;
   readonly onProgress?: (progress: BackupProgress) => void;
@@ -105,15 +104,15 @@ export class VolumeBackup {
 
   async run(archiveSha256?: string): Promise<VolumeBackupReport> {
     const { client, target, destination, signal } = this.#options;
-    const { password, clusterUid, deletedItemIds, newCopies } = this.#plan;
+    const { key, clusterUid, deletedItemIds, newCopies } = this.#plan;
     const { backup, time: created } = this.#attempt;
     if (archiveSha256 !== undefined) this.#checksums[backup] = archiveSha256;
     const itemsByNode = Map.groupBy(
       this.#plan.items.filter((item) => !this.#recordIfSkipped(item)),
       ({ node = "" }) => node,
     );
-    const repository = password === undefined ? undefined : { ...target, password };
-    if (repository !== undefined) await this.#saveOnNodes(repository, itemsByNode);
+    const repository = key && { ...target, password: key.password };
+    if (key && repository) await this.#saveOnNodes(repository, key.file, itemsByNode);
     await this.#finishGroupQueue;
     signal.throwIfAborted();
     const items = this.#outcomes.toSorted((a, b) => (a.item.id < b.item.id ? -1 : 1));
@@ -152,13 +151,14 @@ export class VolumeBackup {
     return unsavedReason !== undefined || nodeProblem !== undefined;
   }
 
-  async #saveOnNodes(repository: Repository, itemsByNode: ReadonlyMap<string, readonly Item[]>): Promise<void> {
-    const { destination, encryption, settings } = this.#options;
+  async #saveOnNodes(repository: Repository, keyFile: Buffer, itemsByNode: ReadonlyMap<string, readonly Item[]>) {
+    const { destination, settings } = this.#options;
     const { backup } = this.#attempt;
     try {
       // Write the key file before any snapshot. It contains the encrypted restic password, which a restore needs to
       // read the snapshots.
-      this.#checksums[keyFileName(backup)] = await writeKeyFile(destination, backup, repository.password, encryption);
+      await writeSmallFile(destination, keyFileName(backup), keyFile);
+      this.#checksums[keyFileName(backup)] = createHash("sha256").update(keyFile).digest("hex");
     } catch (error) {
       this.#errorHandlerFor("write the key file")(error);
       return this.#failRemaining([...itemsByNode.values()].flat(), describeError(error));

@@ -7,7 +7,7 @@ import { backupProblem } from "../../../data/backup/backup_problem.ts";
 import { encryptBackup } from "../../../data/backup/encryption.ts";
 import { keyFileName, parseBackupName } from "../../../data/backup/names.ts";
 import { policyOf } from "../../../data/backup/retention.ts";
-import { type BackupSchedule, isRunningBackup, keptBackupsOf } from "../../../data/backup/schedule.ts";
+import { type BackupSchedule, keptBackupsOf } from "../../../data/backup/schedule.ts";
 import {
   checkDestination,
   describeLostBackups,
@@ -15,6 +15,7 @@ import {
 } from "../../../data/volumes/backup/destination_history.ts";
 import { preflightOperation } from "../../../data/volumes/backup/operations.ts";
 import { readBackupObjects } from "../../../data/volumes/backup/read_protection.ts";
+import { findRunningBackups } from "../../../data/volumes/backup/running_backups.ts";
 import {
   findBackupState,
   findSchedule,
@@ -44,7 +45,8 @@ import type { ScheduleRequest } from "./requests.ts";
 
 const preflightTimeoutMs = 15_000;
 
-export async function backupsOverview({ client, clock, destinations }: BackupContext): Promise<BackupsOverview> {
+export async function backupsOverview(context: BackupContext): Promise<BackupsOverview> {
+  const { client, clock, destinations } = context;
   const problems: string[] = [];
   const schedule = await findSchedule(client).catch((error: unknown) => {
     if (!(error instanceof BackupError)) throw error;
@@ -90,9 +92,10 @@ export async function backupsOverview({ client, clock, destinations }: BackupCon
   ];
   const keepReasons = new Map(keptBackupsOf(state).map(({ backup, reason }) => [backup, reason]));
   const names = new Set(files.map(({ name }) => name));
+  const unfinished = await findRunningBackups(context, [...names]);
   const backups = files.toReversed().flatMap(({ name, bytes }) => {
     const { created, owner, fork } = parseBackupName(name) ?? {};
-    if (created === undefined || isRunningBackup(name, state)) return [];
+    if (created === undefined || unfinished.includes(name)) return [];
     const hasVolumeData = names.has(keyFileName(name));
     return [
       // A backup's name contains an `owner` ID only if a schedule created the backup. `keptBecause` is set if the
