@@ -4,6 +4,7 @@ import type { Clock } from "../env/clock.ts";
 import { type CheckTarget, notChecked, notServed, type ServedRoute } from "../ingress/checks/target.ts";
 import { displayedServiceName } from "../wherry_api/deploy/image_ports.ts";
 import { type DomainCheck, domainText } from "../wherry_api/networking/checks.ts";
+import { agreedResult } from "./agreed_result.ts";
 import { describeForwardedPort } from "./port_holder.ts";
 import { type Probe, type ProbeResult, probeTimeoutMs, type RouteProbe } from "./probe.ts";
 import type { ProxyLink, ProxyState } from "./state.ts";
@@ -26,7 +27,11 @@ export interface Candidate {
   readonly project?: string | undefined;
   readonly services: readonly string[];
   readonly endpoints: NonNullable<RouteProbe["candidate"]>;
+  /** If the namespace has no route, its first port gets a request for this path. */
+  readonly path?: string | undefined;
 }
+
+type Endpoint = Candidate["endpoints"][number];
 
 export interface AppliedRoutes {
   readonly state: ProxyState;
@@ -43,15 +48,19 @@ interface DomainCheckerOptions {
 
 /** How long a result is reused. An answer is kept for just under two passes of the alert loop. */
 const maxAgeMs = { fresh: 1000, failure: 10_000, answer: 55_000 };
+/** How long a result is remembered, so that an answer that repeats it needs no further requests. */
+const memoryMs = 600_000;
 const maxProbesPerNamespace = 50;
 const concurrency = 32;
 /** No request starts after this time, so that apps that hang cannot delay the others' results for long. */
 const budgetMs = 12_000;
 export const domainChecksTimeoutMs = budgetMs + 2 * probeTimeoutMs;
+/** The ports of SSH, mail, brokers and databases. Such servers log an HTTP request as an attack. */
+const nonHttpPorts = [22, 25, 465, 587, 1883, 3306, 4222, 5432, 5672, 6379, 11211, 27017];
 
 interface CachedProbe {
   readonly result: Promise<ProbeResult>;
-  finished?: { readonly atMs: number; readonly isFailure: boolean };
+  finished?: { readonly atMs: number; readonly isFailure: boolean; readonly result: ProbeResult };
 }
 
 export class DomainChecker {
@@ -66,7 +75,7 @@ export class DomainChecker {
     const { clock, link } = this.#options;
     const startMs = clock.monotonicMs();
     for (const [key, { finished }] of this.#cache)
-      if (finished !== undefined && startMs - finished.atMs > maxAgeMs.answer) this.#cache.delete(key);
+      if (finished !== undefined && startMs - finished.atMs > memoryMs) this.#cache.delete(key);
     const { candidate } = query;
     const byNamespace = Map.groupBy(targets, ({ domain }) => domain.route.namespace);
     const selected = (query.namespace === undefined ? targets : (byNamespace.get(query.namespace) ?? [])).filter(
@@ -75,8 +84,13 @@ export class DomainChecker {
         (service?.namespace === query.namespace && candidate.services.includes(service?.name ?? "")),
     );
     if (selected.length === 0) {
-      const indirect = candidate && asBackendOfProject(candidate, byNamespace.get(query.namespace ?? "") ?? []);
-      const checks = indirect ? await this.check({ state, targets }, { ...query, candidate: indirect }) : [];
+      const endpoint = candidate?.endpoints.find(({ port }) => !nonHttpPorts.includes(port));
+      if (candidate?.project === undefined || endpoint === undefined) return [];
+      const inNamespace = byNamespace.get(query.namespace ?? "");
+      const indirect = inNamespace && asBackendOfProject(candidate, endpoint, inNamespace);
+      const checks = indirect
+        ? await this.check({ state, targets }, { ...query, candidate: indirect })
+        : await this.#requestWithoutRoute(candidate, endpoint, query);
       return checks.map((check) => ({ ...check, isIndirect: true }));
     }
     const status = await link.status?.().catch(() => undefined);
@@ -126,6 +140,22 @@ export class DomainChecker {
     return outcome === "foreign"
       ? `another program answers on port ${port} of ${address}, such as a Docker container that publishes the port`
       : undefined;
+  }
+
+  async #requestWithoutRoute(
+    { pod, path, services: [name = ""] }: Candidate,
+    { address, port }: Endpoint,
+    query: DomainQuery,
+  ): Promise<DomainCheck[]> {
+    if (path === undefined) return [];
+    const probe = { type: "pod", address, port, path, host: `${this.#options.nodeIp}:${port}` } as const;
+    const { outcome, status = 0 } = await this.#probe(probe, pod, query);
+    const route = { kind: "Service", namespace: query.namespace ?? "", name, createdAt: "" };
+    const subject = { route, host: "", path, pod, port };
+    if (outcome === "connectionFailed" || outcome === "notHttp" || outcome === "timeout")
+      return [{ ...subject, result: "unreachable", cause: outcome, reason: `${name} does not answer` }];
+    const reason = `${name} answers with status ${status}`;
+    return status ? [{ ...subject, result: status >= 500 ? "serverError" : "answered", status, reason }] : [];
   }
 
   async #request(
@@ -196,18 +226,20 @@ export class DomainChecker {
     if (cached !== undefined && ageMs < maxAgeMs[isFresh ? "fresh" : cached.finished?.isFailure ? "failure" : "answer"])
       return cached.result;
     const unknown: ProbeResult = { outcome: "unknown" };
-    const entry: CachedProbe = { result: link.probe?.(probe).catch(() => unknown) ?? Promise.resolve(unknown) };
+    const send = () => link.probe?.(probe).catch(() => unknown) ?? Promise.resolve(unknown);
+    const entry: CachedProbe = {
+      result: probe.type === "port" ? send() : agreedResult(clock, send, cached?.finished?.result),
+    };
     this.#cache.set(key, entry);
-    void entry.result.then(({ outcome, status = 0 }) => {
-      entry.finished = { atMs: clock.monotonicMs(), isFailure: outcome !== "response" || status >= 500 };
+    void entry.result.then((result) => {
+      const isFailure = result.outcome !== "response" || (result.status ?? 0) >= 500;
+      entry.finished = { atMs: clock.monotonicMs(), isFailure, result };
     });
     return entry.result;
   }
 }
 
-function asBackendOfProject(candidate: Candidate, inNamespace: readonly CheckTarget[]): Candidate | undefined {
-  const [endpoint] = candidate.endpoints;
-  if (endpoint === undefined || candidate.project === undefined) return undefined;
+function asBackendOfProject(candidate: Candidate, endpoint: Endpoint, inNamespace: readonly CheckTarget[]): Candidate {
   const targets = inNamespace.filter(({ project }) => project === candidate.project);
   return {
     pod: candidate.pod,

@@ -1,6 +1,6 @@
 /** The requests that the proxy process sends to check a domain. They appear in neither its log nor its metrics. */
 
-export type Probe = RouteProbe | PortProbe;
+export type Probe = RouteProbe | PodProbe | PortProbe;
 
 /** Requests `path` from a backend of a route in the proxy's own table, and follows redirects within the app. */
 export interface RouteProbe {
@@ -17,6 +17,15 @@ export interface RouteProbe {
   readonly siblings?: readonly Pick<RouteProbe, "host" | "backendKey">[];
   /** A pod that gets the requests for these backends in place of their endpoints. */
   readonly candidate?: readonly { readonly backendKey: string; readonly address: string; readonly port: number }[];
+}
+
+/** Requests `path` from a pod of an app that has no route. It follows no redirect. */
+export interface PodProbe {
+  readonly type: "pod";
+  readonly address: string;
+  readonly port: number;
+  readonly host: string;
+  readonly path: string;
 }
 
 /** Fetches a token from a listener of the proxy through the node's IP, as a visitor would reach it. */

@@ -28,6 +28,7 @@ import type { Config } from "./config/config.ts";
 import { streamBackupArchive } from "./datastore/backup_archive.ts";
 import { reportUnsupportedSchedule } from "./datastore/unsupported_schedule.ts";
 import type { DrillStarter } from "./drills/open_drills.ts";
+import { holdOnAllNodes } from "./holds/hold_during.ts";
 import { keepImages } from "./images/keep_images.ts";
 import { runWhileLeader } from "./leadership.ts";
 import type { Lifecycle } from "./lifecycle.ts";
@@ -141,7 +142,10 @@ export function startReleaseTasks(
     await Promise.all([
       monitorTrials({ ...options, records, api: clientAs(identity, { signal }) }, signal),
       keepImages({ ...options, nodeRpc, serverNames, api: clientAs(identity, { signal }) }, records, signal),
-      keepGates({ ...options, api: clientAs(identity, { signal }) }, signal),
+      keepGates(
+        { ...options, holdDuring: holdOnAllNodes(client, nodeRpc), api: clientAs(identity, { signal }) },
+        signal,
+      ),
       publishKeptImages(options, records, signal),
       runBuildCleanUp({ ...options, nodeRpc, log: log.with({ area: "builds" }) }, records, signal),
     ]);

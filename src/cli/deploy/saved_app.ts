@@ -98,7 +98,8 @@ export async function deploySavedApp(
     if (source === undefined) return undefined;
     const request = { pull, rebuild: flags.noCache, skipRehearsal: policy.skipRehearsal };
     const syncing = await callSourceApi(cli, "POST", [source.name, "deploy"], request);
-    return void (await waitAndReportSync(cli, syncing, { timeout: flags.timeoutMs ?? 600_000 }));
+    const { timeoutMs: timeout = 600_000, waitsForVerdict } = flags;
+    return void (await waitAndReportSync(cli, syncing, { timeout, waitsForVerdict }));
   }
   if (owner.type === "source")
     throw new Error(

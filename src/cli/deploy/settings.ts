@@ -33,6 +33,7 @@ export interface DeployRequest {
   readonly prunes?: boolean | undefined;
   readonly timeoutMs?: number | undefined;
   readonly rollsBack?: boolean | undefined;
+  readonly waitsForVerdict?: true | undefined;
   readonly policy?: PolicyChange | undefined;
   readonly isDryRun?: boolean | undefined;
 }

@@ -11,13 +11,15 @@ import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { Cli } from "../cli.ts";
 import { composeContext } from "../compose/deployment.ts";
 import { printableLines } from "../sources/source_details.ts";
+import type { DeployRequest } from "./settings.ts";
 
 export function trialOnServer(
   cli: Cli,
-  flags: { readonly timeoutMs?: number | undefined; readonly rollsBack?: boolean | undefined },
+  flags: Pick<DeployRequest, "timeoutMs" | "rollsBack" | "waitsForVerdict">,
 ): App["trial"] {
-  const { timeoutMs = defaultTrialTimeoutMs, rollsBack = true } = flags;
-  return { timeoutMs, rollsBack, follow: followTrial(cli) };
+  const { timeoutMs = defaultTrialTimeoutMs, rollsBack = true, waitsForVerdict } = flags;
+  const follow = followTrial(cli);
+  return { timeoutMs, rollsBack, follow: (request, signal) => follow({ ...request, waitsForVerdict }, signal) };
 }
 
 const followTrial =
@@ -47,7 +49,7 @@ const followTrial =
           ),
       );
       if (stream instanceof StatusError) {
-        const cause = stream.code === 404 ? "the server has an earlier release" : stream.message;
+        const cause = stream.code === 404 || stream.code === 400 ? "the server has an earlier release" : stream.message;
         await cli.warn(`note: the release is watched only while this command runs, because ${cause}`);
         break;
       }

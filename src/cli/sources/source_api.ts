@@ -91,6 +91,8 @@ export async function setPreviews(
 }
 
 interface SyncOptions {
+  /** If true, the wait lasts until the commit has passed its trial. */
+  readonly waitsForVerdict?: boolean | undefined;
   readonly timeout: number;
   readonly output?: "json";
   /** If true, the command succeeds even if the commit is waiting for approval. */
@@ -130,7 +132,7 @@ function buildLogPrinter(cli: Cli, { name, status }: Source): (source: Source) =
 export async function waitAndReportSync(
   cli: Cli,
   initialSource: Source,
-  { timeout, output, allowsPendingApproval }: SyncOptions,
+  { timeout, output, allowsPendingApproval, waitsForVerdict }: SyncOptions,
 ): Promise<void> {
   const { clock } = cli.env;
   const { name } = initialSource;
@@ -139,7 +141,9 @@ export async function waitAndReportSync(
   let lastPrintedStep: string | undefined;
   const printBuildLog = buildLogPrinter(cli, initialSource);
   if (source.state === "Syncing" && timeout > 0) await printBuildLog(source);
-  while ((source.state === "Syncing" || willRetryBuildSoon(source)) && clock.monotonicMs() < deadlineMs) {
+  const isPending = ({ state, status }: Source) =>
+    state === "Syncing" || (waitsForVerdict && state !== "Paused" && status.trial && !status.error);
+  while ((isPending(source) || willRetryBuildSoon(source)) && clock.monotonicMs() < deadlineMs) {
     const { applying, revision } = source.status;
     const [rollout] = revision === source.revision ? rolloutLines(source) : [];
     const isBuilding = source.status.build?.state === "running";
@@ -161,7 +165,7 @@ export async function waitAndReportSync(
   if (output === "json") await printJson(cli, source);
   if (source.state === "Paused")
     return cli.warn(`source/${name} is paused. To apply it, run: wherry source resume ${name}`);
-  if (source.state === "Syncing") {
+  if (isPending(source)) {
     if (timeout === 0) return;
     throw new Error(`timed out, but the server continues the deploy. To check it, run: wherry source show ${name}`);
   }

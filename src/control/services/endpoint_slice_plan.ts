@@ -5,7 +5,7 @@ import { headlessLabel } from "../../kinds/discovery/endpoint_slice.ts";
 import { mutableCopy, type Observed } from "../../kinds/kind.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { ipFamily } from "../../lib/ip.ts";
-import { gateRefusalOf } from "../../wherry_api/deploy/gate.ts";
+import { gateRefusalOf, isTriedOut } from "../../wherry_api/deploy/gate.ts";
 import { jsonEqual } from "../json_equal.ts";
 import { controllerReference } from "../ownership.ts";
 import { isPodReady, isPodTerminal, type ObservedPod } from "../pod_state.ts";
@@ -120,6 +120,11 @@ function groupsOf({ service, pods, node }: EndpointSliceView): EndpointGroup[] {
   // A Service can have an annotation that requests this fallback: while no pod is ready, traffic goes to the pods that
   // are running but unready.
   const usesUnreadyPods = servesUnready(service) && !pods.some(isReadyAndNotTerminating);
+  const hasTryout = pods.some(isTriedOut);
+  const isServing = (pod: ObservedPod) =>
+    hasTryout
+      ? isTriedOut(pod)
+      : isPodReady(pod) || (usesUnreadyPods && isRunning(pod) && gateRefusalOf(pod) === undefined);
   for (const ipFamilyName of service.spec.ipFamilies ?? ["IPv4"]) {
     const family = ipFamilyName === "IPv6" ? "IPv6" : "IPv4";
     const byPorts = new Map<string, EndpointGroup>();
@@ -130,7 +135,7 @@ function groupsOf({ service, pods, node }: EndpointSliceView): EndpointGroup[] {
       const key = portsKey(ports);
       const group = byPorts.get(key) ?? { family, ports, endpoints: new Map() };
       byPorts.set(key, group);
-      const endpoint = endpointOf(service, pod, address, node, usesUnreadyPods);
+      const endpoint = endpointOf(service, pod, address, node, isServing(pod));
       group.endpoints.set(endpointKeyOf(endpoint), endpoint);
     }
     if (byPorts.size === 0) groups.push({ family, ports: [], endpoints: new Map() });
@@ -160,10 +165,9 @@ function endpointOf(
   pod: ObservedPod,
   address: string,
   node: EndpointSliceView["node"],
-  usesUnreadyPods: boolean,
+  serving: boolean,
 ): Endpoint {
   const { namespace, name, uid } = pod.metadata;
-  const serving = isPodReady(pod) || (usesUnreadyPods && isRunning(pod) && gateRefusalOf(pod) === undefined);
   const terminating = pod.metadata.deletionTimestamp !== undefined;
   const hostname = endpointHostnameOf(service, pod);
   const { nodeName } = pod.spec;

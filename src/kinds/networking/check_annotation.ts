@@ -3,7 +3,7 @@ import { invalidValue } from "../meta/status_error.ts";
 
 /**
  * On an Ingress or an HTTPRoute, the path that Wherry requests to check the domain, or "off". The default is the path
- * of each rule.
+ * of each rule. On a Service of a Compose project without a domain, it applies to the checks of a deploy.
  */
 export const checkAnnotation = "wherry.io/check";
 export const checkOff = "off";

@@ -9,6 +9,7 @@ import { type Pod, podKind } from "../../kinds/core/pod.ts";
 import { type Service, serviceKind } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
+import { checkAnnotation, checkOff, checkValueProblem } from "../../kinds/networking/check_annotation.ts";
 import { domainChecksTimeoutMs } from "../../proxy/domain_checker.ts";
 import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
 import { imagePortsOf } from "../../wherry_api/deploy/image_ports.ts";
@@ -111,7 +112,9 @@ async function readCandidate(client: Client, namespace: string | undefined, name
     }),
   );
   const project = pod?.metadata.labels?.[composeProjectLabel];
-  return { pod: name, project, services: services.map(({ metadata }) => metadata.name), endpoints };
+  const setting = services.flatMap(({ metadata }) => metadata.annotations?.[checkAnnotation] ?? [])[0] ?? "/";
+  const path = setting === checkOff || checkValueProblem(setting) ? undefined : setting;
+  return { pod: name, project, services: services.map(({ metadata }) => metadata.name), endpoints, path };
 }
 
 /** A pod that is not scheduled may be waiting for the node that has its data. */

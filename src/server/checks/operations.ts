@@ -17,6 +17,7 @@ export const checkDomainsOperation = {
         pod: z.string(),
         project: z.string().optional(),
         services: z.array(z.string()),
+        path: z.string().optional(),
         endpoints: z.array(z.object({ backendKey: z.string(), address: z.string(), port: z.number().int() })),
       })
       .optional(),

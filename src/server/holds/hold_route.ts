@@ -16,7 +16,7 @@ import { composeServiceOf } from "../../wherry_api/storage/image_volumes.ts";
 import type { CallerRoute } from "../api/caller_routes.ts";
 import { readyNodeNames } from "../checks/cluster_checks.ts";
 import { checkPortsOperation } from "../checks/operations.ts";
-import { HoldRequestSchema, holdOperation } from "./operation.ts";
+import { callHolds, callOptions, HoldRequestSchema } from "./operation.ts";
 import { readyPodOf, type SwappedService, swapState } from "./swap_state.ts";
 
 interface SwapOptions {
@@ -31,8 +31,6 @@ export interface HoldRouteOptions extends SwapOptions {
 }
 
 const pollMs = { drain: 20, swap: 100, released: 1000 };
-/** Short, because visitors wait meanwhile on the other nodes. */
-const callOptions = { timeoutMs: 3000 };
 /** A caller that has not changed the Deployment after this time has failed, or was killed. */
 const abandonedMs = 5000;
 
@@ -148,9 +146,7 @@ class Swap {
     return result?.items[0]?.listening.some(({ address }) => !/^(127\.|::1$)/.test(address));
   }
 
-  /** A node that is unreachable, or has an earlier release, does not stop the deploy. */
-  async #call(node: string, step: "begin" | "finish" | "cancel") {
-    const call = this.#options.nodeRpc.call(node, holdOperation, { ...this.#hold, step }, callOptions);
-    return (await call.catch(() => undefined))?.state;
+  #call(node: string, step: "begin" | "finish" | "cancel") {
+    return callHolds(this.#options.nodeRpc, node, this.#hold, step);
   }
 }

@@ -6,6 +6,9 @@ import type { EndpointAddress, Listener, ProxyLink, ProxyState } from "../../pro
 /** The HTTP status that a pod returns. 0 is a port that does not speak HTTP, and undefined a closed port. */
 type PodStatusAt = (address: string, port: number) => number | undefined;
 
+const resultOf = (status: number | undefined): ProbeResult =>
+  status ? { outcome: "response", status } : { outcome: status === 0 ? "notHttp" : "connectionFailed" };
+
 /** A fake proxy process. It keeps the last state that it was sent, even if the control plane stops. */
 export class SimulatedProxy implements ProxyLink {
   readonly #clock: Clock;
@@ -26,7 +29,7 @@ export class SimulatedProxy implements ProxyLink {
   readonly probes: RouteProbe[] = [];
   /** What every route reports about its visitors' recent requests. */
   traffic = { requests: 0, failures: 0 };
-  readonly statusAt: PodStatusAt;
+  statusAt: PodStatusAt;
 
   constructor(clock: Clock, random: Random, statusAt: PodStatusAt = () => 200) {
     this.statusAt = statusAt;
@@ -53,6 +56,7 @@ export class SimulatedProxy implements ProxyLink {
     await sleep(this.#clock, 1);
     if (this.isUnreachable) throw new Error("Cannot reach the simulated proxy: connection refused");
     if (probe.type === "port") return { outcome: this.interceptedPorts.has(probe.port) ? "foreign" : "response" };
+    if (probe.type === "pod") return resultOf(this.statusAt(probe.address, probe.port));
     this.probes.push(probe);
     const backend = this.state?.http?.listeners
       .find(({ port }) => port === probe.port)
@@ -63,8 +67,7 @@ export class SimulatedProxy implements ProxyLink {
     const endpoints = probe.candidate?.filter(({ backendKey }) => backendKey === backend.key) ?? backend.endpoints;
     const [status] = endpoints.flatMap(({ address, port }) => this.statusAt(address, port) ?? []);
     const source = probe.candidate ? ({ isOfCandidate: true } as const) : { traffic: this.traffic };
-    if (status === undefined) return { outcome: "connectionFailed", ...source };
-    return status === 0 ? { outcome: "notHttp", ...source } : { outcome: "response", status, ...source };
+    return { ...resultOf(status), ...source };
   }
 
   close(): void {}

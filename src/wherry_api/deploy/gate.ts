@@ -5,12 +5,26 @@ export const gateCondition = "compose.wherry.io/Passed";
 
 /** Why a candidate has not passed. "Starting" looks like a slow start, and "Failing" does not. */
 export interface GateRefusal {
-  readonly reason: "Starting" | "Failing";
+  readonly reason: "Starting" | "Failing" | "TryingOut";
   readonly message: string;
 }
 
-const conditionOf = (pod: unknown) =>
-  listAt(pod, "status", "conditions").find((one) => fieldOf(one, "type") === gateCondition);
+/** While a candidate has this state, its Services lead to it alone. */
+export const tryingOut: GateRefusal = {
+  reason: "TryingOut",
+  message: "the app's domains are being checked through it",
+};
+
+const conditionOf = (pod: unknown, type = gateCondition) =>
+  listAt(pod, "status", "conditions").find((one) => fieldOf(one, "type") === type);
+
+export const hasReadyContainers = (pod: unknown): boolean =>
+  fieldOf(conditionOf(pod, "ContainersReady"), "status") === "True";
+
+export const isTriedOut = (pod: unknown): boolean =>
+  gateRefusalOf(pod)?.reason === "TryingOut" &&
+  hasReadyContainers(pod) &&
+  fieldOf(pod, "metadata", "deletionTimestamp") === undefined;
 
 /** Whether the pod has the gate, and has not passed it. */
 export const isCandidate = (pod: unknown): boolean =>
@@ -21,7 +35,8 @@ export const isCandidate = (pod: unknown): boolean =>
 export function gateRefusalOf(pod: unknown): GateRefusal | undefined {
   const condition = conditionOf(pod);
   if (fieldOf(condition, "status") !== "False") return undefined;
-  const reason = fieldOf(condition, "reason") === "Failing" ? "Failing" : "Starting";
+  const stored = fieldOf(condition, "reason");
+  const reason = stored === "Failing" || stored === "TryingOut" ? stored : "Starting";
   return { reason, message: String(fieldOf(condition, "message") ?? "") };
 }
 

@@ -2,7 +2,7 @@
 import { z } from "zod";
 
 export const DomainCheckSchema = z.object({
-  /** An Ingress or a route of the Gateway API. */
+  /** An Ingress or a route of the Gateway API. For a `pod` in a namespace without routes, its Service. */
   route: z.object({ kind: z.string(), namespace: z.string(), name: z.string(), createdAt: z.string() }),
   /** Empty if the rule applies to every host. */
   host: z.string(),

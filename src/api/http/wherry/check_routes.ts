@@ -36,7 +36,9 @@ export async function serveDomainChecks(
   const all = await checks.domains({ ...query, seesAllNamespaces: mayList("", "services") && mayList("", "pods") });
   const items = all.filter(
     ({ route: { kind, namespace } }) =>
-      kind === "Ingress" || mayList(routeApiVersion(kind).replace(/\/.*/, ""), `${kind.toLowerCase()}s`, namespace),
+      // A pod of an app without a route is checked in the name of its Service.
+      /^(Ingress|Service)$/.test(kind) ||
+      mayList(routeApiVersion(kind).replace(/\/.*/, ""), `${kind.toLowerCase()}s`, namespace),
   );
   return jsonResponse(200, { items });
 }

@@ -6,86 +6,111 @@ import { isReady } from "../../../health/diagnosis/pod_view.ts";
 import { type Pod, podKind } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
-import { type GateRefusal, gateRefusalOf } from "../../../wherry_api/deploy/gate.ts";
-import { type DomainCheck, domainText } from "../../../wherry_api/networking/checks.ts";
+import type { GateRefusal } from "../../../wherry_api/deploy/gate.ts";
+import type { DomainCheck } from "../../../wherry_api/networking/checks.ts";
+import { composeServiceLabel } from "../../../wherry_api/storage/image_volumes.ts";
 import { objectName } from "../../compose/names.ts";
 import {
+  baselineOfChecks,
   baselineOfTrial,
   compareDomain,
   comparePorts,
-  looksLikeSlowStart,
-  probeAdvice,
+  hasAnsweredHttp,
+  isAnswer,
+  reachesPod,
+  withImprovements,
 } from "../readiness/baseline.ts";
+import { readPodChecks } from "../readiness/site.ts";
 import { listRecords } from "../record/store.ts";
 import { readReleases } from "../releases/ledger.ts";
+import type { Baseline } from "../releases/release.ts";
 
-const serviceLabel = "app.kubernetes.io/name";
+/** What a candidate is compared with. */
+export interface Expectation {
+  readonly baseline: Baseline;
+  /** The hosts and ports that the deploy changes only after the rollout. */
+  readonly outdated: readonly string[];
+}
 
-/** A route that is closed or taken says nothing about the pod. The trial judges it. */
-const reachesPod = ({ result, cause, isLoop }: DomainCheck) => isLoop || (result !== "notServed" && cause !== "closed");
+/** Checks the app's domains while the candidate stands in for the old pods. See tryout.ts. */
+export type TryOut = (expectation: Expectation) => Promise<GateRefusal | undefined>;
 
 /** Returns undefined if the pod passes. Throws if it cannot be checked now. */
-export async function checkCandidate(api: RestClient, candidate: Observed<Pod>): Promise<GateRefusal | undefined> {
+export async function checkCandidate(
+  api: RestClient,
+  candidate: Observed<Pod>,
+  tryOut: TryOut,
+): Promise<GateRefusal | undefined> {
   const { namespace = "", name: pod, labels = {} } = candidate.metadata;
-  const trial = await readOpenTrial(api, namespace, labels[composeProjectLabel]);
-  if (trial === undefined) return undefined;
-  const baseline = baselineOfTrial(trial);
-  const { outdated = [] } = trial;
-  const [domains, ports] = await Promise.all([
-    Object.keys(baseline.domains).length > 0 ? readDomainChecks(api, namespace, { pod }) : [],
+  const expectation = await readExpectation(api, namespace, labels[composeProjectLabel]);
+  if (expectation === undefined) return undefined;
+  const { baseline, outdated } = expectation;
+  const service = labels[composeServiceLabel] ?? "";
+  const [checks, ports] = await Promise.all([
+    Object.keys(baseline.domains).length > 0 || hasAnsweredHttp(baseline, service) ? readPodChecks(api, candidate) : [],
     readPortChecks(api, namespace, { isFresh: true }),
   ]);
   const closed = comparePorts(baseline, {
-    workload: { apiVersion: "apps/v1", kind: "Deployment", name: labels[serviceLabel] ?? "" },
+    workload: { apiVersion: "apps/v1", kind: "Deployment", name: service },
     checks: ports.filter((one) => one.pod === pod && !outdated.includes(String(one.port))),
   });
   if (closed && !closed.isNew) return { reason: closed.isLoopback ? "Failing" : "Starting", message: closed.message };
-  if (domains.some(({ isIndirect }) => isIndirect)) return compareWithOldPod(api, candidate, domains);
-  const live = domains.some(({ isChosenPath }) => isChosenPath)
+  const live = checks.some(({ isChosenPath, isIndirect }) => isChosenPath && !isIndirect)
     ? await readDomainChecks(api, namespace, { isFresh: true })
     : [];
-  const ofOthers = live.filter(({ service }) => !domains.some((one) => one.service?.name === service?.name));
+  const ofOthers = live.filter(({ service }) => !checks.some((one) => one.service?.name === service?.name));
+  const refusal =
+    refusalOf(expectation, checks, ofOthers) ??
+    (await compareWithOldPod(api, candidate, expectation, checks, ofOthers));
+  const needsTryout = checks.some(speaksNoHttp) && Object.values(baseline.domains).some(isAnswer);
+  return refusal ?? (needsTryout ? tryOut(expectation) : undefined);
+}
+
+const speaksNoHttp = ({ isIndirect, cause }: DomainCheck) => isIndirect && (cause === "notHttp" || cause === "timeout");
+
+/** `ofOthers` are the checks of the app's other services. */
+export function refusalOf(
+  { baseline, outdated }: Expectation,
+  checks: readonly DomainCheck[],
+  ofOthers: readonly DomainCheck[] = [],
+): GateRefusal | undefined {
   // An app may reject a domain that it no longer has, but a server error would show on the new one too.
   const counts = ({ host, result }: DomainCheck) => !outdated.includes(host) || result === "serverError";
-  for (const check of domains.filter(reachesPod).filter(counts)) {
-    const comparison = compareDomain(baseline, check, [...domains, ...ofOthers]);
+  for (const check of checks.filter(reachesPod).filter(counts)) {
+    const comparison = compareDomain(baseline, check, [...checks, ...ofOthers]);
     if (comparison.verdict === "worse")
       return { reason: comparison.isDefinitive ? "Failing" : "Starting", message: comparison.message };
   }
   return undefined;
 }
 
-/**
- * For a service without a domain. The baseline does not show what it answered, and it may not be meant to serve these
- * pages, so only a server error counts, and only if the old pod answers the same request without one.
- */
+/** The old version may have been down for a moment when the baseline was taken, and have recovered since. */
 async function compareWithOldPod(
   api: RestClient,
   candidate: Observed<Pod>,
+  { baseline, outdated }: Expectation,
   checks: readonly DomainCheck[],
+  ofOthers: readonly DomainCheck[],
 ): Promise<GateRefusal | undefined> {
-  const errors = checks.filter(({ result }) => result === "serverError");
-  if (errors.length === 0) return undefined;
+  if (checks.every((check) => speaksNoHttp(check) || /^2/.test(`${check.status}`))) return undefined;
   const { namespace, labels = {} } = candidate.metadata;
-  const labelSelector = [composeProjectLabel, serviceLabel].map((key) => `${key}=${labels[key]}`).join(",");
+  const labelSelector = [composeProjectLabel, composeServiceLabel].map((key) => `${key}=${labels[key]}`).join(",");
   const old = (await readList(api, podKind, namespace, { labelSelector })).find(isReady);
-  if (old === undefined) return gateRefusalOf(candidate);
-  const before = await readDomainChecks(api, namespace, { pod: old.metadata.name });
-  const worse = errors.find(({ host, path }) =>
-    before.some((one) => one.host === host && one.path === path && one.result === "answered"),
-  );
-  if (worse === undefined) return undefined;
-  return {
-    reason: looksLikeSlowStart(worse) ? "Starting" : "Failing",
-    message: `it answers a request for ${domainText(worse)} with status ${worse.status}, and the old version does not${probeAdvice}`,
-  };
+  if (old === undefined) return undefined;
+  const now = baselineOfChecks(await readPodChecks(api, old));
+  return refusalOf({ baseline: withImprovements(baseline, now), outdated }, checks, ofOthers);
 }
 
 /** An automatic rollback resumes an older trial. Its baseline is ignored, because it could pass the refused pod. */
-async function readOpenTrial(api: RestClient, namespace: string, project: string | undefined) {
+async function readExpectation(
+  api: RestClient,
+  namespace: string,
+  project: string | undefined,
+): Promise<Expectation | undefined> {
   const records = await listRecords(api, namespace);
   const id = records.find(({ id }) => id.type === "compose" && objectName(id.name) === project)?.id;
   const releases = id === undefined ? [] : await readReleases(api, { ...id, namespace });
   const trial = releases.find((one) => one.trial !== undefined && !one.isAutomatic)?.trial;
-  return trial && { ...trial, outdated: releases.find((one) => one.trial !== undefined)?.trial?.outdated };
+  const { outdated = [] } = releases.find((one) => one.trial !== undefined)?.trial ?? {};
+  return trial && { baseline: baselineOfTrial(trial), outdated };
 }

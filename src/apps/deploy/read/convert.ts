@@ -59,10 +59,12 @@ export async function convertApp(
   // A variable is added only to .env, so it does not override one that another env_file sets.
   const isInDotEnv = (name: string) =>
     dotEnvReaders.length > 0 && converted.services.some(({ fromEnvFiles }) => fromEnvFiles?.includes(name));
+  // Without a domain, the services are checked directly.
+  const checkedKind = objects.some(isIngress) ? "Ingress" : "Service";
   return {
     ...converted,
     objects: objects.map((object) =>
-      probe && isIngress(object) ? withProbe(object, probe) : withFailoverMark(object, failsOver),
+      probe && object.kind === checkedKind ? withProbe(object, probe) : withFailoverMark(object, failsOver),
     ),
     notes: [
       ...converted.notes,
@@ -86,7 +88,7 @@ function domainOptionsOf(settings: ConversionSettings, { inactiveServices = {} }
 }
 
 /** The settings that apply to domains, also to those of labels, and that wait if there is none. */
-const routeSettings = ["probe", "passwords", "allowFrom", "httpsRedirect"] as const;
+const routeSettings = ["passwords", "allowFrom", "httpsRedirect"] as const;
 
 function domainNotes(
   settings: ConversionSettings,
@@ -125,9 +127,9 @@ function keptHttpNotes(converted: readonly ComposedObject[], applied: readonly C
 
 const isIngress = ({ kind }: ComposedObject) => kind === "Ingress";
 
-const withProbe = (ingress: ComposedObject, probe: string): ComposedObject => ({
-  ...ingress,
-  metadata: { ...ingress.metadata, annotations: { ...ingress.metadata.annotations, [checkAnnotation]: probe } },
+const withProbe = (object: ComposedObject, probe: string): ComposedObject => ({
+  ...object,
+  metadata: { ...object.metadata, annotations: { ...object.metadata.annotations, [checkAnnotation]: probe } },
 });
 
 function isUsed(project: Project, { services, builds }: ConvertedProject, name: string): boolean {

@@ -27,3 +27,16 @@ test.each([
   } as const;
   expect(compareDomain(baseline, one, [one, other]).verdict).toBe(verdict);
 });
+
+test.each([
+  [401, false, "passes"],
+  [302, false, "passes"],
+  [401, true, "worse"],
+  [302, true, "worse"],
+  [429, true, "passes"],
+])("%d after 200 is judged by whether the update only follows tags (%p)", (status, forbidsLogin, verdict) => {
+  const domains = { "web/": "success" } as const;
+  const baseline = { domains, backends: { api: domains }, ports: {}, forbidsLogin };
+  expect<string>(compareDomain(baseline, check("web", "web", status)).verdict).toBe(verdict);
+  expect<string>(compareDomain(baseline, { ...check("web", "api", status), isIndirect: true }).verdict).toBe(verdict);
+});

@@ -1,5 +1,10 @@
 /** Compares a version of an app with the one that it replaces. See ../trial/DESIGN.md. This module does no I/O. */
-import { type DomainCheck, type PortCheck, portProblemText } from "../../../wherry_api/networking/checks.ts";
+import {
+  type DomainCheck,
+  domainText,
+  type PortCheck,
+  portProblemText,
+} from "../../../wherry_api/networking/checks.ts";
 import type { ObjectRef } from "../manifest.ts";
 import { answers, type Baseline, type Release, type StoredTrial } from "../releases/release.ts";
 import type { PodPorts, Site } from "./site.ts";
@@ -9,7 +14,7 @@ export type Answer = (typeof answers)[number];
 export const noBaseline: Baseline = { domains: {}, ports: {} };
 
 /** Bounds the size of a release. */
-const maxEntries = 100;
+const [maxEntries, maxBackendEntries] = [100, 20];
 
 const domainKey = ({ host, path }: DomainCheck) => (host + path).slice(0, 300);
 const portKey = ({ kind, name }: Pick<ObjectRef, "kind" | "name">, port: number | "") => `${kind}/${name}:${port}`;
@@ -20,40 +25,77 @@ function answerOf({ result, cause, status = 0 }: DomainCheck): Answer {
   return result === "serverError" ? "error" : cause === "notHttp" ? "notHttp" : "down";
 }
 
-/** `earlier` stands in for what cannot be observed now, such as the domain of a stopped service. */
-export function baselineOf({ domains, ports }: Site, earlier = noBaseline): Baseline {
-  const observed = domains.filter(({ check }) => check.result !== "notChecked" && check.cause !== "noPods");
-  // If two checks have the same key, the worse one comes last, and counts.
-  const answered = observed
-    .map(({ check }) => [domainKey(check), answerOf(check)] as const)
+/** A version that is stopped or overloaded has not shown what is normal for it. */
+const couldNotBeAsked = ({ cause, status }: DomainCheck) =>
+  cause === "timeout" || cause === "connectionFailed" || status === 502 || status === 504;
+
+const merge = <T>(old: Record<string, T>, entries: readonly (readonly [string, T])[], max = maxEntries) =>
+  Object.fromEntries([...Object.entries(old), ...entries].slice(-max));
+
+/** Records how the checks answered. If two have the same key, the worse one counts. */
+function withAnswers(earlier: Baseline["domains"], checks: readonly DomainCheck[], max?: number): Baseline["domains"] {
+  const entries = checks
+    .filter((check) => check.result !== "notChecked" && check.cause !== "noPods")
+    .filter((check) => !(couldNotBeAsked(check) && domainKey(check) in earlier))
+    .map((check) => [domainKey(check), answerOf(check)] as const)
     .sort((a, b) => answers.indexOf(b[1]) - answers.indexOf(a[1]));
+  return merge(earlier, entries, max);
+}
+
+/** `earlier` stands in for what cannot be observed now, such as the domain of a stopped service. */
+export function baselineOfChecks(checks: readonly DomainCheck[], earlier = noBaseline): Baseline {
+  const direct = checks.filter(({ isIndirect }) => !isIndirect);
+  const serving = direct
+    .flatMap((check) =>
+      check.result === "answered" && check.service ? [[check.service.name, answerOf(check)] as const] : [],
+    )
+    .sort((a, b) => answers.indexOf(a[1]) - answers.indexOf(b[1]));
+  const indirect = Map.groupBy(
+    checks.filter(({ isIndirect }) => isIndirect),
+    ({ service }) => service?.name ?? "",
+  );
+  const backends = [...indirect].map(
+    ([name, own]) => [name, withAnswers(earlier.backends?.[name] ?? {}, own, maxBackendEntries)] as const,
+  );
+  return {
+    domains: withAnswers(earlier.domains, direct),
+    services: merge<Answer>({}, serving),
+    backends: merge(earlier.backends ?? {}, backends, maxBackendEntries),
+    ports: earlier.ports,
+  };
+}
+
+export function baselineOf({ domains, backends, ports }: Site, earlier = noBaseline): Baseline {
   const listening = ports
     .filter(({ isReady }) => isReady)
     .flatMap(({ workload, checks }) =>
       checks.map(({ port, result }) => [portKey(workload, port), result === "open"] as const),
     )
     .sort((a, b) => Number(b[1]) - Number(a[1]));
-  const merge = <T>(old: Record<string, T>, entries: readonly (readonly [string, T])[]) =>
-    Object.fromEntries([...Object.entries(old), ...entries].slice(-maxEntries));
-  const serving = observed
-    .flatMap(({ check }) =>
-      check.result === "answered" && check.service ? [[check.service.name, answerOf(check)] as const] : [],
-    )
-    .sort((a, b) => answers.indexOf(a[1]) - answers.indexOf(b[1]));
-  const services = merge<Answer>({}, serving);
-  return { domains: merge(earlier.domains, answered), services, ports: merge(earlier.ports, listening) };
+  const checks = [...domains, ...backends].map(({ check }) => check);
+  return { ...baselineOfChecks(checks, earlier), ports: merge(earlier.ports, listening) };
 }
 
-/** For a trial that goes on: adds what works now, and keeps what has worked before. */
+/** Adds what works now, and keeps what has worked before. */
 export function withImprovements(before: Baseline, now = noBaseline): Baseline {
-  const worked = Object.entries(before.domains).filter(([key, one]) => isAnswer(one) || !isAnswer(now.domains[key]));
-  const gained = Object.entries(now.domains).filter(([, one]) => isAnswer(one));
+  const improve = (old: Baseline["domains"] = {}, current: Baseline["domains"] = {}) =>
+    Object.fromEntries([
+      ...Object.entries(current).filter(([, one]) => isAnswer(one)),
+      ...Object.entries(old).filter(([key, one]) => isAnswer(one) || !isAnswer(current[key])),
+    ]);
+  const names = Object.keys({ ...before.backends, ...now.backends });
   return {
-    domains: Object.fromEntries([...gained, ...worked]),
+    domains: improve(before.domains, now.domains),
     services: { ...now.services, ...before.services },
+    backends: Object.fromEntries(names.map((name) => [name, improve(before.backends?.[name], now.backends?.[name])])),
     ports: before.ports,
+    forbidsLogin: now.forbidsLogin,
   };
 }
+
+/** Whether a service without a domain has answered HTTP. */
+export const hasAnsweredHttp = ({ backends }: Baseline, name: string): boolean =>
+  Object.values(backends?.[name] ?? {}).some(isAnswer);
 
 export function baselineOfTrial(trial: Pick<StoredTrial, "baseline" | "domains"> | undefined): Baseline {
   const entries = Object.entries(trial?.domains ?? {}).map(([key, had]) => [key, had ? "other" : "down"] as const);
@@ -66,12 +108,20 @@ export const keptBaseline = (releases: readonly Release[]): Baseline | undefined
 
 /** Moves the baseline to a copy's domains. `hosts` are pairs of an original host and its replacement. */
 export function withHosts(baseline: Baseline, hosts: readonly (readonly [string, string])[]): Baseline {
-  const domains = hosts.flatMap(([from, to]) =>
-    Object.entries(baseline.domains)
-      .filter(([key]) => key.startsWith(`${from}/`))
-      .map(([key, answer]) => [to + key.slice(from.length), answer] as const),
-  );
-  return { ports: baseline.ports, domains: Object.fromEntries(domains) };
+  const move = (domains: Baseline["domains"], pairs: typeof hosts) =>
+    Object.fromEntries(
+      pairs.flatMap(([from, to]) =>
+        Object.entries(domains)
+          .filter(([key]) => key.startsWith(`${from}/`))
+          .map(([key, answer]) => [to + key.slice(from.length), answer] as const),
+      ),
+    );
+  // The backends of an app without a domain are asked without a host.
+  const backends = Object.entries(baseline.backends ?? {}).map(([name, own]) => [
+    name,
+    move(own, [...hosts, ["", ""]]),
+  ]);
+  return { ports: baseline.ports, domains: move(baseline.domains, hosts), backends: Object.fromEntries(backends) };
 }
 
 export type DomainComparison =
@@ -85,7 +135,7 @@ export type DomainComparison =
     };
 
 /** After a 2xx, these mean that the page is gone. A check gets 101 only if a plain request has got no response. */
-const lostPageStatuses = [101, 400, 404, 410];
+const lostPageStatuses = [101, 400, 403, 404, 410];
 
 /**
  * A new domain or path must answer if its service or host did. A service that served a page must still serve one on
@@ -110,7 +160,9 @@ function expectedAnswer(
 
 const hasNoPage = ({ status = 0 }: DomainCheck) => lostPageStatuses.includes(status);
 
-export const looksLikeSlowStart = ({ status = 0 }: DomainCheck): boolean => [0, 502, 503, 504].includes(status);
+const asksForLogin = ({ status = 0 }: DomainCheck) => status === 401 || (status >= 300 && status < 400);
+
+const looksLikeSlowStart = ({ status = 0 }: DomainCheck): boolean => [0, 502, 503, 504].includes(status);
 
 export const probeAdvice = ". If that is intended, check another path with --probe, or none with --no-probe";
 
@@ -122,6 +174,7 @@ export function compareDomain(
 ): DomainComparison {
   const { result, reason, status = 0, redirectsTo } = check;
   if (result === "notChecked") return { verdict: "passes" };
+  if (check.isIndirect) return compareBackend(baseline, check);
   const before = expectedAnswer(baseline, check, all);
   const now = answerOf(check);
   if (now === "notHttp" && before === "notHttp")
@@ -130,13 +183,15 @@ export function compareDomain(
       note: `not checked, because it is as before: ${reason}. To stop the checks, use --no-probe`,
     };
   const isKnown = domainKey(check) in baseline.domains;
-  if (!isKnown && before === "other" && status === 400)
+  if (!isKnown && before === "other" && (status === 400 || status === 403))
     return { verdict: "passes", note: `${reason}. If the app has a list of allowed hosts, add ${check.host} to it` };
   if (!isKnown && before === "other" && check.isChosenPath && hasNoPage(check))
     return { verdict: "passes", note: `${reason}, so only server errors are noticed on that domain` };
   const isChanged = before === "success" && now === "other";
-  if (isAnswer(now) && !(isChanged && hasNoPage(check))) {
-    const note = `${reason}${redirectsTo ? ` (a redirect to ${redirectsTo})` : ""}, and served its page before. That is expected if you have added a login`;
+  const answer = `${reason}${isChanged && redirectsTo ? ` (a redirect to ${redirectsTo})` : ""}`;
+  const isLost = isChanged && (hasNoPage(check) || (baseline.forbidsLogin === true && asksForLogin(check)));
+  if (isAnswer(now) && !isLost) {
+    const note = `${answer}, and served its page before. That is expected if you have added a login`;
     return { verdict: "passes", ...(isChanged && { note }) };
   }
   const verdict = before === undefined ? "new" : before === "down" || before === "error" ? "stillDown" : "worse";
@@ -147,10 +202,34 @@ export function compareDomain(
     result === "notServed" ? !check.isBeingReleased : now === "notHttp" || !looksLikeSlowStart(check);
   return {
     verdict,
-    message: `${reason}${isChanged && isKnown ? ", but served its page before" : ""}${advice}`,
+    message: `${answer}${isChanged && isKnown ? ", but served its page before" : ""}${advice}`,
     isDefinitive,
   };
 }
+
+/**
+ * A service without a domain may not be meant to serve the app's pages, so it is compared only with its own answers. A
+ * request that it did not get before must only be answered.
+ */
+function compareBackend(baseline: Baseline, check: DomainCheck): DomainComparison {
+  const { service: { name = "" } = {}, host, path, result, status } = check;
+  const before = baseline.backends?.[name]?.[domainKey(check)] ?? (hasAnsweredHttp(baseline, name) ? "other" : "down");
+  // `comparePorts` explains a closed port better.
+  if (!isAnswer(before) || !reachesPod(check) || check.cause === "connectionFailed") return { verdict: "passes" };
+  const own = { ...noBaseline, domains: { [domainKey(check)]: before }, forbidsLogin: baseline.forbidsLogin };
+  const comparison = compareDomain(own, { ...check, isIndirect: false });
+  if (comparison.verdict === "passes") return { verdict: "passes" };
+  const request = `a request for ${host === "" ? path.replace(/\?.*/, "") : domainText(check)}`;
+  const what =
+    result === "unreachable"
+      ? `it does not answer ${request}, and the old version did`
+      : `it answers ${request} with ${check.isLoop ? "a redirect loop" : `status ${status}`}, and the old version did not`;
+  return { ...comparison, message: what + probeAdvice };
+}
+
+/** A route that is closed or taken says nothing about the pod. */
+export const reachesPod = ({ result, cause, isLoop }: DomainCheck): boolean =>
+  isLoop === true || (result !== "notServed" && cause !== "closed");
 
 /** A port that accepts no connections, although it should. */
 export interface ClosedPort {

@@ -96,7 +96,7 @@ function refusalOf(pod: Observed<Pod>, nowMs: number): Readiness["refusal"] {
   const refusal = gateRefusalOf(pod);
   const readyAt = pod.status.conditions?.find(({ type }) => type === "ContainersReady")?.lastTransitionTime;
   const isLasting = refusal?.reason === "Failing" && nowMs - pastTimeMs(readyAt, nowMs) >= startupGraceMs;
-  return refusal && { message: gateRefusalText(refusal), isLasting, mayBeSlow: refusal.reason === "Starting" };
+  return refusal && { message: gateRefusalText(refusal), isLasting, mayBeSlow: refusal.reason !== "Failing" };
 }
 
 /** Returns 0 for a time in the future, so that a node whose clock is ahead cannot prolong a wait. */

@@ -8,8 +8,11 @@ import { serviceSelects } from "../../../health/diagnosis/routing.ts";
 import type { Pod } from "../../../kinds/core/pod.ts";
 import { type Service, serviceKind } from "../../../kinds/core/service.ts";
 import type { Observed } from "../../../kinds/kind.ts";
+import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { fieldOf } from "../../../lib/record.ts";
+import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import { type DomainCheck, type PortCheck, routeApiVersion } from "../../../wherry_api/networking/checks.ts";
+import { composeServiceLabel } from "../../../wherry_api/storage/image_volumes.ts";
 import { keyOf, type ObjectRef } from "../manifest.ts";
 import { ignoreForbiddenOrNotFound } from "../record/store.ts";
 import type { LiveWorkload } from "./workloads.ts";
@@ -32,22 +35,28 @@ export interface PodPorts {
 
 export interface Site {
   readonly domains: readonly AppDomain[];
+  /** How the services without a domain answer, if they were asked. Each one is its own `route`. */
+  readonly backends: readonly AppDomain[];
   readonly ports: readonly PodPorts[];
   /** The workloads that need a node that does not respond. */
   readonly onLostNodes: readonly ObjectRef[];
 }
 
-export const noSite: Site = { domains: [], ports: [], onLostNodes: [] };
+export const noSite: Site = { domains: [], backends: [], ports: [], onLostNodes: [] };
 
-/**
- * Checks the routes among `objects`, any other route that leads to one of `workloads`, and the workloads' ports. The
- * Services named in `alsoPublished` count as published.
- */
+export interface SiteOptions {
+  /** The Services that count as published. */
+  readonly alsoPublished?: readonly string[] | undefined;
+  /** Whether a Compose service gets an HTTP request of its own if it has no domain (default: none does). */
+  readonly isAsked?: (workload: ObjectRef) => boolean;
+}
+
+/** Checks the routes among `objects`, any other route that leads to one of `workloads`, and the workloads' ports. */
 export async function readSite(
   api: RestClient,
   objects: readonly ObjectRef[],
   workloads: readonly LiveWorkload[],
-  alsoPublished: readonly string[] = [],
+  { alsoPublished = [], isAsked }: SiteOptions = {},
 ): Promise<Site> {
   const sites: Site[] = [];
   const routes = objects.filter(({ kind }) => /^(Ingress|[A-Z]+Route)$/.test(kind));
@@ -64,8 +73,11 @@ export async function readSite(
       ({ metadata, spec }) =>
         spec.type !== "ClusterIP" || Boolean(spec.externalIPs?.length) || alsoPublished.includes(metadata.name),
     );
+    const domains = checks.flatMap((check) => domainOfApp(check, objects, local, services ?? []) ?? []);
+    const asked = local.filter(({ ref }) => isAsked?.(ref) && !domains.some(({ workload }) => workload === ref));
     sites.push({
-      domains: checks.flatMap((check) => domainOfApp(check, objects, local, services ?? []) ?? []),
+      domains,
+      backends: (await Promise.all(asked.map((one) => askBackend(api, one)))).flat(),
       ports: local.flatMap(({ ref, currentPods = [] }) =>
         currentPods.map((pod) => ({
           workload: ref,
@@ -79,9 +91,27 @@ export async function readSite(
   }
   return {
     domains: sites.flatMap((one) => one.domains),
+    backends: sites.flatMap((one) => one.backends),
     ports: sites.flatMap((one) => one.ports),
     onLostNodes: sites.flatMap((one) => one.onLostNodes),
   };
+}
+
+/** Sends one pod of a Compose service the requests for its domains, or else for those of its app. */
+export async function readPodChecks(api: RestClient, { metadata }: Observed<Pod>): Promise<DomainCheck[]> {
+  const { namespace = "", name: pod, labels = {} } = metadata;
+  const service = { namespace, name: labels[composeServiceLabel] ?? "" };
+  const checks = await readDomainChecks(api, namespace, { pod });
+  return checks.map((check) => (check.isIndirect ? { ...check, service } : check));
+}
+
+async function askBackend(api: RestClient, { ref, currentPods }: LiveWorkload): Promise<AppDomain[]> {
+  const pod = currentPods?.find(isReady);
+  if (pod?.metadata.labels?.[composeProjectLabel] === undefined || ref.apiVersion !== "apps/v1") return [];
+  const checks = await readPodChecks(api, pod).catch((error: unknown) =>
+    error instanceof StatusError ? [] : Promise.reject(error),
+  );
+  return checks.flatMap((check) => (check.isIndirect ? { check, route: ref, workload: ref } : []));
 }
 
 // Safe cast: the server has validated the labels.

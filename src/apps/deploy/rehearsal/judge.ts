@@ -1,5 +1,6 @@
 /** What a rehearsal compares the new version with. */
 import type { DeployContext } from "../context.ts";
+import type { CheckedPlan } from "../dry_run.ts";
 import type { ObjectRef } from "../manifest.ts";
 import { type Answer, noBaseline, withHosts } from "../readiness/baseline.ts";
 import { startupGraceMs } from "../readiness/judge.ts";
@@ -16,15 +17,16 @@ export async function baselineForFork(
   id: DeploymentId,
   objects: readonly ObjectRef[],
   standIns: readonly StandIn[],
+  checked: CheckedPlan,
 ): Promise<Baseline> {
-  const observed = await observeBaseline(context, objects, await readAppliedReleases(context, id));
-  const { domains, ports } = withHosts(
+  const observed = await observeBaseline(context, objects, await readAppliedReleases(context, id), checked);
+  const { domains, ...rest } = withHosts(
     observed,
     standIns.map(({ domain, host }) => [domain, host]),
   );
   const working = Object.entries(domains).filter(([, answer]) => answer !== "down" && answer !== "error");
   const required = standIns.map(({ host }): [string, Answer] => [`${host}/`, "other"]);
-  return { domains: Object.fromEntries([...required, ...working]), ports };
+  return { ...rest, domains: Object.fromEntries([...required, ...working]), forbidsLogin: observed.forbidsLogin };
 }
 
 /** Returns the workloads that fail in the fork as it is, for example because they need the outside world. */

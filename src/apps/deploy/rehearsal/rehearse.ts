@@ -21,8 +21,9 @@ import { settingsLabel } from "../settings/saved.ts";
 import { failureDetails } from "../trial/conclusion.ts";
 import { judgeCopy } from "../trial/copy.ts";
 import { lastLogLines } from "../trial/last_log_lines.ts";
+import { changedObjects } from "../trial/open.ts";
 import { readAppliedReleases } from "../trial/rollback.ts";
-import { failureText, includesRef, watchedObjects } from "../trial/rules.ts";
+import { failureText, includesRef } from "../trial/rules.ts";
 import { defaultTrialTimeoutMs } from "../trial/run.ts";
 import { forkNameFor, withFork } from "./fork.ts";
 import { baselineForFork, findFailing } from "./judge.ts";
@@ -162,7 +163,7 @@ async function tryOnFork(context: DeployContext, subject: Subject, isStateful: b
 /** Returns the failure, if there is one. */
 async function deployAndJudge(context: DeployContext, subject: Subject, fork: string, standIns: readonly StandIn[]) {
   const { options, checked } = subject;
-  const { changes, hazards } = checked.preview;
+  const { hazards } = checked.preview;
   const bundle = bundleForFork(subject.bundle, fork);
   const inFork = (ref: ObjectRef): ObjectRef => ({ ...ref, namespace: fork });
   const skipped = subject.bundle.manifests.filter((one) => options.only?.(one) === false).map(refOf);
@@ -171,10 +172,7 @@ async function deployAndJudge(context: DeployContext, subject: Subject, fork: st
   const confirm: DeployContext["confirm"] = async (open) =>
     open.every(({ id, kind }) => kind !== "data" && !id.startsWith("owner:original:"));
   const { prunes, refreshesServices, readyTimeoutMs: timeoutMs = defaultTrialTimeoutMs } = options;
-  const restarted = [...checked.decisions].flatMap(([step, { mustRestart }]) =>
-    step.type === "apply" && mustRestart ? refOf(step.manifest) : [],
-  );
-  const changed = watchedObjects(restarted, changes).map(inFork);
+  const changed = changedObjects(checked).map(inFork);
   const workloads = bundle.manifests.filter(isTopLevelWorkload);
   const changedNames = changed.map(({ name }) => name);
   const independent = changed.length > 0 ? independentOf(changedNames, workloads).map(refOf) : [];
@@ -192,7 +190,7 @@ async function deployAndJudge(context: DeployContext, subject: Subject, fork: st
     refOf({ kind: ingressKind, namespace: fork, name: ingress.metadata?.name ?? "" }),
   );
   const { own, others, lostNode } = await judgeCopy(context, {
-    baseline: await baselineForFork(context, subject.id, subject.bundle.manifests.map(refOf), standIns),
+    baseline: await baselineForFork(context, subject.id, subject.bundle.manifests.map(refOf), standIns, checked),
     objects: [...applied, ...routes],
     // If only a tag or a ConfigMap has changed, any service may be affected.
     changed: changed.length > 0 ? changed : applied,

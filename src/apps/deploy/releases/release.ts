@@ -42,6 +42,10 @@ export const Baseline = z.object({
   domains: z.record(z.string(), z.enum(answers)),
   /** The best answer among the domains of each Service that answers. */
   services: z.optional(z.record(z.string(), z.enum(answers))),
+  /** For a Service without a domain, how its pod answers the requests for the app's domains. By name, then as above. */
+  backends: z.optional(z.record(z.string(), z.record(z.string(), z.enum(answers)))),
+  /** True for an update that only follows tags. Nobody has asked for a login then. */
+  forbidsLogin: z.optional(z.boolean()),
   /** Whether each declared port listens, by KIND/NAME:PORT. */
   ports: z.record(z.string(), z.boolean()),
 });

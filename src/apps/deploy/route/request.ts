@@ -77,6 +77,7 @@ const Trial = z.strictObject({
   objects: z.array(WorkloadRef).max(1000),
   timeoutMs: z.number().positive().max(86_400_000),
   rollsBack: z.boolean(),
+  waitsForVerdict: z.literal(true).optional(),
 });
 const Removal = z
   .strictObject({

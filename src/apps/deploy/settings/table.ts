@@ -131,9 +131,8 @@ export const settingTable = {
   probe: setting(Text, {
     flag: "--probe",
     argument: "path",
-    help: "Path that is requested to check the app's domains (default: /)",
-    offHelp: "Send no requests to check the app's domains",
-    whyIneffective: ({ host }, kind) => !host && kind === "dockerfile" && needsDomain,
+    help: "Path that is requested to check the app (default: /)",
+    offHelp: "Send no requests to check the app",
     reachesPreviews: true,
   }),
   profiles: setting(z.array(Text).max(100), {

@@ -12,6 +12,8 @@ export interface TrialRequest {
   /** How long the app may take to serve. After a rollback, the restored release gets as long. */
   readonly timeoutMs: number;
   readonly rollsBack: boolean;
+  /** If true, the conclusion is the trial's final verdict. Otherwise it comes as soon as the app serves. */
+  readonly waitsForVerdict?: true | undefined;
 }
 
 export interface Continuation {

@@ -72,6 +72,7 @@ export async function readCopy(api: RestClient, fork: string, domains: Baseline[
     for (const [key, answer] of Object.entries(kept.domains))
       if (isAnswer(answer) || !(key in domains)) baseline.domains[key] = answer;
     Object.assign(baseline.ports, kept.ports);
+    baseline.backends = { ...baseline.backends, ...kept.backends };
   }
   return { baseline, objects: (await listWorkloads(api, fork)).objects.filter(isTopLevelWorkload).map(refOf) };
 }

@@ -3,14 +3,14 @@
  * so the deploy route, a Git source and the leader can each take a step at any time.
  */
 
-import { rfc3339 } from "../../../env/clock.ts";
+import { rfc3339, sleep } from "../../../env/clock.ts";
 import { timeMs } from "../../../kinds/meta/timestamp.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
 import type { DeployContext } from "../context.ts";
 import { ingressOrServiceOutcome } from "../execute/ingress_service_outcome.ts";
 import { transientProblemGraceMs } from "../execute/outcome.ts";
 import { type ObjectRef, pickObjectRefFields } from "../manifest.ts";
-import { baselineOf } from "../readiness/baseline.ts";
+import { baselineOf, baselineOfTrial, hasAnsweredHttp } from "../readiness/baseline.ts";
 import { noSite, readSite } from "../readiness/site.ts";
 import { type LiveWorkload, readWorkloads, workloadKindOf } from "../readiness/workloads.ts";
 import type { DeploymentId } from "../record/record.ts";
@@ -28,12 +28,14 @@ import {
   trialOfRelease,
 } from "./rules.ts";
 
-type Context = Pick<DeployContext, "api" | "clock">;
+type Context = Pick<DeployContext, "api" | "clock" | "signal">;
 
 /** The time limit if no user has set one. It equals a Deployment's default progress deadline. */
 export const unattendedTimeoutMs = 600_000;
 /** How often to store that a node is still lost. */
 const nodeLostIntervalMs = 15_000;
+/** Requests must fail again after this time, because those of one check can all meet the same brief fault. */
+const confirmAfterMs = 10_000;
 
 export interface TrialStep {
   /** Undefined if the deploy has no record. */
@@ -53,10 +55,9 @@ export interface TrialStep {
   readonly runsAsReleased?: (workloads: readonly LiveWorkload[]) => Promise<boolean>;
 }
 
-export async function advanceTrial(
-  { api, clock }: Context,
-  step: TrialStep,
-): Promise<Judgement & { readonly workloads: readonly LiveWorkload[] }> {
+type StepResult = Judgement & { readonly workloads: readonly LiveWorkload[] };
+
+async function observeAndJudge({ api, clock }: Context, step: TrialStep) {
   const { id, trial } = step;
   const objects = [...step.objects, ...(trial?.workloads ?? []).filter((one) => !includesRef(step.objects, one))];
   const workloads = await readWorkloads(api, objects, clock.now());
@@ -69,12 +70,32 @@ export async function advanceTrial(
   }
   // A route can outlive its app's removal, and that is no failure.
   const isRemoved = workloads.length === 0 && objects.some(workloadKindOf);
-  const site = trial === undefined || isRemoved ? noSite : await readSite(api, objects, workloads, step.published);
+  const isAsked = (one: ObjectRef) =>
+    includesRef(trial?.workloads, one) && hasAnsweredHttp(baselineOfTrial(trial), one.name);
+  const site =
+    trial === undefined || isRemoved
+      ? noSite
+      : await readSite(api, objects, workloads, { alsoPublished: step.published, isAsked });
   const releases = id && trial && (await readReleases(api, id).catch(ignoreForbiddenOrNotFound));
   const release = releases?.find(({ number }) => number === trial?.release);
   const [nowMs, nodeLostMs] = [clock.now(), timeMs(release?.nodeLostAt) ?? 0];
   const appliedAtMs = Math.max(step.appliedAtMs + (step.stalledMs?.() ?? 0), nodeLostMs);
   const judgement = judgeTrial(trial, { ...site, workloads, issues }, { ...step, appliedAtMs, nowMs });
+  return { judgement, site, workloads, release, nowMs, nodeLostMs };
+}
+
+export async function advanceTrial({ api, clock, signal }: Context, step: TrialStep): Promise<StepResult> {
+  const { id, trial } = step;
+  let observed = await observeAndJudge({ api, clock }, step);
+  // A release without a baseline has never served, so it has failed many checks already.
+  const mayHaveServed = !observed.release || (observed.release.baseline && observed.release.failure === undefined);
+  if (failureOf(observed.judgement)?.isOfRequests && mayHaveServed) {
+    await sleep(clock, confirmAfterMs, signal);
+    signal?.throwIfAborted();
+    observed = await observeAndJudge({ api, clock }, step);
+  }
+  const { judgement, site, workloads, release, nowMs, nodeLostMs } = observed;
+  const issue = failureOf(judgement);
   if (id !== undefined && release?.onTrial !== undefined) {
     const store = (change: Partial<Release>) =>
       updateRelease(api, id, release.number, change).catch(ignoreForbiddenOrNotFound);
@@ -83,8 +104,7 @@ export async function advanceTrial(
     if (isServing && !equalJson(baseline, release.baseline)) await store({ baseline });
     if (judgement.lostNode && nowMs - nodeLostMs >= nodeLostIntervalMs) await store({ nodeLostAt: rfc3339(nowMs) });
   }
-  if (id !== undefined && trial !== undefined && (judgement.state === "failed" || judgement.state === "passed")) {
-    const [issue] = judgement.own;
+  if (id !== undefined && trial !== undefined && (issue !== undefined || judgement.state === "passed")) {
     if (issue !== undefined && trial.release !== undefined) {
       const failed = judgement.own.map(({ object }) => object).filter(workloadKindOf);
       const changed = trial.workloads.filter(({ kind }) => kind !== "Job");
@@ -101,6 +121,8 @@ export async function advanceTrial(
   }
   return { ...judgement, workloads };
 }
+
+const failureOf = ({ own, stillDown }: Judgement) => [own[0] ?? stillDown].find((one) => one?.isFailing);
 
 /**
  * Stores a failure, or a pass if `issue` is undefined. Changes nothing if a newer release has been applied, because the

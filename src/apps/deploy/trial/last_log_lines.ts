@@ -5,8 +5,9 @@ import type { ObjectRef } from "../manifest.ts";
 import { findByKindAndName } from "../record/workloads.ts";
 import { maskedLog } from "../releases/pod_logs.ts";
 import { containerStatuses, currentPodsOf, listWorkloads } from "../releases/pods.ts";
+import { withShortStacks } from "./stack_frames.ts";
 
-const [maxLineLength, timeoutMs] = [300, 5000];
+const [linesRead, maxLineLength, timeoutMs] = [1000, 300, 5000];
 
 /**
  * Returns the last log lines of the workload's least healthy container, with Secret values and `variables` masked.
@@ -30,9 +31,11 @@ export async function lastLogLines(
     if (worstContainer === undefined) return [];
     const { pod, status } = worstContainer;
     const isRestarted = fieldOf(status, "state", "running") !== undefined && restartsOf(status) > 0;
-    const options = { container: String(fieldOf(status, "name")), tailLines: maxLines, variables };
+    const options = { container: String(fieldOf(status, "name")), tailLines: linesRead, variables };
     const lines = maskedLog(api, pod, { ...options, previous: isRestarted ? "true" : undefined }, timeout.signal);
-    return await Array.fromAsync(lines, (line) => line.slice(0, maxLineLength));
+    return withShortStacks(await Array.fromAsync(lines))
+      .slice(-maxLines)
+      .map((line) => line.slice(0, maxLineLength));
   } catch {
     return [];
   } finally {

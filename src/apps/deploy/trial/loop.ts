@@ -3,7 +3,7 @@ import { sleep } from "../../../env/clock.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { DeployContext } from "../context.ts";
 import { advanceTrial, type TrialStep } from "./driver.ts";
-import { failureText, type RolloutIssue } from "./rules.ts";
+import type { RolloutIssue } from "./rules.ts";
 
 export type LoopContext = Pick<DeployContext, "api" | "clock" | "signal" | "report">;
 
@@ -65,8 +65,8 @@ export class TrialLoop {
     return advanceTrial(this.#context, { ...step, ...timing });
   }
 
-  async reportWait(issue: RolloutIssue): Promise<undefined> {
-    const text = `waiting for ${failureText(issue)}`;
+  async reportWait({ object, message }: RolloutIssue): Promise<undefined> {
+    const text = `waiting for ${object.name}: ${message}`;
     if (this.elapsedMs < quietMs || this.#reported.has(text)) return;
     this.#reported.add(text);
     await this.#context.report({ type: "progress", text });

@@ -87,7 +87,7 @@ export async function monitorTrials(options: MonitorOptions, signal: AbortSignal
       continue;
     }
     await sleep(clock, intervalMs, signal);
-    for (const trial of recentTrials()) if (!signal.aborted) await tryCheckTrial(options, trial);
+    for (const trial of recentTrials()) if (!signal.aborted) await tryCheckTrial(options, trial, signal);
   }
   await Promise.all(resuming.values());
 }
@@ -109,13 +109,13 @@ async function resumeServices(options: MonitorOptions, record: Observed<ConfigMa
     }
 }
 
-async function tryCheckTrial(options: MonitorOptions, trial: OpenTrial): Promise<void> {
+async function tryCheckTrial(options: MonitorOptions, trial: OpenTrial, signal: AbortSignal): Promise<void> {
   try {
     const { parseRecord } = await import("../record/store.ts");
     const { advanceCurrentTrial, unattendedTimeoutMs } = await import("./driver.ts");
     const id = parseRecord(trial.record)?.id;
     const timing = { appliedAtMs: trial.atMs, timeoutMs: unattendedTimeoutMs };
-    if (id !== undefined) await advanceCurrentTrial(options, id, timing, trial.number);
+    if (id !== undefined) await advanceCurrentTrial({ ...options, signal }, id, timing, trial.number);
   } catch (error) {
     options.log.debug("cannot check the pods of a release; retrying", { error: describeError(error) });
   }

@@ -1,15 +1,23 @@
 /** Opens the trial of a new release, and ends that of the release whose pods are about to go. */
 
+import { exactImagesAnnotation } from "../../../wherry_api/deploy/exact_images.ts";
 import type { DeployContext } from "../context.ts";
 import type { CheckedPlan } from "../dry_run.ts";
 import { outdatedHostsAndPorts } from "../gate/outdated.ts";
 import { type ObjectRef, refOf } from "../manifest.ts";
+import type { Change } from "../preview.ts";
 import { baselineOf, isAnswer, keptBaseline, noBaseline } from "../readiness/baseline.ts";
 import { readSite } from "../readiness/site.ts";
 import { readWorkloads } from "../readiness/workloads.ts";
 import type { DeploymentId } from "../record/record.ts";
 import { readReleases, updateRelease } from "../releases/ledger.ts";
-import { appliedReleases, maxTrialWorkloads, type Release, type StoredTrial } from "../releases/release.ts";
+import {
+  appliedReleases,
+  type Baseline,
+  maxTrialWorkloads,
+  type Release,
+  type StoredTrial,
+} from "../releases/release.ts";
 import { kindAndName } from "../releases/scope.ts";
 import { advanceCurrentTrial } from "./driver.ts";
 import { describePossibleMigration } from "./evidence.ts";
@@ -30,17 +38,36 @@ export async function interruptTrial(context: Context, id: DeploymentId): Promis
     const migration = await describePossibleMigration(context, id, trialOfRelease(id.namespace, current), releases);
     if (migration) await updateRelease(context.api, id, current.number, { trial: { ...current.trial, migration } });
   }
-  return judgement === undefined || judgement.own.length === 0;
+  return judgement === undefined || (judgement.own.length === 0 && judgement.stillDown === undefined);
 }
 
-/** Observes the running app. Its releases stand in for the services that do not run. */
+/** Observes the running app before the plan changes it. Its releases stand in for the services that do not run. */
 export async function observeBaseline(
   { api, clock }: Context,
   objects: readonly ObjectRef[],
   releases: readonly Release[],
-) {
-  const site = await readSite(api, objects, await readWorkloads(api, objects, clock.now()));
-  return baselineOf(site, keptBaseline(releases));
+  checked: CheckedPlan,
+): Promise<Baseline> {
+  const changed = changedObjects(checked);
+  const workloads = await readWorkloads(api, objects, clock.now());
+  const site = await readSite(api, objects, workloads, { isAsked: (one) => includesRef(changed, one) });
+  return { ...baselineOf(site, keptBaseline(releases)), ...(onlyFollowsTags(checked) && { forbidsLogin: true }) };
+}
+
+/** The workloads, Services and routes that the plan changes. */
+export function changedObjects({ preview, decisions }: CheckedPlan): ObjectRef[] {
+  // The preview lists a restarted workload as unchanged, but its tag may point to a new image.
+  const restarted = [...decisions].flatMap(([step, { mustRestart }]) =>
+    step.type === "apply" && mustRestart ? refOf(step.manifest) : [],
+  );
+  return watchedObjects(restarted, preview.changes);
+}
+
+function onlyFollowsTags({ preview }: CheckedPlan): boolean {
+  const changes = preview.changes.filter(({ action }) => action !== "unchanged" && action !== "orphan");
+  const isOfImages = ({ fields }: Change) =>
+    fields.length > 0 && fields.every(({ path }) => path.endsWith(exactImagesAnnotation));
+  return changes.length > 0 && changes.every(isOfImages);
 }
 
 export interface OpeningOptions {
@@ -60,16 +87,12 @@ export async function planTrial(
   { objects, resumes, restores }: OpeningOptions,
 ): Promise<{ readonly trial: StoredTrial; readonly workloads: ObjectRef[] }> {
   const { api } = context;
-  const { observed, preview, decisions } = checked;
+  const { observed, preview } = checked;
   const outdated = outdatedHostsAndPorts(checked);
   const isPreviousServing = await interruptTrial(context, id);
   const releases = appliedReleases(await readReleases(api, id));
   const [previous] = releases;
-  // The preview lists a restarted workload as unchanged, but its tag may point to a new image.
-  const restarted = [...decisions].flatMap(([step, { mustRestart }]) =>
-    step.type === "apply" && mustRestart ? refOf(step.manifest) : [],
-  );
-  const changed = watchedObjects(restarted, preview.changes);
+  const changed = changedObjects(checked);
   // A release that serves is watched further only if its own failure could still be rolled back.
   const canRollBack = previous?.trial?.fallback !== undefined && previous.trial.migration === undefined;
   const isSettled = previous?.outcome === "deployed" && isPreviousServing && changed.length > 0 && !canRollBack;
@@ -79,7 +102,9 @@ export async function planTrial(
   // A rollback is compared with the release that it restores, because the current one may be broken.
   const baseline =
     releases.find(({ number }) => number === restores)?.baseline ??
-    (previous !== undefined && workloads.length > 0 ? await observeBaseline(context, objects, releases) : noBaseline);
+    (previous !== undefined && workloads.length > 0
+      ? await observeBaseline(context, objects, releases, checked)
+      : noBaseline);
   const names = (refs: readonly ObjectRef[]) => refs.slice(0, maxTrialWorkloads).map(kindAndName);
   const fresh = {
     startedAt: "",

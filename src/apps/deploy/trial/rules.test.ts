@@ -105,7 +105,10 @@ test.each<[string, number, Row, string]>([
   ["503 on a new domain", 120, { site: error(503) }, "starting"],
   ["503 on a new domain", 300, { site: error(503) }, "passed, a warning"],
   ["500 as before", 60, { site: error(500), before: "error" }, "passed, another failure"],
+  ["502 as before", 60, { site: error(502), before: "error" }, "serving, another issue"],
   ["404 after 200", 45, { site: answer(404), before: "success" }, "failed"],
+  ["403 after 200", 45, { site: answer(403), before: "success" }, "failed"],
+  ["403 as before", 60, { site: answer(403), before: "other" }, "passed"],
   ["400 after 200", 45, { site: answer(400), before: "success" }, "failed"],
   [
     "404 from a pod that has only just started",

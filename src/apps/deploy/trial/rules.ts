@@ -28,6 +28,8 @@ export interface RolloutIssue {
   readonly message: string;
   /** True if a Job or a pod has failed and will not be retried. */
   readonly isFinal?: boolean | undefined;
+  /** True if only the app's responses show it. */
+  readonly isOfRequests?: boolean | undefined;
 }
 
 export interface Observation extends Site {
@@ -54,6 +56,8 @@ export interface Judgement {
   readonly warnings: readonly string[];
   /** Set if a node that does not respond may be the cause of `own`. The release can then neither pass nor fail. */
   readonly lostNode?: RolloutIssue | undefined;
+  /** One of `others`, if no domain answered before the deploy or does now. Such a release fails, without a rollback. */
+  readonly stillDown?: RolloutIssue | undefined;
   /** How long the pods on trial have been ready without a restart. */
   readonly stableMs: number;
 }
@@ -117,11 +121,13 @@ export function judgeTrial(trial: Trial | undefined, observation: Observation, t
   const lostNode = lost.find(({ object }) => found.length > 0 || rules.isWatched(object));
   const own = lostNode ? [lostNode, ...found.map((one) => ({ ...one, isFailing: false }))] : found;
   const stableMs = timing.nowMs - workloads.stableSinceMs;
-  const hasPassed = Math.min(stableMs, timing.nowMs - timing.appliedAtMs) >= minTrialMs;
+  const { stillDown } = domains;
+  const hasPassed =
+    Math.min(stableMs, timing.nowMs - timing.appliedAtMs) >= minTrialMs && stillDown?.isFailing !== false;
   const state = own[0]?.isFailing ? "failed" : own.length > 0 ? "starting" : hasPassed ? "passed" : "serving";
   const others = worstFirst([...workloads.others, ...domains.others]);
   const warnings = [...new Set([...domains.warnings, ...workloads.warnings])];
-  return { state, own, others, closedPorts, warnings, lostNode, stableMs };
+  return { state, own, others, closedPorts, warnings, lostNode, stillDown, stableMs };
 }
 
 type Rules = ReturnType<typeof rulesOf>;
@@ -192,7 +198,7 @@ function judgeWorkloads(rules: Rules, observation: Observation): WorkloadFinding
     } else if (obstacle?.isNodeLost) issues.push({ object, isFailing: true, message: obstacle.problem });
     else if (isStarting) {
       const isOverdue = isWatched(object) || (health !== undefined && hasProblem(health.state));
-      const issue = { object, isFailing: false, message: health?.reason ?? rollout?.reason ?? "its pods are starting" };
+      const issue = { object, isFailing: false, message: health?.reason ?? rollout?.reason ?? "it is starting" };
       issues.push(portIssue ?? (isOverdue ? failIfLate(issue) : issue));
     } else if (port && portIssue && isWatched(object)) {
       const hasWorkingDomain = observation.domains.some((one) => isOfWorkload(one) && one.check.result === "answered");
@@ -211,14 +217,19 @@ function judgeWorkloads(rules: Rules, observation: Observation): WorkloadFinding
 /** A built service without a port is a worker, and no database that the app could be waiting for. */
 const isBuilt = ({ object }: LiveWorkload) => containersOf(object)[0]?.image?.startsWith(builtImagePrefix);
 
-function judgeDomains(rules: Rules, observation: Observation, workloads: WorkloadFindings): Findings {
+function judgeDomains(
+  rules: Rules,
+  observation: Observation,
+  workloads: WorkloadFindings,
+): Findings & Pick<Judgement, "stillDown"> {
   const { isWatched, failIfLate } = rules;
+  let stillDown: RolloutIssue | undefined;
   const found: Findings = { own: [], others: [], warnings: [] };
   const hasUserStop = observation.workloads.some(
     ({ ref, object }) => ref.kind !== "CronJob" && isStopped(object) && !isStopped(lastApplied(object) ?? object),
   );
   const checks = observation.domains.map(({ check }) => check);
-  for (const { check, route, workload } of observation.domains) {
+  for (const { check, route, workload } of [...observation.domains, ...observation.backends]) {
     const comparison = compareDomain(rules.baseline, check, checks);
     if (check.warning !== undefined) found.warnings.push(check.warning);
     if (comparison.verdict === "passes") {
@@ -241,14 +252,15 @@ function judgeDomains(rules: Rules, observation: Observation, workloads: Workloa
     const issue = failIfLate(
       awaited
         ? { object: awaited, isFailing: false, message: `it is starting, and ${message}` }
-        : { object, isFailing, message },
+        : { object, isFailing, message, isOfRequests: check.result !== "notServed" },
     );
     // A deploy can break a domain through any service, such as the database.
     const isOwn = verdict === "worse" || (verdict === "new" && (isWatched(route) || isWatched(workload)));
     if (isError && (hasUserStop || (verdict === "new" && issue.isFailing))) found.warnings.push(check.reason);
     else (isOwn ? found.own : found.others).push(issue);
+    if (verdict === "stillDown" && found.others.includes(issue)) stillDown ??= issue;
   }
-  return found;
+  return { ...found, stillDown: checks.some(({ result }) => result === "answered") ? undefined : stillDown };
 }
 
 const worstFirst = (issues: readonly RolloutIssue[]) =>

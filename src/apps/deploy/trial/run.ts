@@ -50,7 +50,7 @@ const maxStallMs = 30 * 60_000;
 /** How long a deploy may take to record its outcome after its last write. After that it counts as interrupted. */
 const maxUnfinishedMs = 90_000;
 
-/** Waits until the app serves or has failed. */
+/** Waits until the app has failed, or until it serves or, if the request says so, has passed. */
 export async function runTrial(
   context: DeployContext,
   request: TrialRequest,
@@ -138,7 +138,8 @@ class TrialRun {
     if (goal === "passed") {
       // Pods that keep becoming unready never pass. The leader goes on watching them.
       const hasExpired = elapsedMs > timeoutMs + 5 * minTrialMs;
-      return isOver || hasExpired ? { conclusion: { outcome: "deployed", warnings } } : undefined;
+      if (isOver) return { conclusion: { outcome: "deployed", warnings } };
+      return hasExpired ? failed("it has not served for a minute without a break. It stays in place") : undefined;
     }
     const finish = isOver ? undefined : () => this.until("passed");
     const [other] = others;
@@ -156,6 +157,13 @@ class TrialRun {
     // The proxy may take a moment to get a changed route, and until then the check has the previous result.
     const isSettled = stableMs >= minReadyMs && (this.#request.release === undefined || elapsedMs >= 1000);
     if (isApplying || (!isSettled && elapsedMs < timeoutMs)) return undefined;
+    if (finish && this.#request.waitsForVerdict) {
+      await context.report({
+        type: "progress",
+        text: "the app serves. Waiting about a minute for the end of its trial",
+      });
+      return finish();
+    }
     const continues = finish && (await this.#continuation(trial, releases));
     return { conclusion: { outcome: "deployed", warnings, continues }, finish };
   }
@@ -209,7 +217,7 @@ class TrialRun {
     }
     if ("obstacle" in outcome) return { conclusion: { ...failure, noRollbackReason: outcome.obstacle } };
     const { result, release } = outcome;
-    const request = { ...this.#request, release: result.release, objects: [] };
+    const request = { ...this.#request, release: result.release, objects: [], waitsForVerdict: undefined };
     const restored = result.isComplete
       ? await new TrialRun(this.#context, request, this.#options).until("serving")
       : failed(result.errors[0] ?? "");

@@ -31,6 +31,7 @@ export function define(cli: Cli) {
     .addOption(allowOption)
     .option("--drop-failed-flags", "Forget the flags of the last deploy if it failed (default: use them again)")
     .option("--skip-rehearsal", "Deploy without a rehearsal this once")
+    .option("--wait", "Wait for the end of the release's trial, about a minute more, and exit with its verdict")
     .option("--no-auto-rollback", "Leave a release that fails in place")
     .option(
       "--timeout <duration>",
@@ -66,6 +67,7 @@ export function define(cli: Cli) {
         prunes: flags.removeOrphans,
         timeoutMs: flags.timeout,
         rollsBack: flags.autoRollback,
+        waitsForVerdict: flags.wait,
         policy: { ...policyChangeOf(flags), skipRehearsal: flags.skipRehearsal },
         isDryRun: flags.dryRun,
       };

@@ -16,9 +16,10 @@ export function checkProbe(value: unknown): Probe {
     address: checkIpv4(probe.address, "probe.address"),
   };
   if (probe.type === "port") return { type: "port", ...target };
-  if (probe.type !== "route")
-    throw new ProtocolError(`probe.type is ${JSON.stringify(probe.type)}, expected route or port`);
   const text = (name: string) => checkString(probe[name], `probe.${name}`);
+  if (probe.type === "pod") return { type: "pod", ...target, host: text("host"), path: text("path") };
+  if (probe.type !== "route")
+    throw new ProtocolError(`probe.type is ${JSON.stringify(probe.type)}, expected route, pod or port`);
   const list = (name: string) =>
     checkArray(probe[name] ?? [], `probe.${name}`).map((one) => checkObject(one, `probe.${name}[]`));
   const candidate = list("candidate").map(({ backendKey, address, port }) => ({

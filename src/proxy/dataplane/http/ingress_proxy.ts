@@ -15,7 +15,7 @@ import { createRequestIdGenerator } from "./filters/forwarded.ts";
 import { HoldQueues } from "./hold_queues.ts";
 import { Listener, type ListenerOptions } from "./listener.ts";
 import { RouteMetrics } from "./metrics.ts";
-import { probePort } from "./probe.ts";
+import { probePod, probePort } from "./probe.ts";
 import { probeRoute } from "./route_probe.ts";
 import { BackendRegistry, backendsCalledByFilters, type LiveRoute } from "./routing/live_route.ts";
 import { RouteTable } from "./routing/route_table.ts";
@@ -142,6 +142,7 @@ export class IngressProxy implements HttpServer {
   async probe(probe: Probe): Promise<ProbeResult> {
     const listener = [...this.#listeners.values()].find(({ port, boundPort }) => (port || boundPort) === probe.port);
     const dependencies = { ...this.#options, requestId: this.#listenerOptions.dependencies.requestId };
+    if (probe.type === "pod") return probePod(probe, dependencies);
     if (listener === undefined) return { outcome: "unknown" };
     if (probe.type === "route")
       return probeRoute(probe, listener, {

@@ -2,7 +2,7 @@
 
 import type { Clock } from "../../../env/clock.ts";
 import { checkUserAgent } from "../../../wherry_api/networking/checks.ts";
-import type { PortProbe, ProbeResult } from "../../probe.ts";
+import { type PodProbe, type PortProbe, type ProbeResult, probeTimeoutMs } from "../../probe.ts";
 import type {
   Client,
   ClientEvents,
@@ -46,19 +46,29 @@ export async function probePort(
 ): Promise<ProbeResult> {
   const token = requestId();
   const tls = publicListener.isSecure ? { tls: { serverName: tokenHost, protocols: [] } } : {};
-  const noPool = { connectionIdle: (idle: Http1BackendConnection) => idle.close(), connectionLost() {} };
-  const connect = (callbacks: ConnectCallbacks) =>
-    socketProvider.connect(
-      { address, port, ...tls },
-      {
-        opened: (wire) => callbacks.connected(new Http1BackendConnection(wire, noPool)),
-        failed: (error) => callbacks.connectFailed(error.message),
-      },
-    );
+  const connect = connectorTo({ address, port, ...tls }, socketProvider);
   const { headers } = await send(connect, requestHead(tokenHost, `/${token}`), clock, clock.monotonicMs() + 2000);
   if (headers === undefined) return { outcome: "unknown" };
   return { outcome: headerValue(headers, tokenHeader) === token ? "response" : "foreign" };
 }
+
+export async function probePod(
+  { address, port, host, path }: PodProbe,
+  { clock, socketProvider }: ProbeDependencies,
+): Promise<ProbeResult> {
+  const [connect, deadlineMs] = [connectorTo({ address, port }, socketProvider), clock.monotonicMs() + probeTimeoutMs];
+  const { headers: _, ...result } = await send(connect, requestHead(host, path), clock, deadlineMs);
+  return result;
+}
+
+const noPool = { connectionIdle: (idle: Http1BackendConnection) => idle.close(), connectionLost() {} };
+
+const connectorTo =
+  (target: Parameters<SocketProvider["connect"]>[0], socketProvider: SocketProvider) => (callbacks: ConnectCallbacks) =>
+    socketProvider.connect(target, {
+      opened: (wire) => callbacks.connected(new Http1BackendConnection(wire, noPool)),
+      failed: (error) => callbacks.connectFailed(error.message),
+    });
 
 /** Answers a request for `tokenHost`. */
 export function tokenExchange(client: Client, { target }: ClientRequest): ClientEvents {

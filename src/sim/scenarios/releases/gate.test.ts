@@ -37,7 +37,7 @@ scenario("a worse version gets no visitor and is rolled back, although its migra
   const backends = watchBackends(shop);
   for (const [status, timeout] of [
     [500, "5m"],
-    [404, "5m"],
+    [403, "5m"],
     [503, "20s"],
   ] as const) {
     const startMs = shop.cluster.clock.now();
@@ -68,17 +68,60 @@ scenario(
   },
 );
 
-scenario("a service behind the app's own proxy is refused for a server error that its old pod lacks", async (shop) => {
+scenario("a service behind the app's own proxy is compared with its own earlier answers", async (shop) => {
   const behindProxy = (status: number) =>
     composeFile(
       service("web", { command: "sim listen 0.0.0.0:80 200", expose: [80] }),
       service("api", { command: `sim listen 0.0.0.0:90 ${status}`, expose: [90] }),
     );
-  for (const status of [501, 500, 200, 404]) expect(await deploy(shop, behindProxy(status))).toEndWith("exit code 0");
+  for (const status of [501, 500, 404, 200]) expect(await deploy(shop, behindProxy(status))).toEndWith("exit code 0");
   const pods = await shop.mustRun("get pods -n shop -o name");
-  expect(await deploy(shop, behindProxy(500))).toMatch(/api.*kept from visitors.*status 500.*Rolled back/s);
+  for (const status of [500, 403])
+    expect(await deploy(shop, behindProxy(status))).toMatch(
+      new RegExp(`api.*kept from visitors.*status ${status}.*Rolled back`, "s"),
+    );
   await shop.cluster.sleep(15_000);
   for (const pod of (await shop.mustRun("get pods -n shop -o name")).split("\n")) expect(pods).toContain(pod);
+});
+
+scenario("a service that speaks no HTTP replaces the old one only if the domain answers through it", async (shop) => {
+  const { cluster } = shop;
+  const { proxy } = cluster.node;
+  // Port 9000 speaks no HTTP. The front passes on the status of the page, which the pod has on port 9001.
+  const fpm = (status: number) =>
+    composeFile(
+      service("web", { command: "sim listen 0.0.0.0:80 200", expose: [80] }),
+      service("app", { command: `sim listen 0.0.0.0:9000 0 listen 0.0.0.0:9001 ${status}`, expose: [9000] }),
+    );
+  const direct = proxy.statusAt;
+  const pages = () =>
+    (proxy.state?.listeners ?? [])
+      .flatMap(({ endpoints }) => endpoints.filter(({ port }) => port === 9000))
+      .map(({ address }) => direct(address, 9001));
+  proxy.statusAt = (address, port) =>
+    port === 80 ? direct(address, 80) && (pages()[0] ?? 502) : direct(address, port);
+  expect(await deploy(shop, fpm(200))).toEndWith("exit code 0");
+
+  const [seen, apply] = [new Set(), proxy.apply.bind(proxy)];
+  const observe = () => (proxy.state?.http?.heldServices?.length ? "held" : pages().sort().join() || "down");
+  proxy.apply = (state) => apply(state).then(() => void seen.add(observe()));
+  expect(await deploy(shop, fpm(500))).toMatch(/app.*kept from visitors.*through it.*status 500.*Rolled back/s);
+  expect([...seen].sort()).toEqual(["200", "held"]);
+  expect(await deploy(shop, fpm(201))).toEndWith("exit code 0");
+  await cluster.sleep(15_000);
+  expect([observe(), seen.has("down")]).toEqual(["201", false]);
+});
+
+scenario("a bad version is kept out even if the old one was failing when the deploy began", async (shop) => {
+  const { proxy } = shop.cluster.node;
+  const version = (command: string) => composeFile(service("web", { command, expose: [80] }));
+  await deploy(shop, version("sim listen 0.0.0.0:80 200"));
+  await shop.cluster.sleep(70_000);
+  const [backends, direct, untilMs] = [watchBackends(shop), proxy.statusAt, shop.cluster.clock.now() + 10_000];
+  proxy.statusAt = (address, port) =>
+    direct(address, port) && (shop.cluster.clock.now() < untilMs ? 500 : direct(address, port));
+  expect(await deploy(shop, version("sim sleep 20000 listen 0.0.0.0:80 500"))).toContain("Rolled back");
+  expect(backends.size).toBe(1);
 });
 
 scenario("a worse commit gets no visitor", async (shop, cluster) => {

@@ -1,0 +1,90 @@
+/** Judges a candidate that does not speak HTTP, such as PHP-FPM, by the app's domains. See DESIGN.md. */
+import type { RestClient } from "../../../client/rest/api_connection.ts";
+import { readDomainChecks } from "../../../client/rest/checks.ts";
+import { readList } from "../../../client/rest/object.ts";
+import { type Clock, sleep } from "../../../env/clock.ts";
+import { serviceSelects } from "../../../health/diagnosis/routing.ts";
+import { type Pod, podKind } from "../../../kinds/core/pod.ts";
+import { serviceKind } from "../../../kinds/core/service.ts";
+import { endpointSliceKind } from "../../../kinds/discovery/endpoint_slice.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { timeMs } from "../../../kinds/meta/timestamp.ts";
+import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
+import { type GateRefusal, hasReadyContainers, tryingOut } from "../../../wherry_api/deploy/gate.ts";
+import type { HoldRequest } from "../../../wherry_api/networking/holds.ts";
+import { readPodChecks } from "../readiness/site.ts";
+import { type Expectation, refusalOf } from "./verdict.ts";
+
+/** Makes the proxies hold the Services' new requests until `work` has ended. */
+export type HoldDuring = <T>(hold: HoldRequest, work: () => Promise<T>) => Promise<T>;
+
+export interface TryoutContext {
+  readonly api: RestClient;
+  readonly clock: Clock;
+  readonly signal: AbortSignal;
+  readonly holdDuring: HoldDuring;
+  /** Sets the candidate's gate. It opens if there is no refusal. */
+  readonly setGate: (refusal: GateRefusal | undefined) => Promise<void>;
+}
+
+const [pollMs, maxSwitchMs] = [50, 5000];
+/** How long the nodes get to apply an EndpointSlice. */
+const settleMs = 500;
+
+/** Sets the gate itself, because visitors may go on only after a refused pod has left the endpoints again. */
+export async function tryOut(
+  context: TryoutContext,
+  candidate: Observed<Pod>,
+  expectation: Expectation,
+): Promise<GateRefusal | undefined> {
+  const { api, holdDuring, setGate } = context;
+  const { namespace = "", name } = candidate.metadata;
+  const front = await readFront(api, candidate);
+  return holdDuring({ namespace, deployment: name, services: front.services }, async () => {
+    let refusal: GateRefusal | undefined = { reason: "Starting", message: "it could not be checked yet" };
+    try {
+      await setGate(tryingOut);
+      if (await waitForEndpoint(context, candidate, true)) {
+        const checks = (await Promise.all(front.pods.map((pod) => readPodChecks(api, pod)))).flat();
+        const found = refusalOf(expectation, checks);
+        refusal = found && { ...found, message: `through it, ${found.message}` };
+      }
+      return refusal;
+    } finally {
+      await setGate(refusal);
+      if (refusal !== undefined) await waitForEndpoint(context, candidate, false);
+    }
+  });
+}
+
+/** The Services with a domain, and the newest pod of each, because the candidate may need the new proxy. */
+async function readFront(api: RestClient, { metadata: { namespace, labels = {} } }: Observed<Pod>) {
+  const select = { labelSelector: `${composeProjectLabel}=${labels[composeProjectLabel]}` };
+  const [routes, services, pods] = await Promise.all([
+    readDomainChecks(api, namespace, { skipsApps: true }),
+    readList(api, serviceKind, namespace, select),
+    readList(api, podKind, namespace, select),
+  ]);
+  const routed = services.filter(({ metadata }) => routes.some(({ service }) => service?.name === metadata.name));
+  const createdMs = ({ metadata }: Observed<Pod>) => timeMs(metadata.creationTimestamp) ?? 0;
+  const running = pods
+    .filter((pod) => hasReadyContainers(pod) && pod.metadata.deletionTimestamp === undefined)
+    .sort((a, b) => createdMs(b) - createdMs(a));
+  const newest = routed.flatMap((one) => running.find(({ metadata }) => serviceSelects(one, metadata.labels)) ?? []);
+  return { services: routed.map(({ metadata }) => metadata.name), pods: [...new Set(newest)] };
+}
+
+/** Returns false if the EndpointSlices have not changed in time. */
+async function waitForEndpoint(
+  { api, clock, signal }: TryoutContext,
+  { metadata: { namespace, uid } }: Observed<Pod>,
+  isWanted: boolean,
+): Promise<boolean> {
+  for (const untilMs = clock.monotonicMs() + maxSwitchMs; clock.monotonicMs() < untilMs && !signal.aborted; ) {
+    const endpoints = (await readList(api, endpointSliceKind, namespace)).flatMap((slice) => slice.endpoints ?? []);
+    const isDone = endpoints.some((one) => one.targetRef?.uid === uid && one.conditions?.ready) === isWanted;
+    await sleep(clock, isDone ? settleMs : pollMs, signal);
+    if (isDone) return true;
+  }
+  return false;
+}
