@@ -33,24 +33,27 @@ scenario("a service with a volume and no domain must answer HTTP as it did", asy
   expect(await deploy(403, " --no-probe")).toEndWith("code 0");
 });
 
-scenario("with one request in twenty failing, twenty good and bad deploys are told apart (slow)", async (shop, cluster) => {
-  const { proxy } = cluster.node;
-  const [direct, random] = [proxy.statusAt, new SeededRandom(20)];
-  // A bad version answers one request in twenty.
-  const stray = (status: number | undefined) => (status && random.fraction() < 0.05 ? 700 - status : status);
-  proxy.statusAt = (address, port) => stray(direct(address, port));
-  const deploy = async (round: number, status: number) => {
-    const { web } = listening("web", status);
-    const volumes = round > 10 ? ["./web:/data"] : [];
-    await cluster.writeProjectFiles(projectDir, composeFile({ web: { ...web, volumes, environment: { round } } }));
-    const { code, stderr } = await shop.run("deploy --wait --host web:80=shop.example.com");
-    return code === 0 ? "passed" : stderr.includes("Rolled back") ? "rolled back" : stderr;
-  };
-  for (let round = 0; round <= 20; round++) {
-    expect(await deploy(round, 200)).toBe("passed");
-    if (round > 0) expect(await deploy(round, 500)).toBe("rolled back");
-  }
-});
+scenario(
+  "with one request in twenty failing, twenty good and bad deploys are told apart (slow)",
+  async (shop, cluster) => {
+    const { proxy } = cluster.node;
+    const [direct, random] = [proxy.statusAt, new SeededRandom(20)];
+    // A bad version answers one request in twenty.
+    const stray = (status: number | undefined) => (status && random.fraction() < 0.05 ? 700 - status : status);
+    proxy.statusAt = (address, port) => stray(direct(address, port));
+    const deploy = async (round: number, status: number) => {
+      const { web } = listening("web", status);
+      const volumes = round > 10 ? ["./web:/data"] : [];
+      await cluster.writeProjectFiles(projectDir, composeFile({ web: { ...web, volumes, environment: { round } } }));
+      const { code, stderr } = await shop.run("deploy --wait --host web:80=shop.example.com");
+      return code === 0 ? "passed" : stderr.includes("Rolled back") ? "rolled back" : stderr;
+    };
+    for (let round = 0; round <= 20; round++) {
+      expect(await deploy(round, 200)).toBe("passed");
+      if (round > 0) expect(await deploy(round, 500)).toBe("rolled back");
+    }
+  },
+);
 
 scenario("a few seconds of errors late in a trial fail no release", async (shop, cluster) => {
   const { proxy } = cluster.node;
