@@ -1,7 +1,7 @@
 /** Tests that a release is judged against the one that it replaces, and by nothing else. */
 import { expect } from "bun:test";
 import { SeededRandom } from "../../random.ts";
-import { composeFile, projectDir, scenario, service } from "../shop.test_support.ts";
+import { composeFile, image, projectDir, scenario, service } from "../shop.test_support.ts";
 
 const listening = (name: string, status: number | undefined) =>
   service(name, {
@@ -93,6 +93,18 @@ scenario(
     expect(await deploy(204)).toContain("Deployed release 5");
   },
 );
+
+scenario("a new login fails a deploy that only follows a tag", async (shop, cluster) => {
+  const { proxy, docker } = cluster.node;
+  await cluster.writeProjectFiles(projectDir, composeFile(service("web", { expose: [80] })));
+  await shop.mustRun("deploy --host web:80=shop.example.com");
+  const [old] = cluster.backendsOf({ host: "shop.example.com" });
+  proxy.statusAt = (address) => (JSON.stringify(old).includes(address) ? 200 : 401);
+  docker.moveTag(image);
+  expect((await shop.run("deploy")).stderr).toMatch(/kept from visitors.*status 401.*Rolled back/s);
+  docker.moveTag(image);
+  expect((await shop.run("deploy --scale web=2")).stderr).toMatch(/added a login.*Deployed/s);
+});
 
 scenario("deploy --wait fails for a crash that comes after the app has served", async (shop, cluster) => {
   const deploy = async (command: string) => {
