@@ -18,14 +18,6 @@ export function listeningSockets(table: string, state = tcpListenState): TableSo
   );
 }
 
-/** Returns the client addresses of the established TCP connections to listening ports. */
-export function connectedClients(table: string): string[] {
-  const ports = new Set(listeningSockets(table).map(({ port }) => port));
-  return [...table.matchAll(/^ *\d+: [0-9A-F]+:([0-9A-F]{4}) ([0-9A-F]+):\S+ 01 /gm)].flatMap(
-    ([, portHex = "", hex = ""]) => (ports.has(Number.parseInt(portHex, 16)) && addressOf(hex)) || [],
-  );
-}
-
 /** Each 32-bit word of the address is in host byte order. */
 function addressOf(hex: string): string | undefined {
   if (/^0+$/.test(hex)) return "0.0.0.0";

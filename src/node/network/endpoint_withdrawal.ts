@@ -1,5 +1,4 @@
 import { sleep } from "../../env/clock.ts";
-import { connectedClients } from "../../lib/socket_table.ts";
 import { runningSandbox } from "../pod/actions.ts";
 import type { PodContext } from "../pod/worker_context.ts";
 
@@ -23,7 +22,7 @@ export async function waitForEndpointRemoval(
   const timer = context.clock.schedule(Math.max(1000, Math.min(graceSeconds * 1000, maxWaitMs)), stop);
   try {
     await context.endpointGate.waitUntilDrained(address, timeout.signal, identity.uid);
-    if (isComposeService) await waitForVisitors(podContext, address, timeout.signal);
+    if (isComposeService) await waitForRequests(podContext, address, timeout.signal);
   } finally {
     timer.cancel();
     signal.removeEventListener("abort", stop);
@@ -32,16 +31,14 @@ export async function waitForEndpointRemoval(
 
 /**
  * Lets a replaced pod finish its requests, because many apps exit at once on SIGTERM. Every node's proxy closes each
- * connection to a removed endpoint after its response. Other pods do not, so their connections are ignored.
+ * connection to a removed endpoint after its response. Other pods keep theirs open, so those count only while busy.
  */
-async function waitForVisitors(podContext: PodContext, address: string, signal: AbortSignal): Promise<void> {
-  const { clock, endpointGate, kernelFiles } = podContext.context;
+async function waitForRequests(podContext: PodContext, address: string, signal: AbortSignal): Promise<void> {
+  const { clock, endpointGate, podNetwork } = podContext.context;
   const peers = endpointGate.peersOfReplaced?.(podContext.identity.namespace, address);
   const pid = runningSandbox(podContext.observation())?.pid;
   if (peers === undefined || !pid) return;
-  const hasVisitors = (table: string) =>
-    connectedClients(kernelFiles.read(`/proc/${pid}/net/${table}`) ?? "").some(
-      (client) => !peers.has(client) && !/^(127\.|::1$)/.test(client),
-    );
-  while (!signal.aborted && ["tcp", "tcp6"].some(hasVisitors)) await sleep(clock, connectionPollMs, signal);
+  const hasRequests = async () =>
+    (await podNetwork.clientConnections(pid)).some(({ client, isBusy }) => isBusy || !peers.has(client));
+  while (!signal.aborted && (await hasRequests())) await sleep(clock, connectionPollMs, signal);
 }

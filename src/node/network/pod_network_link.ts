@@ -1,4 +1,5 @@
 import type { PathCheck } from "../../wherry_api/node/pod_network.ts";
+import type { ClientConnection } from "./client_connections.ts";
 import type { PodNetworkMode } from "./pod_network_mode.ts";
 
 /**
@@ -27,6 +28,8 @@ export interface PodNetwork {
    * With `mayUseIpv6`, the pod also reaches IPv6 hosts while no NetworkPolicy restricts its egress.
    */
   attach(podUid: string, pid: number, address: string, mayUseIpv6?: boolean): Promise<void>;
+  /** Lists the connections to the listening ports in the network namespace of process `pid`. Empty if that fails. */
+  clientConnections(pid: number): Promise<readonly ClientConnection[]>;
   /** Removes the pod's veth pair, if it exists. */
   detach(podUid: string): Promise<void>;
   /**

@@ -1,6 +1,7 @@
 /** A simulated pod network. It records each pod's IP, and checks that no two pods have the same IP. */
 
 import { type Clock, sleep } from "../../env/clock.ts";
+import type { ClientConnection } from "../../node/network/client_connections.ts";
 import type {
   NetworkRepairResult,
   NodeNetworkConfig,
@@ -13,6 +14,8 @@ export class SimPodNetwork implements PodNetwork {
   readonly #clock: Clock;
   /** The address of each attached pod, by UID. */
   readonly addressByPodUid = new Map<string, string>();
+  /** The incoming connections of each sandbox, by its process ID. */
+  readonly connectionsByPid = new Map<number, readonly ClientConnection[]>();
   config: NodeNetworkConfig | undefined;
   routes: readonly NodeRoute[] = [];
   /** Fault injection: the number of upcoming calls that fail. */
@@ -84,6 +87,10 @@ export class SimPodNetwork implements PodNetwork {
       if (otherAddress === address && other !== podUid && this.#hasNetns(other))
         throw new Error(`${address} belongs to ${other}, not to ${podUid}`);
     this.addressByPodUid.set(podUid, address);
+  }
+
+  async clientConnections(pid: number) {
+    return this.connectionsByPid.get(pid) ?? [];
   }
 
   async detach(podUid: string): Promise<void> {

@@ -11,6 +11,7 @@ test.each([
   ["a dependency with a volume", "depends_on: [other]", volume, ["other", "web"]],
   ["a database without depends_on", "", `expose: [5432], ${volume}`, ["other", "web"]],
   ["a dependency without a volume", "depends_on: [other]", "", ["other"]],
+  ["a backend without a volume", "depends_on: [other]", "expose: [9000]", ["other", "web"]],
   ["a worker with a volume", "", volume, ["other"]],
   ["a dependent with a port", "", `expose: [9090], depends_on: [web], ${volume}`, ["other"]],
   ["another site", "", `${route}, ${volume}`, ["other"]],

@@ -9,8 +9,8 @@ export const stopsFirst = ({ object }: LiveObject): boolean =>
   fieldOf(object, "spec", "strategy", "type") === "Recreate";
 
 /**
- * Returns the workload's own Services and, if it has a volume, those in front of it. Many files omit `depends_on`, so a
- * service with a port and no domain is behind all that it does not depend on itself.
+ * Returns the workload's own Services and, if it has a volume or is a backend, those in front of it. A backend has a port
+ * and no domain. Many files omit `depends_on`, so one with a volume is behind all that it does not depend on itself.
  */
 export function heldServices({ objects }: ClusterSnapshot, swapped: LiveObject): string[] {
   const { namespace, name, object } = swapped;
@@ -33,8 +33,8 @@ export function heldServices({ objects }: ClusterSnapshot, swapped: LiveObject):
     imageVolumeClaims(objects, namespace, project).some(({ workload }) => workload === name);
   const isBackend =
     own.some((one) => listAt(one.object, "spec", "ports").length > 0) && !own.some((one) => routed.includes(one.name));
-  const inFront = workloads.filter(
-    (one) => hasVolume && (dependsOn(one, swapped) || (isBackend && !dependsOn(swapped, one))),
+  const inFront = workloads.filter((one) =>
+    dependsOn(one, swapped) ? hasVolume || isBackend : hasVolume && isBackend && !dependsOn(swapped, one),
   );
   return [...new Set([...own, ...inFront.flatMap(servicesOf)].map((one) => one.name))];
 }

@@ -15,6 +15,7 @@ import { openNetlink } from "../../../env/real/net/netlink.ts";
 import { RulesGeneration } from "../../../env/real/net/rules_generation.ts";
 import { RulesMonitor } from "../../../env/real/net/rules_monitor.ts";
 import type { PathCheck } from "../../../wherry_api/node/pod_network.ts";
+import { parseClientConnections, ssArguments } from "../client_connections.ts";
 import { gatewayOf, macOf } from "../ip_pool.ts";
 import type {
   LocalEndpoint,
@@ -363,6 +364,13 @@ class LinuxPodNetwork implements PodNetwork {
     // Do not check the routes. A pod may have changed its own routes, for example for a VPN, and a kubelet restart must
     // not reset them.
     return pod.stdout.includes(`inet ${address} `);
+  }
+
+  async clientConnections(pid: number) {
+    const result = await run("nsenter", ["-t", String(pid), "-n", "ss", ...ssArguments], "", 5000).catch(
+      () => undefined,
+    );
+    return parseClientConnections(result?.stdout ?? "");
   }
 
   async detach(podUid: string): Promise<void> {

@@ -85,18 +85,24 @@ scenario("no request waits for an abandoned deploy, or for an app that is stoppe
   expect((await watch(shop, () => deploy(shop, app(listen(2))))).phases).toBe("down 200");
 });
 
-scenario("the old pod of a rolling update stops only when its visitors' connections close", async (shop, cluster) => {
+scenario("the old pod of a rolling update stops only when its requests have ended", async (shop, cluster) => {
   const version = (LEVEL: string) =>
     composeFile(service("web", { labels, expose: [3000], environment: { PROJECT: "shop", LEVEL } }));
-  await deploy(shop, version("1"));
-  const { docker, kernelFiles } = cluster.node;
-  const table = "0: 00000000:0BB8 00000000:0000 0A \n1: 02002A0A:0BB8 0C0200C0:9000 01 \n";
-  const paths = [...docker.sandboxes.values()].map(({ pid }) => `/proc/${pid}/net/tcp`);
-  for (const path of paths) kernelFiles.contentsByPath.set(path, table);
-  await deploy(shop, version("2"), "compose up -d");
-  await cluster.sleep(3000);
-  expect(await shop.containerIds()).toHaveLength(2);
-  for (const path of paths) kernelFiles.contentsByPath.delete(path);
-  await cluster.sleep(1000);
-  expect(await shop.containerIds()).toHaveLength(1);
+  await deploy(shop, version("0"));
+  const { docker, podNetwork } = cluster.node;
+  for (const [level, from, isBusy, waits] of [
+    ["1", "a visitor", false, true],
+    ["2", "a pod", true, true],
+    ["3", "a pod", false, false],
+  ] as const) {
+    const [peer = ""] = podNetwork.addressByPodUid.values();
+    const connections = [{ client: from === "a pod" ? peer : "192.0.2.12", isBusy }];
+    for (const { pid } of docker.sandboxes.values()) podNetwork.connectionsByPid.set(pid, connections);
+    await deploy(shop, version(level), "compose up -d");
+    await cluster.sleep(3000);
+    expect(await shop.containerIds()).toHaveLength(waits ? 2 : 1);
+    podNetwork.connectionsByPid.clear();
+    await cluster.sleep(1000);
+    expect(await shop.containerIds()).toHaveLength(1);
+  }
 });
