@@ -47,6 +47,7 @@ const examples: { [Name in SettingName]: [args: string[], value: NonNullable<App
   releaseTimeout: [["--release-timeout", "1h"], "1h"],
   scale: [["--scale", "web=2"], { web: "2" }],
   failover: [["--failover"], true],
+  updateOrder: [["--update-order", "web=stop-first"], { web: "stop-first" }],
 };
 const all = AppSettings.parse(Object.fromEntries(Object.entries(examples).map(([name, [, value]]) => [name, value])));
 const saved = SavedSettings.parse({ ...all, directories: [] });

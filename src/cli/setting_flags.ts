@@ -5,6 +5,7 @@ import type { PolicyChange } from "../apps/deploy/route/protocol.ts";
 import { parseDatabaseText, parseScheduleText } from "../apps/deploy/settings/added_service_text.ts";
 import type { SettingsChange } from "../apps/deploy/settings/schema.ts";
 import { policyTable, type SettingDefinition, settingTable, Values } from "../apps/deploy/settings/table.ts";
+import { parseUpdateOrderText } from "../apps/deploy/settings/update_order_text.ts";
 import { parseVolumeText } from "../apps/deploy/settings/volume_text.ts";
 import { checkPolicyValues } from "../apps/deploy/updates/policy.ts";
 import { fieldOf } from "../lib/record.ts";
@@ -27,6 +28,7 @@ interface SettingFlags extends DomainFlags {
   with?: string[];
   schedule?: string[];
   scale?: string[];
+  updateOrder?: string[];
 }
 
 /** Adds the flags to the command, whose type does not change. */
@@ -89,6 +91,7 @@ export async function settingsChangeOf(cli: Cli, parsedFlags: object): Promise<S
     volumes: flags.volume && parseVolumes(flags.volume),
     databases: flags.with && entriesOnce("--with", flags.with, parseDatabaseText),
     scale: flags.scale && entriesOnce("--scale", flags.scale, parseScale),
+    updateOrder: flags.updateOrder && entriesOnce("--update-order", flags.updateOrder, parseUpdateOrderText),
     schedules: flags.schedule && entriesOnce("--schedule", flags.schedule, parseSchedule),
   };
   checkSizes(settingTable, change);

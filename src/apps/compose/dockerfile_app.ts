@@ -30,6 +30,8 @@ export interface DockerfileApp extends DomainOptions {
   readonly releaseTimeout?: string | undefined;
   /** The number of replicas, by service. */
   readonly scale?: Values | undefined;
+  /** "stop-first" or "start-first", by service or by "*". */
+  readonly updateOrder?: Values | undefined;
   /** Lines of a crontab, by name. */
   readonly schedules?: Values | undefined;
   readonly setsPortVariable?: boolean | undefined;
@@ -71,6 +73,11 @@ export function dockerfileComposeFile(app: DockerfileApp) {
   const environment = environmentOf(app, port);
   const healthy = Object.fromEntries(databases.map(([service]) => [service, { condition: "service_healthy" }]));
   const afterDatabases = databases.length > 0 && { depends_on: healthy };
+  const order = app.updateOrder?.web ?? app.updateOrder?.["*"];
+  const deploy = {
+    ...(app.scale?.web && { replicas: Number(app.scale.web) }),
+    ...(order && { update_config: { order } }),
+  };
   const web = {
     build: escaped({
       context: pathInFile(app, context),
@@ -79,7 +86,7 @@ export function dockerfileComposeFile(app: DockerfileApp) {
       ...(target && { target }),
     }),
     restart: "unless-stopped",
-    ...(app.scale?.web && { deploy: { replicas: Number(app.scale.web) } }),
+    ...(Object.keys(deploy).length > 0 && { deploy }),
     expose: port === undefined ? [] : [port],
     ...{ environment, ...volumes, ...afterDatabases },
     ...(releaseCommand && {

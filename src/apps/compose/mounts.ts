@@ -87,6 +87,11 @@ export interface ServiceInfo {
   readonly labelError?: string | undefined;
   /** The paths of volumes into which a Dockerfile app's image has files copied. */
   readonly volumesOverCode?: readonly string[] | undefined;
-  /** `deploy.update_config.order`, if the file sets it. */
+  /** The order from the setting `updateOrder` or from `deploy.update_config.order`, or `startFirstOnVolumes`. */
   readonly updateOrder?: string | undefined;
+  /** True for the service that a Dockerfile app builds. */
+  readonly isDockerfileService?: boolean | undefined;
 }
+
+/** The order of a service that `--update-order` names. Earlier releases take it for stop-first. */
+export const startFirstOnVolumes = "start-first-on-volumes";

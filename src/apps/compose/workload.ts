@@ -89,6 +89,7 @@ export async function workloadOf(
       ...(fromEnvFiles && { fromEnvFiles }),
       ...(imageVolumes && { imageVolumes }),
       ...(updateOrder && { updateOrder }),
+      ...(context.project.dockerfile && podServiceSpec.build && { isDockerfileService: true }),
       ...(volumesOverCode.length > 0 && { volumesOverCode }),
     };
     services.push(info);
@@ -184,7 +185,7 @@ export async function workloadOf(
   const order = spec.deploy?.update_config?.order ?? (replicas > 1 ? "start-first" : "stop-first");
   if (mustNotOverlap && spec.deploy?.update_config?.order === "start-first")
     context.note(
-      `services.${service}.deploy.update_config: the old pod stops first, because it has a volume or a host port`,
+      `services.${service}.deploy.update_config: the old pod stops first, because it has a volume or a host port. If two versions can share the volume, deploy with --update-order ${service}=start-first`,
     );
   const strategy = mustNotOverlap || order === "stop-first" ? { strategy: { type: "Recreate" } } : {};
   return workload("apps/v1", "Deployment", { replicas, selector, ...strategy });

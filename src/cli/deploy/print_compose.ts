@@ -3,11 +3,15 @@ import { posix } from "node:path";
 import { dockerfileComposeFile } from "../../apps/compose/dockerfile_app.ts";
 import { normalisedProjectName } from "../../apps/compose/namespace.ts";
 import { databaseImagesIn } from "../../apps/deploy/compose/earlier_choices.ts";
+import { usesRollingUpdate } from "../../apps/deploy/plan/rolling_updates.ts";
 import { selectInput } from "../../apps/deploy/read/select.ts";
 import { readRecord } from "../../apps/deploy/record/store.ts";
 import { toFileTree } from "../../apps/deploy/settings/definition.ts";
 import { appsDeployedFrom } from "../../apps/deploy/settings/saved.ts";
 import { readDefinition } from "../../apps/deploy/settings/stored_definition.ts";
+import { resourcePath } from "../../client/rest/api_connection.ts";
+import { findObject } from "../../client/rest/object.ts";
+import { deploymentKind } from "../../kinds/apps/deployment.ts";
 import type { Cli } from "../cli.ts";
 import { findTarget } from "../compose/target.ts";
 import { UsageError } from "../errors.ts";
@@ -45,10 +49,14 @@ export async function printComposeFile(cli: Cli, request: DeployRequest): Promis
     earlier: { routes, dataSources: [], copiedMounts: [], databaseImages: databaseImagesIn(record) },
   });
   const target = posix.join(posix.dirname(path), "compose.yaml");
+  // A Compose file cannot let two versions share a volume, so the command keeps that order.
+  const web = await findObject(api, resourcePath(deploymentKind, namespace, "web"));
+  const hasVolume = record.services.some(({ name, mounts }) => name === "web" && mounts.length > 0);
+  const order = hasVolume && web && usesRollingUpdate({ object: web }) ? " --update-order web=start-first" : "";
   const command =
     record.owner.type === "source"
-      ? `commit it, and run: wherry source set ${record.owner.name} --path ${target}`
-      : `run: wherry deploy --name ${name} -n ${namespace} -f ${target}`;
+      ? `commit it, and run: wherry source set ${record.owner.name} --path ${target}${order}`
+      : `run: wherry deploy --name ${name} -n ${namespace} -f ${target}${order}`;
   const { stringify } = await import("yaml");
   await cli.env.terminal.write(stringify(file, { version: "1.1", lineWidth: 0, aliasDuplicateObjects: false }));
   await cli.warn(

@@ -7,6 +7,7 @@ import { describeError } from "../../../env/log.ts";
 import { jobKind } from "../../../kinds/batch/job.ts";
 import {
   lastImagesAnnotation,
+  scheduledForLabel,
   stoppedByDeploy,
   stoppedForAnnotation,
 } from "../../../wherry_api/deploy/compose_label.ts";
@@ -15,10 +16,11 @@ import { type CheckedPlan, type Decision, liveObject } from "../dry_run.ts";
 import type { Manifest } from "../manifest.ts";
 import { hasExited, podsOwnedBy } from "../plan/exited.ts";
 import type { LiveObject } from "../plan/plan.ts";
-import { databaseServiceOf } from "../plan/release_command.ts";
+import { overlapsVersions } from "../plan/rolling_updates.ts";
+import { runningApp, servesBesideCommand } from "../plan/sql_databases.ts";
 import { isOwnedBy } from "../plan/usage.ts";
 import { mountsOfWorkload, overlapsData } from "../record/services.ts";
-import { findByKindAndName, isActive, isKind } from "../record/workloads.ts";
+import { isActive, isKind, projectOf } from "../record/workloads.ts";
 import { waitForObject } from "../wait.ts";
 import { holdRequests } from "./hold.ts";
 import { resumeAfterSteps } from "./resume.ts";
@@ -58,16 +60,21 @@ export class OldWriters {
     const { observed, isComposeProject } = this.#checked;
     const live = liveObject(observed, workload);
     if (!isComposeProject || !(isKind(workload, "Job") || (live && hasExited(observed, live)))) return;
-    // If the database is new, the old version may still have its own in a volume.
-    const database = databaseServiceOf(workload.object);
-    if (database && findByKindAndName(observed.objects, "Deployment", workload.namespace, database)) return;
+    const running = runningApp(observed, workload.namespace, projectOf(workload));
+    const next = this.#checked.plan.record?.services ?? [];
+    const keepsRunning = ({ name, object }: LiveObject) => {
+      const service = object.metadata?.labels?.[scheduledForLabel] ?? name;
+      const overlaps = [...this.#decisions.keys()].some((one) => one.name === service && overlapsVersions(one));
+      return overlaps || servesBesideCommand(workload.object, running, next, service);
+    };
     const mounts = mountsOfWorkload(workload);
     const sharesData = (other: LiveObject) =>
       mountsOfWorkload(other).some((one) => one.isWritable && mounts.some((at) => overlapsData(at, one)));
     const writers = [...this.#decisions].flatMap(([manifest, { replacesPods }]) => {
       const old = { ...manifest, object: liveObject(observed, manifest) ?? {} };
       const isMeantToRun = isActive(old) || stepsThatStopped(old.object).length > 0;
-      return manifest !== workload && replacesPods && sharesData(old) && isMeantToRun ? [{ manifest, old }] : [];
+      const mustStop = manifest !== workload && replacesPods && sharesData(old) && !keepsRunning(manifest);
+      return mustStop && isMeantToRun ? [{ manifest, old }] : [];
     });
     const schedules = writers.filter(({ old }) => isKind(old, "CronJob"));
     const services = writers.filter((one) => !schedules.includes(one));
@@ -75,7 +82,9 @@ export class OldWriters {
     const oldSchedules = schedules.filter((one) => !this.#isApplied(one.manifest));
     for (const { manifest, old } of oldSchedules) await this.#stop(manifest, old, workload);
     const removedSchedules = this.#checked.plan.steps.flatMap((step) =>
-      step.type === "delete" && isKind(step.target, "CronJob") && sharesData(step.target) ? [step.target] : [],
+      step.type === "delete" && isKind(step.target, "CronJob") && sharesData(step.target) && !keepsRunning(step.target)
+        ? [step.target]
+        : [],
     );
     for (const old of [...oldSchedules.map((one) => one.old), ...removedSchedules]) await this.#waitForRuns(old);
     for (const { manifest, old } of services.filter((one) => !this.#isApplied(one.manifest)))

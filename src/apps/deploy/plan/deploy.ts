@@ -36,7 +36,7 @@ import type { ClusterSnapshot, KeptObject, LiveObject, Plan, PlanOptions } from 
 import { removalSteps } from "./removal_steps.ts";
 import { withKeptRestrictions } from "./restricted_routes.ts";
 import { reuseExistingVolumes } from "./reuse_volumes.ts";
-import { withRollingUpdates } from "./rolling_updates.ts";
+import { updateOrderNotes, updateOrderProblems, withRollingUpdates } from "./rolling_updates.ts";
 import { scaleNotes } from "./scale_notes.ts";
 import { withStorageOfServices } from "./scheduled_commands.ts";
 import { orderedSteps } from "./steps.ts";
@@ -100,10 +100,15 @@ export function planDeploy(observed: ClusterSnapshot, originalBundle: Bundle, op
   const problems = [
     ...forFailover.problems,
     ...tooLargeProblems(comparison),
+    ...updateOrderProblems(observed, bundle),
     ...takenRouteProblems(comparison),
     ...labelProblems(comparison, deleted),
   ];
-  const lasting = newNotes(observed, bundle, [...notes, ...dnsNameConflictNotes(comparison)]);
+  const lasting = newNotes(observed, bundle, [
+    ...notes,
+    ...updateOrderNotes(observed, bundle),
+    ...dnsNameConflictNotes(comparison),
+  ]);
   const record = nextRecord(comparison, orphans, deleted);
   return {
     steps,

@@ -1,7 +1,7 @@
 /**
  * Mounts the claims of an image's VOLUME paths by name, because a node supplies only local ones by itself. Failover
  * needs that before it converts such a claim. Afterwards, files that do not list the path would start the service
- * empty.
+ * empty. Two versions that run together need it too, because a node gives such a claim to one pod at a time.
  */
 import { hasFailoverMark } from "../../../wherry_api/deploy/failover.ts";
 import { imageVolumeOf } from "../../../wherry_api/storage/image_volumes.ts";
@@ -18,11 +18,18 @@ interface ClaimAtPath {
   readonly path: string;
 }
 
-export function withImageVolumeMounts(observed: ClusterSnapshot, bundle: Bundle): Bundle {
+/** `shared` names the workloads whose old and new pods are to use the same claims. */
+export function withImageVolumeMounts(
+  observed: ClusterSnapshot,
+  bundle: Bundle,
+  shared: readonly string[] = [],
+): Bundle {
   const added = serviceChanges(observed, bundle).flatMap((change) => {
     const { manifest, next, isRenamed } = change;
     if (isRenamed) return [];
-    return [...convertedClaims(observed, change), ...claimsToConvert(observed, bundle, change)]
+    const needsNames =
+      shared.includes(manifest.name) || (bundle.copyOf === undefined && hasFailoverMark(manifest.object));
+    return [...convertedClaims(observed, change), ...(needsNames ? singleClaims(observed, bundle, change) : [])]
       .filter(
         ({ path }) => !next.mounts.some((one) => one.path === path) && next.imageVolumes?.includes(path) !== false,
       )
@@ -64,8 +71,8 @@ function convertedClaims({ objects }: ClusterSnapshot, { before, next }: Service
 }
 
 /** A path with several claims, as of several replicas, is left to the owner. */
-function claimsToConvert({ objects }: ClusterSnapshot, bundle: Bundle, { manifest, next }: ServiceChange) {
-  if (bundle.copyOf !== undefined || !hasFailoverMark(manifest.object) || replicasOf(manifest.object) > 1) return [];
+function singleClaims({ objects }: ClusterSnapshot, bundle: Bundle, { manifest, next }: ServiceChange) {
+  if (replicasOf(manifest.object) > 1) return [];
   const own = imageVolumeClaims(objects, bundle.namespace, bundle.project).filter(
     ({ workload, service }) => workload === next.workload && service === next.name,
   );

@@ -14,7 +14,7 @@ import { allowsIpv6ByDefault } from "./ipv6_default.ts";
 import type { LiveObject } from "./plan.ts";
 import { restrictedRoutesToKeep } from "./restricted_routes.ts";
 import { isSameIdentity } from "./reuse_volumes.ts";
-import { usesRollingUpdatesByDefault } from "./rolling_updates.ts";
+import { overlapsOnVolumesByDefault, usesRollingUpdatesByDefault } from "./rolling_updates.ts";
 
 const sortedByKey = <T>(items: readonly T[], key: (item: T) => string): T[] =>
   items.toSorted((a, b) => (key(a) < key(b) ? -1 : 1));
@@ -33,6 +33,7 @@ export function nextRecord(
     id,
     owner: bundle.owner ?? { type: "user" },
     ...(usesRollingUpdatesByDefault(comparison.observed, bundle) && { overlapsVersions: true }),
+    ...(overlapsOnVolumesByDefault(comparison.observed, bundle) && { overlapsOnVolumes: true }),
     ...(allowsIpv6ByDefault(comparison.observed) && { allowsIpv6: true }),
     ...routesAfter(comparison),
     objects: sortedByKey(objectsAfter(comparison, orphans, deleted), keyOf),

@@ -3,7 +3,7 @@ import type { AnyObject } from "../../../client/rest/object.ts";
 import { parseGoDurationMs } from "../../../kinds/meta/timestamp.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import { releaseCommandAnnotation, releaseTimeoutAnnotation } from "../../../wherry_api/deploy/compose_label.ts";
-import { dependenciesOf, podTemplateOf } from "./usage.ts";
+import { podTemplateOf } from "./usage.ts";
 
 /** How long a one-shot step gets. It stays below the deploy route's limit of 30 minutes. */
 export const defaultStepTimeoutMs = 25 * 60_000;
@@ -14,10 +14,6 @@ export const podAnnotationOf = (workload: AnyObject, key: string) =>
 
 export const isReleaseCommand = (workload: AnyObject): boolean =>
   workload.kind === "Job" && podAnnotationOf(workload, releaseCommandAnnotation) === "true";
-
-/** The database service that a release command waits for. The app's own volumes then hold no database. */
-export const databaseServiceOf = (workload: AnyObject): string | undefined =>
-  ["postgres", "mariadb"].find((name) => isReleaseCommand(workload) && name in dependenciesOf(workload));
 
 /**
  * Adds the deadlines to a release command. The pod's deadline ends the command and keeps its log. The Job's covers a

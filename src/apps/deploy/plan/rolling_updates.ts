@@ -1,7 +1,8 @@
 /**
  * Decides which Compose services start their new pod before the old pod stops: those with a port and without a volume
- * or a host port, unless `deploy.update_config.order` says otherwise. The entry point plays no part. An app that an
- * earlier release created without this rule keeps the order that each of its services has.
+ * or a host port, unless the owner has set an order. A service with a volume does if `--update-order` names it, or if it
+ * is a Dockerfile app that keeps its database elsewhere (sql_databases.ts). The entry point plays no part. An app that
+ * an earlier release created without these rules keeps the order that each of its services has.
  *
  * Such a service gets a TCP startup probe, so that the old pod serves until the new one listens. So does any service
  * that is built or has a domain, so that a version that never listens fails its deploy.
@@ -11,14 +12,17 @@ import type { AnyObject } from "../../../client/rest/object.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
 import { fieldOf, isRecord, listAt } from "../../../lib/record.ts";
 import { builtImagePrefix } from "../../builds/image_name.ts";
+import { startFirstOnVolumes } from "../../compose/mounts.ts";
 import { portsGuessedFrom } from "../../compose/well_known_ports.ts";
 import type { Bundle } from "../bundle.ts";
 import type { Manifest } from "../manifest.ts";
 import { lastApplied } from "../patch/last_applied.ts";
 import { imageVolumeClaims } from "../record/services.ts";
-import { containersOf, findByKindAndName, isKind, projectOf } from "../record/workloads.ts";
+import { containersOf, findByKindAndName, isKind, projectOf, replicasOf } from "../record/workloads.ts";
+import { withImageVolumeMounts } from "./image_volume_mounts.ts";
 import { withNamedPort, withNamedTargets } from "./named_ports.ts";
 import type { ClusterSnapshot } from "./plan.ts";
+import { keepsDatabaseElsewhere, runningApp } from "./sql_databases.ts";
 import { isOwnedBy, podTemplateOf, selects, writableVolumeKeys } from "./usage.ts";
 
 /**
@@ -28,25 +32,44 @@ const minReadySeconds = 3;
 
 export function withRollingUpdates(observed: ClusterSnapshot, bundle: Bundle): Bundle {
   if (bundle.project === undefined) return bundle;
+  const planned = withStrategies(observed, bundle);
+  // A mount alone is no reason to restart the pods, so an image's volumes are mounted with the next change.
+  const changed = planned.manifests.filter(
+    (one) => usesRollingUpdate(one) && !hasAppliedTemplate(one, liveOf(observed, one)),
+  );
+  const shared = changed
+    .filter((one) => unmountedImageVolumes(observed, bundle, one).length > 0)
+    .map(({ name }) => name);
+  return shared.length === 0 ? planned : withStrategies(observed, withImageVolumeMounts(observed, bundle, shared));
+}
+
+const liveOf = ({ objects }: ClusterSnapshot, { namespace, name }: Manifest) =>
+  findByKindAndName(objects, "Deployment", namespace, name)?.object;
+
+const hasAppliedTemplate = ({ object }: Manifest, live: AnyObject | undefined) =>
+  equalJson(fieldOf(object, "spec", "template"), fieldOf(live && lastApplied(live), "spec", "template"));
+
+function withStrategies(observed: ClusterSnapshot, bundle: Bundle): Bundle {
   const manifests = bundle.manifests.map((manifest) => {
     if (!isKind(manifest, "Deployment")) return manifest;
-    const live = findByKindAndName(observed.objects, "Deployment", manifest.namespace, manifest.name)?.object;
+    const live = liveOf(observed, manifest);
     const applied = live && lastApplied(live);
-    const isTemplateUnchanged = ({ object }: Manifest) =>
-      equalJson(fieldOf(object, "spec", "template"), fieldOf(applied, "spec", "template"));
     const withProbe = withPortProbe(manifest, bundle);
     const withProbeAndPortName = withNamedPort(withProbe, targetPorts(bundle, manifest.object));
     // A probe or a port name alone is no reason to restart the pods, so they are added with the next change.
-    const unchanged = [manifest, withProbe, withProbeAndPortName].find(isTemplateUnchanged);
+    const unchanged = [manifest, withProbe, withProbeAndPortName].find((one) => hasAppliedTemplate(one, live));
     const followsRule = followsOverlapRule(observed, bundle, manifest, live);
     if (startsFirst(observed, bundle, manifest, live, followsRule)) {
       const isProbed = withProbe !== manifest;
+      const mustStop = mustStopFirstOnce(observed, bundle, manifest, live);
+      const rolling = (one: Manifest, stopsFirst: boolean) =>
+        withStrategy(one, stopsFirst || mustStop ? "Recreate" : rollingStrategy(observed, bundle, manifest));
       if (unchanged === undefined)
-        return withRollingStrategy(withProbeAndPortName, isProbed && servesNothing(observed, manifest, live));
+        return rolling(withProbeAndPortName, isProbed && servesNothing(observed, manifest, live));
       const wasRolling = fieldOf(applied, "spec", "minReadySeconds") !== undefined;
-      if (wasRolling) return withRollingStrategy(unchanged, fieldOf(applied, "spec", "strategy") !== undefined);
+      if (wasRolling) return rolling(unchanged, fieldOf(applied, "spec", "strategy", "type") === "Recreate");
       // Without its probe, a restarted pod would count as ready before it listens.
-      return unchanged === manifest && isProbed ? manifest : withRollingStrategy(unchanged, false);
+      return unchanged === manifest && isProbed ? manifest : rolling(unchanged, false);
     }
     // A port that is published on the host's loopback address is often for a debugger that is not running.
     const needsProbe =
@@ -59,11 +82,50 @@ export function withRollingUpdates(observed: ClusterSnapshot, bundle: Bundle): B
   return { ...bundle, manifests: manifests.map((one) => withNamedTargets(observed, rolling, one)) };
 }
 
+const isNewApp = ({ record }: ClusterSnapshot) =>
+  record === undefined || record.objects.length + record.services.length === 0;
+
 /** Whether the rule applies to all services of the app. It does for every new app, and the record keeps that. */
-export function usesRollingUpdatesByDefault({ record }: ClusterSnapshot, { project }: Bundle): boolean {
-  const isNew = record === undefined || record.objects.length + record.services.length === 0;
-  return project !== undefined && (isNew || record.overlapsVersions === true);
+export const usesRollingUpdatesByDefault = (observed: ClusterSnapshot, { project }: Bundle): boolean =>
+  project !== undefined && (isNewApp(observed) || observed.record?.overlapsVersions === true);
+
+/** The same for the rule about a Dockerfile app with a volume, which came later. */
+export const overlapsOnVolumesByDefault = (observed: ClusterSnapshot, { project }: Bundle): boolean =>
+  project !== undefined && (isNewApp(observed) || observed.record?.overlapsOnVolumes === true);
+
+/** Tells the owner of an existing app what a new one would do. */
+export function updateOrderNotes(observed: ClusterSnapshot, bundle: Bundle): string[] {
+  return bundle.manifests.flatMap((manifest) => {
+    const { name, object } = manifest;
+    const isKept =
+      isKind(manifest, "Deployment") &&
+      !overlapsOnVolumesByDefault(observed, bundle) &&
+      orderOf(bundle, name) === undefined &&
+      isDockerfileAppWithDatabase(bundle, name) &&
+      hasVolumes(observed, bundle, manifest) &&
+      targetPorts(bundle, object).length > 0;
+    return isKept
+      ? `${name} still stops before its new version starts, so visitors can get a bad version. If its volumes hold no database, deploy once with --update-order start-first`
+      : [];
+  });
 }
+
+/** Each replica has its own claims for an image's VOLUME paths, so a new pod has none to share with an old one. */
+export const updateOrderProblems = (observed: ClusterSnapshot, bundle: Bundle): string[] =>
+  bundle.manifests.flatMap((manifest) => {
+    const { name, object } = manifest;
+    const isNamed = isKind(manifest, "Deployment") && orderOf(bundle, name) === startFirstOnVolumes;
+    const [path] = isNamed && replicasOf(object) > 1 ? unmountedImageVolumes(observed, bundle, manifest) : [];
+    return path === undefined || bundle.copyOf !== undefined
+      ? []
+      : `--update-order ${name}=start-first cannot apply, because each replica has its own data in the image's VOLUME ${path}. Mount a volume there, or remove the setting with --update-order ${name}-`;
+  });
+
+const orderOf = ({ services }: Bundle, name: string) => services.find((one) => one.name === name)?.updateOrder;
+
+const isDockerfileAppWithDatabase = ({ manifests, services }: Bundle, name: string) =>
+  services.some((one) => one.name === name && one.isDockerfileService) &&
+  keepsDatabaseElsewhere({ objects: manifests.map(({ object }) => object), services }, name);
 
 const runsBuiltImage = ({ object }: Manifest) =>
   containersOf(object).some(({ image }) => image?.startsWith(builtImagePrefix));
@@ -119,21 +181,56 @@ function startsFirst(
   live: AnyObject | undefined,
   followsRule: boolean,
 ): boolean {
-  const { name, namespace, object } = manifest;
-  const order = bundle.services.find((service) => service.name === name)?.updateOrder;
-  if (bundle.services.some(({ workload, imageVolumes }) => workload === name && imageVolumes?.length)) return false;
+  const { name, object } = manifest;
+  const order = orderOf(bundle, name);
+  if (usesHostPorts(object)) return false;
+  if (order === startFirstOnVolumes) return true;
   const guessedPorts: unknown[] = runsBuiltImage(manifest) ? [] : portsGuessedFrom(containersOf(object)[0]?.image);
   const hasDeclaredPort = targetPorts(bundle, object).some((port) => !guessedPorts.includes(port));
   // Require a declared port, because a service without ports may be a worker of which only one instance may run at a
   // time.
   const isRollingByDefault = order === undefined && followsRule && hasDeclaredPort;
   if (order !== "start-first" && !isRollingByDefault) return false;
-  // Nodes create a PVC for each VOLUME path of an image. The manifest does not list these PVCs.
-  const hasImplicitClaim = imageVolumeClaims(observed.objects, namespace, bundle.project).some(
-    (one) => one.workload === name,
-  );
-  return !hasImplicitClaim && isStateless(object) && (live === undefined || isStateless(live));
+  if (overlapsOnVolumesByDefault(observed, bundle) && isDockerfileAppWithDatabase(bundle, name)) return true;
+  return !hasVolumes(observed, bundle, manifest) && (live === undefined || isStateless(live));
 }
+
+/** Whether a service that starts first cannot do so in this update. */
+function mustStopFirstOnce(observed: ClusterSnapshot, bundle: Bundle, manifest: Manifest, live: AnyObject | undefined) {
+  if (unmountedImageVolumes(observed, bundle, manifest).length > 0) return true;
+  if (live === undefined || (isStateless(live) && ownImageClaims(observed, bundle, manifest).length === 0))
+    return false;
+  if (usesHostPorts(live)) return true;
+  // The version that runs may still have its database in a volume, as when an app moves from SQLite to PostgreSQL.
+  // Its own order plays no part, because the owner has just changed that.
+  return (
+    orderOf(bundle, manifest.name) !== startFirstOnVolumes &&
+    !keepsDatabaseElsewhere(
+      { ...runningApp(observed, manifest.namespace, bundle.project), services: [] },
+      manifest.name,
+    )
+  );
+}
+
+/** Nodes create a claim for each VOLUME path of an image that the manifest does not mount. */
+const ownImageClaims = ({ objects }: ClusterSnapshot, { project }: Bundle, { namespace, name }: Manifest) =>
+  imageVolumeClaims(objects, namespace, project).filter(({ workload }) => workload === name);
+
+function unmountedImageVolumes(observed: ClusterSnapshot, bundle: Bundle, manifest: Manifest): string[] {
+  const claims = ownImageClaims(observed, bundle, manifest);
+  return bundle.services
+    .filter(({ workload }) => workload === manifest.name)
+    .flatMap(({ name, mounts, imageVolumes }) =>
+      (imageVolumes ?? claims.flatMap(({ service, path }) => (service === name ? path : []))).filter(
+        (path) => !mounts.some((mount) => mount.path === path),
+      ),
+    );
+}
+
+const hasVolumes = (observed: ClusterSnapshot, bundle: Bundle, manifest: Manifest) =>
+  !isStateless(manifest.object) ||
+  ownImageClaims(observed, bundle, manifest).length > 0 ||
+  bundle.services.some(({ workload, imageVolumes }) => workload === manifest.name && imageVolumes?.length);
 
 function usesHostPorts(workload: AnyObject): boolean {
   const hasHostPort = containersOf(workload).some((one) => one.ports?.some(({ hostPort }) => hostPort));
@@ -192,15 +289,25 @@ function withPortProbe(manifest: Manifest, bundle: Bundle): Manifest {
   return { ...manifest, object };
 }
 
-/** `stopsFirst` makes an exception for this update. `minReadySeconds` still marks the service as following the rule. */
-function withRollingStrategy(manifest: Manifest, stopsFirst: boolean): Manifest {
+/** A node sets Recreate when it supplies an image's volume, and only an explicit strategy replaces that. */
+const rollingStrategy = (observed: ClusterSnapshot, bundle: Bundle, manifest: Manifest) =>
+  ownImageClaims(observed, bundle, manifest).length > 0 ? "RollingUpdate" : undefined;
+
+/** Recreate makes an exception for this update. `minReadySeconds` still marks the service as following the rule. */
+function withStrategy(manifest: Manifest, type: "Recreate" | "RollingUpdate" | undefined): Manifest {
   const { object } = manifest;
   if (!isRecord(object.spec)) return manifest;
   const { strategy: _, ...spec } = object.spec;
-  const strategy = stopsFirst ? { strategy: { type: "Recreate" } } : {};
-  return { ...manifest, object: { ...object, spec: { ...spec, ...strategy, minReadySeconds } } };
+  return {
+    ...manifest,
+    object: { ...object, spec: { ...spec, ...(type && { strategy: { type } }), minReadySeconds } },
+  };
 }
 
 /** Whether `withRollingUpdates` has given the Compose service a rolling update. */
 export const usesRollingUpdate = ({ object }: Pick<Manifest, "object">): boolean =>
   fieldOf(object, "spec", "minReadySeconds") !== undefined;
+
+/** Whether the workload's new pods start while its old ones run. */
+export const overlapsVersions = (workload: Pick<Manifest, "object">): boolean =>
+  usesRollingUpdate(workload) && fieldOf(workload.object, "spec", "strategy", "type") !== "Recreate";

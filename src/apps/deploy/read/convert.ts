@@ -15,6 +15,7 @@ import { withFailoverMark } from "../settings/failover_mark.ts";
 import { type ConversionSettings, isSet } from "../settings/schema.ts";
 import { checkScalable, withReleaseTimeout, withScale } from "../settings/service_settings.ts";
 import { settingTable } from "../settings/table.ts";
+import { withUpdateOrder } from "../settings/update_order.ts";
 import { withDomainSettings } from "./domain_ingresses.ts";
 import { convertOnLabelDomain, type PreviewOf } from "./preview_domain.ts";
 
@@ -46,7 +47,7 @@ export async function convertApp(
   // A template and a Dockerfile app take their domain from the settings alone.
   const mayHaveLabels = previewOf !== undefined && !project.mainDomain && !project.dockerfile;
   const onLabelDomain = mayHaveLabels ? await convertOnLabelDomain(convert, settings, previewOf) : undefined;
-  const converted = onLabelDomain ?? (await convert(domainOptions));
+  const converted = withUpdateOrder(onLabelDomain ?? (await convert(domainOptions)), project, settings.updateOrder);
   checkScalable(converted, settings.scale);
   const idleHosts = hostsOf(settings).filter((host) => !hostsOf(domainOptions).includes(host));
   const objects = withDomainSettings(converted.objects, settings, {

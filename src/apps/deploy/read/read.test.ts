@@ -196,7 +196,8 @@ test.each(["postgres", "mariadb", "redis"])(
     const long = await read({ Dockerfile: text, "compose.yaml": file }, { variables });
     expect([short.problem, long.problem]).toEqual([undefined, undefined]);
     expect(long.objects.map(({ object }) => object)).toEqual(short.objects.map(({ object }) => object));
-    expect([long.services, long.builds]).toEqual([short.services, short.builds]);
+    const services = short.services?.map(({ isDockerfileService: _, ...service }) => service);
+    expect([long.services, long.builds]).toEqual([services, short.builds]);
     expect(short.builds).toMatchObject([{ build: { args: { B: "$1" } } }]);
     expect(file + JSON.stringify(short.objects)).not.toContain(password);
   },

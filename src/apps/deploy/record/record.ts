@@ -95,7 +95,7 @@ export const RecordedService = z.object({
   fromEnvFiles: z.optional(z.array(z.string())),
   /** The VOLUME paths of the image. Set only if the cluster has built or inspected the image. */
   imageVolumes: z.optional(z.array(z.string())),
-  /** The Compose file's `deploy.update_config.order`. */
+  /** See `ServiceInfo.updateOrder`. */
   updateOrder: z.optional(z.string()),
   /** True if the service has several replicas, or had several before it was stopped. */
   isScaled: z.optional(z.boolean()),
@@ -134,6 +134,8 @@ export const DeploymentRecord = z.object({
   isReleased: z.optional(z.boolean()),
   /** True if the rule of plan/rolling_updates.ts applies to all services. Only apps of earlier releases lack it. */
   overlapsVersions: z.optional(z.boolean()),
+  /** True if that rule also covers a Dockerfile app with a volume. Only apps of earlier releases lack it. */
+  overlapsOnVolumes: z.optional(z.boolean()),
   /** Whether new ports may answer over IPv6 (plan/ipv6_default.ts). False or absent for apps of earlier releases. */
   allowsIpv6: z.optional(z.boolean()),
   restrictedRoutes: z.optional(z.array(RestrictedRoute)),

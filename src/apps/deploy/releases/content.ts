@@ -47,6 +47,7 @@ const StoredService = z.object({
   fromEnvFiles: z.optional(z.array(z.string())),
   imageVolumes: z.optional(z.array(z.string())),
   updateOrder: z.optional(z.string()),
+  isDockerfileService: z.optional(z.boolean()),
 });
 
 const ReleaseContent = z.object({

@@ -11,6 +11,7 @@ import { commandsProblem, databasesProblem } from "./added_services.ts";
 import { domainSettingsProblem, withDomainEdits } from "./domains.ts";
 import { scaleProblem } from "./service_settings.ts";
 import { type AppKind, policyTable, type SettingDefinition, settingTable, Text, Values } from "./table.ts";
+import { updateOrderProblem, withNamedWeb } from "./update_order.ts";
 import { volumeText } from "./volume_text.ts";
 
 function schemaOf<Table extends Record<string, SettingDefinition>>(table: Table) {
@@ -122,8 +123,10 @@ const isMap = (value: unknown): value is Readonly<Record<string, string | null>>
  */
 export function mergeSettings(before: Settings | undefined, requested: SettingsChange, kind: AppKind): Settings {
   const change: SettingsChange = { ...requested, ...withDomainEdits(before ?? {}, requested, kind === "dockerfile") };
+  const normalised = (name: SettingName, value: SettingsChange[SettingName]) =>
+    name === "updateOrder" && kind === "dockerfile" && isMap(value) ? withNamedWeb(value) : value;
   const mergedValue = (name: SettingName) => {
-    const [earlier, value] = [before?.[name], change[name]];
+    const [earlier, value] = [normalised(name, before?.[name]), normalised(name, change[name])];
     if (!isMap(value)) return value === undefined ? earlier : (value ?? undefined);
     const entries = Object.entries({ ...(isMap(earlier) ? earlier : {}), ...value });
     return Object.fromEntries(entries.filter(([, entry]) => entry !== null));
@@ -181,6 +184,7 @@ function settingsProblem(settings: Settings, kind: AppKind): string | undefined 
     domainSettingsProblem(settings) ??
     databasesProblem(settings) ??
     scaleProblem(settings.scale) ??
+    updateOrderProblem(settings.updateOrder) ??
     commandsProblem(settings, kind === "compose")
   );
 }

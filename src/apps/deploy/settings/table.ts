@@ -6,6 +6,7 @@ import { z } from "zod";
 import { tlsModes } from "../../../wherry_api/networking/tls_annotation.ts";
 import { entryText, parseDomainText, perDomainText, usersOf } from "../../compose/domain_text.ts";
 import { databaseText } from "./added_service_text.ts";
+import { updateOrderText } from "./update_order_text.ts";
 import { volumeText } from "./volume_text.ts";
 
 export type AppKind = "compose" | "dockerfile" | "manifests";
@@ -232,6 +233,15 @@ export const settingTable = {
     flag: "--failover",
     help: "Keep the app running if a server is lost: replicate its volumes, and move its services. Commits become slower, and a failover loses the last seconds of writes",
     offHelp: "Turn failover off, and keep the data",
+  }),
+  /** "stop-first" or "start-first", by service, or by "*" for the services that have no entry. */
+  updateOrder: setting(Values, {
+    flag: "--update-order",
+    argument: "[service=]order",
+    help: 'Whether the old version stops before the new one starts: stop-first or start-first. A Compose service with a volume starts first only if it is named. SERVICE- or "" resets it',
+    showEntry: updateOrderText,
+    composeKey: "deploy.update_config.order",
+    reachesPreviews: true,
   }),
 };
 

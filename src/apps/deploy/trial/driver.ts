@@ -18,6 +18,7 @@ import { ignoreForbiddenOrNotFound, readRecord } from "../record/store.ts";
 import { keepFailedLogs } from "../releases/container_logs.ts";
 import { readReleases, updateRelease, updateReleases } from "../releases/ledger.ts";
 import { appliedReleases, isOnTrial, maxFailureLength, type Release } from "../releases/release.ts";
+import { withOrderAdvice } from "./order_advice.ts";
 import {
   failureText,
   includesRef,
@@ -81,7 +82,7 @@ async function observeAndJudge({ api, clock }: Context, step: TrialStep) {
   const [nowMs, nodeLostMs] = [clock.now(), timeMs(release?.nodeLostAt) ?? 0];
   const appliedAtMs = Math.max(step.appliedAtMs + (step.stalledMs?.() ?? 0), nodeLostMs);
   const judgement = judgeTrial(trial, { ...site, workloads, issues }, { ...step, appliedAtMs, nowMs });
-  return { judgement, site, workloads, release, nowMs, nodeLostMs };
+  return { judgement: withOrderAdvice(judgement, workloads), site, workloads, release, nowMs, nodeLostMs };
 }
 
 export async function advanceTrial({ api, clock, signal }: Context, step: TrialStep): Promise<StepResult> {

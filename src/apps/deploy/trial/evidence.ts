@@ -4,7 +4,7 @@ import { configMapKind } from "../../../kinds/core/config_map.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
 import type { DeployContext } from "../context.ts";
 import type { DeploymentId } from "../record/record.ts";
-import { ignoreForbiddenOrNotFound } from "../record/store.ts";
+import { ignoreForbiddenOrNotFound, readRecord } from "../record/store.ts";
 import { readContent } from "../releases/content.ts";
 import { listWorkloads } from "../releases/pods.ts";
 import type { Release } from "../releases/release.ts";
@@ -28,5 +28,7 @@ export async function describePossibleMigration(
   // A rollback leaves the withdrawn release's steps in place, so only the original shows what ran with its version.
   const contentOf = (number: number) => readContent(context.api, id, number).catch(ignoreForbiddenOrNotFound);
   const content = (await contentOf(fallback.restores ?? fallback.number)) ?? (await contentOf(fallback.number));
-  return describeMigrationRisk(trial, fallback, content?.objects.map(anyObject) ?? [], live.objects);
+  const old = { objects: content?.objects.map(anyObject) ?? [], services: content?.services ?? [] };
+  const next = (await readRecord(context.api, id).catch(ignoreForbiddenOrNotFound))?.services ?? [];
+  return describeMigrationRisk(trial, fallback, { old, next }, live.objects);
 }

@@ -1,4 +1,5 @@
 import { expect, test } from "bun:test";
+import type { AnyObject } from "../../../client/rest/object.ts";
 import { deploymentKind } from "../../../kinds/apps/deployment.ts";
 import { cronJobKind } from "../../../kinds/batch/cron_job.ts";
 import { jobKind } from "../../../kinds/batch/job.ts";
@@ -68,6 +69,7 @@ const trialOf = (objects: LiveObject[], more = {}) => ({
   workloads: objects.slice(0, 1).map(refOf),
   ...more,
 });
+const from = (objects: AnyObject[] = []) => ({ old: { objects, services: [] }, next: [] });
 const hasRun = "the one-shot step app has run";
 
 test.each([
@@ -87,17 +89,17 @@ test.each([
   ["an init container with a new command", deployment({ init: { args: ["up"] } }), "with a new command"],
 ])("the risk of a migration is judged for %s", (_, objects, expected) => {
   const earlier = [workload(deploymentKind, { init: {} }).object];
-  const risk = describeMigrationRisk(trialOf(objects), fallback(), earlier, objects);
+  const risk = describeMigrationRisk(trialOf(objects), fallback(), from(earlier), objects);
   expect(risk).toEqual(expected && expect.stringContaining(expected));
 });
 
 test("a server that exits with 0 is no migration, and a former one-shot step that crashes is one", () => {
   const exited = deployment({ phase: "Succeeded" });
   expect(
-    describeMigrationRisk(trialOf(exited, { servers: ["Deployment/app"] }), fallback(), [], exited),
+    describeMigrationRisk(trialOf(exited, { servers: ["Deployment/app"] }), fallback(), from(), exited),
   ).toBeUndefined();
   const running = deployment();
-  expect(describeMigrationRisk(trialOf(running), fallback({ completed: ["Deployment/app"] }), [], running)).toBe(
+  expect(describeMigrationRisk(trialOf(running), fallback({ completed: ["Deployment/app"] }), from(), running)).toBe(
     hasRun,
   );
 });
@@ -106,13 +108,13 @@ test("a step that runs again with the same inputs is a migration only if its ima
   const earlier = fallback({ images: [{ workload: "Job/app", container: "app", image: "app:1" }] });
   const riskWith = (image: string) => {
     const objects = [workload(jobKind), pod({ image })];
-    return describeMigrationRisk(trialOf(objects, { reruns: ["Job/app"] }), earlier, [], objects);
+    return describeMigrationRisk(trialOf(objects, { reruns: ["Job/app"] }), earlier, from(), objects);
   };
   expect([riskWith("app:1"), riskWith("app:2")]).toEqual([undefined, hasRun]);
 });
 
 test("a Job that has disappeared may have run", () => {
-  expect(describeMigrationRisk(trialOf([workload(jobKind)]), fallback(), [], [])).toBe(hasRun);
+  expect(describeMigrationRisk(trialOf([workload(jobKind)]), fallback(), from(), [])).toBe(hasRun);
 });
 
 test.each([
@@ -138,13 +140,27 @@ test.each([
     const template = { metadata, spec: { containers: [{ name: "app", image, args }] } };
     return live(jobKind, "app", { spec: { template } }, after(waitsFor));
   };
-  const options = { ...change, hasVolume: true };
-  const web = live(deploymentKind, "web", { spec: { template: { spec: podSpec(options) } } }, after("app"));
+  const [options, labels] = [{ ...change, hasVolume: true }, { "compose.wherry.io/project": "shop" }];
+  const web = live(
+    deploymentKind,
+    "web",
+    { spec: { template: { spec: podSpec(options) } } },
+    { ...after("app"), labels },
+  );
   const { spec, status } = pod(options).object;
   const webPod = live(podKind, "web-1", { spec, status }, { ownerReferences: [{ uid: "web" }] });
   const objects = [job(change), web, pod(options), webPod];
   const titles = ["Job/app", "Deployment/web", "Deployment/postgres", "Deployment/redis"];
   const earlier = fallback({ images: titles.map((workload) => ({ workload, container: "app", image: "app:1" })) });
   const trial = { startedAt, workloads: objects.slice(0, 2).map(refOf), servers: ["Deployment/web"] };
-  expect(describeMigrationRisk(trial, earlier, [job({}).object], objects)).toBe(expected);
+  const { waitsFor = "none" } = { waitsFor: undefined, ...change };
+  const oldWeb = live(
+    deploymentKind,
+    "web",
+    { spec: { template: { spec: podSpec({ hasVolume: true }) } } },
+    after("app"),
+  );
+  const databases = ["postgres", "redis"].map((name) => live(deploymentKind, name, {}));
+  const old = [job({ waitsFor }), oldWeb, ...databases].map(({ object }) => object);
+  expect(describeMigrationRisk(trial, earlier, from(old), objects)).toBe(expected);
 });

@@ -1,8 +1,10 @@
 /** Decides whether a deploy may have migrated data, which makes an automatic rollback unsafe. */
 
 import type { AnyObject } from "../../../client/rest/object.ts";
+import { storagePathsOverlap } from "../../../kinds/core/pod/writable_data.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
 import { fieldOf, listAt } from "../../../lib/record.ts";
+import { scheduledForLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import { isCandidate } from "../../../wherry_api/deploy/gate.ts";
 import { filesAnnotation } from "../../compose/context.ts";
 import { isFinished } from "../execute/stopped.ts";
@@ -10,8 +12,14 @@ import { type ObjectRef, refOf } from "../manifest.ts";
 import { lastApplied } from "../patch/last_applied.ts";
 import { rerunOf } from "../plan/exited.ts";
 import type { LiveObject } from "../plan/plan.ts";
-import { databaseServiceOf, isReleaseCommand, podAnnotationOf } from "../plan/release_command.ts";
-import { usesRollingUpdate } from "../plan/rolling_updates.ts";
+import { isReleaseCommand, podAnnotationOf } from "../plan/release_command.ts";
+import { overlapsVersions } from "../plan/rolling_updates.ts";
+import {
+  type AppContents,
+  isSetToStopFirst,
+  keepsDatabaseElsewhere,
+  servesBesideCommand,
+} from "../plan/sql_databases.ts";
 import { dependenciesOf, podTemplateOf, referencesObject, writableVolumeKeys } from "../plan/usage.ts";
 import { imageVolumeClaims } from "../record/services.ts";
 import { containersOf, findByKindAndName, isKind, projectOf } from "../record/workloads.ts";
@@ -20,6 +28,13 @@ import type { Release } from "../releases/release.ts";
 import { kindAndName } from "../releases/scope.ts";
 import { isPodReady } from "../workload_status.ts";
 import type { Trial } from "./rules.ts";
+
+/** What an update replaces, and the services that replace it. */
+export interface Versions {
+  /** Empty if it is not known. */
+  readonly old: AppContents;
+  readonly next: AppContents["services"];
+}
 
 /** Returns the workloads that have a ready pod with a port. */
 export function servingWorkloads(workloads: readonly ObjectRef[], objects: readonly LiveObject[]): ObjectRef[] {
@@ -37,10 +52,11 @@ export function servingWorkloads(workloads: readonly ObjectRef[], objects: reado
 export function describeMigrationRisk(
   trial: Trial,
   fallback: Release,
-  fallbackObjects: readonly AnyObject[],
+  versions: Versions,
   objects: readonly LiveObject[],
 ): string | undefined {
-  const steps = trial.workloads.filter((step) => !hasServedBeside(step, trial, fallback, objects));
+  const fallbackObjects = versions.old.objects;
+  const steps = trial.workloads.filter((step) => !hasServedBeside(step, trial, versions, objects));
   for (const { kind, namespace, name } of steps) {
     const workload = findByKindAndName(objects, kind, namespace, name);
     const isSinceTrialStart = (time: unknown) => typeof time === "string" && time >= trial.startedAt;
@@ -78,40 +94,33 @@ export function describeMigrationRisk(
         return `${step} with a new command, variable or file`;
     }
   }
-  // If the database is a service of its own, the volumes of the services with the release command's image hold none.
-  const commands = objects.filter(
-    (one) => usesDatabaseService(one, fallback) && hasServedBeside(refOf(one), trial, fallback, objects),
-  );
-  const imageOf = ({ object }: LiveObject) => containersOf(object)[0]?.image;
-  const mayHoldDatabase = (one: LiveObject) =>
-    !commands.some((job) => job.name in dependenciesOf(one.object) && imageOf(one) === imageOf(job));
-  const writers = liveWorkloads(trial.workloads, objects).filter(mayHoldDatabase);
-  return describeNewImageWithVolume(writers.map(refOf), fallback, objects);
+  return describeNewImageWithVolume(trial.workloads, fallback, versions, objects);
 }
 
 /**
  * Whether the previous version has kept serving beside the step, and has thus run on the migrated data already. That
  * must be true of every service whose new version comes after the step: by `depends_on`, or because the gate holds it.
  */
-function hasServedBeside(step: ObjectRef, trial: Trial, fallback: Release, objects: readonly LiveObject[]): boolean {
+function hasServedBeside(
+  step: ObjectRef,
+  trial: Trial,
+  { old, next }: Versions,
+  objects: readonly LiveObject[],
+): boolean {
   const followers = liveWorkloads(trial.workloads, objects).filter((service) => {
     const current = currentPodsOf(objects, service);
     if (current.length > 0 && current.every(isCandidate) && podsOf(objects, service).some(isPodReady)) return true;
     const wasServing = trial.servers?.includes(kindAndName(refOf(service)));
     return wasServing && step.kind === "Job" && step.name in dependenciesOf(service.object);
   });
-  const stopsNothing = liveWorkloads([step], objects).some((job) => usesDatabaseService(job, fallback));
-  return followers.length > 0 && (stopsNothing || followers.every(usesRollingUpdate));
+  const keptServing = (service: LiveObject) =>
+    overlapsVersions(service) ||
+    liveWorkloads([step], objects).some(({ object }) => servesBesideCommand(object, old, next, service.name));
+  return followers.length > 0 && followers.every(keptServing);
 }
 
 const liveWorkloads = (refs: readonly ObjectRef[], objects: readonly LiveObject[]) =>
   refs.flatMap(({ kind, namespace, name }) => findByKindAndName(objects, kind, namespace, name) ?? []);
-
-/** Whether a release command waits for a database service that the fallback had too. */
-function usesDatabaseService({ object }: LiveObject, fallback: Release): boolean {
-  const database = databaseServiceOf(object);
-  return database !== undefined && fallback.images.some(({ workload }) => workload === `Deployment/${database}`);
-}
 
 /** Whether a release command has the image name, command and files that it had in the fallback. */
 function repeatsCommand(fallbackObjects: readonly AnyObject[], objects: readonly LiveObject[], job: LiveObject) {
@@ -142,21 +151,20 @@ export function findPendingOneShotStep(
 }
 
 /**
- * Returns a message if a pod with a writable volume has started with a different image than in `fallback`. The new
- * image may have migrated the data.
+ * Returns a message if a pod has started with a different image than in `fallback`, on a volume that can hold the old
+ * version's database. The new image may have migrated it.
  */
 export function describeNewImageWithVolume(
   workloads: readonly ObjectRef[],
   fallback: Release,
+  versions: Versions,
   objects: readonly LiveObject[],
 ): string | undefined {
   for (const { kind, namespace, name } of workloads) {
     const workload = findByKindAndName(objects, kind, namespace, name);
     // Skip Jobs. A rollback never restores a Job's old image, so that image cannot end up running on migrated data.
     if (workload === undefined || kind === "Job") continue;
-    const claims = imageVolumeClaims(objects, namespace, projectOf(workload));
-    const hasImageVolume = claims.some((claim) => claim.workload === name);
-    const writers = podsOf(objects, workload).filter((pod) => hasImageVolume || writableVolumeKeys(pod).length > 0);
+    const writers = podsOf(objects, workload).filter((pod) => mayReachOldDatabase(pod, workload, versions, objects));
     if (
       writers.some((pod) =>
         startedContainerNames(pod).some((container) => hasNewImage(fallback, workload, pod, container)),
@@ -165,6 +173,42 @@ export function describeNewImageWithVolume(
       return `${name} has started with a new image on a volume`;
   }
   return undefined;
+}
+
+function mayReachOldDatabase(
+  pod: AnyObject,
+  workload: LiveObject,
+  { old, next }: Versions,
+  live: readonly LiveObject[],
+) {
+  const { kind, namespace, name, object } = workload;
+  const project = projectOf(workload);
+  const hasImageVolume = imageVolumeClaims(live, namespace, project).some((claim) => claim.workload === name);
+  const keys = writableVolumeKeys(pod);
+  if (keys.length === 0 && !hasImageVolume) return false;
+  if (project === undefined || old.objects.length === 0) return true;
+  const holdsNone = (service: string) => keepsDatabaseElsewhere(old, service) && !isSetToStopFirst(next, service);
+  // A scheduled command has the volumes of its service.
+  if (holdsNone(object.metadata?.labels?.[scheduledForLabel] ?? name)) return false;
+  const before = old.objects.find((one) => one.kind === kind.kind && one.metadata?.name === name);
+  // Neither version lists an image's volume, and its claim keeps its name when it is mounted.
+  if (before && (hasImageVolume || keys.some((key) => key.startsWith(`claim/${name}.`)))) return true;
+  const oldWriters = old.objects.filter((one) => writableVolumeKeys(one).length > 0);
+  const liveVersionOf = (one: AnyObject) => findByKindAndName(live, `${one.kind}`, namespace, `${one.metadata?.name}`);
+  // A release stores the claims' names as the files give them. Only a live workload shows where the data is.
+  const sharedKeys = (one: AnyObject) => [one, liveVersionOf(one)?.object ?? {}].flatMap(writableVolumeKeys);
+  // A proxy in front of such a service often mounts its uploads.
+  const backends = oldWriters.filter(
+    ({ metadata }) => `${metadata?.name}` in dependenciesOf(object) && holdsNone(`${metadata?.name}`),
+  );
+  const ownKeys = keys.filter(
+    (key) => isSetToStopFirst(next, name) || !storagePathsOverlap([key], backends.flatMap(sharedKeys)),
+  );
+  // The old version has written nothing to a volume that the new one has added.
+  return (
+    ownKeys.length > 0 &&
+    oldWriters.some((one) => one === before || !liveVersionOf(one) || storagePathsOverlap(sharedKeys(one), ownKeys))
+  );
 }
 
 function hasNewImage(fallback: Release, workload: LiveObject, pod: AnyObject, container: string): boolean {

@@ -5,6 +5,7 @@ import type { DeployContext } from "../context.ts";
 import type { CheckedPlan } from "../dry_run.ts";
 import { outdatedHostsAndPorts } from "../gate/outdated.ts";
 import { type ObjectRef, refOf } from "../manifest.ts";
+import { runningApp } from "../plan/sql_databases.ts";
 import type { Change } from "../preview.ts";
 import { baselineOf, isAnswer, keptBaseline, noBaseline } from "../readiness/baseline.ts";
 import { readSite } from "../readiness/site.ts";
@@ -117,6 +118,8 @@ export async function planTrial(
   const trial = openTrial(previous, fresh, { isPreviousServing, changesPods: changed.length > 0 });
   // If a tag has moved, a pod may already run a newer image than the fallback did, and may have migrated its data.
   const fallback = releases.find(({ number }) => number === trial.fallback);
-  const migration = trial.migration ?? (fallback && describeNewImageWithVolume(workloads, fallback, observed.objects));
+  const versions = { old: runningApp(observed, id.namespace, id.name), next: [] };
+  const migration =
+    trial.migration ?? (fallback && describeNewImageWithVolume(workloads, fallback, versions, observed.objects));
   return { trial: { ...trial, migration, outdated }, workloads };
 }

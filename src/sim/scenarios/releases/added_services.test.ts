@@ -100,9 +100,10 @@ scenario("the printed Compose file restarts nothing", async (shop, cluster) => {
   await schedule(shop, "tidy=@daily tidy");
   const state = () => field(shop, "deployments,cronjobs,pvc,ingress", ".items[*].spec");
   const before = await state();
-  const { stdout } = await shop.run("deploy --print-compose");
+  const { stdout, stderr } = await shop.run("deploy --print-compose");
+  expect(stderr).toContain("-f compose.yaml --update-order web=start-first");
   await cluster.writeProjectFiles(projectDir, { ...dockerfile(), "compose.yaml": stdout });
-  await shop.mustRun("deploy -f compose.yaml");
+  await shop.mustRun("deploy -f compose.yaml --update-order web=start-first");
   expect(await shop.mustRun("deploy")).toContain("from compose.yaml");
   expect(await state()).toBe(before);
   expect(await failureOf(shop, "deploy --print-compose")).toContain("already deployed from a Compose file");

@@ -150,6 +150,8 @@ function lostMountHazard(comparison: Comparison, change: ServiceChange, old: Rec
   const { bundle, allChanges } = comparison;
   const { next, before = next, isRenamed } = change;
   const mount = next.mounts.find(({ path }) => path === old.path);
+  // The failed release has added this volume. It keeps its data for the corrected one.
+  if (comparison.options.isAutomaticRollback && mount === undefined && !isRenamed) return undefined;
   if (!isLost(change, old, mount) || hasMovedOnHost(comparison, old, mount)) return undefined;
   const isMoved = isLeftInOldNamespace(old, before, next);
   if (

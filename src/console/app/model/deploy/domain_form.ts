@@ -13,6 +13,7 @@ import {
   parseScheduleText,
 } from "../../../../apps/deploy/settings/added_service_text.ts";
 import type { AppSettings } from "../../../../apps/deploy/settings/schema.ts";
+import { parseUpdateOrderText, updateOrderText } from "../../../../apps/deploy/settings/update_order_text.ts";
 import { parseVolumeText, volumeText } from "../../../../apps/deploy/settings/volume_text.ts";
 import type { TlsMode } from "../../../../wherry_api/networking/tls_annotation.ts";
 
@@ -115,6 +116,10 @@ const textFields: { readonly [Name in TextName]: TextField<NonNullable<FormSetti
     (text) => Object.fromEntries([...text.matchAll(/([^\s,=]+)=?([^\s,]*)/g)].map((match) => match.slice(1))),
   ],
   failover: [() => "on", Boolean],
+  updateOrder: [
+    showEntries(updateOrderText, ", "),
+    (text) => withoutRemovals((text.match(/[^\s,]+/g) ?? []).map(parseUpdateOrderText)),
+  ],
 };
 
 // Safe cast: these are the table's keys.

@@ -99,6 +99,9 @@ export function ServiceFields({ values, onChange, isDockerfileApp }: DomainField
       <Field label={texts.scale}>
         <input {...textProps("scale")} placeholder="web=2" />
       </Field>
+      <Field label={texts.updateOrder} hint={texts.updateOrderHint}>
+        <input {...textProps("updateOrder")} placeholder="web=start-first" />
+      </Field>
       <Field label={texts.failover} hint={texts.failoverHint}>
         <select
           value={values.failover}

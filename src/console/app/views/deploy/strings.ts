@@ -49,6 +49,8 @@ export const strings = {
     releaseCommandHint: "Runs before each new version starts, for example to migrate.",
     releaseTimeout: "Release timeout",
     scale: "Scale",
+    updateOrder: "Update order",
+    updateOrderHint: "start-first runs the new version beside the old one, and stop-first never does.",
     failover: "Failover",
     failoverChoices: { off: "Off", on: "Keep running if a server is lost" },
     failoverHint: "Replicates the volumes. Commits become slower, and a failover loses the last seconds of writes.",
