@@ -9,8 +9,8 @@ export const stopsFirst = ({ object }: LiveObject): boolean =>
   fieldOf(object, "spec", "strategy", "type") === "Recreate";
 
 /**
- * Returns the workload's own Services and, if it has a volume or is a backend, those in front of it. A backend has a port
- * and no domain. Many files omit `depends_on`, so one with a volume is behind all that it does not depend on itself.
+ * Returns the workload's own Services and, if it has a volume or is a backend, those in front of it. A backend has a
+ * port and no domain. Many files omit `depends_on`, so one with a volume is behind all that it does not depend on.
  */
 export function heldServices({ objects }: ClusterSnapshot, swapped: LiveObject): string[] {
   const { namespace, name, object } = swapped;

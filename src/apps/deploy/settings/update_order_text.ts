@@ -1,4 +1,4 @@
-/** The text form of an entry of the setting `updateOrder`. This file imports nothing, so that the console can load it. */
+/** The text form of an entry of the setting `updateOrder`. It imports nothing, so that the console can load it. */
 
 /** The key of the order that names no service. */
 export const everyService = "*";

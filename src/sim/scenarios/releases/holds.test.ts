@@ -95,7 +95,7 @@ scenario("the old pod of a rolling update stops only when its requests have ende
     ["2", "a pod", true, true],
     ["3", "a pod", false, false],
   ] as const) {
-    const [peer = ""] = podNetwork.addressByPodUid.values();
+    const peer = await shop.mustRun("get pods -n shop -o jsonpath={.items[0].status.podIP}");
     const connections = [{ client: from === "a pod" ? peer : "192.0.2.12", isBusy }];
     for (const { pid } of docker.sandboxes.values()) podNetwork.connectionsByPid.set(pid, connections);
     await deploy(shop, version(level), "compose up -d");
