@@ -10,7 +10,6 @@ import { KindRegistry } from "../../kinds/registry.ts";
 import type { ServiceInfo } from "../compose/mounts.ts";
 import { objectName } from "../compose/names.ts";
 import { projectNamespace, projectNamespaceObject } from "../compose/namespace.ts";
-import type { ConvertedProject } from "../compose/objects.ts";
 import { findProjectNamespace } from "./compose/project_namespace.ts";
 import { DeployError } from "./context.ts";
 import { apiGroupsDefinedBy } from "./definitions.ts";
@@ -162,23 +161,6 @@ export async function resolveBundle(
     isDockerfileApp: readResult.isDockerfileApp,
     fileNotes: [...notes, ...readResult.notes],
     notes: [],
-  };
-}
-
-/** Builds a bundle from a Compose project that the caller has already converted to Kubernetes objects. */
-export function composeBundle(converted: ConvertedProject, namespace: string, source: string): Bundle {
-  const { project, objects, notes, services, declared, domain } = converted;
-  const kinds = new KindRegistry(allKinds);
-  return {
-    namespace,
-    project,
-    services,
-    declared,
-    domain: domain?.host,
-    isDockerfileApp: converted.isDockerfileApp,
-    fileNotes: notes,
-    notes: [],
-    manifests: objects.map((object) => resolveManifest(kinds, { source, object }, namespace)),
   };
 }
 

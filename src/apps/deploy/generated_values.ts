@@ -13,7 +13,6 @@ import { ipFamily } from "../../lib/ip.ts";
 import { hostLocalNodeIp } from "../../lib/node_ipv6.ts";
 import { isRecord } from "../../lib/record.ts";
 import { objectName } from "../compose/names.ts";
-import { findProjectNamespace } from "./compose/project_namespace.ts";
 import { DeployError } from "./context.ts";
 import { describeRbacDenial } from "./failure_text.ts";
 import { deleteObject } from "./objects.ts";
@@ -104,26 +103,6 @@ async function nodeAddress(api: RestClient): Promise<string | undefined> {
   return (addresses.find(({ type }) => type === "ExternalIP") ?? addresses[0])?.address;
 }
 
-/**
- * Reads the project's files. If they use generated variables, reads them again with the generated values. `namespace`
- * is the namespace that the user chose, if any.
- */
-export async function readWithGeneratedValues(
-  api: RestClient,
-  random: Random,
-  readProject: (variables: Values) => Promise<ReadResult>,
-  userValues: Values,
-  namespace: string | undefined,
-): Promise<{ readonly read: ReadResult; readonly generated: Values }> {
-  const firstRead = await readWithPlaceholders(readProject, userValues);
-  const { project: name, variables } = firstRead;
-  if (name === undefined || !variables.some(({ generate }) => generate !== undefined))
-    return { read: firstRead, generated: {} };
-  const project = { name, namespace: namespace || (await findProjectNamespace(api, name)) };
-  const generated = await loadOrGenerateValues(api, project, variables, random, userValues);
-  return { read: await readProject(withGenerated(userValues, generated)), generated };
-}
-
 const placeholderRandom: Random = { bytes: (length) => new Uint8Array(length), fraction: () => 0 };
 
 /**
@@ -131,10 +110,10 @@ const placeholderRandom: Random = { bytes: (length) => new Uint8Array(length), f
  * the project's name, which is known only after the files are read. If reading fails without the values, this function
  * tries again with placeholders.
  */
-export async function readWithPlaceholders(
-  readProject: (variables: Values) => Promise<ReadResult>,
+export async function readWithPlaceholders<Read extends ReadResult>(
+  readProject: (variables: Values) => Promise<Read>,
   userValues: Values,
-): Promise<ReadResult> {
+): Promise<Read> {
   const first = await readProject(userValues);
   const values = generatedValues(first.variables, placeholderRandom, { userValues, address: "192.0.2.1" });
   return first.problem === undefined || Object.keys(values).length === 0

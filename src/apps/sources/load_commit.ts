@@ -6,13 +6,11 @@
 import { describeError } from "../../env/log.ts";
 import { isForbidden } from "../../kinds/meta/status_error.ts";
 import { SecretMasker } from "../../lib/secret_masker.ts";
-import { type Bundle, readInThisProcess, resolveBundle } from "../deploy/bundle.ts";
+import type { BuiltImages } from "../compose/context.ts";
+import { type Bundle, readInThisProcess } from "../deploy/bundle.ts";
 import { fieldManagerForUser } from "../deploy/change_author.ts";
-import { withRunningGuestsPreserved } from "../deploy/compose/running_services.ts";
 import { type DeployContext, DeployError } from "../deploy/context.ts";
-import { readWithGeneratedValues } from "../deploy/generated_values.ts";
-import { unusedVariablesNotes } from "../deploy/read/convert.ts";
-import { withGenerated } from "../deploy/read/generated.ts";
+import { loadApp } from "../deploy/load/load_app.ts";
 import { limits, type ReadResult } from "../deploy/read/input.ts";
 import { withEventLoopYield } from "../deploy/route/event_loop.ts";
 import {
@@ -22,7 +20,6 @@ import {
   withoutBuildValues,
 } from "../deploy/settings/definition.ts";
 import { mergeSettings, type Settings, settingsOf } from "../deploy/settings/schema.ts";
-import { withSettingsSecret } from "../deploy/shared_settings.ts";
 import type { Images } from "./builds/stored_builds.ts";
 import { NeedsApproval } from "./commit_check.ts";
 import type { SourceContext } from "./context.ts";
@@ -148,51 +145,44 @@ async function readCommit(
   const stored = settingsOf({ ...spec, variables });
   const settings = isDockerfileApp ? mergeSettings(stored, {}, "dockerfile") : stored;
   const input = { ...settings, type, isDockerfileApp, buildsNamedImages: spec.buildsNamedImages, defaultProject: name };
-  // A "guest" is a Compose service that runs in another service's pod. Keep the guests that are already running, even
-  // if the current profiles do not select them.
-  const reader = withRunningGuestsPreserved(api, context.inputReader ?? readInThisProcess, namespace);
-  const readWith = (values: DraftDefinition["variables"], images?: Images) =>
-    files.read(reader, { ...input, variables: values, images, previewOf });
-  const { read: firstRead, generated } = await readWithGeneratedValues(
-    api,
-    context.random,
-    readWith,
+  const reader = context.inputReader ?? readInThisProcess;
+  const app = await loadApp(api, {
+    read: (choices) => files.read(reader, { ...input, ...choices, previewOf }),
+    stored: async (read, images) => ({
+      definition: definitionOf(read, files, { ...settings, variables }, images),
+      // The variables can include build secrets, which the namespace's editors must not see.
+      settings: { given: { ...settings, variables: undefined } },
+    }),
     variables,
+    isNew: (variable) => variable in variables,
+    // A source loses a variable only by name, or with the confirmation of `droppedSettingsHazards`.
+    isRemoved: () => true,
+    generated: { random: context.random },
     namespace,
-  );
-  files.unloadUnused(firstRead);
+    manifests: { name, defaultNamespace, maySpanNamespaces: true },
+    owner: { type: "source", name },
+  });
+  files.unloadUnused(app.read);
   const convert = async (images?: Images): Promise<LoadedCommit> => {
-    const read = images === undefined ? firstRead : await readWith(withGenerated(variables, generated), images);
-    // All objects of a Compose project must be in the source's namespace. Plain manifests may span several namespaces.
-    const requiredNamespace = read.project === undefined ? undefined : namespace;
-    const resolved = await resolveBundle(api, read, requiredNamespace, namespace ?? defaultNamespace);
-    // Do not save the variables with the project's settings. They can include build secrets, which the namespace's
-    // editors must not see.
-    const definition = definitionOf(read, files, { ...settings, variables }, images ?? {});
-    const bundle = await withSettingsSecret(api, { ...resolved, definition }, read, {
-      ...settings,
-      variables: undefined,
-    });
-    const unused = read.unusedVariables?.filter((variable) => variable in variables) ?? [];
-    const owner = { type: "source", name } as const;
+    const { read, bundle } = await app.bundleWith(images);
     return {
       commit,
-      bundle: bundle.project === undefined ? { ...bundle, name, owner } : { ...bundle, generated, owner },
-      notes: [...files.notes, ...otherNamespaceNotes(bundle), ...unusedVariablesNotes(unused)],
+      bundle,
+      notes: [...files.notes, ...otherNamespaceNotes(bundle)],
       images: images ?? {},
       hasUnbuiltImages: images === undefined && (read.builds ?? []).length > 0,
       isDockerfileApp: read.isDockerfileApp === true,
       domain: read.domain,
     };
   };
-  return { readResult: firstRead, usedFiles: () => files.usedBy(firstRead), convert };
+  return { readResult: app.read, usedFiles: () => files.usedBy(app.read), convert };
 }
 
 /**
  * Returns what the release stores. Editors of the namespace can read it but may have no access to the repository, so it
  * has only the variables that reach a service, and .env only if a service reads it.
  */
-function definitionOf(read: ReadResult, files: CommitFiles, settings: Settings, images: Images): AppDefinition {
+function definitionOf(read: ReadResult, files: CommitFiles, settings: Settings, images: BuiltImages): AppDefinition {
   const { services = [], paths, isDockerfileApp, readsDotEnv } = read;
   const used = Object.entries(settings.variables ?? {}).filter(([name]) => isUsedByServices(services, name));
   const isBuildOnly = ([name]: readonly [string, string]) =>

@@ -13,7 +13,7 @@ import type { PushResult } from "../images/push_image.ts";
 import { markDeployedBuilds, recordBuilds } from "./builds/history.ts";
 import { buildWithLocalDocker } from "./builds/local_docker.ts";
 import { withBaseBuilds } from "./builds/selection.ts";
-import { type ComposeDeployment, checkDataNotInUseOnHost, manifestFilter, replanDeployment } from "./deployment.ts";
+import { type ComposeDeployment, checkDataNotInUseOnHost, manifestFilter, reloadServices } from "./deployment.ts";
 import { noteFirewallGaps } from "./firewall_notes.ts";
 import { isInFork, movedTagError } from "./fork_images.ts";
 import { checkPreview, reportAllowedHazards, unconfirmedHazards, withAllowFlagHints } from "./hazards.ts";
@@ -42,7 +42,7 @@ export async function applyProject(
 ): Promise<boolean> {
   const { allow, isDryRun, plainManifests } = options;
   // With --build, the local Docker builds the images. Plan again, ignoring any images that the cluster built earlier.
-  const deployment = options.shouldBuild ? await replanDeployment(cli, planned, {}) : planned;
+  const deployment = options.shouldBuild ? await reloadServices(cli, planned, {}) : planned;
   const { target, converted, bundle } = deployment;
   const context = await deployContext(cli);
   const isSelected = manifestFilter(deployment);

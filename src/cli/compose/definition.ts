@@ -5,7 +5,8 @@ import type { BuiltImages, EarlierChoices } from "../../apps/compose/context.ts"
 import { parseEnvFile } from "../../apps/compose/env_file.ts";
 import { composeFileNames, overrideFileNames } from "../../apps/compose/file_names.ts";
 import { normalisedProjectName } from "../../apps/compose/namespace.ts";
-import { type Project, type ProjectOptions, readProject, type Source } from "../../apps/compose/project.ts";
+import type { Project, Source } from "../../apps/compose/project.ts";
+import { type AppFiles, envFilesOf, type ProjectChoices, readAppProject } from "../../apps/deploy/read/app_project.ts";
 import type { TreeFiles } from "../../apps/deploy/read/tree_files.ts";
 import type { Owner } from "../../apps/deploy/record/record.ts";
 import type { AppDefinition } from "../../apps/deploy/settings/definition.ts";
@@ -24,11 +25,13 @@ export interface SavedFiles {
   /** The content of the settings Secret, which has more than the release's settings. */
   readonly settings: SavedSettings | undefined;
   readonly owner: Owner;
+  /** What the release's deploy chose for a Dockerfile app. */
+  readonly earlier: EarlierChoices;
 }
 
 export interface ProjectDefinition {
   /** Set if the files come from the newest release instead of this host. */
-  readonly saved?: SavedFiles;
+  readonly saved?: SavedFiles | undefined;
   readonly name: string;
   /**
    * The project name before Compose normalises it, such as "My.App" instead of "myapp". `wherry apply` uses this name
@@ -44,9 +47,7 @@ export interface ProjectDefinition {
   enabledProject(services?: readonly string[]): Promise<Project>;
   /** Reads the project again under another name. */
   withName(name: string): Promise<ProjectDefinition>;
-  /** The contents of the files in `paths`. */
-  readonly texts: readonly string[];
-  /** The Compose files and the files that they include, by absolute path. */
+  /** The files in `paths` and the files that they include, by absolute path. */
   readonly readTexts: ReadonlyMap<string, string>;
   /** True if --env-file replaces .env. */
   readonly ignoresDotEnv?: boolean | undefined;
@@ -61,12 +62,13 @@ export interface ProjectDefinition {
    * Returns the project after its images have been built. Set only for an app that has a Dockerfile and no Compose
    * file, because such an app gets its port from the built image.
    */
-  readonly projectForImages?: (images: BuiltImages, earlier?: EarlierChoices) => Promise<Project>;
+  readonly projectForImages?: ((images: BuiltImages, earlier?: EarlierChoices) => Promise<Project>) | undefined;
 }
 
-type DefinitionOptions = Omit<ProjectOptions, "files"> & Pick<ProjectDefinition, "settings">;
+type DefinitionOptions = Omit<AppFiles, "files" | "sources"> &
+  Pick<ProjectDefinition, "settings" | "saved"> & { readonly profiles: readonly string[] };
 
-/** A project's Compose files, before they are parsed. */
+/** A project's Compose files or Dockerfile, before they are parsed. */
 export interface ProjectSources {
   readonly sources: readonly Source[];
   readonly options: DefinitionOptions;
@@ -135,7 +137,7 @@ export async function readForLookup(cli: Cli, { sources, options, name }: Projec
   try {
     return await readDefinition(cli, sources, options, name);
   } catch (error) {
-    if (!(error instanceof ComposeError)) throw error;
+    if (!(error instanceof ComposeError) || options.dockerfileApp) throw error;
     const { parseDocument } = await import("yaml");
     const namesOnly = sources.map(({ path, text }) => {
       const document = parseDocument(text, { logLevel: "silent" });
@@ -149,48 +151,47 @@ export async function readForLookup(cli: Cli, { sources, options, name }: Projec
 export async function readDefinition(
   cli: Cli,
   sources: readonly Source[],
-  { settings, ...options }: DefinitionOptions,
+  options: DefinitionOptions,
   chosenName?: string,
   generated: ProjectDefinition["generated"] = {},
 ): Promise<ProjectDefinition> {
-  const environment = { ...options.environment, ...settings?.variables, ...generated };
-  const envFiles = options.envFiles ?? (settings?.ignoresDotEnv ? [] : undefined);
+  const { settings, saved, dockerfileApp } = options;
   const readTexts = new Map(sources.map(({ path, text }) => [path, text]));
+  const envFiles = envFilesOf(options, settings);
   const dotEnvPaths = envFiles ?? [`${options.directory ?? directoryOf(sources[0]?.path ?? "")}/.env`];
   const readText = async (path: string) => {
-    const text = await projectFiles(cli).readText(path);
+    const text = await (saved?.files ?? projectFiles(cli)).readText(path);
     if (text !== undefined && !dotEnvPaths.includes(path)) readTexts.set(path, text);
     return text;
   };
-  const read = (name: string | undefined, profiles: readonly string[]) =>
-    readProject(sources, {
-      ...options,
-      environment: name === undefined ? environment : { ...environment, COMPOSE_PROJECT_NAME: name },
-      envFiles,
-      profiles,
-      host: settings?.host,
-      files: { readText },
+  const variables = { ...settings?.variables, ...generated };
+  const read = (name: string | undefined, choices: ProjectChoices) =>
+    readAppProject({ ...options, sources, files: { readText } }, name, {
+      ...{ ...settings, variables, images: saved?.images, earlier: saved?.earlier },
+      ...choices,
     });
 
   async function buildDefinition(name: string, givenName = name, overriddenName?: string): Promise<ProjectDefinition> {
-    const fullProject = await read(name, ["*"]);
+    const fullProject = await read(name, { profiles: ["*"] });
     const enabledProject = (services: readonly string[] = []) => {
       checkServicesExist(services, Object.keys(fullProject.services));
-      return read(name, [...options.profiles, ...services.flatMap((service) => profilesOf(fullProject, service))]);
+      return read(name, {
+        profiles: [...options.profiles, ...services.flatMap((one) => profilesOf(fullProject, one))],
+      });
     };
     const paths = sources.map(({ path }) => path);
     return {
-      ...{ name, givenName, overriddenName, paths, fullProject, enabledProject, generated, settings },
-      readTexts,
-      ignoresDotEnv: envFiles !== undefined || undefined,
-      texts: sources.map(({ text }) => text),
+      ...{ name, givenName, overriddenName, paths, fullProject, enabledProject, generated, settings, saved, readTexts },
+      ignoresDotEnv: (envFiles !== undefined && !dockerfileApp) || undefined,
+      root: dockerfileApp?.root,
+      projectForImages: dockerfileApp && ((images, earlier) => read(name, { images, earlier })),
       withName: (other) => buildDefinition(other),
-      withGenerated: (values) => readDefinition(cli, sources, { ...options, settings }, name, values),
+      withGenerated: (values) => readDefinition(cli, sources, options, name, values),
     };
   }
 
   if (chosenName !== undefined) return buildDefinition(chosenName);
-  const initialProject = await read(undefined, ["*"]);
+  const initialProject = await read(undefined, { profiles: ["*"] });
   const name = normalisedProjectName(initialProject.name);
   if (name === "") throw new Error(`"${initialProject.name}" is not a valid project name: choose one with -p`);
   return buildDefinition(name, initialProject.name, initialProject.formerName);

@@ -1,27 +1,25 @@
 /**
- * Plans and applies all or some of a Compose project's services. Every command that deploys a project uses this module.
+ * Loads and applies all or some of a Compose project's services. Every command that deploys a project uses this module.
  */
 
-import type { BuiltImages, EarlierChoices } from "../../apps/compose/context.ts";
+import type { BuiltImages } from "../../apps/compose/context.ts";
 import { objectName } from "../../apps/compose/names.ts";
 import { projectOfNamespace } from "../../apps/compose/namespace.ts";
 import { type ConversionOptions, projectToObjects } from "../../apps/compose/objects.ts";
 import type { Project } from "../../apps/compose/project.ts";
-import { inactiveGuests, withRunningGuests } from "../../apps/compose/selection.ts";
+import { withRunningGuests } from "../../apps/compose/selection.ts";
 import type { ApplyBundleOptions } from "../../apps/deploy/apply.ts";
-import { type Bundle, composeBundle, implicitNamespace } from "../../apps/deploy/bundle.ts";
-import { findEarlierChoices } from "../../apps/deploy/compose/earlier_choices.ts";
-import { deployedServiceNames } from "../../apps/deploy/compose/running_services.ts";
+import { type Bundle, implicitNamespace } from "../../apps/deploy/bundle.ts";
 import type { DeployContext } from "../../apps/deploy/context.ts";
 import { type App, type DeployResult, deployApp } from "../../apps/deploy/deploy_app.ts";
 import { previewWithImages } from "../../apps/deploy/images/resolve.ts";
+import { loadApp } from "../../apps/deploy/load/load_app.ts";
 import type { Manifest } from "../../apps/deploy/manifest.ts";
 import { belongsToAny } from "../../apps/deploy/plan/usage.ts";
 import type { Preview } from "../../apps/deploy/preview.ts";
-import { type ConvertedApp, convertApp } from "../../apps/deploy/read/convert.ts";
+import { type ConvertedApp, convertApp, readResultOf } from "../../apps/deploy/read/convert.ts";
+import { withRelativePaths } from "../../apps/deploy/read/tree_files.ts";
 import { isComposeWorkloadKind } from "../../apps/deploy/record/workloads.ts";
-import { requireEditorsScope } from "../../apps/deploy/releases/scope.ts";
-import { settingsSecret } from "../../apps/deploy/settings/saved.ts";
 import { withReplicas } from "../../apps/deploy/settings/service_settings.ts";
 import { resourcePath } from "../../client/rest/api_connection.ts";
 import { readList } from "../../client/rest/object.ts";
@@ -42,7 +40,7 @@ import { DefinitionCollector } from "./stored_definition.ts";
 import { projectExists, readNamespace, type TargetWithFiles } from "./target.ts";
 import { serviceNamesIn } from "./workload_fields.ts";
 
-/** A plan for applying services. It is unrelated to the Kubernetes kind Deployment. */
+/** The services to apply, and their objects. It is unrelated to the Kubernetes kind Deployment. */
 export interface ComposeDeployment {
   readonly target: TargetWithFiles;
   readonly project: Project;
@@ -64,10 +62,10 @@ export const convertProject = (cli: Cli, project: Project, options: ConversionOp
   projectToObjects(project, { files: projectFiles(cli), directories: localDirectories(cli) }, options);
 
 /**
- * Plans the deployment of `services`. The whole project is converted, because a service's objects depend on the other
- * services. `images` defaults to the services' current images.
+ * Loads the project for a deploy of `services`. The whole project is converted, because a service's objects depend on
+ * the other services. `images` defaults to the services' current images.
  */
-export async function planDeployment(
+export async function loadServices(
   cli: Cli,
   target: TargetWithFiles,
   project: Project,
@@ -75,40 +73,45 @@ export async function planDeployment(
   options: Pick<ConversionOptions, "isLenient" | "images"> = {},
 ): Promise<ComposeDeployment> {
   const { api } = await cli.session();
-  // A "guest" is a service that runs as a sidecar in another service's pod. Keep the guests that are already running,
-  // even if their profile is not enabled now.
-  const hasInactiveGuests = inactiveGuests(project).length > 0;
-  const runningServiceNames = hasInactiveGuests ? await deployedServiceNames(api, target.name, target.namespace) : [];
-  const projectWithGuests = withRunningGuests(project, runningServiceNames);
-  const builds = buildsOf(projectWithGuests);
-  const { settings, projectForImages, saved } = target.definition;
-  const images =
-    options.images ??
-    (builds.length > 0 ? { ...currentImages(await readBuildHistory(api, target), builds), ...saved?.images } : {});
+  const { definition, namespace, flags, replicas = new Map<string, number>() } = target;
+  const { settings, projectForImages, saved } = definition;
   const collector = new DefinitionCollector(saved?.files ?? projectFiles(cli), saved?.files ?? localDirectories(cli));
-  const { replicas = new Map<string, number>() } = target;
   const scale = Object.fromEntries(Object.entries(settings?.scale ?? {}).filter(([service]) => !replicas.has(service)));
-  const projectWith = async (earlier?: EarlierChoices) =>
-    withReplicas((await projectForImages?.(images, earlier)) ?? projectWithGuests, replicas);
-  const convert = async (earlier?: EarlierChoices) =>
-    convertApp(await projectWith(earlier), collector.effects, { ...settings, scale }, { ...options, images, earlier });
-  const guessed = await convert();
-  const earlier = await findEarlierChoices(api, async () => target, guessed);
-  const converted = earlier === undefined ? guessed : await convert(earlier);
-  const hostService = converted.domain?.service ?? settings?.hostService;
-  const settingsToSave = saved ? saved.settings : settings && { ...settings, hostService };
-  const objects = [...(settingsToSave ? [settingsSecret(target.name, settingsToSave)] : []), ...converted.objects];
-  const source = target.definition.paths.join(", ");
-  const bundle = {
-    ...composeBundle({ ...converted, objects }, target.namespace, source),
-    projectName: target.name,
-    generated: target.definition.generated,
-    ...(saved && { owner: saved.owner }),
-    definition:
-      saved?.stored ?? (await collector.definitionOf(target.definition, await projectWith(earlier), converted, images)),
-    requestedSettings: target.hasNewSettings ? settings : undefined,
+  let history: ReturnType<typeof readBuildHistory> | undefined;
+  const imagesOf = async (builds: ReturnType<typeof buildsOf>): Promise<BuiltImages> => {
+    if (builds.length === 0) return {};
+    history ??= readBuildHistory(api, target);
+    return { ...currentImages(await history, builds), ...saved?.images };
   };
-  if (saved) requireEditorsScope(bundle);
+  const all = saved ? saved.settings : settings;
+  const app = await loadApp(api, {
+    // The command has parsed the project with its variables already, to select the services.
+    async read({ running = [], earlier }) {
+      const enabled = withRunningGuests(project, running);
+      const images = options.images ?? (await imagesOf(buildsOf(enabled)));
+      const parsed = withReplicas((await projectForImages?.(images, earlier)) ?? enabled, replicas);
+      const converted = await convertApp(
+        parsed,
+        collector.effects,
+        { ...settings, scale },
+        { ...options, images, earlier },
+      );
+      const read = readResultOf(parsed, converted, withRelativePaths(definition.paths.join(", ")));
+      return { ...read, project: target.name, parsed, converted, images };
+    },
+    stored: async ({ parsed, converted, images }) => ({
+      definition: saved?.stored ?? (await collector.definitionOf(definition, parsed, converted, images)),
+      ...(all && { settings: { all } }),
+    }),
+    variables: settings?.variables ?? {},
+    isNew: (variable) => flags?.newVariables.includes(variable) === true,
+    // The Compose commands change no setting.
+    isRemoved: (variable) => flags?.removedVariables.includes(variable) ?? true,
+    generated: { values: definition.generated },
+    ...{ namespace, isSaved: saved !== undefined, owner: saved?.owner },
+  });
+  const { converted, images } = app.read;
+  const bundle = { ...(await app.bundleWith()).bundle, requestedSettings: flags && settings };
   const names = services.map(objectName);
   const workloads = bundle.manifests.filter(
     ({ object }) => isComposeWorkloadKind(object) && serviceNamesIn(object).some((name) => names.includes(name)),
@@ -116,15 +119,15 @@ export async function planDeployment(
   return { target, project, services, images, converted, bundle, workloads };
 }
 
-/** Plans the same workloads again, with other images (default: the services' current images). */
-export async function replanDeployment(
+/** Loads the same workloads again, with other images (default: the services' current images). */
+export async function reloadServices(
   cli: Cli,
   deployment: ComposeDeployment,
   images?: BuiltImages,
 ): Promise<ComposeDeployment> {
-  const plan = await planDeployment(cli, deployment.target, deployment.project, deployment.services, { images });
-  const workloads = plan.workloads.filter(({ name }) => deployment.workloads.some((other) => other.name === name));
-  return { ...deployment, ...plan, workloads };
+  const loaded = await loadServices(cli, deployment.target, deployment.project, deployment.services, { images });
+  const workloads = loaded.workloads.filter(({ name }) => deployment.workloads.some((other) => other.name === name));
+  return { ...deployment, ...loaded, workloads };
 }
 
 /**

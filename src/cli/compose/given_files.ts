@@ -6,7 +6,7 @@ import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
 import { absolutePath } from "../path.ts";
 import { readDefinition } from "./definition.ts";
-import { type ComposeDeployment, convertProject, planDeployment } from "./deployment.ts";
+import { type ComposeDeployment, convertProject, loadServices } from "./deployment.ts";
 import { resolveTargetWithSettings, warnAboutOverriddenVariables, withGeneratedValues } from "./target.ts";
 
 export interface ComposeOptions {
@@ -64,7 +64,7 @@ export async function readComposeObjects(
     // Generate values such as SERVICE_PASSWORD_DB only when deploying, because other commands would not store them.
     const target = onPlanned && !isLenient ? await withGeneratedValues(cli, locatedProject) : locatedProject;
     const project = await target.definition.enabledProject();
-    const deployment = await planDeployment(cli, target, project, Object.keys(project.services), { isLenient });
+    const deployment = await loadServices(cli, target, project, Object.keys(project.services), { isLenient });
     onPlanned?.(deployment);
     return { objects: onPlanned ? [] : deployment.converted.objects, namespace: target.namespace };
   } catch (error) {

@@ -52,10 +52,7 @@ export class DefinitionCollector {
 
   async definitionOf(local: ProjectDefinition, project: Project, converted: ConvertedApp, images: BuiltImages) {
     const { dockerfile } = project;
-    const texts = new Map([
-      ...(dockerfile ? [[dockerfile.path, dockerfile.text] as const] : local.readTexts),
-      ...this.#texts,
-    ]);
+    const texts = new Map([...local.readTexts, ...this.#texts]);
     let root = local.root ?? project.directory;
     while (!local.paths.every((path) => isBelow(root, path))) root = posix.dirname(root);
     const files = new Map<string, StoredFile>();

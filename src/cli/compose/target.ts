@@ -47,10 +47,8 @@ export interface TargetProject {
 }
 
 export interface TargetWithFiles extends TargetProject {
-  /** True if the definition's settings include the flags of this command, and those of an earlier failed deploy. */
-  readonly hasNewSettings?: boolean | undefined;
-  /** The variables that those flags remove. */
-  readonly removedVariables?: readonly string[] | undefined;
+  /** Set if the definition's settings include the flags of this command, and those of an earlier failed deploy. */
+  readonly flags?: { readonly newVariables: readonly string[]; readonly removedVariables: readonly string[] };
   /** The numbers of `up --scale`, which override the files and the settings. */
   readonly replicas?: ReadonlyMap<string, number> | undefined;
   readonly definition: ProjectDefinition;
@@ -145,14 +143,18 @@ export async function warnAboutOverriddenVariables(
 export async function withGeneratedValues(cli: Cli, target: TargetWithFiles): Promise<TargetWithFiles> {
   const { name, namespace, definition } = target;
   const passwords = definition.fullProject.dockerfile ? databaseVariables(definition.settings?.databases) : [];
-  if (passwords.length === 0 && !definition.texts.some((text) => text.includes("SERVICE_"))) return target;
+  const isYaml = (path: string) => definition.paths.includes(path) || /\.ya?ml$/.test(path);
+  const texts = [...definition.readTexts].flatMap(([path, text]) =>
+    !definition.fullProject.dockerfile && isYaml(path) ? text : [],
+  );
+  if (passwords.length === 0 && !texts.some((text) => text.includes("SERVICE_"))) return target;
   const { variablesIn } = await import("../../apps/deploy/read/variables.ts");
   const { api } = await cli.session();
   const givenVariables = definition.fullProject.environment;
   const values = await loadOrGenerateValues(
     api,
     { name, namespace },
-    [...passwords, ...variablesIn(definition.texts, "")],
+    [...passwords, ...variablesIn(texts, "")],
     cli.env.random,
     givenVariables,
   );

@@ -14,7 +14,7 @@ import { type BuilderFlags, buildAndRecord } from "./builds/builder.ts";
 import { readBuildHistory, recordBuilds } from "./builds/history.ts";
 import { withBaseBuilds } from "./builds/selection.ts";
 import { serviceSpec } from "./canonical_form.ts";
-import { type ComposeDeployment, replanDeployment } from "./deployment.ts";
+import { type ComposeDeployment, reloadServices } from "./deployment.ts";
 import { isInFork, movedTagError, newVersionAdvice } from "./fork_images.ts";
 import { pullImages } from "./node_images.ts";
 
@@ -150,6 +150,6 @@ export async function prepareImages(
     await recordBuilds((await cli.session()).api, deployment.target, buildsReplacedByPull, {});
   const buildLog = builds.length > 0 ? await buildAndRecord(cli, deployment, builds, flags) : undefined;
   return builds.length + buildsReplacedByPull.length > 0
-    ? { ...(await replanDeployment(cli, deployment)), buildLog }
+    ? { ...(await reloadServices(cli, deployment)), buildLog }
     : deployment;
 }

@@ -1,7 +1,3 @@
-/** Reads a local Compose project or Dockerfile for `wherry deploy`, and finds the matching app in the cluster. */
-
-import type { BuiltImages, EarlierChoices } from "../../apps/compose/context.ts";
-import { dockerfileProject } from "../../apps/compose/dockerfile_app.ts";
 import { composeFileNames } from "../../apps/compose/file_names.ts";
 import { normalisedProjectName } from "../../apps/compose/namespace.ts";
 import { findFork } from "../../apps/deploy/fork/find.ts";
@@ -68,12 +64,8 @@ export async function findProject(
   const domainNotes = reviewDomainChange(target.namespace, fork, saved ?? {}, settings, request.change);
 
   const { name, namespace } = target;
-  const projectSources = settings.isDockerfileApp
-    ? undefined
-    : await findComposeSources(cli, request, detected, settings);
-  const definition = projectSources
-    ? await readDefinition(cli, projectSources.sources, projectSources.options, name)
-    : await dockerfileDefinition(cli, name, request.directory, detected, settings);
+  const files = await findAppSources(cli, request, detected, settings);
+  const definition = await readDefinition(cli, files.sources, files.options, name);
   await cli.warn(`Deploying ${name} from ${definition.paths.map(baseName).join(", ")} to the namespace ${namespace}`);
   // A fork saves the original's domains, and does not serve them.
   const reused = describeReusedSettings(settings, request).filter((flag) => !fork || !/^--(host|redirect) /.test(flag));
@@ -92,11 +84,12 @@ export async function findProject(
   for (const note of [...domainNotes, ...unsavedSettingNotes(saved, request.change)])
     await cli.warn(printableLines(note));
   for (const note of detected.notes) await cli.warn(`note: ${note}. To deploy other files, name them with -f`);
-  if (projectSources !== undefined) await warnAboutOverriddenVariables(cli, projectSources, settings);
+  if (!settings.isDockerfileApp) await warnAboutOverriddenVariables(cli, files, settings);
   const removedVariables = Object.keys({ ...deployed?.variables, ...request.change.variables }).filter(
     (variable) => !Object.hasOwn(settings.variables, variable),
   );
-  return withGeneratedValues(cli, { name, namespace, definition, hasNewSettings: true, removedVariables });
+  const newVariables = Object.keys(request.change.variables ?? {});
+  return withGeneratedValues(cli, { name, namespace, definition, flags: { newVariables, removedVariables } });
 }
 
 async function readWithoutSettings(
@@ -105,12 +98,7 @@ async function readWithoutSettings(
   detected: DetectedFiles,
 ): Promise<ProjectDefinition> {
   const settings = withFlags(undefined, request, detected.isDockerfileApp === true);
-  if (!detected.isDockerfileApp) return readForLookup(cli, await findComposeSources(cli, request, detected, settings));
-  const { directory } = request;
-  const name =
-    request.name === undefined ? normalisedProjectName(baseName(directory)) : checkedProjectName(request.name);
-  if (name === "") throw new UsageError(`the app cannot be named after ${directory}: choose a name with --name`);
-  return dockerfileDefinition(cli, name, directory, detected, settings);
+  return readForLookup(cli, await findAppSources(cli, request, detected, settings));
 }
 
 /**
@@ -148,12 +136,14 @@ async function checkNameIsUnambiguous(
   );
 }
 
-async function findComposeSources(
+async function findAppSources(
   cli: Cli,
-  { directory, name }: DeployRequest,
-  { paths }: DetectedFiles,
+  request: DeployRequest,
+  detected: DetectedFiles,
   settings: SavedSettings,
 ): Promise<ProjectSources> {
+  if (detected.isDockerfileApp) return dockerfileSources(cli, request, detected, settings);
+  const [{ directory, name }, { paths }] = [request, detected];
   // If the project uses a default file name, let Compose search for the files, because that search also honours
   // COMPOSE_FILE.
   const usesDefaultFile = settings.files === undefined && composeFileNames.includes(paths[0] ?? "");
@@ -170,36 +160,16 @@ async function findComposeSources(
   return { ...found, options: { ...found.options, settings } };
 }
 
-async function dockerfileDefinition(
+async function dockerfileSources(
   cli: Cli,
-  name: string,
-  directory: string,
-  detected: DetectedFiles,
+  { directory, name: chosenName }: DeployRequest,
+  { paths: [relativePath = ""], tree }: DetectedFiles,
   settings: SavedSettings,
-  generated: ProjectDefinition["generated"] = {},
-): Promise<ProjectDefinition> {
-  const [relativePath = ""] = detected.paths;
+): Promise<ProjectSources> {
+  const name = chosenName === undefined ? normalisedProjectName(baseName(directory)) : checkedProjectName(chosenName);
+  if (name === "") throw new UsageError(`the app cannot be named after ${directory}: choose a name with --name`);
   const path = absolutePath(directory, relativePath);
-  const dockerfile = { path, text: new TextDecoder().decode(detected.tree.get(relativePath)?.bytes) };
-  const hasEnvFile = await cli.env.disk.exists(`${directoryOf(path)}/.env`);
-  const variables = { ...settings.variables, ...generated };
-  const projectForImages = (images: BuiltImages, earlier?: EarlierChoices) =>
-    dockerfileProject({ ...settings, variables, name, root: directory, dockerfile, hasEnvFile, images, earlier });
-  const definition: ProjectDefinition = {
-    name,
-    givenName: name,
-    overriddenName: undefined,
-    paths: [path],
-    texts: [],
-    readTexts: new Map(),
-    root: directory,
-    generated,
-    settings,
-    projectForImages,
-    fullProject: await projectForImages({}),
-    enabledProject: async () => definition.fullProject,
-    withName: (newName) => dockerfileDefinition(cli, newName, directory, detected, settings),
-    withGenerated: (values) => dockerfileDefinition(cli, name, directory, detected, settings, values),
-  };
-  return definition;
+  const dockerfileApp = { root: directory, hasEnvFile: await cli.env.disk.exists(`${directoryOf(path)}/.env`) };
+  const sources = [{ path, text: new TextDecoder().decode(tree.get(relativePath)?.bytes) }];
+  return { name, sources, options: { environment: {}, profiles: [], dockerfileApp, settings } };
 }

@@ -1,8 +1,9 @@
 /** Applies a named set of manifests for `wherry deploy`. Unlike `wherry apply`, this records a release. */
 
-import { readInThisProcess, resolveBundle } from "../../apps/deploy/bundle.ts";
+import { readInThisProcess } from "../../apps/deploy/bundle.ts";
 import { fieldManagerForUser } from "../../apps/deploy/change_author.ts";
 import { deployApp } from "../../apps/deploy/deploy_app.ts";
+import { loadApp } from "../../apps/deploy/load/load_app.ts";
 import { type Preview, preview, withEdits } from "../../apps/deploy/preview.ts";
 import { currentUser } from "../../apps/deploy/releases/recorder.ts";
 import { noPullForManifests } from "../../apps/deploy/route/protocol.ts";
@@ -36,10 +37,15 @@ export async function deployManifests(
   if (!/^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$/.test(name))
     throw new UsageError(`"${name}" is not a valid name: use at most 63 lower-case letters, digits and hyphens`);
   const { api, namespace } = await cli.session();
-  const parsedFiles = await readInThisProcess({ files: tree, paths, type: "manifests" });
   const files = toStoredFiles(tree, (path) => paths.includes(path));
-  const resolved = await resolveBundle(api, parsedFiles, cli.flags.namespace, namespace);
-  const bundle = { ...resolved, name, notes, definition: { files, paths, settings: {} } };
+  const loaded = await loadApp(api, {
+    read: () => readInThisProcess({ files: tree, paths, type: "manifests" }),
+    stored: async () => ({ definition: { files, paths, settings: {} } }),
+    ...{ variables: {}, isNew: () => false, isRemoved: () => false, generated: { values: {} } },
+    namespace: cli.flags.namespace,
+    manifests: { name, defaultNamespace: namespace },
+  });
+  const bundle = { ...(await loaded.bundleWith()).bundle, notes };
   const context = { ...(await deployContext(cli)), manager: fieldManagerForUser(await currentUser(api), "deploy") };
   const options = { allow, prunes, howToPrune: "add --remove-orphans" };
   await cli.warn(`Deploying ${name} from ${paths.length === 1 ? paths[0] : `${paths.length} manifest files`}`);

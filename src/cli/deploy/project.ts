@@ -1,11 +1,9 @@
 /** Checks, builds and applies a Compose project or a Dockerfile app for `wherry deploy`. */
 
 import type { BuiltImages } from "../../apps/compose/context.ts";
-import { databasesOf } from "../../apps/compose/databases.ts";
 import { objectName } from "../../apps/compose/names.ts";
 import type { BuiltServices } from "../../apps/deploy/builds/build_services.ts";
 import { type Preview, withEdits } from "../../apps/deploy/preview.ts";
-import { unusedVariablesNotes } from "../../apps/deploy/read/convert.ts";
 import { isClosedByLabels } from "../../apps/deploy/record/exposure.ts";
 import { readRecord } from "../../apps/deploy/record/store.ts";
 import { RehearsalError } from "../../apps/deploy/rehearsal/rehearse.ts";
@@ -23,7 +21,7 @@ import {
   checkDataNotInUseOnHost,
   checkDeployment,
   deployServices,
-  planDeployment,
+  loadServices,
 } from "../compose/deployment.ts";
 import { warnOfDockerProject } from "../compose/import/docker_project.ts";
 import { dockerHostsIfAllReachable } from "../compose/node_images.ts";
@@ -52,11 +50,7 @@ export async function deployProject(
   // new builds may expose different ports than the deployed images.
   const preBuildPlan = await planWithImages(cli, target, request.isDryRun ? undefined : {});
   await checkDataNotInUseOnHost(cli, preBuildPlan);
-  const review = async (preview: Preview) => {
-    await checkNothingIsDropped(cli, target, request, preview);
-    const unused = preBuildPlan.converted.unusedVariables.filter((name) => request.change.variables?.[name]);
-    for (const note of unusedVariablesNotes(unused)) await cli.warn(`note: ${note}`);
-  };
+  const review = (preview: Preview) => checkDomainIsKept(cli, target, request, preview);
   const { builds } = preBuildPlan.converted;
   const { api } = await cli.session();
   if (request.isDryRun) {
@@ -113,40 +107,28 @@ async function planWithImages(
   images: BuiltImages | undefined,
 ): Promise<ComposeDeployment> {
   const project = await target.definition.enabledProject();
-  return planDeployment(cli, target, project, Object.keys(project.services), { images });
+  return loadServices(cli, target, project, Object.keys(project.services), { images });
 }
 
 /**
- * Throws if the deploy would remove the app's domain or variables although the user did not request that. This can
- * happen if the app's saved settings are incomplete. For example, if the app used to be deployed from a Git source, the
- * variables that the source set are not in the saved settings.
+ * Throws if the deploy would remove the app's domain although the user did not request that. This can happen if the
+ * app's saved settings are incomplete, or if its labels are gone.
  */
-async function checkNothingIsDropped(cli: Cli, target: TargetWithFiles, request: DeployRequest, { changes }: Preview) {
+async function checkDomainIsKept(cli: Cli, target: TargetWithFiles, { change }: DeployRequest, { changes }: Preview) {
   const { name, namespace, definition } = target;
-  const { host, variables = {}, isDockerfileApp } = definition.settings ?? {};
-  const { api } = await cli.session();
-  const { services = [] } = (await readRecord(api, { type: "compose", name, namespace })) ?? {};
   const ingressChanges = changes.filter(({ object }) => object.kind === "Ingress");
   const losesAllRoutes = ingressChanges.length > 0 && ingressChanges.every(({ action }) => action === "delete");
-  const wouldLoseError = (text: string) =>
-    new Error(printableLines(`nothing was changed, because ${name} would lose ${text}`));
-  if (losesAllRoutes && host === undefined && request.change.host !== null && request.change.domains === undefined) {
-    const domain = services.flatMap(({ routes }) => routes)[0]?.split("/")[0] ?? "DOMAIN";
-    const lostIngresses = await Promise.all(
-      ingressChanges.map(({ object }) => findObject(api, resourcePath(ingressKind, namespace, object.name))),
-    );
-    if (!lostIngresses.every((one) => one !== undefined && isClosedByLabels(one)))
-      throw wouldLoseError(`its domain. Keep it with --host ${domain}, or remove it with --no-host`);
-  }
-  const deployedVariables = services.find((service) => isDockerfileApp && service.name === "web")?.variables ?? [];
-  const databases = databasesOf(Object.fromEntries(services.flatMap((one) => (one.isRemoved ? [] : [[one.name, ""]]))));
-  const automatic = ["PORT", ...databases.map(([, { urlVariable }]) => urlVariable)];
-  const lost = deployedVariables.filter(
-    (variable) =>
-      !automatic.includes(variable) && !(variable in variables || target.removedVariables?.includes(variable)),
+  if (!losesAllRoutes || definition.settings?.host !== undefined || change.host === null || change.domains) return;
+  const { api } = await cli.session();
+  const lostIngresses = await Promise.all(
+    ingressChanges.map(({ object }) => findObject(api, resourcePath(ingressKind, namespace, object.name))),
   );
-  if (lost.length > 0)
-    throw wouldLoseError(
-      `these variables: ${lost.join(", ")}. Set them with -e or --env-file, or remove them as in -e ${lost[0]}-`,
-    );
+  if (lostIngresses.every((one) => one !== undefined && isClosedByLabels(one))) return;
+  const { services = [] } = (await readRecord(api, { type: "compose", name, namespace })) ?? {};
+  const domain = services.flatMap(({ routes }) => routes)[0]?.split("/")[0] ?? "DOMAIN";
+  throw new Error(
+    printableLines(
+      `nothing was changed, because ${name} would lose its domain. Keep it with --host ${domain}, or remove it with --no-host`,
+    ),
+  );
 }

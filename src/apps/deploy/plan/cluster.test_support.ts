@@ -14,10 +14,11 @@ import { composeProjectLabel, imageVolumeKey } from "../../../wherry_api/deploy/
 import type { BuiltImages } from "../../compose/context.ts";
 import { projectToObjects } from "../../compose/objects.ts";
 import { readProject } from "../../compose/project.ts";
-import { type Bundle, composeBundle, readInThisProcess, resolveBundle } from "../bundle.ts";
+import { type Bundle, readInThisProcess, resolveBundle } from "../bundle.ts";
 import { findEarlierChoices } from "../compose/earlier_choices.ts";
 import { keyOf } from "../manifest.ts";
 import { lastAppliedAnnotation, withLastApplied } from "../patch/last_applied.ts";
+import { readResultOf } from "../read/convert.ts";
 import { appliedByAnnotation, appliedByAnnotationToAdd } from "../record/membership.ts";
 import { observe } from "../record/observe.ts";
 import { writeRecord } from "../record/store.ts";
@@ -203,7 +204,7 @@ async function composeBundleOf(api: RestClient, version: AppVersion): Promise<Bu
       ? guessed
       : await projectToObjects(parsed, effects, { ...version, earlier, failsOver: version.failover });
   const objects = converted.objects.map((one) => withFailoverMark(one, version.failover === true));
-  return { ...composeBundle({ ...converted, objects }, namespace, "compose.yaml"), projectName: name };
+  return resolveBundle(api, readResultOf(parsed, { ...converted, objects }, "compose.yaml"), namespace);
 }
 
 /** One step of a test scenario: a version to deploy, or a function that changes the cluster. */

@@ -1,13 +1,13 @@
 import { posix } from "node:path";
 import { ComposeError, MissingFileError } from "../../compose/compose_error.ts";
-import { dockerfileProject } from "../../compose/dockerfile_app.ts";
 import { normalisedProjectName } from "../../compose/namespace.ts";
-import { type Project, readProject } from "../../compose/project.ts";
-import { inactiveGuests, withRunningGuests } from "../../compose/selection.ts";
+import type { Project } from "../../compose/project.ts";
+import { withRunningGuests } from "../../compose/selection.ts";
 import type { ServiceBuild } from "../../compose/service_builds.ts";
 import { DeployError } from "../context.ts";
 import { locationOf } from "../location.ts";
-import { convertApp } from "./convert.ts";
+import { type AppFiles, readAppProject } from "./app_project.ts";
+import { convertApp, readResultOf } from "./convert.ts";
 import { databaseVariables } from "./generated.ts";
 import { type DeployInput, failedRead, type ReadResult } from "./input.ts";
 import { fieldLines } from "./lines.ts";
@@ -29,7 +29,10 @@ export async function readCompose(input: DeployInput, paths: readonly string[]):
   const read = async () => {
     // A "guest" is a service that runs in another service's pod. A running guest is kept even if its profile is
     // inactive.
-    const project = withRunningGuests(await readNamedProject(input, texts, files), input.running ?? []);
+    const project = withRunningGuests(
+      await readNamedProject(input, appFilesOf(input, texts, files)),
+      input.running ?? [],
+    );
     return convert(input, project, paths.join(", "), files);
   };
   const missingRequiredFiles: string[] = [];
@@ -58,7 +61,9 @@ export async function readDockerfileApp(input: DeployInput, path: string): Promi
   const files = new TreeFiles(input.files, input.origin);
   const variables = databaseVariables(input.databases);
   try {
-    const project = await readDockerfileProject(input, path, files);
+    const texts = new Map([[path, new TextDecoder().decode(input.files.get(path)?.bytes)]]);
+    const app = appFilesOf(input, texts, files, true);
+    const project = await readAppProject(app, input.project || input.defaultProject, input);
     return { ...(await convert(input, project, path, files)), variables, requestedPaths: files.requestedPaths };
   } catch (error) {
     if (error instanceof ComposeError || error instanceof DeployError)
@@ -67,14 +72,21 @@ export async function readDockerfileApp(input: DeployInput, path: string): Promi
   }
 }
 
-export function readDockerfileProject(input: DeployInput, path: string, files: TreeFiles): Promise<Project> {
-  return dockerfileProject({
-    ...input,
-    name: input.project || input.defaultProject || "",
-    root: files.root,
-    dockerfile: { path: posix.join(files.root, path), text: new TextDecoder().decode(input.files.get(path)?.bytes) },
-    hasEnvFile: input.files.has(path.replace(/[^/]*$/, ".env")),
-  });
+/** `texts` are the tree's Compose files or its Dockerfile, by relative path. */
+export function appFilesOf(
+  input: DeployInput,
+  texts: ReadonlyMap<string, string>,
+  files: TreeFiles,
+  isDockerfileApp = false,
+): AppFiles {
+  const hasEnvFile = [...texts.keys()].some((path) => input.files.has(path.replace(/[^/]*$/, ".env")));
+  return {
+    sources: [...texts].map(([path, text]) => ({ path: posix.join(files.root, path), text })),
+    dockerfileApp: isDockerfileApp ? { root: files.root, hasEnvFile } : undefined,
+    environment: { PWD: ".", ...input.environment },
+    directory: input.origin?.directory,
+    files,
+  };
 }
 
 async function convert(input: DeployInput, project: Project, source: string, files: TreeFiles): Promise<ReadResult> {
@@ -82,59 +94,32 @@ async function convert(input: DeployInput, project: Project, source: string, fil
   const { files: _, ...settings } = input;
   const options = { images, earlier: input.earlier };
   const converted = await convertApp(project, { files, directories: files }, settings, options, input.previewOf);
-  const { objects, notes, builds, domain, services, declared, unusedVariables } = converted;
+  const { notes, builds } = converted;
   const isBuiltHere = ({ service }: ServiceBuild) => Object.hasOwn(images, service);
   return {
-    objects: objects.map((object) => ({ source, object })),
-    project: project.name,
-    services,
-    declared,
+    ...readResultOf(project, converted, source),
     builds: input.keptImages ? [] : builds.filter(isBuiltHere).map(withProjectRelativePaths),
     keptBuilds:
       input.keptImages &&
       Object.fromEntries(
         builds.map(({ service, build }) => [service, JSON.stringify([build, project.dockerfile?.text])]),
       ),
-    domain,
-    unusedVariables,
-    readsDotEnv: converted.readsDotEnv,
-    inactiveGuests: inactiveGuests(project),
     notes: [
       ...notes.map(withRelativePaths),
       ...builds
         .filter((build) => !isBuiltHere(build) && !input.keptImages)
         .map(({ image }) => `${image} is not built here, so the nodes use the image that they have or can pull`),
     ],
-    variables: [],
-    missingFiles: [],
   };
 }
 
-export async function readNamedProject(
-  input: DeployInput,
-  texts: ReadonlyMap<string, string>,
-  files: TreeFiles,
-): Promise<Project> {
-  const sources = [...texts].map(([path, text]) => ({ path: posix.join(files.root, path), text }));
-  const read = (name: string | undefined) =>
-    readProject(sources, {
-      environment: {
-        PWD: ".",
-        ...input.environment,
-        ...input.variables,
-        ...(name ? { COMPOSE_PROJECT_NAME: name } : {}),
-      },
-      profiles: input.profiles ?? [],
-      host: input.host,
-      directory: input.origin?.directory,
-      envFiles: input.ignoresDotEnv ? [] : undefined,
-      files,
-    });
+async function readNamedProject(input: DeployInput, app: AppFiles): Promise<Project> {
+  const read = (name: string | undefined) => readAppProject(app, name, input);
   const project = await read(input.project);
   const hasExplicitName =
     input.project ||
     !project.directory.endsWith(`/${project.name}`) ||
-    [...texts.values()].some((text) => /^name\s*:/m.test(text));
+    app.sources.some(({ text }) => /^name\s*:/m.test(text));
   const name = normalisedProjectName((hasExplicitName ? project.name : input.defaultProject) ?? "");
   if (name === "")
     throw new DeployError(

@@ -9,6 +9,7 @@ import { entryText, parseDomainText, withService } from "../../compose/domain_te
 import { type ConversionOptions, type ConvertedProject, projectToObjects } from "../../compose/objects.ts";
 import type { Project } from "../../compose/project.ts";
 import { withSchedules } from "../../compose/schedules.ts";
+import { inactiveGuests } from "../../compose/selection.ts";
 import { externalPortsOf } from "../record/exposure.ts";
 import { hostsOf } from "../settings/domains.ts";
 import { withFailoverMark } from "../settings/failover_mark.ts";
@@ -17,6 +18,7 @@ import { checkScalable, withReleaseTimeout, withScale } from "../settings/servic
 import { settingTable } from "../settings/table.ts";
 import { withUpdateOrder } from "../settings/update_order.ts";
 import { withDomainSettings } from "./domain_ingresses.ts";
+import type { ReadResult } from "./input.ts";
 import { convertOnLabelDomain, type PreviewOf } from "./preview_domain.ts";
 
 export interface ConvertedApp extends ConvertedProject {
@@ -77,6 +79,20 @@ export async function convertApp(
       (name) => variables[name] && !isInDotEnv(name) && !isUsed(project, converted, name),
     ),
   };
+}
+
+/** `source` names the files in messages. */
+export function readResultOf(project: Project, converted: ConvertedProject & Partial<ConvertedApp>, source: string) {
+  const { objects, services, declared, builds, domain, isDockerfileApp, unusedVariables, readsDotEnv, notes } =
+    converted;
+  return {
+    ...{ services, declared, builds, domain, isDockerfileApp, unusedVariables, readsDotEnv, notes },
+    objects: objects.map((object) => ({ source, object })),
+    project: project.name,
+    inactiveGuests: inactiveGuests(project),
+    variables: [],
+    missingFiles: [],
+  } satisfies ReadResult;
 }
 
 /** Leaves out the domains whose service belongs to a disabled profile. */

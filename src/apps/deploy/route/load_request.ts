@@ -3,25 +3,22 @@
 import type { RestClient } from "../../../client/rest/api_connection.ts";
 import { findObject } from "../../../client/rest/object.ts";
 import type { BuiltImages } from "../../compose/context.ts";
-import { databasesOf, passwordVariables } from "../../compose/databases.ts";
 import { withService } from "../../compose/domain_text.ts";
 import { treeBuildFiles } from "../builds/build_files.ts";
-import { type Bundle, resolveBundle } from "../bundle.ts";
+import type { Bundle } from "../bundle.ts";
 import { findProjectNamespace } from "../compose/project_namespace.ts";
-import { withRunningGuestsPreserved } from "../compose/running_services.ts";
 import { type DeployContext, DeployError } from "../context.ts";
-import { type ProjectRef, readWithGeneratedValues } from "../generated_values.ts";
+import type { ProjectRef } from "../generated_values.ts";
+import { loadApp } from "../load/load_app.ts";
 import { refOf } from "../manifest.ts";
 import type { PreviewOptions } from "../preview.ts";
-import { unusedVariablesNotes } from "../read/convert.ts";
 import type { DeployInput, Reader, ReadResult } from "../read/input.ts";
 import { ignoreForbiddenOrNotFound, readRecord } from "../record/store.ts";
-import { isAllowedInRelease, requireEditorsScope } from "../releases/scope.ts";
+import { isAllowedInRelease } from "../releases/scope.ts";
 import { type AppDefinition, toFileTree } from "../settings/definition.ts";
 import { parseSettingsSecret, settingsPath } from "../settings/saved.ts";
 import { AppSettings, type Settings, withOptIns } from "../settings/schema.ts";
 import { readDefinition, readLegacyObjects, readLegacyRequest } from "../settings/stored_definition.ts";
-import { withSettingsSecret } from "../shared_settings.ts";
 import { type AppRequest, type DeployRequest, noPullForManifests } from "./protocol.ts";
 import { seededRandom } from "./seed.ts";
 import { type BuildPlan, planBuilds } from "./uploaded_builds.ts";
@@ -105,67 +102,65 @@ export async function loadRequest(
 ): Promise<LoadedRequest> {
   const { api } = context;
   const { variables = {}, namespace, allow, prune: prunes, recreate = false, noCache = false } = request;
-  const { base, definition: requested } = await definitionOfRequest(api, request);
-  // A "guest" is a Compose service that runs in another service's pod. Keep the guests that are already running, even
-  // if the request's Compose profiles do not select them.
-  const readInput = withRunningGuestsPreserved(api, parseFiles, namespace);
-  const read = async (definition: AppDefinition, images?: BuiltImages) => {
-    const input = { ...toDeployInput(definition, request), images };
-    const readWith = async (values: typeof variables) => {
-      const result = await readInput({ ...input, variables: values });
-      if (definition !== base) onRead?.(result);
-      return result;
-    };
-    const given = definition.settings.variables ?? {};
-    return readWithGeneratedValues(api, seededRandom(seed), readWith, given, namespace);
-  };
-  let definition: AppDefinition = hasEnvFile
-    ? { ...requested, settings: { ...requested.settings, ignoresDotEnv: true } }
-    : requested;
-  let first = await read(definition);
-  const name = first.read.project;
+  const { base, definition } = await definitionOfRequest(api, request);
+  const requested = hasEnvFile
+    ? { ...definition, settings: { ...definition.settings, ignoresDotEnv: true } }
+    : definition;
+  const load = (definition: AppDefinition) =>
+    loadApp(api, {
+      async read(choices) {
+        const result = await parseFiles({ ...toDeployInput(definition, request), ...choices });
+        if (definition !== base) onRead?.(result);
+        return result;
+      },
+      async stored(read) {
+        const settings = withPinnedHost(definition, read);
+        const creates = isCommand || base?.origin !== undefined;
+        const replaces = base?.settings.variables;
+        return {
+          definition: { ...definition, settings },
+          settings: { given: { ...settings, variables }, creates, replaces },
+        };
+      },
+      variables: definition.settings.variables ?? {},
+      isNew: (variable): boolean => variables[variable] !== before?.variables?.[variable],
+      // The command merges its flags with the saved settings, so it lacks only the variables that it has removed.
+      isRemoved: () => isCommand === true,
+      generated: { random: seededRandom(seed) },
+      ...{ namespace, manifests: { name: request.name }, isSaved: request.saved !== undefined },
+    });
+  let app = await load(requested);
+  const name = app.read.project;
   const project =
     name === undefined ? undefined : { name, namespace: namespace || (await findProjectNamespace(api, name)) };
   const before = base?.settings ?? (project && (await findEarlierSettings(api, project)));
-  const settings = { ...definition.settings, setsPortVariable: false, extendsDotEnv: false };
-  const { setsPortVariable, extendsDotEnv } = withOptIns(before, settings);
-  definition = { ...definition, settings: { ...settings, setsPortVariable, extendsDotEnv } };
-  if (base === undefined && !(setsPortVariable && extendsDotEnv)) first = await read(definition);
-  if (base?.keptImages && first.read.problem === undefined)
-    requireSameBuilds((await read(base)).read, first.read, noCache);
-  const load = async ({ read: result, generated }: typeof first) => {
-    const resolved = await resolveRequest(api, result, request);
-    const bundle =
-      result.isDockerfileApp && !isCommand ? await withPreviouslyUsedVariables(api, resolved.bundle) : resolved.bundle;
-    const { domain, isDockerfileApp, unusedVariables = [] } = result;
-    // The hostname stays with its service if the files are edited later.
-    const mainService = domain?.service ?? definition.settings.hostService;
-    const isPinned = isDockerfileApp || definition.keptImages !== undefined;
-    const host = request.host && !isPinned ? withService(request.host, mainService) : request.host;
-    const toSave = { ...definition.settings, host, hostService: mainService };
-    const isNew = (variable: string) => variable in variables && variables[variable] !== before?.variables?.[variable];
-    const replacedByDotEnv = isCommand || definition.keptImages ? [] : replacedVariables(result, variables, before);
+  // An upload is taken for a new app, which has every opt-in, until its files have told which app it is.
+  const optIns = withOptIns(before, { ...requested.settings, setsPortVariable: false, extendsDotEnv: false });
+  const { setsPortVariable, extendsDotEnv } = optIns;
+  if (base === undefined && !(setsPortVariable && extendsDotEnv))
+    app = await load({ ...requested, settings: { ...requested.settings, setsPortVariable, extendsDotEnv } });
+  if (base?.keptImages && app.read.problem === undefined) requireSameBuilds((await load(base)).read, app.read, noCache);
+  const bundleWith = async (images?: BuiltImages): Promise<Bundle> => {
+    const { read, bundle } = await app.bundleWith(images);
     const skipsNamespace = request.saved && bundle.manifests.some(({ kind }) => kind.kind === "Namespace");
-    const complete = {
-      ...{ ...bundle, generated, replacedByDotEnv, definition: { ...definition, settings: toSave } },
+    return {
+      ...bundle,
+      replacedByDotEnv: isCommand || requested.keptImages ? [] : replacedVariables(read, variables, before),
       notes: [
         ...bundle.notes,
         ...(skipsNamespace ? ["the Namespace stays as it is, because saved files cannot change it"] : []),
-        ...(request.pull ? Object.keys(definition.keptImages ?? {}).map(keptBaseNote) : []),
-        ...unusedVariablesNotes(unusedVariables.filter(isNew)),
+        ...(request.pull ? Object.keys(requested.keptImages ?? {}).map(keptBaseNote) : []),
       ],
     };
-    const choices = { creates: isCommand || base?.origin !== undefined, replaces: base?.settings.variables };
-    return { ...resolved, bundle: await withSettingsSecret(api, complete, result, { ...toSave, variables }, choices) };
   };
-  const bundleWith = async (images: BuiltImages) => (await load(await read(definition, images))).bundle;
-  const { bundle, previous } = await load(first);
+  const bundle = await bundleWith();
+  const previous = await findLegacyObjects(api, bundle);
   if (request.pull && bundle.project === undefined) throw new DeployError(noPullForManifests);
   const options: PreviewOptions = {
     ...{ previous, allow, prunes, howToPrune, refreshesServices: true, mustRecreate: () => recreate },
     ...(request.saved && editorsScope(bundle)),
   };
-  const { builds = [] } = first.read;
+  const { builds = [] } = app.read;
   if (builds.length === 0) return { bundle, options, bundleWith };
   const earlierBuilds = request.builds ?? (project && (await readLegacyRequest(api, project)))?.builds ?? [];
   const files = treeBuildFiles(toFileTree(request.files));
@@ -197,30 +192,16 @@ function requireSameBuilds(before: ReadResult, { keptBuilds = {} }: ReadResult, 
 
 /** Limits a deploy of saved files to what an editor may write, because any editor may have written those files. */
 function editorsScope({ namespace, manifests }: Bundle): Pick<PreviewOptions, "only" | "scope"> {
-  requireEditorsScope({ namespace, manifests });
   const isAllowed = (one: Parameters<typeof refOf>[0]) => isAllowedInRelease(namespace, refOf(one));
   return { scope: isAllowed, ...(!manifests.every(isAllowed) && { only: isAllowed }) };
 }
 
-/**
- * Adds the variables that a Dockerfile app used in its previous deploy to the bundle. A variable that the request omits
- * is marked as having no value (`false`), so that the user is asked to confirm the omission. The names must come from
- * the previous deploy, because a Dockerfile, unlike a Compose file, does not declare its variables.
- */
-async function withPreviouslyUsedVariables(api: RestClient, bundle: Bundle): Promise<Bundle> {
-  const record = await readRecord(api, { type: "compose", name: bundle.project ?? "", namespace: bundle.namespace });
-  // Adding or removing a database is a change of its own.
-  const databases = databasesOf(Object.fromEntries(bundle.declared.map((name) => [name, ""])));
-  const ofDatabases = [...passwordVariables, ...databases.map(([, { urlVariable }]) => urlVariable)];
-  const services = bundle.services.map((service) => {
-    const used = record?.services.find(({ name }) => name === service.name)?.interpolated ?? [];
-    const names = used.filter((name) => !ofDatabases.includes(name));
-    return {
-      ...service,
-      variables: { ...Object.fromEntries(names.map((name) => [name, false])), ...service.variables },
-    };
-  });
-  return { ...bundle, services };
+/** The hostname stays with its service if the files are edited later. */
+function withPinnedHost({ settings, keptImages }: AppDefinition, { domain, isDockerfileApp }: ReadResult) {
+  const hostService = domain?.service ?? settings.hostService;
+  const isPinned = isDockerfileApp || keptImages !== undefined;
+  const host = settings.host && !isPinned ? withService(settings.host, hostService) : settings.host;
+  return { ...settings, host, hostService };
 }
 
 /**
@@ -237,12 +218,10 @@ function replacedVariables(
   return used.flatMap(({ name, isInEnvFile }) => (isInEnvFile && isReplaced(name) ? name : []));
 }
 
-async function resolveRequest(api: RestClient, readResult: ReadResult, request: DeployRequest) {
-  const bundle: Bundle = await resolveBundle(api, readResult, request.namespace);
-  const name = bundle.project ?? request.name;
-  if (name && !/^[a-z0-9]([a-z0-9-]*[a-z0-9])?$/.test(name))
+/** Returns the objects that an earlier version applied under the manifests' name. Throws if that name is invalid. */
+async function findLegacyObjects(api: RestClient, { name, manifests, namespace }: Bundle) {
+  if (name === undefined) return [];
+  if (!/^[a-z0-9]([a-z0-9-]*[a-z0-9])?$/.test(name))
     throw new DeployError(`"${name}" is not a valid name: use lower-case letters, digits and hyphens`);
-  if (!name || bundle.project !== undefined) return { bundle, previous: [] };
-  const namespace = bundle.manifests.find((manifest) => manifest.namespace)?.namespace ?? bundle.namespace;
-  return { bundle: { ...bundle, name }, previous: await readLegacyObjects(api, { namespace, name }) };
+  return readLegacyObjects(api, { name, namespace: manifests.find((one) => one.namespace)?.namespace ?? namespace });
 }

@@ -5,7 +5,7 @@ import { parseBuildArgs } from "../../builds/build_flags.ts";
 import type { Cli } from "../../cli.ts";
 import { buildAndRecord, builderOption } from "../../compose/builds/builder.ts";
 import { withBaseBuilds } from "../../compose/builds/selection.ts";
-import { checkNamespaceIsFree, planDeployment } from "../../compose/deployment.ts";
+import { checkNamespaceIsFree, loadServices } from "../../compose/deployment.ts";
 import { composeCommand } from "../../compose/project_flags.ts";
 import { findTargetFromFiles } from "../../compose/target.ts";
 import { collect } from "../../flags.ts";
@@ -35,7 +35,7 @@ export function define(cli: Cli) {
       const project = await target.definition.enabledProject(serviceArguments);
       const requested = serviceArguments.length > 0 ? serviceArguments : Object.keys(project.services);
       const services = flags.withDependencies ? withDependencies(project, requested) : requested;
-      const deployment = await planDeployment(cli, target, project, services, { isLenient: true });
+      const deployment = await loadServices(cli, target, project, services, { isLenient: true });
       const builds = withBaseBuilds(deployment.converted.builds, services).map(({ build, ...service }) => ({
         ...service,
         build: {

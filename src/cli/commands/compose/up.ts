@@ -15,7 +15,7 @@ import {
   checkDeployment,
   composeContext,
   deployServices,
-  planDeployment,
+  loadServices,
 } from "../../compose/deployment.ts";
 import { allowOption } from "../../compose/hazards.ts";
 import { warnOfDockerProject } from "../../compose/import/docker_project.ts";
@@ -131,7 +131,7 @@ export function define(cli: Cli) {
       [...loggedServices, ...(flags.exitCodeFrom === undefined ? [] : [flags.exitCodeFrom])],
       services,
     );
-    const plan = await planDeployment(cli, { ...target, replicas: flags.scale }, project, services);
+    const plan = await loadServices(cli, { ...target, replicas: flags.scale }, project, services);
     const existingWorkloads = await listObjects(cli, target, workloadKinds);
     const workloadNames = plan.workloads.map(({ name }) => name);
     const isSkippedByNoRecreate = (name: string) =>

@@ -6,7 +6,7 @@ import { formatBytes } from "../../../lib/byte_size.ts";
 import type { Cli } from "../../cli.ts";
 import { acceptsHazards } from "../../hazard_prompt.ts";
 import { serviceSpec } from "../canonical_form.ts";
-import { type ComposeDeployment, checkDeployment, planDeployment } from "../deployment.ts";
+import { type ComposeDeployment, checkDeployment, loadServices } from "../deployment.ts";
 import { allowHint, unconfirmedHazards } from "../hazards.ts";
 import type { TargetWithFiles } from "../target.ts";
 import { serviceNamesIn } from "../workload_fields.ts";
@@ -88,7 +88,7 @@ export async function selectServicesToImport(
     services,
     containers,
     replicaOverrides,
-    deployment: await planDeployment(cli, target, project, services, { images: {} }),
+    deployment: await loadServices(cli, target, project, services, { images: {} }),
   };
 }
 

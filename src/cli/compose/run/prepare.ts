@@ -30,8 +30,8 @@ import {
   checkDataNotInUseOnHost,
   checkDeployment,
   deployServices,
+  loadServices,
   manifestFilter,
-  planDeployment,
 } from "../deployment.ts";
 import { localNodeName } from "../files.ts";
 import { allowHint, unconfirmedHazards } from "../hazards.ts";
@@ -63,7 +63,7 @@ export async function prepareRun(cli: Cli, target: TargetWithFiles, project: Pro
       `${service} uses the network of another service, which a new pod cannot join. Use: wherry compose exec ${service}`,
     );
   const services = request.startsDependencies ? withDependencies(project, [service]) : [service];
-  const planned = await planDeployment(cli, target, project, services);
+  const planned = await loadServices(cli, target, project, services);
   await checkDataNotInUseOnHost(cli, planned);
   const options = { prunes: request.prunes, allow };
   let runPlan = await planRun(cli, planned, request);

@@ -115,8 +115,9 @@ function lostVariables(
   const guessed = interpolated ? [] : before.variables.filter((name) => keyReferenceOf(envEntryOf(oldContainer, name)));
   const fromEnvFiles = next.fromEnvFiles === undefined ? [] : (before.fromEnvFiles ?? guessed);
   const envFiles = next.missingEnvFiles?.filter((file) => !before.missingEnvFiles?.includes(file)) ?? [];
+  const isDropped = (name: string) => bundle.isDockerfileApp && oldValues?.get(name) && !newValues.has(name);
   const emptied = [
-    ...unset.filter((name) => interpolated?.includes(name) && !defaulted?.includes(name)),
+    ...unset.filter((name) => isDropped(name) || (interpolated?.includes(name) && !defaulted?.includes(name))),
     ...fromEnvFiles.filter((name) => newValues.get(name) === ""),
     ...guessed.filter(
       (name) =>

@@ -1,0 +1,39 @@
+/** Parses an app's Compose files or its Dockerfile. Every entry point uses this, with its own access to the files. */
+
+import { dockerfileProject } from "../../compose/dockerfile_app.ts";
+import { type Project, type ProjectOptions, readProject, type Source } from "../../compose/project.ts";
+import type { ConversionSettings } from "../settings/schema.ts";
+import type { DeployInput } from "./input.ts";
+
+/** Where an app's files are: on a disk, or in a tree in memory. */
+export interface AppFiles extends Pick<ProjectOptions, "files" | "environment" | "directory" | "envFiles"> {
+  /** The Compose files, or the Dockerfile. */
+  readonly sources: readonly Source[];
+  /** Set for a Dockerfile app. Its settings' paths are relative to `root`. */
+  readonly dockerfileApp?: { readonly root: string; readonly hasEnvFile: boolean } | undefined;
+}
+
+export type ProjectChoices = Omit<ConversionSettings, "files"> & Pick<DeployInput, "images" | "earlier">;
+
+/** The env files that replace .env, or undefined if .env is read. */
+export const envFilesOf = (
+  { envFiles }: Pick<AppFiles, "envFiles">,
+  settings: Pick<ProjectChoices, "ignoresDotEnv"> | undefined,
+) => envFiles ?? (settings?.ignoresDotEnv ? [] : undefined);
+
+/** Without `name`, the Compose files or their directory name the project. Throws ComposeError. */
+export function readAppProject(app: AppFiles, name: string | undefined, choices: ProjectChoices): Promise<Project> {
+  const { sources, dockerfileApp, files, directory } = app;
+  const [dockerfile] = sources;
+  if (dockerfileApp && dockerfile)
+    return dockerfileProject({ ...choices, ...dockerfileApp, name: name ?? "", dockerfile });
+  return readProject(sources, {
+    // A saved variable outranks the shell and .env, because those often hold a developer's local values.
+    environment: { ...app.environment, ...choices.variables, ...(name && { COMPOSE_PROJECT_NAME: name }) },
+    envFiles: envFilesOf(app, choices),
+    profiles: choices.profiles ?? [],
+    host: choices.host,
+    directory,
+    files,
+  });
+}
