@@ -31,6 +31,9 @@ let shopImage = "";
 
 const docker = (host: DockerInNamespace, ...args: string[]) => must("docker", ["-H", `unix://${host.socket}`, ...args]);
 const builders = (host: DockerInNamespace) => docker(host, "ps", "--all", "--quiet", "--filter=name=wherry-builder");
+/** A successful build returns before its builder is removed. */
+const untilBuilderIsGone = () =>
+  eventually("the builder to be removed", async () => (await builders(agent)) === "", 120_000);
 
 async function wherry(...args: string[]): Promise<string> {
   const { code, stdout, stderr } = await server.wherry(...args);
@@ -152,7 +155,7 @@ describe.skipIf(!isDebian)("wherry build (needs Debian's buildx)", () => {
     });
     expect(stderr).toContain("token: ***");
     expect(stderr).not.toContain(secret);
-    expect(await builders(agent)).toBe("");
+    await untilBuilderIsGone();
 
     await wherry("run", "shop", `--image=${shopImage}`, "--port=80", "--expose");
     const onAgent = JSON.stringify({ spec: { nodeName: agent.name } });
@@ -285,6 +288,7 @@ echo "= OOM score: $(cat /proc/self/oom_score_adj)"`,
     };
     const first = await imageOf();
     const uid = await wherry("get", "namespace", "default", "-o", "jsonpath={.metadata.uid}");
+    await untilBuilderIsGone();
     await rm(join(agent.directory, "data", "build-cache", uid), { recursive: true });
     expect(await imageOf()).toBe(first);
     const uncached = await imageOf("--no-cache");
@@ -355,6 +359,6 @@ echo "= OOM score: $(cat /proc/self/oom_score_adj)"`,
     const { result } = await startEndlessBuild();
     await agent.stopNode("SIGKILL");
     expect((await result).stderr).toContain("error: the node wherry-b2 stopped or became unreachable during the build");
-    await eventually("the builder to be removed", async () => (await builders(agent)) === "", 120_000);
+    await untilBuilderIsGone();
   });
 });

@@ -98,7 +98,7 @@ async function startLoad(): Promise<() => Promise<void>> {
   return async () => {
     const count = seconds.length;
     await until("the request in flight", async () => seconds.length > count);
-    equal(await builders(), "");
+    await until("the builder to be removed", async () => (await builders()) === "");
     equal(await runningProcesses(), before);
     report(`no pod restarted; ${failures} of ${seconds.length} requests failed; slowest: ${Math.max(...seconds)} s`);
     equal(failures, 0);

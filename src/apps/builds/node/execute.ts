@@ -48,13 +48,15 @@ export interface BuildHandle {
   /** Abort this with a BuildFailed to stop the build. */
   readonly stop: AbortController;
   report(progress: Progress): void;
+  /** Gets the result as soon as the image is stored, so that a deploy does not wait for the cleanup. */
+  deliver(result: NodeBuild): void;
 }
 
 /** How often the node's resources are checked and new log output is sent. */
 const watchIntervalMs = 250;
 
 /** Runs the build, and throws BuildFailed if it fails. The builder is always removed before this function finishes. */
-export async function executeBuild(options: ExecuteOptions, build: BuildHandle): Promise<NodeBuild> {
+export async function executeBuild(options: ExecuteOptions, build: BuildHandle): Promise<void> {
   const { nodeName, settings, builderHost, caches, clock } = options;
   const { job, stop } = build;
   const { registryLogins = [] } = job;
@@ -91,9 +93,14 @@ export async function executeBuild(options: ExecuteOptions, build: BuildHandle):
     isCacheUsable = false;
     await builder.ready();
     isCacheUsable = true;
-    const { discardsCache, ...stored } = await buildAndStore(options, build, builder, buildLog);
-    isCacheUsable = !discardsCache;
-    return { ...stored, inputs: inputs.of(job.spec) };
+    try {
+      const { discardsCache, ...stored } = await buildAndStore(options, build, builder, buildLog);
+      isCacheUsable = !discardsCache;
+      sendLog();
+      build.deliver({ ...stored, inputs: inputs.of(job.spec) });
+    } finally {
+      if (!stop.signal.aborted) await pruneCache(options, job, builder);
+    }
   } catch (error) {
     const wasStopped = stop.signal.aborted;
     const isOom = !wasStopped && (await builder.wasOomKilled().catch(() => false));
@@ -155,42 +162,39 @@ async function buildAndStore(
   builder: Builder,
   buildLog: BuildLog,
 ): Promise<NodeBuild & { readonly discardsCache: boolean }> {
-  const { runtime, settings, log } = options;
+  const { runtime } = options;
   const bases = new ResolvedBases();
-  try {
-    await removeStaleImages(options, builder);
-    for (const name of baseImagesToCopy(job.spec, job.namespace))
-      await copyBaseImage(options, builder, name, bases, stop.signal);
-    const result = await builder.build(job.spec, (bytes) => {
-      buildLog.write(bytes);
-      bases.readOutput(bytes);
-    });
-    buildLog.end();
-    if (result === undefined) throw new BuildFailed(buildKitFailure(buildLog.tail));
-    const { digest, layers = [], upperLayers, hasOutdatedCache = false, ...details } = result;
-    const image = builtImageName(job.namespace, job.spec.name, digest);
-    options.onStoring(image, upperLayers);
-    report({ type: "storing", image });
-    const archive = async (skippedLayerCount: number) =>
-      skippedLayerCount > 0 && upperLayers ? upperLayers(skippedLayerCount) : builder.exportBuiltImage();
-    const isNew = (await runtime.imageStatus(image)) === undefined;
-    if (isNew) await runtime.loadMissingLayers({ name: image, layers, archive }, stop.signal);
-    return {
-      built: { image, ...details },
-      layers: [...layers],
-      bases: bases.digest(job.spec.dockerfile),
-      // An outdated cache stays until an image changes, because only it can reproduce the images that run now.
-      discardsCache: hasOutdatedCache && isNew,
-    };
-  } finally {
-    // Prune to half of the cache limit, because the cache directory also holds base images, which BuildKit does not
-    // count.
-    if (!stop.signal.aborted)
-      await builder
-        .prune(Math.floor(settings.cacheBytes / 2), job.oldestBuildAtMs)
-        .catch((error) => log.debug("cannot prune the build cache", { error: describeError(error) }));
-  }
+  await removeStaleImages(options, builder);
+  for (const name of baseImagesToCopy(job.spec, job.namespace))
+    await copyBaseImage(options, builder, name, bases, stop.signal);
+  const result = await builder.build(job.spec, (bytes) => {
+    buildLog.write(bytes);
+    bases.readOutput(bytes);
+  });
+  buildLog.end();
+  if (result === undefined) throw new BuildFailed(buildKitFailure(buildLog.tail));
+  const { digest, layers = [], upperLayers, hasOutdatedCache = false, ...details } = result;
+  const image = builtImageName(job.namespace, job.spec.name, digest);
+  options.onStoring(image, upperLayers);
+  report({ type: "storing", image });
+  const archive = async (skippedLayerCount: number) =>
+    skippedLayerCount > 0 && upperLayers ? upperLayers(skippedLayerCount) : builder.exportBuiltImage();
+  const isNew = (await runtime.imageStatus(image)) === undefined;
+  if (isNew) await runtime.loadMissingLayers({ name: image, layers, archive }, stop.signal);
+  return {
+    built: { image, ...details },
+    layers: [...layers],
+    bases: bases.digest(job.spec.dockerfile),
+    // An outdated cache stays until an image changes, because only it can reproduce the images that run now.
+    discardsCache: hasOutdatedCache && isNew,
+  };
 }
+
+/** Prunes to half of the limit, because the cache directory also holds base images, which BuildKit does not count. */
+const pruneCache = ({ settings, log }: ExecuteOptions, job: BuildJob, builder: Builder) =>
+  builder
+    .prune(Math.floor(settings.cacheBytes / 2), job.oldestBuildAtMs)
+    .catch((error) => log.debug("cannot prune the build cache", { error: describeError(error) }));
 
 /**
  * Copies one of the node's images into the builder. Does nothing if the node's `ImageExchange` does not share the

@@ -27,6 +27,8 @@ let buildFinishers: Map<string, () => void>;
 let isCacheDamaged: boolean;
 /** How long it takes to remove a builder. */
 let removalMs: number;
+let pruneMs: number;
+let finishedPrunes: number;
 /** The digests of the images on the node and in the cache, by tag. */
 let nodeImages: Map<string, string>;
 let cachedImages: Map<string, string>;
@@ -46,7 +48,10 @@ function fakeBuilder(): Builder {
       return Promise.race([finished.then(() => result), removed.promise]).finally(() => buildFinishers.delete(name));
     },
     exportBuiltImage: () => Promise.reject(new Error("the node has the image already")),
-    prune: async () => {},
+    async prune() {
+      await sleep(clock, pruneMs);
+      if (builders.has(builder)) finishedPrunes++;
+    },
     wasOomKilled: async () => false,
     async remove() {
       if (removalMs > 0) await sleep(clock, removalMs);
@@ -60,7 +65,7 @@ function fakeBuilder(): Builder {
 
 beforeEach(() => {
   clock = new VirtualClock();
-  removalMs = 0;
+  [removalMs, pruneMs, finishedPrunes] = [0, 0, 0];
   [nodeImages, cachedImages] = [new Map(), new Map()];
   free = { memoryBytes: gibibyte, diskBytes: 10 * gibibyte };
   [caches, builders, buildFinishers, isCacheDamaged] = [new Set(), new Set(), new Map(), false];
@@ -97,7 +102,7 @@ beforeEach(() => {
   });
 });
 
-afterEach(() => expect(builders.size).toBe(0));
+afterEach(() => clock.runUntil(() => builders.size === 0, 10_000));
 
 interface StartOptions {
   readonly namespace?: string;
@@ -129,6 +134,21 @@ test("runs builds one at a time, in order of arrival", async () => {
   const builds = ["a", "b", "c"].map((name) => start(name));
   for (const name of ["a", "b", "c"]) await finish(name);
   for (const build of builds) expect(await build.waitForOutcome()).toBe("Built");
+});
+
+test("a result does not wait for the cleanup, which the next build waits for and nobody interrupts", async () => {
+  [pruneMs, removalMs] = [3000, 3000];
+  const first = start("first", { key: "web" });
+  await finish("first");
+  expect(await first.waitForOutcome()).toBe("Built");
+  expect([builders.size, finishedPrunes]).toEqual([1, 0]);
+  first.clientConnection.abort();
+  const second = start("second", { key: "web" });
+  await finish("second");
+  expect(finishedPrunes).toBe(1);
+  expect(await second.waitForOutcome()).toBe("Built");
+  const reclaimed = queue.reclaim("memory").then(() => builders.size);
+  expect(await clock.complete(reclaimed, 10_000)).toBe(0);
 });
 
 test("a new build cancels running and queued builds with the same key, but only in its own namespace", async () => {

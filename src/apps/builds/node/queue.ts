@@ -2,7 +2,7 @@
 
 import type { OperationContext } from "../../../cluster/rpc/operation.ts";
 import { describeError } from "../../../env/log.ts";
-import { childAbortController, untilAborted } from "../../../lib/abort.ts";
+import { untilAborted } from "../../../lib/abort.ts";
 import type { BuildJob, NodeBuild, NodeBuildStatus, NodeOutcome, Progress } from "../operations.ts";
 import { buildFailedError, type ContextPiece } from "../protocol.ts";
 import { ContextUpload, uploadClosedError } from "./context_upload.ts";
@@ -43,7 +43,8 @@ export class BuildQueue {
     const resources = await measureResources();
     // Ignore a shortage while a build is running, because that build frees its memory and disk space before the next
     // one starts.
-    const shortage = this.#builds.size === 0 ? resourceShortageError(nodeName, resources) : undefined;
+    const isIdle = this.#builds.size === 0 && this.#running === undefined;
+    const shortage = isIdle ? resourceShortageError(nodeName, resources) : undefined;
     return {
       problem: (await builderHost.whyCannotBuild()) ?? this.#queueProblem(namespace),
       builds: this.#activeBuilds().length,
@@ -56,12 +57,20 @@ export class BuildQueue {
     this.#supersede(job.namespace, job.spec.key);
     const problem = this.#queueProblem(job.namespace);
     if (problem !== undefined) return { failure: buildFailedError("NoNode", `${nodeName}: ${problem}`).failure };
-    const stop = childAbortController(signal);
-    const build = { job, stop, report, upload: new ContextUpload(clock, stop.signal) };
+    const stop = new AbortController();
+    const cancel = () => stop.abort(signal.reason);
+    if (signal.aborted) cancel();
+    signal.addEventListener("abort", cancel);
+    const { promise: delivered, resolve: deliver } = Promise.withResolvers<NodeBuild>();
+    const build = { job, stop, report, deliver, upload: new ContextUpload(clock, stop.signal) };
     report({ type: "queued", ahead: this.#activeBuilds().length });
     this.#builds.add(build);
-    const result = this.#queueTail.then(() => this.#start(build));
-    this.#queueTail = result.catch(() => undefined).then(() => this.#currentBuildDone);
+    const cleanedUp = this.#queueTail.then(() => this.#start(build));
+    this.#queueTail = cleanedUp
+      .catch(() => undefined)
+      .then(() => this.#currentBuildDone)
+      .then(() => stop.abort());
+    const result = Promise.race([delivered, cleanedUp.then(() => delivered)]);
     // If a waiting build is cancelled, fail at once. If a running build is cancelled, first wait until its builder
     // container has been removed.
     const cancelled = untilAborted(stop.signal).then(() =>
@@ -72,8 +81,9 @@ export class BuildQueue {
     } catch (error) {
       return { failure: toBuildError(nodeName, error).failure };
     } finally {
+      // Neither the end of the request nor a newer build interrupts the cleanup.
+      signal.removeEventListener("abort", cancel);
       this.#builds.delete(build);
-      stop.abort();
     }
   }
 
@@ -108,7 +118,7 @@ export class BuildQueue {
     return deletion;
   }
 
-  #start(build: BuildHandle): Promise<NodeBuild> {
+  #start(build: BuildHandle): Promise<void> {
     const { caches, settings, log } = this.#options;
     build.stop.signal.throwIfAborted();
     this.#running = build;

@@ -123,15 +123,19 @@ class DockerBuilder implements Builder {
     this.#registryLogins = requestedSettings.registryLogins;
     this.#cacheDirectory = requestedSettings.cacheDirectory;
     try {
-      const deniedAddresses = [...requestedSettings.deniedAddresses, ...(await this.#hostAddresses())];
+      const images = new DockerImages(this.#hostDaemon);
+      const [hostAddresses, pause, info] = await Promise.all([
+        this.#hostAddresses(),
+        images.status(pauseImage),
+        this.#hostDaemon.request("GET", "/info").then(DaemonInfo.parse),
+      ]);
+      const deniedAddresses = [...requestedSettings.deniedAddresses, ...hostAddresses];
       // Egress rules are enforced only for IPv4.
       const hasIpv6 = !requestedSettings.egress && isPodIpv6On() && !(await readClosedToIpv6()).includes("pods");
       const nodeAddresses = hasIpv6 ? requestedSettings.deniedIpv6Addresses : undefined;
       const deniedIpv6Addresses = nodeAddresses && [...nodeAddresses, ...stableIpv6Addresses(readIpv6Table())];
       const settings = { ...requestedSettings, deniedAddresses, deniedIpv6Addresses };
-      const images = new DockerImages(this.#hostDaemon);
-      if ((await images.status(pauseImage)) === undefined) await images.loadPauseImage();
-      const info = DaemonInfo.parse(await this.#hostDaemon.request("GET", "/info"));
+      if (pause === undefined) await images.loadPauseImage();
       await this.#createAndStart(createContainerRequest(settings, info, { BlkioWeight: 10 })).catch(
         (error: unknown) => {
           // If the kernel does not support I/O weights, retry without one. Docker does not always detect the missing
@@ -224,7 +228,7 @@ class DockerBuilder implements Builder {
   }
 
   async ready(): Promise<void> {
-    const responds = () => this.#builderDaemon.request("GET", "/version").then(Boolean, () => false);
+    const responds = () => this.#builderDaemon.request("GET", "/_ping").then(Boolean, () => false);
     while (!this.#hasExited && !this.#removalController.signal.aborted) {
       if (await responds()) return;
       await sleep(this.#clock, daemonPollMs);
