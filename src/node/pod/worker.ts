@@ -117,6 +117,7 @@ export class PodWorker {
     this.#prober = new Prober({
       effects: context.probeEffects,
       isAwaited: () => this.#isComposeService && context.endpointGate.isHolding?.(identity.namespace) === true,
+      probesPortEagerly: () => this.#isComposeService,
       lastFrozenMs: () => context.lastFrozenMs?.(identity.uid),
       onAttempt: (container, probe, passed) => context.metrics.recordProbe(identity, container, probe, passed),
       onStateChanged: () => {

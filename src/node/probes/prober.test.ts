@@ -74,7 +74,12 @@ test("a port probe does not make a container wait for the long interval of its i
   });
 });
 
-test.each([true, false])("extra attempts count no failure, and need waiting visitors (%p)", async (isAwaited) => {
+test.each([
+  ["visitors wait", { isAwaited: () => true }, 11_000, true],
+  ["a Compose service opens its port", { probesPortEagerly: () => true }, 1000, true],
+  ["a Compose service opens its port late", { probesPortEagerly: () => true }, 11_000, false],
+  ["an ordinary pod opens its port", {}, 1000, false],
+])("extra attempts count no failure, and are made only if needed: %s", async (_, options, listensAtMs, isEager) => {
   await simulate(1, async ({ clock, random }) => {
     const createdAtMs = clock.now();
     const prober = new Prober({
@@ -82,19 +87,19 @@ test.each([true, false])("extra attempts count no failure, and need waiting visi
         clock,
         runtime: new SimDocker({ clock, random }).forCluster("cluster"),
         http: { fetch: () => Promise.reject(new Error("unused")) },
-        dialer: new SimDialer(() => clock.now() - createdAtMs > 1000),
+        dialer: new SimDialer(() => clock.now() - createdAtMs > listensAtMs),
       },
-      ...{ isAwaited: () => isAwaited, onAttempt() {}, onStateChanged() {}, onWarning() {}, onFailure() {} },
+      ...{ ...options, onAttempt() {}, onStateChanged() {}, onWarning() {}, onFailure() {} },
       lastKnownState: () => ({ ready: false, started: false }),
     });
-    const spec = { name: "main", startupProbe: { tcpSocket: { port: 80 }, periodSeconds: 5, failureThreshold: 2 } };
+    const spec = { name: "main", startupProbe: { tcpSocket: { port: 80 }, periodSeconds: 5, failureThreshold: 4 } };
     const container: ObservedContainer = {
       ...{ id: "1", sandboxId: "0", pod: { namespace: "shop", name: "web", uid: "u" }, name: "main", attempt: 0 },
       ...{ state: "running", image: "web", imageId: "web", createdAtMs, labels: {} },
     };
     prober.sync([{ spec, container }], "10.42.0.2");
-    await clock.advance(1200);
-    expect(prober.state(container, spec)).toEqual({ started: isAwaited, ready: isAwaited });
+    await clock.advance(listensAtMs + 200);
+    expect(prober.state(container, spec)).toEqual({ started: isEager, ready: isEager });
     prober.stop();
   });
 });

@@ -26,6 +26,8 @@ export interface ProberOptions {
    * start must not get them: `pg_isready` would find the temporary server that initializes a database.
    */
   isAwaited?(): boolean;
+  /** Whether a startup probe of a TCP port gets extra attempts at first, so that a deploy does not wait for its period. */
+  probesPortEagerly?(): boolean;
   /** Called after every probe attempt. */
   onAttempt(container: string, probe: string, passed: boolean): void;
   /** Called when a container's probe state has changed. */
@@ -52,6 +54,8 @@ const stateWithoutProbes: ProbeState = { started: true, ready: true };
 
 /** The extra attempts take at most a fifth of the time, so that an expensive check does not slow the start. */
 const eagerProbing = { tcpPauseMs: 100, execPauseMs: 300, pauseFactor: 4 };
+/** Most servers listen within this time. Later, a second's delay hardly matters. */
+const eagerPortProbingMs = 10_000;
 
 type ProbeName = "startup" | "readiness" | "liveness";
 
@@ -181,7 +185,9 @@ export class Prober {
       }
       const nowMs = clock.monotonicMs();
       const isExtraFailure = isEager && !ok && beganMs < dueMs;
-      isEager &&= !ok && this.#options.isAwaited?.() === true;
+      const isOpeningPort = name === "startup" && probe.tcpSocket && clock.now() - startedAtMs < eagerPortProbingMs;
+      isEager &&=
+        !ok && (this.#options.isAwaited?.() || (isOpeningPort && this.#options.probesPortEagerly?.())) === true;
       const { tcpPauseMs, execPauseMs, pauseFactor } = eagerProbing;
       const eagerPauseMs = Math.max(probe.exec ? execPauseMs : tcpPauseMs, pauseFactor * (nowMs - beganMs));
       const pauseMs = isEager ? Math.min(eagerPauseMs, periodMs) : periodMs;
