@@ -27,6 +27,7 @@ import { isForbidden } from "../../../kinds/meta/status_error.ts";
 import { ingressKind } from "../../../kinds/networking/ingress.ts";
 import { networkPolicyKind } from "../../../kinds/networking/network_policy.ts";
 import { KindRegistry } from "../../../kinds/registry.ts";
+import { equalJson } from "../../../lib/json/fields.ts";
 import { fieldOf, listAt } from "../../../lib/record.ts";
 import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import { sourceSecretRef } from "../../../wherry_api/deploy/source_secret.ts";
@@ -48,7 +49,14 @@ import { type ListRequest, LiveObjects } from "./live_objects.ts";
 import { withoutForeignObjects } from "./membership.ts";
 import { type DeploymentId, type DeploymentRecord, isSameOwner, type Owner } from "./record.ts";
 import { dataKey, mountsOfWorkload } from "./services.ts";
-import { ignoreForbiddenOrNotFound, listRecords, readRecord, recordName, withoutGitOwner } from "./store.ts";
+import {
+  ignoreForbiddenOrNotFound,
+  listPossibleOwners,
+  listRecords,
+  readRecord,
+  recordName,
+  withoutGitOwner,
+} from "./store.ts";
 import { readTakenRoutes } from "./taken_routes.ts";
 import { keyReferenceOf } from "./variables.ts";
 import { containersOf, isActive, isTopLevelWorkload, targetKey } from "./workloads.ts";
@@ -88,8 +96,9 @@ export async function observe(api: RestClient, bundle: Bundle, options: PlanOpti
   const live = new LiveObjects(api);
   const namespaces = namespacesOf(manifests);
   const labelSelectors = project === undefined ? [] : [`${composeProjectLabel}=${project}`];
+  const isElsewhere = ({ namespace }: ObjectRef) => namespace !== undefined && !namespaces.includes(namespace);
   const [{ stored: storedRecord, others }] = await Promise.all([
-    readRecords(api, id, namespaces, owner),
+    readRecords(api, id, namespaces, owner, (stored) => previous?.some(isElsewhere) || mayShareVolume(bundle, stored)),
     live.list(namespaces.flatMap((namespace) => listRequestsFor(namespace, labelSelectors))),
   ]);
   const previousTargets = await targetsOf(api, [...(storedRecord?.objects ?? []), ...(previous ?? [])]);
@@ -137,7 +146,7 @@ export async function observeRemoval(api: RestClient, request: RemovalRequest): 
     project === undefined ? undefined : { type: "compose", name: project, namespace };
   const live = new LiveObjects(api);
   const [{ stored: storedRecord, others }] = await Promise.all([
-    readRecords(api, id, [namespace], undefined),
+    readRecords(api, id, [namespace], undefined, () => true),
     live.list(listRequestsFor(namespace, [composeProjectLabel, environmentOwnerLabel, savedFilesLabel])),
   ]);
   const kindsToRemove = workloads ?? [deploymentKind, daemonSetKind, jobKind];
@@ -194,13 +203,27 @@ const namespaceToRead = (id: DeploymentId | undefined, stored: DeploymentRecord 
     ? [{ kind: namespaceKind, namespace: undefined, name: id.namespace }]
     : [];
 
+/** Whether the bundle mounts a named volume that is new to it. A project in any namespace may have that volume. */
+function mayShareVolume({ services }: Bundle, stored: DeploymentRecord): boolean {
+  const known = stored.services.flatMap(({ mounts }) => mounts);
+  return services
+    .flatMap(({ mounts }) => mounts)
+    .filter(({ identity, backing }) => identity?.type === "volume" && backing.type === "claim")
+    .some(({ identity, backing }) => !known.some((one) => equalJson([one.identity, one.backing], [identity, backing])));
+}
+
+/** A deployed project reads the records of other namespaces' projects only if it `needsAll`, because they can be many. */
 async function readRecords(
   api: RestClient,
   id: DeploymentId | undefined,
   namespaces: readonly string[],
   owner: Owner | undefined,
+  needsAll: (stored: DeploymentRecord) => boolean,
 ) {
-  const [ownRecord, listed] = await Promise.all([id && readRecord(api, id), listRecords(api, undefined, namespaces)]);
+  const ownRecord = id && (await readRecord(api, id));
+  const listed = await (ownRecord?.id.type !== "compose" || needsAll(ownRecord)
+    ? listRecords(api, undefined, namespaces)
+    : listPossibleOwners(api, namespaces));
 
   const disownIfSourceRemoved = async (record: DeploymentRecord) => {
     const isRelevant = record === ownRecord || namespacesOf(record.objects).some((one) => namespaces.includes(one));

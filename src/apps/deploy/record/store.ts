@@ -67,6 +67,17 @@ export async function listRecords(
   return list.items.flatMap((item) => parseRecord(item) ?? []);
 }
 
+/** Like `listRecords`, but omits the projects in other namespaces, which cannot own an object in `namespaces`. */
+export async function listPossibleOwners(api: RestClient, namespaces: readonly string[]): Promise<DeploymentRecord[]> {
+  const labelSelector = `${recordLabel},${recordLabel}!=compose`;
+  const [sets, ...local] = await Promise.all([
+    readAnyList(api, configMapKind, undefined, { labelSelector }).catch(ignoreForbiddenOrNotFound),
+    ...namespaces.map((namespace) => listRecords(api, namespace)),
+  ]);
+  const elsewhere = (sets?.items ?? []).filter(({ metadata }) => !namespaces.includes(metadata?.namespace ?? ""));
+  return [...local.flat(), ...elsewhere.flatMap((item) => parseRecord(item) ?? [])];
+}
+
 /**
  * Writes the record if it has changed. Returns false if the record cannot be stored: the write is forbidden, the
  * namespace is missing, or an unrelated ConfigMap has the same name.

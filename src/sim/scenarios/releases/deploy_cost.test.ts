@@ -2,23 +2,27 @@
 import { expect } from "bun:test";
 import { composeFile, projectDir, type Shop, scenario, service } from "../shop.test_support.ts";
 
-/** Changes the service web, and returns the requests of `command`. `before` can delay one. */
+/** Changes the service web, and returns the requests of `command`, each with what it has read. `before` can delay one. */
 async function requestsOfChange(
   shop: Shop,
   command: string,
   before?: (request: string) => Promise<unknown> | undefined,
 ): Promise<string[]> {
   const { cluster } = shop;
+  const db = service("db", { volumes: ["data:/data"] });
   const web = service("web", { expose: [80], environment: { LEVEL: `${cluster.nowMs()}` } });
-  await cluster.writeProjectFiles(projectDir, composeFile(web));
+  const text = `${composeFile(web, db)["compose.yaml"]}\nvolumes: {data: {}}`;
+  await cluster.writeProjectFiles(projectDir, { "compose.yaml": text });
   const { http } = cluster.node;
   const [requests, fetch] = [[] as string[], http.fetch];
   http.fetch = async (port, request, peer) => {
     const { pathname, search } = new URL(request.url);
     const text = `${request.method} ${pathname}${search}`;
-    requests.push(text);
+    const at = requests.push(text) - 1;
     await before?.(text);
-    return fetch.call(http, port, request, peer);
+    const response = await fetch.call(http, port, request, peer);
+    if (request.method === "GET" && !search.includes("watch")) requests[at] += ` ${await response.clone().text()}`;
+    return response;
   };
   await shop.mustRun(command);
   http.fetch = fetch;
@@ -42,10 +46,10 @@ scenario("a deploy plans once, and again under the lock if the app has changed o
   expect(await countPlans(shop, "compose up --detach")).toBe(1);
 });
 
-scenario("a deploy sends a limited number of requests, and none for each other app", async (shop) => {
+scenario("a deploy sends a limited number of requests, and reads nothing of another app", async (shop) => {
   await requestsOfChange(shop, "deploy --host web=shop.example.com --tls internal");
-  await shop.mustRun("deploy --name other --host web=other.example.com --tls internal");
+  await shop.mustRun("deploy --name neighbor --host web=neighbor.example.com --tls internal");
   const requests = await requestsOfChange(shop, "deploy");
-  expect(requests.filter((one) => one.includes("other"))).toEqual([]);
+  expect(requests.filter((one) => one.includes("neighbor")).map((one) => one.slice(0, 100))).toEqual([]);
   expect(requests.length).toBeLessThan(200);
 });
