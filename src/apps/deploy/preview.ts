@@ -48,8 +48,8 @@ export interface BundlePlan extends CheckedPlan {
 const maxPlanAgeMs = 10_000;
 
 /**
- * Plans and dry-runs. Returns `earlier` instead if it is recent, and the bundle, the options and the cluster are as they
- * were. The cluster is not read for that if `earlier` writes, because such a plan is checked again under the lock.
+ * Plans and dry-runs. Returns `earlier` instead if it is recent, and the bundle, the options and the cluster are
+ * unchanged. The cluster is not read if `earlier` writes, because such a plan is checked again under the lock.
  */
 export async function checkBundle(
   context: DeployContext,

@@ -26,7 +26,7 @@ export interface ProberOptions {
    * start must not get them: `pg_isready` would find the temporary server that initializes a database.
    */
   isAwaited?(): boolean;
-  /** Whether a startup probe of a TCP port gets extra attempts at first, so that a deploy does not wait for its period. */
+  /** Whether a startup probe of a TCP port gets extra attempts at first, so that a deploy does not wait for it. */
   probesPortEagerly?(): boolean;
   /** Called after every probe attempt. */
   onAttempt(container: string, probe: string, passed: boolean): void;

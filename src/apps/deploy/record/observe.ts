@@ -212,7 +212,7 @@ function mayShareVolume({ services }: Bundle, stored: DeploymentRecord): boolean
     .some(({ identity, backing }) => !known.some((one) => equalJson([one.identity, one.backing], [identity, backing])));
 }
 
-/** A deployed project reads the records of other namespaces' projects only if it `needsAll`, because they can be many. */
+/** A deployed project reads the records of other namespaces' projects only if it `needsAll`: they can be many. */
 async function readRecords(
   api: RestClient,
   id: DeploymentId | undefined,

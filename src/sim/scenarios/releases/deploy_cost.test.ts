@@ -2,7 +2,7 @@
 import { expect } from "bun:test";
 import { composeFile, projectDir, type Shop, scenario, service } from "../shop.test_support.ts";
 
-/** Changes the service web, and returns the requests of `command`, each with what it has read. `before` can delay one. */
+/** Changes the service web, and returns the requests of `command` with what they read. `before` can delay one. */
 async function requestsOfChange(
   shop: Shop,
   command: string,
