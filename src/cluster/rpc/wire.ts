@@ -11,7 +11,13 @@ export const heartbeatMs = 5000;
 /** How long a caller waits for the next byte before it fails the call. */
 export const idleTimeoutMs = 30_000;
 
-const SerializedError = z.object({ code: z.number(), reason: z.string(), message: z.string() });
+const SerializedError = z.object({
+  code: z.number(),
+  reason: z.string(),
+  message: z.string(),
+  /** What the error is about, such as the node that could not be reached. */
+  details: z.object({ name: z.string() }).optional(),
+});
 type SerializedError = z.infer<typeof SerializedError>;
 
 /**
@@ -21,13 +27,14 @@ const Message = z.object({ type: z.string(), value: z.unknown().optional() });
 export type Message = z.infer<typeof Message>;
 
 export function serializeError(error: unknown): SerializedError {
-  if (error instanceof StatusError) return { code: error.code, reason: error.reason, message: error.message };
-  return { code: 500, reason: "InternalError", message: describeError(error) };
+  if (!(error instanceof StatusError)) return { code: 500, reason: "InternalError", message: describeError(error) };
+  const { code, reason, message, details } = error;
+  return { code, reason, message, ...(details?.name && { details: { name: details.name } }) };
 }
 
 export function deserializeError(value: unknown): StatusError {
-  const { code, reason, message } = SerializedError.parse(value);
-  return new StatusError(code, reason, message);
+  const { code, reason, message, details } = SerializedError.parse(value);
+  return new StatusError(code, reason, message, details);
 }
 
 export const encodeMessage = (type: "progress" | "heartbeat" | "result" | "error", value?: unknown): Uint8Array =>
