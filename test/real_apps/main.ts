@@ -31,7 +31,7 @@ import type { RealApp } from "./real_app.ts";
 import { rehearsalSteps } from "./rehearsals.ts";
 import { type Journey, type Steps, steps } from "./steps.ts";
 import { busyDeploys } from "./under_load/busy_deploys.ts";
-import { matrix } from "./under_load/matrix.ts";
+import { matrices } from "./under_load/matrix.ts";
 import { Visitor } from "./visitor.ts";
 
 const journeys = [wagtailJourney, wordpressJourney, wordpressIpv6Journey, templatesJourney, updatesJourney];
@@ -39,7 +39,7 @@ const apps = [wordpress, gitea, nodeRed, wagtail, mediawiki, mosquitto, fastapi]
 /** An app with steps of its own. */
 const rehearsals = { name: "rehearsals", app: wagtail, appSteps: rehearsalSteps };
 /** Each group is a part of the release check. */
-const groups = { apps: [...apps, rehearsals, ...forks], load: [matrix, busyDeploys], journeys };
+const groups = { apps: [...apps, rehearsals, ...forks], load: [...matrices, busyDeploys], journeys };
 const all = [...groups.apps, ...groups.load, ...groups.journeys];
 
 function exitWithUsage(problem: string): never {

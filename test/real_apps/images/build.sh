@@ -18,15 +18,19 @@ have() { docker image inspect "$PREFIX/$1" >/dev/null 2>&1; }
 need() { command -v "$1" >/dev/null || { echo "cannot build the images: install $1" >&2; exit 1; }; }
 unmount() { ! mountpoint -q "$ROOT" || umount -R "$ROOT"; }
 
+# Makes $BASE the tree of a Debian release, and imports it as an image.
 base() {
+  local release=${1:-bookworm} version=12
+  BASE=$WORK/base
+  [ "$release" = bookworm ] || { BASE=$WORK/$release; version=13; }
   mkdir -p "$WORK"
-  if [ ! -e "$WORK/base.done" ]; then
+  if [ ! -e "$BASE.done" ]; then
     need debootstrap
     rm -rf "$BASE"
     local mirror
     # shellcheck disable=SC2016 # apt-get expands $(REPO_URI)
     mirror=$(apt-get indextargets --no-release-info --format '$(REPO_URI)' | awk '/\/debian\/?$/ && !/docker/ && !n++')
-    debootstrap --variant=minbase --include=curl,ca-certificates,procps bookworm "$BASE" "$mirror" \
+    debootstrap --variant=minbase --include=curl,ca-certificates,procps "$release" "$BASE" "$mirror" \
       >"$WORK/debootstrap.log"
     printf 'path-exclude=/usr/share/%s/*\n' doc man locale info >"$BASE/etc/dpkg/dpkg.cfg.d/small"
     echo force-unsafe-io >>"$BASE/etc/dpkg/dpkg.cfg.d/small"
@@ -35,16 +39,16 @@ base() {
     cp /etc/hosts /etc/resolv.conf "$BASE/etc/"
     chroot "$BASE" apt-get update -qq
     rm -rf "$BASE"/usr/share/{doc,man,locale,info}/* "$BASE"/var/cache/apt/archives/*.deb
-    touch "$WORK/base.done"
+    touch "$BASE.done"
   fi
-  have debian:12 ||
+  have "debian:$version" ||
     tar -C "$BASE" --exclude=./{var/lib/apt/lists,var/cache/apt,etc/hosts,etc/resolv.conf,etc/apt/sources.list} -c . |
-    docker import -c 'CMD ["bash"]' - "$PREFIX/debian:12" >/dev/null
+    docker import -c 'CMD ["bash"]' - "$PREFIX/debian:$version" >/dev/null
 }
 
-# A layer is what is written to $ROOT between `begin` and `finish TAG FROM`, which reads further Dockerfile lines.
+# A layer is what is written to $ROOT between `begin [trixie]` and `finish TAG FROM`, which reads more Dockerfile lines.
 begin() {
-  base
+  base "$@"
   rm -rf "$WORK"/{upper,work}
   mkdir -p "$WORK"/{upper,work} "$ROOT"
   mount -t overlay overlay -o "lowerdir=$BASE,upperdir=$WORK/upper,workdir=$WORK/work" "$ROOT"
@@ -80,7 +84,7 @@ finish() {
   echo "built $PREFIX/$1"
 }
 
-all=(postgres postgres-next mariadb wordpress gitea node-red python mediawiki mosquitto redis fastapi)
+all=(postgres postgres-next mariadb wordpress gitea node-red python mediawiki mosquitto redis fastapi rails php)
 [ $# -gt 0 ] || set -- "${all[@]}"
 for name; do
   [[ " ${all[*]} " == *" $name "* ]] || { echo "unknown image \"$name\": choose from ${all[*]}" >&2; exit 2; }

@@ -1,4 +1,7 @@
-/** A Dockerfile app that costs little to build and run, so that many copies can be updated at once under load. */
+/**
+ * An app that is updated under load. The fixture "guestbook" costs little to build and run, so that many copies can be
+ * updated at once. "rails" and "php-fpm" serve the same page, and "php-fpm" is a Compose project with its own nginx.
+ */
 import assert from "node:assert/strict";
 import { cp } from "node:fs/promises";
 import { join } from "node:path";
@@ -28,7 +31,10 @@ export type Update = Outcome & { readonly responses: readonly TimedResponse[] };
 
 const url = "http://192.0.2.10/";
 
+export type Fixture = "guestbook" | "rails" | "php-fpm";
+
 export class Guestbook {
+  readonly fixture: Fixture;
   readonly name: string;
   readonly features: readonly Feature[];
   readonly owner: Owner;
@@ -37,8 +43,9 @@ export class Guestbook {
   readonly #domain: string;
 
   /** With `git`, the app is a Git source. */
-  constructor(host: DockerInNamespace, features: readonly Feature[], git?: GitServer) {
-    this.name = [git ? "git" : "cli", ...features].join("-");
+  constructor(host: DockerInNamespace, features: readonly Feature[], git?: GitServer, fixture: Fixture = "guestbook") {
+    this.fixture = fixture;
+    this.name = [git ? "git" : "cli", ...(fixture === "guestbook" ? features : [fixture])].join("-");
     this.features = features;
     this.owner = new Owner(host, this.name);
     this.#host = host;
@@ -46,14 +53,25 @@ export class Guestbook {
     this.#domain = `${this.name}.home.arpa`;
   }
 
+  /** Whether a new version starts beside the old one. */
+  get overlaps(): boolean {
+    return !this.features.includes("volume") || this.features.includes("database");
+  }
+
   async create(): Promise<void> {
     const git = this.#git;
     for (const { directory } of git ? [this.#host, git] : [this.#host])
-      await cp(join(root, "test/fixtures/real_apps/guestbook"), join(directory, this.name), { recursive: true });
+      await cp(join(root, "test/fixtures/real_apps", this.fixture), join(directory, this.name), { recursive: true });
     await git?.push(this.name, {});
     await this.owner.mustRun(
       ...(git ? ["source", "add", git.url(this.name)] : ["deploy"]),
-      ...["--host", this.#domain, "--tls", "internal", "--no-https-redirect"],
+      ...[
+        "--host",
+        this.fixture === "php-fpm" ? `nginx=${this.#domain}` : this.#domain,
+        "--tls",
+        "internal",
+        "--no-https-redirect",
+      ],
       ...this.features.flatMap((feature) => featureFlags[feature]),
     );
   }

@@ -1,16 +1,26 @@
 /**
  * Apps with and without a volume, a database and a release command, from the command line and from Git, against good
- * and bad updates. ONLY selects cells with a regular expression for their titles, such as "cli-volume, crashes".
+ * and bad updates. The README's app is the row cli-volume-database-release. Rails and PHP-FPM have rows of their own.
+ * ONLY selects cells with a regular expression for their titles, such as "cli-volume, crashes" or "cli-rails,".
  */
 import assert from "node:assert/strict";
 import { eventually } from "../../e2e/support/command.ts";
 import type { DockerInNamespace } from "../../e2e/support/docker_in_namespace.ts";
 import { GitServer } from "../../e2e/support/git_server.ts";
-import { assertNoFailedRequest, type Feature, Guestbook, goodUpdate, report, shapes, summaryOf } from "./guestbook.ts";
+import {
+  assertNoFailedRequest,
+  type Feature,
+  type Fixture,
+  Guestbook,
+  goodUpdate,
+  report,
+  shapes,
+  summaryOf,
+} from "./guestbook.ts";
 
 interface Column {
   readonly title: string;
-  readonly needs?: Feature;
+  readonly appliesTo?: (app: Guestbook) => boolean;
   check(app: Guestbook): Promise<string>;
 }
 
@@ -24,12 +34,10 @@ const badUpdate =
     );
     assert.equal(update.code, 1, update.output);
     assert.match(update.output, cause);
-    const hasVolume = app.features.includes("volume");
-    if (!hasVolume || fault === "release") assertNoFailedRequest(update);
-    // A new image on a volume may have migrated data at its start, so the owner decides about the rollback. That is
-    // ruled out only if a release command migrates a database service.
-    const migratesBefore = app.features.includes("database") && app.features.includes("release");
-    const mayStay = from === "image" && hasVolume && !migratesBefore;
+    // PHP-FPM can be checked only through nginx, so some visitors get its new version.
+    if ((app.overlaps && app.fixture !== "php-fpm") || fault === "release") assertNoFailedRequest(update);
+    // A new image may have migrated a database in its volume, so the owner decides about the rollback.
+    const mayStay = from === "image" && !app.overlaps;
     // A source's sync does not wait for the restored pods.
     const isBack = await eventually("the previous page", async () => (await app.page()) === page, 30_000).catch(
       () => false,
@@ -38,26 +46,43 @@ const badUpdate =
     return `${summaryOf(update)}${isBack ? "" : ", not rolled back"}`;
   };
 
+const has = (feature: Feature) => (app: Guestbook) => app.features.includes(feature);
+const is =
+  (...fixtures: Fixture[]) =>
+  (app: Guestbook) =>
+    fixtures.includes(app.fixture);
+
+/** The slow image is replaced at once, because its fault would override those of the later columns. */
+async function slowUpdate(app: Guestbook): Promise<string> {
+  const summary = await goodUpdate(app, "slow", () => app.deploy("slow", "slow"));
+  await goodUpdate(app, "quick", () => app.deploy("quick"));
+  return summary;
+}
+
 const columns: readonly Column[] = [
   { title: "good image", check: (app) => goodUpdate(app, "second", () => app.deploy("second")) },
   { title: "good variable", check: (app) => goodUpdate(app, "ahoy", () => app.set("-e", "GREETING=ahoy")) },
+  { title: "starts in 60 s", appliesTo: (app) => app.overlaps, check: slowUpdate },
   {
     title: "good database",
-    needs: "database",
+    appliesTo: has("database"),
     check: (app) => goodUpdate(app, ".", () => app.set("--with", "postgres:15.1")),
   },
-  { title: "answers 404", check: badUpdate("404", /\b404\b/) },
-  { title: "fails behind a redirect", check: badUpdate("redirect", /\b500\b/) },
-  { title: "fails its release command", needs: "release", check: badUpdate("release", /exit code 1/) },
-  { title: "crashes", check: badUpdate("crash", /exit code 3/) },
-  { title: "never listens", check: badUpdate("deaf", /\b8080\b/) },
-  { title: "image answers 500", check: badUpdate("500", /\b500\b/, "image") },
+  { title: "answers 404", appliesTo: is("guestbook"), check: badUpdate("404", /\b404\b/) },
+  { title: "answers 403", appliesTo: is("guestbook", "rails"), check: badUpdate("403", /\b403\b/) },
+  { title: "fails behind a redirect", appliesTo: is("guestbook"), check: badUpdate("redirect", /\b500\b/) },
+  { title: "fails its release command", appliesTo: has("release"), check: badUpdate("release", /exit code 1/) },
+  { title: "crashes", appliesTo: is("guestbook"), check: badUpdate("crash", /exit code 3/) },
+  { title: "never listens", appliesTo: is("guestbook"), check: badUpdate("deaf", /\b8080\b/) },
+  { title: "image crashes", appliesTo: is("rails"), check: badUpdate("crash", /validatse/, "image") },
+  { title: "image answers 500", appliesTo: is("guestbook", "rails"), check: badUpdate("500", /\b500\b/, "image") },
+  { title: "image has a parse error", appliesTo: is("php-fpm"), check: badUpdate("parse", /\b500\b/, "image") },
 ];
 
 async function checkRow(app: Guestbook): Promise<boolean[]> {
   const only = new RegExp(process.env.ONLY ?? "");
   const cells = columns.filter(
-    ({ title, needs }) => (!needs || app.features.includes(needs)) && only.test(`${app.name}, ${title}`),
+    ({ title, appliesTo }) => appliesTo?.(app) !== false && only.test(`${app.name}, ${title}`),
   );
   if (cells.length > 0 && !(await report(`${app.name}, first deploy`, () => app.create()))) return [false];
   const results: boolean[] = [];
@@ -68,23 +93,30 @@ async function checkRow(app: Guestbook): Promise<boolean[]> {
 /** With more, the builds wait in their queue for longer than a command does. */
 const concurrentRows = 8;
 
-export const matrix = {
-  name: "matrix",
-  images: { "postgres:15": "postgres:15" },
+const matrixOf = (name: string, fixture: Fixture, rows: readonly Feature[][], images: readonly string[]) => ({
+  name,
+  images: Object.fromEntries(images.map((image) => [image, image])),
   async run(host: DockerInNamespace): Promise<boolean> {
     await host.importImage("busybox:1.36");
     // The database's update needs an image with another ID.
     const update = "docker commit $(docker create --name update postgres:15) postgres:15.1 && docker rm -v update";
-    await host.inside("env", `DOCKER_HOST=unix://${host.socket}`, "sh", "-c", update);
+    if (images.includes("postgres:15"))
+      await host.inside("env", `DOCKER_HOST=unix://${host.socket}`, "sh", "-c", update);
     const git = await GitServer.start({ networkNamespace: host.name });
-    const apps = shapes.flatMap((shape) => [new Guestbook(host, shape), new Guestbook(host, shape, git)]);
+    const apps = rows.flatMap((row) => [undefined, git].map((source) => new Guestbook(host, row, source, fixture)));
     const results: boolean[] = [];
     const queue = apps.values();
     const work = async () => {
       for (const app of queue) results.push(...(await checkRow(app)));
     };
     await Promise.all(Array.from({ length: concurrentRows }, work)).finally(() => git.destroy());
-    console.log(`matrix: ${results.filter(Boolean).length} of ${results.length} cells passed`);
+    console.log(`${name}: ${results.filter(Boolean).length} of ${results.length} cells passed`);
     return results.length > 0 && results.every(Boolean);
   },
-};
+});
+
+export const matrices = [
+  matrixOf("matrix", "guestbook", shapes, ["postgres:15"]),
+  matrixOf("rails", "rails", [["volume", "database"]], ["postgres:15", "rails:7.2"]),
+  matrixOf("php-fpm", "php-fpm", [[]], ["php:8-fpm"]),
+];
