@@ -92,6 +92,22 @@ test("an app that starts too slowly for the conversion's wait is converted, and 
     await site.until("the trash", () => !hasOldData());
   }));
 
+test("two versions share a replicated volume on the server that holds it", () =>
+  onSite(async (site) => {
+    // The site allows only one writer at /data.
+    const write = (LEVEL: number) =>
+      site.writeCompose({ db: service({ volumes: ["data:/uploads"], environment: { LEVEL } }) }, { data: {} });
+    await write(1);
+    await site.mustRun("deploy --host db=shop.example.com --failover --update-order db=start-first");
+    const nodes = nodesOf(site);
+    await write(2);
+    const deploy = site.mustRun("deploy");
+    await site.until("both versions", () => site.running("db").length === 2);
+    expect(nodesOf(site)).toEqual(nodes);
+    expect(await visit(site, deploy)).toEqual({ heldMs: 0, downMs: 0 });
+    await site.until("failover", () => site.isArmed());
+  }));
+
 test("a drain holds the visitors of an app with failover until it runs on another server", () =>
   onSite(async (site) => {
     const [n1] = site.nodes;
