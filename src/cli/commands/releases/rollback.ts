@@ -94,10 +94,13 @@ export function define(cli: Cli) {
  * other users can edit.
  */
 async function sanitizingDeployContext(cli: Cli, type: DeploymentId["type"]): Promise<DeployContext> {
-  const context = await (type === "compose" ? composeContext(cli) : deployContext(cli));
-  const report: DeployContext["report"] = (event) => {
+  const [context, withServiceLines] = [await deployContext(cli), await composeContext(cli)];
+  // Scripts read the objects from standard output.
+  const printsObjects = type !== "compose" || !cli.env.terminal.outputIsTerminal;
+  const report: DeployContext["report"] = async (event) => {
     if (event.type !== "object") return context.report({ ...event, text: printableLines(event.text) });
-    return type !== "compose" && event.action === "unchanged" ? undefined : context.report(event);
+    if (type === "compose") await withServiceLines.report(event);
+    if (printsObjects && event.action !== "unchanged") await context.report(event);
   };
   return { ...context, report };
 }

@@ -71,7 +71,11 @@ scenario(
     const listingCommands = ["releases shop", "releases shop 2", "releases shop -o json", "get configmaps -A -o yaml"];
     for (const command of listingCommands) expect(await shop.mustRun(command)).not.toContain("secret-");
     expect((await shop.run("rollback shop")).stderr).toContain("no earlier release");
-    await shop.mustRun("rollback shop 2");
+    expect(await shop.run("rollback shop 2")).toMatchObject({
+      code: 0,
+      stdout: expect.stringContaining("deployment.apps/web configured"),
+      stderr: expect.stringContaining(" Service web Updated"),
+    });
     expect(await shop.levelEnvByService()).toEqual({ web: "secret-two" });
     await shop.mustRun("compose down");
     expect(await shop.mustRun("get secrets -n shop -o name")).not.toContain("release");
