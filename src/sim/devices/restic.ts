@@ -8,6 +8,7 @@ import { type Repository, repositoryLocation } from "../../data/volumes/backup/r
 import {
   type BackupOptions,
   type BackupSummary,
+  type DirectoryBackupOptions,
   type Restic,
   ResticError,
   type ResticRepository,
@@ -144,10 +145,11 @@ class SimRepository implements ResticRepository {
     return this.#checkAccess();
   }
 
-  async backUpDirectory(directory: string, options: BackupOptions): Promise<BackupSummary> {
+  async backUpDirectory(directory: string, options: DirectoryBackupOptions): Promise<BackupSummary> {
     const { files } = this.#restic.options;
     if (!files.directories.has(directory) && !files.files.has(directory))
       throw new ResticError("NotFound", `${directory} does not exist, or is /`);
+    await options.beforeReading?.();
     await this.#checkAccess(options.signal);
     const root = directory.slice(directory.lastIndexOf("/") + 1);
     const file = files.files.get(directory);

@@ -9,7 +9,7 @@
 
 import type { Client } from "../../../client/client.ts";
 import { skipMountsAnnotation } from "../../../cluster/inventory/host_path_items.ts";
-import { abortAfter, type Clock } from "../../../env/clock.ts";
+import { type Clock, sleep, type Timer } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import type { Pod } from "../../../kinds/core/pod.ts";
@@ -54,6 +54,9 @@ const inspectTimeoutMs = 60_000;
 /** The most data that may skip the live pass. restic may have to read all of it while the pods are frozen. */
 const maxSkippedBytes = 8 * 2 ** 20;
 
+/** How long the freeze waits for restic to start, because a pre-backup command may have locked a database. */
+const maxResticStartMs = 2000;
+
 interface Member {
   readonly job: StorageJob;
   readonly directory: string;
@@ -90,7 +93,7 @@ export class GroupBackup {
   async save(): Promise<JobResult[]> {
     const { resticSlot, snapshotIdsToForget } = this.#context;
     // The slot is this job's permission to run restic. It limits the number of restic processes on the node.
-    await resticSlot.acquire();
+    await resticSlot.takeTurn();
     for (const job of this.#group.members)
       await this.#addMember(job).catch((error: unknown) => this.#recordFailure(job, error));
     try {
@@ -223,6 +226,7 @@ export class GroupBackup {
   async #captureInUse(): Promise<void> {
     const pods = (await this.#listContainers()).runningPods.map(parsePodSettings);
     const snapshottableVolume = this.#members[0]?.snapshottableVolume;
+    const { resticSlot, smallJobLimit } = this.#context;
     if (this.#members.length === 1 && snapshottableVolume !== undefined) {
       await this.#withPreAndPostCommands(pods, () =>
         this.#effects.pool.snapshot(snapshottableVolume, poolSnapshotName),
@@ -251,50 +255,80 @@ export class GroupBackup {
     const currentPods = (await this.#listContainers()).runningPods.map(parsePodSettings);
     const limits = currentPods.map(({ freezeLimitMs }) => freezeLimitMs);
     const limitMs = limits.length === 0 ? defaultFreezeLimitMs : Math.min(...limits);
-    await this.#finishMembers(
-      await this.#withPreAndPostCommands(currentPods, () => this.#frozenPass(limitMs)),
-      "frozen",
-    );
+    const isSmall =
+      smallJobLimit > 1 &&
+      this.#members.every(({ saved }) => saved === undefined) &&
+      currentPods.every(({ commands }) => commands.pre === undefined && commands.post === undefined);
+    const frozenPass = () => this.#frozenPass(limitMs);
+    const summaries = await (isSmall
+      ? resticSlot.runAsSmallJob(smallJobLimit, frozenPass)
+      : this.#withPreAndPostCommands(currentPods, frozenPass));
+    await this.#finishMembers(summaries, "frozen");
   }
 
   async #frozenPass(limitMs: number): Promise<Map<Member, BackupSummary>> {
     const { clock, freezer, pool } = this.#effects;
     // Acquire the restic slot before freezing the pods, so that they do not stay frozen while another job runs restic.
     await this.#context.resticSlot.acquire();
-    const containersBefore = await this.#listContainers();
     const summaries = new Map<Member, BackupSummary>();
-    const startedMs = clock.monotonicMs();
-    const deadline = abortAfter(clock, limitMs);
-    const deadlineExceeded = new Promise<never>((_, reject) => {
-      const hasPaths = this.#members.some(({ job }) => job.kind === "path");
-      const alternative = hasPaths ? `leave mounts out with ${skipMountsAnnotation}` : 'use the class "replicated"';
-      const advice = `raise the pod's annotation ${podAnnotations.freezeLimit}, or ${alternative}`;
-      const problem = `the second pass did not finish within ${limitMs / 1000}s: ${advice}`;
-      deadline.signal.addEventListener("abort", () => reject(new BackupError(problem)));
-    });
-    deadlineExceeded.catch(() => undefined);
+    const stop = new AbortController();
+    // The first restic starts before the freeze, and then waits for it.
+    const [isReady, frozen] = [new AbortController(), Promise.withResolvers<void>()];
+    const stopped = Promise.withResolvers<never>();
+    stopped.promise.catch(() => undefined);
+    const untilFrozen = () => {
+      isReady.abort();
+      return Promise.race([stopped.promise, frozen.promise]);
+    };
     const readAll = async () => {
       for (const member of this.#members) {
-        deadline.signal.throwIfAborted();
-        if (member.snapshottableVolume !== undefined) await pool.snapshot(member.snapshottableVolume, poolSnapshotName);
-        else summaries.set(member, await this.#runResticPass(member, "frozen", deadline.signal));
+        stop.signal.throwIfAborted();
+        if (member.snapshottableVolume === undefined)
+          summaries.set(member, await this.#runResticPass(member, "frozen", stop.signal, untilFrozen));
+        else {
+          await untilFrozen();
+          await pool.snapshot(member.snapshottableVolume, poolSnapshotName);
+        }
       }
     };
-    let reading = Promise.resolve();
+    const stopReading = (reason: unknown) => {
+      stopped.reject(reason);
+      stop.abort(reason);
+    };
+    const reading = readAll();
+    let deadline: Timer | undefined;
     try {
+      await Promise.race([reading, sleep(clock, maxResticStartMs, isReady.signal)]);
+      const containersBefore = await this.#listContainers();
+      const startedMs = clock.monotonicMs();
+      deadline = clock.schedule(limitMs, () => stopReading(this.#freezeLimitError(limitMs)));
       // The pods are thawed at the deadline, without waiting for restic to exit.
-      await freezer.whileFrozen(containersBefore.running, limitMs, () => {
-        reading = readAll();
-        return Promise.race([deadlineExceeded, reading]);
-      });
+      await freezer
+        .whileFrozen(containersBefore.running, limitMs, () => {
+          frozen.resolve();
+          return Promise.race([stopped.promise, reading]);
+        })
+        .finally(() => {
+          this.#frozenMs = Math.round(clock.monotonicMs() - startedMs);
+        });
+      if ((await this.#listContainers()).started.some((id) => !containersBefore.started.includes(id)))
+        throw new BackupError("a container started during the second pass: back up again");
+      return summaries;
+    } catch (error) {
+      stopReading(error);
+      throw error;
     } finally {
-      deadline.cancel();
-      this.#frozenMs = Math.round(clock.monotonicMs() - startedMs);
+      deadline?.cancel();
+      isReady.abort();
       await reading.catch(() => undefined);
     }
-    if ((await this.#listContainers()).started.some((id) => !containersBefore.started.includes(id)))
-      throw new BackupError("a container started during the second pass: back up again");
-    return summaries;
+  }
+
+  #freezeLimitError(limitMs: number): BackupError {
+    const hasPaths = this.#members.some(({ job }) => job.kind === "path");
+    const alternative = hasPaths ? `leave mounts out with ${skipMountsAnnotation}` : 'use the class "replicated"';
+    const advice = `raise the pod's annotation ${podAnnotations.freezeLimit}, or ${alternative}`;
+    return new BackupError(`the second pass did not finish within ${limitMs / 1000}s: ${advice}`);
   }
 
   /**
@@ -303,6 +337,8 @@ export class GroupBackup {
    */
   async #withPreAndPostCommands<T>(pods: readonly PodSettings[], work: () => Promise<T>): Promise<T> {
     const { resticSlot, budget, postCommandBudget, signal, problems } = this.#context;
+    // A lock that a command takes must not be held while small jobs finish.
+    await resticSlot.acquire();
     const podsNeedingPostCommand: PodSettings[] = [];
     const runPreCommands = async () => {
       for (const pod of pods) {
@@ -355,7 +391,12 @@ export class GroupBackup {
     member.saved = { ...(await this.#runResticPass(member, "inconsistent")), consistency: "inconsistent" };
   }
 
-  async #runResticPass(member: Member, consistency: Consistency, signal?: AbortSignal): Promise<BackupSummary> {
+  async #runResticPass(
+    member: Member,
+    consistency: Consistency,
+    signal?: AbortSignal,
+    beforeReading?: () => Promise<void>,
+  ): Promise<BackupSummary> {
     const { repository, parentSnapshots, report, resticSlot } = this.#context;
     const { pool, nodeName: node } = this.#effects;
     const { job, snapshottableVolume, excludes = [] } = member;
@@ -368,6 +409,7 @@ export class GroupBackup {
         {
           tags: this.#context.tagsOf(label),
           parentId,
+          beforeReading,
           excludes: [...job.excludes, ...excludes, ...(job.kind === "path" ? standardExcludes : [])],
           onProgress: (progress) => report({ subject, ...progress }),
           ...(signal === undefined ? {} : { signal }),

@@ -52,10 +52,15 @@ export interface ResticRepository {
    * size of the files that were saved last. This estimate must not decide whether data is saved. Never throws.
    */
   looksUnchanged?(directory: string, parent: { readonly time: string; readonly totalBytes: number }): Promise<boolean>;
+  /**
+   * How many backups of directories that look unchanged can run at once, within the memory limit of one command and
+   * the memory that is free. Never throws.
+   */
+  smallBackupLimit?(): Promise<number>;
   /** Removes the locks of processes that no longer run. */
   unlock(): Promise<void>;
   /** Backs up a directory or a single file. Throws the code "NotFound" if it does not exist. */
-  backUpDirectory(directory: string, options: BackupOptions): Promise<BackupSummary>;
+  backUpDirectory(directory: string, options: DirectoryBackupOptions): Promise<BackupSummary>;
   /** Backs up a stream as one file. If `content` throws, no snapshot is created. */
   backUpStream(fileName: string, content: AsyncIterable<Uint8Array>, options: BackupOptions): Promise<BackupSummary>;
   forget(snapshotIds: readonly string[]): Promise<void>;
@@ -110,6 +115,14 @@ export interface BackupOptions {
   /** Aborts only this command, unlike the signal given to `Restic.open`. */
   readonly signal?: AbortSignal;
   readonly onProgress?: (progress: TransferProgress) => void;
+}
+
+export interface DirectoryBackupOptions extends BackupOptions {
+  /**
+   * Called once the repository is open and locked. Nothing in the directory is read until it resolves. If it rejects,
+   * no snapshot is created.
+   */
+  readonly beforeReading?: (() => Promise<void>) | undefined;
 }
 
 export interface BackupSummary {

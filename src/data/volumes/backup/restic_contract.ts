@@ -73,6 +73,21 @@ export function resticContract(getImplementation: () => ResticUnderTest): void {
     expect(await openRepository().snapshots()).toEqual([snapshot]);
   }
 
+  async function waitsBeforeReading(): Promise<void> {
+    const { directory, write } = getImplementation();
+    const backUp = (beforeReading: () => Promise<void>) =>
+      openRepository().backUpDirectory(`${directory}/late`, { tags: ["late"], beforeReading });
+    await write(`${directory}/late/first`, "1");
+    await expect(backUp(() => Promise.reject(new Error("not frozen")))).rejects.toThrow("not frozen");
+    expect(await openRepository().snapshots(["late"])).toEqual([]);
+    const { totalBytes } = await backUp(async () => {
+      // A restic that did not wait would finish before this other command.
+      await openRepository().snapshots();
+      await write(`${directory}/late/second`, "22");
+    });
+    expect(totalBytes).toBe(3);
+  }
+
   test("saves a directory without its excluded files, and restores it", savesAndRestores, timeoutMs);
   test("lists and restores one path", readsOnePath, timeoutMs);
   test(
@@ -80,4 +95,5 @@ export function resticContract(getImplementation: () => ResticUnderTest): void {
     savesStreamsAndForgets,
     timeoutMs,
   );
+  test("reads nothing until it may, and saves nothing if it may not", waitsBeforeReading, timeoutMs);
 }

@@ -190,6 +190,7 @@ class TestCluster {
   }
 
   unchangedDirectories: string[] = [];
+  smallBackupLimit = 1;
   totalBytes = 10;
   readonly images = new Map<string, ObservedImage>();
 
@@ -201,6 +202,7 @@ class TestCluster {
     ...{ restore: failIfCalled, ls: failIfCalled, dump: failIfCalled, sizeBytes: failIfCalled, init: failIfCalled },
     unlock: async () => {},
     looksUnchanged: async (directory) => this.unchangedDirectories.includes(directory),
+    smallBackupLimit: async () => this.smallBackupLimit,
     prune: async () => void this.steps.push("prune"),
     snapshots: async () => this.snapshots,
     forget: async (ids) => {
@@ -212,8 +214,11 @@ class TestCluster {
     },
     backUpDirectory: async (directory, options) => {
       const consistency = options.tags.find((tag) => tag.startsWith("consistency="))?.split("=")[1] ?? "";
-      this.steps.push(`${consistency} ${directory}`);
-      await this.#countAsResticRun(() => this.onResticPass(consistency));
+      await this.#countAsResticRun(async () => {
+        await options.beforeReading?.();
+        this.steps.push(`${consistency} ${directory}`);
+        await this.onResticPass(consistency);
+      });
       options.signal?.throwIfAborted();
       return this.#store(options);
     },
@@ -398,6 +403,25 @@ for (const [what, totalBytes, limit] of [
     await cluster.backUp();
     expect(cluster.steps[0]).toBe("inconsistent /data/data");
   });
+
+scenario("saves a limited number of unchanged groups at once, and any other group alone", async (cluster) => {
+  const names = ["a", "b", "c", "changed", "d", "e"];
+  for (const namespace of names) {
+    await cluster.addVolume(namespace, { namespace });
+    await cluster.addPod([namespace], {}, { namespace });
+  }
+  await cluster.backUp();
+  cluster.unchangedDirectories = names.filter((name) => name !== "changed").map((name) => `/data/${name}`);
+  cluster.smallBackupLimit = 2;
+  cluster.steps.length = 0;
+  cluster.onResticPass = () => new Promise((resolve) => setTimeout(resolve, 20));
+  const { items } = await cluster.backUp();
+  expect(items.map(({ saved, gap }) => gap ?? saved?.consistency)).toEqual(names.map(() => "frozen"));
+  expect(cluster.maxConcurrentResticRuns).toBe(2);
+  expect(cluster.steps.join(", ")).toContain(
+    "thaw, inconsistent /data/changed, freeze, frozen /data/changed, thaw, freeze, frozen /data/d",
+  );
+});
 
 scenario("thaws the pods at the freeze limit, and does not count that backup as good", async (cluster) => {
   await cluster.addVolume("data");
