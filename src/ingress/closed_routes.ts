@@ -80,7 +80,8 @@ export async function findClosedRoutes(
     service: (namespace, name) =>
       services.find(({ metadata }) => metadata.namespace === namespace && metadata.name === name),
     slices: () => [],
-    secret: (namespace, name) => secrets.get(namespace, name),
+    // Every domain has a certificate, and its absence closes no route.
+    secret: (namespace, name, use) => (use === "certificate" ? undefined : secrets.get(namespace, name)),
     configMap: (namespace: string, name: string) => configMaps.get(namespace, name),
   } satisfies IngressObjects & { configMap: unknown };
   const owners = new HostOwners(ingressClaims(objects), namespaces);

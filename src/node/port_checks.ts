@@ -62,7 +62,8 @@ async function checkPorts(
 ): Promise<PortCheck[]> {
   const { podIP = "" } = pod.status;
   const readTable = (name: string) => options.kernelFiles.read(`/proc/${sandboxPid}/net/${name}`);
-  const ipv4Table = readTable("tcp");
+  // Reading a table scans the whole host's, even if it is empty, as for a server that listens only on [::].
+  const ipv4Table = /^TCP: inuse 0 /m.test(readTable("sockstat") ?? "") ? "" : readTable("tcp");
   const sockets = listeningSockets(ipv4Table ?? "");
   const isListening = (port: number) =>
     sockets.some((socket) => socket.port === port && (socket.address === "0.0.0.0" || socket.address === podIP));

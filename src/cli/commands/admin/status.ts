@@ -41,16 +41,18 @@ import { manifestCounts, readManifestsReports } from "../../status/manifests.ts"
 import { faultToleranceText, fullDisksText, readMembers, unreachableMembersText } from "../../status/members.ts";
 import { backupNoteLines, otherDataLines, otherDataReport } from "../../status/other_data.ts";
 import { readOwnApps } from "../../status/own_apps.ts";
+import { withSharedReads } from "../../status/shared_reads.ts";
 import { readSurvivalSection } from "../../status/survival.ts";
 import { updateLines } from "../../status/updates.ts";
 import { failoverLines, readVolumesReport, volumeLines, volumeProblemsOf } from "../../status/volumes.ts";
+import { readChecks } from "../../why/route_checks.ts";
 
 export function define(cli: Cli) {
   return statusCommand(cli, { isFresh: true });
 }
 
 /** The live view accepts earlier checks, so that the apps do not get a request at each redraw. */
-function statusCommand(cli: Cli, checkOptions: { readonly isFresh: boolean }) {
+function statusCommand(baseCli: Cli, checkOptions: { readonly isFresh: boolean }) {
   return new Command()
     .description(
       "Show the health of the cluster: API, quorum, nodes, apps, sources, disks, backups, volumes and alerts",
@@ -66,15 +68,16 @@ function statusCommand(cli: Cli, checkOptions: { readonly isFresh: boolean }) {
         const { watchStatus } = await import("../../status/live_view.ts");
         const runOnce = (capturingCli: Cli): Promise<unknown> =>
           statusCommand(capturingCli, { isFresh: false }).parseAsync([], { from: "user" });
-        await watchStatus(cli, runOnce);
+        await watchStatus(baseCli, runOnce);
         return;
       }
-      const localAgent = await inspectAgentIfNoKubeconfig(cli);
+      const localAgent = await inspectAgentIfNoKubeconfig(baseCli);
       if (localAgent !== undefined) {
-        await cli.print(alignTabs(localAgentLines(localAgent).join("\n"), kubectlDescribeTabStops));
+        await baseCli.print(alignTabs(localAgentLines(localAgent).join("\n"), kubectlDescribeTabStops));
         if (localAgent.ready?.status !== "True") throw new ExitError(1);
         return;
       }
+      const cli = await withSharedReads(baseCli);
       const { api } = await cli.session();
       const response = await api.json({ method: "GET", path: "/version" });
       const version = isRecord(response) ? String(response.gitVersion) : "unknown";
@@ -144,6 +147,8 @@ function statusCommand(cli: Cli, checkOptions: { readonly isFresh: boolean }) {
         );
         return printReport(false);
       }
+      // The nodes take longest, so they check the apps while the objects are read. `readApps` gets the same responses.
+      readChecks(api, undefined, checkOptions).catch(() => undefined);
       const objects = await Promise.all([
         readList(api, nodeKind, undefined),
         readList(api, podKind, undefined),
@@ -168,9 +173,17 @@ function statusCommand(cli: Cli, checkOptions: { readonly isFresh: boolean }) {
         report.error = objects.message;
         return printReport(false);
       }
-      const backupObjects = await readBackupObjects(clientOf(api));
-      const { namespaces } = backupObjects;
       const [nodes, allPods, services, deployments] = objects;
+      // Ignore errors, so that a user who may not read one of these still sees the other status lines.
+      const [backupObjects, records, backups, volumes, claims, alerts] = await Promise.all([
+        readBackupObjects(clientOf(api), { deployments }),
+        readList(api, configMapKind, undefined, { labelSelector: recordLabel }).catch(() => []),
+        findBackupState(api).catch(() => undefined),
+        readList(api, persistentVolumeKind, undefined).catch(() => []),
+        readList(api, persistentVolumeClaimKind, undefined).catch(() => []),
+        alertsLine(api).catch(() => undefined),
+      ]);
+      const { namespaces } = backupObjects;
       const pods = outsideForks(allPods, namespaces);
       const now = cli.env.clock.now();
       const nodeReports: object[] = [];
@@ -227,7 +240,7 @@ function statusCommand(cli: Cli, checkOptions: { readonly isFresh: boolean }) {
         `Pods:\t${ready} ready, ${completed} completed, ${notReady} not ready`,
         `Workloads:\t${pluralize(outsideForks(deployments, namespaces).length, "deployment")}, ${pluralize(outsideForks(services, namespaces).length, "service")}`,
       );
-      const [apps, diskFindings, sources, survival] = await Promise.all([
+      const [apps, diskFindings, sources, survival, manifestsReports, nodeStorage] = await Promise.all([
         // "Closed routes" are the routes that the ingress proxy refuses to serve.
         readClosedRoutes(cli).then((closedRoutes) =>
           readApps(cli, { pods, services, closedRoutes, namespaces }, checkOptions),
@@ -235,6 +248,8 @@ function statusCommand(cli: Cli, checkOptions: { readonly isFresh: boolean }) {
         readDiskFindings(cli),
         listSourcesOrEmpty(cli),
         nodes.length > 1 ? readSurvivalSection(api, checkOptions.isFresh) : undefined,
+        readManifestsReports(api, membership?.members),
+        readNodeStorage(cli, nodes, volumes),
       ]);
       if (apps instanceof StatusError) {
         lines.push(`Apps:\tcannot be checked: ${apps.message}`);
@@ -248,7 +263,6 @@ function statusCommand(cli: Cli, checkOptions: { readonly isFresh: boolean }) {
       }
       lines.push(...(survival?.lines ?? []));
       Object.assign(report, survival?.report);
-      const records = await readList(api, configMapKind, undefined, { labelSelector: recordLabel }).catch(() => []);
       const rollbacks = releaseFindings(records, namespaces, now);
       areAppsUp = areAppsUp && !rollbacks.some(({ severity }) => severity === "high");
       const updates = updateReports(namespaces ?? [], records, now);
@@ -262,7 +276,6 @@ function statusCommand(cli: Cli, checkOptions: { readonly isFresh: boolean }) {
         lines.push(`Git sources:\t${sourceCounts(sources)}`, ...findingLines(findings));
         report.sourceProblems = findings;
       }
-      const manifestsReports = await readManifestsReports(api, membership?.members);
       if (manifestsReports.length > 0) {
         const findings = manifestFindings(manifestsReports);
         lines.push(`Manifests:\t${manifestsReports.map(manifestCounts).join("; ")}`, ...findingLines(findings));
@@ -274,7 +287,6 @@ function statusCommand(cli: Cli, checkOptions: { readonly isFresh: boolean }) {
       lines.push(...findingLines(imageProblems), ...findingLines(diskFindings));
       report.diskProblems = diskFindings;
       isClusterHealthy = isClusterHealthy && !diskFindings.some(({ severity }) => severity === "high");
-      const backups = await findBackupState(api).catch(() => undefined);
       const backupsProblem = backups && backupProblem(backups, now);
       if (backups !== undefined) {
         report.backups = {
@@ -294,11 +306,6 @@ function statusCommand(cli: Cli, checkOptions: { readonly isFresh: boolean }) {
       lines.push(...drills.lines, ...findingLines(drillProblems));
       if (drills.json.length > 0) Object.assign(report, { drills: drills.json, drillProblems });
       isClusterHealthy = isClusterHealthy && !drillProblems.some(({ severity }) => severity === "high");
-      // Ignore errors, so that a user without permission to list volumes still sees the other status lines.
-      const [volumes, claims] = await Promise.all([
-        readList(api, persistentVolumeKind, undefined).catch(() => []),
-        readList(api, persistentVolumeClaimKind, undefined).catch(() => []),
-      ]);
       const reportInput = {
         nowMs: now,
         servers: membership,
@@ -308,7 +315,7 @@ function statusCommand(cli: Cli, checkOptions: { readonly isFresh: boolean }) {
         claims: outsideForks(claims, namespaces),
         backups: backups && { problem: backupsProblem, state: backups },
         backupObjects,
-        nodeStorage: await readNodeStorage(cli, nodes, volumes),
+        nodeStorage,
       };
       const volumesReport = await readVolumesReport(cli, reportInput);
       // "Other data" is the backed-up data that is not in a volume, such as bind mounts.
@@ -317,7 +324,6 @@ function statusCommand(cli: Cli, checkOptions: { readonly isFresh: boolean }) {
       lines.push(...volumeLines(volumesReport, otherDataLines(otherData)), ...backupNoteLines(otherData));
       lines.push(...failoverLines(reportInput));
       isClusterHealthy = isClusterHealthy && !volumesReport.volumeProblems.some(({ severity }) => severity === "high");
-      const alerts = await alertsLine(api).catch(() => undefined);
       if (alerts !== undefined) {
         isClusterHealthy = isClusterHealthy && alerts.isHealthy;
         report.alerts = { healthy: alerts.isHealthy, message: alerts.text };
