@@ -1,6 +1,6 @@
 /**
- * Runs the control plane on Deno, without kubelet, proxy or Docker. It must retain data across a restart, serve kubectl
- * over HTTP/2 and etcdctl over gRPC, and exit with code 0 on SIGTERM.
+ * Runs a node on Deno. It must retain data across a restart, serve kubectl over HTTP/2 and etcdctl over gRPC, run a pod,
+ * and exit with code 0 on SIGTERM.
  */
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import { type ChildProcess, spawn } from "node:child_process";
@@ -9,13 +9,14 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { freePort } from "../../src/env/real/real.test_support.ts";
-import { capture, eventually, must } from "./support/command.ts";
-import { root, stockKubectl } from "./support/node_under_test.ts";
+import { capture, eventually, must, noDiskEviction } from "./support/command.ts";
+import { executable, root, stockKubectl } from "./support/node_under_test.ts";
 
 setDefaultTimeout(120_000);
 
 const deno = join(root, "node_modules", "@deno", `linux-${process.arch}-glibc`, "deno");
 let directory: string;
+let dataDir: string;
 let port: number;
 let etcdPort: number;
 let node: ChildProcess | undefined;
@@ -24,6 +25,7 @@ let output = "";
 beforeAll(async () => {
   if (!existsSync(deno)) throw new Error(`Cannot find ${deno}: run npm ci first`);
   directory = await mkdtemp(join(tmpdir(), "wherry-deno-"));
+  dataDir = join(directory, "data");
   port = await freePort();
   etcdPort = await freePort();
 });
@@ -37,9 +39,9 @@ afterAll(async () => {
  * Runs `deno task start` until it prints the ready line. The tasks start Deno through `env`, because `deno task` would
  * otherwise run the native executable in node_modules/.bin as JavaScript.
  */
-async function start(): Promise<void> {
+async function start({ runsPods = false } = {}): Promise<void> {
   output = "";
-  const flags = ["--data-dir", join(directory, "data"), "--https-listen-port", String(port), "--node-name", "boat"];
+  const flags = ["--data-dir", dataDir, "--https-listen-port", String(port), "--node-name", "boat"];
   // Nothing connects to this node IP, because the kubeconfig uses 127.0.0.1.
   const controlPlaneFlags = [
     "--bind-address",
@@ -51,7 +53,7 @@ async function start(): Promise<void> {
     "--etcd-port",
     String(etcdPort),
   ];
-  const child = spawn(deno, ["task", "start", ...flags, ...controlPlaneFlags], {
+  const child = spawn(deno, ["task", "start", ...flags, ...(runsPods ? noDiskEviction : controlPlaneFlags)], {
     cwd: root,
     stdio: ["ignore", "pipe", "pipe"],
   });
@@ -65,7 +67,7 @@ async function start(): Promise<void> {
     "the ready line of a node on Deno",
     () => {
       if (child.exitCode !== null) throw new Error(`the node exited with ${child.exitCode}: ${output}`);
-      return output.includes(`ready https://192.0.2.7:${port} node=boat`);
+      return output.includes(`:${port} node=boat`);
     },
     60_000,
   );
@@ -80,7 +82,7 @@ async function stop(): Promise<number | null> {
 }
 
 function environment(): Record<string, string> {
-  return { KUBECONFIG: join(directory, "data", "kubeconfig.yaml") };
+  return { KUBECONFIG: join(dataDir, "kubeconfig.yaml") };
 }
 
 async function kubectl(...args: string[]): Promise<string> {
@@ -136,7 +138,7 @@ test("a watch, a rejected exec and the CLI work on Deno", async () => {
 
 test("etcdctl's put, get, watch and lease work on Deno, as does the JSON gateway over HTTP/1.1", async () => {
   await start();
-  const file = (name: string) => join(directory, "data", "pki", "etcd", name);
+  const file = (name: string) => join(dataDir, "pki", "etcd", name);
   const endpoint = `https://127.0.0.1:${etcdPort}`;
   await eventually("the client's certificate", () => existsSync(file("client.crt")));
   const credentials = ["--cacert", file("ca.crt"), "--cert", file("client.crt"), "--key", file("client.key")];
@@ -186,4 +188,30 @@ test("etcdctl's put, get, watch and lease work on Deno, as does the JSON gateway
   );
   expect(withoutCertificate.code).not.toBe(0);
   expect(await stop()).toBe(0);
+});
+
+test("a pod runs on Deno, answers through its Service, and has logs and exec after a restart", async () => {
+  dataDir = join(directory, "with-pods");
+  try {
+    await start({ runsPods: true });
+    await eventually("the pod's creation", () => kubectl("run", "web", "--image=nginx:1.27", "--port=80"));
+    await kubectl("expose", "pod", "web");
+    await kubectl("wait", "--for=condition=Ready", "pod/web", "--timeout=60s");
+    const address = await kubectl("get", "service", "web", "-o", "jsonpath={.spec.clusterIP}");
+    await eventually(
+      "the Service",
+      async () => (await capture("curl", ["-fsS", "-m", "2", "--noproxy", "*", address])).code === 0,
+    );
+    expect(await stop()).toBe(0);
+    expect(output).not.toContain("ERROR");
+
+    await start({ runsPods: true });
+    await eventually("the pod's log", async () => (await kubectl("logs", "web")).includes("start worker process"));
+    expect(await kubectl("exec", "web", "--", "nginx", "-t")).toBe("");
+    expect(await stop()).toBe(0);
+    expect(output).not.toContain("ERROR");
+  } finally {
+    if (node?.exitCode === null) await stop();
+    await must(executable, ["uninstall", "--yes", "--data-dir", dataDir], { timeoutMs: 120_000 });
+  }
 });

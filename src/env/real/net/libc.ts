@@ -18,6 +18,8 @@ export interface Libc {
   ): number;
   if_nametoindex(name: Uint8Array): number;
   close(fd: number): number;
+  /** Only for requests without an argument. */
+  ioctl(fd: number, request: number): number;
   getxattr(path: Uint8Array, name: Uint8Array, value: Uint8Array, length: number): number;
   setxattr(path: Uint8Array, name: Uint8Array, value: Uint8Array, length: number, flags: number): number;
 }
@@ -31,6 +33,7 @@ const signatures: Readonly<Record<keyof Libc, string>> = {
   recvfrom: "ipnipp",
   if_nametoindex: "p",
   close: "i",
+  ioctl: "in",
   getxattr: "pppn",
   setxattr: "pppni",
 };
