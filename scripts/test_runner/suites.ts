@@ -1,4 +1,4 @@
-/** Decides which part runs each test file. The aim for CI's parts is 35 minutes on two cores. */
+/** Decides which part runs each test file. */
 import type { Part } from "./options.ts";
 import type { TestFile } from "./test_files.ts";
 
