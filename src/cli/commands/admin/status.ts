@@ -147,8 +147,8 @@ function statusCommand(baseCli: Cli, checkOptions: { readonly isFresh: boolean }
         );
         return printReport(false);
       }
-      // The nodes take longest, so they check the apps while the objects are read. `readApps` gets the same responses.
-      readChecks(api, undefined, checkOptions).catch(() => undefined);
+      // The nodes take longest, so they are asked first. The calls below get the same responses.
+      void Promise.allSettled([readChecks(api, undefined, checkOptions), readDiskFindings(cli)]);
       const objects = await Promise.all([
         readList(api, nodeKind, undefined),
         readList(api, podKind, undefined),
