@@ -1,6 +1,6 @@
 /**
- * Runs a node on Deno. It must retain data across a restart, serve kubectl over HTTP/2 and etcdctl over gRPC, run a pod,
- * and exit with code 0 on SIGTERM.
+ * Runs a node on Deno. It must retain data across a restart, serve kubectl over HTTP/2 and etcdctl over gRPC, run a
+ * pod, and exit with code 0 on SIGTERM.
  */
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import { type ChildProcess, spawn } from "node:child_process";

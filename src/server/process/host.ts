@@ -219,14 +219,7 @@ export async function lockNetwork(dataDir: string, name = networkLockSocket): Pr
   }
   // The lock alone must not keep the process alive.
   server.unref();
-  if ("Deno" in globalThis) await closeAllOnExec();
   return () => new Promise((resolve) => server.close(() => resolve()));
-}
-
-/** Deno lets children inherit a Unix socket. The proxy process would keep the lock, and no node could start again. */
-async function closeAllOnExec(): Promise<void> {
-  const libc = await (await import("../../env/real/net/libc.ts")).loadLibc();
-  for (const fd of (await readdir("/proc/self/fd")).map(Number)) if (fd > 2) libc.ioctl(fd, /* FIOCLEX */ 0x5451);
 }
 
 /**

@@ -166,6 +166,8 @@ export async function up(argv: readonly string[], version: string): Promise<numb
     // If both the kubelet and the proxy are disabled, the node does not touch the network and needs no lock.
     if (touchesNetwork) {
       unlockCallbacks.push(await lockNetwork(config.dataDir));
+      // On Deno, the proxy process would inherit the lock's socket, and no node could start again.
+      if ("Deno" in globalThis) await (await import("../../env/real/net/libc.ts")).closeAllOnExec();
       await enableFlowAccounting();
     }
   } catch (error) {

@@ -1,6 +1,7 @@
 /**
  * Bindings to the C library for features that Bun and Deno lack: packet sockets, raw sockets and extended attributes.
  */
+import { readdir } from "node:fs/promises";
 
 /** The C signatures, with byte arrays for pointers. A negative result means failure. */
 export interface Libc {
@@ -79,4 +80,10 @@ async function load(): Promise<Libc> {
       failures.push(error);
     }
   throw new AggregateError(failures, `Cannot load the C library; tried ${libcNames.join(", ")}`);
+}
+
+/** Keeps child processes from inheriting the files and sockets that are open now. */
+export async function closeAllOnExec(): Promise<void> {
+  const libc = await loadLibc();
+  for (const fd of (await readdir("/proc/self/fd")).map(Number)) if (fd > 2) libc.ioctl(fd, /* FIOCLEX */ 0x5451);
 }
