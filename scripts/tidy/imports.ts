@@ -34,7 +34,7 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
   alerts: ["diagnosis", "inventory", "kinds", "env"],
   builds: ["client", "node", "policy", "rpc", "kinds", "env"],
   compose: ["kinds"],
-  deploy: ["client", "builds", "compose", "diagnosis", "kinds", "env"],
+  deploy: ["client", "builds", "compose", "diagnosis", "inventory", "kinds", "env"],
   sources: ["builds", "client", "compose", "deploy", "diagnosis", "kinds", "env"],
   forks: ["backup", "client", "compose", "deploy", "inventory", "rpc", "volumes", "kinds", "env"],
   templates: ["client", "compose", "deploy", "sources", "kinds", "env"],

@@ -99,11 +99,11 @@ export async function settingsChangeOf(cli: Cli, parsedFlags: object): Promise<S
 }
 
 /** Throws if a value is malformed. */
-export function policyChangeOf(flags: object): PolicyChange {
+export function policyChangeOf(flags: object & Pick<PolicyChange, "allow">): PolicyChange {
   const change: PolicyChange = Object.fromEntries(givenValues(policyTable, flags));
   checkSizes(policyTable, change);
   checkPolicyValues(change);
-  return change;
+  return change.autoUpdate && flags.allow ? { ...change, allow: flags.allow } : change;
 }
 
 /** Throws if a value, a key of a map, or a list exceeds the limit of its stored form. */

@@ -74,7 +74,7 @@ export const registeredKeys: readonly Key[] = [
     ["wherry.io/backup-pre-command", "object", "Runs a command in the pod before its volumes are saved", ...commands],
     ["wherry.io/backup-post-command", "object", "Runs a command in the pod after its volumes are saved", ...commands],
     ["wherry.io/backup-dump-command", "object", "Runs a command in the pod, and saves its output", ...commands],
-    ["wherry.io/drill-command", "object", "Checks the restored data in a drill's fork", ...commands],
+    ["wherry.io/drill-command", "object", "Checks the data in a drill or a rehearsal", ...commands],
     ["wherry.io/drill-may-be-empty", "object", "Lets a drill pass although the pod's volumes have become empty", "true"],
     ["wherry.io/backup-container", "object", "Selects the container for those commands", "main"],
     ["wherry.io/backup-command-timeout", "object", "Sets their timeout, up to the administrator's limit", "1s", "24h"],

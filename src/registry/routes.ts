@@ -147,6 +147,7 @@ export const routes: readonly Route[] = [
 
     ["POST /wherry/v1/forks", "admins", createBackups, "Creates a fork of an app or a namespace, with its data"],
     ["POST /wherry/v1/drills", "admins", createBackups, "Runs restore drills"],
+    ["POST /wherry/v1/drills/check", "admins", createBackups, "Runs an app's check command in a rehearsal's fork"],
     ["GET /wherry/v1/backup", "admins", createBackups, "Downloads the store and the cluster's keys"],
     ["POST /wherry/v1/tokens", "admins", "`create` on `tokens.wherry`", "Creates a join token"],
     ["GET /wherry/v1/members", "admins", "`list` on `members.wherry`", "Lists the servers and witnesses"],

@@ -131,7 +131,7 @@ async function startComponents(config: Config, env: ServerEnv, lifecycle: Lifecy
         ...gitSources.routes,
         ...imageBuildRoutes(api, datastore, rpc, agents, config, env, lifecycle),
         forkRoute(api, env, lifecycle),
-        drills.route,
+        ...drills.routes,
         holdRoute({
           client: api.admin,
           authorizer: api.core.authorizer,

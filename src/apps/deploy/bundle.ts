@@ -30,6 +30,8 @@ export interface Bundle {
   readonly hasNewImages?: boolean | undefined;
   /** The containers that get another image under the tag that they had. */
   readonly withMovedTag?: readonly string[] | undefined;
+  /** The tags that the files build. Until a build has run, its services may name the tag instead of a built image. */
+  readonly builtTags?: readonly string[] | undefined;
   /** The namespace of the objects that do not specify one. */
   readonly namespace: string;
   /** The objects, in the order in which they are applied. */
@@ -159,6 +161,7 @@ export async function resolveBundle(
     declared,
     domain: readResult.domain?.host,
     isDockerfileApp: readResult.isDockerfileApp,
+    builtTags: readResult.builds?.map(({ image }) => image),
     fileNotes: [...notes, ...readResult.notes],
     notes: [],
   };

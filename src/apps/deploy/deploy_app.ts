@@ -67,7 +67,7 @@ export interface DeployResult extends ApplyResult {
 
 /** Throws, and changes no workload, if the plan is rejected, or a build or a rehearsal fails. */
 export async function deployApp(context: DeployContext, app: App): Promise<DeployResult> {
-  const policy = await resolvePolicy(context, app.bundle, app.policy);
+  const policy = await resolvePolicy(context, app.bundle, app.policy, app.options.only);
   const reviewed = await planFiles(context, app);
   await app.review?.(reviewed.preview);
   const built = await build(context, app, policy);
@@ -134,18 +134,20 @@ async function rehearseIfOn(
 ): Promise<{ readonly plan: ApprovedPlan; readonly undoCommand?: string | undefined }> {
   const { bundle, options } = plan;
   const id = deploymentIdOf(bundle);
-  const { rehearses, allowEgress, notes } =
-    !policy.rehearses && bundle.withMovedTag?.length ? await resolvePolicy(context, bundle, app.policy) : policy;
+  const { rehearses, notes, ...rehearsal } = bundle.withMovedTag?.length
+    ? await resolvePolicy(context, bundle, app.policy, options.only)
+    : policy;
   if (!rehearses || id === undefined) {
     if (notes.length === 0) return { plan };
     return { plan: await approvePlan(context, { ...bundle, notes: [...bundle.notes, ...notes] }, options) };
   }
-  const rehearsed = await rehearse(context, id, plan, allowEgress).catch(async (error: unknown) => {
+  const rehearsed = await rehearse(context, id, plan, rehearsal).catch(async (error: unknown) => {
     // The app is at fault, as after a failed build.
     if (error instanceof RehearsalError && error.failure !== undefined) await policy.save();
     throw error;
   });
-  if (rehearsed === undefined) return { plan };
+  if (rehearsed === undefined)
+    return { plan: rehearsal.isOptional ? await approvePlan(context, bundle, options) : plan };
   const { backup, backupOf, undoCommand, requireCurrent } = rehearsed;
   const onChecked = (checked: Preview) => requireCurrent().then(() => options.onChecked?.(checked));
   const release = options.release && { ...options.release, backup, backupOf };

@@ -5,9 +5,11 @@ import type { Authorizer } from "../../api/authorization.ts";
 import { readJson } from "../../api/http/wherry/json_body.ts";
 import { unattendedTimeoutMs } from "../../apps/deploy/trial/driver.ts";
 import type { RestClient } from "../../client/rest/api_connection.ts";
-import { anyObject } from "../../client/rest/object.ts";
+import { anyObject, readObject } from "../../client/rest/object.ts";
+import { workloadOfPod } from "../../cluster/inventory/workloads.ts";
 import { nextScheduledTime } from "../../control/workloads/cron_job/schedule_times.ts";
 import type { BackupSchedule } from "../../data/backup/schedule.ts";
+import { runCheckCommand } from "../../data/forks/drills/check_command.ts";
 import type { DrillContext } from "../../data/forks/drills/context.ts";
 import { drill, listDrillTargets } from "../../data/forks/drills/drill.ts";
 import type { DrillTarget } from "../../data/forks/drills/targets.ts";
@@ -16,10 +18,12 @@ import { findSchedule } from "../../data/volumes/backup/schedule_objects.ts";
 import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
 import { parseSchedule } from "../../kinds/batch/cron_schedule.ts";
+import { namespaceKind } from "../../kinds/core/namespace.ts";
+import { podKind } from "../../kinds/core/pod.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { KubeletLookup } from "../../wherry_api/node/kubelet_request_handler.ts";
 import { type DrillEvent, drillTitle, encodeDrill } from "../../wherry_api/storage/drills.ts";
-import { isFork } from "../../wherry_api/storage/fork.ts";
+import { forkOf, isFork } from "../../wherry_api/storage/fork.ts";
 import { egressProblem } from "../../wherry_api/storage/fork_egress.ts";
 import type { Caller } from "../api/caller_routes.ts";
 import { Destinations } from "../console/data/destinations.ts";
@@ -46,6 +50,9 @@ const DrillRequest = z.strictObject({
   allowEgress: z.array(z.string()).optional(),
   isDetached: z.boolean().optional(),
 });
+
+const ObjectName = z.string().regex(/^[a-z0-9][a-z0-9.-]{0,252}$/);
+const DataCheckRequest = z.strictObject({ fork: ObjectName, pod: ObjectName, timeoutMs: z.number().positive() });
 
 const retryMs = 10 * 60_000;
 
@@ -82,6 +89,25 @@ export class DrillService {
     if (!isDetached) return eventStream(request, env.clock, stopSignal, run);
     void run(() => undefined, stopSignal);
     return Response.json({}, { status: 202 });
+  }
+
+  async serveCheck(request: Request, { identity, api }: Caller): Promise<Response> {
+    const { env, authorizer, stopSignal } = this.#options;
+    requireAdministrator(authorizer, identity, "run check commands");
+    if (request.method !== "POST") throw new StatusError(405, "MethodNotAllowed", "use POST to run a check command");
+    const { fork, pod, timeoutMs } = await readJson(request, DataCheckRequest);
+    return eventStream<DrillEvent>(request, env.clock, stopSignal, async (send, signal) => {
+      const print = (text: string) => send({ type: "line", text });
+      try {
+        if (forkOf(await readObject(api, namespaceKind, undefined, fork))?.purpose !== "rehearsal")
+          throw new Error(`${fork} is not the fork of a rehearsal`);
+        const copy = workloadOfPod(await readObject(api, podKind, fork, pod));
+        const failure = await runCheckCommand({ ...this.#context(api, signal), print, timeoutMs }, copy, copy);
+        send({ type: "end", failure });
+      } catch (error) {
+        send({ type: "end", error: `its check command could not run: ${describeError(error)}` });
+      }
+    });
   }
 
   /** Drills one app at most, so that a changed schedule and a waiting user get their turn before the next. */

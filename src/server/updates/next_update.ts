@@ -1,6 +1,7 @@
 /** Chooses the app whose update is due, and gives that update the rights of an editor of the app. */
 
 import type { Authorizer } from "../../api/authorization.ts";
+import type { DeployEvent } from "../../apps/deploy/context.ts";
 import { withEventLoopYield } from "../../apps/deploy/route/event_loop.ts";
 import { updateApp } from "../../apps/deploy/updates/update_app.ts";
 import { resourcePath } from "../../client/rest/api_connection.ts";
@@ -63,7 +64,11 @@ export async function updateNextApp(options: UpdaterOptions, namespaces: readonl
       if (++tries > 100) throw new Error(`the RoleBinding ${bindingName} does not make it an editor of ${namespace}`);
   };
   const api = withEventLoopYield(clientAs(identity, { userAgent: bindingName, signal }), clock, signal);
-  const context = { api, clock, signal, manager: bindingName, report: () => {}, unattended: { forkApi, admit } };
+  const report = (event: DeployEvent) => {
+    if (event.type === "object" || event.isOutput) return;
+    log[event.type === "progress" ? "debug" : "info"]("an automatic update reports", { ...id, text: event.text });
+  };
+  const context = { api, clock, signal, manager: bindingName, report, unattended: { forkApi, admit } };
   try {
     const result = await updateApp(context, id);
     if (result !== "unchanged" && result !== "idle") log.info("an automatic update has ended", { ...id, result });

@@ -18,6 +18,8 @@ const AppUpdates = z.looseObject({
   allowEgress: z.optional(z.array(z.string())),
   /** A cron expression. Absent if the app is not updated automatically. */
   schedule: z.optional(z.string()),
+  /** The owner has accepted the hazard `data:no-undo` for as long as the schedule lasts. */
+  allowsNoUndo: z.optional(z.boolean()),
   /** The next check is at the first scheduled time after this one. All times are in RFC 3339. */
   dueAfter: z.optional(z.string()),
   /** When the registries last answered. */
@@ -25,6 +27,8 @@ const AppUpdates = z.looseObject({
   /** The tags about which that check asked no registry. */
   unchecked: z.optional(z.array(z.string())),
   updatedAt: z.optional(z.string()),
+  /** What that update would have told a user. */
+  notes: z.optional(z.array(z.string())),
   /** The IDs of the images that have been deployed or have failed. */
   tried: z.optional(z.array(z.string())),
   /** The update in progress, from the release `base`. */

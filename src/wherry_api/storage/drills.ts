@@ -91,4 +91,17 @@ export interface DrillRequest {
 export type DrillEvent =
   | { readonly type: "line"; readonly text: string }
   | { readonly type: "result"; readonly drill: Drill }
-  | { readonly type: "end"; readonly error?: string };
+  | { readonly type: "end"; readonly error?: string; readonly failure?: string | undefined };
+
+/** A pod annotation with a shell command or a JSON array. */
+export const checkCommandAnnotation = "wherry.io/drill-command";
+
+/** `POST` runs one pod's check command, and responds with `DrillEvent`s. The last has a `failure` unless it passed. */
+export const dataCheckPath = "/wherry/v1/drills/check";
+
+export interface DataCheckRequest {
+  /** The namespace of a rehearsal. */
+  readonly fork: string;
+  readonly pod: string;
+  readonly timeoutMs: number;
+}

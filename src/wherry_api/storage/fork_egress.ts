@@ -10,6 +10,14 @@ export interface EgressDestination {
   readonly port?: number;
 }
 
+/** Every message that suggests the flag uses these words. */
+export const egressAdvice =
+  "--allow-egress HOST, but never for a database: the copy has production's credentials, and would change its data";
+
+/** Takes the place of "production was not changed", which is known only of a copy that reaches nothing. */
+export const egressCaveat = (allowEgress: readonly string[]): string =>
+  `the copy could reach ${allowEgress.join(", ")}, and may have changed data there`;
+
 const syntax = "use an IPv4 address, a CIDR or a hostname, with an optional port, such as smtp.example.com:587";
 
 /** Parses `HOST[:PORT]`. The problem is a complete message. */

@@ -3,6 +3,7 @@ import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { findObject } from "../../../client/rest/object.ts";
 import { retryOnConflict } from "../../../client/retry_on_conflict.ts";
 import { namespaceKind } from "../../../kinds/core/namespace.ts";
+import { ingressKind } from "../../../kinds/networking/ingress.ts";
 import { childAbortController } from "../../../lib/abort.ts";
 import { forkAnnotation, forkOf } from "../../../wherry_api/storage/fork.ts";
 import type { CreatedFork, ForkEvent, ForkRequest } from "../../../wherry_api/storage/fork_api.ts";
@@ -10,6 +11,7 @@ import { objectName } from "../../compose/names.ts";
 import type { DeployContext } from "../context.ts";
 import { deleteFork, requestFork } from "../fork/client.ts";
 import type { DeploymentId } from "../record/record.ts";
+import type { StandIn } from "./plan.ts";
 
 export const forkNameFor = ({ name }: DeploymentId, nowMs: number): string =>
   `${objectName(name).slice(0, 30)}-rehearsal-${(Math.floor(nowMs) % 36 ** 5).toString(36)}`;
@@ -52,7 +54,8 @@ export async function withFork<T>(
     data,
     allowEgress: [...allowEgress],
   };
-  const stopListening = context.onInterrupt?.(() => [`${id.name} was not changed, and the server deletes the copy`]);
+  const outcome = allowEgress.length === 0 ? "changed" : "deployed";
+  const stopListening = context.onInterrupt?.(() => [`${id.name} was not ${outcome}, and the server deletes the copy`]);
   try {
     const fork = await requestFork(api, request, onEvent, connection.signal);
     for (const volume of fork.volumes)
@@ -66,6 +69,11 @@ export async function withFork<T>(
     if (uid !== undefined && !signal.aborted) await deleteFork(context, name, uid).catch(() => undefined);
     stopListening?.();
   }
+}
+
+export async function createStandIns({ api }: DeployContext, fork: string, standIns: readonly StandIn[]) {
+  for (const { ingress } of standIns)
+    await api.json({ method: "POST", path: resourcePath(ingressKind, fork), body: ingress });
 }
 
 function allowHosts({ api }: DeployContext, name: string, hosts: readonly string[]): Promise<unknown> {

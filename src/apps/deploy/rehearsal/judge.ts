@@ -2,11 +2,11 @@
 import type { DeployContext } from "../context.ts";
 import type { CheckedPlan } from "../dry_run.ts";
 import type { ObjectRef } from "../manifest.ts";
-import { type Answer, noBaseline, withHosts } from "../readiness/baseline.ts";
+import { type Answer, withHosts } from "../readiness/baseline.ts";
 import { startupGraceMs } from "../readiness/judge.ts";
 import type { DeploymentId } from "../record/record.ts";
 import type { Baseline } from "../releases/release.ts";
-import { judgeCopy } from "../trial/copy.ts";
+import { type CopyTrial, judgeCopy } from "../trial/copy.ts";
 import { observeBaseline } from "../trial/open.ts";
 import { readAppliedReleases } from "../trial/rollback.ts";
 import type { StandIn } from "./plan.ts";
@@ -29,9 +29,13 @@ export async function baselineForFork(
   return { ...rest, domains: Object.fromEntries([...required, ...working]), forbidsLogin: observed.forbidsLogin };
 }
 
-/** Returns the workloads that fail in the fork as it is, for example because they need the outside world. */
-export async function findFailing(context: DeployContext, objects: readonly ObjectRef[], timeoutMs: number) {
+/** Returns what fails in the fork as it is, for example because it needs the outside world. */
+export async function findFailing(
+  context: DeployContext,
+  copy: Pick<CopyTrial, "objects" | "changed" | "baseline">,
+  timeoutMs: number,
+) {
   const timing = { timeoutMs: Math.max(timeoutMs, 2 * startupGraceMs), servesForMs: 10_000 };
-  const { others } = await judgeCopy(context, { objects, changed: [], baseline: noBaseline, ...timing });
-  return others.flatMap(({ object, isFailing }) => (isFailing ? object : []));
+  const { own, others } = await judgeCopy(context, { ...copy, ...timing });
+  return [...own, ...others];
 }

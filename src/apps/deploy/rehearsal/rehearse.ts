@@ -1,16 +1,17 @@
 /** Tries a deploy on a fork of the app. See DESIGN.md. */
 
-import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { describeError } from "../../../env/log.ts";
 import { ingressKind } from "../../../kinds/networking/ingress.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import type { CreatedFork } from "../../../wherry_api/storage/fork_api.ts";
+import { egressAdvice, egressCaveat } from "../../../wherry_api/storage/fork_egress.ts";
 import { type ApplyBundleOptions, type ApprovedPlan, applyBundle } from "../apply.ts";
 import type { Bundle } from "../bundle.ts";
 import { type DeployContext, DeployError, HazardError } from "../context.ts";
 import type { CheckedPlan } from "../dry_run.ts";
 import { type Manifest, type ObjectRef, refOf } from "../manifest.ts";
+import { noBaseline } from "../readiness/baseline.ts";
 import type { DeploymentId } from "../record/record.ts";
 import { isTopLevelWorkload } from "../record/workloads.ts";
 import { type ReleaseContent, readContent } from "../releases/content.ts";
@@ -25,7 +26,8 @@ import { changedObjects } from "../trial/open.ts";
 import { readAppliedReleases } from "../trial/rollback.ts";
 import { failureText, includesRef } from "../trial/rules.ts";
 import { defaultTrialTimeoutMs } from "../trial/run.ts";
-import { forkNameFor, withFork } from "./fork.ts";
+import { checkData } from "./data_check.ts";
+import { createStandIns, forkNameFor, withFork } from "./fork.ts";
 import { baselineForFork, findFailing } from "./judge.ts";
 import {
   bundleForFork,
@@ -38,7 +40,7 @@ import {
 } from "./plan.ts";
 import { isRestorable, requireConsistentBackup, undoCommandOf, untriedVolumes } from "./undo.ts";
 
-/** The new version has failed in the fork, or no fork could be made. Production is unchanged. */
+/** The new version has failed in the fork, or no fork could be made. Nothing was deployed. */
 export class RehearsalError extends Error {
   override readonly name = "RehearsalError";
   /** Undefined if the new version was not tried. */
@@ -57,23 +59,33 @@ export interface Rehearsed extends Pick<Release, "backup" | "backupOf"> {
   requireCurrent(): Promise<void>;
 }
 
-interface Subject {
+export interface RehearsalPolicy {
+  readonly allowEgress: readonly string[];
+  /** The owner has permanently accepted that a deploy cannot be undone with its data. */
+  readonly allowsNoUndo: boolean;
+  /** Nobody has asked for this rehearsal, so only a fault of the new version stops the deploy. */
+  readonly isOptional: boolean;
+}
+
+interface Subject extends RehearsalPolicy {
   readonly id: DeploymentId;
   readonly bundle: Bundle;
   readonly options: ApplyBundleOptions;
   readonly checked: CheckedPlan;
-  readonly allowEgress: readonly string[];
 }
 
 const reportProgress = (context: DeployContext, text: string) =>
   context.report({ type: "progress", text, isRehearsal: true });
 
-/** Returns undefined if there is nothing to rehearse. Throws RehearsalError unless the new version serves. */
+const withDomains = (standIns: readonly StandIn[], text: string) =>
+  standIns.reduce((all, { host, domain }) => all.replaceAll(host, domain), text);
+
+/** Returns undefined if nothing was rehearsed. Throws RehearsalError unless the new version serves. */
 export async function rehearse(
   context: DeployContext,
   id: DeploymentId,
   checked: ApprovedPlan,
-  allowEgress: readonly string[],
+  policy: RehearsalPolicy,
 ): Promise<Rehearsed | undefined> {
   const { bundle, options, observed } = checked;
   const say = (text: string) => reportProgress(context, text);
@@ -84,16 +96,19 @@ export async function rehearse(
   if (observed.record === undefined || !(isDeployed || (isStateful && observed.record.services.length > 0)))
     return void (await say(`${id.name} is new, so there is nothing to rehearse on. Its next deploy is rehearsed`));
   const [current] = await readAppliedReleases(context, id);
-  const subject = { id, bundle, options, checked, allowEgress };
+  const subject = { ...policy, id, bundle, options, checked };
   if (await isSameVersion(context, subject, current)) return undefined;
-  const fork = await tryOnFork(context, subject, isStateful).catch((error: unknown) => {
+  const unchanged = policy.allowEgress.length === 0 ? "nothing was changed" : "nothing was deployed";
+  const fork = await tryOnFork(context, subject, isStateful).catch(async (error: unknown) => {
     context.signal?.throwIfAborted();
-    if (error instanceof RehearsalError || error instanceof HazardError) throw error;
-    const text = `nothing was changed, because ${id.name} cannot be rehearsed: ${describeError(error)}`;
-    throw new RehearsalError(
-      context.unattended ? text : `${text}\nTo deploy without a rehearsal this once, use --skip-rehearsal`,
-    );
+    if (error instanceof RehearsalError || (error instanceof HazardError && !policy.isOptional)) throw error;
+    const cause = `${id.name} cannot be rehearsed: ${describeError(error)}`;
+    if (policy.isOptional)
+      return void (await context.report({ type: "note", text: `the new image is deployed untried, because ${cause}` }));
+    const hint = context.unattended ? "" : "\nTo deploy without a rehearsal this once, use --skip-rehearsal";
+    throw new RehearsalError(`${unchanged}, because ${cause}${hint}`);
   });
+  if (fork === undefined) return undefined;
   const { backup } = fork;
   const canUndo =
     backup !== undefined &&
@@ -108,7 +123,7 @@ export async function rehearse(
     ...(backup !== undefined && { backup, backupOf: current?.number }),
     async requireCurrent() {
       if ((await readAppliedReleases(context, id))[0]?.number !== current?.number)
-        throw new DeployError(`nothing was changed, because ${id.name} was deployed during the rehearsal. Try again`);
+        throw new DeployError(`${unchanged}, because ${id.name} was deployed during the rehearsal. Try again`);
     },
   };
 }
@@ -135,26 +150,28 @@ async function tryOnFork(context: DeployContext, subject: Subject, isStateful: b
   if (obstacle !== undefined) throw new Error(obstacle);
   const name = forkNameFor(id, context.clock.now());
   const standIns = standInsFor(checked.observed, bundle, name);
-  const withDomains = (text: string) => standIns.reduce((all, { host, domain }) => all.replaceAll(host, domain), text);
   const forkContext: DeployContext = {
     ...{ api: context.api, clock: context.clock, signal: context.signal, onInterrupt: context.onInterrupt },
     unattended: context.unattended,
     ...(context.manager !== undefined && { manager: context.manager }),
     report: (event) =>
-      event.type === "progress" ? reportProgress(context, `  ${withDomains(event.text)}`) : undefined,
+      event.type === "progress" ? reportProgress(context, `  ${withDomains(standIns, event.text)}`) : undefined,
   };
   await reportProgress(context, `Rehearsing on a copy of ${id.name}, in the fork ${name}`);
   const request = { id, name, isStateful, allowEgress, hosts: standIns.map(({ host }) => host) };
   return withFork(forkContext, request, async (fork) => {
-    await requireConsistentBackup(context, fork, bundle, options.allow);
+    if (!subject.isOptional && !subject.allowsNoUndo)
+      await requireConsistentBackup(context, fork, bundle, options.allow);
     const failure = await deployAndJudge(forkContext, subject, name, standIns);
     if (failure === undefined) return fork;
-    const message = withDomains(failure.message);
-    const reach = allowEgress.length === 0 ? "nothing" : `only ${allowEgress.join(", ")}`;
+    const message = withDomains(standIns, failure.message);
     const lines = [
       `the rehearsal of ${id.name} has failed: ${message}`,
       ...failureDetails({ outcome: "failed", ...failure }),
-      `Production was not changed. The copy could reach ${reach} outside itself; if ${id.name} needs more to start, use --allow-egress HOST, or --skip-rehearsal to deploy it untried this once`,
+      allowEgress.length === 0
+        ? "Production was not changed, and the copy could reach nothing outside itself."
+        : `The new version was not deployed, but ${egressCaveat(allowEgress)}.`,
+      `If ${id.name} needs another host to start, use ${egressAdvice}. To deploy it untried this once, use --skip-rehearsal`,
     ];
     throw new RehearsalError(lines.join("\n"), { ...failure, message });
   });
@@ -163,7 +180,7 @@ async function tryOnFork(context: DeployContext, subject: Subject, isStateful: b
 /** Returns the failure, if there is one. */
 async function deployAndJudge(context: DeployContext, subject: Subject, fork: string, standIns: readonly StandIn[]) {
   const { options, checked } = subject;
-  const { hazards } = checked.preview;
+  const { changes, hazards } = checked.preview;
   const bundle = bundleForFork(subject.bundle, fork);
   const inFork = (ref: ObjectRef): ObjectRef => ({ ...ref, namespace: fork });
   const skipped = subject.bundle.manifests.filter((one) => options.only?.(one) === false).map(refOf);
@@ -176,21 +193,42 @@ async function deployAndJudge(context: DeployContext, subject: Subject, fork: st
   const workloads = bundle.manifests.filter(isTopLevelWorkload);
   const changedNames = changed.map(({ name }) => name);
   const independent = changed.length > 0 ? independentOf(changedNames, workloads).map(refOf) : [];
-  const failedBefore = independent.length > 0 ? await findFailing(context, workloads.map(refOf), timeoutMs) : [];
-  const isExcused = (object: ObjectRef) => includesRef(independent, object) && includesRef(failedBefore, object);
+  const baseline = await baselineForFork(context, subject.id, subject.bundle.manifests.map(refOf), standIns, checked);
+  const variables = { ...bundle.generated, ...bundle.definition?.settings.variables };
+  const routes = standIns.map(({ ingress }) =>
+    refOf({ kind: ingressKind, namespace: fork, name: ingress.metadata?.name ?? "" }),
+  );
+  // The stand-ins are those of the new version, so the running one is asked only if its routes are the same.
+  const asksBefore = subject.isOptional && !changed.some(({ kind }) => kind === "Ingress" || kind === "Service");
+  if (asksBefore) await createStandIns(context, fork, standIns);
+  const created = changes.flatMap(({ object, action }) => (action === "create" ? inFork(object) : []));
+  const running = workloads.map(refOf).filter((one) => !includesRef(created, one));
+  const before = subject.isOptional
+    ? {
+        objects: [...running, ...(asksBefore ? routes : [])],
+        changed: running.filter((one) => includesRef(changed, one)),
+        baseline,
+      }
+    : { objects: running, changed: [], baseline: noBaseline };
+  const failedBefore =
+    subject.isOptional || independent.length > 0 ? await findFailing(context, before, timeoutMs) : [];
+  const failing = failedBefore.flatMap(({ object, isFailing }) => (isFailing ? object : []));
+  const isExcused = (object: ObjectRef) => includesRef(independent, object) && includesRef(failing, object);
+  const dataCheck = { fork, timeoutMs, variables, workloads: workloads.filter((one) => !isExcused(refOf(one))) };
+  if (subject.isOptional) {
+    const issue = failedBefore.find(({ object }) => !isExcused(object));
+    const text = issue ? withDomains(standIns, failureText(issue)) : (await checkData(context, dataCheck))?.message;
+    if (text !== undefined) throw new Error(`its running version fails in a copy too: ${text}`);
+  }
   await context.report({ type: "progress", text: "deploying the new version into the copy" });
   const { errors, isComplete, preview } = await applyBundle({ ...context, confirm, onInterrupt: undefined }, bundle, {
     ...{ only, prunes, refreshesServices, readyTimeoutMs: options.readyTimeoutMs },
     allow: hazards.map(({ id }) => id),
   });
-  for (const { ingress } of isComplete ? standIns : [])
-    await context.api.json({ method: "POST", path: resourcePath(ingressKind, fork), body: ingress });
+  if (isComplete && !asksBefore) await createStandIns(context, fork, standIns);
   const applied = preview.changes.flatMap(({ object, action }) => (/^(orphan|delete)$/.test(action) ? [] : object));
-  const routes = standIns.map(({ ingress }) =>
-    refOf({ kind: ingressKind, namespace: fork, name: ingress.metadata?.name ?? "" }),
-  );
   const { own, others, lostNode } = await judgeCopy(context, {
-    baseline: await baselineForFork(context, subject.id, subject.bundle.manifests.map(refOf), standIns, checked),
+    baseline,
     objects: [...applied, ...routes],
     // If only a tag or a ConfigMap has changed, any service may be affected.
     changed: changed.length > 0 ? changed : applied,
@@ -209,9 +247,8 @@ async function deployAndJudge(context: DeployContext, subject: Subject, fork: st
         type: "progress",
         text: `not judged, because it failed before the update too: ${failureText(other)}`,
       });
-    return undefined;
+    return checkData(context, dataCheck);
   }
-  const variables = { ...bundle.generated, ...bundle.definition?.settings.variables };
   // The hint would name the fork, which is about to be deleted.
   const applyError = errors[0]?.replace(/\. For details, run: .*/, "");
   const isUnchanged = isComplete && issue !== undefined && others.includes(issue);

@@ -34,7 +34,7 @@ export async function requireConsistentBackup(
     ...(untried.length > 0
       ? {
           message: `the backup lacks the ${untried.join(" and the ")}, so the newer image cannot be tried on that data, or be undone with it`,
-          remedy: "Include it in backups, or save it yourself and update by hand",
+          remedy: `Include it in backups, or accept that for every update with --auto-update SCHEDULE --allow ${noUndoHazardId}`,
         }
       : {
           message: `the ${names.join(" and the ")} changed while it was backed up, so this deploy could not be undone with its data`,

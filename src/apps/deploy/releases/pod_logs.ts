@@ -29,11 +29,17 @@ export async function* maskedLog(
   { variables = {}, ...parameters }: LogOptions,
   signal: AbortSignal,
 ): AsyncGenerator<string> {
-  const masker = SecretMasker.forLogs([...Object.values(variables), ...(await secretValuesOf(api, pod))]);
+  const mask = await logMaskOf(api, pod, variables);
   const path = `${resourcePath(podKind, pod.metadata?.namespace, pod.metadata?.name ?? "")}/log`;
   const stream = await api.stream({ method: "GET", path, query: query({ ...parameters, limitBytes }) }, signal);
-  for await (const line of readLines(stream))
-    yield masker
+  for await (const line of readLines(stream)) yield mask(line);
+}
+
+/** Returns the function that makes a line of the pod's output safe to show. */
+export async function logMaskOf(api: RestClient, pod: AnyObject, variables: Readonly<Record<string, string>>) {
+  const masker = SecretMasker.forLogs([...Object.values(variables), ...(await secretValuesOf(api, pod))]);
+  return (line: string) =>
+    masker
       .mask(stripVTControlCharacters(line))
       .replace(/\p{Cc}/gu, " ")
       .slice(0, maxLineLength);

@@ -52,6 +52,8 @@ export interface SavedBuild {
 export interface PolicyChange extends PolicySettings {
   /** Applies only to this deploy. */
   readonly skipRehearsal?: boolean | undefined;
+  /** The confirmed hazards. A schedule in the same change keeps `data:no-undo`. */
+  readonly allow?: readonly string[] | undefined;
 }
 
 export interface DeployRequest extends AppSettings, PolicyChange {

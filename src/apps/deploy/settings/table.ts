@@ -265,7 +265,7 @@ export const policyTable = {
   allowEgress: setting(z.array(z.string().max(300)).max(100), {
     flag: "--allow-egress",
     argument: "destination",
-    help: 'Let this and later rehearsals reach HOST[:PORT] or a range, or "" for none',
+    help: 'Let this and later rehearsals reach HOST[:PORT] or a range, or "" for none. Never name a database',
   }),
 };
 

@@ -8,11 +8,12 @@ export type Outcome =
   | { readonly type: "idle" }
   | { readonly type: "unchanged" }
   | { readonly type: "registry" | "skipped"; readonly text: string; readonly release: number | undefined }
-  | { readonly type: "updated"; readonly images: readonly NewImage[] }
+  | { readonly type: "updated"; readonly images: readonly NewImage[]; readonly notes: readonly string[] }
   | { readonly type: "failed"; readonly failure: Failure; readonly logLines: readonly string[] };
 
-const [maxTried, maxTextLength] = [50, 600];
-const clauseOf = (text: string) => text.replace(/^nothing was changed, because:?\s*/, "").slice(0, maxTextLength);
+const [maxTried, maxNotes, maxTextLength] = [50, 3, 600];
+const clauseOf = (text: string) =>
+  text.replace(/^nothing was (changed|deployed), because:?\s*/, "").slice(0, maxTextLength);
 
 /** `offered` are the images that the registries have in place of the app's. Undefined if they were not asked. */
 export function entryAfter(
@@ -35,8 +36,10 @@ export function entryAfter(
     case "idle":
     case "unchanged":
       return common;
-    case "updated":
-      return { ...common, updatedAt: at, tried: triedWith(outcome.images) };
+    case "updated": {
+      const notes = [...new Set(outcome.notes)].slice(0, maxNotes).map(clauseOf);
+      return { ...common, updatedAt: at, notes, tried: triedWith(outcome.images) };
+    }
     case "failed": {
       const { failure } = outcome;
       return { ...common, failure: { ...failure, text: clauseOf(failure.text) }, tried: triedWith(failure.images) };

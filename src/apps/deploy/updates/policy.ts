@@ -1,28 +1,31 @@
 /** How an app is updated: whether its deploys are rehearsed, and whether it follows its tags on a schedule. */
-import { type RestClient, resourcePath } from "../../../client/rest/api_connection.ts";
-import { findObject } from "../../../client/rest/object.ts";
+import type { RestClient } from "../../../client/rest/api_connection.ts";
+import type { AnyObject } from "../../../client/rest/object.ts";
 import { rfc3339 } from "../../../env/clock.ts";
 import { isEverDue, parseSchedule } from "../../../kinds/batch/cron_schedule.ts";
-import { secretKind } from "../../../kinds/core/secret.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import { egressProblem } from "../../../wherry_api/storage/fork_egress.ts";
-import { builtImagePrefix } from "../../builds/image_name.ts";
 import type { Bundle } from "../bundle.ts";
 import { type DeployContext, DeployError } from "../context.ts";
-import { findFork } from "../fork/find.ts";
 import { deploymentIdOf } from "../plan/comparison.ts";
+import type { PlanOptions } from "../plan/plan.ts";
 import { readMarks, updateMarks } from "../record/marks.ts";
 import type { DeploymentId } from "../record/record.ts";
 import { ignoreForbiddenOrNotFound, readRecord } from "../record/store.ts";
-import { writablePathsOf } from "../rehearsal/plan.ts";
+import { containersOf } from "../record/workloads.ts";
+import type { RehearsalPolicy } from "../rehearsal/rehearse.ts";
+import { noUndoHazardId } from "../rehearsal/undo.ts";
+import { readContent } from "../releases/content.ts";
 import type { PolicyChange } from "../route/protocol.ts";
+import { readAppliedReleases } from "../trial/rollback.ts";
+import { changesPulledImage, fixedVersionsText, isBuilt } from "./followed_images.ts";
+import { type UpdatedApp, whyNeverUpdated } from "./obstacles.ts";
 import { readUpdates, writeUpdates } from "./store.ts";
 
-export interface Policy {
+export interface Policy extends RehearsalPolicy {
   /** Whether this deploy is rehearsed. */
   readonly rehearses: boolean;
-  readonly allowEgress: readonly string[];
   /** What a preview says about it. */
   readonly notes: readonly string[];
   /** Stores the choices for every entry point. Does nothing if the app has no record. */
@@ -34,74 +37,109 @@ export async function resolvePolicy(
   context: DeployContext,
   bundle: Bundle,
   change: PolicyChange = {},
+  only?: PlanOptions["only"],
 ): Promise<Policy> {
   const id = deploymentIdOf(bundle);
-  if (id !== undefined) return resolveFor(context, id, bundle, change);
+  if (id !== undefined) return resolveFor(context, id, bundle, change, only);
   if (change.rehearse || change.autoUpdate || change.allowEgress?.length)
     throw new DeployError("manifests need a name to be rehearsed: give them one");
-  return { rehearses: false, allowEgress: [], notes: [], save: async () => {} };
+  return { rehearses: false, isOptional: false, allowEgress: [], allowsNoUndo: false, notes: [], save: async () => {} };
 }
 
 /** Changes the policy of a deployed app, without a deploy. */
 export const changePolicy = async (context: DeployContext, id: DeploymentId, change: PolicyChange): Promise<void> =>
-  (await resolveFor(context, id, { services: [] }, { ...change, skipRehearsal: true })).save();
+  (await resolveFor(context, id, undefined, { ...change, skipRehearsal: true })).save();
 
 const refusal = (cause: string) => new DeployError(`nothing was changed, because ${cause}`);
 
 async function resolveFor(
   context: DeployContext,
   id: DeploymentId,
-  { services, withMovedTag = [] }: Pick<Bundle, "services" | "withMovedTag">,
+  bundle: Bundle | undefined,
   change: PolicyChange,
+  only?: PlanOptions["only"],
 ): Promise<Policy> {
   const { api, clock, unattended } = context;
+  const { manifests = [], services = [], withMovedTag = [], builtTags } = bundle ?? {};
   const [{ rehearses: wasOn = false }, saved] = await Promise.all([readMarks(api, id), readUpdates(api, id)]);
   const { rehearse: isOn = wasOn, allowEgress = saved?.allowEgress ?? [], autoUpdate = saved?.schedule } = change;
   const schedule = autoUpdate === false ? undefined : autoUpdate;
+  const acceptsNoUndo = Boolean(change.autoUpdate && change.allow?.includes(noUndoHazardId));
+  const allowsNoUndo = schedule !== undefined && (acceptsNoUndo || saved?.allowsNoUndo === true);
   // An automatic update may have rejected the image.
   const isUpdate = schedule !== undefined && withMovedTag.length > 0;
-  const rehearses = (isOn || isUpdate || unattended !== undefined) && !change.skipRehearsal;
-  const [setsSchedule, setsEgress] = [schedule !== saved?.schedule, !equalJson(allowEgress, saved?.allowEgress ?? [])];
+  const isRequired = (isOn || isUpdate || unattended !== undefined) && !change.skipRehearsal;
+  const setsSchedule = schedule !== saved?.schedule || allowsNoUndo !== (saved?.allowsNoUndo ?? false);
+  const setsEgress = !equalJson(allowEgress, saved?.allowEgress ?? []);
   const forAdministrators = [
     setsSchedule && "only administrators can change automatic updates",
     setsEgress && "only administrators can change what a rehearsal may reach",
     isOn && !wasOn && "only administrators can turn on rehearsals: they back up the cluster, and create a namespace",
-    rehearses &&
+    isRequired &&
       `${isOn ? "deploys" : "newer images"} of ${id.name} are rehearsed, and only administrators can rehearse. Ask one to deploy it, or deploy it untried with --skip-rehearsal`,
   ].find(Boolean);
   if (forAdministrators && !unattended && !(await isAdministrator(api))) throw refusal(forAdministrators);
   checkPolicyValues(change);
   if (setsEgress && allowEgress.length > 0 && !isOn && schedule === undefined)
     throw refusal("--allow-egress applies only to a rehearsal: add --rehearse or --auto-update");
-  if (setsSchedule && schedule !== undefined) await requireUpdatable(api, id, services);
+  const isNewSchedule = setsSchedule && schedule !== undefined;
+  const objects =
+    isNewSchedule && !bundle ? await readReleasedObjects(context, id) : manifests.map(({ object }) => object);
+  const app = { services, objects, builtTags, allowsNoUndo };
+  const obstacle = isNewSchedule ? await whyNeverUpdated(api, id, app) : undefined;
+  if (obstacle !== undefined) throw refusal(obstacle);
+  const applied = manifests.filter((one) => only?.(one) !== false);
+  const isEdit =
+    !(isRequired || schedule === undefined || change.skipRehearsal) &&
+    changesPulledImage({ manifests: applied, builtTags }, await readAppliedReleases(context, id));
+  const isOptional = isEdit && (await isAdministrator(api));
+  const rehearses = isRequired || isOptional;
   const note = rehearses
     ? `changes to ${id.name} are tried on a copy first. To skip that once, use --skip-rehearsal`
     : isOn
       ? `this deploy of ${id.name} is not rehearsed. The next one is`
-      : `deploys of ${id.name} are no longer rehearsed`;
+      : isEdit
+        ? `the new image of ${id.name} is deployed untried, because only administrators can rehearse`
+        : `deploys of ${id.name} are no longer rehearsed`;
   const save = async () => {
     if (isOn !== wasOn) await updateMarks(api, id, { rehearses: isOn }).catch(ignoreForbiddenOrNotFound);
-    const record = setsSchedule || setsEgress ? await readRecord(api, id) : undefined;
-    if (record === undefined) return;
+    if (!(setsSchedule || setsEgress) || (await readRecord(api, id)) === undefined) return;
     const timing = { schedule, dueAfter: rfc3339(clock.now()), obstacle: undefined };
     // A rehearsal may have failed only for what it could not reach.
     const retry = { tried: undefined, ...(saved?.failure?.production === "unchanged" && { failure: undefined }) };
     await writeUpdates(api, id, {
       allowEgress: [...allowEgress],
+      allowsNoUndo: allowsNoUndo || undefined,
       ...(setsEgress && retry),
       ...(setsSchedule && timing),
     });
-    const built = record.services.filter(({ image, isRemoved }) => !isRemoved && image?.startsWith(builtImagePrefix));
-    if (setsSchedule) await context.report({ type: "note", text: scheduleNote(id, schedule, built) });
+    if (setsSchedule) await context.report({ type: "note", text: scheduleNote(id, schedule, app) });
   };
-  return { rehearses, allowEgress, notes: isOn || wasOn ? [note] : [], save };
+  return { rehearses, isOptional, allowEgress, allowsNoUndo, notes: isOn || wasOn || isEdit ? [note] : [], save };
 }
 
-function scheduleNote({ name }: DeploymentId, schedule: string | undefined, built: readonly { name: string }[]) {
+async function readReleasedObjects(context: DeployContext, id: DeploymentId): Promise<AnyObject[]> {
+  const [current] = await readAppliedReleases(context, id);
+  return (current && (await readContent(context.api, id, current.number)))?.objects ?? [];
+}
+
+function scheduleNote(
+  { name }: DeploymentId,
+  schedule: string | undefined,
+  { objects, builtTags, allowsNoUndo }: UpdatedApp,
+): string {
   if (schedule === undefined) return `${name} is no longer updated automatically`;
-  const note = `${name} is checked for newer images on the schedule "${schedule}", and each update is rehearsed`;
-  if (built.length === 0) return note;
-  return `${note}. Automatic updates build nothing, so they cannot update ${built.map((one) => one.name).join(", ")}: use wherry deploy --pull for that`;
+  const containers = objects.flatMap(containersOf);
+  const built = [...new Set(containers.flatMap((one) => (isBuilt(one.image ?? "", builtTags) ? one.name : [])))];
+  const fixed = fixedVersionsText(containers.flatMap(({ image = "" }) => (isBuilt(image, builtTags) ? [] : image)));
+  const sentences = [
+    `${name} is checked for newer images on the schedule "${schedule}", and each update is rehearsed`,
+    allowsNoUndo && "It is updated even if that cannot be undone with its data",
+    built.length > 0 &&
+      `Automatic updates build nothing, so they cannot update ${built.join(", ")}: use wherry deploy --pull for that`,
+    fixed && `Some images are ${fixed}. To follow a line of versions, use a shorter tag`,
+  ];
+  return sentences.filter(Boolean).join(". ");
 }
 
 /** Throws DeployError if a value is malformed. */
@@ -114,19 +152,6 @@ export function checkPolicyValues({ autoUpdate, allowEgress }: PolicyChange): vo
   if (problem)
     throw new DeployError(
       `--auto-update ${JSON.stringify(autoUpdate)} is not a valid schedule: ${problem}. Use a cron expression, such as "0 4 * * *" or @weekly`,
-    );
-}
-
-async function requireUpdatable(api: RestClient, id: DeploymentId, services: Bundle["services"]): Promise<void> {
-  if (id.type !== "compose")
-    throw refusal(`--auto-update needs a Compose file or a Dockerfile, and ${id.name} has manifests`);
-  if (await findFork(api, id.namespace)) throw refusal(`${id.namespace} is a fork, whose updates cannot be rehearsed`);
-  const mounts = [...services, ...((await readRecord(api, id))?.services ?? [])].flatMap((one) => one.mounts);
-  const hasData =
-    writablePathsOf(mounts).length > 0 || mounts.some(({ backing }) => ["claim", "imageVolume"].includes(backing.type));
-  if (hasData && (await findObject(api, resourcePath(secretKind, "kube-system", "wherry-backup"))) === undefined)
-    throw refusal(
-      `automatic updates are rehearsed on a backup of the data of ${id.name}, and the cluster has no backup destination. Set one with: wherry backup schedule @daily --to DIRECTORY`,
     );
 }
 

@@ -4,10 +4,11 @@ import { wherryCommand } from "../../../health/diagnosis/command_text.ts";
 import type { Finding } from "../../../health/diagnosis/finding.ts";
 import { ageOf } from "../../../lib/duration.ts";
 import { type AppUpdates, type UpdatedNamespace, updatesOf } from "../../../wherry_api/deploy/updates.ts";
-import { builtImagePrefix } from "../../builds/image_name.ts";
+import { egressAdvice, egressCaveat } from "../../../wherry_api/storage/fork_egress.ts";
 import { objectName } from "../../compose/names.ts";
 import { releasesKey, updateLogKey } from "../record/keys.ts";
 import { appliedReleases, parseReleases } from "../releases/release.ts";
+import { fixedVersionsText, isBuilt } from "./followed_images.ts";
 
 /** The ConfigMap of a deployment record. */
 interface RecordObject {
@@ -37,9 +38,7 @@ export function updateReports(
     if (schedule === undefined || data === undefined) return [];
     const releases = appliedReleases(parseReleases(data[releasesKey]));
     const [current] = releases;
-    const built = (current?.images ?? []).flatMap((one) =>
-      one.image.startsWith(builtImagePrefix) ? one.container : [],
-    );
+    const built = (current?.images ?? []).flatMap((one) => (isBuilt(one.image) ? one.container : []));
     const ago = (at: string) => `${ageOf(at, Math.max(nowMs, Date.parse(at)))} ago`;
     const isDown =
       failure?.production === "failed" && current?.number === failure.release && current.outcome !== "deployed";
@@ -49,11 +48,13 @@ export function updateReports(
     );
     const summary = [
       `${checkedAt ? `checked ${ago(checkedAt)}` : "not checked yet"}, ${updatedAt ? `updated ${ago(updatedAt)}` : "never updated"}`,
+      ...(current?.via === "auto-update" ? (entry.notes ?? []).map((note) => `note: ${note}`) : []),
       running && `updating ${tagsOf(running)}`,
       failure && (isDown || isUnpatched) && `an update of ${tagsOf(failure)} has failed`,
       obstacle?.kind === "registry" && `the last check failed: ${obstacle.text}`,
       built.length > 0 && `built, and therefore not updated: ${[...new Set(built)].join(", ")}`,
       unchecked.length > 0 && `not pulled from a registry, and therefore not updated: ${unchecked.join(", ")}`,
+      fixedVersionsText((current?.images ?? []).flatMap(({ image }) => (unchecked.includes(image) ? [] : image))),
     ];
     const hasOwnerActed = (since = 0) => releases.some(({ number, via }) => number > since && via !== "auto-update");
     const isOpen = failure?.production === "failed" ? isDown : isUnpatched;
@@ -82,19 +83,21 @@ const productionTexts = {
 };
 
 function failureFinding(entry: AppUpdates, failure: NonNullable<AppUpdates["failure"]>, log = ""): Finding {
-  const { namespace, app } = entry;
+  const { namespace, app, allowEgress = [] } = entry;
   const { production, text, undoCommand } = failure;
   const quote = log && `. Last log lines: ${log.slice(-800).replaceAll("\n", " | ")}`;
-  const hint =
-    production === "unchanged" ? ". If it needs an outside host to start, deploy with --allow-egress HOST" : "";
+  const hint = production === "unchanged" ? `. If it needs an outside host to start, deploy with ${egressAdvice}` : "";
+  // A change of the list forgets such a failure, so this is the list that the rehearsal had.
+  const where =
+    production === "unchanged" && allowEgress.length > 0
+      ? `its rehearsal, and was not deployed, but ${egressCaveat(allowEgress)}`
+      : productionTexts[production];
   const isDown = production === "failed";
   return {
     id: "UpdateFailed",
     about: `${namespace}/${app}`,
     severity: isDown ? "high" : "medium",
-    finding: oneLine(
-      `the update of ${app} to a newer ${tagsOf(failure)} failed ${productionTexts[production]}: ${text}${hint}${quote}`,
-    ),
+    finding: oneLine(`the update of ${app} to a newer ${tagsOf(failure)} failed ${where}: ${text}${hint}${quote}`),
     risk: isDown
       ? "the app may be down. Going back with its data loses every write since the update began"
       : "that image is not tried again, so the app lacks its fixes",

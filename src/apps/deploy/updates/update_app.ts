@@ -78,10 +78,16 @@ class Update {
   readonly #id: DeploymentId;
   readonly #owner: Owner;
   readonly #entry: AppUpdates;
+  readonly #notes: string[] = [];
   #running: Running | undefined;
 
   constructor(context: UpdateContext, id: DeploymentId, owner: Owner, entry: AppUpdates) {
-    this.#context = context;
+    const report: UpdateContext["report"] = (event) => {
+      // Earlier notes are about the check, which has `unchecked` for them.
+      if (event.type === "note" && this.#running) this.#notes.push(event.text);
+      return context.report(event);
+    };
+    this.#context = { ...context, report };
     this.#id = id;
     this.#owner = owner;
     this.#entry = entry;
@@ -189,11 +195,13 @@ class Update {
     const [current, ...earlier] = await this.#releases();
     if (current === undefined || !this.#isOwn(current)) return { type: "idle" };
     const works = current.outcome === "deployed";
-    if (works && !current.isAutomatic) return { type: "updated", images: this.#running?.images ?? [] };
+    const notes = [...(conclusion?.outcome === "deployed" ? conclusion.warnings : []), ...this.#notes];
+    if (works && !current.isAutomatic) return { type: "updated", images: this.#running?.images ?? [], notes };
     const message = [current, ...earlier].find(({ failure }) => failure)?.failure ?? "it was interrupted";
     const failure = conclusion?.outcome === "failed" ? conclusion : { message, logLines: [] };
     // An earlier leader knew more, but it would have skipped the update if the backup had been inconsistent.
-    const undo = this.#entry.running && current.backup ? { undoCommand: undoCommandOf(this.#id) } : {};
+    const isUndoable = this.#entry.running && current.backup && !this.#entry.allowsNoUndo;
+    const undo = isUndoable ? { undoCommand: undoCommandOf(this.#id) } : {};
     return this.#failed(works ? "rolledBack" : "failed", current, { ...failure, ...undo });
   }
 

@@ -12,6 +12,7 @@ import { rfc3339 } from "../../../env/clock.ts";
 import { ingressKind } from "../../../kinds/networking/ingress.ts";
 import { tlsModes } from "../../../wherry_api/networking/tls_annotation.ts";
 import { type CreatedFork, type ForkEvent, type ForkRequest, forkUser } from "../../../wherry_api/storage/fork_api.ts";
+import { egressAdvice } from "../../../wherry_api/storage/fork_egress.ts";
 import { parsePointInTime } from "../../backup/restore_source.ts";
 import type { Cli } from "../../cli.ts";
 import { ExitError, UsageError } from "../../errors.ts";
@@ -149,7 +150,7 @@ async function waitUntilStarted(cli: Cli, namespace: string, timeoutMs: number, 
   const waiting = [...new Set(own.map(({ object }) => object.name))];
   if (waiting.length > 0)
     await cli.warn(
-      `warning: not ready in the fork: ${waiting.join(", ")}. A service that needs the outside world needs --allow-egress. To see why: wherry why ${waiting[0]} -n ${namespace}`,
+      `warning: not ready in the fork: ${waiting.join(", ")}. A service that needs the outside world needs ${egressAdvice}. To see why: wherry why ${waiting[0]} -n ${namespace}`,
     );
 }
 

@@ -1,14 +1,12 @@
-/** Runs an app's own check, such as a query for yesterday's orders, in its fork. */
+/** Runs an app's own check, such as a query for yesterday's orders, in the fork of a drill or a rehearsal. */
 
 import type { Workload } from "../../../cluster/inventory/workloads.ts";
 import { abortAfter } from "../../../env/clock.ts";
 import { untilAborted } from "../../../lib/abort.ts";
 import { humanDuration } from "../../../lib/duration.ts";
+import { checkCommandAnnotation } from "../../../wherry_api/storage/drills.ts";
 import { parseCommandText, podAnnotations } from "../../volumes/backup/pod_settings.ts";
 import type { DrillContext } from "./context.ts";
-
-/** A pod annotation with a shell command or a JSON array. */
-export const checkCommandAnnotation = "wherry.io/drill-command";
 
 const maxOutputChars = 2000;
 
@@ -27,7 +25,6 @@ export async function runCheckCommand(
   const kubelet = kubelets(node);
   if (pod === undefined || kubelet === undefined) return `${subject} cannot run, because its service does not run`;
   const container = original.annotations[podAnnotations.container] ?? pod.spec.containers[0]?.name ?? "";
-  print(`running ${subject}`);
   const stream = await kubelet.exec({
     ...{ pod: { namespace, name: pod.metadata.name, uid: pod.metadata.uid }, container, command },
     ...{ stdin: false, stdout: true, stderr: true, tty: false },

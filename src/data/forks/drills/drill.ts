@@ -14,8 +14,16 @@ import { namespaceKind } from "../../../kinds/core/namespace.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { childAbortController } from "../../../lib/abort.ts";
 import { fieldOf } from "../../../lib/record.ts";
-import { type Drill, drillsAnnotation, drillsOf, drillTitle, encodeDrill } from "../../../wherry_api/storage/drills.ts";
+import {
+  checkCommandAnnotation,
+  type Drill,
+  drillsAnnotation,
+  drillsOf,
+  drillTitle,
+  encodeDrill,
+} from "../../../wherry_api/storage/drills.ts";
 import type { CreatedFork } from "../../../wherry_api/storage/fork_api.ts";
+import { egressAdvice } from "../../../wherry_api/storage/fork_egress.ts";
 import { parseBackupName } from "../../backup/names.ts";
 import type { BackedUpObject } from "../../backup/objects.ts";
 import { readInventoryInput } from "../../volumes/groups/read_inventory.ts";
@@ -26,7 +34,7 @@ import { keepForkAlive, leaseMs } from "../lease.ts";
 import { objectsOfApp, readLiveNamespace } from "../original.ts";
 import { chooseEarlierBackup, requireDestination } from "../source.ts";
 import { itemsOf } from "../volumes.ts";
-import { checkCommandAnnotation, runCheckCommand } from "./check_command.ts";
+import { runCheckCommand } from "./check_command.ts";
 import type { DrillContext } from "./context.ts";
 import { findMissingParts, type MissingPart } from "./read_back.ts";
 import { findLostData } from "./saved_data.ts";
@@ -139,7 +147,7 @@ async function judge(
   const lacking = [...missing, ...originals.filter(({ name }) => notStarted.includes(name)).flatMap(hostDevicesOf)];
   const lacksMount = (name: string) => lacking.some(({ workloads }) => workloads?.includes(name));
   if (outcome.result === "failed" && !(notStarted.length > 0 && notStarted.every(lacksMount))) {
-    context.print("note: a drill is isolated. If the app needs another host to start, add --allow-egress HOST");
+    context.print(`note: a drill is isolated. If the app needs another host to start, add ${egressAdvice}`);
     return { result: "failed", reason: [outcome.reason, ...lacking.map(({ text }) => text)].join("; ") };
   }
   const copies = workloadsOf(await readInventoryInput(context.client, fork));
@@ -147,6 +155,7 @@ async function judge(
     const copy = copies.find((one) => one.name === name);
     if (original?.annotations[checkCommandAnnotation] === undefined || copy === undefined || notStarted.includes(name))
       continue;
+    context.print(`running the check command of ${original.composeService?.service ?? name}`);
     const reason = await runCheckCommand(context, original, copy);
     if (reason !== undefined) return { result: "failed", reason };
   }

@@ -176,6 +176,111 @@ scenario("a service is not updated if the backup lacks its data", async (shop) =
   expect(await nextCheck(shop)).toMatch(/was skipped: .*the backup lacks the volume/);
   expect(await running(shop)).toBe("db 1, web 2");
   expect(await shop.mustRun("deploy --name shop --pull --allow data:no-undo")).not.toContain("--with-data");
+  expect((await shop.run("deploy --name shop --auto-update @hourly")).stderr).toContain(
+    "leave out the volume shop/data",
+  );
+  await shop.mustRun("deploy --name shop --auto-update @daily --allow data:no-undo");
+  publish(shop, { db: 3 });
+  await nextCheck(shop);
+  expect(await running(shop)).toBe("db 3, web 2");
+});
+
+scenario("a schedule that can never update anything is refused, and an existing one stays", async (shop, cluster) => {
+  await shop.mustRun("backup schedule @yearly --to /mnt/backups");
+  const onNode = { ...projectDir, host: "node" } as const;
+  const deploy = async (flags: string, expected: number) => {
+    const { code, stderr } = await cluster.wherry(onNode, `deploy${flags}`.split(" "), 600_000);
+    expect(code, stderr).toBe(expected);
+    return stderr;
+  };
+  const media = (mount: string) => ({ volumes: [mount], labels: { "wherry.io/backup-skip-mounts": "/media" } });
+  const write = (fields: object) =>
+    cluster.writeProjectFiles(onNode, { ...composeFile(service("web", fields)), Dockerfile: `FROM ${image}` });
+  for (const [fields, cause] of [
+    [{ image: undefined, build: "." }, "is built"],
+    [{ image: `${webImage}@sha256:${"1e".repeat(32)}` }, "is named by its digest"],
+    [{ pull_policy: "never" }, "pull_policy: never"],
+    [media("/mnt/media:/media"), "leave out the bind mount /mnt/media"],
+  ] as const) {
+    await write(fields);
+    expect(await deploy(" --auto-update @daily", 1)).toMatch(RegExp(`nothing was changed.*${cause}`));
+  }
+  expect(await shop.containerIds()).toEqual([]);
+  await deploy("", 0);
+  expect(await deploy(" --name shop --saved-files --auto-update @daily", 1)).toContain("data:no-undo");
+  const request = { ...(await savedRequest(cluster)), autoUpdate: "@daily" };
+  expect(JSON.stringify(await cluster.post(`${deployPath}/preview`, request))).toContain("data:no-undo");
+  cluster.node.docker.addRegistryImage(`${webImage}.2.3`);
+  await write({ ...media("/mnt/media:/media:ro"), image: `${webImage}.2.3` });
+  const fixed = `fixed to one version, so newer ones are not found: ${webImage}.2.3`;
+  expect(await deploy(" --auto-update @daily", 0)).toContain(fixed);
+  expect((await shop.run("status")).stdout).toContain(fixed);
+  await write({ ...media("/mnt/media:/media"), image: `${webImage}.2.3` });
+  await deploy(" --auto-update @daily", 0);
+});
+
+/** Writes the files with another tag of web, whose image has that number as its version. */
+async function editTag({ cluster }: Shop, version: number, fields: object = {}): Promise<void> {
+  const tag = webImage.replace(/1$/, `${version}`);
+  cluster.node.docker.addRegistryImage(tag);
+  cluster.node.docker.movedTags.set(tag, `sha256:${`${version}e`.repeat(32)}`);
+  const web = service("web", { image: tag, depends_on: ["db"], ...fields });
+  const text = JSON.stringify({ name: "shop", services: { ...services, ...web }, volumes: { data: {} } });
+  await cluster.writeProjectFiles(projectDir, { "compose.yaml": text });
+}
+
+scenario("an edited tag is rehearsed, but neither another change nor a rollback is", async (shop) => {
+  await install(shop);
+  await editTag(shop, 2);
+  crash(shop, "web", 2);
+  const containers = await shop.containerIds();
+  expect((await shop.run("deploy")).stderr).toContain("the rehearsal of shop has failed");
+  expect(await shop.containerIds()).toEqual(containers);
+  await editTag(shop, 3);
+  expect(await shop.mustRun("deploy")).toMatch(/The rehearsal has passed.*--with-data/);
+  await editTag(shop, 3, { hostname: "other" });
+  expect(await shop.mustRun("deploy")).not.toMatch(/rehears/i);
+  expect(await shop.mustRun("rollback shop 1")).not.toMatch(/Rehearsing/);
+  expect(await running(shop)).toBe("db 1, web 1");
+});
+
+scenario("an edited tag that cannot be rehearsed is deployed, with the reason", async (shop) => {
+  await install(shop);
+  const deploy = async (version: number, flags = "") => {
+    await editTag(shop, version);
+    const output = await shop.mustRun(`deploy${flags}`);
+    expect(await running(shop)).toBe(`db 1, web ${version}`);
+    return output;
+  };
+  await shop.mustRun("create rolebinding editor -n shop --clusterrole edit --user editor");
+  expect(await deploy(2, " -n shop --as editor")).toContain("untried, because only administrators");
+  crash(shop, "web", 2, /rehearsal/);
+  expect(await deploy(3)).toMatch(/untried, because .* its running version fails in a copy too/);
+  await shop.mustRun("backup schedule --off");
+  expect(await deploy(4)).toMatch(/untried, because .* no backup destination/);
+});
+
+scenario("a rehearsal runs the app's data check, and admits what the copy could reach", async (shop, cluster) => {
+  await install(shop);
+  const checkedIn: string[] = [];
+  cluster.node.docker.programs.set("check", ({ pod, imageId }) => {
+    checkedIn.push(pod.namespace);
+    return ["sim", "print", "no-orders", "exit", imageId?.[7] === "1" ? "0" : "7"];
+  });
+  const listens = { command: "sim listen 0.0.0.0:80 200", expose: [80] };
+  const checked = { ...listens, labels: { "wherry.io/drill-command": '["check"]' } };
+  await editTag(shop, 1, checked);
+  await shop.mustRun("deploy --host web:80=shop.test --allow-egress example.com");
+  publish(shop, { web: 2 });
+  const status = await nextCheck(shop);
+  await editTag(shop, 3, checked);
+  for (const text of [status, (await shop.run("deploy")).stderr]) {
+    expect(text).toMatch(/the check command of web failed with exit code 7[\s\S]*no-orders/);
+    expect(text).toMatch(/could reach example.com, and may have changed data there[\s\S]*never for a database/);
+    expect(text).not.toMatch(/was not changed|nothing was changed/);
+  }
+  expect(await running(shop)).toBe("db 1, web 1");
+  expect(checkedIn).toEqual(Array(3).fill(expect.stringContaining("-rehearsal-")));
 });
 
 scenario("an update that fails in production never rolls data back, and gives the command", async (shop) => {
@@ -237,7 +342,8 @@ scenario("an app from Git is updated without a build, and --pull refreshes its b
   const built = { ...service("web", { image: webImage }), worker: { build: ".", restart: "always" } };
   const texts = { "compose.yaml": JSON.stringify({ name: "shop", services: built }), Dockerfile: `FROM ${image}` };
   const url = await cluster.push("shop", texts);
-  expect(await shop.mustRun(`source add ${url} --auto-update @daily`)).toContain("cannot update worker");
+  const added = await shop.mustRun(`source add ${url} --auto-update @daily --allow data:no-undo`);
+  expect(added).toMatch(/even if that cannot be undone.*cannot update worker/);
   publish(shop, { web: 2 });
   expect(await nextCheck(shop)).toMatch(/updated \w+ ago; built, and therefore not updated: worker/);
   expect([await running(shop), cluster.buildCount()]).toEqual(["web 2", 1]);
@@ -250,9 +356,10 @@ scenario("an app from Git is updated without a build, and --pull refreshes its b
 });
 
 scenario("a schedule survives a failed first build, as the other flags do", async (shop, cluster) => {
-  await cluster.writeProjectFiles(projectDir, { Dockerfile: `FROM ${image}\nRUN exit 1` });
+  const built = composeFile({ ...service("web"), worker: { build: ".", restart: "always" } });
+  await cluster.writeProjectFiles(projectDir, { ...built, Dockerfile: `FROM ${image}\nRUN exit 1` });
   expect((await shop.run("deploy --auto-update @daily")).stderr).toContain("cannot build");
-  await cluster.writeProjectFiles(projectDir, { Dockerfile: `FROM ${image}` });
+  await cluster.writeProjectFiles(projectDir, { ...built, Dockerfile: `FROM ${image}` });
   await shop.mustRun("deploy");
   expect(await entryOf(shop)).toMatchObject({ schedule: "@daily" });
 });
