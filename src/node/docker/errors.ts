@@ -41,7 +41,8 @@ export function dockerError(action: string, error: unknown, phase: "start" | "ot
   return new RuntimeError(code, `Cannot ${action}: ${reason}`);
 }
 
-export const isRateLimited = (text: string) => /toomanyrequests|too many requests|rate limit/i.test(text);
+/** The containerd store drops the registry's error code, and GHCR's message then has only `retry-after`. */
+export const isRateLimited = (text: string) => /toomanyrequests|too many requests|rate limit|retry-after:/i.test(text);
 
 /** Converts the error text of a failed pull to a RuntimeError. An unrecognised text is treated as a missing image. */
 export function pullError(image: string, text: string, cause?: unknown): RuntimeError {

@@ -87,6 +87,9 @@ test('recursive read-only mounts require the runtime\'s "rro" option and Linux 5
 
 test("a registry's rate limit is a temporary failure", () => {
   expect(pullError("a", "toomanyrequests: You have reached your limit").code).toBe("RegistryUnavailable");
+  expect(pullError("a", "error from registry: retry-after: 1.2ms, allowed: 44000/minute").code).toBe(
+    "RegistryUnavailable",
+  );
 });
 
 test("a request to Docker 23 or later does not name the capabilities that the host lacks", () => {
