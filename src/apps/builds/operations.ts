@@ -112,7 +112,13 @@ export const writeContext = {
 export const copyImage = {
   name: "build-copy-image",
   allowed: "servers",
-  request: z.object({ image: z.string(), from: z.string(), layers: DiffIds.optional() }),
+  /** `content` is the digest to expect of an exact image, if that is not the one in its name. */
+  request: z.object({
+    image: z.string(),
+    from: z.string(),
+    layers: DiffIds.optional(),
+    content: z.string().optional(),
+  }),
   result: Empty,
 } as const;
 

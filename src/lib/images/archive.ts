@@ -11,7 +11,7 @@ import { posix } from "node:path";
 import { z } from "zod";
 import { tryParseJsonAs } from "../json/try_parse.ts";
 import { readTar, type StreamedTarEntry, TruncatedArchive, tarEnd, tarHeader, tarPadding } from "../tar.ts";
-import { blobPathOf, type LayerBlob, ociFiles } from "./layers.ts";
+import { blobPathOf, describeDocument, type LayerBlob, ociFiles } from "./layers.ts";
 import { canRunImage, goArchitecture, type Platform, platformProblem } from "./platform.ts";
 
 export class ArchiveError extends Error {
@@ -123,7 +123,11 @@ export async function scanArchive(archive: AsyncIterable<Uint8Array>): Promise<A
   return contents;
 }
 
-function documentAt<T>({ documents, links }: ArchiveContents, path: string, schema: z.ZodType<T>): T | undefined {
+export function documentAt<T>(
+  { documents, links }: ArchiveContents,
+  path: string,
+  schema: z.ZodType<T>,
+): T | undefined {
   const bytes = documents.get(links.get(path) ?? path);
   return bytes && tryParseJsonAs(schema, new TextDecoder().decode(bytes));
 }
@@ -263,7 +267,8 @@ function ociFilesOf(contents: ArchiveContents, image: ArchivedImage, skippedBlob
     const mediaType = `application/vnd.oci.image.layer.v1.tar${digest === diffId ? "" : "+gzip"}`;
     return skippedBlobs[at] ?? { mediaType, digest, size: contents.sizes.get(path) ?? 0 };
   });
-  return ociFiles(image.names[0] ?? "", contents.documents.get(resolve(image.config)) ?? new Uint8Array(), blobs);
+  const config = describeDocument("config", contents.documents.get(resolve(image.config)) ?? new Uint8Array());
+  return ociFiles(image.names[0] ?? "", { config, layers: blobs });
 }
 
 /**

@@ -27,8 +27,16 @@ export const blobPathOf = (digest: string): string => `blobs/${digest.replace(":
 export const skippedLayerPaths = (diffIds: readonly string[], count: number): Set<string> =>
   new Set(diffIds.filter((diffId) => diffIds.lastIndexOf(diffId) < count).map(blobPathOf));
 
-const LayerBlobs = z.array(z.object({ mediaType: z.string(), digest: z.string(), size: z.int() }));
-export type LayerBlob = z.infer<typeof LayerBlobs>[number];
+const LayerBlob = z.object({ mediaType: z.string(), digest: z.string(), size: z.int() });
+export type LayerBlob = z.infer<typeof LayerBlob>;
+const LayerBlobs = z.array(LayerBlob);
+
+export const ImageManifest = z.object({
+  config: LayerBlob,
+  layers: LayerBlobs,
+  annotations: z.record(z.string(), z.string()).optional(),
+});
+export type ImageManifest = z.infer<typeof ImageManifest>;
 
 /**
  * The containerd store needs each layer's blob, which may be compressed, and Docker does not report an image's blobs.
@@ -41,18 +49,18 @@ export function layerBlobsOf(annotations: Readonly<Record<string, string>> | nul
   return tryParseJsonAs(LayerBlobs, annotations?.[blobsAnnotation]) ?? [];
 }
 
+export const describeDocument = (type: "config" | "manifest", bytes: Uint8Array): LayerBlob => ({
+  mediaType: `application/vnd.oci.image.${type}.v1+json`,
+  digest: `sha256:${createHash("sha256").update(bytes).digest("hex")}`,
+  size: bytes.length,
+});
+
 /** The files that make the containerd store load an image. A blob may be in the archive or in the store. */
-export function ociFiles(name: string, config: Uint8Array, layers: readonly LayerBlob[]): Map<string, Uint8Array> {
+export function ociFiles(name: string, image: ImageManifest): Map<string, Uint8Array> {
   const json = (value: unknown) => Buffer.from(JSON.stringify(value));
-  const describe = (type: string, bytes: Uint8Array) => ({
-    mediaType: `application/vnd.oci.image.${type}.v1+json`,
-    digest: `sha256:${createHash("sha256").update(bytes).digest("hex")}`,
-    size: bytes.length,
-  });
-  const mediaType = "application/vnd.oci.image.manifest.v1+json";
-  const manifest = json({ schemaVersion: 2, mediaType, config: describe("config", config), layers });
-  const descriptor = describe("manifest", manifest);
-  const annotations = { "io.containerd.image.name": name, [blobsAnnotation]: JSON.stringify(layers) };
+  const manifest = json({ schemaVersion: 2, mediaType: "application/vnd.oci.image.manifest.v1+json", ...image });
+  const descriptor = describeDocument("manifest", manifest);
+  const annotations = { "io.containerd.image.name": name, [blobsAnnotation]: JSON.stringify(image.layers) };
   return new Map([
     [blobPathOf(descriptor.digest), manifest],
     ["oci-layout", json({ imageLayoutVersion: "1.0.0" })],

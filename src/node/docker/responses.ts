@@ -120,7 +120,21 @@ export const InspectedImage = ImageInspection.extend({
       Volumes: z.record(z.string(), z.unknown()).nullish(),
     })
     .nullish(),
+  /** Only in the containerd store, since API 1.48, and only on request. */
+  Manifests: z
+    .array(
+      z.object({
+        ID: z.string(),
+        /** False if the store lacks the manifest or any of its blobs. */
+        Available: z.boolean(),
+        Size: z.object({ Content: z.number() }),
+        /** Absent for an attestation. The architecture is empty if Docker does not know it. */
+        ImageData: z.object({ Platform: z.object({ architecture: z.string().default("") }) }).nullish(),
+      }),
+    )
+    .nullish(),
 });
+export type InspectedImage = z.infer<typeof InspectedImage>;
 export const ImageSummaries = z.array(InspectedImage.pick({ Id: true, RepoTags: true, RepoDigests: true, Size: true }));
 export const InspectedExec = z.object({
   Running: z.boolean(),
@@ -218,7 +232,7 @@ export function observedImageFromSummary({
   return { id: Id, tags: tagsOf(RepoTags), sizeBytes: Size, user: "" };
 }
 
-export function observedImage(inspected: z.infer<typeof InspectedImage>, reportsImageSources: boolean): ObservedImage {
+export function observedImage(inspected: InspectedImage, reportsImageSources: boolean): ObservedImage {
   const [contentDigest, sourceRepositories] = [
     contentDigestOf(inspected),
     sourceRepositoriesOf(inspected, reportsImageSources),
@@ -242,7 +256,7 @@ export function observedImage(inspected: z.infer<typeof InspectedImage>, reports
   };
 }
 
-function healthCheckOf(config: z.infer<typeof InspectedImage>["Config"]): Pick<ObservedImage, "healthCheck"> {
+function healthCheckOf(config: InspectedImage["Config"]): Pick<ObservedImage, "healthCheck"> {
   const { Test, Interval, Timeout, StartInterval, Retries } = config?.Healthcheck ?? {};
   const [kind, ...args] = Test ?? [];
   if (kind !== "CMD" && kind !== "CMD-SHELL") return {};

@@ -9,8 +9,6 @@ export interface MountedVolume {
 }
 
 export interface DockerVolumes {
-  /** The paths of an image's VOLUME instructions. */
-  declaredVolumePaths(image: string): Promise<string[]>;
   /** The newest container of that name in the pod, running or not. */
   newestContainer(
     podUid: string,
@@ -35,7 +33,6 @@ interface Connection {
   ): Promise<unknown>;
 }
 
-const Image = z.object({ Config: z.object({ Volumes: z.record(z.string(), z.unknown()).nullish() }).nullish() });
 const Containers = z.array(
   z.object({
     Id: z.string(),
@@ -83,11 +80,6 @@ export function dockerVolumes(connection: Connection, clusterUid: string): Docke
     request(`inspect the volume ${volume}`, ["GET", `/volumes/${volume}`], /* mayBeAbsent */ true);
 
   return {
-    async declaredVolumePaths(image) {
-      const { Config } = Image.parse(await request(`inspect the image ${image}`, ["GET", `/images/${image}/json`]));
-      return Object.keys(Config?.Volumes ?? {});
-    },
-
     async newestContainer(podUid, name) {
       const found = await listContainers({
         label: [`${labels.cluster}=${clusterUid}`, `${labels.podUid}=${podUid}`, `${labels.containerName}=${name}`],

@@ -109,7 +109,7 @@ export class ImageVolumes {
   wrap(runtime: ContainerRuntime): ContainerRuntime {
     const overrides: Partial<ContainerRuntime> = {
       createContainer: async (sandboxId, config) => {
-        const namedVolumes = await this.#volumesFor(config);
+        const namedVolumes = await this.#volumesFor(config, runtime);
         return runtime.createContainer(sandboxId, namedVolumes.length === 0 ? config : { ...config, namedVolumes });
       },
       removeContainer: async (id) => {
@@ -204,16 +204,17 @@ export class ImageVolumes {
       }
   }
 
-  async #volumesFor(config: ContainerConfig): Promise<MountedVolume[]> {
+  async #volumesFor(config: ContainerConfig, runtime: ContainerRuntime): Promise<MountedVolume[]> {
     const { pods, docker } = this.#options;
     const pod = pods.get(config.pod.namespace, config.pod.name);
     const service = pod?.metadata.uid === config.pod.uid ? composeServiceOf(pod) : undefined;
     if (pod === undefined || service === undefined) return [];
     const runsInOtherServicePod = service.service !== config.name;
     if (runsInOtherServicePod && composeSettingsOf(pod)?.containers[config.name] === undefined) return [];
-    const declared = await docker.declaredVolumePaths(config.imageId ?? config.image);
+    const image = await runtime.imageStatus(config.imageId ?? config.image);
+    if (image === undefined) throw new RuntimeError("ImageNotFound", `No such image: ${config.image}`);
     const mounted = new Set(config.mounts.map(({ containerPath }) => cleanPath(containerPath)));
-    const paths = [...new Set(declared.map(cleanPath))].filter((path) => !mounted.has(path));
+    const paths = [...new Set(image.volumes?.map(cleanPath))].filter((path) => !mounted.has(path));
     if (paths.length === 0) return [];
     // On a restart, reuse the previous container's volumes without calling the API, so that restarts work even if the
     // cluster has lost quorum.

@@ -10,6 +10,10 @@ type Runtime = Pick<ContainerRuntime, "imageStatus" | "tagImage">;
 /** An image without layers has only its ID. */
 export const contentOf = ({ content, id }: ObservedImage): string => content ?? id.replace("sha256:", "");
 
+/** Earlier releases named an image by its ID if Docker's inspection of it was empty. */
+const hasContent = (image: ObservedImage, content: string) =>
+  contentOf(image) === content || image.id === `sha256:${content}`;
+
 /** Describes `found`, which the reference `image` refers to or once did. */
 export async function identifyImage(origins: ImageOrigins, image: string, found: ObservedImage): Promise<ExactImage> {
   const { digest, isPublic } = await origins.originOf(found, image);
@@ -32,7 +36,7 @@ export async function findExactImage(
   if (named !== undefined) return named;
   for (const other of others) {
     const found = other && imageNameProblem(other) === undefined ? await runtime.imageStatus(other) : undefined;
-    if (found === undefined || contentOf(found) !== exact.content) continue;
+    if (found === undefined || !hasContent(found, exact.content)) continue;
     await runtime.tagImage(found.id, exactNameOf(exact));
     return found;
   }

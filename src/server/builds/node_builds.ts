@@ -96,8 +96,7 @@ export async function openNodeBuilds(
         return {};
       },
       "build-copy-image": async (body, { signal }) => {
-        const { image, from, layers = [] } = copyImage.request.parse(body);
-        await builtImages.copy(image, from, layers, signal);
+        await builtImages.copy(copyImage.request.parse(body), signal);
         return {};
       },
       "build-check-image": async (body) => ({ isPresent: await builtImages.has(checkImage.request.parse(body).image) }),

@@ -23,7 +23,7 @@ export const findImages = {
     images: z.array(z.object({ name: z.string(), exact: z.optional(ExactImage) })),
     settles: z.boolean().optional(),
   }),
-  result: z.array(z.object({ name: z.string(), layers: z.array(z.string()) })),
+  result: z.array(z.object({ name: z.string(), layers: z.array(z.string()), content: z.string().optional() })),
 } as const;
 
 export function serveAppImages(handlers: OperationHandlers, runtime: ContainerRuntime, origins: ImageOrigins): void {
@@ -38,7 +38,7 @@ export function serveAppImages(handlers: OperationHandlers, runtime: ContainerRu
     for (const { name, exact } of images) {
       // One name that Docker rejects must not hide the other images.
       const found = await (exact ? findExactImage(runtime, exact) : inspect(name)).catch(() => undefined);
-      if (found !== undefined) present.push({ name, layers: [...(found.layers ?? [])] });
+      if (found !== undefined) present.push({ name, layers: [...(found.layers ?? [])], content: found.content });
       // The release was made elsewhere, so this node's tag must not undo it once the app runs here.
       else if (exact && settles)
         await origins.settle(exact.image, (await inspect(exact.image).catch(() => undefined))?.id);

@@ -53,7 +53,9 @@ export async function spreadImages({ client, nodeRpc, log, serverNames }: Spread
       );
       const [source] = holders;
       if (source === undefined || holders.some(({ node }) => node === server) || signal.aborted) continue;
-      const request = { image, from: source.node, layers: source.layers };
+      // Earlier releases named an image by its ID if its inspection was empty. Only a server may say what that contains.
+      const content = exact && !exact.architecture && isServer(source.node) ? source.content : undefined;
+      const request = { image, from: source.node, layers: source.layers, content };
       const copy = async (limits = { timeoutMs: copyTimeoutMs, signal }) => {
         if (exact) await nodeRpc.call(server, findImages, { images: [{ name: image, exact }], settles: true }, limits);
         await nodeRpc.call(server, copyImage, request, limits);

@@ -40,12 +40,6 @@ export class SimDockerVolumes implements DockerVolumes {
     });
   }
 
-  /** Returns the paths of the image's VOLUME instructions. */
-  async declaredVolumePaths(image: string): Promise<string[]> {
-    const path = this.#volumePathOf(image);
-    return path === undefined ? [] : [path];
-  }
-
   async newestContainer(podUid: string, name: string) {
     return this.containers().findLast(({ config }) => config.pod.uid === podUid && config.name === name);
   }

@@ -4,6 +4,7 @@ import { sleep } from "../../../env/clock.ts";
 import { tarEnd, tarHeader } from "../../../lib/tar.ts";
 import type { LayeredImage } from "../../../node/container/runtime.ts";
 import { VirtualClock } from "../../../sim/clock.ts";
+import { exactNameOf } from "../../../wherry_api/deploy/exact_images.ts";
 import { builtImageName } from "../image_name.ts";
 import { downloadBuiltImage } from "../operations.ts";
 import { BuiltImages } from "./built_images.ts";
@@ -34,7 +35,10 @@ test("a server stops copying an image that would fill its disk", async () => {
   const images = new BuiltImages(runtime, nodes.nodeRpc, clock, async (bytes) =>
     diskShortageError("server1", node, bytes),
   );
-  const copy = images.copy(builtImageName("shop", "web", "0".repeat(32)), "agent", [], new AbortController().signal);
+  const copy = images.copy(
+    { image: builtImageName("shop", "web", "0".repeat(32)), from: "agent" },
+    new AbortController().signal,
+  );
   await expect(clock.complete(copy, 60_000)).rejects.toThrow("the disk of the node server1 is nearly full");
 });
 
@@ -48,10 +52,36 @@ test("a node does not remove the most recently stored image of a repository for 
   const clock = new VirtualClock();
   const images = new BuiltImages(runtime, new FakeNodes(clock).nodeRpc, clock, async () => undefined);
   const names = ["1", "2"].map((digit) => builtImageName("shop", "web", digit.repeat(32)));
-  for (const name of names) await images.copy(name, "agent", [], new AbortController().signal);
+  for (const name of names) await images.copy({ image: name, from: "agent" }, new AbortController().signal);
   // `remove` returns the images that it kept.
   expect(await images.remove(names, [])).toEqual(names.slice(1));
   expect(await images.remove(names, [], true)).toEqual([]);
   await clock.complete(sleep(clock, 600_000), 700_000);
   expect(await images.remove(names, [])).toEqual([]);
+});
+
+test("an exact image is copied only if it has the content in its name, or the one that the leader gives", async () => {
+  const [named, actual] = ["a".repeat(64), "b".repeat(64)];
+  let isLoaded = false;
+  const runtime = {
+    imageStatus: async (id: string) =>
+      isLoaded ? { id, tags: [], sizeBytes: 1, user: "", content: actual } : undefined,
+    saveImage: () => Promise.reject(new Error("not used")),
+    removeImage: async () => {
+      isLoaded = false;
+      return true;
+    },
+    loadMissingLayers: async () => {
+      isLoaded = true;
+    },
+  };
+  const clock = new VirtualClock();
+  const images = new BuiltImages(runtime, new FakeNodes(clock).nodeRpc, clock, async () => undefined);
+  const [request, { signal }] = [
+    { image: exactNameOf({ image: "db:1", content: named }), from: "n1" },
+    new AbortController(),
+  ];
+  await expect(images.copy(request, signal)).rejects.toThrow("has sent another image");
+  await images.copy({ ...request, content: actual }, signal);
+  expect(isLoaded).toBe(true);
 });

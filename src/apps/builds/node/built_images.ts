@@ -1,5 +1,6 @@
 /** Serves, copies and removes built and exact images on this node. Requests for any other image are rejected. */
 
+import type { z } from "zod";
 import type { NodeRpcClient } from "../../../cluster/rpc/operation.ts";
 import type { Clock } from "../../../env/clock.ts";
 import { badRequest } from "../../../kinds/meta/status_error.ts";
@@ -8,7 +9,7 @@ import { contentOf } from "../../../node/images/exact_images.ts";
 import { repositoryOf } from "../../../node/images/pull_secrets.ts";
 import { isExactName } from "../../../wherry_api/deploy/exact_images.ts";
 import { builtImagesIn } from "../image_name.ts";
-import { downloadBuiltImage } from "../operations.ts";
+import { type copyImage, downloadBuiltImage } from "../operations.ts";
 import type { BuildFailed } from "../protocol.ts";
 import type { UpperLayers } from "./builder.ts";
 
@@ -99,7 +100,7 @@ export class BuiltImages {
    * Copies the missing layers from the node `from`. The archive is verified, and cannot set any tag other than `image`,
    * because the sending node may be an agent, which is less trusted than a server.
    */
-  async copy(image: string, from: string, layers: readonly string[], signal: AbortSignal): Promise<void> {
+  async copy({ image, from, layers = [], content }: z.infer<typeof copyImage.request>, signal: AbortSignal) {
     this.markLatest(requireBuiltImageName(image));
     if (await this.has(image)) return;
     const archive = async (skippedLayerCount: number) => {
@@ -108,7 +109,7 @@ export class BuiltImages {
     };
     await this.#runtime.loadMissingLayers({ name: image, layers, archive }, signal);
     const loaded = isExactName(image) ? await this.#runtime.imageStatus(image) : undefined;
-    if (loaded === undefined || image.endsWith(`:${contentOf(loaded)}`)) return;
+    if (loaded === undefined || contentOf(loaded) === (content ?? image.split(":")[1])) return;
     await this.#runtime.removeImage(image);
     throw badRequest(`the node ${from} has sent another image than ${image}`);
   }

@@ -1,6 +1,7 @@
 /** Pulls, loads, saves, lists and removes Docker's images. */
 import { Readable } from "node:stream";
 import {
+  type ArchiveContents,
   ArchiveError,
   copyAndVerifyArchive,
   findUnpackFailure,
@@ -30,6 +31,7 @@ import {
 } from "../responses.ts";
 import { jsonLines } from "../streams.ts";
 import { type DockerConnection, slowRequestTimeoutMs } from "./connection.ts";
+import { isStandInName, StandIns } from "./stand_ins.ts";
 
 /**
  * The timeout for loading an image. Docker responds only after it has received the entire archive, possibly over a slow
@@ -42,19 +44,34 @@ export class DockerImages {
   /** The repositories that each image was pulled from, by image ID. */
   readonly #repositoriesByImageId = new Map<string, Promise<readonly string[]>>();
 
+  readonly #standIns: StandIns;
+
   constructor(connection: DockerConnection) {
     this.#connection = connection;
+    this.#standIns = new StandIns({
+      architecture: () => connection.architecture(),
+      inspect: (image) => this.#inspect(image),
+      list: () => this.list(),
+      scan: (imageId) => this.#scan(imageId),
+      load: (archive) => this.#upload([archive], { timeoutMs: slowRequestTimeoutMs }),
+      remove: (name) => this.#remove(name),
+    });
   }
 
   async status(image: string): Promise<ObservedImage | undefined> {
     const inspected = await this.#inspect(image);
-    const found = inspected && observedImage(inspected, this.#connection.reportsImageSources);
-    return found === undefined || isIdPrefixOf(image, found) ? undefined : found;
+    if (inspected === undefined || inspected.RepoTags.some(isStandInName)) return undefined;
+    if (isIdPrefixOf(image, observedImageFromSummary(inspected))) return undefined;
+    const described = await this.#standIns.describe(inspected).catch((error: unknown) => {
+      throw dockerError(`read the settings of the image ${image}`, error);
+    });
+    return observedImage(described, this.#connection.reportsImageSources);
   }
 
   async #inspect(image: string) {
     try {
-      return InspectedImage.parse(await this.#connection.request("GET", `/images/${image}/json`));
+      const query = { manifests: true };
+      return InspectedImage.parse(await this.#connection.request("GET", `/images/${image}/json`, { query }));
     } catch (error) {
       if (statusOf(error) === 404) return undefined;
       throw dockerError(`inspect the image ${image}`, error);
@@ -77,9 +94,13 @@ export class DockerImages {
     }
   }
 
-  async #readSources(imageId: string): Promise<readonly string[]> {
+  async #scan(imageId: string): Promise<ArchiveContents> {
     const requestOptions = { signal: AbortSignal.timeout(loadTimeoutMs), timeoutMs: slowRequestTimeoutMs };
-    const contents = await scanArchive(await this.#connection.stream("GET", `/images/${imageId}/get`, requestOptions));
+    return scanArchive(await this.#connection.stream("GET", `/images/${imageId}/get`, requestOptions));
+  }
+
+  async #readSources(imageId: string): Promise<readonly string[]> {
+    const contents = await this.#scan(imageId);
     if (!contents.documents.has("index.json")) throw new Error("its archive has no index");
     return sourceRepositoriesOf(contents);
   }
@@ -113,14 +134,25 @@ export class DockerImages {
       if (statusOf(error) === undefined) throw dockerError(`pull the image "${image}"`, error);
       throw pullError(image, dockerError("", error).message.replace(/^Cannot : /, ""), error);
     }
+    // The image that has the skipped layers may be gone by the first backup. A failure does not keep this one from
+    // running, and `save` reports it.
+    const pulled = await this.#inspect(image);
+    if (pulled !== undefined) await this.#standIns.complete(pulled).catch(() => undefined);
   }
 
   async save(tag: string, signal: AbortSignal, skippedLayerCount = 0): Promise<AsyncIterable<Uint8Array>> {
     try {
       const requestOptions = { signal, timeoutMs: slowRequestTimeoutMs };
-      const layers = skippedLayerCount > 0 ? (await this.status(tag))?.layers : undefined;
-      const archive = await this.#connection.stream("GET", `/images/${tag}/get`, requestOptions);
-      return copyAndVerifyArchive(archive, { omittedLayers: skippedLayerPaths(layers ?? [], skippedLayerCount) });
+      const inspected = await this.#inspect(tag);
+      const standIn = inspected && (await this.#standIns.complete(inspected));
+      const { Architecture, RootFS } = standIn ?? inspected ?? {};
+      const archive = await this.#connection.stream("GET", `/images/${standIn?.Id ?? tag}/get`, requestOptions);
+      return copyAndVerifyArchive(archive, {
+        // The platform that Docker runs here, which is not the node's own if it is emulated.
+        ...(Architecture && { architecture: Architecture }),
+        ...(standIn && { renameTo: tag }),
+        omittedLayers: skippedLayerPaths(RootFS?.Layers ?? [], skippedLayerCount),
+      });
     } catch (error) {
       throw dockerError(`save the image ${tag}`, error);
     }
@@ -218,7 +250,7 @@ export class DockerImages {
   async list(): Promise<readonly ObservedImage[]> {
     try {
       const images = ImageSummaries.parse(await this.#connection.request("GET", "/images/json"));
-      return images.map(observedImageFromSummary);
+      return await this.#standIns.cleanUpAndOmit(images.map(observedImageFromSummary));
     } catch (error) {
       throw dockerError("list the images", error);
     }
@@ -226,6 +258,13 @@ export class DockerImages {
 
   /** Removes an image. Returns false if Docker reports a conflict, for example because a container uses the image. */
   async remove(reference: string): Promise<boolean> {
+    const isRemoved = await this.#remove(reference);
+    // A stand-in would keep the image's layers on the disk.
+    if (isRemoved && this.#standIns.mayExist) await this.list();
+    return isRemoved;
+  }
+
+  async #remove(reference: string): Promise<boolean> {
     try {
       await this.#connection.request("DELETE", `/images/${reference}`);
     } catch (error) {

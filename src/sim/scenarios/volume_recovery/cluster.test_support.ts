@@ -59,8 +59,8 @@ function fakeDockerVolumes({ docker, files }: SimulatedNode): DockerVolumes {
       volumes: config.namedVolumes ?? [],
     }));
   const existingVolumes = new Set<string>();
+  docker.volumePathOf = () => "/image";
   return {
-    declaredVolumePaths: async () => ["/image"],
     newestContainer: async (podUid) => containers().findLast(({ config }) => config.pod.uid === podUid),
     containersUsing: async (volume) => containers().filter((one) => one.volumes.some(({ name }) => name === volume)),
     exists: async (volume) => existingVolumes.has(volume),
