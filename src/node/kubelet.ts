@@ -201,6 +201,7 @@ export function createKubelet(options: KubeletOptions): Kubelet {
   const requestHandler = new KubeletRequestHandler({
     ...{ stats, runtime, origins: imageOrigins, runtimeCache, clock, pods },
     config: options,
+    architecture: hostInfo.architecture,
     dialer: options.dialer,
     attachGate: context.attachGate,
     localUid: (uid) => workers.localUid(uid),

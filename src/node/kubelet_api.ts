@@ -15,12 +15,13 @@ export interface KubeletApiSources {
   /** The node's record of the images that Wherry pulled. */
   readonly origins: ImageOrigins;
   readonly config: ConfigzSources;
+  readonly architecture: string;
 }
 
 export async function handleKubeletRequest(
   method: string,
   pathAndQuery: string,
-  { pods, stats, runtime, origins, config }: KubeletApiSources,
+  { pods, stats, runtime, origins, config, architecture }: KubeletApiSources,
 ): Promise<Response> {
   const url = new URL(pathAndQuery, "http://kubelet");
   const { pathname } = url;
@@ -35,7 +36,8 @@ export async function handleKubeletRequest(
   }
   if ((pathname === "/runningpods" || pathname === "/runningpods/") && isRead)
     return Response.json({ kind: "PodList", apiVersion: "v1", metadata: {}, items: await runningPods(runtime) });
-  if (pathname === "/wherry/v1/images") return handleImagesRequest(method, url.searchParams, runtime, origins);
+  if (pathname === "/wherry/v1/images")
+    return handleImagesRequest(method, url.searchParams, runtime, origins, architecture);
   const response = isRead ? await stats.handle(url) : undefined;
   if (response !== undefined) return response;
   return new Response("404 page not found\n", { status: 404, headers: { "content-type": "text/plain" } });

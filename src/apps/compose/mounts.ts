@@ -83,6 +83,8 @@ export interface ServiceInfo {
   readonly fromEnvFiles?: readonly string[] | undefined;
   /** The VOLUME paths of the image. They are known only if the cluster has built the image. */
   readonly imageVolumes?: readonly string[] | undefined;
+  /** `platform`, which permits an image for another CPU. */
+  readonly platform?: string | undefined;
   /** Why its labels cannot be served. Only the plan rejects that, because the earlier choices may excuse it. */
   readonly labelError?: string | undefined;
   /** The paths of volumes into which a Dockerfile app's image has files copied. */

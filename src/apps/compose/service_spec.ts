@@ -173,6 +173,7 @@ const fields = {
   networks: z.record(z.string(), z.object({ aliases: textList.optional() })).optional(),
   pid: text.optional(),
   pids_limit: number.optional(),
+  platform: text.optional(),
   ports: z.array(PortSpec).optional(),
   privileged: boolean.optional(),
   profiles: textList.optional(),
@@ -223,6 +224,7 @@ export function readService(name: string, service: YamlMapping, warn: (text: str
   }
   const parsed = ServiceSpec.safeParse(service, { reportInput: true });
   if (parsed.success) {
+    if (parsed.data.platform) warn(`services.${name}.platform selects no image: a node prefers its own platform`);
     for (const text of ignoredKeyNotes(service, parsed.data)) warn(`services.${name}.${text}`);
     return parsed.data;
   }

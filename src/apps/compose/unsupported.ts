@@ -27,7 +27,6 @@ export const adviceByUnsupportedKey: Readonly<Record<string, string>> = {
   models: "run the model as a separate service",
   oom_kill_disable: "a container that exceeds its memory limit is killed",
   oom_score_adj: "the score is derived from the memory reservation",
-  platform: "the node's platform is used",
   post_start: "set lifecycle.postStart in the Deployment",
   pre_start: "add an init container to the Deployment",
   pre_stop: "set lifecycle.preStop in the Deployment",

@@ -88,6 +88,7 @@ export async function workloadOf(
       ...(missingEnvFiles.length > 0 && { missingEnvFiles }),
       ...(fromEnvFiles && { fromEnvFiles }),
       ...(imageVolumes && { imageVolumes }),
+      ...(podServiceSpec.platform && { platform: podServiceSpec.platform }),
       ...(updateOrder && { updateOrder }),
       ...(context.project.dockerfile && podServiceSpec.build && { isDockerfileService: true }),
       ...(volumesOverCode.length > 0 && { volumesOverCode }),

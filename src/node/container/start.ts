@@ -139,7 +139,8 @@ export class ContainerStarter {
     if (!("image" in pullResult)) return this.#setWaiting(name, pullResult.waiting, pullResult.retryMs);
     // A deploy creates pods with this label only to pull images. Their containers must not start.
     if (pod.metadata.labels?.[imagePullLabel] !== undefined) {
-      const message = pulledImageMessage(await puller.describe(reference, pullResult.image));
+      const described = await puller.describe(reference, pullResult.image);
+      const message = pulledImageMessage({ ...described, nodeArchitecture: hostInfo.architecture });
       await putTagBack?.();
       return this.#setWaiting(name, { reason: imagePulledReason, message }, undefined);
     }

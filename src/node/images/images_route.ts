@@ -16,6 +16,7 @@ export async function handleImagesRequest(
   query: URLSearchParams,
   runtime: Runtime,
   origins: ImageOrigins,
+  nodeArchitecture: string,
 ): Promise<Response> {
   const name = query.get("name");
   if (method === "POST") return recordPull(name ?? "", query.get("id"), runtime, origins);
@@ -27,7 +28,7 @@ export async function handleImagesRequest(
   const { tags, sizeBytes } = image;
   const digests: string[] = [];
   for (const digest of image.digests ?? []) if ((await origins.policy(image, digest)).isPullable) digests.push(digest);
-  const described = await describeTag(origins, name, image);
+  const described = { ...(await describeTag(origins, name, image)), nodeArchitecture };
   // `pulledAs` is the REPOSITORY@DIGEST of the image's last recorded pull.
   return Response.json([{ ...described, names: tags, sizeBytes, digests, pulledAs: await origins.digestOf(image) }]);
 }

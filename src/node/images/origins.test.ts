@@ -120,6 +120,12 @@ test("the images route reports a pulled image's digest even after the image has 
   await origins.recordPull("shop:1", { id: "sha256:1" }, { ...pullRecord(true), digest: "shop@sha256:a" });
   await origins.recordPull("shop:1", { id: "sha256:2" }, { ...pullRecord(true), digest: "shop@sha256:b" });
   const runtime = { imageStatus: async () => image([]), listImages: async () => [] };
-  const response = await handleImagesRequest("GET", new URLSearchParams({ name: "sha256:1" }), runtime, origins);
+  const response = await handleImagesRequest(
+    "GET",
+    new URLSearchParams({ name: "sha256:1" }),
+    runtime,
+    origins,
+    "amd64",
+  );
   expect(await response.json()).toMatchObject([{ digests: [], pulledAs: "shop@sha256:a" }]);
 });

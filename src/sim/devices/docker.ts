@@ -103,6 +103,8 @@ export class SimDocker implements SimDaemon {
 
   /** The image IDs that tags of the registry have been moved to. */
   readonly movedTags = new Map<string, string>();
+  /** The tags of the registry that have only an image for one architecture. */
+  readonly registryPlatforms = new Map<string, { readonly architecture: string }>();
   /** Returns the path that an image declares as a VOLUME. */
   volumePathOf: (image: string) => string | undefined = () => undefined;
 
@@ -279,7 +281,7 @@ export class SimDocker implements SimDaemon {
       return void this.addImage(name, { isPulled: true, id: digest });
     if (!this.#registry.has(name))
       throw new RuntimeError("ImageNotFound", `Cannot pull the image "${name}": manifest unknown`);
-    this.addImage(name, { isPulled: true, id: this.movedTags.get(name) });
+    this.addImage(name, { isPulled: true, id: this.movedTags.get(name), ...this.registryPlatforms.get(name) });
   }
 
   run(container: SimContainer): void {

@@ -10,6 +10,8 @@ export const PulledImage = z.object({
   exact: z.optional(ExactImage),
   /** True if the tag is not where the owner has put it, so that it asks for no update. */
   isSettled: z.optional(z.boolean()),
+  /** A GOARCH value. Nodes of an earlier release do not report it. */
+  nodeArchitecture: z.optional(z.string()),
 });
 export type PulledImage = z.infer<typeof PulledImage>;
 

@@ -7,7 +7,7 @@ import type { ExactImage } from "../../../wherry_api/deploy/exact_images.ts";
 import { PulledImage } from "../../../wherry_api/deploy/pulled_image.ts";
 import { cleanPath } from "../../compose/volumes/identity.ts";
 import type { Bundle } from "../bundle.ts";
-import type { DeployContext } from "../context.ts";
+import { type DeployContext, DeployError } from "../context.ts";
 import { pullContainerImages, RegistryError } from "../execute/pull.ts";
 import type { Manifest } from "../manifest.ts";
 import type { LiveObject } from "../plan/plan.ts";
@@ -18,7 +18,7 @@ import { projectOf } from "../record/workloads.ts";
 import { readReleases } from "../releases/ledger.ts";
 import { listWorkloads } from "../releases/pods.ts";
 import { appliedReleases } from "../releases/release.ts";
-import { isNewFor, type NodeImage, type TagUse, tagUsesOf } from "./tag_uses.ts";
+import { architectureProblem, isNewFor, type NodeImage, type TagUse, tagUsesOf } from "./tag_uses.ts";
 
 export interface ImageChange {
   readonly service: string;
@@ -65,6 +65,7 @@ export async function resolveImages<Options extends PreviewOptions>(
         : `it was built, pushed or loaded. If a registry has it, run this once on its node: docker pull ${tag}`;
       await context.report({ type: "note", text: `no registry was asked for a newer ${tag}, because ${cause}` });
     }
+    for (const use of group) requireRunnable(bundle, use, answers);
     const answer = answers.find((one) => group.some((use) => isNewFor(use, one)));
     for (const use of group) if (answer !== undefined && isNewFor(use, answer)) found.set(use, answer);
   }
@@ -99,6 +100,14 @@ export async function resolveImages<Options extends PreviewOptions>(
     options: { ...options, imageVolumes, mustRecreate },
     changes,
   };
+}
+
+function requireRunnable({ services }: Bundle, use: TagUse, answers: readonly NodeImage[]): void {
+  const platform = services.find(({ name }) => name === use.container.name)?.platform;
+  for (const answer of answers.filter((one) => isNewFor(use, one))) {
+    const problem = architectureProblem(use, answer, platform);
+    if (problem !== undefined) throw new DeployError(`nothing was changed, because ${problem}`);
+  }
 }
 
 /** A preview that shows the tags that the owner has moved. Its digest covers the files, as `deployApp` expects. */
@@ -154,7 +163,9 @@ async function askNodes(
       if (!mustSucceed) return [];
       const reason = error instanceof RegistryError ? error.reason : "unavailable";
       if (reason === "unavailable" && !pulls) return [describeError(error)];
-      throw fail(describeError(error), reason);
+      const names = [...new Set(uses.map((one) => one.container.name))].join(" and ");
+      const wayOut = `. To update the other services without asking for this tag, set "pull_policy: never" for ${names}`;
+      throw fail(describeError(error) + (reason === "rejected" && isKnown ? wayOut : ""), reason);
     });
     const answers = results.flatMap((result) => {
       const pulled = typeof result === "string" ? undefined : result.images.get(container.name);

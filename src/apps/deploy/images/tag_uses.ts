@@ -1,5 +1,6 @@
 /** Decides which image each use of a tag gets. This module does no I/O. */
 import type { AnyObject } from "../../../client/rest/object.ts";
+import { canRunImage, goArchitecture } from "../../../lib/images/platform.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import { builtImagePrefix } from "../../../wherry_api/deploy/built_images.ts";
 import {
@@ -27,6 +28,8 @@ export interface TagUse {
   readonly running: readonly NodeImage[];
   /** The nodes on which it runs, or else last ran. */
   readonly nodes: readonly string[];
+  /** The image that the container has under any tag, or had in the current release. */
+  readonly previous: ExactImage | undefined;
 }
 
 export type NodeImage = PulledImage & { readonly node: string };
@@ -58,12 +61,14 @@ export function tagUsesOf(
       ...siblings.map(({ object }) => (namesTag(object) ? exactImageOf(object, image) : undefined)),
     ];
     const isDeployed = namesTag(live?.object);
+    const liveImage = containersOf(live?.object ?? {}).find((one) => one.name === name)?.image;
     const nodes = pods.flatMap((pod) => nodeOf(pod) || []);
     return {
       ...{ manifest, container, image, isDeployed },
       current: isDeployed ? exactImageOf(live?.object, image) : inherited.find(Boolean),
       running: pods.map((pod) => ({ node: nodeOf(pod), id: imageIdOf(pod, name) ?? "" })).filter(({ id }) => id),
       nodes: nodes.length > 0 ? nodes : entries.flatMap(({ node }) => node ?? []),
+      previous: exactImageOf(live?.object, liveImage) ?? released.find((one) => one.container === name)?.exact,
     };
   });
 }
@@ -72,6 +77,23 @@ export function tagUsesOf(
 export function isNewFor({ current, running, isDeployed }: TagUse, { exact, id, node }: NodeImage): boolean {
   if (exact === undefined || current === undefined)
     return isDeployed ? running.some((one) => one.node === node && one.id !== id) : true;
+  // Earlier releases recorded only the ID of an image whose inspection was empty.
+  if (id === `sha256:${current.content}`) return false;
   if (exact.architecture === current.architecture) return !isSameExactImage(exact, current);
   return exact.digest !== current.digest || !running.some((one) => one.id === id);
+}
+
+/**
+ * Explains why the container must not get the node's image, if that is for another CPU. The host may emulate that CPU,
+ * so the image is accepted if the service has had one like it, or if its `platform` asks for one.
+ */
+export function architectureProblem(
+  { container, image, previous }: Pick<TagUse, "container" | "image" | "previous">,
+  { exact, node, nodeArchitecture }: NodeImage,
+  platform: string | undefined,
+): string | undefined {
+  const architecture = exact?.architecture;
+  if (!architecture || !nodeArchitecture || canRunImage(nodeArchitecture, { os: "linux", architecture })) return;
+  if ([previous?.architecture, ...(platform?.split("/").map(goArchitecture) ?? [])].includes(architecture)) return;
+  return `${image} is built for linux/${architecture}, but ${container.name} runs on ${node}, which is linux/${nodeArchitecture}. Use a tag that has an image for linux/${nodeArchitecture}, or build it with --platform linux/${nodeArchitecture}. If ${node} emulates ${architecture}, set "platform: linux/${architecture}" for the service`;
 }

@@ -1,6 +1,7 @@
 /** Tests that an app runs the images of its release, whatever happens to their tags. */
 import { expect, spyOn } from "bun:test";
 import { imagePullLabel } from "../../../wherry_api/deploy/compose_label.ts";
+import { isExactName } from "../../../wherry_api/deploy/exact_images.ts";
 import { composeFile, image, projectDir, type Shop, scenario, service } from "../shop.test_support.ts";
 
 const runningId = async (shop: Shop, selector = "app.kubernetes.io/name=web") =>
@@ -62,4 +63,84 @@ scenario("--pull does not replace a restored image with the node's local tag", a
   await shop.mustRun("restore /mnt/backups -n shop --in-place");
   await shop.mustRun("deploy --pull");
   expect(await runningId(shop)).toBe(saved);
+});
+
+scenario(
+  "an image for another CPU is refused before any change, unless the service is emulated",
+  async (shop, cluster) => {
+    const { docker } = cluster.node;
+    const deploy = async (fields: object, flags = "") => {
+      await cluster.writeProjectFiles(projectDir, composeFile(service("web", fields)));
+      return shop.run(`deploy${flags}`);
+    };
+    const publish = (tag: string, digit: string, architecture: string) => {
+      docker.addRegistryImage(tag);
+      docker.movedTags.set(tag, `sha256:${digit.repeat(64)}`);
+      docker.registryPlatforms.set(tag, { architecture });
+    };
+    const [one, two, three] = [
+      "registry.example.com/web:1",
+      "registry.example.com/web:2",
+      "registry.example.com/web:3",
+    ];
+    publish(one, "1", "amd64");
+    expect((await deploy({ image: one })).code).toBe(0);
+    const containers = await shop.containerIds();
+
+    publish(one, "2", "arm64");
+    publish(two, "3", "arm64");
+    const refusals = [await deploy({ image: one }, " --pull"), await deploy({ image: two, platform: "linux/amd64" })];
+    // A change of a variable does not follow the tag that the refused pull has moved, but one that the owner has.
+    expect((await deploy({ image: one })).code).toBe(0);
+    docker.moveTag(one);
+    refusals.push(await deploy({ image: one }));
+    for (const { code, stderr } of refusals) {
+      expect(stderr).toMatch(
+        /nothing was changed, because .* is built for linux\/arm64, but web runs on .* linux\/amd64/,
+      );
+      expect(code).toBe(1);
+    }
+    expect(await shop.containerIds()).toEqual(containers);
+
+    expect((await deploy({ image: two, platform: "linux/arm64/v8" })).code).toBe(0);
+    publish(three, "4", "arm64");
+    expect((await deploy({ image: three })).code).toBe(0);
+    publish(three, "5", "arm64");
+    expect((await deploy({ image: three }, " --pull")).code).toBe(0);
+    expect(await runningId(shop)).toBe(`sha256:${"5".repeat(64)}`);
+  },
+);
+
+scenario("if a tag has left its registry, --pull says how to update the other services", async (shop, cluster) => {
+  const { docker } = cluster.node;
+  const gone = "registry.example.com/gone:1";
+  docker.addImage(gone, { isPulled: true });
+  const write = (fields: object) =>
+    cluster.writeProjectFiles(projectDir, composeFile(service("web"), service("old", { image: gone, ...fields })));
+  await write({});
+  await shop.mustRun("deploy");
+  docker.movedTags.set(image, `sha256:${"2".repeat(64)}`);
+  expect((await shop.run("deploy --pull")).stderr).toContain('set "pull_policy: never" for old');
+  await write({ pull_policy: "never" });
+  await shop.mustRun("deploy --pull");
+  expect(await runningId(shop)).toBe(`sha256:${"2".repeat(64)}`);
+});
+
+scenario("an image that an earlier release has named by its ID is found, and is not new", async (shop, cluster) => {
+  const { docker } = cluster.node;
+  await cluster.writeProjectFiles(projectDir, composeFile(service("web")));
+  // The simulated images have no content digest, as an empty inspection had none.
+  await shop.mustRun("deploy");
+  const [id, containers] = [await runningId(shop), await shop.containerIds()];
+  const inspect = docker.image.bind(docker);
+  spyOn(docker, "image").mockImplementation((name) => {
+    const found = inspect(name);
+    return found && { ...found, content: "c".repeat(64), architecture: "amd64" };
+  });
+  for (const command of ["deploy", "deploy --pull"]) await shop.mustRun(command);
+  expect(await shop.containerIds()).toEqual(containers);
+  for (const tag of inspect(id)?.tags.filter(isExactName) ?? []) docker.removeImage(tag);
+  await shop.mustRun("delete pods --all -n shop");
+  await cluster.sleep(5000);
+  expect(await runningId(shop)).toBe(id);
 });
