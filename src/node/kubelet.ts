@@ -95,7 +95,7 @@ export function createKubelet(options: KubeletOptions): Kubelet {
     onReachabilityChanged: setRuntimeAvailability,
   });
   const logLinks = new LogLinks(files, () => stats.dockerRootDir(), log);
-  const imageOrigins = options.imageOrigins ?? new ImageOrigins(files, options.dataDir, runtime);
+  const imageOrigins = options.imageOrigins ?? new ImageOrigins(files, options.dataDir, runtime, clock);
   const listNeededImages = createKeptImagesReader(
     options.adminClient ?? client,
     options.imagesNamedByWorkloads ?? ((images) => imagesNamedByWorkloads(client, images)),

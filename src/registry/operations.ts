@@ -71,6 +71,7 @@ export const operations: readonly NodeOperation[] = [
     "hold-requests": "Starts or ends the wait of a Service's HTTP requests during a deploy",
     "image-pin": "Gives the image of a running service a name that refers to its content",
     "images-find": "Lists which of the apps' images the node has",
+    "images-remove": "Removes the pulled images that no release needs, and lists the others",
     "image-offer": "Reports whether a server offers an image",
     "image-archive": "Streams an image",
     "build-prepare": "Reports whether the node can build, and cancels older builds with the same key",

@@ -1,6 +1,7 @@
 /**
  * Image garbage collection. Removes unused images that Wherry pulled for pods. An image is removed when it exceeds the
- * maximum age, or when the disk is too full, in which case the least recently used images go first.
+ * maximum age, or when the disk is too full, in which case the least recently used images go first. The leader
+ * uses the same steps to remove an app's images with their last release.
  */
 
 import type { Clock } from "../../env/clock.ts";
@@ -92,40 +93,29 @@ export class ImageGc {
       imagesToRemove(images, settings, targetBytes, clock.monotonicMs());
     // Listing the images to keep needs an API request, so do it only if an image is due for removal.
     const selected = select(unused).length === 0 ? [] : select(await this.#excludeNeededImages(unused));
-    return { targetBytes, freedBytes: await this.#remove(selected) };
+    return { targetBytes, freedBytes: await removeImages(this.#options, selected) };
   }
 
   /** Removes all unused images regardless of age, to avoid evicting pods. Returns the number of bytes freed. */
   async removeUnused(): Promise<number> {
-    return this.#remove(await this.#excludeNeededImages(await this.#listUnused()));
+    return removeImages(this.#options, await this.#excludeNeededImages(await this.#listUnused()));
   }
 
   async #excludeNeededImages(images: readonly UnusedImage[]): Promise<UnusedImage[]> {
     const { runtime, origins, listNeededImages } = this.#options;
     if (images.length === 0) return [];
     const namesById = new Map<string, string[]>();
-    for (const image of await runtime.listImages()) {
-      // Docker knows no digest for an image that was copied from another node. Wherry records the digest in `origins`,
-      // so check that digest too.
-      const recordedDigests = await Promise.all(
-        image.tags.map(
-          async (tag) => (await origins.policy(image, tag)).digest ?? (await origins.digestOf(image)) ?? tag,
-        ),
-      );
-      namesById.set(image.id, [image.id, ...image.tags, ...(image.digests ?? []), ...recordedDigests]);
-    }
+    for (const image of await runtime.listImages()) namesById.set(image.id, await namesOf(image, origins));
     const references = await listNeededImages([...new Set([...namesById.values()].flat())]);
     if (references === undefined) return [];
-    const kept = new Set(references.map(redactedName).map(normalizedName));
-    return images.filter(({ id }) => !namesById.get(id)?.some((name) => kept.has(normalizedName(redactedName(name)))));
+    const kept = new Set(references.map(comparableName));
+    return images.filter(({ id }) => !namesById.get(id)?.some((name) => kept.has(comparableName(name))));
   }
 
   async #listUnused(): Promise<UnusedImage[]> {
     const { runtime, origins, clock } = this.#options;
     const nowMs = clock.monotonicMs();
-    const [images, { containers }] = await Promise.all([runtime.listImages(), runtime.list()]);
-    const used = new Set(containers.flatMap(({ image, imageId }) => [image, imageId]));
-    const isUsed = ({ id, tags }: ObservedImage) => used.has(id) || tags.some((tag) => used.has(tag));
+    const { images, isUsed } = await listImages(runtime);
     const presentIds = new Set(images.map(({ id }) => id));
     for (const id of [...this.#timesById.keys()].filter((id) => !presentIds.has(id))) {
       this.#timesById.delete(id);
@@ -138,47 +128,91 @@ export class ImageGc {
       this.#timesById.set(image.id, times);
       const isOnlyOfRelease = image.tags.length > 0 && image.tags.every(isExactName);
       if (isUsed(image)) times.lastUsedAtMs = nowMs;
-      else if (
-        isOnlyOfRelease ||
-        ((await origins.wasAddedByPull(image.id)) && (await origins.policy(image)).isRemovable)
-      )
+      else if (isOnlyOfRelease || (await isWherrys(image, origins)))
         found.push({ id: image.id, sizeBytes: image.sizeBytes, ...times });
     }
     return found;
   }
+}
 
-  async #remove(images: readonly UnusedImage[]): Promise<number> {
-    const { origins, log } = this.#options;
-    let freedBytes = 0;
-    for (const { id, sizeBytes } of images) {
-      try {
-        if (!(await this.#removeByTags(id))) continue;
-        freedBytes += sizeBytes;
-        log.info("removed an unused image", { image: id, sizeBytes });
-        await origins.forget(id);
-      } catch (error) {
-        if (error instanceof RuntimeError && error.code === "Unavailable") throw error;
-        log.warn("cannot remove an image", { image: id, error: describeError(error) });
-      }
-    }
-    return freedBytes;
-  }
+export type ImageStore = Pick<ImageGcOptions, "runtime" | "origins" | "log">;
 
-  /**
-   * Removes an image tag by tag, and returns true if it is gone. Removing by ID would also remove a tag that a user has
-   * added since the image was listed.
-   */
-  async #removeByTags(id: string): Promise<boolean> {
-    const { runtime, origins } = this.#options;
-    const image = await runtime.imageStatus(id);
-    if (image === undefined || !(await origins.policy(image)).isRemovable) return false;
-    for (const reference of image.tags.length > 0 ? image.tags : [id]) {
-      if (await runtime.removeImage(reference)) continue;
-      // Docker rejected the removal, which means that a container outside the cluster uses the image. Exempt the image
-      // from future collections.
-      await origins.exemptFromGc(id);
-      return false;
-    }
-    return (await runtime.imageStatus(id)) === undefined;
+/**
+ * Removes those of the images `ids` that only Wherry has put on the node, unless a container uses one, or it was
+ * requested after the caller decided, `decidedAgoMs` ago. Returns such images that remain.
+ */
+export async function removeReleasedImages(store: ImageStore, ids: readonly string[], decidedAgoMs: number) {
+  const { runtime, origins } = store;
+  const { images, isUsed } = await listImages(runtime);
+  const remaining = [];
+  for (const image of images) {
+    if (!(await isWherrys(image, origins))) continue;
+    const requestedAgoMs = origins.requestedAgoMs(image.id);
+    const isDue = ids.includes(image.id) && !isUsed(image) && (requestedAgoMs ?? Infinity) > decidedAgoMs;
+    if (isDue) await removeImages(store, [image]);
+    if (await origins.wasAddedByPull(image.id))
+      remaining.push({ id: image.id, names: await namesOf(image, origins), requestedAgoMs });
   }
+  return remaining;
+}
+
+/** Whether Wherry has added the image, and nobody has tagged it since. */
+const isWherrys = async (image: ObservedImage, origins: ImageOrigins) =>
+  (await origins.wasAddedByPull(image.id)) && (await origins.policy(image)).isRemovable;
+
+async function listImages(runtime: ContainerRuntime) {
+  const [images, { containers }] = await Promise.all([runtime.listImages(), runtime.list()]);
+  const used = new Set(containers.flatMap(({ image, imageId }) => [image, imageId]));
+  return { images, isUsed: ({ id, tags }: ObservedImage) => used.has(id) || tags.some((tag) => used.has(tag)) };
+}
+
+/** Lists of needed images have only half of an exact name. */
+export const comparableName = (name: string): string => normalizedName(redactedName(name));
+
+async function namesOf(image: ObservedImage, origins: ImageOrigins): Promise<string[]> {
+  // Docker knows no digest for an image that was copied from another node. Wherry records the digest in `origins`, so
+  // check that digest too.
+  const recordedDigests = await Promise.all(
+    image.tags.map(async (tag) => (await origins.policy(image, tag)).digest ?? (await origins.digestOf(image)) ?? tag),
+  );
+  return [image.id, ...image.tags, ...(image.digests ?? []), ...recordedDigests];
+}
+
+/** Returns the number of bytes freed. */
+async function removeImages(store: ImageStore, images: readonly Pick<UnusedImage, "id" | "sizeBytes">[]) {
+  const { origins, log } = store;
+  let freedBytes = 0;
+  for (const { id, sizeBytes } of images) {
+    try {
+      if (!(await removeByTags(store, id))) continue;
+      freedBytes += sizeBytes;
+      log.info("removed an unused image", { image: id, sizeBytes });
+      await origins.forget(id);
+    } catch (error) {
+      if (error instanceof RuntimeError && error.code === "Unavailable") throw error;
+      log.warn("cannot remove an image", { image: id, error: describeError(error) });
+    }
+  }
+  return freedBytes;
+}
+
+/**
+ * Removes an image tag by tag, and returns true if it is gone. Removing by ID would also remove a tag that a user has
+ * added since the image was listed.
+ */
+async function removeByTags({ runtime, origins }: ImageStore, id: string): Promise<boolean> {
+  const image = await runtime.imageStatus(id);
+  if (image === undefined || !(await origins.policy(image)).isRemovable) return false;
+  // Docker keeps only the last tag of an image that is in use, so that must be the one that its user knows.
+  const tags = image.tags.toSorted((a, b) => Number(isExactName(b)) - Number(isExactName(a)));
+  for (const reference of [...tags, id]) {
+    // A reference by digest keeps an image that has no tags.
+    if (reference === id && (await runtime.imageStatus(id))?.tags.length !== 0) break;
+    if (await runtime.removeImage(reference)) continue;
+    // Docker rejected the removal, which means that a container outside the cluster uses the image. Exempt the image
+    // from future collections.
+    await origins.exemptFromGc(id);
+    return false;
+  }
+  return (await runtime.imageStatus(id)) === undefined;
 }

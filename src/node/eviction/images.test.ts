@@ -42,7 +42,7 @@ test("removes an image only if Wherry pulled it and no user has tagged it, even 
   const files = new SimPodFiles();
   const docker = new SimDocker({ clock, random: new SeededRandom(1), images: ["built:1"] });
   const runtime = docker.forCluster("cluster");
-  const origins = new ImageOrigins(files, "/data", runtime);
+  const origins = new ImageOrigins(files, "/data", runtime, clock);
   for (const name of ["present:1", "tool:1", "moved:1", "shop:1", "db:1"]) {
     docker.addImage(name, { isPulled: true });
     const pull = { isPublic: true, digest: undefined, isNewToNode: name !== "present:1" };
@@ -52,7 +52,7 @@ test("removes an image only if Wherry pulled it and no user has tagged it, even 
   docker.tagImage("db:1", "db:known-good");
   docker.tagImage("shop:1", "shop-known-good:1");
   docker.moveTag("shop:1");
-  const originsAfterRestart = new ImageOrigins(files, "/data", runtime);
+  const originsAfterRestart = new ImageOrigins(files, "/data", runtime, clock);
   const gc = new ImageGc({
     runtime,
     origins: originsAfterRestart,
@@ -81,7 +81,7 @@ test("keeps the images that rollbacks need, and removes nothing if the list of t
   const clock = new VirtualClock();
   const docker = new SimDocker({ clock, random: new SeededRandom(1), images: [] });
   const runtime = docker.forCluster("cluster");
-  const origins = new ImageOrigins(new SimPodFiles(), "/data", runtime);
+  const origins = new ImageOrigins(new SimPodFiles(), "/data", runtime, clock);
   for (const name of ["id:1", "digest:1", "name:1", "unused:1"]) {
     docker.addImage(name, { isPulled: true });
     const pull = { isPublic: true, digest: undefined, isNewToNode: true };

@@ -22,6 +22,7 @@ export async function identifyImage(origins: ImageOrigins, image: string, found:
 
 export async function describeTag(origins: ImageOrigins, image: string, found: ObservedImage): Promise<PulledImage> {
   const { id, volumes = [] } = found;
+  origins.markRequested(id);
   const [exact, isSettled] = [await identifyImage(origins, image, found), await origins.isSettled(image, id)];
   return { id, volumes: [...volumes], exact, isSettled };
 }

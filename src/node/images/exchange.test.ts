@@ -32,7 +32,7 @@ function createNode(
   const [events, served]: [string[], string[]] = [[], []];
   const offers = async (image: string) =>
     (await Promise.all(peerNodes.map((other) => other.offers(image)))).flat().map(modifyOffer ?? ((offer) => offer));
-  let origins = new ImageOrigins(files, "data", runtime);
+  let origins = new ImageOrigins(files, "data", runtime, clock);
   const createExchange = () => new ImageExchange({ runtime, clock, architecture, origins, peers: { offers } });
   let exchange = createExchange();
   const ensureImage = (image: string, imagePullPolicy = "IfNotPresent", logins: readonly RegistryCredentials[] = []) =>
@@ -50,7 +50,7 @@ function createNode(
     tryPull: async (...args: Parameters<typeof ensureImage>) =>
       "image" in (await clock.complete(ensureImage(...args), 600_000)),
     restart() {
-      origins = new ImageOrigins(files, "data", runtime);
+      origins = new ImageOrigins(files, "data", runtime, clock);
       exchange = createExchange();
     },
     async offers(image: string): Promise<PeerOffer[]> {

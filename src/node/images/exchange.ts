@@ -189,6 +189,7 @@ export class ImageExchange {
     // different Docker image stores (classic or containerd).
     const isNewToNode = !imagesBefore.some(({ id }) => id === loaded.id);
     if (isPublic) await origins.recordPull(name, loaded, { isPublic, digest, isNewToNode });
+    else if (isNewToNode) await origins.recordCopy(loaded);
     return loaded;
   }
 }

@@ -10,7 +10,7 @@ const image = (tags: readonly string[], overrides: Partial<ObservedImage> = {}):
   ...overrides,
 });
 const openOrigins = (files = new SimPodFiles(), sources?: readonly string[]) =>
-  new ImageOrigins(files, "/data", { imageSources: async () => sources });
+  new ImageOrigins(files, "/data", { imageSources: async () => sources }, { monotonicMs: () => 0 });
 const pullRecord = (isPublic: boolean) => ({ isPublic, digest: undefined, isNewToNode: true });
 
 /**

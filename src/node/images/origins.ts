@@ -3,6 +3,8 @@
  * image exists only on this node, so the image is backed up and never garbage-collected.
  */
 import { z } from "zod";
+import type { Clock } from "../../env/clock.ts";
+import { isExactName } from "../../wherry_api/deploy/exact_images.ts";
 import type { ContainerRuntime, ObservedImage } from "../container/runtime.ts";
 import type { PodFiles } from "../host.ts";
 import { type ImageForPolicy, type ImagePolicy, imagePolicy, isSameImage, type PullRecord } from "./image_policy.ts";
@@ -55,6 +57,9 @@ export class ImageOrigins {
   readonly #files: Pick<PodFiles, "readFile" | "writeFile">;
   readonly #dataDir: string;
   readonly #runtime: Pick<ContainerRuntime, "imageSources">;
+  readonly #clock: Pick<Clock, "monotonicMs">;
+  /** When each image arrived, or was last described to a deploy. A restart forgets that. */
+  readonly #requestedAtMs = new Map<string, number>();
   #state: Promise<State> | undefined;
   #lastWrite: Promise<unknown> = Promise.resolve();
 
@@ -62,7 +67,9 @@ export class ImageOrigins {
     files: Pick<PodFiles, "readFile" | "writeFile">,
     dataDir: string,
     runtime: Pick<ContainerRuntime, "imageSources">,
+    clock: Pick<Clock, "monotonicMs">,
   ) {
+    this.#clock = clock;
     this.#files = files;
     this.#dataDir = dataDir;
     this.#runtime = runtime;
@@ -143,6 +150,7 @@ export class ImageOrigins {
   recordPull(reference: string, image: Pick<PullRecord, "id" | "content">, { isPublic, digest, isNewToNode }: NewPull) {
     const name = normalizedName(reference);
     const { id, content } = image;
+    this.markRequested(id);
     return this.#updateAndSave((state) => {
       const isReplaced = (pull: PullRecord) => pull.name === name && isSameImage(pull, image);
       const replacedPull = state.pulls.find(isReplaced);
@@ -162,6 +170,24 @@ export class ImageOrigins {
     });
   }
 
+  /** Records that Wherry has added the image under its exact name, from another node or a backup. */
+  async recordCopy({ id, tags }: ObservedImage): Promise<void> {
+    this.markRequested(id);
+    // With another tag, the node had the image already. An unrecorded copy stays until the disk fills.
+    if (tags.length === 1 && tags.every(isExactName))
+      await this.#updateAndSave(({ addedImageIds }) => void addedImageIds.add(id)).catch(() => {});
+  }
+
+  /** Notes that a deploy or a restore may need the image, although no object names it yet. */
+  markRequested(id: string): void {
+    this.#requestedAtMs.set(id, this.#clock.monotonicMs());
+  }
+
+  requestedAgoMs(id: string): number | undefined {
+    const atMs = this.#requestedAtMs.get(id);
+    return atMs === undefined ? undefined : this.#clock.monotonicMs() - atMs;
+  }
+
   /** Exempts the image from garbage collection. */
   exemptFromGc(id: string): Promise<void> {
     return this.#updateAndSave(({ addedImageIds }) => void addedImageIds.delete(id));
@@ -172,6 +198,7 @@ export class ImageOrigins {
    * that it can still be pulled from a registry.
    */
   forget(id: string): Promise<void> {
+    this.#requestedAtMs.delete(id);
     return this.#updateAndSave((state) => {
       state.pulls = state.pulls.filter((pull) => pull.id !== id);
       state.addedImageIds.delete(id);

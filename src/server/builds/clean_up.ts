@@ -8,15 +8,17 @@ export interface CleanUpOptions extends Pick<RetentionOptions, "client" | "nodeR
   readonly log: Log;
 }
 
+export async function listTrashedObjects(client: CleanUpOptions["client"]): Promise<unknown[]> {
+  const objects: unknown[] = [];
+  for (const summary of (await listDeletionRecords(client)).summaries)
+    objects.push(...(await readDeletionRecord(client, summary)).objects.map(({ object }) => object));
+  return objects;
+}
+
 /** Returns false if it should be repeated later. Never throws. */
 export async function cleanUpNamespace(options: CleanUpOptions, namespace: string, signal: AbortSignal) {
   const { client, log } = options;
-  const trashedObjects = async () => {
-    const objects: unknown[] = [];
-    for (const summary of (await listDeletionRecords(client)).summaries)
-      objects.push(...(await readDeletionRecord(client, summary)).objects.map(({ object }) => object));
-    return objects;
-  };
+  const trashedObjects = () => listTrashedObjects(client);
   return removeUnneeded({ ...options, neededImagesOf, trashedObjects }, namespace).catch((error: unknown) => {
     if (!signal.aborted)
       log.warn("cannot remove old images; retrying later", { namespace, error: describeError(error) });

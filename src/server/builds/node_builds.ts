@@ -21,6 +21,7 @@ import { pieceBytes } from "../../apps/builds/protocol.ts";
 import type { NodeRpcClient, OperationContext } from "../../cluster/rpc/operation.ts";
 import type { ContainerRuntime } from "../../node/container/runtime.ts";
 import type { ImageExchange } from "../../node/images/exchange.ts";
+import type { ImageOrigins } from "../../node/images/origins.ts";
 import { hostMemory } from "../../node/metrics/host_stats.ts";
 import type { Config } from "../config/config.ts";
 import type { ServerEnv } from "../server_env.ts";
@@ -50,6 +51,7 @@ interface Dependencies {
   readonly nodeRpc: NodeRpcClient;
   readonly runtime: ContainerRuntime;
   readonly images: ImageExchange;
+  readonly origins: ImageOrigins;
   readonly cacheDirectory: string;
 }
 
@@ -59,7 +61,7 @@ const unsupportedBuilderHost: BuilderHost = {
 };
 
 export async function openNodeBuilds(
-  { nodeRpc, runtime, images, cacheDirectory }: Dependencies,
+  { nodeRpc, runtime, images, origins, cacheDirectory }: Dependencies,
   config: Config,
   env: ServerEnv,
 ): Promise<NodeBuilds> {
@@ -96,7 +98,8 @@ export async function openNodeBuilds(
         return {};
       },
       "build-copy-image": async (body, { signal }) => {
-        await builtImages.copy(copyImage.request.parse(body), signal);
+        const added = await builtImages.copy(copyImage.request.parse(body), signal);
+        if (added !== undefined) await origins.recordCopy(added);
         return {};
       },
       "build-check-image": async (body) => ({ isPresent: await builtImages.has(checkImage.request.parse(body).image) }),

@@ -5,6 +5,7 @@ import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { ContainerRuntime } from "../../node/container/runtime.ts";
 import type { EvictionOptions } from "../../node/eviction/eviction.ts";
 import type { ImageExchange } from "../../node/images/exchange.ts";
+import type { ImageOrigins } from "../../node/images/origins.ts";
 import type { Config } from "../config/config.ts";
 import type { ServerEnv } from "../server_env.ts";
 import type { NodeBuilds } from "./node_builds.ts";
@@ -13,6 +14,7 @@ export interface BuildDependencies {
   readonly handlers: OperationHandlers;
   readonly nodeRpc: NodeRpcClient;
   readonly runtime: ContainerRuntime;
+  readonly origins: ImageOrigins;
   /** Returns the service that transfers images between nodes, or undefined until the kubelet runs. */
   images(): ImageExchange | undefined;
 }

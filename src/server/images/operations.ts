@@ -1,9 +1,8 @@
-/** The calls with which the leader names and finds the apps' images on a node. */
+/** The calls with which the leader names, finds and removes the apps' images on a node. */
 import { z } from "zod";
 import type { OperationHandlers } from "../../cluster/rpc/operation.ts";
-import type { ContainerRuntime } from "../../node/container/runtime.ts";
+import { type ImageStore, removeReleasedImages } from "../../node/eviction/image_gc.ts";
 import { findExactImage, identifyImage } from "../../node/images/exact_images.ts";
-import type { ImageOrigins } from "../../node/images/origins.ts";
 import { imageNameProblem } from "../../node/images/reference.ts";
 import { ExactImage } from "../../wherry_api/deploy/exact_images.ts";
 
@@ -26,7 +25,17 @@ export const findImages = {
   result: z.array(z.object({ name: z.string(), layers: z.array(z.string()), content: z.string().optional() })),
 } as const;
 
-export function serveAppImages(handlers: OperationHandlers, runtime: ContainerRuntime, origins: ImageOrigins): void {
+/** Removes the images `ids`, and lists the others that Wherry has pulled or copied to the node. */
+export const removePulledImages = {
+  name: "images-remove",
+  allowed: "servers",
+  request: z.object({ ids: z.array(z.string()), decidedAgoMs: z.number() }),
+  result: z.array(z.object({ id: z.string(), names: z.array(z.string()), requestedAgoMs: z.number().optional() })),
+} as const;
+
+export function serveAppImages(handlers: OperationHandlers, store: ImageStore): void {
+  const { runtime, origins } = store;
+  handlers.handle(removePulledImages, ({ ids, decidedAgoMs }) => removeReleasedImages(store, ids, decidedAgoMs));
   const inspect = async (name: string) => (imageNameProblem(name) ? undefined : runtime.imageStatus(name));
   handlers.handle(pinImage, async ({ image, id }) => {
     const found = await inspect(id);

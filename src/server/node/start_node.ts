@@ -105,7 +105,7 @@ export async function startNode(
   // Fencing freezes pods that use replicated volumes while this node is cut off from the cluster.
   const { fence, runtime } = await startFencing({ access, pods, runtime: unfencedRuntime }, config, env, lifecycle);
   const { client } = access;
-  const imageOrigins = new ImageOrigins(env.podFiles, config.dataDir, runtime);
+  const imageOrigins = new ImageOrigins(env.podFiles, config.dataDir, runtime, env.clock);
   let isDockerDown = () => false;
   const volumes = await startVolumes({
     isDockerDown: () => isDockerDown(),
@@ -124,14 +124,18 @@ export async function startNode(
   });
   let exchange: ImageExchange | undefined;
   // Under memory or disk pressure, the kubelet calls `reclaimBuilds` to stop an image build or delete build caches.
-  const reclaimBuilds = startBuilds({ handlers, nodeRpc, runtime, images: () => exchange }, config, env);
+  const reclaimBuilds = startBuilds(
+    { handlers, nodeRpc, runtime, origins: imageOrigins, images: () => exchange },
+    config,
+    env,
+  );
   let checkPorts: Kubelet["checkPorts"] = async () => [];
   handlers.handle(checkPortsOperation, async ({ pods, isFresh }) => {
     const items: PortCheck[] = [];
     for (const { uid, ports } of pods) items.push(...(await checkPorts(uid, { ports, isFresh })));
     return { items };
   });
-  serveAppImages(handlers, runtime, imageOrigins);
+  serveAppImages(handlers, { runtime, origins: imageOrigins, log: env.log.with({ area: "images" }) });
   const prefetcher = Promise.withResolvers<ImagePrefetcher>();
   servePrefetch(handlers, client, prefetcher.promise);
   handlers.start();

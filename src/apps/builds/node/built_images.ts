@@ -98,18 +98,19 @@ export class BuiltImages {
 
   /**
    * Copies the missing layers from the node `from`. The archive is verified, and cannot set any tag other than `image`,
-   * because the sending node may be an agent, which is less trusted than a server.
+   * because the sending node may be an agent, which is less trusted than a server. Returns an exact image that
+   * it has added.
    */
   async copy({ image, from, layers = [], content }: z.infer<typeof copyImage.request>, signal: AbortSignal) {
     this.markLatest(requireBuiltImageName(image));
-    if (await this.has(image)) return;
+    if (await this.has(image)) return undefined;
     const archive = async (skippedLayerCount: number) => {
       const chunks = await this.#nodeRpc.stream(from, downloadBuiltImage, { image, skippedLayerCount }, signal);
       return withDiskSpaceChecks(chunks, this.#checkDisk);
     };
     await this.#runtime.loadMissingLayers({ name: image, layers, archive }, signal);
     const loaded = isExactName(image) ? await this.#runtime.imageStatus(image) : undefined;
-    if (loaded === undefined || contentOf(loaded) === (content ?? image.split(":")[1])) return;
+    if (loaded === undefined || contentOf(loaded) === (content ?? image.split(":")[1])) return loaded;
     await this.#runtime.removeImage(image);
     throw badRequest(`the node ${from} has sent another image than ${image}`);
   }

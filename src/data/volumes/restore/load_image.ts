@@ -7,7 +7,7 @@ import { parseSnapshotLabels } from "../backup/tags.ts";
 
 export interface ImageLoader {
   readonly runtime: Pick<ContainerRuntime, "imageStatus" | "loadImage" | "loadMissingLayers" | "tagImage">;
-  readonly imageOrigins: Pick<ImageOrigins, "recordPull" | "settle">;
+  readonly imageOrigins: Pick<ImageOrigins, "recordPull" | "recordCopy" | "settle">;
 }
 
 /** Returns false if the node had the image. It never moves a tag, because the node's image may be newer. */
@@ -28,6 +28,7 @@ export async function loadSavedImage(
   const loaded = await runtime.imageStatus(name);
   if (loaded === undefined)
     throw new StatusError(409, "RestoreFailed", `snapshot ${snapshot.id} does not contain the image ${image}`);
+  if (present === undefined && digest !== undefined) await imageOrigins.recordCopy(loaded);
   const getsTag = tagged === undefined && tag !== "none";
   // Without its origin, the image would count as built here: it would be shared, and never be updated.
   if (getsTag && digest !== undefined)
