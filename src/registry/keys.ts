@@ -247,7 +247,10 @@ export const registeredKeys: readonly Key[] = [
     ["io.wherry.runtime-handler", "object", "Names a sandbox's RuntimeClass handler"],
     ["wherry.io/volume-epochs", "object", "Holds the epochs of a sandbox's replicated volumes, for fencing"],
   ]),
-  ...group("name", "An annotation of a built image in Docker", "root", [["io.wherry.layers", "object", "Lists the blobs of the image's layers"]]),
+  ...group("name", "An annotation of an image in Docker", "root", [
+    ["io.wherry.layers", "object", "Lists the blobs of the image's layers"],
+    ["io.wherry.stands-in-for", "object", "Has the ID of the incomplete image that this one stands in for"],
+  ]),
 ];
 
 export function isListedKey(name: string): boolean {

@@ -117,7 +117,13 @@ test("if a container's start hangs, only the first list call is delayed, and the
 });
 
 test("an image's source repositories are read with the newest API version that Docker supports", async () => {
-  const image = { RepoTags: ["app:latest"], RepoDigests: ["app@sha256:2"], Id: "sha256:2", Size: 1 };
+  const image = {
+    RepoTags: ["app:latest"],
+    RepoDigests: ["app@sha256:2"],
+    Id: "sha256:2",
+    Size: 1,
+    Architecture: "amd64",
+  };
   // Imitate Docker, which reports where an image came from only in API 1.53 or later. The fake also returns an empty
   // `Config` for those versions, because Docker has omitted unset fields since API 1.52.
   const imageResponder = (originFields: object) => (request: IncomingMessage) =>

@@ -55,7 +55,7 @@ export class StandIns {
     return { ...image, Os, Architecture, RootFS, Config };
   }
 
-  /** Returns a stand-in that has all layers, or undefined if the image itself has them. Throws if that is impossible. */
+  /** Returns a stand-in with all layers, or undefined if the image has them itself. Throws if some are missing. */
   async complete(image: InspectedImage): Promise<InspectedImage | undefined> {
     if (!isEmpty(image) && (await this.#isComplete(image))) return undefined;
     const findComplete = async () => {
