@@ -57,6 +57,23 @@ scenario("the images of a moved tag go too, but not one that a deploy may be wai
   expect(versionsOn(docker)).toEqual([8, 9]);
 });
 
+scenario("a restored image stays for an old release, although it has another ID there", async (shop, cluster) => {
+  const { docker } = cluster.node;
+  await write(cluster, tagOf(1));
+  for (const version of [1, 2]) {
+    publish(docker, tagOf(1), version);
+    await shop.mustRun("deploy --pull");
+  }
+  const record = await shop.mustRun("get configmap wherry-project.shop -n shop -o json");
+  const { data } = JSON.parse(record.replaceAll(`\\"id\\":\\"${idOf(1)}`, `\\"id\\":\\"${idOf(3)}`));
+  await shop.mustRun(
+    `patch configmap wherry-project.shop -n shop --type merge -p ${JSON.stringify({ data }).replaceAll(" ", "\\u0020")}`,
+  );
+  expect(await shop.mustRun("releases shop -o json")).not.toContain(`"${idOf(1)}"`);
+  await cluster.sleep(60_000);
+  expect(versionsOn(docker)).toEqual([1, 2]);
+});
+
 scenario("a node that was down removes the images of a deleted app when it returns", async (shop, cluster) => {
   const agent = await cluster.addAgent();
   await shop.mustRun(`cordon ${cluster.node.name}`);
