@@ -30,10 +30,13 @@ const maxDeployMs = 6 * 3_600_000;
 const memoryMs = 30 * 86_400_000;
 const timeoutMs = 120_000;
 
-const imagesOfRecord = (object: unknown): string[] =>
-  fieldOf(object, "metadata", "labels", recordLabel) === undefined
-    ? []
-    : keptImages(parseReleases(fieldOf(object, "data", releasesKey))).map(comparableName);
+function imagesOfRecord(object: unknown): string[] {
+  if (fieldOf(object, "metadata", "labels", recordLabel) === undefined) return [];
+  const releases = parseReleases(fieldOf(object, "data", releasesKey));
+  // A release that has failed its trial can still be restored by its number.
+  const failed = releases.filter(({ failure }) => failure !== undefined).flatMap((one) => keptImages([one]));
+  return [...keptImages(releases), ...failed].map(comparableName);
+}
 
 export class PulledImageRetention {
   readonly #options: Options;

@@ -1,5 +1,7 @@
 /** Tests that the images that Wherry has pulled or built go with their last release, and that no others do. */
 import { expect } from "bun:test";
+import { releasesKey } from "../../../apps/deploy/record/keys.ts";
+import { parseReleases } from "../../../apps/deploy/releases/release.ts";
 import { builtImagePrefix } from "../../../wherry_api/deploy/built_images.ts";
 import type { SimDocker } from "../../devices/docker.ts";
 import type { SimCluster } from "../../workloads/deploys/sim_cluster.ts";
@@ -57,22 +59,27 @@ scenario("the images of a moved tag go too, but not one that a deploy may be wai
   expect(versionsOn(docker)).toEqual([8, 9]);
 });
 
-scenario("a restored image stays for an old release, although it has another ID there", async (shop, cluster) => {
-  const { docker } = cluster.node;
-  await write(cluster, tagOf(1));
-  for (const version of [1, 2]) {
-    publish(docker, tagOf(1), version);
-    await shop.mustRun("deploy --pull");
-  }
-  const record = await shop.mustRun("get configmap wherry-project.shop -n shop -o json");
-  const { data } = JSON.parse(record.replaceAll(`\\"id\\":\\"${idOf(1)}`, `\\"id\\":\\"${idOf(3)}`));
-  await shop.mustRun(
-    `patch configmap wherry-project.shop -n shop --type merge -p ${JSON.stringify({ data }).replaceAll(" ", "\\u0020")}`,
-  );
-  expect(await shop.mustRun("releases shop -o json")).not.toContain(`"${idOf(1)}"`);
-  await cluster.sleep(60_000);
-  expect(versionsOn(docker)).toEqual([1, 2]);
-});
+scenario(
+  "an image stays for a release that failed its trial, even if a restore changed its ID",
+  async (shop, cluster) => {
+    const { docker } = cluster.node;
+    await write(cluster, tagOf(1));
+    for (const version of [1, 2]) {
+      publish(docker, tagOf(1), version);
+      await shop.mustRun("deploy --pull");
+    }
+    const [current, old] = parseReleases(JSON.stringify(JSON.parse(await shop.mustRun("releases shop -o json")).items));
+    const images = old?.images.map((one) => ({ ...one, id: idOf(3) }));
+    const data = {
+      [releasesKey]: JSON.stringify([current, { ...old, images, outcome: "failed", failure: "crashed" }]),
+    };
+    const patch = JSON.stringify({ data }).replaceAll(" ", "-");
+    await shop.mustRun(`patch configmap wherry-project.shop -n shop --type merge -p ${patch}`);
+    expect(await shop.releaseOutcomes()).toEqual(["2 deployed", "1 failed"]);
+    await cluster.sleep(60_000);
+    expect(versionsOn(docker)).toEqual([1, 2]);
+  },
+);
 
 scenario("a node that was down removes the images of a deleted app when it returns", async (shop, cluster) => {
   const agent = await cluster.addAgent();
