@@ -10,6 +10,7 @@ import {
   settingNames,
 } from "../../apps/deploy/settings/schema.ts";
 import { settingTable, settingTexts } from "../../apps/deploy/settings/table.ts";
+import { withNamedWeb } from "../../apps/deploy/settings/update_order.ts";
 import { quoted } from "../../health/diagnosis/command_text.ts";
 import { isRecord } from "../../lib/record.ts";
 
@@ -71,7 +72,9 @@ export function describeReusedSettings(settings: SavedSettings, { change, files 
   const reusedTexts = (name: SettingName) => {
     const value = settings[name];
     if (!isRecord(value)) return change[name] === undefined ? settingTexts(settingTable[name], value) : [];
-    const entries = Object.entries(value).filter(([key]) => !Object.hasOwn(Object(change[name]), key));
+    const given =
+      name === "updateOrder" && settings.isDockerfileApp ? withNamedWeb(Object(change[name])) : change[name];
+    const entries = Object.entries(value).filter(([key]) => !Object.hasOwn(Object(given), key));
     return name === "schedules"
       ? entries.map(([key]) => key)
       : settingTexts(settingTable[name], Object.fromEntries(entries));

@@ -10,7 +10,7 @@ import { endpointSliceKind } from "../../../kinds/discovery/endpoint_slice.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { timeMs } from "../../../kinds/meta/timestamp.ts";
 import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
-import { type GateRefusal, hasReadyContainers, tryingOut } from "../../../wherry_api/deploy/gate.ts";
+import { type GateRefusal, hasReadyContainers, isTriedOut, tryingOut } from "../../../wherry_api/deploy/gate.ts";
 import type { HoldRequest } from "../../../wherry_api/networking/holds.ts";
 import { readPodChecks } from "../readiness/site.ts";
 import { type Expectation, refusalOf } from "./verdict.ts";
@@ -31,7 +31,7 @@ const [pollMs, maxSwitchMs] = [50, 5000];
 /** How long the nodes get to apply an EndpointSlice. */
 const settleMs = 500;
 
-/** Sets the gate itself, because visitors may go on only after a refused pod has left the endpoints again. */
+/** Closes the gate itself, because visitors may go on only after a refused pod has left the endpoints again. */
 export async function tryOut(
   context: TryoutContext,
   candidate: Observed<Pod>,
@@ -39,7 +39,10 @@ export async function tryOut(
 ): Promise<GateRefusal | undefined> {
   const { api, holdDuring, setGate } = context;
   const { namespace = "", name } = candidate.metadata;
+  const live = (await readDomainChecks(api, namespace, { isFresh: true })).filter(({ cause }) => cause !== "noPods");
   const front = await readFront(api, candidate);
+  // A repair must not wait for a domain that fails already, for example on connections that a proxy keeps open.
+  if (!front.hasTryout && refusalOf(expectation, live) !== undefined) return undefined;
   return holdDuring({ namespace, deployment: name, services: front.services }, async () => {
     let refusal: GateRefusal | undefined = { reason: "Starting", message: "it could not be checked yet" };
     try {
@@ -71,7 +74,8 @@ async function readFront(api: RestClient, { metadata: { namespace, labels = {} }
     .filter((pod) => hasReadyContainers(pod) && pod.metadata.deletionTimestamp === undefined)
     .sort((a, b) => createdMs(b) - createdMs(a));
   const newest = routed.flatMap((one) => running.find(({ metadata }) => serviceSelects(one, metadata.labels)) ?? []);
-  return { services: routed.map(({ metadata }) => metadata.name), pods: [...new Set(newest)] };
+  const names = routed.map(({ metadata }) => metadata.name);
+  return { services: names, pods: [...new Set(newest)], hasTryout: pods.some(isTriedOut) };
 }
 
 /** Returns false if the EndpointSlices have not changed in time. */

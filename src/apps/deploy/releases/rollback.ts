@@ -21,7 +21,7 @@ import { definitionIn } from "../settings/stored_definition.ts";
 import { isConfigMapOrSecret, replacesPodsOnUpdate, workloadsWithChangedConfig } from "./changed_config.ts";
 import { type ReleaseContent, readContent } from "./content.ts";
 import { withReleaseImages } from "./images.ts";
-import { withCurrentFailover } from "./keep_failover.ts";
+import { withKeptSettings } from "./kept_settings.ts";
 import { readReleases } from "./ledger.ts";
 import { isOneShotWorkload, listWorkloads, withPodStates } from "./pods.ts";
 import { currentUser, type ReleaseOrigin } from "./recorder.ts";
@@ -145,7 +145,7 @@ export async function prepareRollback(
     owner,
     name: project === undefined ? name : undefined,
   };
-  const bundle = await withCurrentFailover(api, restored, live.objects);
+  const bundle = await withKeptSettings(api, id, restored, live.objects);
   return {
     id,
     release,

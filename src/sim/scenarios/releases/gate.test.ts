@@ -110,6 +110,17 @@ scenario("a service that speaks no HTTP replaces the old one only if the domain 
   expect(await deploy(shop, fpm(201))).toEndWith("exit code 0");
   await cluster.sleep(15_000);
   expect([observe(), seen.has("down")]).toEqual(["201", false]);
+
+  // A front that keeps its connections reaches the oldest pod that runs, so the gate misses the bad version.
+  let kept = "";
+  const addresses = () =>
+    (proxy.state?.listeners ?? []).flatMap(({ endpoints }) => endpoints.filter(({ port }) => port === 9000));
+  proxy.statusAt = (address, port) => {
+    if (port !== 80) return direct(address, port);
+    if (!direct(kept, 9001)) kept = addresses()[0]?.address ?? "";
+    return direct(kept, 9001) ?? 502;
+  };
+  expect(await deploy(shop, fpm(500), "deploy --wait")).toMatch(/status 500.*Rolled back to/s);
 });
 
 scenario("a bad version is kept out even if the old one was failing when the deploy began", async (shop) => {

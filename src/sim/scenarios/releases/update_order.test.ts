@@ -34,6 +34,7 @@ scenario("a Dockerfile app with a database and a volume shows no visitor a bad v
   await deploy(shop, dockerfile(1), `${host} --with postgres -v media:/media`);
   const bad = await deploy(shop, dockerfile(2, answers(500)));
   expect(bad).toMatchObject({ code: 1, ending: "Rolled back", overlaps: true, wasDown: false });
+  expect(bad.output).not.toContain("--update-order");
   const crashed = await deploy(shop, dockerfile(3, crashes));
   expect(crashed).toMatchObject({ ending: "Rolled back", wasDown: false });
   expect(crashed.output).toContain("--update-order web=stop-first");
@@ -41,9 +42,11 @@ scenario("a Dockerfile app with a database and a volume shows no visitor a bad v
 
   // The setting withdraws the assumption, also for the rollback, and it is saved.
   expect(await deploy(shop, dockerfile(5), "--update-order web=stop-first")).toMatchObject({ overlaps: false });
+  await shop.mustRun("rollback shop");
+  expect(await shop.mustRun("get deploy/web -n shop -o jsonpath={.spec.strategy.type}")).toBe("Recreate");
   expect((await shop.run("deploy --print-compose")).stdout).toContain("order: stop-first");
   expect(await deploy(shop, dockerfile(6, crashes))).toMatchObject({ ending: "not rolled back", overlaps: false });
-  await deploy(shop, dockerfile(7), "--update-order start-first");
+  expect((await deploy(shop, dockerfile(7), "--update-order start-first")).output).not.toMatch(/Kept.*--update-order/);
   expect(await savedRequest(shop.cluster)).toMatchObject({ updateOrder: { web: "start-first" } });
   expect(await deploy(shop, dockerfile(8))).toMatchObject({ code: 0, overlaps: true });
   expect((await deploy(shop, dockerfile(8), "--update-order postgres=start-first")).output).toContain("is a database");

@@ -1,0 +1,82 @@
+/** The settings that a rollback leaves as they are. They protect the data, and bad code must not cost an app that. */
+import type { RestClient } from "../../../client/rest/api_connection.ts";
+import { secretKind } from "../../../kinds/core/secret.ts";
+import { hasFailoverMark } from "../../../wherry_api/deploy/failover.ts";
+import { objectName } from "../../compose/names.ts";
+import type { Bundle } from "../bundle.ts";
+import type { Manifest } from "../manifest.ts";
+import type { LiveObject } from "../plan/plan.ts";
+import { isSetToStopFirst } from "../plan/sql_databases.ts";
+import type { DeploymentId } from "../record/record.ts";
+import { readRecord } from "../record/store.ts";
+import { projectOf } from "../record/workloads.ts";
+import { isFailoverOn, withFailoverMark } from "../settings/failover_mark.ts";
+import { parseSettingsSecret, readSettings, settingsLabel, settingsSecret } from "../settings/saved.ts";
+import type { SavedSettings } from "../settings/schema.ts";
+import { everyService } from "../settings/update_order_text.ts";
+
+export async function withKeptSettings(
+  api: RestClient,
+  id: DeploymentId,
+  bundle: Bundle,
+  live: readonly LiveObject[],
+): Promise<Bundle> {
+  if (id.type !== "compose") return bundle;
+  return withCurrentStopFirst(api, id, await withCurrentFailover(api, id, bundle, live));
+}
+
+async function withCurrentFailover(api: RestClient, id: DeploymentId, bundle: Bundle, live: readonly LiveObject[]) {
+  const own = live.filter((one) => projectOf(one) === bundle.project);
+  const isOn = isFailoverOn(own);
+  const wasOn = bundle.manifests.some(({ object }) => hasFailoverMark(object));
+  if (own.length === 0 || isOn === wasOn) return bundle;
+  const manifests = bundle.manifests.map((one) => ({
+    ...one,
+    object: withFailoverMark(one.object, isOn),
+    originalObject: withFailoverMark(one.originalObject, isOn),
+  }));
+  return withSettings(api, id, { ...bundle, manifests }, { failover: isOn || undefined });
+}
+
+/** A service whose versions must never run at once stops first, even for a release from before its owner said so. */
+async function withCurrentStopFirst(api: RestClient, id: DeploymentId, bundle: Bundle): Promise<Bundle> {
+  const current = (await readRecord(api, id))?.services ?? [];
+  const services = bundle.services.map((one) =>
+    isSetToStopFirst(current, one.name) && one.updateOrder !== "stop-first"
+      ? { ...one, updateOrder: "stop-first" }
+      : one,
+  );
+  if (services.every((one, at) => one === bundle.services[at])) return bundle;
+  const kept = Object.entries((await readSettings(api, id))?.updateOrder ?? {}).filter(
+    ([service, order]) =>
+      order === "stop-first" && (service === everyService || services.some(({ name }) => name === objectName(service))),
+  );
+  if (kept.length === 0) return { ...bundle, services };
+  const updateOrder = { ...bundle.definition?.settings.updateOrder, ...Object.fromEntries(kept) };
+  return withSettings(api, id, { ...bundle, services }, { updateOrder });
+}
+
+async function withSettings(
+  api: RestClient,
+  { name, namespace }: DeploymentId,
+  bundle: Bundle,
+  change: Pick<SavedSettings, "failover" | "updateOrder">,
+): Promise<Bundle> {
+  const { definition } = bundle;
+  const stored = bundle.manifests.find(({ object }) => object.metadata?.labels?.[settingsLabel] !== undefined);
+  const settings = parseSettingsSecret(stored?.object) ?? {
+    variables: {},
+    directories: (await readSettings(api, { name, namespace }))?.directories ?? [],
+  };
+  const secret = settingsSecret(name, { ...settings, ...change });
+  const object = { ...secret, metadata: { ...secret.metadata, namespace } };
+  const manifests: Manifest[] = [
+    { source: "settings", kind: secretKind, namespace, name: secret.metadata.name, object, originalObject: object },
+    ...bundle.manifests.filter((one) => one !== stored),
+  ];
+  return {
+    ...bundle,
+    manifests,
+    definition: definition && { ...definition, settings: { ...definition.settings, ...change } },
+  };
+}
