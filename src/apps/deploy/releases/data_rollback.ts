@@ -1,4 +1,5 @@
 /** `wherry rollback --with-data`. See "Rolling back with data" in DESIGN.md. */
+
 import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { findObject } from "../../../client/rest/object.ts";
 import { listAt } from "../../../lib/record.ts";
@@ -6,6 +7,7 @@ import { type ApplyResult, requireApproved } from "../apply.ts";
 import { type DeployContext, DeployError, HazardError } from "../context.ts";
 import { deleteAndWait } from "../execute/deletion.ts";
 import { stopHolderIdentity, withLock } from "../execute/lock.ts";
+import { pullImages } from "../execute/pull.ts";
 import { patchWorkload, stopWorkload } from "../execute/run_steps.ts";
 import { isFinished, isStopped, resumeChangeFor, startPatch, stopPatch } from "../execute/stopped.ts";
 import { findFork } from "../fork/find.ts";
@@ -124,7 +126,10 @@ export async function runDataRollback(
   const { rollback, source } = plan;
   const { id, bundle } = rollback;
   const release = rollback.release.number;
-  requireApproved(await checkBundle(context, bundle, { ...plan.options, ...rollback.options }), undefined);
+  const checked = await checkBundle(context, bundle, { ...plan.options, ...rollback.options });
+  const { plan: planned, observed } = requireApproved(checked, undefined);
+  // An old release's image may be gone, and the app must then keep running on its data.
+  for (const step of planned.steps) if (step.type === "pull") await pullImages(context, step.manifest, observed);
   const hint = `${id.name} is stopped until its rollback has finished. To finish it, run: wherry rollback ${id.name} ${release} --with-data -n ${id.namespace}`;
   let isUnfinished = restore === undefined;
   const stopListening = context.onInterrupt?.(() => (isUnfinished ? [hint] : []));
