@@ -51,9 +51,9 @@ export async function localImageId(host: DockerHost, { id, imageId }: Container)
   return text.trim() || (await inspectImage(host, imageId))?.Id;
 }
 
-async function recordPulledImage(cli: Cli, host: DockerHost, image: string): Promise<void> {
+async function recordPulledImage(cli: Cli, host: DockerHost, image: string, earlierId?: string): Promise<void> {
   const id = host.nodeName && (await inspectImage(host, image))?.Id;
-  if (host.nodeName && id) await recordPull(cli, host.nodeName, image, id);
+  if (host.nodeName && id) await recordPull(cli, host.nodeName, image, id, id !== earlierId);
 }
 
 /**
@@ -71,7 +71,8 @@ export async function pullImages(
     for (const host of hosts) {
       const report = (step: string) =>
         isQuiet ? undefined : reportStep(cli, "Image", image, hosts.length > 1 ? `${step} on ${host.name}` : step);
-      if (onlyMissing && (await inspectImage(host, image)) !== undefined) {
+      const earlier = await inspectImage(host, image);
+      if (onlyMissing && earlier !== undefined) {
         await report("Skipped: it is already present");
         continue;
       }
@@ -80,7 +81,7 @@ export async function pullImages(
         await readOutput(host.docker(["image", "pull", "--quiet", "--", image]), `pull ${image} on ${host.name}`);
         // A failure to record the pull is harmless. The node then assumes that the image was built locally, so it backs
         // the image up and does not prune it.
-        await recordPulledImage(cli, host, image).catch(() => {});
+        await recordPulledImage(cli, host, image, earlier?.Id).catch(() => {});
         await report("Pulled");
       } catch (error) {
         failed.add(image);

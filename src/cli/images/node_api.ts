@@ -30,6 +30,6 @@ export async function listNodeImages(cli: Cli, node: string, timeoutMs?: number)
  * Records on the node that the Docker CLI pulled this image from a registry. Pulled images can be pruned and are not
  * backed up.
  */
-export async function recordPull(cli: Cli, node: string, name: string, id: string): Promise<void> {
-  await callImageEndpoint(cli, node, "POST", { name, id });
+export async function recordPull(cli: Cli, node: string, name: string, id: string, isNew: boolean): Promise<void> {
+  await callImageEndpoint(cli, node, "POST", { name, id, ...(isNew && { new: "true" }) });
 }

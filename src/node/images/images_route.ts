@@ -9,7 +9,7 @@ type Runtime = Pick<ContainerRuntime, "imageStatus" | "listImages">;
 
 /**
  * GET lists all images, or only the image in the `name` query parameter. POST records a pull that the caller has just
- * made: `name` is the pulled reference, and `id` is the resulting image ID.
+ * made: `name` is the pulled reference, and `id` is the resulting image ID. `new` is set if the node lacked it.
  */
 export async function handleImagesRequest(
   method: string,
@@ -19,7 +19,7 @@ export async function handleImagesRequest(
   nodeArchitecture: string,
 ): Promise<Response> {
   const name = query.get("name");
-  if (method === "POST") return recordPull(name ?? "", query.get("id"), runtime, origins);
+  if (method === "POST") return recordPull(name ?? "", query, runtime, origins);
   if (method !== "GET" && method !== "HEAD") return new Response("405: Method Not Allowed\n", { status: 405 });
   if (name === null) return Response.json(await list(runtime, origins));
   const image =
@@ -49,15 +49,15 @@ async function list(runtime: Runtime, origins: ImageOrigins) {
   return rows;
 }
 
-async function recordPull(name: string, id: string | null, runtime: Runtime, origins: ImageOrigins) {
-  const image = await inspect(name, runtime);
+async function recordPull(name: string, query: URLSearchParams, runtime: Runtime, origins: ImageOrigins) {
+  const [id, image] = [query.get("id"), await inspect(name, runtime)];
   if (image === undefined || image.id !== id)
     return new Response(`the name "${name}" does not refer to the image ${id} on this node\n`, { status: 409 });
   // Record the pull as private, because the Docker CLI may have used credentials.
   await origins.recordPull(name, image, {
     isPublic: false,
     digest: digestsInRepositoryOf(name, image)[0],
-    isNewToNode: false,
+    isNewToNode: query.has("new"),
   });
   await origins.settle(name, undefined);
   return Response.json({});

@@ -129,3 +129,11 @@ test("the images route reports a pulled image's digest even after the image has 
   );
   expect(await response.json()).toMatchObject([{ digests: [], pulledAs: "shop@sha256:a" }]);
 });
+
+test.each([false, true])("a pull by the Docker CLI counts as Wherry's only if the image is new (%p)", async (isNew) => {
+  const origins = openOrigins();
+  const runtime = { imageStatus: async () => image(["shop:1"]), listImages: async () => [] };
+  const query = new URLSearchParams({ name: "shop:1", id: "sha256:1", ...(isNew && { new: "true" }) });
+  await handleImagesRequest("POST", query, runtime, origins, "amd64");
+  expect(await origins.wasAddedByPull("sha256:1")).toBe(isNew);
+});
