@@ -24,11 +24,13 @@ export interface DataCheck {
 
 const hasCommand = (pod: unknown) => fieldOf(pod, "metadata", "annotations", checkCommandAnnotation) !== undefined;
 
+/** A release command's Job may have inherited its service's label. */
+export const hasCheckCommand = (workload: Manifest): boolean =>
+  !isKind(workload, "Job") && hasCommand(fieldOf(workload.object, "spec", "template"));
+
 /** Returns the first failure. Throws if a check could not be run. */
 export async function checkData(context: DeployContext, { fork, workloads, timeoutMs, variables }: DataCheck) {
-  // A release command's Job may have inherited its service's label.
-  const checked = workloads.filter((one) => !isKind(one, "Job") && hasCommand(fieldOf(one.object, "spec", "template")));
-  for (const { kind, name } of checked) {
+  for (const { kind, name } of workloads.filter(hasCheckCommand)) {
     const { objects } = await listWorkloads(context.api, fork);
     const workload = findByKindAndName(objects, kind.kind, fork, name);
     const pods = workload === undefined ? [] : currentPodsOf(objects, workload);
@@ -40,6 +42,25 @@ export async function checkData(context: DeployContext, { fork, workloads, timeo
     if (message !== undefined) return { message, logLines: lines.map(await logMaskOf(context.api, pod, variables)) };
   }
   return undefined;
+}
+
+/**
+ * Runs the checks on the running version, and leaves out those that fail there, because they say nothing about the new
+ * one. An automatic update is not tried without its checks.
+ */
+export async function withoutFailingChecks(context: DeployContext, check: DataCheck): Promise<DataCheck> {
+  const workloads: Manifest[] = [];
+  for (const workload of check.workloads) {
+    const failure = await checkData(context, { ...check, workloads: [workload] });
+    if (failure === undefined) workloads.push(workload);
+    else if (context.unattended) throw new Error(`its running version fails in a copy too: ${failure.message}`);
+    else
+      await context.report({
+        type: "progress",
+        text: `not judged, because it fails before the update too: ${failure.message}`,
+      });
+  }
+  return { ...check, workloads };
 }
 
 async function requestCheck({ api, unattended, signal }: DeployContext, body: DataCheckRequest) {

@@ -26,7 +26,7 @@ import { changedObjects } from "../trial/open.ts";
 import { readAppliedReleases } from "../trial/rollback.ts";
 import { failureText, includesRef } from "../trial/rules.ts";
 import { defaultTrialTimeoutMs } from "../trial/run.ts";
-import { checkData } from "./data_check.ts";
+import { checkData, hasCheckCommand, withoutFailingChecks } from "./data_check.ts";
 import { createStandIns, forkNameFor, withFork } from "./fork.ts";
 import { baselineForFork, findFailing } from "./judge.ts";
 import {
@@ -210,16 +210,14 @@ async function deployAndJudge(context: DeployContext, subject: Subject, fork: st
         baseline,
       }
     : { objects: running, changed: [], baseline: noBaseline };
-  const failedBefore =
-    subject.isOptional || independent.length > 0 ? await findFailing(context, before, timeoutMs) : [];
+  const waitsForRunning = subject.isOptional || independent.length > 0 || workloads.some(hasCheckCommand);
+  const failedBefore = waitsForRunning ? await findFailing(context, before, timeoutMs) : [];
   const failing = failedBefore.flatMap(({ object, isFailing }) => (isFailing ? object : []));
   const isExcused = (object: ObjectRef) => includesRef(independent, object) && includesRef(failing, object);
-  const dataCheck = { fork, timeoutMs, variables, workloads: workloads.filter((one) => !isExcused(refOf(one))) };
-  if (subject.isOptional) {
-    const issue = failedBefore.find(({ object }) => !isExcused(object));
-    const text = issue ? withDomains(standIns, failureText(issue)) : (await checkData(context, dataCheck))?.message;
-    if (text !== undefined) throw new Error(`its running version fails in a copy too: ${text}`);
-  }
+  const broken = subject.isOptional && failedBefore.find(({ object }) => !isExcused(object));
+  if (broken) throw new Error(`its running version fails in a copy too: ${withDomains(standIns, failureText(broken))}`);
+  const judged = workloads.filter((one) => !isExcused(refOf(one)));
+  const dataCheck = await withoutFailingChecks(context, { fork, timeoutMs, variables, workloads: judged });
   await context.report({ type: "progress", text: "deploying the new version into the copy" });
   const { errors, isComplete, preview } = await applyBundle({ ...context, confirm, onInterrupt: undefined }, bundle, {
     ...{ only, prunes, refreshesServices, readyTimeoutMs: options.readyTimeoutMs },

@@ -89,9 +89,13 @@ async function resolveFor(
   const obstacle = isNewSchedule ? await whyNeverUpdated(api, id, app) : undefined;
   if (obstacle !== undefined) throw refusal(obstacle);
   const applied = manifests.filter((one) => only?.(one) !== false);
+  const releases =
+    isRequired || schedule === undefined || change.skipRehearsal ? [] : await readAppliedReleases(context, id);
+  // The repair of a failed release must not wait for a copy of that release.
   const isEdit =
-    !(isRequired || schedule === undefined || change.skipRehearsal) &&
-    changesPulledImage({ manifests: applied, builtTags }, await readAppliedReleases(context, id));
+    releases.length > 0 &&
+    releases[0]?.failure === undefined &&
+    changesPulledImage({ manifests: applied, builtTags }, releases);
   const isOptional = isEdit && (await isAdministrator(api));
   const rehearses = isRequired || isOptional;
   const note = rehearses

@@ -1,6 +1,6 @@
 /** Tests `wherry deploy --pull` and `--auto-update`. */
 
-import { expect, test } from "bun:test";
+import { expect, spyOn, test } from "bun:test";
 import { parseReleases } from "../../../apps/deploy/releases/release.ts";
 import { deployPath } from "../../../apps/deploy/route/protocol.ts";
 import { sleep } from "../../../env/clock.ts";
@@ -240,6 +240,15 @@ scenario("an edited tag is rehearsed, but neither another change nor a rollback 
   expect(await shop.mustRun("deploy")).toMatch(/The rehearsal has passed.*--with-data/);
   await editTag(shop, 3, { hostname: "other" });
   expect(await shop.mustRun("deploy")).not.toMatch(/rehears/i);
+  const { docker } = shop.cluster.node;
+  const pull = spyOn(docker, "pull").mockImplementation(() => {
+    throw new Error("manifest unknown");
+  });
+  expect(docker.removeImage(`sha256:${"1e".repeat(32)}`)).toBe(true);
+  expect((await shop.run("rollback shop 1 --with-data")).stderr).toContain("manifest unknown");
+  expect(await running(shop)).toBe("db 1, web 3");
+  pull.mockRestore();
+  publish(shop, { web: 1 });
   expect(await shop.mustRun("rollback shop 1")).not.toMatch(/Rehearsing/);
   expect(await running(shop)).toBe("db 1, web 1");
 });
@@ -256,6 +265,10 @@ scenario("an edited tag that cannot be rehearsed is deployed, with the reason", 
   expect(await deploy(2, " -n shop --as editor")).toContain("untried, because only administrators");
   crash(shop, "web", 2, /rehearsal/);
   expect(await deploy(3)).toMatch(/untried, because .* its running version fails in a copy too/);
+  await editTag(shop, 5);
+  crash(shop, "web", 5, /^shop$/);
+  await shop.run("deploy --skip-rehearsal --no-auto-rollback");
+  expect(await deploy(6)).not.toContain("Rehearsing");
   await shop.mustRun("backup schedule --off");
   expect(await deploy(4)).toMatch(/untried, because .* no backup destination/);
 });
@@ -280,7 +293,13 @@ scenario("a rehearsal runs the app's data check, and admits what the copy could 
     expect(text).not.toMatch(/was not changed|nothing was changed/);
   }
   expect(await running(shop)).toBe("db 1, web 1");
-  expect(checkedIn).toEqual(Array(3).fill(expect.stringContaining("-rehearsal-")));
+  expect(checkedIn).toEqual(Array(4).fill(expect.stringContaining("-rehearsal-")));
+
+  // A check that fails for the running version too says nothing about the new one.
+  cluster.node.docker.programs.set("check", () => ["sim", "exit", "7"]);
+  publish(shop, { web: 4 });
+  expect(await nextCheck(shop)).toMatch(/was skipped.*running version fails in a copy too/);
+  expect(await shop.mustRun("deploy --rehearse")).toMatch(/not judged.*exit code 7.*rehearsal has passed/s);
 });
 
 scenario("an update that fails in production never rolls data back, and gives the command", async (shop) => {
