@@ -16,15 +16,6 @@ export const followersIn = (object: AnyObject, builtTags?: readonly string[]) =>
       !isBuilt(image, builtTags) && !image.includes("@") && imagePullPolicy !== "Never",
   );
 
-/** Returns a clause about the references that name one version, or undefined if there is none. */
-export function fixedVersionsText(images: readonly string[]): string | undefined {
-  // PostgreSQL's full versions have two numbers.
-  const isFixed = (image: string) => /@|:[^/]*\d+\.\d+\.\d+[^/]*$|(^|\/)postgres:\d\d\.\d/.test(image);
-  const fixed = [...new Set(images.filter((image) => !isBuilt(image) && isFixed(image)))];
-  const names = fixed.map((image) => image.replace(/(@\w+:\w{12})\w+/, "$1"));
-  return names.length === 0 ? undefined : `fixed to one version, so newer ones are not found: ${names.join(", ")}`;
-}
-
 /**
  * Whether a service names another image than it had, and does not build it. A return to the last release that worked
  * does not count, because it is a rollback.

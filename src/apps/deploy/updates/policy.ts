@@ -19,7 +19,8 @@ import { noUndoHazardId } from "../rehearsal/undo.ts";
 import { readContent } from "../releases/content.ts";
 import type { PolicyChange } from "../route/protocol.ts";
 import { readAppliedReleases } from "../trial/rollback.ts";
-import { changesPulledImage, fixedVersionsText, isBuilt } from "./followed_images.ts";
+import { fixedVersionsText } from "./fixed_versions.ts";
+import { changesPulledImage, isBuilt } from "./followed_images.ts";
 import { type UpdatedApp, whyNeverUpdated } from "./obstacles.ts";
 import { readUpdates, writeUpdates } from "./store.ts";
 

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { updatesAnnotation } from "../../../wherry_api/deploy/updates.ts";
 import { releasesKey } from "../record/keys.ts";
-import { fixedVersionsText } from "./followed_images.ts";
+import { fixedVersionsText } from "./fixed_versions.ts";
 import { entryAfter } from "./outcome.ts";
 import { updateReports } from "./report.ts";
 

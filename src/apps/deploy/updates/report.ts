@@ -3,12 +3,13 @@
 import { wherryCommand } from "../../../health/diagnosis/command_text.ts";
 import type { Finding } from "../../../health/diagnosis/finding.ts";
 import { ageOf } from "../../../lib/duration.ts";
+import { builtImagePrefix } from "../../../wherry_api/deploy/built_images.ts";
 import { type AppUpdates, type UpdatedNamespace, updatesOf } from "../../../wherry_api/deploy/updates.ts";
 import { egressAdvice, egressCaveat } from "../../../wherry_api/storage/fork_egress.ts";
 import { objectName } from "../../compose/names.ts";
 import { releasesKey, updateLogKey } from "../record/keys.ts";
 import { appliedReleases, parseReleases } from "../releases/release.ts";
-import { fixedVersionsText, isBuilt } from "./followed_images.ts";
+import { fixedVersionsText } from "./fixed_versions.ts";
 
 /** The ConfigMap of a deployment record. */
 interface RecordObject {
@@ -38,7 +39,9 @@ export function updateReports(
     if (schedule === undefined || data === undefined) return [];
     const releases = appliedReleases(parseReleases(data[releasesKey]));
     const [current] = releases;
-    const built = (current?.images ?? []).flatMap((one) => (isBuilt(one.image) ? one.container : []));
+    const built = (current?.images ?? []).flatMap((one) =>
+      one.image.startsWith(builtImagePrefix) ? one.container : [],
+    );
     const ago = (at: string) => `${ageOf(at, Math.max(nowMs, Date.parse(at)))} ago`;
     const isDown =
       failure?.production === "failed" && current?.number === failure.release && current.outcome !== "deployed";
