@@ -1,6 +1,7 @@
 /** Writes the Compose file that a Dockerfile and its settings stand for, and reads it as any other. */
 import { posix } from "node:path";
 import { releaseCommandAnnotation, releaseTimeoutAnnotation } from "../../wherry_api/deploy/compose_label.ts";
+import { imageOfDockerfile } from "../../wherry_api/deploy/image_app.ts";
 import { parseCommand } from "./command_line.ts";
 import { ComposeError } from "./compose_error.ts";
 import type { BuiltImages, EarlierChoices } from "./context.ts";
@@ -66,6 +67,8 @@ export function dockerfileComposeFile(app: DockerfileApp) {
   if (name === "") throw new ComposeError("the app has no name with a letter or digit: give it one");
   const { root, buildArgs, buildContext, target, releaseCommand, schedules } = app;
   const context = buildContext ? posix.resolve(root, buildContext) : posix.dirname(app.dockerfile.path);
+  const image = imageOfDockerfile(app.dockerfile.text);
+  if (image !== undefined) checkImageSettings(app);
   const port = portOf(app);
   const databases = databasesOf(app.databases);
   const mounts = Object.entries(app.volumes ?? {}).map(([path, text]) => mountOf(app, path, text));
@@ -78,13 +81,14 @@ export function dockerfileComposeFile(app: DockerfileApp) {
     ...(app.scale?.web && { replicas: Number(app.scale.web) }),
     ...(order && { update_config: { order } }),
   };
+  const build = escaped({
+    context: pathInFile(app, context),
+    dockerfile: posix.relative(context, app.dockerfile.path),
+    ...(buildArgs && { args: buildArgs }),
+    ...(target && { target }),
+  });
   const web = {
-    build: escaped({
-      context: pathInFile(app, context),
-      dockerfile: posix.relative(context, app.dockerfile.path),
-      ...(buildArgs && { args: buildArgs }),
-      ...(target && { target }),
-    }),
+    ...(image === undefined ? { build } : { image }),
     restart: "unless-stopped",
     ...(Object.keys(deploy).length > 0 && { deploy }),
     expose: port === undefined ? [] : [port],
@@ -96,7 +100,7 @@ export function dockerfileComposeFile(app: DockerfileApp) {
   };
   const release = releaseCommand && {
     // The printed file can be deployed under another name.
-    image: "$COMPOSE_PROJECT_NAME-web",
+    image: image ?? "$COMPOSE_PROJECT_NAME-web",
     entrypoint: escaped(parseCommand(releaseCommand)),
     restart: "no",
     labels: {
@@ -120,6 +124,19 @@ export function dockerfileComposeFile(app: DockerfileApp) {
     services: { web, ...(release && { [releaseService]: release }), ...Object.fromEntries(added) },
     ...(volumeNames.length > 0 && { volumes: Object.fromEntries(volumeNames.map((volume) => [volume, {}])) }),
   };
+}
+
+/** Throws ComposeError for a setting that needs a build or a directory. */
+function checkImageSettings({ buildArgs = {}, buildContext, target, volumes = {} }: DockerfileApp): void {
+  const flag =
+    Object.keys(buildArgs).length > 0 ? "--build-arg" : buildContext ? "--build-context" : target && "--target";
+  if (flag)
+    throw new ComposeError(`${flag} has no effect, because the app runs an image and builds nothing: remove it`);
+  for (const [path, source] of Object.entries(volumes))
+    if (source.startsWith("."))
+      throw new ComposeError(
+        `${path} cannot be mounted from ${source}, because an app that runs an image has no directory. Use --volume NAME:${path}, or an absolute path on the server`,
+      );
 }
 
 function environmentOf(app: DockerfileApp, port: number | undefined) {
@@ -167,7 +184,7 @@ function notesOn(app: DockerfileApp): string[] {
   return [
     ports.length > 1 &&
       `the image exposes ${ports.join(", ")}. The app uses ${portOf(app)}; choose another with --port`,
-    !app.host && "the app has no domain, so it is reachable only inside the cluster. Add one with --host",
+    !app.host && "the app has no domain, so visitors cannot reach it. Add one with --host",
     app.hasEnvFile === true &&
       Object.keys(variables).every((one) => passwordVariables.includes(one)) &&
       ".env is not read without a Compose file. Give the app its variables, for example with --env-file .env",

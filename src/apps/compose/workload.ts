@@ -4,6 +4,7 @@ import {
   composeSettingsAnnotation,
   needsHostAccess,
 } from "../../wherry_api/deploy/compose_settings.ts";
+import { imageOfDockerfile } from "../../wherry_api/deploy/image_app.ts";
 import { containerOf, extraContainerSettings, fieldIfSet } from "./container.ts";
 import {
   type ComposedObject,
@@ -90,7 +91,7 @@ export async function workloadOf(
       ...(imageVolumes && { imageVolumes }),
       ...(podServiceSpec.platform && { platform: podServiceSpec.platform }),
       ...(updateOrder && { updateOrder }),
-      ...(context.project.dockerfile && podServiceSpec.build && { isDockerfileService: true }),
+      ...(context.project.dockerfile && podService === "web" && { isDockerfileService: true }),
       ...(volumesOverCode.length > 0 && { volumesOverCode }),
     };
     services.push(info);
@@ -223,8 +224,10 @@ function dependenciesOf(
 /** Warns about a Dockerfile app that has nowhere to keep files. A Compose file's author has chosen what to keep. */
 function noteLostFiles({ note, project }: ConversionContext, { imageVolumes, mounts }: ServiceInfo) {
   if (project.dockerfile === undefined || imageVolumes?.length || mounts.some(({ isWritable }) => isWritable)) return;
+  // Only a built image's VOLUME paths are known here.
+  const where = imageOfDockerfile(project.dockerfile.text) ? " outside the image's VOLUME paths" : "";
   note(
-    "the app has no volume, so the files that it writes are lost when it restarts. To keep a directory, add --volume PATH",
+    `the app has no volume, so the files that it writes${where} are lost when it restarts. To keep a directory, add --volume PATH`,
   );
 }
 

@@ -16,6 +16,7 @@ import { appKindOf, mergeSettings } from "../../apps/deploy/settings/schema.ts";
 import { readDefinition } from "../../apps/deploy/settings/stored_definition.ts";
 import { changePolicy } from "../../apps/deploy/updates/policy.ts";
 import { findOwningSource } from "../../apps/sources/owning_source.ts";
+import { imageOfApp } from "../../wherry_api/deploy/image_app.ts";
 import type { Cli } from "../cli.ts";
 import { composeContext } from "../compose/deployment.ts";
 import { checkPreview, reportAllowedHazards } from "../compose/hazards.ts";
@@ -54,6 +55,7 @@ export async function findAppToReconfigure(
   if (isForced) return app;
   if ((await readRecord(api, id)) === undefined) return undefined;
   const [settings, definition] = [await readSettings(api, app), await readDefinition(api, id)];
+  if (imageOfApp(definition?.files) !== undefined) return app;
   const known = [...(settings?.directories ?? []), definition?.origin?.directory ?? []].flat();
   const candidates = [...composeFileNames, "Dockerfile", "dockerfile", ...(settings?.files ?? [])];
   const found = await Promise.all(candidates.map((file) => cli.env.files.kindOf(`${directory}/${file}`)));

@@ -1,5 +1,6 @@
 /** Compares two definitions of an app line by line, for a preview. This module does no I/O. */
 import { type DiffLine, lineDiff } from "../../../lib/line_diff.ts";
+import { imageOfApp } from "../../../wherry_api/deploy/image_app.ts";
 import { domainTexts, perDomainText, withService } from "../../compose/domain_text.ts";
 import type { Edit } from "../preview_types.ts";
 import { databaseText } from "./added_service_text.ts";
@@ -13,9 +14,11 @@ const [maxFilesWithLines, maxLines, maxLineLength] = [20, 200, 500];
 /** Lists the changed settings, and then the changed files. */
 export function editsOf(before: AppDefinition, after: AppDefinition): Edit[] {
   const settings = shown(lineDiff(settingLines(before), settingLines(after), 0), maskSetting);
-  const [old, wanted] = [before, after].map(({ files }) => new Map(files.map((file) => [file.path, file])));
+  // An image is shown as a setting, because its owner has written no file.
+  const [oldFiles = [], newFiles = []] = [before, after].map(({ files }) => (imageOfApp(files) ? [] : files));
+  const [old, wanted] = [oldFiles, newFiles].map((files) => new Map(files.map((file) => [file.path, file])));
   const contentOf = (file: StoredFile | undefined) => file?.text ?? file?.base64;
-  const allFiles = [...after.files, ...before.files];
+  const allFiles = [...newFiles, ...oldFiles];
   const paths = [...new Set(allFiles.map(({ path }) => path))];
   const referencesIn = (block: RegExp) =>
     allFiles.flatMap(({ path, text }) => (/\.ya?ml$/.test(path) && text?.match(block)) || []).join();
@@ -69,7 +72,7 @@ const titles: Partial<Record<SettingName, string>> = {
 };
 
 /** Spells out no default, so that the same settings from two entry points give the same lines. */
-function settingLines({ settings, environment }: AppDefinition): string[] {
+function settingLines({ files, settings, environment }: AppDefinition): string[] {
   const { host, hostService, tls, domains, passwords = {}, variables } = settings;
   const values: { [Name in SettingName]?: AppSettings[Name] | string[] } = {
     ...settingsOf(settings),
@@ -83,10 +86,12 @@ function settingLines({ settings, environment }: AppDefinition): string[] {
     volumes: Object.entries(settings.volumes ?? {}).map(volumeText),
     databases: Object.entries(settings.databases ?? {}).map(databaseText),
   };
-  return settingNames.flatMap((name) => {
+  const image = imageOfApp(files);
+  const lines = settingNames.flatMap((name) => {
     const value = values[name] ?? [];
     const isMap = typeof value === "object" && !Array.isArray(value);
     const texts = isMap ? Object.entries(value).map(perDomainText).sort() : [value].flat();
     return texts.map((text) => `${titles[name] ?? flagWords(settingTable[name])}: ${text === true ? "on" : text}`);
   });
+  return image === undefined ? lines : [`Image: ${image}`, ...lines];
 }

@@ -4,6 +4,7 @@ import type { Cli } from "../../cli.ts";
 import { allowOption, withAllowFlagHints } from "../../compose/hazards.ts";
 import { detectAppType } from "../../deploy/detect.ts";
 import { findProject } from "../../deploy/find_project.ts";
+import { deployImage } from "../../deploy/image.ts";
 import { deployManifests } from "../../deploy/manifests.ts";
 import { printComposeFile } from "../../deploy/print_compose.ts";
 import { deployProject } from "../../deploy/project.ts";
@@ -23,6 +24,7 @@ export function define(cli: Cli) {
     .argument("[dir]", "Directory with a Compose file, a Dockerfile or manifests (default: .)")
     .option("--name <name>", "Name of the app; required for manifests (default: the project's or the directory's name)")
     .option("-f, --file <path>", "Compose file, Dockerfile or manifests to use, relative to DIR; repeatable", collect)
+    .option("--image <image>", "Deploy an image instead of a directory, with a Dockerfile app's settings; needs --name")
     .option("--template <name>", "Deploy a template instead of a directory; wherry template list shows them")
     .option("--saved-files", "Deploy the files of the app's newest release instead of a directory; needs --name")
     .option("--pull", "Ask the registries for the app's tags and base images, and deploy what has changed")
@@ -42,16 +44,21 @@ export function define(cli: Cli) {
     .option("--print-compose", "Print the Compose file that a deployed Dockerfile app stands for, and change nothing")
     .addHelpText(
       "after",
-      "\nLater deploys of a project keep its settings. With --name, they can be changed without the directory.\n\nExamples:\n  wherry deploy --host shop.example.com --env-file production.env\n  wherry deploy --with postgres --release-command './manage.py migrate'\n  wherry deploy --template wordpress --host blog.example.com\n  wherry deploy\n  wherry deploy --rehearse\n  wherry deploy --name shop --pull\n  wherry deploy --name shop --auto-update '0 4 * * *'\n  wherry deploy --name shop -e LOG_LEVEL=debug\n  wherry deploy ./k8s --name shop",
+      "\nLater deploys of a project keep its settings. With --name, they can be changed without the directory.\n\nExamples:\n  wherry deploy --host shop.example.com --env-file production.env\n  wherry deploy --with postgres --release-command './manage.py migrate'\n  wherry deploy --template wordpress --host blog.example.com\n  wherry deploy --image nginx:1.27 --name site --host www.example.com\n  wherry deploy\n  wherry deploy --rehearse\n  wherry deploy --name shop --pull\n  wherry deploy --name shop --auto-update '0 4 * * *'\n  wherry deploy --name shop -e LOG_LEVEL=debug\n  wherry deploy ./k8s --name shop",
     )
     .action(async (givenPath, flags) => {
       const path = givenPath ?? ".";
       rejectEmptyNamespace(cli.flags);
       const directory = absolutePath(cli.env.workingDirectory, path);
-      const { template } = flags;
-      if (template !== undefined && (givenPath ?? flags.file ?? flags.savedFiles ?? flags.printCompose) !== undefined)
+      const { template, image } = flags;
+      const otherFiles = givenPath ?? flags.file ?? flags.savedFiles ?? flags.printCompose;
+      if (image !== undefined && (otherFiles ?? template) !== undefined)
+        throw new UsageError(
+          "--image cannot be combined with DIR, --file, --template, --saved-files or --print-compose",
+        );
+      if (template !== undefined && otherFiles !== undefined)
         throw new UsageError("--template cannot be combined with DIR, --file, --saved-files or --print-compose");
-      if (template === undefined && (path === "" || (await cli.env.files.kindOf(directory)) !== "directory"))
+      if ((template ?? image) === undefined && (path === "" || (await cli.env.files.kindOf(directory)) !== "directory"))
         throw new UsageError(`"${path}" is not a directory. To deploy a single file, use -f`);
       if (flags.file?.includes("")) throw new UsageError("--file is empty: specify a file or a directory");
       if (flags.timeout === 0) throw new UsageError("--timeout must be more than 0, such as 10m");
@@ -73,6 +80,10 @@ export function define(cli: Cli) {
       };
       if (flags.pull && flags.dryRun) await cli.warn("note: a dry run asks no registry, so it shows no newer images");
       if (template !== undefined) return deployTemplate(cli, template, request);
+      if (image !== undefined) {
+        const deployed = await withAllowFlagHints(deployImage(cli, image, request));
+        return deployed && reportDeploy(cli, deployed);
+      }
       if (flags.printCompose) return printComposeFile(cli, request);
       const namesFiles = givenPath !== undefined || flags.file !== undefined;
       if (namesFiles && flags.savedFiles) throw new UsageError("--saved-files cannot be combined with DIR or --file");
