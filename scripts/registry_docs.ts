@@ -32,6 +32,7 @@ const callers: Readonly<Record<Callers, string>> = {
   nodes: "Agents, servers and administrators",
   peers: "Only servers",
   servers: "Servers and administrators",
+  builders: "Administrators, and users with the role `deploy` for the app",
   admins: "Administrators",
 };
 

@@ -19,6 +19,7 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
   inventory: ["kinds"],
   installation: ["kinds", "env"],
   rpc: ["kinds", "env"],
+  access: ["client", "kinds", "env"],
   store: ["raft", "env"],
   api: ["upgrade", "store", "cel", "kinds", "env"],
   backup: ["api", "inventory", "store", "kinds", "env"],
@@ -41,6 +42,7 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
   upgrade: ["client", "installation", "kinds", "env"],
   volumes: ["backup", "client", "control", "deploy", "inventory", "node", "rpc", "kinds", "env"],
   cli: [
+    "access",
     "client",
     "kinds",
     "env",
@@ -61,6 +63,7 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
     "upgrade",
   ],
   console: [
+    "access",
     "compose",
     "client",
     "kinds",

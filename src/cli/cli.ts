@@ -140,4 +140,6 @@ export interface Session {
   readonly api: ApiConnection;
   /** The namespace from -n, or else from the kubeconfig context, or else "default". */
   readonly namespace: string;
+  /** The app's name, if the secret in WHERRY_ACCESS is for exactly one app. */
+  readonly onlyApp?: string | undefined;
 }

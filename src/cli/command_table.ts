@@ -1,3 +1,4 @@
+import { accessCommands } from "./command_table/access.ts";
 import { adminCommands } from "./command_table/admin.ts";
 import { clusterCommands } from "./command_table/cluster.ts";
 import { composeCommands } from "./command_table/compose.ts";
@@ -10,6 +11,7 @@ import { volumesCommands } from "./command_table/volumes.ts";
 import { workloadsCommands } from "./command_table/workloads.ts";
 
 export const commandTable: readonly CommandEntry[] = [
+  ...accessCommands,
   ...adminCommands,
   ...clusterCommands,
   ...objectsCommands,

@@ -45,6 +45,7 @@ function statusText(error: StatusError, prefix: string): string {
   }
   if (error.reason === "Invalid" && !error.details?.kind && !error.details?.name)
     return `The request is invalid: ${error.message}`;
+  if (error.reason === "AccessEnded") return `error: ${error.message}`;
   if (error.code === 401)
     return `error: You must be logged in to the server (${error.message || "Unauthorized"}): the server rejected the credentials in your kubeconfig`;
   const reason = error.reason === "" || error.reason === "Unknown" ? "" : ` (${error.reason})`;

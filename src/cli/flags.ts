@@ -72,6 +72,18 @@ export function parseDurationMs(text: string): number {
   return parts.reduce((sum, [, amount, unit]) => sum + Number(amount) * (unitsMs[unit ?? ""] ?? 0), 0);
 }
 
+const secondsPerUnit: Readonly<Record<string, number>> = { s: 1, m: 60, h: 3600, d: 86_400 };
+
+/** Parses the lifetime of a credential, which is at least one `shortest`. */
+export function ttlSecondsOf(ttl: string, shortest: "second" | "minute"): number {
+  const [, count, unit = ""] = /^(\d+)([smhd])$/.exec(ttl) ?? [];
+  const seconds = Number(count) * (secondsPerUnit[unit] ?? Number.NaN);
+  if (seconds >= (shortest === "minute" ? 60 : 1) && seconds <= 31_536_000) return seconds;
+  throw new UsageError(
+    `--ttl ${JSON.stringify(ttl)} must be between one ${shortest} and 365 days, such as 30m, 24h or 7d`,
+  );
+}
+
 export function collect(value: string, previous: readonly string[] | undefined): string[] {
   return [...(previous ?? []), value];
 }

@@ -7,7 +7,7 @@ import { agentStateFile } from "../wherry_api/cluster/agent_state.ts";
 import type { CliEnv, GlobalFlags, Session } from "./cli.ts";
 import { httpConnection } from "./client/http_connection.ts";
 import { UsageError } from "./errors.ts";
-import { type KubeconfigSource, resolveClusterAccess } from "./kubeconfig/parse.ts";
+import { type ClusterAccess, type KubeconfigSource, resolveClusterAccess } from "./kubeconfig/parse.ts";
 import { absolutePath, directoryOf } from "./path.ts";
 import { waitForStartingService } from "./starting_service.ts";
 
@@ -33,6 +33,9 @@ async function findKubeconfig(env: CliEnv, flags: GlobalFlags): Promise<string> 
       throw new UsageError(
         'this host is an agent, which has no kubeconfig: run the command on a server, or use "wherry connect" or --kubeconfig',
       );
+  // CI systems pass a secret that was never stored as an empty variable.
+  if (env.environment.WHERRY_ACCESS?.trim() === "")
+    throw new UsageError('WHERRY_ACCESS is empty: set it to the secret that "wherry invite --ci" prints');
   throw new UsageError(
     `no kubeconfig at ${candidates.join(" or ")}: start a node with "wherry up", or specify a file with --kubeconfig or KUBECONFIG (a node started with --data-dir DIR writes DIR/kubeconfig.yaml)`,
   );
@@ -70,6 +73,11 @@ export async function readKubeconfig(env: CliEnv, flags: GlobalFlags): Promise<O
 }
 
 export async function openSession(env: CliEnv, flags: GlobalFlags, warn: (text: string) => void): Promise<Session> {
+  const secret = env.environment.WHERRY_ACCESS?.trim();
+  if (secret && (flags.kubeconfig ?? flags.context ?? flags.cluster ?? flags.user) === undefined) {
+    const { openJobSession } = await import("./access/job_session.ts");
+    return openJobSession(env, flags, secret, (access) => connectionTo(access, env, flags, warn));
+  }
   if (flags.kubeconfig === undefined && flags.server === undefined && !env.environment.KUBECONFIG)
     await waitForStartingService(env, async () => {
       for (const kubeconfig of await nodeKubeconfigPaths(env))
@@ -81,21 +89,20 @@ export async function openSession(env: CliEnv, flags: GlobalFlags, warn: (text: 
 }
 
 async function connect(env: CliEnv, flags: GlobalFlags, warn: (text: string) => void): Promise<Session> {
-  const found = await resolveClusterAccess({ ...(await readKubeconfig(env, flags)), overrides: flags });
-  const access =
-    flags.insecureSkipTlsVerify === true ? { ...found, tls: { ...found.tls, insecureSkipVerify: true } } : found;
-  return {
-    api: httpConnection({
-      access,
-      httpClient: env.httpClient,
-      webSocketClient: env.webSocketClient,
-      httpRelay: env.httpRelay,
-      userAgent: `wherry/${env.version}`,
-      as: flags.as,
-      clock: env.clock,
-      requestTimeoutMs: flags.requestTimeoutMs ?? 0,
-      warn,
-    }),
-    namespace: flags.namespace ?? access.namespace ?? "default",
-  };
+  const access = await resolveClusterAccess({ ...(await readKubeconfig(env, flags)), overrides: flags });
+  return { api: connectionTo(access, env, flags, warn), namespace: flags.namespace ?? access.namespace ?? "default" };
+}
+
+function connectionTo(access: ClusterAccess, env: CliEnv, flags: GlobalFlags, warn: (text: string) => void) {
+  return httpConnection({
+    access: flags.insecureSkipTlsVerify ? { ...access, tls: { ...access.tls, insecureSkipVerify: true } } : access,
+    httpClient: env.httpClient,
+    webSocketClient: env.webSocketClient,
+    httpRelay: env.httpRelay,
+    userAgent: `wherry/${env.version}`,
+    as: flags.as,
+    clock: env.clock,
+    requestTimeoutMs: flags.requestTimeoutMs ?? 0,
+    warn,
+  });
 }

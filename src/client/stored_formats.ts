@@ -32,6 +32,8 @@ export const storedFormats = {
   agents: "0.2.0",
   /** An older node would run a fork without isolating it, and an older server would admit anything into it. */
   forks: "0.3.0",
+  /** An older server would admit anything into an app with limits, and an older node would let it reach other apps. */
+  "app-limits": "0.5.0",
 } as const;
 
 export const formatsConfigMap = { namespace: "kube-system", name: "wherry-stored-formats" } as const;

@@ -3,10 +3,12 @@
  * generates a policy for each Compose service (see generated_policies.ts). If a user's policy also selects the pod,
  * Wherry narrows the generated policy to the services in the pod's Compose networks.
  */
+
 import { type EventOptions, EventRecorder } from "../client/events.ts";
 import type { Pod } from "../kinds/core/pod.ts";
 import type { Observed } from "../kinds/kind.ts";
 import { matchesSelector } from "../kinds/meta/label_selector.ts";
+import { isLimitsPolicy } from "../wherry_api/access/names.ts";
 import { hasGeneratedAndUserPolicies, isGenerated } from "./generated_policies.ts";
 import { type PolicyInputs, restrictsDirection } from "./policy_plan.ts";
 
@@ -27,7 +29,10 @@ export class ComposePolicyWarnings {
   update(policies: PolicyInputs["policies"], pods: readonly Observed<Pod>[]): void {
     const previouslyReported = this.#reported;
     this.#reported = new Set();
-    const byNamespace = Map.groupBy(policies, ({ metadata }) => metadata?.namespace);
+    const byNamespace = Map.groupBy(
+      policies.filter((policy) => !isLimitsPolicy(policy)),
+      ({ metadata }) => metadata?.namespace,
+    );
     for (const pod of pods) {
       const namespacePolicies = byNamespace.get(pod.metadata.namespace) ?? [];
       if (!hasGeneratedAndUserPolicies(namespacePolicies)) continue;

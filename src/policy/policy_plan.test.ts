@@ -1,5 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import type { NetworkPolicySpec } from "../kinds/networking/network_policy.ts";
+import { limitsPolicy } from "../wherry_api/access/limits.ts";
 import { buildPolicyView, type PolicyPod } from "./policy_plan.ts";
 
 const pod = (name: string, labels: Record<string, string>, overrides: Partial<PolicyPod> = {}): PolicyPod => ({
@@ -131,4 +132,25 @@ test("pods with the same policies share a chain, and a new pod changes only set 
   });
   expect([...viewWithNewPod.chains]).toEqual([...chains]);
   expect([...viewWithNewPod.sets.keys()]).toEqual([...sets.keys()]);
+});
+
+test("a packet must pass both an app's limits and the app's own policies", () => {
+  const limits = limitsPolicy({ namespace: "shop", apps: ["shop"], allowed: [], clusterCidr: node.clusterCidr });
+  const spec = { podSelector: { matchLabels: { app: "web" } }, policyTypes: ["Egress"], egress: [{}] };
+  const policies = [limits, { metadata: { name: "open", namespace: "shop" }, spec }];
+  const { sets, chains } = buildPolicyView({ node, policies, pods: [web, checkoutPod, guest], namespaces });
+  const rulesOf = ({ address }: PolicyPod) =>
+    chains.get(sets.get("egress")?.elements.get(address)?.slice(5) ?? "") ?? [];
+  const [ownPods, outside, last] = rulesOf(checkoutPod);
+  expect([...(sets.get(/@(\S+)/.exec(ownPods ?? "")?.[1] ?? "")?.elements.keys() ?? [])]).toEqual([
+    web.address,
+    checkoutPod.address,
+  ]);
+  expect([outside, last]).toEqual([
+    "ip daddr { 0.0.0.0-10.41.255.255, 10.43.0.0-169.253.255.255, 169.255.0.0-255.255.255.255 } return",
+    "drop",
+  ]);
+  const next = /goto (\S+)$/.exec(rulesOf(web)[0] ?? "")?.[1] ?? "";
+  expect(rulesOf(web)).toEqual(rulesOf(checkoutPod).map((rule) => rule.replace("return", `goto ${next}`)));
+  expect(chains.get(next)).toEqual(["return", "drop"]);
 });

@@ -2,10 +2,12 @@
  * Computes this node's nftables rules from NetworkPolicies, pods and namespaces, without any I/O. DESIGN.md describes
  * how the rules are organized.
  */
+
 import { labelMatcher, requirementsOf } from "../kinds/meta/label_selector.ts";
 import type { LabelSelector } from "../kinds/meta/meta.ts";
 import type { NetworkPolicy, NetworkPolicyPeer, NetworkPolicySpec } from "../kinds/networking/network_policy.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
+import { isLimitsPolicy } from "../wherry_api/access/names.ts";
 import { blockedDnsProtocols } from "./dns_access.ts";
 import { enforcedPolicies } from "./generated_policies.ts";
 import { type Frontend, type ProxyInputs, proxyNftRules } from "./ingress_proxy.ts";
@@ -60,8 +62,12 @@ export function buildPolicyView({ node, clusterDns, frontends, policies, pods, n
   const byNamespace = Map.groupBy(policies.map(parsePolicy), ({ namespace }) => namespace);
   /** Chain names by direction and policy list, so that pods with the same policies share a chain. */
   const chainByPolicies = new Map<string, string>();
-  const addChain = (direction: Direction, selectingPolicies: readonly DeepReadonly<NetworkPolicy>[]): string => {
-    const rules = new Set(selectingPolicies.flatMap((policy) => nftRulesOfPolicy(direction, policy, podSets, proxy)));
+  /** With `next`, a packet that the policies allow must pass that chain too. */
+  const addChain = (direction: Direction, selectingPolicies: PolicyInputs["policies"], next?: string): string => {
+    const allowing = selectingPolicies.flatMap((policy) => nftRulesOfPolicy(direction, policy, podSets, proxy));
+    const rules = new Set(
+      next === undefined ? allowing : allowing.map((one) => one.replace(/return$/, `goto ${next}`)),
+    );
     const name = `${direction}_${shortHash([...rules].sort().join("\n"))}`;
     chains.set(name, [...[...rules].sort(), "drop"]);
     return name;
@@ -71,12 +77,20 @@ export function buildPolicyView({ node, clusterDns, frontends, policies, pods, n
     for (const direction of pod.isLocal ? directions : (["ingress"] as const)) {
       const applicablePolicies = selectingPolicies.filter((policy) => policy[direction]);
       if (applicablePolicies.length === 0) continue;
-      const policiesToEnforce = enforcedPolicies(applicablePolicies.map(({ policy }) => policy));
+      // An app's limits do not add to its other policies, which its users can write: a packet must pass both.
+      const limits = applicablePolicies.map(({ policy }) => policy).filter(isLimitsPolicy);
+      const policiesToEnforce = enforcedPolicies(
+        applicablePolicies.map(({ policy }) => policy).filter((policy) => !limits.includes(policy)),
+      );
+      const addChains = () => {
+        const own = policiesToEnforce.length === 0 ? undefined : addChain(direction, policiesToEnforce);
+        return own !== undefined && limits.length === 0 ? own : addChain(direction, limits, own);
+      };
       const key = `${direction} ${applicablePolicies.map(({ index }) => index).join()}`;
-      const chain = chainByPolicies.get(key) ?? addChain(direction, policiesToEnforce);
+      const chain = chainByPolicies.get(key) ?? addChains();
       chainByPolicies.set(key, chain);
       verdicts[direction].set(pod.address, `jump ${chain}`);
-      if (direction === "egress" && clusterDns !== undefined)
+      if (direction === "egress" && clusterDns !== undefined && policiesToEnforce.length > 0)
         for (const protocol of blockedDnsProtocols(policiesToEnforce, clusterDns, namespaces))
           blockedDns.set(`${pod.address} . ${protocol}`, "");
       selfPairs.set(`${pod.address} . ${pod.address}`, "");

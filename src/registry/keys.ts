@@ -205,6 +205,8 @@ export const registeredKeys: readonly Key[] = [
   ...group("label", "Lease in kube-system", "admin", [
     ["wherry.io/load-balancer-address", "cluster", "Names the load balancer IP that the Lease's holder announces"],
   ]),
+  ...group("label", "RoleBinding, ClusterRoleBinding, NetworkPolicy", "admin", [["wherry.io/access", "namespace", "Marks what an invitation has set up, which copies and forks do not get"]]),
+  ...group("annotation", "NetworkPolicy", "admin", [["wherry.io/limits", "namespace", "On the policy `wherry-limits`, lists what an app with a `deploy` user may have beyond its own containers"]]),
   ...group("label", "Secret in kube-system", "admin", [
     ["wherry.io/deletion", "cluster", "Groups the saved objects of a deleted namespace"],
   ]),
@@ -225,6 +227,7 @@ export const registeredKeys: readonly Key[] = [
   ]),
   ...group("name", "A Secret's type", "editor", [
     ["wherry.io/git-source", "namespace", "Marks a Git source. It is polled only if a server has signed it"],
+    ["wherry.io/account", "object", "Marks the account of a person or a job. It counts only in `kube-system`"],
     ["wherry.io/template-repository", "object", "Marks a repository of templates. It counts only in `kube-system`"],
     ["wherry.io/deleted", "object", "Marks the saved objects of a deleted namespace. It counts only in `kube-system`"],
   ]),

@@ -13,6 +13,7 @@ export type Callers =
   | "agents"
   | "peers"
   | "servers"
+  | "builders"
   | "admins";
 
 export interface Route {
@@ -99,8 +100,8 @@ export const routes: readonly Route[] = [
     ["POST /wherry/v1/deploy/trial", "users", callerRights, "Judges a release, and rolls it back if it fails"],
     ["POST /wherry/v1/deploy/follow", "users", "The user who started the run", "Streams the progress of a run"],
 
-    ["POST /wherry/v1/builds/:namespace", "admins", "`create` on `builds.wherry` in the namespace", "Builds an image, and streams its log"],
-    ["POST /wherry/v1/builds/:namespace/context", "admins", "The same, as the user who started the build", "Uploads a piece of a build's context"],
+    ["POST /wherry/v1/builds/:namespace", "builders", "`create` on `builds.wherry` in the namespace", "Builds an image, and streams its log"],
+    ["POST /wherry/v1/builds/:namespace/context", "builders", "The same, as the user who started the build", "Uploads a piece of a build's context"],
     ["POST /wherry/v1/builds/:namespace/lookup", "users", "`create` on `builds.wherry` or on Deployments in the namespace", "Finds the image that was built from the same inputs"],
 
     ["GET /wherry/v1/sources", "users", callerRights, "Lists the Git sources"],
@@ -144,6 +145,13 @@ export const routes: readonly Route[] = [
     ["POST /wherry/v1/data/backups/files", "admins", createBackups, "Lists the files of a saved volume"],
     ["POST /wherry/v1/data/backups/preview", "admins", createBackups, "Plans a restore"],
     ["POST /wherry/v1/data/backups/restore", "admins", createBackups, "Restores objects and volumes"],
+
+    ["POST /wherry/v1/login", "anyone", "An invitation's link", "Uses the link up, and returns a token for the command line"],
+    ["GET /wherry/v1/account", "users", "Nothing", "Returns the caller's name, and the apps of the caller's account"],
+    ["POST /wherry/v1/account/link", "users", "A person's account", "Returns a link that signs another device in to that account"],
+    ["GET /wherry/v1/accounts", "admins", "`list` on `accounts.wherry`", "Lists the invited people and jobs"],
+    ["POST /wherry/v1/accounts", "admins", "`create` on `accounts.wherry`", "Invites a person or a job"],
+    ["DELETE /wherry/v1/accounts/:name", "admins", "`delete` on `accounts.wherry`", "Revokes all access of a person or a job"],
 
     ["POST /wherry/v1/forks", "admins", createBackups, "Creates a fork of an app or a namespace, with its data"],
     ["POST /wherry/v1/drills", "admins", createBackups, "Runs restore drills"],

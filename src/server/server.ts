@@ -7,6 +7,7 @@ import { loadCa } from "../api/credentials.ts";
 import { ControllerMetrics } from "../client/controller_meters.ts";
 import { namespaceKind } from "../kinds/core/namespace.ts";
 import { urlHostOf } from "../lib/node_ipv6.ts";
+import { accountRoutes } from "./access/account_routes.ts";
 import { assertNotAgentDirectory } from "./agent/agent_files.ts";
 import { openAgentHub } from "./agent_hub/agent_hub.ts";
 import { serveApi } from "./api/api_port.ts";
@@ -129,6 +130,7 @@ async function startComponents(config: Config, env: ServerEnv, lifecycle: Lifecy
       images: () => node?.images,
       routes: [
         ...gitSources.routes,
+        ...accountRoutes({ ...env, api, config, servers: datastore.servers }),
         ...imageBuildRoutes(api, datastore, rpc, agents, config, env, lifecycle),
         forkRoute(api, env, lifecycle),
         ...drills.routes,

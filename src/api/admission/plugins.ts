@@ -9,6 +9,7 @@ import { namespaceKind } from "../../kinds/core/namespace.ts";
 import type { TolerationSeconds } from "../../kinds/core/pod/admission.ts";
 import type { ResourceName } from "../../kinds/meta/status_error.ts";
 import { ingressClassKind } from "../../kinds/networking/ingress_class.ts";
+import { networkPolicyKind } from "../../kinds/networking/network_policy.ts";
 import { runtimeClassKind } from "../../kinds/node/runtime_class.ts";
 import type { KindRegistry } from "../../kinds/registry.ts";
 import { priorityClassKind } from "../../kinds/scheduling/priority_class.ts";
@@ -20,6 +21,7 @@ import { WatchedObjects } from "../registry/watch/watched_objects.ts";
 import { ServiceResolver } from "../service_resolver.ts";
 import { WebhookClient } from "../webhook_client.ts";
 import type { AdmissionPlugin } from "./admission.ts";
+import { AppLimits } from "./app_limits.ts";
 import { CustomResourceLifecycle } from "./custom_resource_lifecycle.ts";
 import { CustomResourceRules } from "./custom_resource_rules.ts";
 import { DefaultClass, defaultIngressClassConfig, defaultStorageClassConfig } from "./default_class.ts";
@@ -82,6 +84,7 @@ export function standardPlugins(
     new CustomResourceLifecycle(storage),
     new CustomResourceRules(),
     new LimitRanger(watchObjects(limitRangeKind)),
+    new AppLimits({ authorizer, namespaces, policies: watchObjects(networkPolicyKind) }),
     new ServiceAccountAdmission(storage, options.random),
     new PodSecurity(storage, namespaces),
     taintNewNodes,

@@ -22,6 +22,8 @@ export interface VerifiedToken {
   readonly identity: Identity;
   /** The requested audiences that the token is valid for. If absent, the token is valid only for this API server. */
   readonly audiences?: readonly string[];
+  /** True if the token must be verified for each request, so that it stops working as soon as it is revoked. */
+  readonly isUncached?: boolean;
 }
 
 /** Thrown if a verifier recognizes the token's type but the token is not valid. */
@@ -75,7 +77,7 @@ export class BearerTokens {
     const cached = this.#cache.get(key);
     if (cached && cached.expiresAtMs > this.#options.clock.monotonicMs()) return cached.identity;
     return this.#verify(token, this.#options.audiences).then(
-      (verified) => verified && this.#addToCache(key, verified.identity),
+      (verified) => (verified && !verified.isUncached ? this.#addToCache(key, verified.identity) : verified?.identity),
       (error: unknown) => {
         if (error instanceof InvalidToken) return undefined;
         throw error;
@@ -84,7 +86,10 @@ export class BearerTokens {
   }
 
   /** Verifies a token for a TokenReview. Throws InvalidToken if a verifier finds the token invalid. */
-  async review(token: string, audiences: readonly string[]): Promise<Required<VerifiedToken> | undefined> {
+  async review(
+    token: string,
+    audiences: readonly string[],
+  ): Promise<Required<Omit<VerifiedToken, "isUncached">> | undefined> {
     const requestedAudiences = audiences.length === 0 ? this.#options.audiences : audiences;
     const staticIdentity = this.#findStaticToken(digest(token));
     const verified =

@@ -41,7 +41,7 @@ export function unauthorizedError(): StatusError {
   return new StatusError(401, "Unauthorized", "Unauthorized");
 }
 
-function bearerToken(request: Request): string | undefined {
+export function bearerToken(request: Request): string | undefined {
   const header = request.headers.get("authorization");
   if (header !== null) {
     const match = /^Bearer +(\S+) *$/i.exec(header);

@@ -11,6 +11,7 @@ import type { Role } from "../../kinds/rbac/role.ts";
 import type { RoleBinding } from "../../kinds/rbac/role_binding.ts";
 import { type RoleRef, rbacGroup, type Subject } from "../../kinds/rbac/subject.ts";
 import { traefikGroup } from "../../kinds/traefik/objects.ts";
+import { appRoleRules } from "./app_roles.ts";
 import { controllerRules } from "./default_controller_roles.ts";
 import { nodeRules } from "./node_rules.ts";
 import {
@@ -297,7 +298,7 @@ const gatewayRules: Readonly<Record<string, RuleFactory>> = {
 };
 
 export function defaultClusterRoles(): ClusterRole[] {
-  const plainRoles = Object.entries({ ...clusterRules, ...controllerRules() });
+  const plainRoles = Object.entries({ ...clusterRules, ...appRoleRules, ...controllerRules() });
   return [
     ...plainRoles.map(([name, rules]) => ({ metadata: metadataOf(name), rules: rules.map((rule) => rule()) })),
     ...Object.entries(gatewayRules).map(([role, rule]) => ({

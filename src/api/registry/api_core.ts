@@ -39,6 +39,7 @@ import type {
   Identity,
 } from "../core.ts";
 import { RoleEscalation } from "../rbac/escalation.ts";
+import { hidesValuesFrom, withHiddenEvents, withHiddenResponse } from "../rbac/hidden_values.ts";
 import { NodeAuthorizer } from "../rbac/node_authorizer.ts";
 import { type NodeIndex, startNodeIndex } from "../rbac/node_index.ts";
 import { watchRoles } from "../rbac/watch_roles.ts";
@@ -217,7 +218,8 @@ class Core implements RunningApiCore {
         await registry.crdTracker.refresh();
       const kind = kindOf(registry, request);
       const { namespace, identity, auditAnnotations } = request;
-      const response = await dispatch(registry, { kind, namespace, identity, auditAnnotations }, request);
+      const result = await dispatch(registry, { kind, namespace, identity, auditAnnotations }, request);
+      const response = hidesValuesFrom(authorizer, request) ? withHiddenResponse(result) : result;
       return response.remainingPages
         ? { ...response, remainingPages: this.#withStatusErrors(response.remainingPages, request) }
         : response;
@@ -253,7 +255,8 @@ class Core implements RunningApiCore {
         return new ObjectWatch(registry, scope, plan, signal, request.onDropped);
       };
       const watch = authorizer.loading ? authorizer.loading.then(start) : start();
-      return new StatusErrorWatch(watch, (error) => this.#toStatusError(error, request));
+      const events = new StatusErrorWatch(watch, (error) => this.#toStatusError(error, request));
+      return hidesValuesFrom(authorizer, request) ? withHiddenEvents(events) : events;
     } catch (error) {
       throw this.#toStatusError(error, request);
     }

@@ -12,7 +12,9 @@ import {
   WebSocketRejected,
 } from "../../env/http.ts";
 import { parseStatusError } from "../../kinds/meta/read_status.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
 import { parseJson, stringifyJson } from "../../lib/json/text.ts";
+import { accountTokenPrefix } from "../../wherry_api/access/names.ts";
 import type { Impersonation } from "../cli.ts";
 import type { ClusterAccess } from "../kubeconfig/parse.ts";
 import { connectionFailure, connectionLostError, notAnApiServerError } from "./connection_errors.ts";
@@ -85,7 +87,9 @@ export function httpConnection({
   const errorFromResponse = (path: string, status: number, body: string): Error =>
     /^\s*<(!doctype|html)/i.test(body) && status < 500 && !path.includes("/proxy")
       ? notAnApiServerError(access, `it responded with a web page and HTTP status ${status}`)
-      : parseStatusError(status, body);
+      : status === 401 && access.token?.startsWith(accountTokenPrefix)
+        ? new StatusError(401, "AccessEnded", "your access has expired or was revoked. Ask for a new invitation")
+        : parseStatusError(status, body);
 
   /** Combines a request's signal with the timeout. `mapError` returns RequestTimedOut if the timeout fired first. */
   const withTimeout = (signal: AbortSignal | undefined) => {

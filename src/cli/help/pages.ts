@@ -20,6 +20,7 @@ const sectionCommandNames = {
   Apps: "deploy compose template source releases rollback console",
   Data: "backup restore volume fork undelete",
   Health: "status why doctor alerts",
+  "People and jobs": "invite login access",
   Servers: "up join witness token member upgrade encryption uninstall",
   Images: "build push images",
   "This client": "connect kubeconfig completion version manual licenses",

@@ -21,7 +21,7 @@ export async function openKubeconfig(cli: Cli): Promise<LoadedKubeconfig> {
 /** Applies `changes` to the kubeconfig and saves it, with its lists sorted as kubectl does. */
 export async function saveKubeconfig(
   cli: Cli,
-  { path, file }: LoadedKubeconfig,
+  { path, file }: Pick<LoadedKubeconfig, "path" | "file">,
   changes: Partial<Kubeconfig>,
 ): Promise<void> {
   const updated = normalizeKubeconfig({ ...file, ...changes });

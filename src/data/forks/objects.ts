@@ -12,6 +12,7 @@ import { recordKey } from "../../apps/deploy/record/keys.ts";
 import { parseRecord } from "../../apps/deploy/record/store.ts";
 import { type AnyObject, anyObject } from "../../client/rest/object.ts";
 import { fieldOf, listAt } from "../../lib/record.ts";
+import { isAccessObject } from "../../wherry_api/access/names.ts";
 import type { ForkRecord } from "../../wherry_api/storage/fork.ts";
 import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
 import type { BackedUpObject } from "../backup/objects.ts";
@@ -36,7 +37,7 @@ export function objectsForFork(
   const notes = new Set<string>();
   const objects = [...defaultAccountOf(chosen), ...restorableObjects(all)].flatMap((each): RestorableObject[] => {
     const original = anyObject(each.object);
-    if (!keys.has(keyOf(each)) || each.plural === "namespaces") return [];
+    if (!keys.has(keyOf(each)) || each.plural === "namespaces" || isAccessObject(original)) return [];
     // These have the private keys of the original's domains.
     if (original.type === "kubernetes.io/tls" && !isUsedByPods(original)) return [];
     // The node creates an image's volume, unless it is restored with data.

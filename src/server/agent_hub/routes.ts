@@ -1,14 +1,14 @@
 /** The HTTP handler for agents: checks their certificates, serves their routes, and accepts their tunnels. */
 
 import { errorResponse, jsonResponse } from "../../api/http/respond.ts";
-import { pullStream } from "../../api/http/streams/pull_stream.ts";
+import { revocableResponse } from "../../api/http/streams/revocable_response.ts";
 import { describeIssues, type JsonBodyOptions, readJson } from "../../api/http/wherry/json_body.ts";
 import { operationResponse } from "../../api/http/wherry/volume_route.ts";
 import { storeUnavailable } from "../../api/registry/storage/object_storage.ts";
 import type { RunNodeOperation } from "../../api/volume_service.ts";
 import type { Client } from "../../client/client.ts";
 import type { Clock } from "../../env/clock.ts";
-import { type HttpHandler, notifyWritten, type Peer, type ProtocolSwitch, whenWritten } from "../../env/http.ts";
+import type { HttpHandler, Peer, ProtocolSwitch } from "../../env/http.ts";
 import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
 import { imagesNamedByWorkloads } from "../../node/images/workload_images.ts";
 import { Tunnel } from "../../protocols/tunnel/tunnel.ts";
@@ -167,26 +167,4 @@ function toErrorResponse(error: unknown): Response {
   if (error instanceof StatusError) return errorResponse(error);
   if (error instanceof StoreError) return errorResponse(storeUnavailable(error));
   throw error;
-}
-
-/**
- * Wraps a streaming response so that it can be ended early. `subscribe` receives a `revoke` function that ends the
- * body, and must return a function that unsubscribes.
- */
-function revocableResponse(response: Response, subscribe: (revoke: () => void) => () => void): Response {
-  const reader = (response.body ?? new ReadableStream<Uint8Array>()).getReader();
-  const cancel = () => void reader.cancel().catch(() => undefined);
-  const unsubscribe = subscribe(cancel);
-  const next = async (): Promise<IteratorResult<Uint8Array>> => {
-    const { done, value } = await reader.read();
-    return done ? { done, value: undefined } : { value };
-  };
-  const release = () => {
-    unsubscribe();
-    cancel();
-  };
-  const body = pullStream({ source: { next }, encode: (bytes) => bytes, release });
-  const wrapped = new Response(body, { status: response.status, headers: response.headers });
-  whenWritten(wrapped, () => notifyWritten(response));
-  return wrapped;
 }

@@ -27,6 +27,7 @@ import { childAbortController } from "../../lib/abort.ts";
 import { formatIpv4, ipv4ToNumber } from "../../lib/ipv4.ts";
 import { urlHostOf } from "../../lib/node_ipv6.ts";
 import { formatPrometheusText } from "../../lib/prometheus_text.ts";
+import { withAccounts } from "../access/account_handler.ts";
 import type { AgentApiWrappers } from "../agent_hub/agent_hub.ts";
 import { clusterChecks } from "../checks/cluster_checks.ts";
 import type { Config } from "../config/config.ts";
@@ -156,11 +157,12 @@ export async function serveApi(
   const oidc = await oidcSettings(config.oidc, disk);
   const clientSecret = await readOidcClientSecret(config, disk);
   const cookieOptions = { caKeyPem: ca.privateKeyPem, clock, random };
+  const handlerWithAccounts = withAccounts(handler, api.accounts, clock);
   const handlerWithConsole =
     consoleApp === undefined
-      ? handler
+      ? handlerWithAccounts
       : withConsole({
-          api: handler,
+          api: handlerWithAccounts,
           loadAppFiles: consoleApp,
           address: `${urlHostOf(config.nodeIp, config.node.externalIps)}:${config.httpsListenPort}`,
           issuer: oidc && { ...oidc, clientSecret, httpClient: env.httpClient, log: log.with({ area: "console" }) },

@@ -11,6 +11,7 @@ import { collectionPrefix } from "../../api/registry/storage/keys.ts";
 import { ensureSystemObjects } from "../../api/registry/system_objects.ts";
 import { Client } from "../../client/client.ts";
 import { ClientMetrics } from "../../client/metered_transport.ts";
+import { Accounts } from "../../cluster/access/accounts.ts";
 import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
 import type { KeyPair } from "../../env/pki.ts";
@@ -18,6 +19,7 @@ import { allKinds, fallbackKinds } from "../../kinds/all.ts";
 import { loadGatewayDefinitions } from "../../kinds/gateway/definitions.ts";
 import { KindRegistry } from "../../kinds/registry.ts";
 import { traefikDefinitions } from "../../kinds/traefik/objects.ts";
+import { accountTokens } from "../access/account_handler.ts";
 import type { AgentHub } from "../agent_hub/agent_hub.ts";
 import type { Config } from "../config/config.ts";
 import { decodeKeys, KeyRing, loadEncryptionKeys } from "../datastore/encryption.ts";
@@ -51,6 +53,7 @@ export interface ApiServer {
    * adapt the objects of a restored backup to this host.
    */
   readonly restoreClient: Client;
+  readonly accounts: Accounts;
   /** Resolves when the default RBAC roles are up to date, or when updating them has failed. */
   readonly defaultRolesReady: Promise<void>;
   /**
@@ -89,6 +92,7 @@ export async function openApiServer(
   const adminToken = await loadAdminToken(credentials, adminTokenOf(config));
 
   const kinds = new KindRegistry([...allKinds, ...fallbackKinds]);
+  const authentication = await authenticationOptions(config, adminToken, env);
   const core = createApiCore({
     store,
     kinds,
@@ -108,7 +112,8 @@ export async function openApiServer(
     httpClient: env.httpClient,
     kubelets: rpc.kubelets,
     authentication: {
-      ...(await authenticationOptions(config, adminToken, env)),
+      ...authentication,
+      verifiers: [accountTokens(() => accounts), ...(authentication.verifiers ?? [])],
       runsEarlierRelease: rpc.runsEarlierRelease,
     },
     loadBuiltInCrds: async () => [...(await loadGatewayDefinitions()), ...traefikDefinitions()],
@@ -152,6 +157,8 @@ export async function openApiServer(
     encryptionKeys,
   );
   rpc.handlers.handle(adoptEncryptionKeys, (keys) => encryption.adopt(keys).then(() => ({})));
+  const admin = clientOf("system:wherry", "system:masters");
+  const accounts: Accounts = new Accounts({ client: admin, clock, random, log: log.with({ area: "access" }) });
   return {
     core,
     kinds,
@@ -159,7 +166,8 @@ export async function openApiServer(
     adminToken,
     cipher,
     encryption,
-    admin: clientOf("system:wherry", "system:masters"),
+    admin,
+    accounts,
     restoreClient: new Client(inProcessTransport(core, restoreIdentity, fieldManagerOf(restoreIdentity.name))),
     defaultRolesReady,
     requestMetrics,

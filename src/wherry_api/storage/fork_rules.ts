@@ -32,7 +32,7 @@ export const isOutboundAnnotation = (key: string): boolean =>
 const routingKinds =
   /^gateway\.networking\.k8s\.io\/(Gateway|ListenerSet|\w+Route)$|^traefik\.[\w.]+\/IngressRoute|^cert-manager\.io\/Certificate$/;
 
-const templatePaths: Readonly<Record<string, readonly string[]>> = {
+export const podTemplatePaths: Readonly<Record<string, readonly string[]>> = {
   "/Pod": [],
   "/ReplicationController": ["spec", "template"],
   "apps/Deployment": ["spec", "template"],
@@ -51,7 +51,7 @@ export function forbiddenInFork(object: unknown, fork: Fork): string | undefined
   const kind = `${group}/${fieldOf(object, "kind")}`;
   const spec = fieldOf(object, "spec");
   if (kind === "batch/CronJob" && fieldOf(spec, "suspend") !== true) return "a schedule that is not suspended";
-  const templatePath = templatePaths[kind];
+  const templatePath = podTemplatePaths[kind];
   if (templatePath !== undefined) return hostAccessOf(fieldOf(object, ...templatePath, "spec"))[0];
   if (kind === "/Service") return forbiddenInService(object, fork);
   if (kind === "networking.k8s.io/Ingress") return forbiddenInIngress(object, fork);
@@ -84,7 +84,7 @@ function hostAccessOf(spec: unknown): string[] {
 }
 
 /** The node makes these connections, so the fork's firewall does not see them. */
-function probedHostsOf(container: unknown): unknown[] {
+export function probedHostsOf(container: unknown): unknown[] {
   return [
     ...["livenessProbe", "readinessProbe", "startupProbe"].map((key) => fieldOf(container, key)),
     ...["postStart", "preStop"].map((key) => fieldOf(container, "lifecycle", key)),

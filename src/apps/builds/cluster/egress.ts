@@ -2,12 +2,14 @@
  * Converts a namespace's NetworkPolicies to egress rules for its builds. A build is treated as a pod without labels.
  * Pure.
  */
+
 import { matchesSelector } from "../../../kinds/meta/label_selector.ts";
 import type { NetworkPolicy } from "../../../kinds/networking/network_policy.ts";
 import type { DeepReadonly } from "../../../kinds/schema.ts";
 import { blockedDnsProtocols } from "../../../policy/dns_access.ts";
 import { type PolicyInputs, restrictsDirection, rulesOf } from "../../../policy/policy_plan.ts";
 import { type NftSetProvider, nftRulesFor, type PolicyRule } from "../../../policy/rule_text.ts";
+import { isLimitsPolicy } from "../../../wherry_api/access/names.ts";
 import type { EgressPolicy } from "../operations.ts";
 
 /**
@@ -22,9 +24,10 @@ export function egressPolicyOf(
   clusterDns: string,
   namespaces: PolicyInputs["namespaces"],
 ): EgressPolicy | undefined {
-  const matchingPolicies = policies.filter(
-    ({ spec }) => restrictsDirection(spec, "egress") && matchesSelector(spec?.podSelector ?? {}, {}),
-  );
+  // A build reaches nothing that an app's limits forbid, and they must not widen the other policies.
+  const matchingPolicies = policies
+    .filter((policy) => !isLimitsPolicy(policy))
+    .filter(({ spec }) => restrictsDirection(spec, "egress") && matchesSelector(spec?.podSelector ?? {}, {}));
   if (matchingPolicies.length === 0) return undefined;
   const rules = matchingPolicies.flatMap(({ spec }) => rulesOf(spec, "egress")).flatMap(withoutPodTargets);
   const blocked = blockedDnsProtocols(matchingPolicies, clusterDns, namespaces);

@@ -10,6 +10,7 @@ import { isMarkedAsCopy } from "../../../wherry_api/storage/namespace_copy.ts";
 import { objectName } from "../../compose/names.ts";
 import { projectNamespace, projectOfNamespace } from "../../compose/namespace.ts";
 import { DeployError } from "../context.ts";
+import { ownApps } from "../record/own_apps.ts";
 import { areDifferentProjects, findOriginalProjectName } from "../record/project_name.ts";
 import { ignoreForbiddenOrNotFound, readRecord } from "../record/store.ts";
 
@@ -94,6 +95,9 @@ export async function findProjectNamespace(api: RestClient, project: string): Pr
       `the project ${project} already has objects in the namespace ${firstNamespace}. To continue there, choose that namespace (-n ${firstNamespace}). For a separate copy, choose ${ownNamespace}`,
     );
   const namespaceObject = await findNamespace(api, ownNamespace);
+  // An invited user cannot search the namespaces, but an administrator has chosen the one in the invitation.
+  const invited = namespaceObject === undefined ? (await ownApps(api)).find(({ app }) => app === project) : undefined;
+  if (invited !== undefined) return invited.namespace;
   const { labels, annotations } = namespaceObject?.metadata ?? {};
   const owningProject = projectOfNamespace({ labels: labels ?? {}, annotations: annotations ?? {} });
   if (owningProject !== undefined && owningProject !== project)

@@ -1,8 +1,10 @@
 /** Reads objects from the cluster with parallel requests, skipping the objects that the caller may not read. */
+
 import { type RestClient, resourcePath } from "../../../client/rest/api_connection.ts";
 import { type AnyObject, findObject, readAnyList } from "../../../client/rest/object.ts";
 import type { AnyKind } from "../../../kinds/kind.ts";
 import { isForbidden } from "../../../kinds/meta/status_error.ts";
+import { isAccessObject } from "../../../wherry_api/access/names.ts";
 import type { Target } from "../manifest.ts";
 import type { LiveObject } from "../plan/plan.ts";
 import { ignoreForbiddenOrNotFound } from "./store.ts";
@@ -48,7 +50,8 @@ export class LiveObjects {
         this.#errorHandlerFor(listing),
       );
       if (list !== undefined && labelSelector === undefined) this.#fullyListed.push(listing);
-      for (const object of list?.items ?? [])
+      // An app's limits are not its own, and must not hide that a deploy removes one of its restrictions.
+      for (const object of list?.items.filter((one) => !isAccessObject(one)) ?? [])
         this.#add(
           { kind, namespace: object.metadata?.namespace ?? namespace, name: object.metadata?.name ?? "" },
           object,

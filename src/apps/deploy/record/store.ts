@@ -2,6 +2,7 @@
  * Reads and writes deployment records (ConfigMaps that list a deployment's objects) with the caller's permissions. A
  * corrupt or unreadable record is treated as missing.
  */
+
 import { type RestClient, resourcePath } from "../../../client/rest/api_connection.ts";
 import { type AnyObject, findObject, readAnyList } from "../../../client/rest/object.ts";
 import { retryOnConflict } from "../../../client/retry_on_conflict.ts";
@@ -11,6 +12,7 @@ import { canonicalJson } from "../../../lib/json/fields.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import { objectName } from "../../compose/names.ts";
 import { deleteObject } from "../objects.ts";
+import { ownApps } from "./own_apps.ts";
 import { type DeploymentId, DeploymentRecord, recordKey, recordLabel } from "./record.ts";
 
 /**
@@ -54,7 +56,7 @@ export async function readRecord(api: RestClient, id: DeploymentId): Promise<Dep
 
 /**
  * Lists the records in `namespace`, or in all namespaces if it is omitted. If that is forbidden, lists the records in
- * `fallbackNamespaces`.
+ * `fallbackNamespaces` and in the namespaces of the caller's own apps.
  */
 export async function listRecords(
   api: RestClient,
@@ -63,8 +65,10 @@ export async function listRecords(
 ): Promise<DeploymentRecord[]> {
   const labelSelector = recordLabel;
   const list = await readAnyList(api, configMapKind, namespace, { labelSelector }).catch(ignoreForbiddenOrNotFound);
-  if (list === undefined) return (await Promise.all(fallbackNamespaces.map((one) => listRecords(api, one)))).flat();
-  return list.items.flatMap((item) => parseRecord(item) ?? []);
+  if (list !== undefined) return list.items.flatMap((item) => parseRecord(item) ?? []);
+  const own = namespace === undefined ? await ownApps(api) : [];
+  const namespaces = new Set([...fallbackNamespaces, ...own.map((app) => app.namespace)]);
+  return (await Promise.all([...namespaces].map((one) => listRecords(api, one)))).flat();
 }
 
 /** Like `listRecords`, but omits the projects in other namespaces, which cannot own an object in `namespaces`. */

@@ -5,10 +5,9 @@ import { isPrivateIpv4 } from "../../../lib/ipv4.ts";
 import { joinRoles } from "../../../wherry_api/cluster/bootstrap_token.ts";
 import { joinCommand } from "../../../wherry_api/cluster/join_command.ts";
 import type { Cli } from "../../cli.ts";
-import { UsageError } from "../../errors.ts";
+import { ttlSecondsOf } from "../../flags.ts";
 
 const TokenResponse = z.object({ token: z.string(), expiresAt: z.string() });
-const secondsPerUnit: Readonly<Record<string, number>> = { s: 1, m: 60, h: 3600, d: 86_400 };
 
 export function define(cli: Cli) {
   return new Command()
@@ -26,12 +25,7 @@ export function define(cli: Cli) {
       "\nPrints the token on standard output, and the command for the new host on standard error.\n\nExamples:\n  wherry token create --role server --ttl 1h\n  wherry token create --role agent",
     )
     .action(async ({ ttl, description, role }) => {
-      const [, count, unit] = /^(\d+)([smhd])$/.exec(ttl) ?? [];
-      const ttlSeconds = Number(count) * (secondsPerUnit[unit ?? ""] ?? Number.NaN);
-      if (!(ttlSeconds >= 60 && ttlSeconds <= 31_536_000))
-        throw new UsageError(
-          `--ttl ${JSON.stringify(ttl)} must be between one minute and 365 days, such as 30m, 24h or 7d`,
-        );
+      const ttlSeconds = ttlSecondsOf(ttl, "minute");
       const { api } = await cli.session();
       const body = { ttlSeconds, description, role };
       const { token } = TokenResponse.parse(await api.json({ method: "POST", path: "/wherry/v1/tokens", body }));

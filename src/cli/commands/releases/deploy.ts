@@ -62,7 +62,8 @@ export function define(cli: Cli) {
         throw new UsageError(`"${path}" is not a directory. To deploy a single file, use -f`);
       if (flags.file?.includes("")) throw new UsageError("--file is empty: specify a file or a directory");
       if (flags.timeout === 0) throw new UsageError("--timeout must be more than 0, such as 10m");
-      const { name, allow } = flags;
+      // A job's checkout is named after its repository, which need not be the app's name.
+      const { name = cli.env.environment.WHERRY_ACCESS ? (await cli.session()).onlyApp : undefined, allow } = flags;
       const request: DeployRequest = {
         ...{ directory, name, allow },
         files: flags.file?.map((file) => posix.relative(directory, absolutePath(directory, file)) || "."),

@@ -1,4 +1,5 @@
 /** Restores one namespace from a backup into the running cluster. */
+
 import { isDeepStrictEqual } from "node:util";
 import { releaseLabel } from "../../../apps/deploy/releases/content.ts";
 import type { Client } from "../../../client/client.ts";
@@ -9,6 +10,7 @@ import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume
 import { networksAnnotation } from "../../../kinds/core/service/annotations.ts";
 import { serviceKind } from "../../../kinds/core/service.ts";
 import { fieldOf } from "../../../lib/record.ts";
+import { isAccessObject } from "../../../wherry_api/access/names.ts";
 import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import { isMarkedAsCopy } from "../../../wherry_api/storage/namespace_copy.ts";
 import type { Backup } from "../../backup/archive.ts";
@@ -87,7 +89,7 @@ export async function planNamespaceRestore(
   const restorable = restorableObjects(originals);
   const removed = options.inPlace && !isCopy ? await findRemovedObjects(client, namespace, restorable) : [];
   const restorableInTarget = restorable
-    .filter((each) => !removed.includes(each))
+    .filter((each) => !removed.includes(each) && !(isCopy && isAccessObject(each.object)))
     .map((each) => movedToNamespace(each, sourceNamespace, namespace));
   const claimNames = new Set(restorableInTarget.filter(isClaim).map(nameOf));
   const storage = {

@@ -3,13 +3,16 @@
  * cluster has two servers, a witness (a member that only votes), an agent (a worker node) and a removed agent. It runs
  * a small app in each test namespace.
  */
+
 import { BaseJoinResponse, type JoiningMember } from "../../../api/cluster_service.ts";
+import { codeOfLink } from "../../../cluster/access/codes.ts";
 import { sleep } from "../../../env/clock.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { membershipOf } from "../../../server/members/join.ts";
 import { version } from "../../../server/version.ts";
 import type { AssignedMembership, MemberDetails } from "../../../store/cluster.ts";
 import { startWitness, type Witness } from "../../../store/witness/witness.ts";
+import { accountsPath, type Invitation, loginPath } from "../../../wherry_api/access/routes.ts";
 import { AdminApi, type ApiRequest, type ApiResponse, bearer, type Credential, send } from "../../api_requests.ts";
 import { SimulatedDisk } from "../../devices/disk.ts";
 import { SimulatedPki } from "../../devices/pki.ts";
@@ -79,11 +82,24 @@ export async function startCluster(sim: Simulation): Promise<AccessCluster> {
 
   for (const location of [ownLocation, otherLocation, { ...otherLocation, namespace: "kube-system" }])
     await createApp(admin, location);
+  const files = [{ path: "app.yaml", text: "{apiVersion: v1, kind: ConfigMap, metadata: {name: invited}}" }];
+  const release = { files, namespace: ownLocation.namespace, name: "invited" };
+  await admin.send({ method: "POST", path: "/wherry/v1/deploy/apply", body: release });
+  const invite = async (name: string, role: string) => {
+    const body = { name, role, apps: role === "admin" ? [] : [release.name], force: true };
+    const { link = "" } = await admin.json<Invitation>("POST", accountsPath, body);
+    return bearer((await admin.json<{ token: string }>("POST", loginPath, { code: codeOfLink(link) })).token);
+  };
+  const revokedAccount = await invite("revoked", "admin");
+  await admin.json("DELETE", `${accountsPath}/revoked`);
   const identities = new Map<string, Credential>([
     ["anonymous", {}],
     ["cookie", await consoleCookie(server)],
     ["view", await admin.createUserWithRole(ownLocation.namespace, "view")],
     ["edit", await admin.createUserWithRole(ownLocation.namespace, "edit")],
+    ["app view", await invite("viewer", "view")],
+    ["app deploy", await invite("deployer", "deploy")],
+    ["revoked account", revokedAccount],
     ["agent", agent],
     ["removed agent", removedAgent],
     ["witness", { ...bearer(witnessToken), address: witnessAddress }],
@@ -92,6 +108,7 @@ export async function startCluster(sim: Simulation): Promise<AccessCluster> {
     ["server token", bearer(await joinToken("server"))],
     ["unbound token", bearer(await joinToken())],
     ["revoked token", bearer(revokedToken)],
+    ["invited admin", await invite("administrator", "admin")],
     ["admin", bearer(server.token)],
   ]);
   await sleep(clock, 15_000);

@@ -4,7 +4,7 @@ import { SmartRouter } from "hono/router/smart-router";
 import { type Callers, isListedRoute } from "../../../registry/routes.ts";
 import { loadLazyModules } from "../../lazy_modules.test_support.ts";
 import { simulationTimeoutMs } from "../../limits.test_support.ts";
-import { type AccessMatrix, isDenied, measureAccess } from "./matrix.ts";
+import { type AccessMatrix, administrators, isDenied, measureAccess, scopedUsers } from "./matrix.ts";
 import { matrixPage, matrixPath } from "./page.ts";
 
 setDefaultTimeout(simulationTimeoutMs);
@@ -40,24 +40,25 @@ test("the server serves only the routes in the route registry", () => {
 });
 
 test("a route accepts only the callers that the route registry lists", () => {
-  const users = ["view", "edit", "admin"];
+  const users = [...scopedUsers, ...administrators];
   const identitiesByCallerType: Readonly<Record<Callers, readonly string[]>> = {
     anyone: matrix.identities,
     "signed-in": [...users, "agent"],
     users,
     "join-token": ["witness", "agent token", "witness token", "server token", "unbound token"],
-    nodes: ["agent", "admin"],
+    nodes: ["agent", ...administrators],
     agents: ["agent"],
     peers: [],
-    servers: ["admin"],
-    admins: ["admin"],
+    servers: administrators,
+    builders: ["app deploy", ...administrators],
+    admins: administrators,
   };
   const unexpected = matrix.routes.flatMap(({ route, request, outcomes }) =>
     [...outcomes]
       .filter(([identity, outcome]) => !isDenied(outcome) && !identitiesByCallerType[route.callers].includes(identity))
       // Count a 404 for the administrator as a denial. Routes that are only for agents respond to other clients with
       // 404 instead of 403.
-      .filter(([identity, { status }]) => !(identity === "admin" && status === 404))
+      .filter(([identity, { status }]) => !(administrators.includes(identity) && status === 404))
       .map(([identity, { status }]) => `${identity}: ${request.method} ${request.path} returned ${status}`),
   );
   expect(unexpected).toEqual([]);
@@ -65,7 +66,7 @@ test("a route accepts only the callers that the route registry lists", () => {
 
 test("no response shows a user anything from another namespace", () => {
   const leaks = [...matrix.routes, ...matrix.resources].filter(({ outcomes }) =>
-    ["view", "edit"].some((identity) => outcomes.get(identity)?.leaksOtherNamespace),
+    scopedUsers.some((identity) => outcomes.get(identity)?.leaksOtherNamespace),
   );
   expect(leaks).toEqual([]);
 });
@@ -74,7 +75,7 @@ test("no request causes an internal error", () => {
   const failed = [...matrix.routes, ...matrix.resources].filter(({ outcomes }) =>
     // Ignore the administrator. Its request for a backup key returns 500 only because the simulator cannot generate
     // such a key.
-    [...outcomes].some(([identity, { status }]) => status === 500 && identity !== "admin"),
+    [...outcomes].some(([identity, { status }]) => status === 500 && !administrators.includes(identity)),
   );
   expect(failed).toEqual([]);
 });

@@ -31,7 +31,9 @@ export interface AccessMatrix {
 type Probe = Pick<RouteProbe, "request" | "setup">;
 
 /** The identities whose permissions are tied to one namespace or node. */
-const scopedIdentities = ["view", "edit", "agent"];
+export const scopedUsers = ["view", "edit", "app view", "app deploy"];
+const scopedIdentities = [...scopedUsers, "agent"];
+export const administrators = ["invited admin", "admin"];
 
 export const isDenied = ({ status }: Pick<Outcome, "status">) => status === 401 || status === 403;
 
@@ -62,7 +64,7 @@ async function measure(cluster: AccessCluster): Promise<AccessMatrix> {
     // ("other"). The scope matters only for `scopedIdentities`, so the remaining identities are tested only with
     // "other".
     const isSkipped = (name: string) =>
-      name === "admin" || (probe.scope !== "other" && !scopedIdentities.includes(name));
+      administrators.includes(name) || (probe.scope !== "other" && !scopedIdentities.includes(name));
     resources.push({ ...probe, outcomes: await outcomesOf({ request: await probe.request() }, isSkipped) });
   }
   const routes = [];

@@ -3,7 +3,7 @@
  * share a row.
  */
 import { join } from "node:path";
-import { type AccessMatrix, isDenied, type Outcome } from "./matrix.ts";
+import { type AccessMatrix, administrators, isDenied, type Outcome } from "./matrix.ts";
 import { scopes } from "./resource_probes.ts";
 
 export const matrixPath = join(import.meta.dirname, "../../../../docs/internals/access-matrix.md");
@@ -21,7 +21,7 @@ const groupByText = <T>(items: readonly T[], textOf: (item: T) => string) => [..
 function routeTable({ routes, identities }: AccessMatrix): string {
   const describeOutcome = ({ status, leaksOtherNamespace }: Outcome, identity: string) => {
     if (status >= 400) return `${identity} (${status})`;
-    return leaksOtherNamespace && identity !== "admin" ? `${identity} (sees other)` : identity;
+    return leaksOtherNamespace && !administrators.includes(identity) ? `${identity} (sees other)` : identity;
   };
   const cellsOf = ({ outcomes }: AccessMatrix["routes"][number]) => {
     const notDenied = [...outcomes].filter(([, outcome]) => !isDenied(outcome));
@@ -90,7 +90,7 @@ function resourceSection({ resources, identities }: AccessMatrix): string {
     return outcomes.every(isDenied) ? "Every request is denied" : "";
   };
   const identitiesByMessage = groupByText(
-    identities.filter((identity) => identity !== "admin"),
+    identities.filter((identity) => !administrators.includes(identity)),
     noAccessMessageOf,
   );
   // An empty message means that the identity has some access, so it gets a column in the table.
@@ -121,6 +121,8 @@ identity, and compares the responses with this page. Review a change to this pag
 | anonymous | None |
 | cookie | The cookie of the administrator's console session, without the page that signed in |
 | view, edit | A ServiceAccount with that role in the *own* namespace |
+| app view, app deploy | A person whom \`wherry invite\` gave that role for an app in the *own* namespace, which therefore has limits |
+| invited admin, revoked account | A person with the role \`admin\`, and one after \`wherry access revoke\` |
 | agent | The certificate of the agent that runs the own namespace's pod |
 | removed agent | The certificate of an agent after \`wherry member remove\` |
 | witness | The token with which a running witness joined. A witness has no client certificate |

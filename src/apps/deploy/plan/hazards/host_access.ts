@@ -1,6 +1,8 @@
 /** Finds what a template's services would get beyond their own containers and volumes. The owner has not written it. */
+
 import type { AnyObject } from "../../../../client/rest/object.ts";
 import { fieldOf } from "../../../../lib/record.ts";
+import { deviceAccess, hostStorageOf, privilegesOf } from "../../../../wherry_api/access/host_access.ts";
 import { hostAccessMarkerVolume } from "../../../compose/host_access.ts";
 import { sharedNetworkPrefix } from "../../../compose/networks.ts";
 import { templateFileOf } from "../../../compose/template/header.ts";
@@ -10,9 +12,6 @@ import { type Comparison, hazard } from "../comparison.ts";
 import type { Hazard } from "../hazard.ts";
 import { podTemplateOf } from "../usage.ts";
 import { publishedPorts } from "./firewall.ts";
-
-const defaultCapability =
-  /^(AUDIT_WRITE|CHOWN|DAC_OVERRIDE|FOWNER|FSETID|KILL|MKNOD|NET_BIND_SERVICE|SET(FCAP|GID|PCAP|UID)|SYS_CHROOT)$/;
 
 export function hostAccessHazards({ bundle, manifestsToApply, liveOf }: Comparison): Hazard[] {
   const template = templateFileOf(bundle.definition?.files);
@@ -47,41 +46,14 @@ function accessOf(object: AnyObject, isOwn: (kind: string, name: unknown) => boo
   const ports = publishedPorts(object).map(({ published, protocol }) => `the server's port ${published}/${protocol}`);
   const spec = podSpecOf(object);
   if (spec === undefined) return ports;
-  const containers = [...(spec.initContainers ?? []), ...spec.containers];
-  const isWritten = (volume: string) =>
-    containers.some(({ volumeMounts }) => volumeMounts?.some(({ name, readOnly }) => name === volume && !readOnly));
   const existing = (kind: string, name: unknown, title = kind) =>
     name !== undefined && !isOwn(kind, name) && `the existing ${title} ${name}`;
-  const volumes = (spec.volumes ?? []).flatMap((volume) => {
-    const { name, hostPath, nfs, secret, configMap, persistentVolumeClaim } = volume;
-    const isTimeZone = /^\/etc\/(localtime|timezone)$/.test(hostPath?.path ?? "") && !isWritten(name);
-    return [
-      name === hostAccessMarkerVolume.name
-        ? "the server's devices or raised limits"
-        : hostPath && !isTimeZone && `${isWritten(name) ? "write" : "read"} access to the server's ${hostPath.path}`,
-      nfs && `the share ${nfs.server}:${nfs.path}`,
-      existing("Secret", secret?.secretName),
-      existing("ConfigMap", configMap?.name),
-      existing("PersistentVolumeClaim", persistentVolumeClaim?.claimName, "volume"),
-    ];
-  });
-  const privileges = containers.flatMap(({ securityContext: security }) => [
-    security?.privileged && "full control of the server (privileged)",
-    ...(security?.capabilities?.add ?? []).map((name) => !defaultCapability.test(name) && `the capability ${name}`),
-    security?.seccompProfile && security.seccompProfile.type !== "RuntimeDefault" && "another seccomp profile",
-    security?.appArmorProfile && security.appArmorProfile.type !== "RuntimeDefault" && "another AppArmor profile",
-    security?.seLinuxOptions && "other SELinux labels",
-    security?.procMount === "Unmasked" && "an unmasked /proc",
+  const volumes = (spec.volumes ?? []).flatMap((volume) => [
+    volume.name === hostAccessMarkerVolume.name ? deviceAccess : hostStorageOf(spec, volume),
+    existing("Secret", volume.secret?.secretName),
+    existing("ConfigMap", volume.configMap?.name),
+    existing("PersistentVolumeClaim", volume.persistentVolumeClaim?.claimName, "volume"),
   ]);
-  // A service's labels become annotations.
-  const annotations = Object.keys(fieldOf(object, "spec", "template", "metadata", "annotations") ?? {});
-  return [
-    ...privileges,
-    spec.hostNetwork && "the server's network",
-    spec.hostPID && "the server's processes",
-    spec.hostIPC && "the server's shared memory",
-    ...annotations.map((key) => /\.security\.\w+\.kubernetes\.io\//.test(key) && `the security label ${key}`),
-    ...volumes,
-    ...ports,
-  ].filter((access) => typeof access === "string");
+  const privileges = privilegesOf({ spec, metadata: fieldOf(object, "spec", "template", "metadata") });
+  return [...privileges, ...volumes, ...ports].filter((access) => typeof access === "string");
 }

@@ -1,0 +1,58 @@
+/**
+ * Hides variables' values from an account that may not read Secrets. A value that a Compose file spells out is in the
+ * pods' specs, and any variable can be part of a command, a label or a config file.
+ */
+import { fieldOf, isRecord } from "../../lib/record.ts";
+import { accountsGroup } from "../../wherry_api/access/names.ts";
+import type { Authorizer } from "../authorization.ts";
+import type { CoreEvent, CoreResponse, CoreTarget, Identity } from "../core.ts";
+
+const hidden = "(hidden)";
+const harmlessAnnotation =
+  /^(compose\.)?wherry\.io\/(?!(backup-.*|drill)-command$)|^(deployment|batch|pv|volume(\.beta)?)\.kubernetes\.io\/|^kubectl\.kubernetes\.io\/(restartedAt|default-container)$|^kubernetes\.io\/ingress\.class$/;
+
+export const hidesValuesFrom = (
+  authorizer: Authorizer,
+  { identity, namespace }: CoreTarget & { readonly identity: Identity },
+): boolean =>
+  identity.groups.includes(accountsGroup) &&
+  !authorizer.decide({ identity, namespace, verb: "get", group: "", resource: "secrets" }).allowed;
+
+export function withHiddenResponse({ object, remainingPages, ...response }: CoreResponse): CoreResponse {
+  const pages = remainingPages && mapped(remainingPages, (page) => page.map(withHiddenValues));
+  return { ...response, object: withHiddenValues(object), ...(pages && { remainingPages: pages }) };
+}
+
+export const withHiddenEvents = (events: AsyncIterable<CoreEvent>): AsyncIterable<CoreEvent> =>
+  mapped(events, (event) => (event.type === "BOOKMARK" ? event : { ...event, object: withHiddenValues(event.object) }));
+
+async function* mapped<T>(items: AsyncIterable<T>, change: (item: T) => T): AsyncGenerator<T> {
+  for await (const item of items) yield change(item);
+}
+
+const mapValues = (fields: object, change: (key: string, value: unknown) => unknown) =>
+  Object.fromEntries(Object.entries(fields).map(([key, value]) => [key, change(key, value)]));
+
+/** Goes by the names of fields, so that it also covers the templates in other kinds, such as a ControllerRevision. */
+function withHiddenValues(value: unknown): unknown {
+  if (Array.isArray(value)) return value.map(withHiddenValues);
+  if (!isRecord(value)) return value;
+  const isDeploymentRecord = fieldOf(value, "metadata", "labels", "wherry.io/deployment-record") !== undefined;
+  return mapValues(value, (key, field) => {
+    if (Array.isArray(field) && (key === "command" || key === "args")) return [hidden];
+    if (Array.isArray(field) && (key === "env" || key === "httpHeaders"))
+      return field.map((entry) => (isRecord(entry) && !entry.valueFrom ? { ...entry, value: hidden } : entry));
+    if (!isRecord(field)) return withHiddenValues(field);
+    if (key === "httpGet" && String(field.path).includes("?")) return withHiddenValues({ ...field, path: hidden });
+    if (key === "annotations") return withHiddenAnnotations(field);
+    if (key === "binaryData") return mapValues(field, () => btoa(hidden));
+    if (key !== "data" || isDeploymentRecord) return withHiddenValues(field);
+    return mapValues(field, (_, entry) => (typeof entry === "string" ? hidden : withHiddenValues(entry)));
+  });
+}
+
+function withHiddenAnnotations(annotations: Record<string, unknown>) {
+  // Clients parse this one.
+  const { "kubectl.kubernetes.io/last-applied-configuration": _, ...others } = annotations;
+  return mapValues(others, (key, text) => (harmlessAnnotation.test(key) ? text : hidden));
+}

@@ -1,0 +1,37 @@
+import type { CommandEntry } from "./entry.ts";
+
+export const accessCommands: readonly CommandEntry[] = [
+  {
+    name: "invite",
+    summary: "Give a person or a job access to an app",
+    load: () => import("../commands/access/invite.ts"),
+  },
+  {
+    name: "login",
+    summary: "Sign this computer in with an invitation's link",
+    load: () => import("../commands/access/login.ts"),
+  },
+  {
+    name: "access",
+    example: "wherry access list",
+    summary: "List or revoke the access of people and jobs",
+    subcommands: [
+      {
+        name: "list",
+        aliases: ["ls"],
+        summary: "List who may do what, and when they last did",
+        load: () => import("../commands/access/list.ts"),
+      },
+      {
+        name: "revoke",
+        summary: "End all access of a person or a job",
+        load: () => import("../commands/access/revoke.ts"),
+      },
+      {
+        name: "allow",
+        summary: "Widen the limits of an app that others may deploy",
+        load: () => import("../commands/access/allow.ts"),
+      },
+    ],
+  },
+];

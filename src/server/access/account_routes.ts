@@ -1,0 +1,85 @@
+/** The routes that list, invite and revoke. They authorize the caller, and then write with the server's rights. */
+import { z } from "zod";
+import { authorize } from "../../api/authorization.ts";
+import { jsonResponse, methodNotAllowed } from "../../api/http/respond.ts";
+import { readJson } from "../../api/http/wherry/json_body.ts";
+import { AccountName, summaryOf } from "../../cluster/access/account.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
+import { accessRoles, accountsPath, ownAccountPath } from "../../wherry_api/access/routes.ts";
+import type { Caller, CallerRoute } from "../api/caller_routes.ts";
+import type { AccessContext } from "./api_location.ts";
+import { deleteBinding, findGoneGrants } from "./bindings.ts";
+
+const InviteBody = z.strictObject({
+  name: AccountName,
+  role: z.enum(accessRoles),
+  apps: z.array(z.string().max(253)).max(100).optional(),
+  namespace: z.string().optional(),
+  ci: z.boolean().optional(),
+  force: z.boolean().optional(),
+  ttlSeconds: z.int().min(1).max(31_536_000).optional(),
+  address: z
+    .string()
+    .regex(/^([\w.-]{1,253}|\[[\da-f:]+\])(:\d{1,5})?$/i, "use HOST or HOST:PORT")
+    .optional(),
+});
+
+export function accountRoutes(context: AccessContext): CallerRoute[] {
+  const { api, clock, log } = context;
+  const { accounts } = api;
+  const requirePermission = ({ identity }: Caller, verb: string, name?: string) =>
+    authorize(api.core.authorizer, { identity, verb, group: "wherry", resource: "accounts", name });
+  const loadInvitations = () => import("./invitations.ts");
+  return [
+    {
+      path: accountsPath,
+      async handle(request, caller) {
+        if (request.method !== "GET" && request.method !== "POST") throw methodNotAllowed();
+        requirePermission(caller, request.method === "GET" ? "list" : "create");
+        if (request.method === "POST") {
+          const body = await readJson(request, InviteBody);
+          return jsonResponse(201, await (await loadInvitations()).invite(context, caller, body, request));
+        }
+        const isGone = await findGoneGrants(api.admin);
+        return jsonResponse(200, { items: (await accounts.list()).map((one) => summaryOf(one, clock.now(), isGone)) });
+      },
+    },
+    {
+      path: `${accountsPath}/:name`,
+      async handle(request, caller) {
+        if (request.method !== "DELETE") throw methodNotAllowed();
+        const name = decodeName(new URL(request.url).pathname);
+        requirePermission(caller, "delete", name);
+        const account = await accounts.byName(name);
+        if (account === undefined)
+          throw new StatusError(404, "NotFound", `nobody named ${JSON.stringify(name)} has access`, {});
+        for (const grant of account.grants) await deleteBinding(api.admin, grant);
+        await accounts.delete(account);
+        log.info("access was revoked", { user: account.name, by: caller.identity.name });
+        return jsonResponse(200, summaryOf(account, clock.now()));
+      },
+    },
+    {
+      path: ownAccountPath,
+      async handle(request, { identity }) {
+        if (request.method !== "GET") throw methodNotAllowed();
+        const account = await accounts.ofUser(identity);
+        return jsonResponse(200, { name: identity.name, account: account && summaryOf(account, clock.now()) });
+      },
+    },
+    {
+      path: `${ownAccountPath}/link`,
+      async handle(request, { identity }) {
+        if (request.method !== "POST") throw methodNotAllowed();
+        const account = await accounts.ofUser(identity);
+        if (account === undefined || account.isJob)
+          throw new StatusError(403, "Forbidden", "only a person who was invited can add a device", {});
+        return jsonResponse(201, await (await loadInvitations()).linkForDevice(context, account, request));
+      },
+    },
+  ];
+}
+
+/** A name has only ASCII characters, so any other escape can stay as it is. */
+const decodeName = (path: string) =>
+  (/([^/]*)\/?$/.exec(path)?.[1] ?? "").replace(/%[0-7][0-9a-f]/gi, (byte) => decodeURIComponent(byte));

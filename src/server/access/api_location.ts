@@ -1,0 +1,50 @@
+/** Finds the addresses that a link or a job's secret carries. */
+import { type ApiLocation, caFingerprintOf } from "../../cluster/access/codes.ts";
+import type { Env } from "../../env/env.ts";
+import { hostLocalNodeIp } from "../../lib/node_ipv6.ts";
+import { consoleHostHeader } from "../../wherry_api/networking/console_ingress.ts";
+import type { ApiServer } from "../api/api_server.ts";
+import type { Config } from "../config/config.ts";
+import { readConsoleHost } from "../console/console_host.ts";
+import type { Servers } from "../members/membership.ts";
+
+export interface AccessContext extends Pick<Env, "clock" | "random" | "log"> {
+  readonly api: ApiServer;
+  readonly config: Config;
+  readonly servers: Pick<Servers, "apiAddresses">;
+}
+
+const maxAddresses = 6;
+const isLocal = (address: string) => /^(localhost:|127\.|\[::1\])/.test(address) || address.startsWith(hostLocalNodeIp);
+
+/**
+ * The client tries every address, so it does no harm to list one that only some networks reach. `consoleHost` is where
+ * a browser opens the link.
+ */
+export async function locateApi(
+  { api, config, servers, clock }: AccessContext,
+  request: Request,
+  given?: string,
+): Promise<ApiLocation & { readonly consoleHost: string }> {
+  const withPort = (host: string) => `${host.includes(":") ? `[${host}]` : host}:${config.httpsListenPort}`;
+  const domain = await readConsoleHost(api.admin, clock.now());
+  const { bindAddress, apiAddress, tlsSans = [] } = config;
+  const used = new URL(request.url);
+  // The console's domain refuses tokens on its own port, but it resolves to a server.
+  const found = [
+    ...(request.headers.has(consoleHostHeader) ? [] : [`${used.hostname}:${used.port || 443}`]),
+    ...[apiAddress ?? [], config.node.externalIps ?? [], config.nodeIp, domain ?? [], servers.apiAddresses(), tlsSans]
+      .flat()
+      .filter((host) => !host.includes("*"))
+      .map(withPort),
+  ].filter((address) => !isLocal(address));
+  const bound = /^(0\.0\.0\.0|::)$/.test(bindAddress) ? [] : [withPort(bindAddress)];
+  const chosen = given === undefined ? [] : [/:\d+$/.test(given) ? given : `${given}:${config.httpsListenPort}`];
+  const addresses = [...new Set([...chosen, ...bound, ...found])].slice(0, maxAddresses);
+  if (addresses.length === 0) addresses.push(withPort("127.0.0.1"));
+  return {
+    addresses,
+    caFingerprint: caFingerprintOf(api.ca.certificatePem),
+    consoleHost: domain ?? addresses[0] ?? "",
+  };
+}

@@ -1,0 +1,59 @@
+/** The limits of an app that a `deploy` user can change, and the NetworkPolicy that stores them. */
+import * as z from "zod/mini";
+import type { NetworkPolicy, NetworkPolicyPeer } from "../../kinds/networking/network_policy.ts";
+import { tryParseJson } from "../../lib/json/try_parse.ts";
+import { fieldOf } from "../../lib/record.ts";
+import { accessLabel, limitsAnnotation, limitsPolicyName } from "./names.ts";
+
+const StoredLimits = z.object({
+  /** The namespace's apps, the invited one first. */
+  apps: z.array(z.string()),
+  /** Texts from reach.ts. */
+  allowed: z.array(z.string()),
+  clusterCidr: z.string(),
+});
+export type Limits = z.infer<typeof StoredLimits> & { readonly namespace: string };
+
+export const networkLabelPrefixes = ["network.compose.wherry.io/", "shared-network.compose.wherry.io/"];
+
+export const apiTokenAccess = "a token for the API";
+export const networkAccess = (name: string): string => `access to other apps on the network ${name}`;
+export const namespaceAccess = (name: string): string => `connections to the namespace ${name}`;
+
+/** A damaged annotation allows nothing. */
+export function limitsOf(namespace: string, policy: unknown): Limits {
+  const stored = tryParseJson(String(fieldOf(policy, "metadata", "annotations", limitsAnnotation)));
+  const fallback = { apps: [namespace], allowed: [], clusterCidr: "0.0.0.0/1" };
+  return { ...(StoredLimits.safeParse(stored).data ?? fallback), namespace };
+}
+
+export const isAllowedBy = ({ allowed }: Limits, access: string): boolean =>
+  allowed.includes(access) || allowed.includes(access.replace(/^read access/, "write access"));
+
+/** The app's pods reach each other, DNS, the hosts outside the cluster, and the pods that `allowed` names. */
+export function limitsPolicy({ namespace, apps, allowed, clusterCidr }: Limits): NetworkPolicy {
+  const named = (prefix: string) => allowed.flatMap((one) => (one.startsWith(prefix) ? one.slice(prefix.length) : []));
+  const inNamespace = (name: string) => ({
+    namespaceSelector: { matchLabels: { "kubernetes.io/metadata.name": name } },
+  });
+  const peers: NetworkPolicyPeer[] = [
+    { podSelector: {} },
+    // A cloud's metadata service, which has the server's credentials, has a link-local address.
+    { ipBlock: { cidr: "0.0.0.0/0", except: [clusterCidr, "169.254.0.0/16"] } },
+    ...named(namespaceAccess("")).map(inNamespace),
+    ...named(networkAccess("")).flatMap((network) =>
+      networkLabelPrefixes.map((prefix) => ({
+        namespaceSelector: {},
+        podSelector: { matchLabels: { [prefix + network]: "true" } },
+      })),
+    ),
+  ];
+  const stored = { apps, allowed: [...new Set(allowed)].sort(), clusterCidr };
+  return {
+    metadata: {
+      ...{ namespace, name: limitsPolicyName, labels: { [accessLabel]: "limits" } },
+      annotations: { [limitsAnnotation]: JSON.stringify(stored) },
+    },
+    spec: { podSelector: {}, policyTypes: ["Egress"], egress: [{ to: peers }] },
+  };
+}

@@ -1,0 +1,22 @@
+/** The names by which RBAC, admission and the nodes know what an invitation has set up. */
+import { fieldOf } from "../../lib/record.ts";
+
+/** Every account's user is in this group. It grants nothing. */
+export const accountsGroup = "system:wherry:accounts";
+
+export const accountTokenPrefix = "wherry_";
+
+export const roleNames = { view: "wherry:app-view", deploy: "wherry:app-deploy", admin: "cluster-admin" } as const;
+
+/** Marks the bindings of accounts and an app's limits. A copy of the app gets neither. */
+export const accessLabel = "wherry.io/access";
+
+/** The NetworkPolicy that holds the limits of an app that has had a `deploy` invitation. */
+export const limitsPolicyName = "wherry-limits";
+export const limitsAnnotation = "wherry.io/limits";
+
+type Named = { readonly metadata?: { readonly name?: string | undefined } | undefined };
+export const isLimitsPolicy = ({ metadata }: Named): boolean => metadata?.name === limitsPolicyName;
+
+export const isAccessObject = (object: unknown): boolean =>
+  fieldOf(object, "metadata", "labels", accessLabel) !== undefined;

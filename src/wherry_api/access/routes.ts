@@ -1,0 +1,70 @@
+/** The routes for accounts. This file imports nothing, so that the web console can load it. */
+
+export const accountsPath = "/wherry/v1/accounts";
+export const ownAccountPath = "/wherry/v1/account";
+export const loginPath = "/wherry/v1/login";
+
+export const accessRoles = ["view", "deploy", "admin"] as const;
+export type AccessRole = (typeof accessRoles)[number];
+
+/** A role for one app. The role "admin" covers everything, so it has no app. */
+export interface Access {
+  readonly role: AccessRole;
+  readonly app?: string | undefined;
+  readonly namespace?: string | undefined;
+}
+
+/** `POST accountsPath`. An existing account keeps its other apps and its devices. */
+export interface InviteRequest {
+  readonly name: string;
+  readonly role: AccessRole;
+  readonly apps?: readonly string[] | undefined;
+  /** Needed only if apps in several namespaces have the same name. */
+  readonly namespace?: string | undefined;
+  /** Asks for a job's secret instead of a link. */
+  readonly ci?: boolean | undefined;
+  readonly force?: boolean | undefined;
+  /** How long the link or the secret works. By default, a link lasts three days, and a secret until it is revoked. */
+  readonly ttlSeconds?: number | undefined;
+  /** The API's address as HOST:PORT, if the servers do not know where clients reach them. */
+  readonly address?: string | undefined;
+}
+
+/** The Status reason of a refusal that `force` overrides. `details.causes` has a sentence for each thing given away. */
+export const needsForceReason = "NeedsForce";
+
+export interface Invitation {
+  readonly account: AccountSummary;
+  /** For a person. */
+  readonly link?: string | undefined;
+  /** For a job: the value of WHERRY_ACCESS. */
+  readonly secret?: string | undefined;
+  readonly expiresAt?: string | undefined;
+  readonly notes: readonly string[];
+}
+
+/** An item of `GET accountsPath`. It has no secrets. */
+export interface AccountSummary {
+  readonly name: string;
+  readonly isJob: boolean;
+  /** `isGone` is set if the app's namespace was deleted, which has ended that access. */
+  readonly access: readonly (Access & { readonly isGone?: boolean | undefined })[];
+  readonly invitedBy: string;
+  readonly createdAt: string;
+  /** Accurate to a minute. */
+  readonly lastUsedAt?: string | undefined;
+  /** When the link that has not been used yet expires. */
+  readonly linkExpiresAt?: string | undefined;
+  readonly passkeys: number;
+  /** The number of sessions, logins and secrets that work. */
+  readonly tokens: number;
+}
+
+/** `GET ownAccountPath`. A user without an account, such as the owner of the admin kubeconfig, has only a name. */
+export interface OwnAccount {
+  readonly name: string;
+  readonly account?: AccountSummary | undefined;
+}
+
+/** Describes a role, as in "deploy shop". */
+export const describeAccess = ({ role, app }: Access): string => (app === undefined ? role : `${role} ${app}`);
