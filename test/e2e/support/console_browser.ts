@@ -6,6 +6,7 @@
 
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { join } from "node:path";
+import axe from "axe-core";
 import type { Browser, Locator, Page } from "playwright-core";
 import { isDebian, pathForBuilds } from "../../../scripts/docker_releases.ts";
 import { type BrowserHost, browserHost, browserOn } from "./browser_host.ts";
@@ -191,6 +192,23 @@ export class ConsoleFixture {
         await page.emulateMedia({ colorScheme });
         await this.picture(`${screen} ${colorScheme} ${name}`, page);
       }
+    }
+  };
+
+  /** Fails if axe-core finds a serious or critical violation in the current view, light or dark. */
+  readonly checkAccessibility = async (name: string, page = this.page): Promise<void> => {
+    if (await page.evaluate(() => !("axe" in window))) await page.evaluate(axe.source);
+    for (const colorScheme of ["dark", "light"] as const) {
+      await page.emulateMedia({ colorScheme });
+      const found = await page.evaluate(async (isDark) => {
+        // Only the colours depend on the scheme.
+        const options = { resultTypes: ["violations" as const], ...(isDark && { runOnly: ["color-contrast"] }) };
+        const { violations } = await (window as unknown as { axe: typeof axe }).axe.run(options);
+        return violations
+          .filter(({ impact }) => impact === "serious" || impact === "critical")
+          .flatMap(({ id, nodes }) => nodes.map(({ html, failureSummary }) => `${id}: ${html}: ${failureSummary}`));
+      }, colorScheme === "dark");
+      expect([name, colorScheme, found]).toEqual([name, colorScheme, []]);
     }
   };
 
