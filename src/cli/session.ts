@@ -3,17 +3,23 @@ import { nodeService } from "../cluster/installation/service.ts";
 import { DiskError } from "../env/disk.ts";
 import { describeError } from "../env/log.ts";
 import { yamlErrorMessage } from "../lib/yaml/error_message.ts";
+import { accountTokenPrefix } from "../wherry_api/access/names.ts";
 import { agentStateFile } from "../wherry_api/cluster/agent_state.ts";
 import type { CliEnv, GlobalFlags, Session } from "./cli.ts";
 import { httpConnection } from "./client/http_connection.ts";
 import { UsageError } from "./errors.ts";
-import { type ClusterAccess, type KubeconfigSource, resolveClusterAccess } from "./kubeconfig/parse.ts";
+import {
+  type ClusterAccess,
+  type KubeconfigSource,
+  parseKubeconfig,
+  resolveClusterAccess,
+} from "./kubeconfig/parse.ts";
 import { absolutePath, directoryOf } from "./path.ts";
 import { waitForStartingService } from "./starting_service.ts";
 
 /**
  * Finds the kubeconfig. Tries --kubeconfig, then the first existing file in KUBECONFIG, then the local node's
- * kubeconfig, then ~/.kube/config.
+ * kubeconfig, then ~/.kube/config. That file comes before the node's if `wherry login` has set its current context.
  */
 async function findKubeconfig(env: CliEnv, flags: GlobalFlags): Promise<string> {
   if (flags.kubeconfig !== undefined) {
@@ -23,10 +29,13 @@ async function findKubeconfig(env: CliEnv, flags: GlobalFlags): Promise<string> 
   }
   const pathsFromEnvironment = (env.environment.KUBECONFIG ?? "").split(":").filter((path) => path !== "");
   const home = env.environment.HOME;
+  const userPath = `${home}/.kube/config`;
+  if (pathsFromEnvironment.length === 0 && home !== undefined && (await hasCurrentLogin(env, userPath)))
+    return userPath;
   const candidates =
     pathsFromEnvironment.length > 0
       ? pathsFromEnvironment.map((path) => absolutePath(env.workingDirectory, path))
-      : [...(await nodeKubeconfigPaths(env)), ...(home === undefined ? [] : [`${home}/.kube/config`])];
+      : [...(await nodeKubeconfigPaths(env)), ...(home === undefined ? [] : [userPath])];
   for (const path of candidates) if (await env.disk.exists(path)) return path;
   for (const path of candidates)
     if (await env.disk.exists(`${directoryOf(path)}/${agentStateFile}`))
@@ -39,6 +48,19 @@ async function findKubeconfig(env: CliEnv, flags: GlobalFlags): Promise<string> 
   throw new UsageError(
     `no kubeconfig at ${candidates.join(" or ")}: start a node with "wherry up", or specify a file with --kubeconfig or KUBECONFIG (a node started with --data-dir DIR writes DIR/kubeconfig.yaml)`,
   );
+}
+
+async function hasCurrentLogin({ disk }: CliEnv, path: string): Promise<boolean> {
+  try {
+    const text = new TextDecoder().decode(await disk.readFile(path));
+    if (!text.includes(accountTokenPrefix)) return false;
+    const file = parseKubeconfig(path, (await import("yaml")).parse(text));
+    const user = file.contexts.find(({ name }) => name === file["current-context"])?.context.user;
+    return file.users.find(({ name }) => name === user)?.user?.token?.startsWith(accountTokenPrefix) === true;
+  } catch {
+    // If the file is needed, reading it again reports the problem.
+    return false;
+  }
 }
 
 /** Returns the paths to which a node on this host may have written its kubeconfig, most likely first. */

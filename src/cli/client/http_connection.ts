@@ -88,7 +88,7 @@ export function httpConnection({
     /^\s*<(!doctype|html)/i.test(body) && status < 500 && !path.includes("/proxy")
       ? notAnApiServerError(access, `it responded with a web page and HTTP status ${status}`)
       : status === 401 && access.token?.startsWith(accountTokenPrefix)
-        ? new StatusError(401, "AccessEnded", "your access has expired or was revoked. Ask for a new invitation")
+        ? accessEndedError(access.token)
         : parseStatusError(status, body);
 
   /** Combines a request's signal with the timeout. `mapError` returns RequestTimedOut if the timeout fired first. */
@@ -161,6 +161,13 @@ export function httpConnection({
       }
     },
   };
+}
+
+/** A login takes precedence even on a server, so its owner must learn how to get rid of it. */
+function accessEndedError(token: string): StatusError {
+  const isLogin = token.split(".").length === 2;
+  const hint = isLogin ? ', or forget this login: wherry config delete-context "$(wherry config current-context)"' : "";
+  return new StatusError(401, "AccessEnded", `your access has expired or was revoked. Ask for a new invitation${hint}`);
 }
 
 function impersonationHeaders({ user, groups, uid, extra }: Impersonation): Record<string, string> {

@@ -1,0 +1,278 @@
+// biome-ignore-all lint/suspicious/noTemplateCurlyInString: they are Compose variables
+/** Tests what the roles `view` and `deploy` of `wherry invite` may do, and each of their limits. */
+import { expect } from "bun:test";
+import { bearer, send } from "../../api_requests.ts";
+import type { SimCluster } from "../../workloads/deploys/sim_cluster.ts";
+import { composeFile, image, projectDir, type Shop, scenario, service } from "../shop.test_support.ts";
+import { Job } from "./people.test_support.ts";
+
+const dockerfile = (level: number) => ({
+  Dockerfile: `FROM base\nENV PROJECT=shop SERVICE=web LEVEL=${level}\nEXPOSE 80`,
+});
+const unnamed = (...services: object[]) => ({
+  "compose.yaml": `services: ${JSON.stringify(Object.assign({}, ...services))}`,
+});
+
+async function deployShopAndBlog(shop: Shop, cluster: SimCluster, web: object = {}): Promise<void> {
+  await cluster.writeProjectFiles(projectDir, { ...unnamed(service("web", { expose: [80] })) });
+  await shop.mustRun("deploy --name blog --host blog.example.com");
+  await cluster.writeProjectFiles(projectDir, composeFile(service("web", { expose: [80], ...web })));
+  await shop.mustRun("deploy --name shop --host shop.example.com");
+}
+
+scenario("a job builds, releases and rolls back its app without a flag, under its own name", async (shop, cluster) => {
+  await cluster.writeProjectFiles(projectDir, dockerfile(1));
+  await shop.mustRun("deploy --host shop.example.com -n sites");
+  expect((await shop.run("invite github --app shpo --role deploy")).stderr).toContain('"shpo"');
+  const job = await Job.invite(shop, "github --app shop --role deploy");
+  await job.checkOut(dockerfile(2));
+  expect(await job.mustRun("deploy")).not.toMatch(/forbidden|right/i);
+  expect(await shop.levelEnvByService()).toEqual({ web: "2" });
+  expect(await job.mustRun("releases shop")).toMatch(/^2 .* github/m);
+  await job.mustRun("rollback shop");
+  expect(await shop.levelEnvByService()).toEqual({ web: "1" });
+  expect(await shop.mustRun("access list")).toMatch(/github +job +deploy shop +\d+\w+ ago +active/);
+  await shop.mustRun("access revoke github");
+  expect(await job.mustFail("deploy")).toContain("your access has expired or was revoked");
+  expect(await shop.mustRun("get rolebindings -n sites -o name")).toBe("");
+});
+
+scenario("`view` reads logs and releases, but no variable's value, and changes nothing", async (shop, cluster) => {
+  await cluster.writeProjectFiles(projectDir, {
+    "compose.yaml": JSON.stringify({
+      services: {
+        web: {
+          ...{
+            image,
+            expose: [80],
+            command: "sim print started sleep 86400000 print ${WORD}-argument",
+            configs: ["site"],
+          },
+          environment: { LITERAL: "hunter2-literal", FROM_FILE: "${WORD}" },
+          labels: { note: "${WORD}-label" },
+          healthcheck: { test: ["CMD", "sim", "print", "${WORD}-check", "exit", "0"] },
+        },
+      },
+      configs: { site: { content: "word=${WORD}" } },
+    }),
+    ".env": "WORD=hunter2",
+  });
+  await shop.mustRun("deploy --host shop.example.com");
+  await shop.mustRun("deploy -e WORD=hunter2-again");
+  await shop.mustRun("create configmap plain -n shop --from-literal=WORD=hunter2");
+  const viewer = await Job.invite(shop, "ada --app shop --role view");
+  expect(await viewer.mustRun("logs deployment/web")).toContain("started");
+  expect(await viewer.mustRun("releases shop")).toMatch(/^2 /m);
+  const kinds = "pods,deployments,replicasets,configmaps,services,ingresses,events,networkpolicies";
+  expect(await shop.mustRun(`get ${kinds} -n shop -o json`)).toContain("hunter2-literal");
+  const outputs = [
+    await viewer.mustRun(`get ${kinds} -o json`),
+    await viewer.mustRun("describe deployment web"),
+    await viewer.mustRun("get pods --watch -o json --request-timeout=2s").catch(String),
+    JSON.stringify(await viewer.run("releases shop 2")),
+    JSON.stringify(await viewer.run("deploy --saved-files --dry-run")),
+  ];
+  const id = { type: "compose", namespace: "shop", name: "shop" };
+  const files = [{ path: "compose.yaml", text: composeFile(service("web"))["compose.yaml"] }];
+  for (const [action, body] of Object.entries({
+    saved: { namespace: "shop", name: "shop" },
+    preview: { files },
+    "preview-rollback": { id, number: 1 },
+    "release-log": { id, number: 1 },
+  }))
+    outputs.push((await viewer.send({ method: "POST", path: `/wherry/v1/deploy/${action}`, body })).text);
+  expect(outputs[0]).toContain("LITERAL");
+  expect(outputs[2]).toContain("LITERAL");
+  for (const output of outputs) expect(output).not.toContain("hunter2");
+  for (const line of [
+    "get secrets",
+    "delete deployment web",
+    "rollback shop",
+    "invite eve --role admin",
+    "access list",
+  ])
+    await viewer.mustFail(line);
+  expect(await viewer.run("auth can-i create pods/exec")).toMatchObject({ code: 1 });
+  expect(await shop.releaseOutcomes()).toEqual(["2 deployed", "1 deployed"]);
+});
+
+scenario("`deploy` gets no host access, and no other app's domain, network, data or logs", async (shop, cluster) => {
+  await deployShopAndBlog(shop, cluster, { ports: ["8080:80"] });
+  const job = await Job.invite(shop, "github --app shop --role deploy");
+  const refusalOf = async (fields: object, top: object = {}, flags = "") => {
+    const services = service("web", { expose: [80], ports: ["8080:80"], ...fields });
+    await job.checkOut({ "compose.yaml": JSON.stringify({ services, ...top }) });
+    return job.mustFail(`deploy${flags}`);
+  };
+  const services: [object, string][] = [
+    [{ privileged: true }, "full control of the server"],
+    [{ volumes: ["/sys:/host:ro"] }, "read access to the server's /sys"],
+    [{ pid: "host" }, "the server's processes"],
+    [{ cap_add: ["SYS_ADMIN"] }, "the capability SYS_ADMIN"],
+    [{ security_opt: ["seccomp=unconfined"] }, "another seccomp profile"],
+    [{ device_cgroup_rules: ["b 8:* r"] }, "the server's devices"],
+    [{ ports: ["8080:80", "8081:80"] }, "the server's port 8081/TCP"],
+  ];
+  for (const [fields, text] of services) expect(await refusalOf(fields)).toContain(text);
+  expect(await refusalOf({ networks: ["blog_default"] }, { networks: { blog_default: { external: true } } })).toContain(
+    "the network blog_default",
+  );
+  expect(await refusalOf({}, {}, " --host +blog.example.com")).toMatch(/blog.example.com belongs to/);
+
+  const ingress = (spec: object, annotations = {}) => ({ metadata: { name: "x", annotations }, spec });
+  const backend = { service: { name: "web", port: { number: 80 } } };
+  const rules = (host?: string) => [{ host, http: { paths: [{ path: "/", pathType: "Prefix", backend }] } }];
+  const nginx = (key: string, value: string) =>
+    ingress({ rules: rules("x.example.com") }, { [`nginx.ingress.kubernetes.io/${key}`]: value });
+  const pod = (spec: object, metadata = {}) => ({
+    metadata: { name: "x", ...metadata },
+    spec: { containers: [{ name: "main", image }], ...spec },
+  });
+  const claim = { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } } };
+  const networking = "apis/networking.k8s.io/v1";
+  const objects: [api: string, plural: string, body: object, text: string][] = [
+    [
+      "api/v1",
+      "services",
+      { spec: { type: "ExternalName", externalName: "web.blog.svc.cluster.local" } },
+      "requests from",
+    ],
+    ["api/v1", "services", { spec: { ports: [{ port: 80 }], externalIPs: ["192.0.2.9"] } }, "the address"],
+    ["api/v1", "services", { spec: { ports: [{ port: 80 }], type: "NodePort" } }, "node ports"],
+    ["api/v1", "endpoints", {}, "cannot create"],
+    ["apis/discovery.k8s.io/v1", "endpointslices", { addressType: "IPv4" }, "cannot create"],
+    [networking, "ingresses", ingress({ rules: rules() }), "every domain"],
+    [networking, "ingresses", ingress({ rules: rules("*.example.com") }), "*.example.com"],
+    [networking, "ingresses", nginx("auth-url", "http://web.blog.svc.cluster.local"), "requests from"],
+    [networking, "ingresses", nginx("auth-secret", "blog/passwords"), "another app"],
+    [
+      "apis/traefik.io/v1alpha1",
+      "middlewares",
+      {
+        apiVersion: "traefik.io/v1alpha1",
+        kind: "Middleware",
+        spec: { forwardAuth: { address: "http://web.blog.svc" } },
+      },
+      "requests from",
+    ],
+    ["api/v1", "persistentvolumeclaims", { spec: { ...claim, volumeName: "blog-data" } }, "exists already"],
+    ["api/v1", "pods", pod({ hostNetwork: true }), "the server's network"],
+    ["api/v1", "pods", pod({}, { labels: { "network.compose.wherry.io/proxy": "true" } }), "the network proxy"],
+    [
+      "api/v1",
+      "pods",
+      pod({ volumes: [{ name: "t", projected: { sources: [{ serviceAccountToken: { path: "t" } }] } }] }),
+      "a token",
+    ],
+    [
+      "api/v1",
+      "secrets",
+      {
+        type: "kubernetes.io/service-account-token",
+        metadata: { name: "x", annotations: { "kubernetes.io/service-account.name": "default" } },
+      },
+      "a lasting token",
+    ],
+    ["api/v1", "serviceaccounts", {}, "cannot create"],
+    ["api/v1", "serviceaccounts/default/token", {}, "cannot create"],
+  ];
+  for (const [api, plural, body, text] of objects) {
+    const path = `/${api}/namespaces/shop/${plural}`;
+    const response = await job.send({ method: "POST", path, body: { metadata: { name: "x" }, ...body } });
+    expect(response, `${plural} ${JSON.stringify(body)}`).toMatchObject({
+      status: 403,
+      text: expect.stringContaining(text),
+    });
+  }
+  for (const line of [
+    ...["logs deployment/web -n blog", "get secrets -n blog", "releases blog", "delete networkpolicy wherry-limits"],
+    ...[
+      "source add https://git.example.com/shop.git -n shop",
+      "fork shop copy",
+      "deploy --saved-files --auto-update @daily",
+    ],
+    "access allow shop --connect-to shop",
+  ])
+    await job.mustFail(line);
+  expect(await shop.releaseOutcomes()).toEqual(["1 deployed"]);
+
+  await job.mustRun(`run plain --image ${image}`);
+  expect(JSON.parse(await job.mustRun("get pod plain -o json")).spec).toMatchObject({
+    automountServiceAccountToken: false,
+    securityContext: { seccompProfile: { type: "RuntimeDefault" } },
+    containers: [{ securityContext: { capabilities: { drop: ["NET_RAW"] } } }],
+  });
+  await job.checkOut(
+    unnamed(service("web", { expose: [80], ports: ["8080:80"], volumes: ["/etc/localtime:/etc/localtime:ro"] })),
+  );
+  await job.mustRun("deploy --host +www.shop.example.com");
+});
+
+scenario(
+  "an app's limits bind its owner too and outlast a revocation, until the owner widens them",
+  async (shop, cluster) => {
+    await deployShopAndBlog(shop, cluster);
+    await Job.invite(shop, "github --app shop --role deploy");
+    await shop.mustRun("access revoke github");
+    await cluster.writeProjectFiles(
+      projectDir,
+      composeFile(service("web", { expose: [80], volumes: ["/run/photos:/photos:ro"] })),
+    );
+    const { stderr } = await shop.run("deploy --name shop");
+    const access = "read access to the server's /run/photos";
+    expect(stderr).toContain(`wherry access allow shop "${access}"`);
+    expect(
+      await cluster.wherry(projectDir, ["access", "allow", "shop", access, "--connect-to", "blog"], 60_000),
+    ).toMatchObject({ code: 0 });
+    await shop.mustRun("deploy --name shop");
+    expect((await shop.run("invite ada --app shop --role deploy")).stderr).toMatch(
+      /connections to the namespace blog.*--force/s,
+    );
+  },
+);
+
+scenario("an invitation that gives more away says what, and needs --force", async (shop, cluster) => {
+  const web = { expose: [80], volumes: ["/run/photos:/photos"] };
+  await deployShopAndBlog(shop, cluster, web);
+  const refused = await shop.run("invite github --app shop --role deploy --ci");
+  expect(refused).toMatchObject({ code: 1, stdout: "" });
+  expect(refused.stderr).toMatch(/write access to the server's \/run\/photos.*--force/s);
+  expect(await shop.mustRun("access list")).toContain("Nobody is invited");
+  await shop.mustRun("invite ada --app shop --role view");
+  const job = await Job.invite(shop, "github --app shop --role deploy --force");
+  await job.checkOut(unnamed(service("web", { ...web, labels: { version: "2" } })));
+  await job.mustRun("deploy");
+  await job.checkOut(unnamed(service("web", { ...web, volumes: [...web.volumes, "/run:/host"] })));
+  expect(await job.mustFail("deploy")).toContain("the server's /run.");
+
+  await shop.mustRun(`create deployment wiki -n blog --image ${image}`);
+  expect((await shop.run("invite eve --app blog --role view")).stderr).toMatch(
+    /shares the namespace blog with wiki.*logs/,
+  );
+  await shop.mustRun("create clusterrolebinding old --clusterrole=view --user=grace");
+  expect((await shop.run("invite grace --app shop --role view")).stderr).toContain("view in the whole cluster");
+});
+
+scenario("a restored app does not bring back revoked access, and a copy gets none", async (shop, cluster) => {
+  await deployShopAndBlog(shop, cluster);
+  const [revoked, kept] = [
+    await Job.invite(shop, "ada --app shop --role deploy"),
+    await Job.invite(shop, "bob --app shop --role view"),
+  ];
+  await shop.mustRun("backup now --to /mnt/backups");
+  await shop.mustRun("access revoke ada");
+  const again = await Job.invite(shop, "ada --app blog --role view");
+  await shop.mustRun("delete namespace shop");
+  expect(await shop.mustRun("access list")).toContain("view shop (removed)");
+  await shop.mustRun("restore /mnt/backups -n shop --no-volumes");
+  await shop.mustRun("restore /mnt/backups -n shop --new-name copy --no-volumes");
+  const statusOf = async ({ secret }: Job, namespace: string) =>
+    (
+      await send(cluster.clock, cluster.node, bearer(secret), {
+        method: "GET",
+        path: `/api/v1/namespaces/${namespace}/pods`,
+      })
+    ).status;
+  expect([await statusOf(revoked, "shop"), await statusOf(again, "shop")]).toEqual([401, 403]);
+  expect([await statusOf(kept, "shop"), await statusOf(kept, "copy")]).toEqual([200, 403]);
+});
