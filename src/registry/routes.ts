@@ -131,6 +131,9 @@ export const routes: readonly Route[] = [
     ["POST /wherry/v1/template-repositories/:name/refresh", "admins", "Writing Secrets in `kube-system`", "Fetches its templates again"],
     ["DELETE /wherry/v1/template-repositories/:name", "admins", "Writing Secrets in `kube-system`", "Removes a repository of templates"],
 
+    ["GET /wherry/v1/alerts", "admins", "Reading Secrets in `kube-system`", "Names the receivers of alerts, without their URLs"],
+    ["POST /wherry/v1/alerts", "admins", "Writing Secrets in `kube-system`", "Saves alert settings, and sends a test message"],
+
     ["GET /wherry/v1/data/volumes", "users", "`list` on claims, for each namespace shown", "Lists volumes with their sizes and backups"],
     ["GET /wherry/v1/data/trash", "users", "`list` on claims, for each namespace shown", "Lists deleted volumes and namespaces"],
     ["GET /wherry/v1/data/jobs", "users", `Nothing; other users' jobs need ${createBackups}`, "Lists the console's backups, restores and undeletes"],

@@ -1,18 +1,5 @@
-import { type ApiConnection, resourcePath } from "../../client/rest/api_connection.ts";
-import { findObject } from "../../client/rest/object.ts";
-import { readReport } from "../../health/alerts/report.ts";
-import { alertsObjectRef } from "../../health/alerts/settings.ts";
-import { configMapKind } from "../../kinds/core/config_map.ts";
-import { isRecord } from "../../lib/record.ts";
-
-const path = resourcePath(configMapKind, alertsObjectRef.namespace, alertsObjectRef.name);
-
-/** Reads the state of alerting from its ConfigMap. Returns undefined if alerts are not configured. */
-export async function findAlertReport(api: ApiConnection) {
-  const found = await findObject(api, path);
-  if (!isRecord(found?.data)) return undefined;
-  return readReport(Object.fromEntries(Object.entries(found.data).map(([name, value]) => [name, String(value)])));
-}
+import type { ApiConnection } from "../../client/rest/api_connection.ts";
+import { findAlertReport } from "../../health/alerts/set_up.ts";
 
 /** The Alerts line of `wherry status`. */
 export async function alertsLine(

@@ -7,6 +7,7 @@ import { deployPath } from "../../apps/deploy/route/protocol.ts";
 import type { RestClient } from "../../client/rest/api_connection.ts";
 import type { Env } from "../../env/env.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
+import { alertsPath } from "../../wherry_api/cluster/alerts.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { IdentityClientFactory } from "./identity_client.ts";
 
@@ -42,6 +43,10 @@ export function createCallerRoutes(env: CallerRoutesEnv, lifecycle: Lifecycle): 
         );
         return (await deployHandler)(request, caller);
       },
+    },
+    {
+      path: alertsPath,
+      handle: async (request, { api }) => (await import("../alerts/alert_route.ts")).serveAlerts(env.clock, request, api),
     },
   ];
 }

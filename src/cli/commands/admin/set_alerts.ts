@@ -1,15 +1,7 @@
 import { Command } from "@commander-js/extra-typings";
-import { resourcePath } from "../../../client/rest/api_connection.ts";
-import {
-  type AlertSettings,
-  alertsObjectRef,
-  InvalidSettingsError,
-  parseAlertSettings,
-  settingsKey,
-} from "../../../health/alerts/settings.ts";
-import { secretKind } from "../../../kinds/core/secret.ts";
-import { type AlertChanges, editAlertSettings } from "../../alerts/edit_settings.ts";
-import { alertsSecretPath, exampleSetup, findAlertsSecret } from "../../alerts/secret.ts";
+import { checkAlertChanges, exampleSetup, saveAlertSettings } from "../../../health/alerts/set_up.ts";
+import { InvalidSettingsError } from "../../../health/alerts/settings.ts";
+import type { AlertChanges } from "../../../wherry_api/cluster/alerts.ts";
 import { sendTestAlert } from "../../alerts/send_test.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
@@ -25,7 +17,6 @@ Examples:
   wherry alerts set -f alerts.yaml`;
 
 const append = (value: string, previous: string[] = []) => [...previous, value];
-const dataOf = (text: string) => ({ [settingsKey]: Buffer.from(text).toString("base64") });
 
 export function define(cli: Cli) {
   return new Command()
@@ -39,27 +30,9 @@ export function define(cli: Cli) {
     .action(async ({ file, ...changes }) => {
       if (file === undefined && Object.keys(changes).length === 0)
         throw new UsageError(`specify where alerts go, for example: ${exampleSetup}`);
-      checkFlags(changes);
-      const { api } = await cli.session();
-      const secret = await findAlertsSecret(api);
-      const stored = Buffer.from(secret?.data?.[settingsKey] ?? "", "base64");
-      const { disk, workingDirectory } = cli.env;
-      const bytes = file === undefined ? stored : await readUserFile(disk, absolutePath(workingDirectory, file));
-      const before = new TextDecoder().decode(bytes);
-      check(before, file ?? "the saved settings are invalid, so replace them with --file");
-      const text = editAlertSettings(before, changes);
-      const { to, heartbeat } = check(text, "the settings are invalid");
-      if (to.length === 0 && heartbeat === undefined)
-        throw new UsageError("the settings have no receiver and no heartbeat: add --ntfy, --webhook or --heartbeat");
-
-      const data = dataOf(text);
-      if (secret === undefined) {
-        const body = { apiVersion: "v1", kind: "Secret", metadata: alertsObjectRef, data };
-        await api.json({ method: "POST", path: resourcePath(secretKind, alertsObjectRef.namespace), body });
-      } else {
-        const body = { metadata: { resourceVersion: secret.metadata.resourceVersion }, data };
-        await api.json({ method: "PATCH", path: alertsSecretPath, contentType: "application/merge-patch+json", body });
-      }
+      const { heartbeat } = await save(cli, changes, file).catch((error: unknown) => {
+        throw error instanceof InvalidSettingsError ? new UsageError(error.message) : error;
+      });
       await cli.print("Saved. Sending a test message");
       await sendTestAlert(cli);
       if (heartbeat === undefined)
@@ -67,15 +40,10 @@ export function define(cli: Cli) {
     });
 }
 
-/** Checks each flag alone, so that an error names it. No error quotes a URL, because that is a secret. */
-function checkFlags(changes: AlertChanges): void {
-  for (const [flag, value] of Object.entries(changes)) check(editAlertSettings("", { [flag]: value }), `--${flag}`);
-}
-
-function check(text: string, subject: string): AlertSettings {
-  try {
-    return parseAlertSettings(dataOf(text));
-  } catch (error) {
-    throw error instanceof InvalidSettingsError ? new UsageError(`${subject}: ${error.message}`) : error;
-  }
+async function save(cli: Cli, changes: AlertChanges, path: string | undefined) {
+  checkAlertChanges(changes);
+  const { api } = await cli.session();
+  if (path === undefined) return saveAlertSettings(api, changes);
+  const bytes = await readUserFile(cli.env.disk, absolutePath(cli.env.workingDirectory, path));
+  return saveAlertSettings(api, changes, { path, bytes });
 }

@@ -1,11 +1,5 @@
 import { isMap, parseDocument, YAMLSeq } from "yaml";
-
-export interface AlertChanges {
-  readonly ntfy?: readonly string[] | undefined;
-  readonly webhook?: readonly string[] | undefined;
-  readonly heartbeat?: string | undefined;
-  readonly name?: string | undefined;
-}
+import type { AlertChanges } from "../../wherry_api/cluster/alerts.ts";
 
 /** The chat services reject Wherry's own JSON. */
 function webhookOf(url: string): object {

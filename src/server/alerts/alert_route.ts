@@ -1,0 +1,50 @@
+/** Shows, saves and tests the alert settings as the caller, with the steps of `wherry alerts set`. */
+import { z } from "zod";
+import { jsonResponse, methodNotAllowed } from "../../api/http/respond.ts";
+import { readJson } from "../../api/http/wherry/json_body.ts";
+import type { RestClient } from "../../client/rest/api_connection.ts";
+import type { Clock } from "../../env/clock.ts";
+import {
+  checkAlertChanges,
+  findAlertReport,
+  findAlertsSecret,
+  saveAlertSettings,
+  testAlerts,
+} from "../../health/alerts/set_up.ts";
+import { InvalidSettingsError, parseAlertSettings, targetDisplayName } from "../../health/alerts/settings.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
+import type { AlertSetup } from "../../wherry_api/cluster/alerts.ts";
+
+const Urls = z.array(z.string()).max(20);
+const Changes = z.strictObject({ ntfy: Urls, webhook: Urls, heartbeat: z.string(), name: z.string() }).partial();
+/** Just below the API's own limit of one minute. */
+const testTimeoutMs = 50_000;
+
+export async function serveAlerts(clock: Clock, request: Request, api: RestClient): Promise<Response> {
+  if (request.method === "GET") return jsonResponse(200, await readSetup(api));
+  if (request.method !== "POST") throw methodNotAllowed();
+  const changes = await readJson(request, Changes);
+  try {
+    checkAlertChanges(changes);
+    await saveAlertSettings(api, changes);
+  } catch (error) {
+    throw error instanceof InvalidSettingsError ? new StatusError(422, "Invalid", error.message) : error;
+  }
+  const results = await testAlerts(api, clock, testTimeoutMs);
+  if (results !== undefined) return jsonResponse(200, results);
+  const message = `The settings are saved, but no test message was sent within ${testTimeoutMs / 1000} s. Run: wherry status`;
+  throw new StatusError(504, "Timeout", message);
+}
+
+async function readSetup(api: RestClient): Promise<AlertSetup> {
+  const secret = await findAlertsSecret(api);
+  if (secret === undefined) return { receivers: [] };
+  try {
+    const { to, heartbeat } = parseAlertSettings(secret.data);
+    const { problem } = (await findAlertReport(api)) ?? {};
+    return { receivers: to.map(targetDisplayName), heartbeatHost: heartbeat && new URL(heartbeat.url).host, problem };
+  } catch (error) {
+    if (error instanceof InvalidSettingsError) return { receivers: [], problem: error.message };
+    throw error;
+  }
+}
