@@ -59,7 +59,7 @@ const browserStorage = (page: Page) =>
 test("the link signs in, and only the session key is readable by scripts", async () => {
   expect(ui.page.url()).toBe(home);
   expect(await browserStorage(ui.page)).toEqual(["", ["wherry-session-key"], 0]);
-  await ui.page.locator(".findings").getByText("the cluster is not backed up").waitFor();
+  await ui.page.locator(".findings").getByText("not backed up").waitFor();
 });
 
 test("a new tab shares the session, and the cookie alone does not", async () => {
@@ -111,8 +111,9 @@ test("the overview shows failures tolerated, certificate expiry, each disk, byte
   await ui.page.reload();
   const tiles = ui.page.locator(".fact");
   await shows(tiles, /Server failures tolerated1$/);
+  await ui.page.getByText("Disks and certificates").click();
   await shows(tiles, /Next certificate expiry(9|10) days/);
-  await shows(ui.page.locator(".finding"), "the certificate in the Secret default/shop-tls expires on");
+  await shows(ui.page.locator(".finding"), "default/shop-tls expires on");
   for (const { name } of servers)
     await shows(ui.page.locator(".disks tr"), new RegExp(`${name}.* of .*(not known yet|not growing|day|year).* .?B`));
 });
@@ -326,10 +327,10 @@ test("a closed Ingress marks its app as down, which a phone shows without scroll
   await kubectl(["annotate", "ingress/shop", "nginx.com/jwt-key=keys"]);
   await ui.page.setViewportSize(screens.phone);
   await open("home");
-  const finding = ui.page.locator(".finding", { hasText: "default/shop is down: its Ingress shop is closed" });
+  const finding = ui.page.locator(".finding", { hasText: /shop is down: .* is closed/ });
   const { y = Number.NaN, height = 0 } = (await finding.boundingBox()) ?? {};
   expect(y + height).toBeLessThan(screens.phone.height - 60);
-  await shows(ui.page.locator(".verdict"), /The cluster needs attention\.\d+ apps? down/);
+  await shows(ui.page.locator(".verdict"), /Something needs your attention\.\d+ apps? down/);
   await finding.getByRole("link", { name: "See why" }).click();
   await shows(ui.page.locator(".why"), "returns 503");
   await kubectl(["annotate", "ingress/shop", "nginx.com/jwt-key-"]);
@@ -432,7 +433,7 @@ test("a user without permissions gets an explanation, and no data", async () => 
   expect(await page.textContent("body")).not.toContain(ui.server.name);
   await page.getByLabel("Token").fill(token);
   await page.keyboard.press("Enter");
-  await page.getByText("You do not have permission to view the cluster's health.").waitFor();
+  await page.getByText("You do not have permission to view the servers' health.").waitFor();
   for (const view of ["servers", "browse/v1/secrets", "object/v1/secrets/default/web-settings"]) {
     await open(view, page);
     await shows(page.getByRole("alert"), "forbidden");
@@ -508,14 +509,15 @@ test("after a server fails and then quorum is lost, every view still works, also
   await servers[2]?.stopNode("SIGKILL");
   await shows(ui.page.locator(".finding"), "wherry-c3 is unreachable");
   await shows(ui.page.locator(".fact"), /Server failures tolerated0$/);
-  await shows(ui.page.locator(".verdict"), "The cluster needs attention.");
+  await shows(ui.page.locator(".verdict"), "Something needs your attention.");
   await servers[1]?.stopNode("SIGKILL");
-  await ui.page.getByText("The cluster has lost quorum").waitFor();
+  await ui.page.getByText("The servers have lost quorum").waitFor();
   const newSession = await newPage();
   await newSession.goto(await signInLink());
   await shows(newSession.locator(".finding"), "writes are rejected until another server is back");
+  await newSession.getByText("Disks and certificates").click();
   await shows(newSession.locator(".disks tr"), ui.server.name);
-  await shows(newSession.locator(".fact"), "Nodes ready1/3");
+  await shows(newSession.locator(".fact"), "Servers ready1/3");
   expect(await newSession.locator(".findings").textContent()).not.toContain("clock");
   await picture("no majority", newSession);
   for (const [view, text] of Object.entries({ ...views, servers: "Store: unreachable" })) {

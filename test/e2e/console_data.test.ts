@@ -91,7 +91,7 @@ async function openBackup(type = "Manual"): Promise<void> {
 async function unlockBackup(type?: string): Promise<void> {
   await openBackup(type);
   await ui.page.getByLabel("Key file").setInputFiles(keyFile());
-  await main().getByLabel("Namespace").selectOption("shop");
+  await main().getByLabel("App").selectOption("shop");
 }
 
 ui.test("a schedule is saved only with a stored key, a destination and restic (needs restic)", async () => {
@@ -99,7 +99,7 @@ ui.test("a schedule is saved only with a stored key, a destination and restic (n
   await sql("create table if not exists orders as select unnest(array['anchor', 'rope']) as item");
   await open("data");
   await shows(main(), "1 volume has no backup");
-  await shows(page.getByRole("row", { name: "orders" }).getByRole("link"), "db");
+  await shows(page.getByRole("row", { name: "orders" }).getByRole("link"), "shop");
   await link("Open backups").click();
   await link("Set up backups").click();
   await page.getByLabel("Path").fill(inHost("backups"));
@@ -138,18 +138,18 @@ ui.test("a deleted Compose project is restored with its rows, and only with the 
   await shows(alert(), "This key does not decrypt the backup");
   await ui.checkLayout("key");
   await page.getByLabel("Key file").setInputFiles(keyFile());
-  await main().getByLabel("Namespace").selectOption("shop");
+  await main().getByLabel("App").selectOption("shop");
   await button("Files").click();
   await button("pg").click();
   await shows(card("Files in"), "PG_VERSION");
   await ui.checkLayout("browse");
-  await button("Restore namespace").click();
+  await button("Restore shop").click();
   await button("Preview").click();
   await shows(main(), /orders is created with the backup's data/);
   await ui.checkLayout("preview");
   await button("Restore now").click();
   await confirm("Restore");
-  await succeeds("Restore of namespace shop");
+  await succeeds("Restore of shop");
   expect(await orders()).toBe("anchor,rope");
   const [secret = ""] = /AGE-SECRET-KEY-\w+/.exec(await readFile(keyFile(), "utf8")) ?? expect.unreachable();
   expect((await capture("grep", ["-rlF", secret, inHost("data")])).stdout).toBe("");
@@ -200,7 +200,7 @@ ui.test("the trash is purged after a typed confirmation, and a namespace is unde
   await button("Undelete").click();
   await ui.picture("undelete");
   await confirm("Undelete");
-  await succeeds("Undelete of namespace shop");
+  await succeeds("Undelete of shop");
   expect(await orders()).toBe("anchor,rope,sail");
   await open("data/volumes");
   await shows(ui.page.getByRole("row"), "orders");
@@ -267,12 +267,12 @@ describe.skipIf(!isFull)("the slower cases (needs CONSOLE_DATA_TEST=full)", () =
       await succeeds("Restore of pg/PG_VERSION");
       expect(await kubectl(["get", "pvc", "-n", "shop", "-o", "name"])).toContain("orders-restored");
       await unlockBackup();
-      await button("Restore namespace").click();
+      await button("Restore shop").click();
       await ui.page.getByLabel("Beside it").check();
       await button("Preview").click();
       await button("Restore now").click();
       await confirm("Restore");
-      await succeeds("Restore of namespace shop as shop-restored");
+      await succeeds("Restore of shop as shop-restored");
       expect(await orders("shop-restored")).toBe("anchor,rope");
     },
   );

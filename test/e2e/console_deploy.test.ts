@@ -1,11 +1,12 @@
 import { expect } from "bun:test";
 import Docker from "dockerode";
+import { kubernetesTermsIn } from "../../src/lib/kubernetes_terms.test_support.ts";
 import { consoleUnderTest, shows, until } from "./support/console_browser.ts";
 import { loadPostgresImage } from "./support/database_images.ts";
 
 const ui = consoleUnderTest({
   name: "wherry-dp",
-  images: ["busybox:1.36"],
+  images: ["busybox:1.36", "nginx:1.27"],
   setUp: ({ server }) => loadPostgresImage(new Docker({ socketPath: server.socket })),
 });
 
@@ -39,6 +40,45 @@ const serves = (text: string) =>
     const { stdout } = await ui.server.client("curl", ["-sm", "5", "http://192.0.2.11:8080/"]);
     return stdout.trim() === text;
   });
+
+/** Checks the words, the layout and the accessibility of a page. "Objects" leads to the Kubernetes words. */
+async function checkOwnersPage(route: string, text: string | RegExp): Promise<void> {
+  await ui.open(route);
+  await shows(ui.page.locator("main"), text);
+  // biome-ignore lint/performance/useDomNodeTextContent: only the visible text counts
+  expect(kubernetesTermsIn((await ui.page.innerText("body")).replace(/^Objects$|node-red/gm, ""))).toEqual([]);
+  await ui.checkLayout(`${route} ${text}`);
+  await ui.checkAccessibility(route);
+}
+
+ui.test("an empty server invites a first deploy with no alarm, and alerts are set up and tested", async () => {
+  const { page } = ui;
+  await checkOwnersPage("home", "Deploy your first app");
+  expect(await page.locator(".finding").filter({ hasText: /back/ }).count()).toBe(0);
+  await page.getByRole("link", { name: "Template" }).click();
+  await page.getByRole("link", { name: "wordpress" }).waitFor();
+  const pages = {
+    "deploy/template": "wordpress",
+    "deploy/template/wordpress": "More settings",
+    "deploy/image": "Volume path",
+    "data/backups": "Nothing is backed up",
+    "data/backups/schedule": "Encryption key",
+    alerts: "Alerts are off",
+  };
+  for (const [route, text] of Object.entries(pages)) await checkOwnersPage(route, text);
+
+  await page.getByLabel("ntfy topic").fill("http://127.0.0.1:9/");
+  await page.keyboard.press("Enter");
+  await shows(page.getByRole("alert"), "It must end with the topic");
+  // Nothing listens at this port of the test's own server.
+  await page.getByLabel("ntfy topic").fill("http://127.0.0.1:9/private");
+  await page.keyboard.press("Enter");
+  await shows(page.getByRole("alert"), "Saved, but not sent: ntfy at 127.0.0.1:9");
+  await shows(ui.card("Where alerts go").locator("li"), "ntfy at 127.0.0.1:9");
+  expect(await page.textContent("main")).not.toContain("private");
+  await ui.checkLayout("alerts failing");
+  await ui.kubectl(["delete", "secret", "wherry-alerts", "-n", "kube-system"]);
+});
 
 ui.test("a pasted Compose file is checked, previewed, deployed and edited again", async () => {
   const { page } = ui;
@@ -145,34 +185,50 @@ ui.test(
   },
 );
 
-ui.test("an image is deployed with a domain and a volume, but not by a user without permission", async () => {
+ui.test("an image becomes an ordinary app, but not for a user without permission", async () => {
   await ui.kubectl(["create", "serviceaccount", "viewer"]);
   await ui.kubectl(["create", "clusterrolebinding", "viewer", "--clusterrole=view", "--serviceaccount=default:viewer"]);
   const viewer = await ui.signedIn(await ui.kubectl(["create", "token", "viewer"]));
   for (const page of [viewer, ui.page]) {
     await ui.open("deploy/image", page);
-    await page.getByLabel("Image", { exact: true }).fill("busybox:1.36");
+    await page.getByLabel("Image", { exact: true }).fill("nginx:1.27");
     await page.getByLabel("Domain").fill("box.example.test");
     await page.getByLabel("Certificate").selectOption("internal");
-    await page.getByLabel("Volume path").fill("/data");
+    await page.getByLabel("Volume path").fill("data");
     await ui.button("Preview", page).click();
-    await shows(page.getByRole("alert"), "Enter the port");
-    await page.keyboard.type("80\n");
+    await shows(page.getByRole("alert"), "Enter an absolute path");
+    await page.getByLabel("Volume path").fill("/data");
+    await page.keyboard.press("Enter");
   }
-  await shows(viewer.getByRole("alert"), "you do not have the right to create deployments in the namespace default");
+  await shows(viewer.getByRole("alert"), "you do not have the right to");
   await ui.checkLayout("deploy image", viewer);
   await ui.button("Deploy").click();
-  await ui
-    .card("Apps")
-    .getByRole("link", { name: /box\.example\.test/ })
-    .waitFor();
-  expect(await ui.field("ingress/busybox", ".metadata.annotations.wherry\\.io/tls")).toBe("internal");
-  expect(await ui.field("pvc/busybox-data", ".spec.resources.requests.storage")).toBe("10Gi");
+  await shows(ui.page.getByRole("status"), "Deployed.");
+  const curl = ["-fskm", "5", "--noproxy", "*", "--resolve", "box.example.test:443:192.0.2.11"];
+  expect((await ui.server.client("curl", [...curl, "https://box.example.test/"])).code).toBe(0);
+  expect((await ui.server.wherry("releases", "nginx")).stdout).toMatch(/^1 /m);
 
-  await until("the volume", async () => (await ui.field("pvc/busybox-data", ".status.phase")) === "Bound");
-  await ui.open("project/default/default", viewer);
-  await shows(viewer.getByRole("status"), /has data and no backup.*Ask the cluster's administrator/);
+  await ui.open("home");
+  await shows(ui.page.locator(".fact"), "Apps running1/1");
+  await shows(ui.page.locator(".finding"), "not backed up");
+  for (const route of ["home", "apps", "data/volumes", "data/trash"]) await checkOwnersPage(route, /nginx|data/);
+  await ui.open("deploy/image");
+  await ui.page.getByLabel("Image", { exact: true }).fill("nginx:1.28");
+  await ui.page.keyboard.press("Enter");
+  await shows(ui.page.getByRole("alert"), "The app nginx exists");
+  await ui.open("project/nginx/nginx", viewer);
+  await shows(viewer.getByRole("status"), /has data and no backup.*administrator/);
   await ui.checkLayout("project viewer", viewer);
+});
+
+ui.test("an invited person's first page has only their apps", async () => {
+  // A job's secret is a token with a person's rights, so this needs no link.
+  const invited = await ui.server.wherry("invite", "ada", "--app", "nginx", "--role", "view", "--ci");
+  const ada = await ui.signedIn(invited.stdout.trim());
+  await shows(ada.locator(".apps tr"), /nginx.*Running.*box\.example\.test/);
+  expect(await ada.locator("nav a, h1").allTextContents()).toEqual(["Apps", "Your apps"]);
+  expect(await ada.locator("[role=alert], .notice").count()).toBe(0);
+  await ui.checkLayout("own apps", ada);
 });
 
 ui.test(

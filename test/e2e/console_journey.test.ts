@@ -60,6 +60,7 @@ const serves = (text: string) => until(`the shop to serve "${text}"`, async () =
 
 async function openTab(app: string, tab: string): Promise<void> {
   await follow("Apps");
+  await follow("shop");
   await follow(app);
   await main().getByRole("link", { name: tab, exact: true }).click();
 }
@@ -188,7 +189,7 @@ test("the project is backed up, deleted and restored with its rows and domain (n
   expect(await jargon.filter({ visible: true }).count()).toBe(0);
   await ui.checkLayout("7 restore preview");
   await page.getByText("Other ways to restore").click();
-  await page.getByLabel("Existing objects and volumes are not changed").check();
+  await page.getByLabel("What exists is not changed").check();
   await button("Preview").click();
   await shows(page.getByRole("status"), "The volume orders keeps its current data");
   expect(await button("Restore now").count()).toBe(0);
@@ -208,13 +209,13 @@ test("the project is backed up, deleted and restored with its rows and domain (n
   await follow("Backups");
   await page.getByRole("row", { name: "Scheduled" }).getByRole("link").click();
   await page.getByLabel("Key file").setInputFiles(inHost("key.txt"));
-  await main().getByLabel("Namespace").selectOption("shop");
-  await button("Restore namespace").click();
+  await main().getByLabel("App").selectOption("shop");
+  await button("Restore shop").click();
   await button("Preview").click();
   await button("Restore now").click();
   await picture("8 restore");
   await confirm("Restore");
-  await succeeds("Restore of namespace shop");
+  await succeeds("Restore of shop");
   await serves("welcome: anchor,rope");
   await follow("Apps");
   await shows(main().getByRole("link"), domain);

@@ -1,7 +1,7 @@
 import type { RestClient } from "../../client/rest/api_connection.ts";
+import { exampleSetup, findAlertsSecret } from "../../health/alerts/set_up.ts";
 import { parseAlertSettings } from "../../health/alerts/settings.ts";
 import type { Finding } from "../../health/diagnosis/finding.ts";
-import { exampleSetup, findAlertsSecret } from "../../health/alerts/set_up.ts";
 
 const noAlerts = (finding: string, risk: string, command: string): Finding => ({
   id: "NoAlerts",

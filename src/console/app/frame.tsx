@@ -1,38 +1,37 @@
-/** The console's layout: the navigation, the namespace filter and cluster-wide notices around the current page. */
-import { useEffect, useLayoutEffect, useState } from "preact/hooks";
+/** The console's layout: the navigation and the notices around the current page. */
+import { useEffect } from "preact/hooks";
 import { originOfFork } from "../../health/diagnosis/outside_forks.ts";
 import { fetchApi } from "./api.ts";
-import { useCluster } from "./cluster.ts";
 import { Failure } from "./components.tsx";
 import { useNamespaces } from "./fork_badge.tsx";
 import { linkTo, useNow, usePolled, useRoute } from "./hooks.ts";
 import { membersPath } from "./model/first_requests.ts";
+import { isFailing, listedApps } from "./model/listed_apps.ts";
 import type { Members } from "./model/members.ts";
 import { sessionKeyStorageName } from "./model/session_key.ts";
 import { ForkBanner, homeRoute, type Route, routes } from "./routes.tsx";
+import { useScope } from "./scope.ts";
 import { strings } from "./strings.ts";
 import { Icon, Notice } from "./ui/index.ts";
 
 export function Frame({ user }: { readonly user: string }) {
   const [name, ...routeParams] = useRoute();
   const route = routes.find((one) => one.name === name) ?? homeRoute;
-  const [namespace, setNamespace] = useState<string>();
   const nowMs = useNow();
-  const cluster = useCluster(namespace, nowMs);
-  const members = usePolled<Members>(membersPath, 5000);
+  const linkedNamespace = route.nav === "apps" ? routeParams[0] : routeParams[route.namespaceAt ?? -1];
+  const scope = useScope(linkedNamespace, nowMs);
+  const { cluster, ownApps, mustChoose } = scope;
+  const isObjectsPage = route.name === "browse" || route.nav === "browse";
+  const namespace = scope.namespace ?? (isObjectsPage ? scope.chosen : undefined);
+  const members = usePolled<Members>(ownApps ? undefined : membersPath, 5000);
   // Scroll to the top when the user opens another page. Only the first three route parameters identify the page. The
   // fourth selects a tab, and switching tabs should not scroll.
   useEffect(() => void scrollTo(0, 0), [route, routeParams.slice(0, 3).join("/")]);
   // Status 0 means that the request got no response.
   const isUnreachable = members.failure?.status === 0 || cluster.failure?.status === 0;
-  const needsNamespace = cluster.failure?.status === 403 && namespace === undefined;
-  // A link to an app names its namespace, so the filter must not hide the app.
-  const linkedNamespace = route.nav === "apps" ? routeParams[0] : undefined;
-  useLayoutEffect(() => {
-    if (linkedNamespace && (needsNamespace || namespace)) setNamespace(linkedNamespace);
-  }, [linkedNamespace, needsNamespace]);
+  const isForbidden = cluster.failure?.status === 403 && scope.namespace === undefined;
   const namespaces = useNamespaces();
-  const pageNamespace = linkedNamespace || routeParams[route.namespaceAt ?? -1] || namespace;
+  const pageNamespace = linkedNamespace || (ownApps ? undefined : namespace);
   // A user who may not list namespaces may still read their own, which the banner does.
   const mayBeFork = namespaces.failure?.status === 403 || originOfFork(namespaces.items, pageNamespace) !== undefined;
   const signOut = () =>
@@ -47,14 +46,20 @@ export function Frame({ user }: { readonly user: string }) {
           <Icon name="boat" />
           <span>{strings.product}</span>
         </b>
-        {routes.some((one) => one.name === "deploy") && (
+        {ownApps === undefined && (
           <a class="button primary deploy-button" href={linkTo("deploy")}>
             <Icon name="plus" />
             {strings.deploy}
           </a>
         )}
-        <Navigation current={route} failingCount={cluster.apps.filter(({ health }) => health === "bad").length} />
-        <NamespaceFilter namespace={namespace} setNamespace={setNamespace} />
+        <Navigation
+          current={route}
+          failingCount={ownApps ? 0 : listedApps(cluster.apps).filter(isFailing).length}
+          hasOnlyApps={ownApps !== undefined}
+        />
+        {(mustChoose || (isObjectsPage && !ownApps)) && (
+          <NamespaceFilter namespace={namespace} setNamespace={scope.choose} />
+        )}
         <div class="account">
           <span title={user}>{user}</span>
           <button type="button" class="quiet" aria-label={strings.signIn.signOut} onClick={signOut}>
@@ -65,25 +70,33 @@ export function Frame({ user }: { readonly user: string }) {
       <main>
         {pageNamespace && mayBeFork && <ForkBanner key={pageNamespace} namespace={pageNamespace} nowMs={nowMs} />}
         {members.value?.hasQuorum === false && <Notice tone="bad">{strings.noQuorum}</Notice>}
-        {needsNamespace && <Notice tone="info">{strings.forbidden}</Notice>}
+        {isForbidden && mustChoose && <Notice tone="info">{strings.forbidden}</Notice>}
         {isUnreachable && <UnreachableNotice members={members.value} />}
-        {!isUnreachable && !needsNamespace && <Failure failure={cluster.failure} />}
-        <route.View routeParams={routeParams} namespace={namespace} cluster={cluster} members={members} nowMs={nowMs} />
+        {!isUnreachable && !isForbidden && <Failure failure={cluster.failure} />}
+        <route.View {...{ routeParams, namespace, cluster, ownApps, members, nowMs }} />
       </main>
     </>
   );
 }
 
-function Navigation({ current, failingCount }: { readonly current: Route; readonly failingCount: number }) {
+interface NavigationProps {
+  readonly current: Route;
+  readonly failingCount: number;
+  /** True for a user who was invited to some apps, and may open none of the other pages. */
+  readonly hasOnlyApps: boolean;
+}
+
+function Navigation({ current, failingCount, hasOnlyApps }: NavigationProps) {
   // If a route has its own menu entry, `nav` is that entry. Otherwise `nav` is the name of the route whose entry to
   // highlight.
-  const highlighted = typeof current.nav === "string" ? current.nav : current.name;
+  const entry = typeof current.nav === "string" ? current.nav : current.name;
+  const highlighted = hasOnlyApps && current === homeRoute ? "apps" : entry;
   return (
     <nav>
       {routes.map(
         ({ name, nav }) =>
           typeof nav === "object" &&
-          name !== "deploy" && (
+          (!hasOnlyApps || name === "apps") && (
             <a key={name} href={linkTo(name)} aria-current={name === highlighted ? "page" : undefined}>
               <Icon name={nav.icon} />
               {nav.title}

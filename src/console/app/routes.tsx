@@ -28,7 +28,11 @@ const Shell = lazyView(async () => (await import("./views/terminal.tsx")).Termin
 const Browse = lazyView(async () => (await importPages()).Browse);
 const ObjectView = lazyView(async () => (await importYamlPages()).ObjectView);
 
-export const homeRoute: Route = { name: "home", nav: { title: "Overview", icon: "home" }, View: Home };
+export const homeRoute: Route = {
+  name: "home",
+  nav: { title: "Overview", icon: "home" },
+  View: (props) => (props.ownApps ? <Apps {...props} /> : <Home {...props} />),
+};
 
 /** All routes, in the order of the navigation menu. The route "deploy" is shown as the Deploy button. */
 export const routes: readonly Route[] = [
@@ -63,6 +67,11 @@ export const routes: readonly Route[] = [
     name: "servers",
     nav: { title: "Servers", icon: "server" },
     View: lazyView<ViewProps>(async () => (await importPages()).ServersPage),
+  },
+  {
+    name: "alerts",
+    nav: { title: "Alerts", icon: "bell" },
+    View: lazyView<ViewProps>(async () => (await importPages()).AlertsPage),
   },
   {
     name: "browse",

@@ -10,7 +10,13 @@ import { isRecord } from "../../lib/record.ts";
 import type { AlertChanges, AlertTestResults } from "../../wherry_api/cluster/alerts.ts";
 import { editAlertSettings } from "./edit_settings.ts";
 import { readReport, testAlertAnnotation } from "./report.ts";
-import { type AlertSettings, alertsObjectRef, InvalidSettingsError, parseAlertSettings, settingsKey } from "./settings.ts";
+import {
+  type AlertSettings,
+  alertsObjectRef,
+  InvalidSettingsError,
+  parseAlertSettings,
+  settingsKey,
+} from "./settings.ts";
 
 const { namespace, name } = alertsObjectRef;
 const pollIntervalMs = 500;
@@ -65,7 +71,9 @@ export async function saveAlertSettings(
   const text = editAlertSettings(before, changes);
   const settings = check(text, "the settings are invalid");
   if (settings.to.length === 0 && settings.heartbeat === undefined)
-    throw new InvalidSettingsError("the settings have no receiver and no heartbeat: add --ntfy, --webhook or --heartbeat");
+    throw new InvalidSettingsError(
+      "the settings have no receiver and no heartbeat: add --ntfy, --webhook or --heartbeat",
+    );
   const data = dataOf(text);
   if (secret === undefined) {
     const body = { apiVersion: "v1", kind: "Secret", metadata: alertsObjectRef, data };
@@ -75,7 +83,11 @@ export async function saveAlertSettings(
 }
 
 /** Has the leader send a test message. Returns the result for each receiver, or undefined after the timeout. */
-export async function testAlerts(api: RestClient, clock: Clock, timeoutMs: number): Promise<AlertTestResults | undefined> {
+export async function testAlerts(
+  api: RestClient,
+  clock: Clock,
+  timeoutMs: number,
+): Promise<AlertTestResults | undefined> {
   const requestedAt = new Date(clock.now()).toISOString();
   await patchSecret(api, { metadata: { annotations: { [testAlertAnnotation]: requestedAt } } });
   // The leader copies the annotation's value into its result as `requestId`.

@@ -46,7 +46,8 @@ export function createCallerRoutes(env: CallerRoutesEnv, lifecycle: Lifecycle): 
     },
     {
       path: alertsPath,
-      handle: async (request, { api }) => (await import("../alerts/alert_route.ts")).serveAlerts(env.clock, request, api),
+      handle: async (request, { api }) =>
+        (await import("../alerts/alert_route.ts")).serveAlerts(env.clock, request, api),
     },
   ];
 }

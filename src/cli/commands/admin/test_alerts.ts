@@ -1,6 +1,6 @@
 import { Command } from "@commander-js/extra-typings";
-import { parseAlertSettings } from "../../../health/alerts/settings.ts";
 import { exampleSetup, findAlertsSecret } from "../../../health/alerts/set_up.ts";
+import { parseAlertSettings } from "../../../health/alerts/settings.ts";
 import { sendTestAlert } from "../../alerts/send_test.ts";
 import type { Cli } from "../../cli.ts";
 

@@ -5,6 +5,8 @@
 
 import { sourcesPath } from "../../../apps/sources/sources_path.ts";
 import { mountFailureSelector } from "../../../health/diagnosis/findings/cluster_findings.ts";
+import { ownAccountPath } from "../../../wherry_api/access/routes.ts";
+import { alertsPath } from "../../../wherry_api/cluster/alerts.ts";
 import { legacyForecastPath } from "../../../wherry_api/metrics/forecast.ts";
 import { domainChecksPath, portChecksPath } from "../../../wherry_api/networking/checks.ts";
 import { closedRoutesPath } from "../../../wherry_api/networking/closed_route.ts";
@@ -23,7 +25,9 @@ const pluralsByApiVersion = {
 };
 
 export const prefetchedPaths = (): string[] => [
+  ownAccountPath,
   membersPath,
+  alertsPath,
   ...Object.entries(pluralsByApiVersion).flatMap(([apiVersion, plurals]) =>
     plurals.map((plural) => withStaleRead(pathOf(apiVersion, plural, undefined))),
   ),

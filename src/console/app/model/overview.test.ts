@@ -1,6 +1,7 @@
 import { expect, test } from "bun:test";
 import type { Source } from "../../../apps/sources/source.ts";
-import type { ClusterApp } from "../../../health/diagnosis/apps.ts";
+import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
+import type { App } from "./apps.ts";
 import { headlineOf, nextStepOf, type OverviewInput, overviewFindings } from "./overview.ts";
 
 const emptyLists = { nodes: [], leases: [], pods: [], claims: [], services: [], certificates: [] };
@@ -12,14 +13,15 @@ const healthy: OverviewInput = {
   sources: [],
   forecast: undefined,
 };
-const app = (name: string, state: string) =>
+const app = (name: string, state: string, project?: string) =>
   ({
     typeName: "statefulset",
     namespace: "shop",
     name,
+    metadata: { labels: project && { [composeProjectLabel]: project } },
     services: [],
-    status: { reachabilityCauses: [], state },
-  }) as unknown as ClusterApp;
+    status: { reachabilityCauses: [], state, reason: "it crashed" },
+  }) as unknown as App;
 /** Returns the problems (findings) on the overview page, each as [severity, ID, route of the linked console page]. */
 const findingsFor = (input: Partial<OverviewInput>) =>
   overviewFindings({ ...healthy, ...input }).map((one) => [one.severity, one.id, nextStepOf(one)?.route.join(" ")]);
@@ -30,6 +32,20 @@ test("an app that is down is a high-severity finding and is listed first", () =>
     ["high", "AppDown", "app shop statefulset db"],
     ["medium", "AppDegraded", "app shop statefulset cache"],
   ]);
+});
+
+test("an app with several failing services is named once, and leads to its own page", () => {
+  const apps = [app("cache", "degraded", "shop"), app("db", "down", "shop"), app("web", "healthy", "shop")];
+  expect(findingsFor({ apps })).toEqual([["high", "AppDown", "project shop shop"]]);
+  expect(overviewFindings({ ...healthy, apps })[0]?.finding).toBe("shop/db is down: it crashed. Also failing: cache");
+});
+
+test("a missing backup is a finding only once there is an app or a volume", () => {
+  const snapshot = { ...healthy.snapshot, backups: "none" } as const;
+  const noBackup = [["high", "NoBackup", "data backups"]];
+  expect(findingsFor({ snapshot })).toEqual([]);
+  expect(findingsFor({ snapshot, apps: [app("db", "healthy")] })).toEqual(noBackup);
+  expect(findingsFor({ snapshot, apps: undefined })).toEqual(noBackup);
 });
 
 test("an app that is down in a fork is not a finding", () => {
@@ -56,7 +72,8 @@ test("a disk that will be full within two hours is a high-severity finding, even
 test("Ingresses that return 503 (closed routes) and node storage problems are reported, as in `wherry doctor`", () => {
   const closedRoutes = [{ namespace: "shop", name: "web", services: [], message: "returns 503" }];
   const nodeStorage = [{ node: "n1", kept: [], poolSpace: { totalBytes: 100, freeBytes: 1 } }];
-  expect(findingsFor({ closedRoutes, snapshot: { ...healthy.snapshot, nodeStorage, backups: "none" } })).toEqual([
+  const apps = [app("db", "healthy")];
+  expect(findingsFor({ apps, closedRoutes, snapshot: { ...healthy.snapshot, nodeStorage, backups: "none" } })).toEqual([
     ["high", "RouteClosed", "object networking.k8s.io/v1 ingresses shop web"],
     ["high", "NoBackup", "data backups"],
     ["high", "PoolNearlyFull", undefined],

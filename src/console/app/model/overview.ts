@@ -4,16 +4,19 @@
  */
 
 import type { Source } from "../../../apps/sources/source.ts";
-import type { ClusterApp, ClusterObjects } from "../../../health/diagnosis/apps.ts";
+import type { ClusterObjects } from "../../../health/diagnosis/apps.ts";
 import { closedRouteFindings } from "../../../health/diagnosis/closed_routes.ts";
 import { type Finding, severities } from "../../../health/diagnosis/finding.ts";
 import { type ClusterSnapshot, clusterFindings } from "../../../health/diagnosis/findings/cluster_findings.ts";
-import { healthFindings, isPodFinding } from "../../../health/diagnosis/findings/health_findings.ts";
+import { appFindings, healthFindings, isPodFinding } from "../../../health/diagnosis/findings/health_findings.ts";
 import { sourceFindings } from "../../../health/diagnosis/findings/source_findings.ts";
 import type { ClosedRoute } from "../../../health/diagnosis/observation.ts";
 import { outsideForks } from "../../../health/diagnosis/outside_forks.ts";
+import { inOwnerWords } from "../../../health/diagnosis/owner_words.ts";
 import type { Forecast } from "../../../wherry_api/metrics/forecast.ts";
 import type { DomainCheck } from "../../../wherry_api/networking/checks.ts";
+import type { App } from "./apps.ts";
+import { type ListedApp, listedApps } from "./listed_apps.ts";
 import { forecastFindings } from "./metrics/forecast.ts";
 
 export interface OverviewInput {
@@ -22,7 +25,7 @@ export interface OverviewInput {
    * The cluster's apps. Undefined if any workload list could not be read, because incomplete data would make apps
    * appear to have no pods.
    */
-  readonly apps: readonly ClusterApp[] | undefined;
+  readonly apps: readonly App[] | undefined;
   readonly objects: Pick<ClusterObjects, "services" | "ingresses">;
   readonly domainChecks?: readonly DomainCheck[] | undefined;
   /** The Ingresses that return 503 because their access control cannot be enforced. */
@@ -33,13 +36,41 @@ export interface OverviewInput {
   readonly drillProblems?: readonly Finding[] | undefined;
 }
 
-/** All findings, the most severe first. The first finding's severity is the cluster's overall health. */
-export function overviewFindings(input: OverviewInput): Finding[] {
+export interface OverviewFinding extends Finding {
+  /** The URL parts of the page of the app that has failed. */
+  readonly appRoute?: readonly string[];
+}
+
+/** The findings about servers and backups are stored in alerts, so they are reworded only for this page. */
+const serverPhrases: readonly (readonly [RegExp, string])[] = [
+  [/^the cluster is not backed up/, "Your apps are not backed up"],
+  [/ in the cluster$/, ""],
+  [/\bthe cluster's/g, "Wherry's"],
+  [/\b(the|this) cluster(?![\w./-])/g, "Wherry"],
+  [/\bin the Secret /g, ""],
+  [/\bthe objects\b/g, "the configuration"],
+  [/\b(its|this) Ingress\b/g, "$1 route"],
+  [/\bthis PVC\b/g, "it"],
+  [/(?<=^|; |and |blocks )pod(s?) /g, "container$1 "],
+  [/\bother nodes\b/g, "other servers"],
+];
+
+export const inServerWords = (text: string): string =>
+  serverPhrases.reduce((result, [phrase, words]) => result.replace(phrase, words), inOwnerWords(text));
+
+const bySeverity = (a: Finding, b: Finding) => severities.indexOf(a.severity) - severities.indexOf(b.severity);
+const isAppFinding = ({ id }: Finding) => /^(App(Down|Degraded)|JobFailed)$/.test(id);
+
+/** All findings in the owner's words, the most severe first. The first one's severity is the overall health. */
+export function overviewFindings(input: OverviewInput): OverviewFinding[] {
   const { snapshot, apps, objects, closedRoutes, sources, forecast } = input;
-  return [
+  const health = apps ? healthFindings(apps, objects, snapshot.nowMs, input.domainChecks) : [];
+  const hasNothingToLose = apps?.length === 0 && snapshot.claims.length === 0 && !snapshot.volumes?.length;
+  const findings: OverviewFinding[] = [
     ...outsideForks(
       [
-        ...(apps ? healthFindings(apps, objects, snapshot.nowMs, input.domainChecks) : []),
+        ...listedApps(apps ?? []).flatMap(findingOfApp),
+        ...health.filter((finding) => !isAppFinding(finding)),
         ...closedRouteFindings(closedRoutes),
       ],
       snapshot.backupObjects?.namespaces,
@@ -48,7 +79,21 @@ export function overviewFindings(input: OverviewInput): Finding[] {
     ...sourceFindings(sources),
     ...(input.drillProblems ?? []),
     ...clusterFindings(snapshot).filter((finding) => apps === undefined || !isPodFinding(finding)),
-  ].sort((a, b) => severities.indexOf(a.severity) - severities.indexOf(b.severity));
+  ];
+  return findings
+    .filter(({ id }) => !(id === "NoBackup" && hasNothingToLose))
+    .map((one) => ({ ...one, finding: inServerWords(one.finding), risk: inServerWords(one.risk) }))
+    .sort(bySeverity);
+}
+
+/** Names the app once, with its worst service. Its page has the others. */
+function findingOfApp({ name, services, route }: ListedApp): OverviewFinding[] {
+  const [worst, ...others] = services.flatMap(appFindings).sort(bySeverity);
+  if (worst === undefined) return [];
+  const { about = "", finding } = worst;
+  const subject = services.length === 1 ? name : `${name}/${about.split("/")[1]}`;
+  const also = others.length === 0 ? "" : `. Also failing: ${others.map((one) => one.about?.split("/")[1]).join(", ")}`;
+  return [{ ...worst, finding: `${subject}${finding.slice(about.length)}${also}`, appRoute: route }];
 }
 
 const maxHeadlineLength = 100;
@@ -72,11 +117,9 @@ export interface NextStep {
 /**
  * Returns the console page on which the user can act on a finding, if there is one. `about` names the affected object.
  */
-export function nextStepOf({ id, about = "", command }: Finding): NextStep | undefined {
+export function nextStepOf({ id, about = "", command, appRoute }: OverviewFinding): NextStep | undefined {
   const [namespace = "", name = ""] = about.split("/");
-  const typeName = /^wherry why (\w+)\//.exec(command)?.[1];
-  if (/^(App(Down|Degraded)|JobFailed)$/.test(id) && typeName)
-    return { page: "app", route: ["app", namespace, typeName, name] };
+  if (appRoute !== undefined) return { page: "app", route: appRoute };
   if (id === "RouteClosed" || (id === "DomainDown" && / ingress /.test(command)))
     return { page: "ingress", route: ["object", "networking.k8s.io/v1", "ingresses", namespace, name] };
   if (id.startsWith("Source")) return { page: "source", route: ["sources", about] };

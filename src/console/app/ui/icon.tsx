@@ -5,6 +5,7 @@ const paths = {
   apps: "M4 4h6v6H4zM14 4h6v6h-6zM4 14h6v6H4zM14 14h6v6h-6z",
   backup: "M3 4h18v5H3zM5 9v11h14V9M10 13h4",
   bad: `${circle}M9 9l6 6M15 9l-6 6`,
+  bell: "M4 17h16l-2-3v-4a6 6 0 0 0-12 0v4zM10 21h4",
   boat: "M3 16h18l-3 5H6zM11 16V3l8 10h-8M8 7l-3 6h3z",
   chart: "M4 4v16h16M8 15l4-5 3 3 5-6",
   check: "M5 12l5 5 9-10",

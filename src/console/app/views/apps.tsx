@@ -1,17 +1,22 @@
+/** The list of apps, and its short form on the overview. */
+import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
 import { stateText } from "../../../apps/sources/source_text.ts";
-import { projectOf } from "../../../health/diagnosis/project_of.ts";
+import { inOwnerWords } from "../../../health/diagnosis/owner_words.ts";
 import { formatBytes } from "../../../lib/byte_size.ts";
-import { AppStatus, Search, useShowMore } from "../components.tsx";
+import { useCluster } from "../cluster.ts";
+import { Failure, Search, useShowMore } from "../components.tsx";
 import { ForkBadge } from "../fork_badge.tsx";
 import { linkTo } from "../hooks.ts";
 import type { Address } from "../model/addresses.ts";
 import type { App } from "../model/apps.ts";
-import { cpuPercentText, type Usage } from "../model/metrics/usage.ts";
+import { type ListedApp, listedApps } from "../model/listed_apps.ts";
+import { cpuPercentText } from "../model/metrics/usage.ts";
 import { type OriginCandidates, originOf } from "../model/origins.ts";
-import { type Project, projectsOf } from "../model/projects.ts";
+import { verdictOf } from "../model/verdict.ts";
 import { useOrigins } from "../origins.ts";
 import { useAppUsage } from "../pod_usage.ts";
+import type { OwnApp } from "../scope.ts";
 import { strings } from "../strings.ts";
 import { Badge, Empty, Icon, PageHeader } from "../ui/index.ts";
 import type { ViewProps } from "../view_props.ts";
@@ -22,115 +27,193 @@ export const linkToApp = ({ namespace, typeName, name }: App, ...tab: readonly s
 
 export const reasonOf = ({ status }: App) => status.reason?.replace(/^\d+ of \d+ pods ready: /, "");
 
-export function Apps({ cluster, namespace }: ViewProps) {
+export const Apps = (props: ViewProps) =>
+  props.ownApps ? <OwnApps apps={props.ownApps} nowMs={props.nowMs} /> : <AllApps {...props} />;
+
+function AllApps({ cluster, namespace }: ViewProps) {
   const [filter, setFilter] = useState("");
-  const usageOf = useAppUsage(namespace);
-  const origins = useOrigins(namespace);
-  const matching = cluster.apps.filter((app) => searchTextOf(app).includes(filter.trim().toLowerCase()));
-  const [visibleApps, showMoreButton] = useShowMore(
-    projectsOf(matching).flatMap(({ apps }) => apps),
-    100,
-  );
-  const hasApps = cluster.apps.length > 0;
+  const apps = listedApps(cluster.apps);
+  const matching = apps.filter((app) => searchTextOf(app).includes(filter.trim().toLowerCase()));
+  const [visibleApps, showMoreButton] = useShowMore(matching, 100);
   return (
     <>
       <PageHeader title={texts.title}>
-        {hasApps && <Search label={texts.filter} value={filter} onChange={setFilter} />}
+        {apps.length > 0 && <Search label={texts.filter} value={filter} onChange={setFilter} />}
       </PageHeader>
       {!cluster.loaded && <p class="loading">{strings.loading}</p>}
-      {cluster.loaded && !hasApps && cluster.failure === undefined && <NoApps />}
-      {hasApps && matching.length === 0 && <Empty icon="search" title={texts.noMatch} />}
-      {projectsOf(visibleApps).map((project) => (
-        <section key={project.key} class="card project">
-          <ProjectHeader project={project} origins={origins} />
-          <AppTable apps={project.apps} origins={origins} usageOf={usageOf} />
-        </section>
-      ))}
+      {cluster.loaded && apps.length === 0 && cluster.failure === undefined && <NoApps />}
+      {apps.length > 0 && matching.length === 0 && <Empty icon="search" title={texts.noMatch} />}
+      {matching.length > 0 && (
+        <Table hasUsage>
+          <DetailedRows apps={visibleApps} namespace={namespace} />
+        </Table>
+      )}
       {showMoreButton}
     </>
   );
 }
 
-interface AppTableProps {
-  readonly apps: readonly App[];
-  readonly origins: OriginCandidates;
-  readonly usageOf: (app: App) => Usage | undefined;
-  readonly nameTitle?: string;
+const searchTextOf = ({ name, namespace, services }: ListedApp) =>
+  [name, namespace, ...services.flatMap((one) => [one.name, ...one.images, ...one.addresses.map(({ text }) => text)])]
+    .join(" ")
+    .toLowerCase();
+
+/** The first page of an invited person, who can read only the namespaces of their apps. */
+function OwnApps({ apps, nowMs }: { readonly apps: readonly OwnApp[]; readonly nowMs: number }) {
+  return (
+    <>
+      <PageHeader title={texts.ownTitle} />
+      {apps.length === 0 ? (
+        <Empty icon="lock" title={texts.noOwnApps}>
+          <p>{texts.askForInvitation}</p>
+        </Empty>
+      ) : (
+        <Table hasUsage>
+          {apps.map((app) => (
+            <OwnRow key={`${app.namespace}/${app.name}`} {...app} nowMs={nowMs} />
+          ))}
+        </Table>
+      )}
+    </>
+  );
 }
 
-export function AppTable({ apps, origins, usageOf, nameTitle = texts.name }: AppTableProps) {
+function OwnRow({ name, namespace, nowMs }: OwnApp & { readonly nowMs: number }) {
+  const cluster = useCluster(namespace, nowMs);
+  const all = listedApps(cluster.apps);
+  const named = all.filter((app) => app.name === name && !app.isPlain);
+  // An app from manifests consists of plain workloads.
+  const apps = named.length > 0 ? named : all.filter(({ isPlain }) => isPlain);
+  if (cluster.loaded && apps.length > 0) return <DetailedRows apps={apps} namespace={namespace} />;
+  return (
+    <tr>
+      <td>
+        <a href={linkTo("project", namespace, name)}>{name}</a>
+      </td>
+      <td class="quiet" colSpan={4}>
+        {cluster.failure ? <Failure failure={cluster.failure} /> : cluster.loaded ? texts.notDeployed : strings.loading}
+      </td>
+    </tr>
+  );
+}
+
+const maxSummaryApps = 10;
+
+export function AppSummary({ apps }: { readonly apps: readonly ListedApp[] }) {
+  return (
+    <>
+      <Table>
+        {apps.slice(0, maxSummaryApps).map((app) => (
+          <Row key={app.key} app={app} />
+        ))}
+      </Table>
+      {apps.length > maxSummaryApps && (
+        <p>
+          <a href={linkTo("apps")}>{texts.showAll(apps.length)}</a>
+        </p>
+      )}
+    </>
+  );
+}
+
+function Table({ hasUsage, children }: { readonly hasUsage?: boolean; readonly children: ComponentChildren }) {
+  const names = [texts.name, strings.app.status, texts.address, ...(hasUsage ? [texts.cpu, texts.memory] : [])];
   return (
     <table class="apps">
       <thead>
         <tr>
-          {[nameTitle, strings.app.status, texts.address, texts.cpu, texts.memory].map((name, index) => (
+          {names.map((name, index) => (
             <th key={name} class={index > 2 ? "number" : undefined}>
               {name}
             </th>
           ))}
         </tr>
       </thead>
-      <tbody>
-        {apps.map((app) => (
-          <Row key={app.uid} app={app} usage={usageOf(app)} isOrphan={originOf(origins, app).isOrphan} />
-        ))}
-      </tbody>
+      <tbody>{children}</tbody>
     </table>
   );
 }
 
-function searchTextOf(app: App): string {
-  const { name, namespace, images, addresses } = app;
-  return [name, namespace, projectOf(app).name, ...images, ...addresses.map(({ text }) => text)]
-    .join(" ")
-    .toLowerCase();
-}
-
-function ProjectHeader({ project, origins }: { readonly project: Project; readonly origins?: OriginCandidates }) {
-  const { name, namespace, origin, apps } = project;
-  const sources = new Set(apps.flatMap((app) => (origins && originOf(origins, app).source) ?? []));
+function DetailedRows({
+  apps,
+  namespace,
+}: {
+  readonly apps: readonly ListedApp[];
+  readonly namespace: string | undefined;
+}) {
+  const usageOf = useAppUsage(namespace);
+  const origins = useOrigins(namespace);
   return (
-    <div class="project-header">
-      <h2>
-        <a href={linkTo("project", namespace, name)}>{name}</a>
-      </h2>
-      <ForkBadge namespace={namespace} />
-      <Badge tone="neutral">{texts.projectTypes[origin]}</Badge>
-      {name !== namespace && <small>{texts.inNamespace(namespace)}</small>}
-      {[...sources].map((source) => (
-        <a key={source.name} href={linkTo("sources", source.name)}>
-          <Icon name="git" /> {source.name} <small>{stateText(source)}</small>
-        </a>
-      ))}
-    </div>
+    <>
+      {apps.map((app) => {
+        const usage = usageOf({ pods: app.services.flatMap(({ pods }) => pods) });
+        return (
+          <Row key={app.key} app={app} origins={origins}>
+            <td class="number">{usage && cpuPercentText(usage.cpuMilli)}</td>
+            <td class="number">{usage && formatBytes(usage.memoryBytes)}</td>
+          </Row>
+        );
+      })}
+    </>
   );
 }
 
+const verdictStyles = {
+  down: ["bad", "bad"],
+  failing: ["warning", "warning"],
+  starting: ["info", "clock"],
+  running: ["good", "good"],
+  partlyStopped: ["neutral", "pause"],
+  stopped: ["neutral", "pause"],
+  completed: ["neutral", "check"],
+} as const;
+
 interface RowProps {
-  readonly app: App;
-  readonly usage: Usage | undefined;
-  /** True if the app was removed from the deployed files but still exists in the cluster. */
-  readonly isOrphan: boolean;
+  readonly app: ListedApp;
+  /** Absent on the overview, whose findings have the details. */
+  readonly origins?: OriginCandidates;
+  readonly children?: ComponentChildren;
 }
 
-function Row({ app, usage, isOrphan }: RowProps) {
+function Row({ app: { name, namespace, services, isPlain, route }, origins, children }: RowProps) {
+  const verdict = verdictOf(services);
+  const [tone, icon] = verdictStyles[verdict];
+  const failing = origins && services.find(({ status }) => status.reason);
+  const source = origins && services.map((one) => originOf(origins, one).source).find(Boolean);
+  const all = services.flatMap(({ addresses }) => addresses).filter(({ isInternal }) => !isInternal);
+  const addresses = [...new Map(all.map((address) => [address.text, address])).values()];
+  const isScheduled = services.every(({ typeName }) => typeName === "cronjob");
   return (
     <tr>
       <td>
-        <a href={linkToApp(app)}>{app.name}</a> {isOrphan && <Badge tone="warning">{texts.removedFromFile}</Badge>}
-        <small>{app.images.join(", ")}</small>
+        <a href={linkTo(...route)}>{name}</a> <ForkBadge namespace={namespace} />
+        {name !== namespace && <small>{texts.inNamespace(namespace)}</small>}
+        {origins && isPlain && <small>{services[0]?.images.join(", ")}</small>}
+        {source && (
+          <small>
+            <a href={linkTo("sources", source.name)}>
+              <Icon name="git" /> {stateText(source)}
+            </a>
+          </small>
+        )}
       </td>
       <td>
-        <AppStatus app={app} /> {app.wanted > 0 && <span class="quiet">{`${app.ready}/${app.wanted}`}</span>}
-        {app.status.reason && <small class="reason">{reasonOf(app)}</small>}
+        <Badge tone={tone}>
+          <Icon name={icon} />
+          {isScheduled && verdict === "running" ? texts.scheduled : texts.verdicts[verdict]}
+        </Badge>
+        {failing && (
+          <small class="reason">
+            {services.length > 1 && `${failing.name}: `}
+            {inOwnerWords(reasonOf(failing) ?? "")}
+          </small>
+        )}
       </td>
       <td>
-        {app.addresses.slice(0, app.addresses[1]?.isInternal ? 1 : 2).map((address) => (
-          <AddressLink key={address.text} address={address} />
-        ))}
+        {addresses[0] && <AddressLink address={addresses[0]} />}
+        {addresses.length > 1 && <small>{texts.moreAddresses(addresses.length - 1)}</small>}
       </td>
-      <td class="number">{usage && cpuPercentText(usage.cpuMilli)}</td>
-      <td class="number">{usage && formatBytes(usage.memoryBytes)}</td>
+      {children}
     </tr>
   );
 }
@@ -144,41 +227,14 @@ export function AddressLink({ address: { text, url, isInternal } }: { readonly a
   );
 }
 
-const [maxProjects, maxApps] = [9, 5];
-
-/** The project summary cards on the overview page. */
-export function ProjectCards({ apps }: { readonly apps: readonly App[] }) {
-  const projects = projectsOf(apps);
-  return (
-    <div class="projects">
-      {projects.slice(0, maxProjects).map((project) => (
-        <section key={project.key} class="card">
-          <ProjectHeader project={project} />
-          {project.apps.slice(0, maxApps).map((app) => (
-            <a key={app.uid} href={linkToApp(app)}>
-              <span>{app.name}</span> <AppStatus app={app} />
-            </a>
-          ))}
-          {project.apps.length > maxApps && (
-            <a class="quiet" href={linkTo("apps")}>
-              {texts.moreApps(project.apps.length - maxApps)}
-            </a>
-          )}
-        </section>
-      ))}
-      {projects.length > maxProjects && <a href={linkTo("apps")}>{texts.allProjects(projects.length)}</a>}
-    </div>
-  );
-}
-
 export function NoApps() {
   return (
     <Empty icon="deploy" title={texts.emptyTitle}>
       <p>{texts.emptyHint}</p>
       <div class="buttons">
-        {(["file", "image", "git"] as const).map((method) => (
-          <a key={method} class={method === "file" ? "button primary" : "button"} href={linkTo("deploy", method)}>
-            <Icon name={method} />
+        {(["template", "image", "file", "git"] as const).map((method) => (
+          <a key={method} class={method === "template" ? "button primary" : "button"} href={linkTo("deploy", method)}>
+            <Icon name={method === "template" ? "apps" : method} />
             {texts.deployMethods[method]}
           </a>
         ))}

@@ -1,7 +1,6 @@
-import type { Finding } from "../../../health/diagnosis/finding.ts";
 import { Command, useShowMore } from "../components.tsx";
 import { linkTo } from "../hooks.ts";
-import { headlineOf, nextStepOf } from "../model/overview.ts";
+import { type OverviewFinding as Finding, headlineOf, nextStepOf } from "../model/overview.ts";
 import { strings } from "../strings.ts";
 import { Icon } from "../ui/index.ts";
 
@@ -13,9 +12,11 @@ interface HealthBannerProps {
   readonly findings: readonly Finding[];
   /** Whether every check has finished. Until then, the cluster is never reported as healthy. */
   readonly isComplete: boolean;
+  /** True if nothing is deployed. */
+  readonly isEmpty?: boolean;
 }
 
-export function HealthBanner({ findings, isComplete }: HealthBannerProps) {
+export function HealthBanner({ findings, isComplete, isEmpty }: HealthBannerProps) {
   const count = (wanted: Finding["severity"]) => findings.filter(({ severity }) => severity === wanted).length;
   const appsDown = findings.filter(({ id }) => id === "AppDown").length;
   const [tone, title] =
@@ -25,14 +26,15 @@ export function HealthBanner({ findings, isComplete }: HealthBannerProps) {
         ? (["neutral", texts.checkingTitle] as const)
         : count("medium") > 0
           ? (["warning", texts.hasWarnings] as const)
-          : (["good", texts.healthy] as const);
+          : (["good", isEmpty ? texts.ready : texts.healthy] as const);
+  const calmDetail = isEmpty ? texts.nothingDeployed : texts.noProblems;
   const counts = { down: appsDown, problems: count("high") - appsDown, warnings: count("medium"), notes: count("low") };
   return (
     <div class={`verdict tone-${tone}`}>
       <Icon name={tone === "neutral" ? "clock" : tone} />
       <div>
         <h1>{title}</h1>
-        <p>{texts.findingCounts(counts) || (isComplete ? texts.noProblems : texts.checkingDetail)}</p>
+        <p>{texts.findingCounts(counts) || (isComplete ? calmDetail : texts.checkingDetail)}</p>
       </div>
     </div>
   );

@@ -4,6 +4,7 @@ import { formatBytes } from "../../../lib/byte_size.ts";
 import type { Forecast } from "../../../wherry_api/metrics/forecast.ts";
 import { Card, Stat, TableHead, useShowMore } from "../components.tsx";
 import { daysUntil } from "../model/metrics/forecast.ts";
+import { inServerWords } from "../model/overview.ts";
 import { strings } from "../strings.ts";
 
 interface ForecastProps {
@@ -94,7 +95,7 @@ export function ForecastTables({ forecast: { nodes, silent: nodesWithoutData, ce
           <tbody>
             {shownCertificates.map(({ name, notAfterMs }) => (
               <tr key={name}>
-                <td>{certificateLabel(name)}</td>
+                <td>{inServerWords(certificateLabel(name))}</td>
                 <td data-name={texts.expiresIn}>{strings.days(daysUntil(notAfterMs, nowMs))}</td>
                 <td data-name={texts.expiryDate}>{new Date(notAfterMs).toISOString().slice(0, 10)}</td>
               </tr>

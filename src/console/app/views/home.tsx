@@ -13,6 +13,7 @@ import type { Node } from "../../../kinds/core/node.ts";
 import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
 import type { PersistentVolumeClaim } from "../../../kinds/core/persistent_volume_claim.ts";
 import type { Observed } from "../../../kinds/kind.ts";
+import { type AlertSetup, alertsPath } from "../../../wherry_api/cluster/alerts.ts";
 import { type Forecast, legacyForecastPath } from "../../../wherry_api/metrics/forecast.ts";
 import { isNodeReady } from "../../../wherry_api/node/node_ready.ts";
 import { Age, Failure, Stat } from "../components.tsx";
@@ -20,13 +21,14 @@ import { useNamespaces } from "../fork_badge.tsx";
 import { linkTo, useLiveObjects, usePolled } from "../hooks.ts";
 import { lazyView } from "../lazy.tsx";
 import { backupStatePath, mountFailuresPath } from "../model/first_requests.ts";
+import { isFailing, listedApps } from "../model/listed_apps.ts";
 import { overviewFindings } from "../model/overview.ts";
 import { pathOf } from "../model/paths.ts";
 import { useNodeStorage } from "../node_storage.ts";
 import { strings } from "../strings.ts";
 import { Empty } from "../ui/index.ts";
 import type { ViewProps } from "../view_props.ts";
-import { NoApps, ProjectCards } from "./apps.tsx";
+import { AppSummary, NoApps } from "./apps.tsx";
 import { Findings, HealthBanner } from "./findings.tsx";
 import { ForecastStats, ForecastTables } from "./forecast.tsx";
 
@@ -35,7 +37,7 @@ const SurvivalNotice = lazyView(async () => (await import("./survival.tsx")).Sur
 /** The ConfigMap with the backup status of items other than volumes: host paths, database dumps and local images. */
 const itemStatusPath = pathOf("v1", "configmaps", itemStatusConfigMap.namespace, itemStatusConfigMap.name);
 
-/** The overview: whether the cluster is healthy, what is wrong, and then the apps and disks. */
+/** The overview: whether anything is wrong, then the apps, and the disks on request. */
 export function Home({ cluster, members, nowMs }: ViewProps) {
   const nodes = useLiveObjects<Observed<Node>>(pathOf("v1", "nodes", undefined));
   const claims = useLiveObjects<Observed<PersistentVolumeClaim>>(pathOf("v1", "persistentvolumeclaims", undefined));
@@ -48,8 +50,9 @@ export function Home({ cluster, members, nowMs }: ViewProps) {
   const drillProblems = useDrillFindings(namespaces.items, cluster.objects.pods);
   const { value: forecast, failure: forecastFailure } = usePolled<Forecast>(legacyForecastPath, 30_000);
   const sources = usePolled<{ readonly items: readonly Source[] }>(sourcesPath, 30_000);
+  const alerts = usePolled<AlertSetup>(alertsPath, 60_000);
   const nodeStorage = useNodeStorage(nodes.items, volumes.items, nowMs);
-  if (nodes.failure?.status === 403) return <Forbidden />;
+  if (nodes.failure?.status === 403) return cluster.loaded ? <Forbidden /> : null;
   if (!nodes.loaded || !cluster.loaded || (members.value ?? members.failure) === undefined)
     return nodes.failure ? <Failure failure={nodes.failure} /> : <HealthBanner findings={[]} isComplete={false} />;
   const backupState = backupPoll.value?.data;
@@ -79,6 +82,8 @@ export function Home({ cluster, members, nowMs }: ViewProps) {
     nodeStorage: nodeStorage ?? [],
     certificates: forecast?.certificates ?? [],
   };
+  const apps = listedApps(cluster.apps);
+  const isEmpty = apps.length === 0 && cluster.failure === undefined;
   const findings = overviewFindings({
     snapshot,
     apps: cluster.failure === undefined ? cluster.apps : undefined,
@@ -103,7 +108,13 @@ export function Home({ cluster, members, nowMs }: ViewProps) {
     cluster.isHealthKnown &&
     // Status 0 means that the server is unreachable.
     members.failure?.status !== 0;
-  const activeApps = outsideForks(cluster.apps, namespaces.items).filter(({ health }) => health !== "idle");
+  const activeApps = outsideForks(apps, namespaces.items).filter(({ services }) =>
+    services.some(({ health }) => health !== "idle"),
+  );
+  const runningApps = activeApps.filter(({ services }) =>
+    services.every(({ health }) => health === "good" || health === "idle"),
+  );
+  const hasAlerts = alerts.value && (alerts.value.receivers.length > 0 || alerts.value.heartbeatHost !== undefined);
   // Count an unreachable server as not ready, even if its Node is still marked Ready. A cluster that has lost quorum
   // cannot update Node statuses.
   const unreachableServers = new Set(
@@ -114,32 +125,51 @@ export function Home({ cluster, members, nowMs }: ViewProps) {
   ).length;
   return (
     <>
-      <HealthBanner findings={findings} isComplete={areChecksComplete} />
+      <HealthBanner findings={findings} isComplete={areChecksComplete} isEmpty={isEmpty} />
       <Findings findings={findings} />
-      {nodes.items.length > 1 && <SurvivalNotice />}
+      {isEmpty && <NoApps />}
       <dl class="facts">
-        <Stat name={texts.appsRunning} tone={activeApps.some(({ health }) => health === "bad") ? "bad" : undefined}>
-          {activeApps.filter(({ health }) => health === "good").length}/{activeApps.length}
-        </Stat>
+        {!isEmpty && (
+          <Stat name={texts.appsRunning} tone={activeApps.some(isFailing) ? "bad" : undefined}>
+            {runningApps.length}/{activeApps.length}
+          </Stat>
+        )}
         <Stat name={texts.nodesReady} tone={readyNodeCount < nodes.items.length ? "bad" : undefined}>
           {readyNodeCount}/{nodes.items.length}
         </Stat>
-        <Stat name={texts.failuresTolerated}>{members.value?.tolerates ?? "?"}</Stat>
-        <Stat name={texts.lastBackup} tone={hasNoBackupSchedule ? "warning" : undefined}>
+        {nodes.items.length > 1 && <Stat name={texts.failuresTolerated}>{members.value?.tolerates ?? "?"}</Stat>}
+        <Stat name={texts.lastBackup}>
           {backupState?.last !== undefined ? (
             <>
               <Age since={backupState.last} nowMs={nowMs} /> {strings.ago}
             </>
+          ) : hasNoBackupSchedule ? (
+            <a href={linkTo("data", "backups", "schedule")}>{texts.setUpBackups}</a>
           ) : snapshot.backups === undefined ? (
             "?"
           ) : (
             texts.noBackup
           )}
         </Stat>
-        {forecast && <ForecastStats forecast={forecast} nowMs={nowMs} />}
+        {alerts.value && (
+          <Stat name={texts.alerts} tone={alerts.value.problem ? "bad" : undefined}>
+            <a href={linkTo("alerts")}>
+              {texts.alertStates[alerts.value.problem ? "failing" : hasAlerts ? "on" : "off"]}
+            </a>
+          </Stat>
+        )}
       </dl>
-      {cluster.apps.length > 0 ? <ProjectCards apps={cluster.apps} /> : cluster.failure === undefined && <NoApps />}
-      {forecast && <ForecastTables forecast={forecast} nowMs={nowMs} />}
+      {apps.length > 0 && <AppSummary apps={apps} />}
+      {nodes.items.length > 1 && <SurvivalNotice />}
+      {forecast && (
+        <details class="forecast">
+          <summary>{texts.forecast}</summary>
+          <dl class="facts">
+            <ForecastStats forecast={forecast} nowMs={nowMs} />
+          </dl>
+          <ForecastTables forecast={forecast} nowMs={nowMs} />
+        </details>
+      )}
     </>
   );
 }

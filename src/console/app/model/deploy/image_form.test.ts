@@ -1,21 +1,32 @@
 import { expect, test } from "bun:test";
-import { emptyImageForm, imageFormErrors, objectsFromImageForm } from "./image_form.ts";
+import { imageAppFiles } from "../../../../wherry_api/deploy/image_app.ts";
+import { emptyImageForm, imageFormErrors, requestOfImageForm } from "./image_form.ts";
 
-test("an app with a volume uses the Recreate strategy, and passwords in its environment go into a Secret", () => {
-  const environment = "# comment\r\nDB_PASSWORD='a b'\r\nURL=postgres://u:p@db/x\nGREETING=$(HOME)\n";
-  const form = { ...emptyImageForm, image: "ghcr.io/acme/my_shop:1", environment, mountPath: "/data" };
+const image = "ghcr.io/acme/My_Shop:1.2";
+
+test("an image alone is an app that is named after it", () => {
+  const form = { ...emptyImageForm, image: ` ${image} ` };
   expect(imageFormErrors(form)).toEqual({});
-  const env = [{ name: "DB_PASSWORD", valueFrom: {} }, { name: "URL", valueFrom: {} }, { value: "$$(HOME)" }];
-  expect(objectsFromImageForm(form)).toMatchObject([
-    { kind: "Secret", stringData: { DB_PASSWORD: "a b", URL: "postgres://u:p@db/x" } },
-    { kind: "PersistentVolumeClaim", metadata: { name: "my-shop-data" } },
-    { kind: "Deployment", spec: { strategy: { type: "Recreate" }, template: { spec: { containers: [{ env }] } } } },
-  ]);
+  expect(requestOfImageForm(form)).toEqual({ ...imageAppFiles(image), name: "my-shop", variables: {} });
 });
 
-test("each invalid field has its own error", () => {
-  const form = { image: "nginx", name: "My App", domain: "https://a.test", environment: "A=1\nB", mountPath: "data" };
-  const errors = imageFormErrors({ ...emptyImageForm, ...form, sizeGi: "1.5" });
-  expect(Object.keys(errors)).toEqual(["name", "port", "domain", "environment", "mountPath", "sizeGi"]);
-  expect(errors.environment).toStartWith("Line 2 ");
+test("the fields become the settings of a Dockerfile app, and values stay as they were typed", () => {
+  const fields = { host: "https://shop.test/", port: "81", tls: "internal", databases: "postgres", mountPath: "/srv" };
+  const environment = '# note\r\nexport A="x y"\nB=$(A)=$$';
+  expect(requestOfImageForm({ ...emptyImageForm, ...fields, image, name: "shop", environment })).toEqual({
+    ...imageAppFiles(image),
+    ...{ name: "shop", host: "shop.test", port: 81, tls: "internal" },
+    ...{ databases: { postgres: "" }, volumes: { "/srv": "data" }, variables: { A: "x y", B: "$(A)=$$" } },
+  });
+});
+
+test.each([
+  ["image", "https://hub.test/nginx"],
+  ["image", "nginx\nRUN id"],
+  ["name", "My Shop"],
+  ["port", "65536"],
+  ["mountPath", "data:/data"],
+  ["environment", "A=1\nB"],
+])("an invalid %s is reported at its field", (field, value) => {
+  expect(Object.keys(imageFormErrors({ ...emptyImageForm, image, [field]: value }))).toEqual([field]);
 });

@@ -96,7 +96,7 @@ function NamespaceContents({ access, namespace, appName }: NamespaceContentsProp
       {appName !== undefined && !isApp && <Notice tone="info">{text.sharedNamespace(appName, namespace)}</Notice>}
       <div class="bar">
         <button type="button" class="primary" onClick={() => setRestoreScope({ namespace })}>
-          {isApp ? text.restoreItem(namespace) : text.restoreNamespace}
+          {text.restoreItem(namespace)}
         </button>
       </div>
       {dataProblem !== undefined && <Notice tone="bad">{dataProblem}</Notice>}

@@ -55,7 +55,7 @@ function JobCard({ job, nowMs }: { readonly job: DataJob; readonly nowMs: number
     </span>
   );
   return (
-    <Card title={`${text.kinds[kind]} ${subject}`} actions={badge}>
+    <Card title={`${text.kinds[kind]} ${subject.replace(/^namespace /, "")}`} actions={badge}>
       <p class="quiet">
         {text.startedBy(job.user, ageOf(job.startedAt, Math.max(nowMs, Date.parse(job.updatedAt))), job.server)}{" "}
         {isRunning && text.runsInBackground}

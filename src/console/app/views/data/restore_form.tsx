@@ -55,8 +55,8 @@ export function RestoreForm({ access, scope, isForApp, cancel }: RestoreFormProp
     claim === undefined
       ? {
           missing: text.onlyMissing,
-          inPlace: isForApp ? text.appInPlace : text.namespaceInPlace,
-          beside: isForApp ? text.asNewApp : text.asNewNamespace,
+          inPlace: text.appInPlace,
+          beside: text.asNewApp,
         }
       : { beside: text.asNewVolume, inPlace: text.inPlace };
   const [mode, setMode] = useState(isForApp ? "inPlace" : claim === undefined ? "missing" : "beside");
@@ -79,9 +79,7 @@ export function RestoreForm({ access, scope, isForApp, cancel }: RestoreFormProp
   const settingsKey = `${mode} ${newName} ${Object.values(overrides)}`;
   // A preview is valid only for the settings that it was computed with.
   const preview = lastPreview?.settingsKey === settingsKey ? lastPreview : undefined;
-  const subject =
-    [path, claim && `volume ${claim}`].filter(Boolean).join(" in ") ||
-    (isForApp ? namespace : `namespace ${namespace}`);
+  const subject = [path, claim && `volume ${claim}`].filter(Boolean).join(" in ") || namespace;
   const showPreview = (event: SubmitEvent) => {
     event.preventDefault();
     void run(async () =>
@@ -195,7 +193,7 @@ function Preview({ preview, path, isInPlace }: PreviewProps) {
         </Notice>
       ))}
       {created.length > 0 && (
-        <details open>
+        <details>
           <summary>{text.createdCount(created.length)}</summary>
           <div class="lines mono">{created.join("\n")}</div>
         </details>

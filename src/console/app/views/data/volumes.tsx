@@ -5,7 +5,7 @@ import { type DataList, dataPath, type VolumeSummary } from "../../../../wherry_
 import { Failure, TableHead, useShowMore } from "../../components.tsx";
 import { ForkBadge } from "../../fork_badge.tsx";
 import { linkTo, type Polled, useLiveObjects, usePolled } from "../../hooks.ts";
-import type { App } from "../../model/apps.ts";
+import { type ListedApp, listedApps } from "../../model/listed_apps.ts";
 import { pathOf } from "../../model/paths.ts";
 import { backupRating, lacksBackup, type Rating, replicaRating, usesVolume } from "../../model/volumes.ts";
 import { Badge, Empty, Notice } from "../../ui/index.ts";
@@ -23,7 +23,9 @@ export function Volumes({ namespace, cluster, nowMs }: ViewProps) {
   const claims = useLiveObjects<Observed<PersistentVolumeClaim>>(
     pathOf("v1", "persistentvolumeclaims", namespace),
   ).items;
-  const appsOf = (volume: VolumeSummary) => cluster.apps.filter((app) => usesVolume(app, volume, claims));
+  const apps = listedApps(cluster.apps);
+  const appsOf = (volume: VolumeSummary) =>
+    apps.filter(({ services }) => services.some((one) => usesVolume(one, volume, claims)));
   return (
     <>
       <ListingNotices listing={listing} />
@@ -63,7 +65,7 @@ export function ListingNotices({ listing: { value, failure } }: { readonly listi
 interface VolumeTableProps {
   readonly volumes: readonly VolumeSummary[];
   /** Returns the apps that use a volume. If omitted, the table has no App column. */
-  readonly appsOf?: (volume: VolumeSummary) => readonly App[];
+  readonly appsOf?: (volume: VolumeSummary) => readonly ListedApp[];
   /** The text to show if there are no volumes. */
   readonly emptyText: string;
   readonly nowMs: number;
@@ -81,7 +83,7 @@ export function VolumeTable({ volumes, appsOf, emptyText, nowMs }: VolumeTablePr
         <p>{emptyText}</p>
       </Empty>
     );
-  const [, appHeader, usedHeader, nodeHeader, classHeader, replicaHeader, backupHeader] = text.columns;
+  const [, appHeader, usedHeader, nodeHeader, replicaHeader, backupHeader] = text.columns;
   const neverBackedUpCount = volumes.filter(lacksBackup).length;
   return (
     <>
@@ -106,7 +108,7 @@ export function VolumeTable({ volumes, appsOf, emptyText, nowMs }: VolumeTablePr
               {appsOf && (
                 <td data-name={appHeader}>
                   {appsOf(volume).map((each) => (
-                    <a key={each.name} class="address" href={linkTo("app", each.namespace, each.typeName, each.name)}>
+                    <a key={each.key} class="address" href={linkTo(...each.route)}>
                       {each.name}
                     </a>
                   ))}
@@ -117,7 +119,6 @@ export function VolumeTable({ volumes, appsOf, emptyText, nowMs }: VolumeTablePr
                 {volume.capacity && <small>{text.ofCapacity(volume.capacity)}</small>}
               </td>
               <td data-name={nodeHeader}>{volume.node}</td>
-              <td data-name={classHeader}>{volume.storageClass}</td>
               <td data-name={replicaHeader}>
                 <div>
                   <RatingBadge {...replicaRating(volume)} />

@@ -1,29 +1,42 @@
 import type { TargetedEvent } from "preact";
 import { useState } from "preact/hooks";
 import { Card } from "../../components.tsx";
+import { linkTo } from "../../hooks.ts";
 import {
   appNameOf,
   emptyImageForm,
   type ImageForm,
   type ImageFormErrors,
   imageFormErrors,
-  objectsFromImageForm,
+  requestOfImageForm,
 } from "../../model/deploy/image_form.ts";
 import { Field, useAction } from "../../ui/index.ts";
 import type { ViewProps } from "../../view_props.ts";
 import { previewFiles } from "./deploy_api.ts";
+import { findAppLink } from "./existing_app.ts";
 import { PreviewButton, plainTextInputProps } from "./preview_button.tsx";
 import { type Plan, Review } from "./review.tsx";
 import { strings } from "./strings.ts";
 
 const { image: texts } = strings;
-const manifestPath = "app.json";
 
-export function DeployImage({ namespace = "", nowMs }: ViewProps) {
-  const [form, setForm] = useState<ImageForm>({ ...emptyImageForm, namespace });
+const replacesService = ({ object, action }: Plan["preview"]["changes"][number]) =>
+  object.kind === "Deployment" && action !== "create";
+
+const optionsOf = (titles: Readonly<Record<string, string>>) =>
+  Object.entries(titles).map(([value, title]) => (
+    <option key={value} value={value}>
+      {title}
+    </option>
+  ));
+
+/** Deploys only new apps, because its settings would replace those of an existing one. */
+export function DeployImage({ cluster, nowMs }: ViewProps) {
+  const [form, setForm] = useState<ImageForm>(emptyImageForm);
   const [errors, setErrors] = useState<ImageFormErrors>({});
   const [problems, setProblems] = useState<readonly string[]>([]);
   const [plan, setPlan] = useState<Plan>();
+  const [existingLink, setExistingLink] = useState<string>();
   const action = useAction();
   if (plan !== undefined) return <Review {...plan} nowMs={nowMs} onBack={() => setPlan(undefined)} />;
 
@@ -36,14 +49,18 @@ export function DeployImage({ namespace = "", nowMs }: ViewProps) {
     if (firstInvalidField !== undefined)
       return event.currentTarget.querySelector<HTMLElement>(`[name=${firstInvalidField}]`)?.focus();
     void action.run(async () => {
-      const text = JSON.stringify({ apiVersion: "v1", kind: "List", items: objectsFromImageForm(form) });
-      const request = { files: [{ path: manifestPath, text }], namespace: form.namespace.trim() };
+      const [name, request] = [appNameOf(form), requestOfImageForm(form)];
+      const refuseName = (link: string) => {
+        setExistingLink(link);
+        setErrors({ name: texts.alreadyExists(name) });
+      };
+      const link = await findAppLink(cluster.apps, name, name);
+      if (link !== undefined) return refuseName(link);
       const { preview, problem = "" } = await previewFiles(request);
-      const previewProblems = preview?.problems ?? [problem];
-      if (preview?.changes.some(({ object, action: verb }) => object.kind === "Deployment" && verb !== "create"))
-        setProblems([texts.alreadyExists(appNameOf(form), preview.namespace)]);
-      else if (preview === undefined || previewProblems.length > 0)
-        setProblems(previewProblems.map((one) => one.replace(`${manifestPath}, line 1: `, "")));
+      // An app of an earlier release may run in the namespace "default".
+      if (preview && (preview.namespace !== name || preview.changes.some(replacesService)))
+        refuseName(linkTo("project", preview.namespace, name));
+      else if (preview === undefined || preview.problems.length > 0) setProblems(preview?.problems ?? [problem]);
       else setPlan({ request, preview });
     });
   };
@@ -52,60 +69,48 @@ export function DeployImage({ namespace = "", nowMs }: ViewProps) {
     value: form[key],
     onInput: ({ currentTarget: { value } }: { readonly currentTarget: { readonly value: string } }) => {
       setForm((before) => ({ ...before, [key]: value }));
+      setExistingLink(undefined);
       setErrors(({ [key]: _, ...others }) => others);
     },
   });
   return (
     <form onSubmit={submit}>
       <Card title={texts.app}>
-        <div class="fields">
+        <div class="fields wide">
           <Field label={texts.image} error={errors.image}>
             <input {...plainTextInputProps} {...inputProps("image")} placeholder="nginx:1.27" />
           </Field>
-          <Field label={texts.name} error={errors.name}>
+          <Field label={texts.name} error={errors.name} hint={existingLink && <a href={existingLink}>{texts.open}</a>}>
             <input {...plainTextInputProps} {...inputProps("name")} placeholder={appNameOf(form)} />
           </Field>
-          <Field label={strings.namespace} hint={texts.namespaceHint}>
-            <input {...plainTextInputProps} {...inputProps("namespace")} placeholder="default" />
-          </Field>
         </div>
-      </Card>
-      <Card title={texts.network}>
-        <div class="fields">
+        <div class="fields wide">
+          <Field label={texts.domain} hint={texts.domainHint}>
+            <input {...plainTextInputProps} {...inputProps("host")} inputMode="url" placeholder="app.example.com" />
+          </Field>
           <Field label={texts.port} hint={texts.portHint} error={errors.port}>
             <input {...plainTextInputProps} {...inputProps("port")} inputMode="numeric" />
           </Field>
-          <Field label={texts.domain} hint={texts.domainHint} error={errors.domain}>
-            <input {...plainTextInputProps} {...inputProps("domain")} placeholder="app.example.com" />
-          </Field>
           <Field label={texts.tls}>
-            <select {...inputProps("tls")} disabled={form.domain.trim() === ""}>
-              {Object.entries(texts.tlsModes).map(([mode, title]) => (
-                <option key={mode} value={mode}>
-                  {title}
-                </option>
-              ))}
-            </select>
+            <select {...inputProps("tls")}>{optionsOf(texts.tlsModes)}</select>
           </Field>
         </div>
       </Card>
       <Card title={texts.dataTitle}>
-        <Field label={texts.environment} hint={texts.environmentHint} error={errors.environment}>
-          <textarea {...plainTextInputProps} {...inputProps("environment")} rows={4} />
-        </Field>
-        <div class="fields">
+        <div class="fields wide">
+          <Field label={texts.database} hint={texts.databaseHint}>
+            <select {...inputProps("databases")}>{optionsOf(texts.databases)}</select>
+          </Field>
           <Field label={texts.mountPath} hint={texts.mountPathHint} error={errors.mountPath}>
             <input {...plainTextInputProps} {...inputProps("mountPath")} placeholder="/data" />
           </Field>
-          <Field label={texts.size} error={errors.sizeGi}>
-            <input
-              {...plainTextInputProps}
-              {...inputProps("sizeGi")}
-              inputMode="numeric"
-              disabled={form.mountPath.trim() === ""}
-            />
+          <Field label={strings.domain.releaseCommand} hint={strings.domain.releaseCommandHint}>
+            <input {...plainTextInputProps} {...inputProps("releaseCommand")} />
           </Field>
         </div>
+        <Field label={texts.environment} hint={texts.environmentHint} error={errors.environment}>
+          <textarea {...plainTextInputProps} {...inputProps("environment")} rows={4} />
+        </Field>
       </Card>
       <PreviewButton action={action} problems={problems} />
     </form>

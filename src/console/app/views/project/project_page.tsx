@@ -19,7 +19,7 @@ import { strings as sharedStrings } from "../../strings.ts";
 import { Empty, Notice, PageHeader } from "../../ui/index.ts";
 import type { ViewProps } from "../../view_props.ts";
 import { ProjectLogs } from "../app/logs.tsx";
-import { AppTable, linkToApp, reasonOf } from "../apps.tsx";
+import { linkToApp, reasonOf } from "../apps.tsx";
 import { useBackups } from "../data/backups.tsx";
 import { ListingNotices, RatingBadge, useVolumes } from "../data/volumes.tsx";
 import { DeployFile } from "../deploy/deploy_file.tsx";
@@ -35,6 +35,7 @@ import { LoginOnRequest } from "../templates/login.tsx";
 import { BackupsCard, NoBackupNotice } from "./backups.tsx";
 import { ProjectHeader } from "./project_header.tsx";
 import { settingsLinkOf, useLegacyFilesId, useSavedFiles } from "./saved_files.tsx";
+import { AppTable } from "./service_table.tsx";
 import { strings } from "./strings.ts";
 import { UpdatesCard } from "./updates.tsx";
 

@@ -9,7 +9,7 @@ export const strings = {
   documentation: "Documentation",
   testedWith: (text: string) => `Tested with ${text}.`,
   domain: "Domain",
-  domainHint: "It must resolve to this cluster.",
+  domainHint: "It must point to this server.",
   name: "Name",
   moreSettings: "More settings",
   file: "Compose file",

@@ -6,9 +6,9 @@ import { Card } from "../../components.tsx";
 import { linkTo } from "../../hooks.ts";
 import type { App } from "../../model/apps.ts";
 import { isSensitiveVariableName } from "../../model/deploy/image_form.ts";
-import { projectsOf } from "../../model/projects.ts";
 import { Field, Notice, useAction } from "../../ui/index.ts";
-import { findSavedApp, inspectFiles, previewFiles } from "../deploy/deploy_api.ts";
+import { inspectFiles, previewFiles } from "../deploy/deploy_api.ts";
+import { findAppLink } from "../deploy/existing_app.ts";
 import { PreviewButton, plainTextInputProps } from "../deploy/preview_button.tsx";
 import { type Plan, Review } from "../deploy/review.tsx";
 import { strings as deployStrings } from "../deploy/strings.ts";
@@ -22,12 +22,6 @@ interface TemplateFormProps {
   readonly nowMs: number;
 }
 
-/** Returns the link to the app with this name, or undefined if none is known. */
-async function findAppLink(apps: readonly App[], namespace: string, name: string): Promise<string | undefined> {
-  if (projectsOf(apps).some(({ key }) => key === `${namespace}/${name}`)) return linkTo("project", namespace, name);
-  return (await findSavedApp({ name, namespace })).request && linkTo("deploy", "file", namespace, name);
-}
-
 async function findFreeName(apps: readonly App[], base: string): Promise<string> {
   for (let number = 1; number < 100; number++) {
     const name = number === 1 ? base : `${base.slice(0, 60)}-${number}`;
@@ -39,9 +33,9 @@ async function findFreeName(apps: readonly App[], base: string): Promise<string>
 /** Deploys only new apps, because its domain and files would replace those of an existing one. */
 export function TemplateForm({ template, apps, nowMs }: TemplateFormProps) {
   const { files = [], required } = template;
-  const [edits, setEdits] = useState<Partial<Record<"host" | "name" | "namespace" | "tls", string>>>({});
+  const [edits, setEdits] = useState<Partial<Record<"host" | "name" | "tls", string>>>({});
   const [freeName, setFreeName] = useState(template.appName);
-  const form = { host: "", name: freeName, namespace: "", tls: "auto", ...edits };
+  const form = { host: "", name: freeName, tls: "auto", ...edits };
   const [taken, setTaken] = useState<{ readonly name: string; readonly link: string }>();
   const [values, setValues] = useState<Readonly<Record<string, string>>>({});
   const [optional, setOptional] = useState<readonly Variable[]>([]);
@@ -66,12 +60,12 @@ export function TemplateForm({ template, apps, nowMs }: TemplateFormProps) {
     );
 
   const showPreview = async () => {
-    const [name, namespace] = [form.name.trim(), form.namespace.trim()];
+    const name = form.name.trim();
     const host = form.host.trim().replace(/^https?:\/\/|\/$/g, "");
-    const link = await findAppLink(apps, namespace || name, name);
+    const link = await findAppLink(apps, name, name);
     if (link !== undefined) return setTaken({ name, link });
     const request: DeployRequest = {
-      ...{ namespace, name, files, paths: [composePath] },
+      ...{ name, files, paths: [composePath] },
       ...(host && { host, tls: form.tls === "internal" ? "internal" : "auto" }),
       variables: Object.fromEntries(Object.entries(values).filter(([, value]) => value)),
     };
@@ -147,9 +141,6 @@ export function TemplateForm({ template, apps, nowMs }: TemplateFormProps) {
                 <option value="auto">{deployStrings.image.tlsModes.auto}</option>
                 <option value="internal">{deployStrings.image.tlsModes.internal}</option>
               </select>
-            </Field>
-            <Field label={deployStrings.namespace} hint={deployStrings.file.namespaceHint}>
-              <input {...plainTextInputProps} {...inputProps("namespace")} />
             </Field>
           </div>
           <Variables

@@ -1,0 +1,48 @@
+/** Decides which namespace the pages read. See DESIGN.md. */
+import { useLayoutEffect, useState } from "preact/hooks";
+import { type OwnAccount, ownAccountPath } from "../../wherry_api/access/routes.ts";
+import { type Cluster, useCluster } from "./cluster.ts";
+import { usePolled } from "./hooks.ts";
+
+export interface OwnApp {
+  readonly name: string;
+  readonly namespace: string;
+}
+
+export interface Scope {
+  /** The namespace of `cluster`, or undefined for all. */
+  readonly namespace: string | undefined;
+  readonly cluster: Cluster;
+  /** Set if the user was invited to some apps only. */
+  readonly ownApps: readonly OwnApp[] | undefined;
+  /** True for a user whose role bindings were written by hand, and who must therefore name a namespace. */
+  readonly mustChoose: boolean;
+  /** The namespace that the user has entered, or whose app they have opened last. */
+  readonly chosen: string | undefined;
+  readonly choose: (namespace: string | undefined) => void;
+}
+
+/** `linked` is the namespace that the page's URL names. */
+export function useScope(linked: string | undefined, nowMs: number): Scope {
+  const { value, failure } = usePolled<OwnAccount>(ownAccountPath, 30_000);
+  const access = value?.account?.access;
+  const ownApps = access?.some(({ role }) => role === "admin")
+    ? undefined
+    : access?.flatMap(({ app: name, namespace, isGone }) => (name && namespace && !isGone ? { name, namespace } : []));
+  const [chosen, choose] = useState<string>();
+  const [isLimited, setLimited] = useState(false);
+  const namespace = ownApps || isLimited ? linked || chosen || ownApps?.[0]?.namespace : undefined;
+  const cluster = useCluster(namespace, nowMs);
+  const isForbidden = namespace === undefined && cluster.failure?.status === 403;
+  useLayoutEffect(() => {
+    if (isForbidden || (namespace === undefined && cluster.loaded && !cluster.failure)) setLimited(isForbidden);
+    if (linked && namespace) choose(linked);
+  }, [isForbidden, cluster.loaded, cluster.failure, linked, namespace]);
+  const isKnown = (value ?? failure) !== undefined;
+  return {
+    ...{ namespace, ownApps, chosen, choose },
+    // Until the account is known, a refusal is no error.
+    cluster: isForbidden && !isKnown ? { ...cluster, loaded: false, failure: undefined } : cluster,
+    mustChoose: (isLimited || isForbidden) && isKnown && ownApps === undefined,
+  };
+}
