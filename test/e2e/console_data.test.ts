@@ -320,7 +320,7 @@ describe.skipIf(!isFull)("the slower cases (needs CONSOLE_DATA_TEST=full)", () =
     expect(await ui.server.wherry("backup", "schedule", "@daily", ...flags)).toMatchObject({ code: 0 });
     for (const [type, text] of [
       ["Manual", "Use a terminal: wherry restore"],
-      ["Scheduled", "Choose a namespace"],
+      ["Scheduled", "Choose an app"],
     ] as const) {
       await open("data/trash");
       await openBackup(type);
