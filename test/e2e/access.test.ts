@@ -1,5 +1,8 @@
 /** Tests that pods can call the API as client-go does, and that they see only the host resources they are given. */
+
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { mkdir, writeFile } from "node:fs/promises";
+import { join } from "node:path";
 import { buildProgramImage, loadTestImages } from "../../scripts/test_images.ts";
 import { eventually } from "./support/command.ts";
 import { NodeUnderTest, stockKubectl } from "./support/node_under_test.ts";
@@ -107,4 +110,45 @@ test("a deleted namespace keeps its ConfigMaps and ServiceAccounts until its pod
   );
   expect(await inNamespace("get", "pod", "slow", "-o", "name")).toBe("pod/slow\n");
   await node.mustKubectl(["wait", "--for=delete", "namespace/leaving", "--timeout=60s"]);
+});
+
+test("an invited person signs in and deploys, reaches no other app, and loses open streams when revoked", async () => {
+  const deploy = async (app: string, level: number, env: Record<string, string> = {}) => {
+    const cwd = join(node.directory, app);
+    const command = `sh -c 'echo ${app} ${level} | tee /tmp/index.html; exec httpd -f -h /tmp'`;
+    const web = { image: "busybox:1.36", command, expose: [80], init: true };
+    await mkdir(cwd, { recursive: true });
+    await writeFile(join(cwd, "compose.yaml"), JSON.stringify({ services: { web } }));
+    await node.mustWherry(["deploy"], { cwd, env, timeoutMs: 100_000 });
+  };
+  await Promise.all([deploy("shop", 1), deploy("blog", 1)]);
+  // Compose's own policy admits every pod that is not from a Compose file.
+  await node.mustWherry(["run", "plain", "-n", "shop", "--image=busybox:1.36", "--", "httpd", "-f"]);
+  await node.mustWherry(["wait", "pod/plain", "-n", "shop", "--for=condition=Ready"]);
+  const fetchFrom = (app: string, env = {}) =>
+    node.wherry(["exec", "plain", "-n", "shop", "--", "timeout", "3", "wget", "-qO-", `http://web.${app}`], { env });
+  await eventually("blog to answer", async () => (await fetchFrom("blog")).stdout === "blog 1\n");
+
+  const link = (await node.mustWherry(["invite", "ada", "--app", "shop", "--role", "deploy", "--force"])).trim();
+  const env = { KUBECONFIG: join(node.directory, "laptop", "config") };
+  expect(await node.mustWherry(["login", link], { env })).toContain("signed in as ada, and may deploy shop");
+  expect((await node.wherry(["login", link], { env })).stderr).toContain("already used");
+  await deploy("shop", 2, env);
+  expect(await node.mustWherry(["releases", "shop"], { env })).toMatch(/^2 .* ada/m);
+  await eventually("shop to answer", async () => (await fetchFrom("shop", env)).stdout === "shop 2\n");
+  expect(await fetchFrom("blog", env)).toMatchObject({ code: 143, stdout: "" });
+
+  const streams = [
+    node.wherry(["logs", "-f", "deployment/web"], { env }),
+    node.wherry(["exec", "plain", "--", "sh", "-c", "touch /wherry; sleep 600"], { env }),
+    node.kubectl(["exec", "plain", "--", "sh", "-c", "touch /kubectl; sleep 600"], { env }),
+  ];
+  await eventually("the commands to start", () =>
+    node.mustWherry(["exec", "plain", "--", "ls", "/wherry", "/kubectl"], { env }),
+  );
+  await node.mustWherry(["access", "revoke", "ada"]);
+  const revokedAtMs = performance.now();
+  expect((await Promise.all(streams))[0]?.stdout).toContain("shop 2");
+  expect(performance.now() - revokedAtMs).toBeLessThan(10_000);
+  expect((await node.wherry(["releases", "shop"], { env })).stderr).toContain("revoked");
 });
