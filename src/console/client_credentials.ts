@@ -1,15 +1,12 @@
 /** How the console authenticates to an OIDC issuer's token endpoint (RFC 6749, 2.3.1). The functions here are pure. */
+import { type ClientAuth, ClientSecretPost, None } from "oauth4webapi";
 
 interface OAuthClient {
   readonly clientId: string;
   readonly clientSecret?: string | undefined;
 }
 
-interface Credentials {
-  readonly headers?: Readonly<Record<string, string>>;
-  readonly fields?: Readonly<Record<string, string>>;
-}
-
+// oauth4webapi's ClientSecretBasic also escapes "-", "_" and ".", which fails if the issuer does not decode them.
 const formEncoded = (text: string) => new URLSearchParams({ _: text }).toString().slice(2);
 const basicCredentials = (id: string, secret: string) => btoa(`${formEncoded(id)}:${formEncoded(secret)}`);
 
@@ -19,11 +16,12 @@ const basicCredentials = (id: string, secret: string) => btoa(`${formEncoded(id)
  * - A client with a secret tries client_secret_basic and then client_secret_post, if they are in `methods`. The result
  *   is empty if neither is.
  */
-export function clientCredentials({ clientId, clientSecret }: OAuthClient, methods: readonly string[]): Credentials[] {
-  if (clientSecret === undefined) return [{ fields: { client_id: clientId } }];
-  const byMethod = {
-    client_secret_basic: { headers: { authorization: `Basic ${basicCredentials(clientId, clientSecret)}` } },
-    client_secret_post: { fields: { client_id: clientId, client_secret: clientSecret } },
+export function clientCredentials({ clientId, clientSecret }: OAuthClient, methods: readonly string[]): ClientAuth[] {
+  if (clientSecret === undefined) return [None()];
+  const byMethod: Record<string, ClientAuth> = {
+    client_secret_basic: (_server, _client, _body, headers) =>
+      headers.set("authorization", `Basic ${basicCredentials(clientId, clientSecret)}`),
+    client_secret_post: ClientSecretPost(clientSecret),
   };
   return Object.entries(byMethod).flatMap(([method, credentials]) => (methods.includes(method) ? [credentials] : []));
 }

@@ -7,12 +7,13 @@ import type { HttpHandler, Peer } from "../env/http.ts";
 import { tryParseJson } from "../lib/json/try_parse.ts";
 import type { AppFiles } from "./app_files.ts";
 import type { CookieKeyOptions } from "./encrypted_cookie.ts";
-import { callbackPath, type Issuer, OidcSignIn } from "./oidc_sign_in.ts";
+import type { Issuer, OidcSignIn } from "./oidc_sign_in.ts";
 import { pageHeaders, renderPage } from "./page.ts";
 import {
   isConsolePath,
   isSameOrigin,
   messageResponse,
+  oidcCallbackPath,
   pathOf,
   sessionKeyOfRequest,
   sessionKeyOfWebSocket,
@@ -77,15 +78,13 @@ class ConsoleRoutes {
   readonly #cookie: SessionCookie;
   readonly #codes: SignInCodes;
   readonly #files: ServedFiles;
-  readonly #oidc: OidcSignIn | undefined;
+  #oidc: Promise<OidcSignIn> | undefined;
 
   constructor(options: ConsoleOptions, cookie: SessionCookie, codes: SignInCodes) {
     this.#options = options;
     this.#cookie = cookie;
     this.#codes = codes;
     this.#files = new ServedFiles(options.loadAppFiles);
-    const { issuer } = options;
-    this.#oidc = issuer && new OidcSignIn({ ...options, issuer, session: cookie });
   }
 
   async serve(request: Request, path: string, _peer: Peer): Promise<Response> {
@@ -99,9 +98,9 @@ class ConsoleRoutes {
       case "POST /console/session":
         return this.#signIn(request);
       case "GET /console/oidc":
-        return this.#oidc?.begin(request) ?? notFound(path);
-      case `GET ${callbackPath}`:
-        return this.#oidc?.finish(request) ?? notFound(path);
+        return (await this.#loadOidc())?.begin(request) ?? notFound(path);
+      case `GET ${oidcCallbackPath}`:
+        return (await this.#loadOidc())?.finish(request) ?? notFound(path);
       case "DELETE /console/session":
         return messageResponse(200, "Signed out.", { "set-cookie": this.#cookie.deletionHeader });
       default:
@@ -109,6 +108,16 @@ class ConsoleRoutes {
           ? this.#file(path, request.headers)
           : notFound(path);
     }
+  }
+
+  /** Loads the OpenID Connect library on first use. Returns undefined if no issuer is configured. */
+  #loadOidc(): Promise<OidcSignIn> | undefined {
+    const { issuer } = this.#options;
+    if (issuer !== undefined)
+      this.#oidc ??= import("./oidc_sign_in.ts").then(
+        ({ OidcSignIn }) => new OidcSignIn({ ...this.#options, issuer, session: this.#cookie }),
+      );
+    return this.#oidc;
   }
 
   async #page(request: Request): Promise<Response> {

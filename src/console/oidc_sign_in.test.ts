@@ -7,7 +7,10 @@ import { OidcSignIn } from "./oidc_sign_in.ts";
 import { createSessionCookie } from "./session_cookie.ts";
 
 const issuerUrl = "https://id.example.com";
-const idTokenWith = (claims: object) => `head.${Buffer.from(JSON.stringify(claims)).toString("base64url")}.signature`;
+const standardClaims = { iss: issuerUrl, aud: "wherry", sub: "1", iat: 1, exp: 2 ** 32 };
+const encodePart = (part: object) => Buffer.from(JSON.stringify(part)).toString("base64url");
+const idTokenWith = (claims: object) =>
+  `${encodePart({ alg: "RS256" })}.${encodePart({ ...standardClaims, ...claims })}.signature`;
 const cookiesOf = (response: Response) =>
   response.headers
     .getSetCookie()
@@ -52,7 +55,11 @@ function setUp(discovery: object = {}, client?: { readonly secret: string; reado
           if (client !== undefined && sentAuth !== client.requiredAuth)
             return Response.json({ error: "invalid_client", request: [header, init?.body] }, { status: 401 });
           if (issuer.claims === undefined) return Response.json({ error: "invalid_grant" }, { status: 400 });
-          return Response.json({ id_token: idTokenWith({ nonce, ...issuer.claims }) });
+          return Response.json({
+            access_token: "a",
+            token_type: "Bearer",
+            id_token: idTokenWith({ nonce, ...issuer.claims }),
+          });
         },
       },
     },
@@ -112,6 +119,7 @@ test("rejects an expired callback or a callback for another browser's sign-in", 
 test.each([
   ["unknown", { nonce: "of another sign-in" }],
   ["unknown", { sub: "stranger" }],
+  ["unknown", { aud: "shop" }],
   ["long", { groups: "g".repeat(3000) }],
   ["refused", undefined],
 ])("an unusable token fails the sign-in with the reason %s", async (reason, claims) => {
@@ -132,6 +140,13 @@ test.each([{ issuer: "https://other.example.com" }, { authorization_endpoint: "h
     expect(issuer.warnings.length).toBe(1);
   },
 );
+
+test("a code that another issuer has sent is not redeemed", async () => {
+  const { begin, issuer } = setUp();
+  const { query, finish } = await begin();
+  const response = await finish(`code=c&state=${query.get("state")}&iss=https://other.example.com`);
+  expect([response.headers.get("location"), issuer.tokenRequests]).toEqual(["/console/#failed=refused", []]);
+});
 
 const bothMethods = ["client_secret_post", "client_secret_basic"];
 

@@ -3,24 +3,21 @@
  * or a confidential client. The server redeems the code, so JavaScript in the browser never sees a token or the client
  * secret.
  */
-import { createHash } from "node:crypto";
+import * as oauth from "oauth4webapi";
 import { z } from "zod";
-import type { ClientInit, HttpClient } from "../env/http.ts";
 import { describeError, type Log } from "../env/log.ts";
+import { discover, fetchFromIssuer, type IssuerConnection } from "../protocols/oidc/issuer.ts";
 import { clientCredentials, withoutSecret } from "./client_credentials.ts";
 import { type CookieKeyOptions, EncryptedCookie } from "./encrypted_cookie.ts";
+import { oidcCallbackPath } from "./requests.ts";
 import { fitsCookieSizeLimit, type SessionCookie } from "./session_cookie.ts";
 
-export interface Issuer {
-  readonly issuerUrl: string;
+export interface Issuer extends IssuerConnection {
   readonly clientId: string;
   /** Absent for a public client. */
   readonly clientSecret?: string | undefined;
   readonly usernameClaim: string;
   readonly groupsClaim?: string | undefined;
-  /** The issuer's CA certificate in PEM format (default: the system CAs). */
-  readonly caPem?: string | undefined;
-  readonly httpClient: HttpClient;
   readonly log: Log;
 }
 
@@ -37,30 +34,23 @@ export interface OidcOptions extends CookieKeyOptions {
  * - "denied": the issuer returned no authorization code.
  * - "client": the console could not authenticate to the issuer.
  * - "refused": the token request failed for another reason.
- * - "unknown": the ID token has the wrong nonce, or the cluster rejects it.
+ * - "unknown": the ID token is invalid, such as by its nonce, or the cluster rejects it.
  * - "long": the ID token is too long for a cookie.
  */
 export type OidcFailure = "unreachable" | "stale" | "denied" | "client" | "refused" | "unknown" | "long";
 
-export const callbackPath = "/console/oidc/callback";
-
 const httpsUrl = z.url({ protocol: /^https$/ });
+/** The fields of the discovery document that the console needs, with their defaults. */
 const Discovery = z.object({
-  issuer: z.string(),
   authorization_endpoint: httpsUrl,
   token_endpoint: httpsUrl,
   scopes_supported: z.array(z.string()).default([]),
   token_endpoint_auth_methods_supported: z.array(z.string()).default(["client_secret_basic"]),
 });
-const Tokens = z.object({ id_token: z.string() });
-const Claims = z.object({ nonce: z.string() });
+type Discovery = oauth.AuthorizationServer & z.infer<typeof Discovery>;
 const SignInAttempt = z.object({ state: z.string(), nonce: z.string(), verifier: z.string(), redirectUri: z.string() });
+type SignInAttempt = z.infer<typeof SignInAttempt>;
 
-/**
- * The limits for requests to the issuer. The timeout is short, because a browser is waiting. `attempts` does not apply
- * to the POST that redeems a code, which is never retried.
- */
-const limits = { totalMs: 10_000, attempts: 2, maxBytes: 1 << 20 };
 /**
  * How long the discovery document is cached, so that unauthenticated clients cannot cause a flood of requests to the
  * issuer.
@@ -69,8 +59,8 @@ const discoveryCacheMs = 10_000;
 
 export class OidcSignIn {
   readonly #options: OidcOptions;
-  readonly #attemptCookie: EncryptedCookie<z.infer<typeof SignInAttempt>>;
-  #discovery: { readonly atMs: number; readonly document: Promise<z.infer<typeof Discovery> | undefined> } | undefined;
+  readonly #attemptCookie: EncryptedCookie<SignInAttempt>;
+  #discovery: { readonly atMs: number; readonly document: Promise<Discovery | undefined> } | undefined;
 
   constructor(options: OidcOptions) {
     this.#options = options;
@@ -85,7 +75,7 @@ export class OidcSignIn {
     const discovery = await this.#discover();
     if (discovery === undefined) return failureRedirect("unreachable");
     const randomValue = () => Buffer.from(random.bytes(32)).toString("base64url");
-    const redirectUri = `https://${request.headers.get("host") ?? new URL(request.url).host}${callbackPath}`;
+    const redirectUri = `https://${request.headers.get("host") ?? new URL(request.url).host}${oidcCallbackPath}`;
     const attempt = { state: randomValue(), nonce: randomValue(), verifier: randomValue(), redirectUri };
     const url = new URL(discovery.authorization_endpoint);
     const query = {
@@ -95,7 +85,7 @@ export class OidcSignIn {
       scope: scopesOf(issuer, discovery.scopes_supported).join(" "),
       state: attempt.state,
       nonce: attempt.nonce,
-      code_challenge: createHash("sha256").update(attempt.verifier).digest("base64url"),
+      code_challenge: await oauth.calculatePKCECodeChallenge(attempt.verifier),
       code_challenge_method: "S256",
     };
     for (const [name, value] of Object.entries(query)) url.searchParams.set(name, value);
@@ -109,20 +99,16 @@ export class OidcSignIn {
     const attempt = this.#attemptCookie.read(request);
     if (attempt === undefined || query.get("state") !== attempt.state) return failureRedirect("stale");
     const { deletionHeader } = this.#attemptCookie;
-    const code = query.get("code");
-    if (code === null) return failureRedirect("denied", deletionHeader);
+    if (!query.has("code")) return failureRedirect("denied", deletionHeader);
     const discovery = await this.#discover();
     if (discovery === undefined) return failureRedirect("unreachable", deletionHeader);
-    const tokensOrFailure = await this.#redeem(discovery, {
-      grant_type: "authorization_code",
-      code,
-      redirect_uri: attempt.redirectUri,
-      code_verifier: attempt.verifier,
+    const result = await this.#redeem(discovery, query, attempt).catch((error: unknown) => {
+      this.#warn(error);
+      return "refused" as const;
     });
-    if (typeof tokensOrFailure === "string") return failureRedirect(tokensOrFailure, deletionHeader);
-    const token = tokensOrFailure.id_token;
-    if (nonceOf(token) !== attempt.nonce || !(await isValidToken(token)))
-      return failureRedirect("unknown", deletionHeader);
+    if (typeof result === "string") return failureRedirect(result, deletionHeader);
+    const { id_token: token = "" } = result;
+    if (!(await isValidToken(token))) return failureRedirect("unknown", deletionHeader);
     const { cookie, key } = session.create(token);
     return fitsCookieSizeLimit(cookie)
       ? redirectTo(`/console/#key=${key}`, cookie, deletionHeader)
@@ -134,69 +120,61 @@ export class OidcSignIn {
    * list several methods but accept only the one that this client is registered with. Retrying is safe, because a
    * request that fails client authentication does not use up the code.
    */
-  async #redeem(discovery: z.infer<typeof Discovery>, grant: Readonly<Record<string, string>>) {
+  async #redeem(server: Discovery, query: URLSearchParams, { state, nonce, verifier, redirectUri }: SignInAttempt) {
     const { issuer } = this.#options;
-    const methods = discovery.token_endpoint_auth_methods_supported;
+    const client = { client_id: issuer.clientId };
+    const callback = oauth.validateAuthResponse(server, client, query, state);
+    const methods = server.token_endpoint_auth_methods_supported;
     const candidates = clientCredentials(issuer, methods);
     if (candidates.length === 0)
-      issuer.log.warn("the OIDC issuer supports neither client_secret_basic nor client_secret_post", {
-        methods: methods.join(", "),
-      });
-    for (const { headers, fields } of candidates) {
-      const tokensOrFailure = await this.#request(discovery.token_endpoint, Tokens, {
-        method: "POST",
-        headers: { "content-type": "application/x-www-form-urlencoded", ...headers },
-        body: new URLSearchParams({ ...grant, ...fields }).toString(),
-        // Do not follow redirects, which would send the client secret to another URL.
-        ...(issuer.clientSecret === undefined ? {} : { redirect: "manual" }),
-      });
-      if (tokensOrFailure !== "client") return tokensOrFailure;
+      this.#warn(`the issuer supports neither client_secret_basic nor client_secret_post: ${methods.join(", ")}`);
+    // With a client secret, do not follow redirects, which would send it to another URL.
+    const redirects = issuer.clientSecret === undefined ? {} : { redirect: "manual" as const };
+    for (const auth of candidates) {
+      const response = await oauth.authorizationCodeGrantRequest(
+        server,
+        client,
+        auth,
+        callback,
+        redirectUri,
+        verifier,
+        {
+          [oauth.customFetch]: (url, { method, headers, body }) =>
+            fetchFromIssuer(issuer, url, { method, headers, body: body.toString(), ...redirects }),
+        },
+      );
+      if (response.ok)
+        return oauth
+          .processAuthorizationCodeResponse(server, client, response, { expectedNonce: nonce })
+          .catch((error: unknown) => {
+            this.#warn(error);
+            return "unknown" as const;
+          });
+      const text = await response.text();
+      this.#warn(`HTTP status ${response.status}: ${text}`);
+      if (response.status !== 401 && !/"(invalid|unauthorized)_client"/.test(text)) return "refused";
     }
     return "client";
   }
 
-  async #discover(): Promise<z.infer<typeof Discovery> | undefined> {
+  #discover(): Promise<Discovery | undefined> {
     const { clock, issuer } = this.#options;
     const atMs = clock.monotonicMs();
     if (this.#discovery === undefined || atMs - this.#discovery.atMs > discoveryCacheMs) {
-      const MatchingDiscovery = Discovery.refine(
-        (document) => document.issuer === issuer.issuerUrl,
-        "the discovery document's issuer does not match --oidc-issuer-url",
-      );
-      const url = `${issuer.issuerUrl.replace(/\/$/, "")}/.well-known/openid-configuration`;
-      this.#discovery = {
-        atMs,
-        document: this.#request(url, MatchingDiscovery).then((found) =>
-          typeof found === "string" ? undefined : found,
-        ),
-      };
+      const document = discover(issuer).then((server) => ({ ...server, ...Discovery.parse(server) }));
+      this.#discovery = { atMs, document: document.catch((error: unknown) => void this.#warn(error)) };
     }
     return this.#discovery.document;
   }
 
-  /**
-   * Sends a request to the issuer and parses the response. On failure, logs the cause and returns "client" if the
-   * issuer rejected the client credentials, or "refused" for any other error.
-   */
-  async #request<T extends object>(
-    url: string,
-    schema: z.ZodType<T>,
-    init: ClientInit = {},
-  ): Promise<T | "client" | "refused"> {
+  #warn(error: unknown): void {
     const { issuer } = this.#options;
-    const { httpClient, caPem, log } = issuer;
-    let isClientRejected = false;
-    try {
-      const tls = caPem === undefined ? {} : { caPem };
-      const response = await httpClient.fetch(url, { ...init, tls, isExternal: true, limits });
-      const text = await response.text();
-      if (response.ok) return schema.parse(JSON.parse(text));
-      isClientRejected = response.status === 401 || /"(invalid|unauthorized)_client"/.test(text);
-      throw new Error(`HTTP status ${response.status}: ${withoutSecret(text, issuer).slice(0, 300)}`);
-    } catch (error) {
-      log.warn("console sign-in through the OIDC issuer failed", { url, error: describeError(error) });
-      return isClientRejected ? "client" : "refused";
-    }
+    // The cause of oauth4webapi's errors is not an error, but the issuer's response.
+    const text = error instanceof oauth.OperationProcessingError ? error.message : describeError(error);
+    issuer.log.warn("console sign-in through the OIDC issuer failed", {
+      issuer: issuer.issuerUrl,
+      error: withoutSecret(text, issuer).slice(0, 300),
+    });
   }
 }
 
@@ -208,14 +186,6 @@ function scopesOf({ usernameClaim, groupsClaim }: Issuer, supported: readonly st
   const nameScopes = usernameClaim === "sub" ? [] : [usernameClaim === "email" ? "email" : "profile"];
   const groupScopes = groupsClaim === undefined ? [] : [groupsClaim, "groups"].filter((one) => supported.includes(one));
   return [...new Set(["openid", ...nameScopes, ...groupScopes])];
-}
-
-function nonceOf(token: string): string | undefined {
-  try {
-    return Claims.parse(JSON.parse(Buffer.from(token.split(".")[1] ?? "", "base64url").toString())).nonce;
-  } catch {
-    return undefined;
-  }
 }
 
 const failureRedirect = (reason: OidcFailure, ...cookies: readonly string[]) =>

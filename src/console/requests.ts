@@ -34,6 +34,8 @@ export function pathOf(url: string): string {
   return start === -1 ? "/" : url.slice(start, end === -1 ? undefined : end);
 }
 
+export const oidcCallbackPath = "/console/oidc/callback";
+
 export const isConsolePath = (path: string): boolean => path === "/console" || path.startsWith("/console/");
 
 /**

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { createHmac, createPublicKey, generateKeyPairSync, sign } from "node:crypto";
+import { createHmac, generateKeyPairSync } from "node:crypto";
 import fc from "fast-check";
 import { audiencesOf, isSignedBy, parseJwt, signJwt, validityPeriodError } from "./jwt.ts";
 
@@ -32,14 +32,6 @@ test("the token's alg header cannot weaken verification", () => {
     const unknownAlgJwt = parseJwt(`${encodePart({ alg })}.${body}.AA`);
     expect(unknownAlgJwt && isSignedBy(unknownAlgJwt, publicKey)).toBeFalse();
   }
-});
-
-test("RS256, which most issuers use, is accepted", () => {
-  const signingInput = `${encodePart({ alg: "RS256" })}.${encodePart({ sub: "ann" })}`;
-  const jwt = parseJwt(
-    `${signingInput}.${sign("sha256", Buffer.from(signingInput), rsa.privateKey).toString("base64url")}`,
-  );
-  expect(jwt && isSignedBy(jwt, createPublicKey(rsa.privateKey))).toBeTrue();
 });
 
 test("exp and nbf are checked with a leeway", () => {

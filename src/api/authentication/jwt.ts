@@ -1,10 +1,13 @@
-/** Signed JSON Web Tokens (RFC 7515, 7518, 7519). Encrypted tokens are not supported. */
-import { constants, type KeyObject, sign, verify } from "node:crypto";
+/**
+ * The JSON Web Tokens that the cluster itself issues (RFC 7519), which are always signed with ES256. Other issuers'
+ * tokens are verified by jose; docs/ARCHITECTURE.md says why these are not.
+ */
+import { type KeyObject, sign, verify } from "node:crypto";
 import { isRecord } from "../../lib/record.ts";
 import type { Fields } from "../registry/object.ts";
 
 /** The maximum token length, well above that of any legitimate token. Longer input is rejected without parsing. */
-const maxTokenLength = 16 * 1024;
+export const maxTokenLength = 16 * 1024;
 
 export interface Jwt {
   readonly header: Readonly<Fields>;
@@ -13,30 +16,6 @@ export interface Jwt {
   readonly signingInput: string;
   readonly signature: Uint8Array;
 }
-
-/**
- * A JWT signature algorithm. It specifies the required key type, so that a token's `alg` header cannot select a weaker
- * verification.
- */
-interface Algorithm {
-  readonly hash: string;
-  readonly keyType: "rsa" | "ec";
-  /** The elliptic curve's name in node:crypto. */
-  readonly curve?: string;
-  readonly padding?: number;
-}
-const { RSA_PKCS1_PSS_PADDING: pss } = constants;
-const algorithms: Readonly<Record<string, Algorithm>> = {
-  RS256: { hash: "sha256", keyType: "rsa" },
-  RS384: { hash: "sha384", keyType: "rsa" },
-  RS512: { hash: "sha512", keyType: "rsa" },
-  PS256: { hash: "sha256", keyType: "rsa", padding: pss },
-  PS384: { hash: "sha384", keyType: "rsa", padding: pss },
-  PS512: { hash: "sha512", keyType: "rsa", padding: pss },
-  ES256: { hash: "sha256", keyType: "ec", curve: "prime256v1" },
-  ES384: { hash: "sha384", keyType: "ec", curve: "secp384r1" },
-  ES512: { hash: "sha512", keyType: "ec", curve: "secp521r1" },
-};
 
 const base64url = { alphabet: "base64url", omitPadding: true } as const;
 const encoder = new TextEncoder();
@@ -64,19 +43,11 @@ export function parseJwt(token: string): Jwt | undefined {
   }
 }
 
+/** `key` must be a P-256 key. The token's `alg` header never selects the algorithm. */
 export function isSignedBy({ header, signingInput, signature }: Jwt, key: KeyObject): boolean {
-  const name = typeof header.alg === "string" && Object.hasOwn(algorithms, header.alg) ? header.alg : "";
-  const algorithm = algorithms[name];
-  if (algorithm === undefined || key.asymmetricKeyType !== algorithm.keyType) return false;
-  if (algorithm.curve !== undefined && key.asymmetricKeyDetails?.namedCurve !== algorithm.curve) return false;
-  const { padding } = algorithm;
+  if (header.alg !== "ES256") return false;
   try {
-    return verify(
-      algorithm.hash,
-      encoder.encode(signingInput),
-      { key, dsaEncoding: "ieee-p1363", ...(padding === undefined ? {} : { padding }) },
-      signature,
-    );
+    return verify("sha256", encoder.encode(signingInput), { key, dsaEncoding: "ieee-p1363" }, signature);
   } catch {
     return false;
   }

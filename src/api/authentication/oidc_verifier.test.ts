@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { generateKeyPairSync, sign } from "node:crypto";
+import { createHmac, generateKeyPairSync, sign } from "node:crypto";
 import type { Clock } from "../../env/clock.ts";
 import { ManualClock, silentLog } from "../registry/cluster.test_support.ts";
 import { type OidcSettings, OidcVerifier } from "./oidc_verifier.ts";
@@ -33,7 +33,7 @@ function createVerifier(changes: Partial<OidcSettings> = {}) {
   const verifier = new OidcVerifier({ settings, httpClient, clock, log: silentLog });
   const identityOf = async (claims: object, ...rest: [string?, typeof rsa.privateKey?]) =>
     (await verifier.verify(idToken(claims, ...rest)))?.identity;
-  return { fetchedUrls, identityOf, verifier };
+  return { documents, fetchedUrls, identityOf, verifier };
 }
 
 test("the username is prefixed with the issuer, and the issuer's keys are fetched once", async () => {
@@ -71,6 +71,24 @@ test("rejects a token with an invalid audience, issuer, signature or expiry", as
   clock.advance(11_000);
   await identityOf({}, "made-up").catch(() => undefined);
   expect(fetchedUrls).toHaveLength(fetchCountBefore + 2);
+});
+
+test("a token cannot choose an algorithm without a signature, or use the public key as an HMAC secret", async () => {
+  const { verifier } = createVerifier();
+  const secret = rsa.publicKey.export({ type: "spki", format: "pem" });
+  for (const alg of ["none", "HS256", "ES256", "__proto__"]) {
+    const input = `${encodePart({ alg, kid: "k1" })}.${idToken({}).split(".")[1]}`;
+    const token = `${input}.${createHmac("sha256", secret).update(input).digest("base64url")}`;
+    await expect(verifier.verify(token)).rejects.toThrow("signature");
+  }
+});
+
+test("cached keys stay valid while the issuer is down", async () => {
+  const { identityOf, documents, fetchedUrls } = createVerifier();
+  await identityOf({});
+  delete documents[`${issuerUrl}/keys`];
+  clock.advance(2 * 3_600_000);
+  expect([(await identityOf({}))?.name, fetchedUrls.length]).toEqual([`${issuerUrl}#42`, 4]);
 });
 
 test("concurrent verifications share a single fetch of the issuer's keys", async () => {

@@ -1,10 +1,11 @@
-import { createPublicKey, type KeyObject } from "node:crypto";
+import { createLocalJWKSet, decodeJwt, errors, type JWTPayload, type JWTVerifyGetKey, jwtVerify } from "jose";
 import { z } from "zod";
 import type { Clock } from "../../env/clock.ts";
 import type { HttpClient } from "../../env/http.ts";
 import { describeError, type Log } from "../../env/log.ts";
+import { discover, fetchFromIssuer } from "../../protocols/oidc/issuer.ts";
 import { InvalidToken, type TokenVerifier, type VerifiedToken } from "./bearer_tokens.ts";
-import { audiencesOf, isSignedBy, type Jwt, parseJwt, validityPeriodError } from "./jwt.ts";
+import { maxTokenLength } from "./jwt.ts";
 
 /** The equivalents of kube-apiserver's --oidc-* flags. */
 export interface OidcSettings {
@@ -30,13 +31,10 @@ export interface OidcOptions {
   readonly log: Log;
 }
 
-const DiscoveryDocument = z.object({ issuer: z.string(), jwks_uri: z.url({ protocol: /^https$/ }) });
+const DiscoveryDocument = z.object({ jwks_uri: z.url({ protocol: /^https$/ }) });
 const Jwks = z.object({ keys: z.array(z.record(z.string(), z.unknown())).max(100) });
-const leewayMs = 10_000;
-/**
- * Limits for HTTP requests to the issuer. The timeout is short, because an API request may be waiting for the result.
- */
-const limits = { totalMs: 10_000, attempts: 2, maxBytes: 1 << 20 };
+const algorithms = ["RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384", "ES512"];
+const leewaySeconds = 10;
 /** The minimum interval between fetches, so that tokens with unknown key IDs cannot flood the issuer. */
 const minFetchIntervalMs = 10_000;
 const keysTtlMs = 3_600_000;
@@ -44,7 +42,7 @@ const keysTtlMs = 3_600_000;
 /** Verifies the ID tokens of an OpenID Connect issuer (OpenID Connect Core 1.0, section 2). */
 export class OidcVerifier implements TokenVerifier {
   readonly #options: OidcOptions;
-  #keys: ReadonlyMap<string, KeyObject> = new Map();
+  #keys = createLocalJWKSet({ keys: [] });
   #keysFetchedAtMs = Number.NEGATIVE_INFINITY;
   #pendingKeyFetch: Promise<void> | undefined;
 
@@ -54,21 +52,21 @@ export class OidcVerifier implements TokenVerifier {
 
   async verify(token: string): Promise<VerifiedToken | undefined> {
     const { settings, clock } = this.#options;
-    const jwt = parseJwt(token);
-    if (jwt?.claims.iss !== settings.issuerUrl) return undefined;
-    if (!audiencesOf(jwt).includes(settings.clientId))
-      throw new InvalidToken(`oidc: expected audience ${JSON.stringify(settings.clientId)}`);
-    const problem =
-      jwt.claims.exp === undefined
-        ? "token has no expiry (exp claim)"
-        : validityPeriodError(jwt, clock.now(), leewayMs);
-    if (problem !== undefined) throw new InvalidToken(`oidc: ${problem}`);
-    const key = await this.#keyOf(jwt);
-    if (key === undefined || !isSignedBy(jwt, key)) throw new InvalidToken("oidc: failed to verify id token signature");
-    return { identity: { name: this.#usernameOf(jwt), groups: this.#groupsOf(jwt) } };
+    if (claimedIssuer(token) !== settings.issuerUrl) return undefined;
+    const { payload: claims } = await jwtVerify(token, this.#findKey, {
+      algorithms,
+      issuer: settings.issuerUrl,
+      audience: settings.clientId,
+      requiredClaims: ["exp"],
+      currentDate: new Date(clock.now()),
+      clockTolerance: leewaySeconds,
+    }).catch((error: unknown) => {
+      throw new InvalidToken(`oidc: ${describeRefusal(error, settings)}`);
+    });
+    return { identity: { name: this.#usernameOf(claims), groups: this.#groupsOf(claims) } };
   }
 
-  #usernameOf({ claims }: Jwt): string {
+  #usernameOf(claims: JWTPayload): string {
     const { usernameClaim: claim, usernamePrefix, issuerUrl } = this.#options.settings;
     const name = Object.hasOwn(claims, claim) ? claims[claim] : undefined;
     if (typeof name !== "string" || name === "") throw new InvalidToken(`oidc: the token has no claim "${claim}"`);
@@ -84,7 +82,7 @@ export class OidcVerifier implements TokenVerifier {
    * Returns the user's groups from the groups claim, which can be a string or a list of strings. Groups that start with
    * "system:" are reserved and are dropped.
    */
-  #groupsOf({ claims }: Jwt): string[] {
+  #groupsOf(claims: JWTPayload): string[] {
     const { groupsClaim: claim, groupsPrefix } = this.#options.settings;
     const claimValue = claim !== undefined && Object.hasOwn(claims, claim) ? claims[claim] : [];
     const list: readonly unknown[] = Array.isArray(claimValue) ? claimValue : [claimValue];
@@ -94,42 +92,37 @@ export class OidcVerifier implements TokenVerifier {
       .filter((group) => !group.startsWith("system:"));
   }
 
-  async #keyOf({ header }: Jwt): Promise<KeyObject | undefined> {
-    const findCachedKey = () => {
-      const { kid } = header;
-      if (typeof kid === "string") return this.#keys.get(kid);
-      // A token may omit the key ID if the issuer has only one key.
-      return this.#keys.size === 1 ? [...this.#keys.values()][0] : undefined;
-    };
+  /** Unlike jose's remote key set, this keeps using the cached keys while the issuer is down. */
+  readonly #findKey: JWTVerifyGetKey = async (header) => {
     const ageMs = () => this.#options.clock.monotonicMs() - this.#keysFetchedAtMs;
-    if (
-      ageMs() > keysTtlMs ||
-      (findCachedKey() === undefined && (ageMs() > minFetchIntervalMs || this.#pendingKeyFetch !== undefined))
-    ) {
-      this.#pendingKeyFetch ??= this.#fetchKeys().finally(() => {
-        this.#pendingKeyFetch = undefined;
-      });
-      await this.#pendingKeyFetch;
+    if (ageMs() > keysTtlMs) await this.#refreshKeys();
+    try {
+      return await this.#keys(header);
+    } catch (error) {
+      const mayRefresh = ageMs() > minFetchIntervalMs || this.#pendingKeyFetch !== undefined;
+      if (!(error instanceof errors.JWKSNoMatchingKey && mayRefresh)) throw error;
+      await this.#refreshKeys();
+      return this.#keys(header);
     }
-    return findCachedKey();
+  };
+
+  #refreshKeys(): Promise<void> {
+    this.#pendingKeyFetch ??= this.#fetchKeys().finally(() => {
+      this.#pendingKeyFetch = undefined;
+    });
+    return this.#pendingKeyFetch;
   }
 
   /** Fetches the issuer's signing keys. Never throws: after a failure, the cached keys stay valid. */
   async #fetchKeys(): Promise<void> {
-    const { settings, clock, log } = this.#options;
+    const { settings, httpClient, clock, log } = this.#options;
     this.#keysFetchedAtMs = clock.monotonicMs();
     try {
-      const { issuer, jwks_uri: keysUrl } = DiscoveryDocument.parse(
-        await this.#fetch(`${settings.issuerUrl.replace(/\/$/, "")}/.well-known/openid-configuration`),
-      );
-      if (issuer !== settings.issuerUrl) throw new Error(`the discovery document names a different issuer: ${issuer}`);
-      const { keys } = Jwks.parse(await this.#fetch(keysUrl));
-      this.#keys = new Map(
-        keys.flatMap((key, index) => {
-          const publicKey = importJwk(key);
-          return publicKey ? [[typeof key.kid === "string" ? key.kid : `#${index}`, publicKey] as const] : [];
-        }),
-      );
+      const connection = { ...settings, httpClient };
+      const { jwks_uri: url } = DiscoveryDocument.parse(await discover(connection));
+      const response = await fetchFromIssuer(connection, url);
+      if (!response.ok) throw new Error(`${url} responded with HTTP status ${response.status}`);
+      this.#keys = createLocalJWKSet(Jwks.parse(await response.json()));
     } catch (error) {
       log.warn(
         "cannot fetch the OIDC issuer's signing keys; tokens signed with a key that is not cached are rejected",
@@ -140,22 +133,21 @@ export class OidcVerifier implements TokenVerifier {
       );
     }
   }
-
-  async #fetch(url: string): Promise<unknown> {
-    const { httpClient, settings } = this.#options;
-    const tls = settings.caPem === undefined ? {} : { caPem: settings.caPem };
-    const response = await httpClient.fetch(url, { tls, isExternal: true, limits });
-    if (!response.ok) throw new Error(`${url} responded with HTTP status ${response.status}`);
-    return response.json();
-  }
 }
 
-/** Imports a JWK. Returns undefined if the key is not for signatures or has an unsupported type. */
-function importJwk(key: Readonly<Record<string, unknown>>): KeyObject | undefined {
-  if (key.use !== undefined && key.use !== "sig") return undefined;
+/** Returns the `iss` claim, which is not verified yet. Undefined if the token is not a JWT. */
+function claimedIssuer(token: string): string | undefined {
   try {
-    return createPublicKey({ key, format: "jwk" });
+    return token.length > maxTokenLength ? undefined : decodeJwt(token).iss;
   } catch {
     return undefined;
   }
+}
+
+function describeRefusal(error: unknown, { clientId }: OidcSettings): string {
+  if (error instanceof errors.JWTExpired) return "token has expired";
+  if (!(error instanceof errors.JWTClaimValidationFailed))
+    return `failed to verify id token signature: ${describeError(error)}`;
+  if (error.claim === "aud") return `expected audience ${JSON.stringify(clientId)}`;
+  return error.claim === "exp" ? "token has no expiry (exp claim)" : error.message;
 }

@@ -1,7 +1,7 @@
 /** Configures authentication other than ServiceAccounts: the admin token, the token file and OpenID Connect. */
 import type { AuthenticationOptions } from "../../api/authentication/authentication.ts";
 import { type StaticToken, staticToken, type TokenVerifier } from "../../api/authentication/bearer_tokens.ts";
-import { type OidcSettings, OidcVerifier } from "../../api/authentication/oidc_verifier.ts";
+import type { OidcSettings } from "../../api/authentication/oidc_verifier.ts";
 import { parseTokenFile } from "../../api/authentication/token_file.ts";
 import type { Disk } from "../../env/disk.ts";
 import type { Env } from "../../env/env.ts";
@@ -66,5 +66,7 @@ export async function readOidcClientSecret(
 
 async function oidcVerifiers(oidc: Config["oidc"], { disk, httpClient, clock, log }: Env): Promise<TokenVerifier[]> {
   const settings = await oidcSettings(oidc, disk);
-  return settings ? [new OidcVerifier({ settings, httpClient, clock, log: log.with({ area: "api" }) })] : [];
+  if (settings === undefined) return [];
+  const { OidcVerifier } = await import("../../api/authentication/oidc_verifier.ts");
+  return [new OidcVerifier({ settings, httpClient, clock, log: log.with({ area: "api" }) })];
 }

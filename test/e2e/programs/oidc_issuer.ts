@@ -15,8 +15,9 @@ const { publicKey, privateKey } = generateKeyPairSync("rsa", { modulusLength: 20
 const granted = new Map<string, URLSearchParams>();
 
 function idToken(nonce: string | null): string {
-  const exp = Math.floor(Date.now() / 1000) + 3600;
-  const claims = { iss: issuer, aud: "wherry", sub: "1", email: "ada@example.com", groups: ["staff"], nonce, exp };
+  const iat = Math.floor(Date.now() / 1000);
+  const user = { sub: "1", email: "ada@example.com", groups: ["staff"] };
+  const claims = { iss: issuer, aud: "wherry", ...user, nonce, iat, exp: iat + 3600 };
   const signed = [{ alg: "RS256", kid: "one" }, claims]
     .map((part) => Buffer.from(JSON.stringify(part)).toString("base64url"))
     .join(".");
@@ -47,7 +48,7 @@ function redeem(form: URLSearchParams): Response {
     form.get("client_id") === "wherry" &&
     form.get("grant_type") === "authorization_code";
   return isValid
-    ? Response.json({ id_token: idToken(authorization.get("nonce")) })
+    ? Response.json({ access_token: "unused", token_type: "Bearer", id_token: idToken(authorization.get("nonce")) })
     : Response.json({ error: "invalid_grant" }, { status: 400 });
 }
 
