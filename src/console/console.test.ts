@@ -1,13 +1,12 @@
 import { expect, test } from "bun:test";
 import { gunzipSync } from "node:zlib";
-import { VirtualClock } from "../sim/clock.ts";
-import { SeededRandom } from "../sim/random.ts";
+import { clusterOptions } from "./console.test_support.ts";
 import { withConsole } from "./console.ts";
 
 const host = "192.0.2.11:6443";
 
 function createServer(caKeyPem = "key") {
-  const clock = new VirtualClock();
+  const options = clusterOptions(caKeyPem);
   const authorizations: (string | null)[] = [];
   const receivedHeaders: Headers[] = [];
   const record = (request: Request) => {
@@ -20,9 +19,7 @@ function createServer(caKeyPem = "key") {
     loadAppFiles: async () => ({ "app.js": "script", "app.css": "style", "part-1.js": "part" }),
     address: host,
     isValidToken: async (token) => token.startsWith("good"),
-    caKeyPem,
-    clock,
-    random: new SeededRandom(1),
+    ...options,
   });
   const request = (method: string, path: string, headers: Record<string, string> = {}, body?: unknown) =>
     new Request(`https://${host}${path}`, {
@@ -32,7 +29,7 @@ function createServer(caKeyPem = "key") {
     });
   const peer = { address: "192.0.2.1" };
   return {
-    clock,
+    clock: options.clock,
     authorizations,
     receivedHeaders,
     send: (...args: Parameters<typeof request>) => handler.fetch(request(...args), peer),

@@ -2,19 +2,23 @@
  * Wraps the API handler to also serve the web console's page and sign-in routes. DESIGN.md lists the security
  * guarantees.
  */
-import { z } from "zod";
+import { sessionLifetimeMs } from "../cluster/access/accounts.ts";
+import { AttemptLimiter } from "../cluster/access/attempts.ts";
 import type { HttpHandler, Peer } from "../env/http.ts";
-import { tryParseJson } from "../lib/json/try_parse.ts";
+import { StatusError } from "../kinds/meta/status_error.ts";
+import { AccountRoutes } from "./account_routes.ts";
 import type { AppFiles } from "./app_files.ts";
-import type { CookieKeyOptions } from "./encrypted_cookie.ts";
 import type { Issuer, OidcSignIn } from "./oidc_sign_in.ts";
 import { pageHeaders, renderPage } from "./page.ts";
+import type { PasskeysOptions } from "./passkeys.ts";
 import {
   isConsolePath,
-  isSameOrigin,
+  jsonResponse,
   messageResponse,
   oidcCallbackPath,
   pathOf,
+  readJson,
+  requireSameOrigin,
   sessionKeyOfRequest,
   sessionKeyOfWebSocket,
   stripSessionCredentials,
@@ -22,8 +26,9 @@ import {
 import { ServedFiles, textResponse } from "./served_files.ts";
 import { createSessionCookie, fitsCookieSizeLimit, type SessionCookie } from "./session_cookie.ts";
 import { SignInCodes } from "./sign_in_codes.ts";
+import { InvitationRequest, SignInRequest } from "./sign_in_request.ts";
 
-export interface ConsoleOptions extends CookieKeyOptions {
+export interface ConsoleOptions extends PasskeysOptions {
   readonly api: HttpHandler;
   /** Returns whether the API server accepts the token. */
   readonly isValidToken: (token: string) => Promise<boolean>;
@@ -36,15 +41,6 @@ export interface ConsoleOptions extends CookieKeyOptions {
   /** Loads the console's static files. Throws if they cannot be bundled. */
   readonly loadAppFiles: () => Promise<AppFiles>;
 }
-
-const maxBodyLength = 64 * 1024;
-
-const SignInRequest = z.union([
-  // `page` is a random ID that the browser generates on each page load. A code normally works only once, but a request
-  // with the same `page` may use it again, so that the browser can retry.
-  z.object({ code: z.string(), page: z.string().optional() }),
-  z.object({ token: z.string().trim().min(1) }),
-]);
 
 export function withConsole(options: ConsoleOptions): HttpHandler {
   const { api } = options;
@@ -62,7 +58,7 @@ export function withConsole(options: ConsoleOptions): HttpHandler {
   return {
     fetch(request, peer) {
       const path = pathOf(request.url);
-      if (isConsolePath(path)) return routes.serve(request, path, peer);
+      if (isConsolePath(path)) return routes.serve(request, path, peer).catch(errorResponse);
       if (request.headers.has("cookie")) applySession(request, sessionKeyOfRequest(request));
       return api.fetch(request, peer);
     },
@@ -78,6 +74,8 @@ class ConsoleRoutes {
   readonly #cookie: SessionCookie;
   readonly #codes: SignInCodes;
   readonly #files: ServedFiles;
+  readonly #accounts: AccountRoutes;
+  readonly #attempts: AttemptLimiter;
   #oidc: Promise<OidcSignIn> | undefined;
 
   constructor(options: ConsoleOptions, cookie: SessionCookie, codes: SignInCodes) {
@@ -85,9 +83,11 @@ class ConsoleRoutes {
     this.#cookie = cookie;
     this.#codes = codes;
     this.#files = new ServedFiles(options.loadAppFiles);
+    this.#accounts = new AccountRoutes(options, cookie);
+    this.#attempts = new AttemptLimiter(options.clock);
   }
 
-  async serve(request: Request, path: string, _peer: Peer): Promise<Response> {
+  async serve(request: Request, path: string, peer: Peer): Promise<Response> {
     switch (`${request.method} ${path}`) {
       case "GET /console":
         return new Response(null, { status: 308, headers: { location: "/console/" } });
@@ -96,12 +96,36 @@ class ConsoleRoutes {
       case "POST /console/code":
         return this.#createCode(request);
       case "POST /console/session":
-        return this.#signIn(request);
+        return this.#signIn(request, peer);
+      case "POST /console/invitation": {
+        requireSameOrigin(request);
+        const { invitation, page } = await readJson(request, InvitationRequest, "This requires an invitation's code.");
+        return this.#attempts.run(peer, () => this.#accounts.describeInvitation(invitation, page));
+      }
+      case "POST /console/challenge":
+        requireSameOrigin(request);
+        return (await this.#accounts.passkeys()).beginSignIn(request);
+      case "POST /console/passkeys/challenge": {
+        requireSameOrigin(request);
+        const person = await this.#accounts.personOf(request);
+        return (await this.#accounts.passkeys()).beginRegistration(request, person);
+      }
+      case "POST /console/passkeys": {
+        requireSameOrigin(request);
+        const person = await this.#accounts.personOf(request);
+        return this.#attempts.run(peer, async () => (await this.#accounts.passkeys()).register(request, person));
+      }
+      case "GET /console/passkeys":
+        return this.#accounts.listPasskeys(request);
+      case "DELETE /console/passkeys":
+        requireSameOrigin(request);
+        return this.#accounts.removePasskey(request);
       case "GET /console/oidc":
         return (await this.#loadOidc())?.begin(request) ?? notFound(path);
       case `GET ${oidcCallbackPath}`:
         return (await this.#loadOidc())?.finish(request) ?? notFound(path);
       case "DELETE /console/session":
+        await this.#accounts.endSession(request);
         return messageResponse(200, "Signed out.", { "set-cookie": this.#cookie.deletionHeader });
       default:
         return request.method === "GET" && /\.(js|css)$/.test(path)
@@ -149,7 +173,7 @@ class ConsoleRoutes {
     if (token === undefined)
       return messageResponse(
         400,
-        "The console needs a token, and this kubeconfig has none. Create one with `wherry create token NAME`.",
+        "The console needs a token, and this kubeconfig has none. Run `wherry console` on a server, or get an invitation from `wherry invite NAME`.",
       );
     if (!(await this.#options.isValidToken(token))) return messageResponse(401, "The cluster rejected this token.");
     const { address, publicHost } = this.#options;
@@ -161,31 +185,40 @@ class ConsoleRoutes {
     return Response.json({ code, address, link });
   }
 
-  async #signIn(request: Request): Promise<Response> {
-    if (!isSameOrigin(request))
-      return messageResponse(403, "Cross-origin sign-in is not allowed. Sign in on the console's page.");
-    const text = await request.text();
-    const parsed = SignInRequest.safeParse(text.length > maxBodyLength ? undefined : tryParseJson(text));
-    if (!parsed.success) return messageResponse(400, "Signing in requires a token or a code from `wherry console`.");
-    const token = "code" in parsed.data ? this.#codes.redeem(parsed.data.code, parsed.data.page) : parsed.data.token;
-    if (token === undefined)
-      return messageResponse(401, "This link was already used or has expired. Run `wherry console` to get a new one.");
-    if (!(await this.#options.isValidToken(token)))
-      return messageResponse(
-        401,
-        "The cluster rejected this token. It is mistyped, has expired, or belongs to another cluster.",
-      );
-    const { cookie, key } = this.#cookie.create(token);
+  async #signIn(request: Request, peer: Peer): Promise<Response> {
+    requireSameOrigin(request);
+    const expected = "Signing in requires a passkey, an invitation, a token or a code from `wherry console`.";
+    const body = await readJson(request, SignInRequest, expected);
+    const token = await this.#attempts.run(peer, () => this.#tokenFor(body, request));
+    const isAccountSession = "passkey" in body || "invitation" in body;
+    const { cookie, key } = this.#cookie.create(token, isAccountSession ? sessionLifetimeMs / 1000 : undefined);
     if (!fitsCookieSizeLimit(cookie))
       return messageResponse(
         400,
         `This token has ${token.length} characters, which is too long for a browser cookie. Use a token of fewer than 2900 characters.`,
       );
-    return Response.json(
-      { message: "Signed in.", key },
-      { headers: { "set-cookie": cookie, "cache-control": "no-store" } },
-    );
+    return jsonResponse({ message: "Signed in.", key }, cookie);
   }
+
+  /** Returns the bearer token that a credential stands for. Throws StatusError 401. */
+  async #tokenFor(body: SignInRequest, request: Request): Promise<string> {
+    const { accounts, isValidToken } = this.#options;
+    if ("passkey" in body) return (await this.#accounts.passkeys()).signIn(request, body.passkey);
+    if ("invitation" in body)
+      return (await accounts.redeem(body.invitation, { kind: "session", retryId: body.page })).token;
+    const token = "code" in body ? this.#codes.redeem(body.code, body.page) : body.token;
+    if (token !== undefined && (await isValidToken(token))) return token;
+    const problem =
+      token === undefined
+        ? "This link was already used or has expired. Run `wherry console` to get a new one."
+        : "The cluster rejected this token. It is mistyped, has expired, or belongs to another cluster.";
+    throw new StatusError(401, "Unauthorized", problem);
+  }
+}
+
+function errorResponse(error: unknown): Response {
+  if (!(error instanceof StatusError)) throw error;
+  return messageResponse(error.code, error.message);
 }
 
 const notFound = (path: string) => messageResponse(404, `Not found in the console: ${path}`);

@@ -44,9 +44,8 @@ export class EncryptedCookie<T extends object> {
   }
 
   /** Returns the Set-Cookie value that stores `content`. */
-  creationHeader(content: T): string {
+  creationHeader(content: T, maxAgeSeconds = this.#spec.maxAgeSeconds): string {
     const { clock, random } = this.#options;
-    const { maxAgeSeconds } = this.#spec;
     const nonce = random.bytes(nonceBytes);
     const cipher = createCipheriv("aes-256-gcm", this.#key, nonce);
     const text = JSON.stringify({ ...content, endsMs: clock.now() + maxAgeSeconds * 1000 });

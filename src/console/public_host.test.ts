@@ -1,7 +1,6 @@
 import { expect, test } from "bun:test";
 import type { Peer } from "../env/http.ts";
-import { VirtualClock } from "../sim/clock.ts";
-import { SeededRandom } from "../sim/random.ts";
+import { clusterOptions } from "./console.test_support.ts";
 import { withConsole } from "./console.ts";
 import { withPublicHostRestrictions } from "./public_host.ts";
 import { createSessionCookie } from "./session_cookie.ts";
@@ -10,7 +9,7 @@ const host = "console.example.com";
 const peer: Peer = { address: "192.0.2.12", certificate: { commonName: "proxy", organizations: ["system:masters"] } };
 
 function createServer() {
-  const keyOptions = { caKeyPem: "key", clock: new VirtualClock(), random: new SeededRandom(1) };
+  const keyOptions = clusterOptions();
   const apiRequests: { authorization: string | null; peer: Peer }[] = [];
   const api = async (request: Request, from: Peer) => {
     apiRequests.push({ authorization: request.headers.get("authorization"), peer: from });

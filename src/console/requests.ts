@@ -2,6 +2,10 @@
  * HTTP helpers for the console's server side. The session key is a secret that the page must send together with the
  * session cookie, in a header or as a WebSocket subprotocol.
  */
+import type { z } from "zod";
+import { readBodyText } from "../env/http.ts";
+import { StatusError } from "../kinds/meta/status_error.ts";
+import { tryParseJsonAs } from "../lib/json/try_parse.ts";
 import { sessionKeyHeader, sessionKeyProtocolPrefix } from "./app/model/session_key.ts";
 
 const protocolsHeader = "sec-websocket-protocol";
@@ -42,9 +46,30 @@ export const isConsolePath = (path: string): boolean => path === "/console" || p
  * Whether the request's Origin header matches its host. SameSite cookies are not enough against CSRF, because an app on
  * a sibling subdomain counts as same-site.
  */
-export function isSameOrigin({ headers, url }: Request): boolean {
+function isSameOrigin({ headers, url }: Request): boolean {
   const origin = URL.parse(headers.get("origin") ?? "");
   return origin?.protocol === "https:" && origin.host === (headers.get("host") ?? new URL(url).host);
+}
+
+/** Throws StatusError 403 unless the console's own page has sent the request. */
+export function requireSameOrigin(request: Request): void {
+  if (!isSameOrigin(request))
+    throw new StatusError(403, "Forbidden", "Cross-origin sign-in is not allowed. Sign in on the console's page.");
+}
+
+const maxBodyBytes = 64 * 1024;
+
+/** Reads a small JSON body. Throws StatusError 400 with the message `expected` if it is too long or invalid. */
+export async function readJson<T>(request: Request, schema: z.ZodType<T>, expected: string): Promise<T> {
+  const body = tryParseJsonAs(schema, await readBodyText(request.body, maxBodyBytes).catch(() => ""));
+  if (body === undefined) throw new StatusError(400, "BadRequest", expected);
+  return body;
+}
+
+export function jsonResponse(body: object, setCookie?: string): Response {
+  return Response.json(body, {
+    headers: { "cache-control": "no-store", ...(setCookie && { "set-cookie": setCookie }) },
+  });
 }
 
 export function messageResponse(

@@ -22,10 +22,10 @@ export class SessionCookie {
     this.#random = options.random;
   }
 
-  /** Creates a session. Returns the Set-Cookie value, and the key that the page must send with it. */
-  create(token: string): { readonly cookie: string; readonly key: string } {
+  /** Creates a session, by default of twelve hours. Returns the Set-Cookie value, and the key that goes with it. */
+  create(token: string, maxAgeSeconds?: number): { readonly cookie: string; readonly key: string } {
     const key = this.#random.bytes(16).toHex();
-    return { cookie: this.#cookie.creationHeader({ token, key }), key };
+    return { cookie: this.#cookie.creationHeader({ token, key }, maxAgeSeconds), key };
   }
 
   /** The value of Set-Cookie that signs out. */

@@ -46,6 +46,7 @@ const callerRights = "The caller's rights for each object";
 const changeSource = "`update` and `create` on `sources.wherry`";
 const agentCertificate = "An agent's certificate";
 const signature = "Another server's signature of this request";
+const personSession = "The console session of an invited person";
 const getOnUrl = "`get` on the URL";
 const nodeProxy = "`get` on `nodes/proxy`";
 
@@ -57,7 +58,13 @@ export const routes: readonly Route[] = [
     ["GET /console/", "anyone", "Nothing", "Returns the console's page, which has no cluster data"],
     ["GET /console/:file", "anyone", "Nothing", "Returns a script or a style sheet of the console"],
     ["POST /console/code", "anyone", "A valid token", "Returns a one-time sign-in code for that token"],
-    ["POST /console/session", "anyone", "A valid token or code", "Starts a console session"],
+    ["POST /console/session", "anyone", "A valid token, code, invitation or passkey", "Starts a console session, and uses up the code or the invitation"],
+    ["POST /console/invitation", "anyone", "An invitation", "Returns whom it invites to what, and uses nothing up"],
+    ["POST /console/challenge", "anyone", "Nothing", "Returns a challenge for signing in with a passkey"],
+    ["GET /console/passkeys", "anyone", personSession, "Lists the person's passkeys"],
+    ["POST /console/passkeys/challenge", "anyone", personSession, "Returns a challenge for registering a passkey"],
+    ["POST /console/passkeys", "anyone", personSession, "Registers a passkey"],
+    ["DELETE /console/passkeys", "anyone", personSession, "Removes the passkey `?id`, and ends the person's other sessions"],
     ["DELETE /console/session", "anyone", "Nothing", "Ends the browser's session"],
     ["GET /console/oidc", "anyone", "Nothing", "Redirects to the OIDC provider"],
     ["GET /console/oidc/callback", "anyone", "The provider's code", "Starts a console session"],

@@ -20,3 +20,6 @@ export function takeEarlyResponse(path: string, signal: AbortSignal | undefined)
   signal?.addEventListener("abort", () => early.controller.abort());
   return early.response;
 }
+
+/** Call after a sign-in, because the early requests were sent with the session that it has replaced. */
+export const dropEarlyResponses = (): void => earlyRequests?.clear();

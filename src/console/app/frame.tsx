@@ -61,7 +61,10 @@ export function Frame({ user }: { readonly user: string }) {
           <NamespaceFilter namespace={namespace} setNamespace={scope.choose} />
         )}
         <div class="account">
-          <span title={user}>{user}</span>
+          <a class="button quiet" href={linkTo("account")} aria-label={strings.signIn.account(user)}>
+            <Icon name="key" />
+            <span title={user}>{user}</span>
+          </a>
           <button type="button" class="quiet" aria-label={strings.signIn.signOut} onClick={signOut}>
             <Icon name="signOut" />
           </button>

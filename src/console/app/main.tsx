@@ -1,15 +1,19 @@
 /** The console's entry point: signs in, then renders the page layout. */
 import { render } from "preact";
 import { useLayoutEffect, useState } from "preact/hooks";
-import { type ApiFailure, loadCurrentUser, whenSignedOut, withRetries } from "./api.ts";
+import { ApiFailure, loadCurrentUser, whenSignedOut, withRetries } from "./api.ts";
 import { Frame } from "./frame.tsx";
-import { sessionKeyStorageName } from "./model/session_key.ts";
+import { lazyView } from "./lazy.tsx";
+import { hadSession, saveSessionKey, signIn } from "./session.ts";
+import { strings } from "./strings.ts";
 import { addStyleNonces } from "./style_nonce.ts";
-import { oidcFailure, SignIn, signIn } from "./views/sign_in.tsx";
+import { oidcFailure, SignIn } from "./views/sign_in.tsx";
 
-const hasSession = document.querySelector<HTMLMetaElement>("meta[name=session]")?.content === "true";
 /** Matches the URL fragment of a sign-in link from `wherry console`, or of the redirect after an OIDC sign-in. */
 const signInFragment = /^#(code|key|failed)=(\w+)$/;
+const invitationFragment = /^#invite=(.*)$/;
+
+const InvitationPage = lazyView(async () => (await import("./views/people/pages.ts")).InvitationPage);
 
 function Console() {
   // `user` is the user's name, or one of these values:
@@ -17,7 +21,7 @@ function Console() {
   // - "": the user is signed in, but the name has not loaded yet.
   // - null: the user is signed out.
   const [user, setUser] = useState<string | null | undefined>(
-    hasSession && !signInFragment.test(location.hash) ? "" : undefined,
+    hadSession && !signInFragment.test(location.hash) ? "" : undefined,
   );
   const [failure, setFailure] = useState<ApiFailure>();
   const loadUser = () => withRetries(loadCurrentUser).then(setUser, () => setUser(null));
@@ -25,12 +29,19 @@ function Console() {
     const [, parameter, value = ""] = signInFragment.exec(location.hash) ?? [];
     // Remove the sign-in code or session key from the URL and from the browser's history.
     if (parameter !== undefined) history.replaceState(null, "", "/console/");
-    if (parameter === "key") localStorage.setItem(sessionKeyStorageName, value);
+    if (parameter === "key") saveSessionKey(value);
     if (parameter === "failed") setFailure(oidcFailure(value));
     const signingIn = parameter === "code" ? withRetries(() => signIn({ code: value })) : Promise.resolve();
     void signingIn.catch(setFailure).then(loadUser);
-    return whenSignedOut(() => setUser(null));
   }, []);
+  useLayoutEffect(
+    () =>
+      whenSignedOut(() => {
+        if (user) setFailure(new ApiFailure(401, strings.signIn.ended));
+        setUser(null);
+      }),
+    [user],
+  );
   if (user === undefined) return null;
   if (user === null) return <SignIn key={failure?.message} failure={failure} onSignedIn={loadUser} />;
   return <Frame user={user} />;
@@ -38,7 +49,10 @@ function Console() {
 
 // Reload the page if the user pastes a sign-in link into a tab that already shows the console. The browser does not
 // reload by itself, because only the URL fragment changes.
-addEventListener("hashchange", () => signInFragment.test(location.hash) && location.reload());
+addEventListener("hashchange", () => {
+  if (signInFragment.test(location.hash) || invitationFragment.test(location.hash)) location.reload();
+});
 addStyleNonces();
 document.body.replaceChildren();
-render(<Console />, document.body);
+const [, invitation] = invitationFragment.exec(location.hash) ?? [];
+render(invitation === undefined ? <Console /> : <InvitationPage invitation={invitation} />, document.body);

@@ -20,6 +20,7 @@ export interface Route {
 }
 
 const importPages = () => import("./views/pages.ts");
+const importPeoplePages = () => import("./views/people/pages.ts");
 const importYamlPages = () => import("./views/yaml_pages.ts");
 
 const AppPage = lazyView(async () => (await importPages()).AppPage);
@@ -73,6 +74,12 @@ export const routes: readonly Route[] = [
     nav: { title: "Alerts", icon: "bell" },
     View: lazyView<ViewProps>(async () => (await importPages()).AlertsPage),
   },
+  {
+    name: "people",
+    nav: { title: "People", icon: "user" },
+    View: lazyView<ViewProps>(async () => (await importPeoplePages()).PeoplePage),
+  },
+  { name: "account", View: lazyView<ViewProps>(async () => (await importPeoplePages()).AccountPage) },
   {
     name: "browse",
     nav: { title: "Objects", icon: "objects" },

@@ -6,10 +6,15 @@ export const strings = {
   deploy: "Deploy",
   signIn: {
     title: "Sign in",
-    hint: "Run `wherry console` on a server to get a sign-in link, or enter a token, such as one from `wherry create token NAME`.",
+    withPasskey: "Sign in with a passkey",
+    ownerHint: "If you own this server, run `wherry console` on it to get a sign-in link.",
+    guestHint: "If you have no passkey yet, open your invitation, or ask the owner for one.",
+    guestHintAtAddress: "Otherwise, ask the owner for an invitation. Passkeys work only at the console's domain.",
+    ended: "Your session has ended, or your access was revoked.",
     token: "Token",
     submit: "Sign in",
     signOut: "Sign out",
+    account: (user: string) => `Your account: ${user}`,
     withIssuer: (issuer: string) => `Sign in with ${issuer}`,
     // The message for each OIDC failure code that the server reports.
     failures: {

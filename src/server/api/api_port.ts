@@ -163,6 +163,8 @@ export async function serveApi(
       ? handlerWithAccounts
       : withConsole({
           api: handlerWithAccounts,
+          accounts: api.accounts,
+          log: log.with({ area: "console" }),
           loadAppFiles: consoleApp,
           address: `${urlHostOf(config.nodeIp, config.node.externalIps)}:${config.httpsListenPort}`,
           issuer: oidc && { ...oidc, clientSecret, httpClient: env.httpClient, log: log.with({ area: "console" }) },

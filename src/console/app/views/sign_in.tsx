@@ -1,56 +1,82 @@
+import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
-import { consoleServerParameter } from "../../../wherry_api/networking/console_ingress.ts";
 import type { OidcFailure } from "../../oidc_sign_in.ts";
-import { ApiFailure, fetchJson, withRetries } from "../api.ts";
+import { ApiFailure, withRetries } from "../api.ts";
 import { Failure } from "../components.tsx";
-import { sessionKeyStorageName } from "../model/session_key.ts";
+import { allowsPasskeys } from "../model/passkeys.ts";
+import { signIn } from "../session.ts";
 import { strings } from "../strings.ts";
-import { Icon } from "../ui/index.ts";
+import { Field, Icon, useAction } from "../ui/index.ts";
+import { WithCode } from "../ui/with_code.tsx";
+
+const text = strings.signIn;
 
 /** The host of the OIDC issuer, or "" if there is none. The server writes it into the page. */
 const issuer = decodeURIComponent(document.querySelector<HTMLMetaElement>("meta[name=issuer]")?.content ?? "");
 
-const failureMessages: Readonly<Record<OidcFailure, string>> = strings.signIn.failures;
+const failureMessages: Readonly<Record<OidcFailure, string>> = text.failures;
 
 /**
  * Converts an OIDC failure reason from the URL to an error. Unknown reasons are ignored, because an attacker could put
  * any text into a link.
  */
 export function oidcFailure(reason: string): ApiFailure | undefined {
-  const text = new Map(Object.entries(failureMessages)).get(reason);
-  return text === undefined ? undefined : new ApiFailure(401, text);
+  const message = new Map(Object.entries(failureMessages)).get(reason);
+  return message === undefined ? undefined : new ApiFailure(401, message);
 }
 
-export function SignIn({
-  failure,
-  onSignedIn,
-}: {
+/** The layout of the pages that need no session. */
+export function SignInCard({ title, children }: { readonly title: string; readonly children: ComponentChildren }) {
+  return (
+    <main class="sign-in">
+      <b class="brand">
+        <Icon name="boat" />
+        {strings.product}
+      </b>
+      <h1>{title}</h1>
+      {children}
+    </main>
+  );
+}
+
+interface SignInProps {
   readonly failure?: ApiFailure | undefined;
   readonly onSignedIn: () => void;
-}) {
+}
+
+export function SignIn({ failure, onSignedIn }: SignInProps) {
   const [token, setToken] = useState("");
   const [error, setError] = useState(failure);
+  const passkey = useAction();
+  const offersPasskey = allowsPasskeys(location.hostname);
   const submit = (event: SubmitEvent) => {
     event.preventDefault();
     withRetries(() => signIn({ token }), setError).then(onSignedIn, setError);
   };
+  const askForPasskey = () => {
+    setError(undefined);
+    void passkey.run(() => import("./people/passkeys.ts").then((it) => it.signInWithPasskey()).then(onSignedIn));
+  };
   return (
-    <main class="sign-in">
-      <h1 class="brand">
-        <Icon name="boat" />
-        {strings.product}
-      </h1>
+    <SignInCard title={text.title}>
+      <Failure failure={error ?? passkey.failure} />
+      {offersPasskey && (
+        <button type="button" class="primary" onClick={askForPasskey}>
+          <Icon name="key" />
+          {text.withPasskey}
+        </button>
+      )}
       {issuer !== "" && (
-        <a class="button primary" href="/console/oidc">
-          {strings.signIn.withIssuer(issuer)}
+        <a class={offersPasskey ? "button" : "button primary"} href="/console/oidc">
+          {text.withIssuer(issuer)}
         </a>
       )}
+      <p class="hint">
+        <WithCode text={text.ownerHint} />
+      </p>
+      <p class="hint">{offersPasskey ? text.guestHint : text.guestHintAtAddress}</p>
       <form onSubmit={submit}>
-        <p>
-          {strings.signIn.hint.split("`").map((part, at) => (at % 2 === 1 ? <code key={part}>{part}</code> : part))}
-        </p>
-        <label>
-          {strings.signIn.token}
+        <Field label={text.token}>
           <input
             type="password"
             autocomplete="off"
@@ -58,29 +84,9 @@ export function SignIn({
             value={token}
             onInput={({ currentTarget }) => setToken(currentTarget.value)}
           />
-        </label>
-        <button type="submit" class={issuer === "" ? "primary" : undefined}>
-          {strings.signIn.submit}
-        </button>
-        <Failure failure={error} />
+        </Field>
+        <button type="submit">{text.submit}</button>
       </form>
-    </main>
+    </SignInCard>
   );
-}
-
-/**
- * A random ID for this page load. A sign-in code normally works once, but the server accepts a retry with the same ID,
- * in case the first response was lost.
- */
-const pageId = crypto.randomUUID();
-
-/** Signs in with a token, or with the one-time code from a sign-in link. Throws ApiFailure. */
-export async function signIn(credential: { readonly token: string } | { readonly code: string }): Promise<void> {
-  // If the console is served at a public hostname, the code ends with the IP address of the server that issued it, as
-  // in "CODE_192_0_2_11".
-  const [code, ...addressOctets] = "code" in credential ? credential.code.split("_") : [];
-  const query = addressOctets.length === 0 ? "" : `?${consoleServerParameter}=${addressOctets.join(".")}`;
-  const body = JSON.stringify({ ...credential, code, page: pageId });
-  const { key } = await fetchJson<{ readonly key: string }>(`/console/session${query}`, { method: "POST", body });
-  localStorage.setItem(sessionKeyStorageName, key);
 }
