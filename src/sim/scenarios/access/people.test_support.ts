@@ -38,7 +38,7 @@ export class Job {
 
   async mustFail(line: string): Promise<string> {
     const { code, stdout, stderr } = await this.run(line);
-    expect(code, `${line}: ${stdout}${stderr}`).not.toBe(0);
+    expect(code, `${line}: ${stdout}${stderr}`).toBe(1);
     return stderr;
   }
 

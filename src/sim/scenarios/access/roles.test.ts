@@ -276,3 +276,21 @@ scenario("a restored app does not bring back revoked access, and a copy gets non
   expect([await statusOf(revoked, "shop"), await statusOf(again, "shop")]).toEqual([401, 403]);
   expect([await statusOf(kept, "shop"), await statusOf(kept, "copy")]).toEqual([200, 403]);
 });
+
+scenario(
+  "`deploy` syncs and rolls back an app from Git, but cannot point its source elsewhere",
+  async (shop, cluster) => {
+    const files = (level: string) =>
+      composeFile(service("web", { environment: { PROJECT: "shop", SERVICE: "web", LEVEL: level } }));
+    const url = await cluster.push("shop", files("1"));
+    await shop.mustRun(`source add ${url}`);
+    const job = await Job.invite(shop, "github --app shop --role deploy");
+    await cluster.push("shop", files("2"));
+    await job.mustRun("source sync shop");
+    expect(await shop.levelEnvByService()).toEqual({ web: "2" });
+    await job.mustRun("rollback shop");
+    expect(await shop.levelEnvByService()).toEqual({ web: "1" });
+    expect(await job.mustFail("source set shop --ref mine")).toContain("cannot update");
+    expect(await job.mustFail(`source add ${url} --name mine -n shop`)).toContain("cannot create");
+  },
+);
