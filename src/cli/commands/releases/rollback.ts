@@ -9,6 +9,7 @@ import {
   runManualRollback,
 } from "../../../apps/deploy/releases/manual_rollback.ts";
 import { findOwningSource } from "../../../apps/sources/owning_source.ts";
+import { appArgumentHelp, findApp } from "../../apps/find_app.ts";
 import type { Cli } from "../../cli.ts";
 import { composeContext } from "../../compose/deployment.ts";
 import { localDirectories } from "../../compose/files.ts";
@@ -19,7 +20,6 @@ import { deployContext } from "../../deploy_context.ts";
 import { ExitError } from "../../errors.ts";
 import { parseDurationMs } from "../../flags.ts";
 import { rejectEmptyNamespace } from "../../global_flags.ts";
-import { appArgumentHelp, findApp } from "../../releases/find_app.ts";
 import { parseReleaseNumber } from "../../releases/release_number.ts";
 import { planRollbackWithData } from "../../releases/with_data.ts";
 import { printableLines } from "../../sources/source_details.ts";
