@@ -1,5 +1,6 @@
 import { accessCommands } from "./command_table/access.ts";
 import { adminCommands } from "./command_table/admin.ts";
+import { appsCommands } from "./command_table/apps.ts";
 import { clusterCommands } from "./command_table/cluster.ts";
 import { composeCommands } from "./command_table/compose.ts";
 import type { CommandEntry } from "./command_table/entry.ts";
@@ -12,6 +13,7 @@ import { workloadsCommands } from "./command_table/workloads.ts";
 
 export const commandTable: readonly CommandEntry[] = [
   ...accessCommands,
+  ...appsCommands,
   ...adminCommands,
   ...clusterCommands,
   ...objectsCommands,

@@ -168,7 +168,7 @@ describe("the command line", () => {
   });
 
   test("reports an excess argument, and shows an example in the help of a command group", async () => {
-    expect(await wherry(["status", "boat"])).toMatchObject({
+    expect(await wherry(["status", "shop", "boat"])).toMatchObject({
       code: 2,
       err: 'error: unexpected argument "boat"\nSee wherry status --help.\n',
     });

@@ -23,6 +23,8 @@ export interface CommandResult {
 
 export interface CommandOptions {
   readonly input?: string;
+  /** Whether standard input and output are a terminal. */
+  readonly isTerminal?: boolean;
   /** Variables that are added to the default environment, which has a kubeconfig and a backup passphrase. */
   readonly environment?: Readonly<Record<string, string>>;
   /** Sends SIGKILL after this time. */
@@ -134,7 +136,7 @@ export async function runWherry(
 export async function runInProcess(
   argv: readonly string[],
   io: HostIo,
-  { input = "", killAfterMs, interruptAt }: Omit<CommandOptions, "environment">,
+  { input = "", isTerminal = false, killAfterMs, interruptAt }: Omit<CommandOptions, "environment">,
 ): Promise<CommandResult> {
   const lifetime = new ProcessLifetime();
   const abortOnExit = new AbortController();
@@ -149,8 +151,8 @@ export async function runInProcess(
   const terminal: Terminal = {
     write: writer("stdout"),
     writeError: writer("stderr"),
-    outputIsTerminal: false,
-    inputIsTerminal: false,
+    outputIsTerminal: isTerminal,
+    inputIsTerminal: isTerminal,
     async *input() {
       yield Buffer.from(input);
     },

@@ -108,10 +108,10 @@ test("a failed migration is reported immediately, and leaves the shop unchanged"
   const { code, stdout, stderr } = await operator.try(`MIGRATION=nonsense ${applyCommands.shop}`, inProject("shop"));
   expect([code, stderr]).toEqual([
     1,
-    expect.stringMatching(/migrate failed.*\. For details, run: wherry why migrate -n shop/),
+    expect.stringMatching(/migrate failed.*\. For details, run: wherry why shop\/migrate/),
   ]);
   expect(stdout).not.toContain("deployment.apps/web");
-  expect(await operator.run("wherry why migrate -n shop || true")).toContain('syntax error at or near "nonsense"');
+  expect(await operator.run("wherry why shop/migrate || true")).toContain('syntax error at or near "nonsense"');
   await operator.run(`MIGRATION="insert into goods values ('sail')" ${applyCommands.shop}`, inProject("shop"));
   expect(await operator.run(page(8082, "cgi-bin/goods"))).toBe("oar\nsail\n");
 });

@@ -114,6 +114,15 @@ test.concurrent("a project goes through up, exec, a new image, stop and down, an
   expect(await app.run("DOCKER_HOST=unix:///none wherry compose exec -w /tmp -e A=b web sh -c 'echo $PWD $A'")).toBe(
     "/tmp b\n",
   );
+  // Outside the project's directory, the app's name is enough.
+  expect(await app.try("cd /; echo in | wherry exec my_app/my_db -- sh -c 'cat - /data/file; exit 7'")).toMatchObject({
+    code: 7,
+    stdout: "in\nkept\n",
+    stderr: "",
+  });
+  expect(await app.try("wherry exec my_app -- true")).toMatchObject(failure("Name one of my-db, web", 2));
+  const inNewContainer = "cd /; echo in | wherry run my_app/my_db -e A=b -- sh -c 'cat - /data/file; echo $A; exit 3'";
+  expect(await app.try(inNewContainer)).toMatchObject({ code: 3, stdout: "in\nkept\nb\n", stderr: "" });
   expect(await app.try("wherry compose -p my-app down -v")).toMatchObject(failure("belongs to the project my_app", 2));
 
   await release("two");

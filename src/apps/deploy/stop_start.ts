@@ -1,4 +1,5 @@
 /** Stops, starts and restarts the services of a Compose project, without needing its Compose files. */
+import { whyCommand } from "../../health/diagnosis/command_text.ts";
 import { type DeployContext, DeployError, HazardError } from "./context.ts";
 import { waitForDependencies } from "./execute/dependencies.ts";
 import { stopHolderIdentity, withLock } from "./execute/lock.ts";
@@ -89,7 +90,7 @@ async function awaitDependencies(context: DeployContext, workload: LiveObject, a
   const result = await waitForDependencies(context, workload, awaited, new Map());
   if (result !== "met")
     throw new Error(
-      `${workload.name} was not started because ${result.failedService} ${result.problem ?? "failed"}. For details, run: wherry why ${result.failedService} -n ${workload.namespace}`,
+      `${workload.name} was not started because ${result.failedService} ${result.problem ?? "failed"}. For details, run: ${whyCommand(result.failedService, workload.namespace, workload.object)}`,
     );
 }
 

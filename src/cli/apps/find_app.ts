@@ -1,48 +1,129 @@
-/** Finds the app that is named in `wherry releases` or `wherry rollback`. */
+/** Finds the apps that the user may see, and the one that a name stands for. See "Names" in DESIGN.md. */
 
 import { objectName } from "../../apps/compose/names.ts";
 import { projectNamespace } from "../../apps/compose/namespace.ts";
 import { findFork } from "../../apps/deploy/fork/find.ts";
-import type { DeploymentRecord } from "../../apps/deploy/record/record.ts";
-import { listRecords } from "../../apps/deploy/record/store.ts";
+import type { DeploymentId, DeploymentRecord } from "../../apps/deploy/record/record.ts";
+import { ignoreForbiddenOrNotFound, listRecords, readRecord } from "../../apps/deploy/record/store.ts";
+import { settingsPath } from "../../apps/deploy/settings/saved.ts";
+import type { RestClient } from "../../client/rest/api_connection.ts";
+import { findObject, readAnyList } from "../../client/rest/object.ts";
+import { type AppRef, namespaceToName } from "../../health/diagnosis/command_text.ts";
+import { deploymentKind } from "../../kinds/apps/deployment.ts";
+import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
 import type { Cli } from "../cli.ts";
+import { rejectEmptyNamespace } from "../global_flags.ts";
 import { printable } from "../output/table.ts";
+import { listSourcesOrEmpty } from "../sources/source_api.ts";
+import { didYouMean } from "../suggestions.ts";
 
-export const appArgumentHelp = "Name of a Compose project, a Git source, or manifests deployed in the console";
-
-/**
- * Finds the app's deployment record, the stored description of what was deployed. Without -n, all namespaces but
- * forks are searched. Throws if several apps match.
- */
-export async function findApp(cli: Cli, app: string): Promise<DeploymentRecord> {
-  const { api, namespace } = await cli.session();
-  // These namespaces are searched if the user may not list records in all namespaces.
-  const fallbackNamespaces = /^[a-z0-9][a-z0-9_-]*$/.test(app) ? [namespace, projectNamespace(app)] : [namespace];
-  const records = await listRecords(
-    api,
-    cli.flags.namespace,
-    cli.flags.namespace ? [] : [...new Set(fallbackNamespaces)],
-  );
-  // A fork has its original's names. It counts only if it was chosen, as a preview is by the name of its source.
-  const withoutForks = async (found: readonly DeploymentRecord[]) => {
-    const kept: DeploymentRecord[] = [];
-    for (const one of found)
-      if ([namespace, app].includes(one.id.namespace) || !(await findFork(api, one.id.namespace))) kept.push(one);
-    return kept;
-  };
-  const named = records.filter(({ id, owner }) =>
-    [id.name, `${id.type}/${id.name}`, owner.type === "source" && owner.name].includes(app),
-  );
-  // `why` knows a project only by its label.
-  const matches = await withoutForks(
-    named.length > 0 ? named : records.filter(({ id }) => objectName(id.name) === app),
-  );
-  const [match] = matches;
-  if (match === undefined)
-    throw new Error(
-      `there is no app "${app}" that you may see. Only Compose projects, Git sources and the console's deploys have releases. For a Deployment, use: wherry rollout history`,
-    );
-  if (matches.length === 1) return match;
-  const choices = matches.slice(0, 10).map(({ id }) => printable(`  ${id.type}/${id.name} -n ${id.namespace}`));
-  throw new Error(`several apps are named "${app}". Use one of these instead:\n${choices.join("\n")}`);
+export interface App {
+  readonly id: DeploymentId;
+  /** Undefined if the app was deployed before records existed, or if the user may not read it. */
+  readonly record: DeploymentRecord | undefined;
 }
+
+export const appArgumentHelp = "Name of the app";
+
+export const sourceNameOf = ({ record }: App) => (record?.owner.type === "source" ? record.owner.name : undefined);
+
+const ownNamespaceOf = (name: string) => (/^[a-z0-9][a-z0-9_-]*$/.test(name) ? projectNamespace(name) : undefined);
+
+/** Returns undefined if the user may list nothing there. */
+async function appsIn(api: RestClient, namespace: string | undefined): Promise<App[] | undefined> {
+  const [records, workloads] = await Promise.all([
+    listRecords(api, namespace),
+    readAnyList(api, deploymentKind, namespace, { labelSelector: composeProjectLabel }).catch(
+      ignoreForbiddenOrNotFound,
+    ),
+  ]);
+  if (workloads === undefined && records.length === 0) return undefined;
+  const unlisted = new Map<string, DeploymentId>();
+  for (const { metadata } of workloads?.items ?? []) {
+    const [name, namespace = ""] = [metadata?.labels?.[composeProjectLabel], metadata?.namespace];
+    if (name && !records.some(({ id }) => id.namespace === namespace && objectName(id.name) === objectName(name)))
+      unlisted.set(`${namespace}/${name}`, { type: "compose", name, namespace });
+  }
+  const others = [...unlisted.values()].map(async (id) => {
+    const record = await readRecord(api, id);
+    return { id: record?.id ?? id, record };
+  });
+  return [...records.map((record) => ({ id: record.id, record })), ...(await Promise.all(others))];
+}
+
+async function visibleApps(cli: Cli, name = ""): Promise<App[]> {
+  const { api, namespace } = await cli.session();
+  const apps = await appsIn(api, cli.flags.namespace);
+  if (apps !== undefined || cli.flags.namespace !== undefined) return apps ?? [];
+  const namespaces = new Set([namespace, ownNamespaceOf(name) ?? namespace]);
+  return (await Promise.all([...namespaces].map((one) => appsIn(api, one)))).flatMap((found) => found ?? []);
+}
+
+/** A fork has its original's names. It counts only if it was chosen, as a preview is by the name of its source. */
+async function withoutForks(cli: Cli, apps: readonly App[], name?: string): Promise<App[]> {
+  const { api, namespace } = await cli.session();
+  const forks = await Promise.all(
+    apps.map(({ id }) => ([namespace, name].includes(id.namespace) ? undefined : findFork(api, id.namespace))),
+  );
+  return apps.filter((_, at) => forks[at] === undefined);
+}
+
+/** Lists the apps by name. Without -n, those of all namespaces but forks. */
+export async function listApps(cli: Cli): Promise<App[]> {
+  const keyOf = ({ id }: App) => `${id.name} ${id.namespace}`;
+  return (await withoutForks(cli, await visibleApps(cli))).toSorted((a, b) => (keyOf(a) < keyOf(b) ? -1 : 1));
+}
+
+/** Returns undefined if no app has the name. Throws if it is ambiguous. */
+export async function lookUpApp(cli: Cli, name: string): Promise<App | undefined> {
+  const apps = await visibleApps(cli, name);
+  const named = apps.filter((app) => [app.id.name, `${app.id.type}/${app.id.name}`, sourceNameOf(app)].includes(name));
+  // Hints know a project only by its label.
+  const found = named.length > 0 ? named : apps.filter(({ id }) => objectName(id.name) === name);
+  const matches = await withoutForks(cli, found, name);
+  const matchesIn = (namespace: string | undefined) => matches.filter(({ id }) => id.namespace === namespace);
+  const own = matchesIn(ownNamespaceOf(name));
+  const current = matchesIn((await cli.session()).namespace);
+  const candidates = own.length > 0 ? [...new Set([...own, ...current])] : matches;
+  if (candidates.length <= 1) return candidates[0];
+  const choices = matches.slice(0, 10).map(({ id }) => printable(`  ${id.type}/${id.name} -n ${id.namespace}`));
+  throw new Error(`several apps are named "${name}". Use one of these instead:\n${choices.join("\n")}`);
+}
+
+/** Returns a suffix such as `; did you mean "shop"?`, or "" if no app has a similar name. */
+export async function nearestApps(cli: Cli, name: string): Promise<string> {
+  const names = (await visibleApps(cli)).map(({ id }) => id.name).filter((one) => one !== name);
+  return printable(didYouMean(name, names));
+}
+
+export async function findApp(cli: Cli, name: string): Promise<App> {
+  rejectEmptyNamespace(cli.flags);
+  const app = (await lookUpApp(cli, name)) ?? (await findKeptVariables(cli, name));
+  if (app !== undefined) return app;
+  if ((await listSourcesOrEmpty(cli)).some((source) => source.name === name))
+    throw new Error(`the Git source ${name} has no app at the moment. For its state, run: wherry source show ${name}`);
+  const problem = printable(`there is no app "${name}" that you may see`);
+  throw new Error(problem + ((await nearestApps(cli, name)) || ". To list the apps, run: wherry apps"));
+}
+
+/** Nothing but its saved variables remains of a removed app without volumes. */
+async function findKeptVariables(cli: Cli, name: string): Promise<App | undefined> {
+  const ownNamespace = ownNamespaceOf(name);
+  if (ownNamespace === undefined) return undefined;
+  const id = { type: "compose", name, namespace: cli.flags.namespace ?? ownNamespace } as const;
+  const { api } = await cli.session();
+  // The record would be that of another app with the same label, as my_app and my-app have.
+  if ((await readRecord(api, id)) !== undefined) return undefined;
+  const secret = await findObject(api, settingsPath(id)).catch(ignoreForbiddenOrNotFound);
+  return secret && { id, record: undefined };
+}
+
+/** Returns a `Cli` that behaves as if -n had named the namespace. */
+export function inNamespace(cli: Cli, namespace: string): Cli {
+  const session = async () => ({ ...(await cli.session()), namespace });
+  return { ...cli, flags: { ...cli.flags, namespace }, session };
+}
+
+/** Returns " to the namespace X" for an app that is not in its own. Only then does its owner need the term. */
+export const toNamespaceText = (app: AppRef): string =>
+  namespaceToName(app) === undefined ? "" : ` to the namespace ${app.namespace}`;

@@ -3,7 +3,8 @@ import type { CommandEntry } from "./entry.ts";
 export const adminCommands: readonly CommandEntry[] = [
   {
     name: "status",
-    summary: "Show cluster health and what is running",
+    summary: "Show the health of an app, or of everything",
+    completesApps: "services",
     load: () => import("../commands/admin/status.ts"),
   },
   {

@@ -13,6 +13,8 @@ export interface CommandEntry {
    * TYPE/NAME, "nodes" is node names, "types" is a resource type, and "contexts" is a kubeconfig context.
    */
   readonly completes?: "objects" | "pods" | "nodes" | "types" | "contexts";
+  /** Also offers app names as the first argument. With "services", APP/ is completed to APP/SERVICE. */
+  readonly completesApps?: "names" | "services";
   readonly load?: () => Promise<{ readonly define: DefineCommand }>;
   /** The example in the `--help` of a command that only groups subcommands. */
   readonly example?: string;

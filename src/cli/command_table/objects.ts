@@ -16,7 +16,8 @@ export const objectsCommands: readonly CommandEntry[] = [
   },
   {
     name: "why",
-    summary: "Explain why an application, pod or node is failing",
+    summary: "Explain why an app, pod or node is failing",
+    completesApps: "services",
     completes: "objects",
     load: () => import("../commands/workloads/why.ts"),
   },

@@ -8,13 +8,15 @@ export const podsCommands: readonly CommandEntry[] = [
   },
   {
     name: "logs",
-    summary: "Print container logs",
+    summary: "Print the logs of an app or a container",
+    completesApps: "services",
     completes: "pods",
     load: () => import("../commands/pods/logs.ts"),
   },
   {
     name: "exec",
-    summary: "Run a command in a container",
+    summary: "Run a command in a running container",
+    completesApps: "services",
     completes: "pods",
     load: () => import("../commands/pods/exec.ts"),
   },

@@ -97,11 +97,13 @@ export const sourcesCommands: readonly CommandEntry[] = [
   {
     name: "releases",
     summary: "List an app's releases, or show one",
+    completesApps: "names",
     load: () => import("../commands/releases/releases.ts"),
   },
   {
     name: "rollback",
     summary: "Restore an earlier release of an app",
+    completesApps: "names",
     load: () => import("../commands/releases/rollback.ts"),
   },
 ];

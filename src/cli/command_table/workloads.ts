@@ -3,7 +3,8 @@ import type { CommandEntry } from "./entry.ts";
 export const workloadsCommands: readonly CommandEntry[] = [
   {
     name: "run",
-    summary: "Run an image in a new pod",
+    summary: "Run a command in a new container of an app, or run an image",
+    completesApps: "services",
     load: () => import("../commands/workloads/run.ts"),
   },
   {

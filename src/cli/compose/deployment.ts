@@ -23,6 +23,7 @@ import { isComposeWorkloadKind } from "../../apps/deploy/record/workloads.ts";
 import { withReplicas } from "../../apps/deploy/settings/service_settings.ts";
 import { resourcePath } from "../../client/rest/api_connection.ts";
 import { readList } from "../../client/rest/object.ts";
+import { inOwnerWords } from "../../health/diagnosis/owner_words.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import { exactImagesAnnotation } from "../../wherry_api/deploy/exact_images.ts";
@@ -230,20 +231,20 @@ export interface DeployOptions
 }
 
 /**
- * Returns a deploy context that reports progress like Compose: on stderr, and only for services, volumes, Ingresses and
- * namespaces.
+ * Returns a deploy context that reports progress like Compose: on stderr, and only for services, volumes and routes.
  */
 export async function composeContext(cli: Cli, recreated: ReadonlySet<string> = new Set()): Promise<DeployContext> {
   const context = await deployContext(cli);
   const report: DeployContext["report"] = (event) => {
-    if (event.type !== "object") return context.report(event);
+    if (event.type === "progress" && event.isOutput) return context.report(event);
+    if (event.type !== "object") return context.report({ ...event, text: inOwnerWords(event.text) });
     const { object, action } = event;
     const isRecreated = recreated.has(object.name) && (action === "configured" || action === "unchanged");
     if (isComposeWorkloadKind(object))
       return cli.warn(
         ` Service ${object.name} ${isRecreated ? "Recreated" : event.isRerun ? "Started" : actionLabels[action]}`,
       );
-    const noun = { PersistentVolumeClaim: "Volume", Ingress: "Ingress", Namespace: "Namespace" }[object.kind];
+    const noun = { PersistentVolumeClaim: "Volume", Ingress: "Route" }[object.kind];
     return noun === undefined || action === "unchanged"
       ? undefined
       : cli.warn(` ${noun} ${object.name} ${actionLabels[action]}`);

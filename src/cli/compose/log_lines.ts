@@ -1,4 +1,5 @@
 /** Prints the logs of a project's containers, and prefixes each line with the service name. */
+
 import { query, resourcePath } from "../../client/rest/api_connection.ts";
 import { readLines } from "../../client/rest/watch.ts";
 import { rfc3339, sleep } from "../../env/clock.ts";
@@ -8,7 +9,9 @@ import { logRemovedText } from "../../kinds/core/pod/waiting_container.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { Cli } from "../cli.ts";
+import { ExitError } from "../errors.ts";
 import { type Container, listContainers, type ServiceSelection } from "./containers.ts";
+import { haveAllExited } from "./lifecycle.ts";
 import type { TargetProject } from "./target.ts";
 
 export interface LogOptions {
@@ -20,6 +23,9 @@ export interface LogOptions {
   readonly untilMs?: number | undefined;
   /** The replica number whose logs are printed (default: all replicas). */
   readonly index?: number | undefined;
+  /** Prints the run before the last restart, of the containers that have one. */
+  readonly isPrevious?: boolean | undefined;
+  readonly limitBytes?: number | undefined;
 }
 
 const pollMs = 500;
@@ -31,6 +37,30 @@ const padTimestamp = (time: string) => time.replace(/(?:\.(\d+))?Z$/, (_, digits
 /** The container has run, so its node rejects the request only if it no longer has the container. */
 const isLogRemoved = ({ pod }: Container, error: unknown) =>
   (error instanceof StatusError && error.code === 400) || pod.status.reason === "Evicted";
+
+/** Prints the services' logs. With `follows`, returns only when they have all exited. */
+export async function printServiceLogs(
+  cli: Cli,
+  target: TargetProject,
+  services: ServiceSelection,
+  options: LogOptions & { readonly follows: boolean },
+): Promise<void> {
+  const { clock } = cli.env;
+  const printer = new LogPrinter(cli, target, services, options);
+  if (!options.follows) {
+    if (await printer.printAll()) return;
+    throw new ExitError(1);
+  }
+  const untilMs = options.untilMs ?? Number.POSITIVE_INFINITY;
+  if (untilMs < clock.now()) return void (await printer.printAll());
+  const cancellation = new AbortController();
+  await printer
+    .follow(
+      async (containers) => clock.now() > untilMs || haveAllExited(cli, target, services.selected, containers),
+      cancellation.signal,
+    )
+    .finally(() => cancellation.abort());
+}
 
 export class LogPrinter {
   readonly #cli: Cli;
@@ -57,11 +87,13 @@ export class LogPrinter {
   }
 
   async #listSelectedContainers(): Promise<Container[]> {
-    const { index } = this.#options;
+    const { index, isPrevious } = this.#options;
     const all = await listContainers(this.#cli, this.#target);
-    return all.filter(
-      (container) => this.#services.selected.has(container.name) && (index ?? container.index) === container.index,
-    );
+    return all
+      .filter(({ restarts }) => !isPrevious || restarts > 0)
+      .filter(
+        (container) => this.#services.selected.has(container.name) && (index ?? container.index) === container.index,
+      );
   }
 
   /** Excludes these container IDs from `follow`. */
@@ -158,12 +190,13 @@ export class LogPrinter {
     signal?: AbortSignal,
   ): Promise<void> {
     const { api } = await this.#cli.session();
-    const { sinceMs, untilMs, hasTimestamps } = this.#options;
+    const { sinceMs, untilMs, hasTimestamps, isPrevious: previous, limitBytes } = this.#options;
     const resumeTimestamp = this.#lastTimestamps.get(container.id);
     const fromMs = resumeTimestamp === undefined ? sinceMs : Date.parse(resumeTimestamp);
     const path = resourcePath(podKind, this.#target.namespace, container.pod.metadata.name, "log");
     const sinceTime = fromMs === undefined ? undefined : rfc3339(fromMs);
-    const search = query({ container: container.name, follow, timestamps: true, tailLines: tail, sinceTime });
+    const range = { tailLines: tail, sinceTime, previous, limitBytes };
+    const search = query({ container: container.name, follow, timestamps: true, ...range });
     const prefix = this.#prefix(container);
     for await (const line of readLines(
       await api.stream({ method: "GET", path, accept: "*/*", query: search }, signal),

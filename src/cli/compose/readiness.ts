@@ -11,6 +11,7 @@ import { unattendedTimeoutMs } from "../../apps/deploy/trial/driver.ts";
 import { readAppliedReleases } from "../../apps/deploy/trial/rollback.ts";
 import { judgeTrial } from "../../apps/deploy/trial/rules.ts";
 import { sleep } from "../../env/clock.ts";
+import { serviceCommand } from "../../health/diagnosis/command_text.ts";
 import { fieldOf } from "../../lib/record.ts";
 import type { Cli } from "../cli.ts";
 import { containersOf, healthOf } from "./containers.ts";
@@ -83,7 +84,7 @@ export async function awaitWorkloads(
   const { namespace } = target;
   const [startedAtMs, deadlineMs] = [clock.now(), clock.monotonicMs() + goal.timeoutMs];
   const failureError = (problem: string, name: string) =>
-    new Error(`${problem}. For details, run: wherry why ${name} -n ${namespace}`);
+    new Error(`${problem}. For details, run: ${serviceCommand("why", target, name)}`);
   const selected = (await listObjects(cli, target, workloadKinds)).filter(({ name }) => names.includes(name));
   const refs = selected.map((one) => refOf({ ...one, namespace }));
   const id = { type: "compose", name: target.name, namespace } as const;

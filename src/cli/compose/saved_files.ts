@@ -35,7 +35,7 @@ export async function readSavedProject(
   if (stored === undefined) throw noFileError(`${name} has no saved files, or you may not read Secrets`);
   if (flags.envFile !== undefined)
     throw new UsageError(
-      `--env-file needs a local Compose file. To change the variables of ${name}, use wherry deploy --name ${name} --env-file`,
+      `--env-file needs a local Compose file. To change the variables of ${name}, use wherry env ${name} --env-file`,
     );
   const [newest] = appliedReleases(await readReleases(api, id));
   if (newest?.outcome === "failed")

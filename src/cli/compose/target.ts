@@ -95,14 +95,15 @@ export async function projectExists(cli: Cli, project: Parameters<typeof listObj
 /** Finds the project for a command that requires its Compose files. Without local ones, uses the saved files. */
 export async function findTargetFromFiles(cli: Cli, flags: ProjectFlags): Promise<TargetWithFiles> {
   const files = await findSources(cli, flags);
-  if (files === undefined) {
-    const app = await findTarget(cli, flags);
-    const { readSavedProject } = await import("./saved_files.ts");
-    return withGeneratedValues(cli, { ...app, definition: await readSavedProject(cli, app, flags) });
-  }
+  if (files === undefined) return withSavedFiles(cli, await findTarget(cli, flags), flags);
   const target = await resolveTargetWithSettings(cli, files);
   await warnAboutOverriddenVariables(cli, files, target.definition.settings);
   return withGeneratedValues(cli, target);
+}
+
+export async function withSavedFiles(cli: Cli, app: TargetProject, flags: ProjectFlags = {}): Promise<TargetWithFiles> {
+  const { readSavedProject } = await import("./saved_files.ts");
+  return withGeneratedValues(cli, { ...app, definition: await readSavedProject(cli, app, flags) });
 }
 
 /**

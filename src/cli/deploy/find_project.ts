@@ -7,6 +7,7 @@ import { appsDeployedFrom, readSettings } from "../../apps/deploy/settings/saved
 import type { SavedSettings } from "../../apps/deploy/settings/schema.ts";
 import { appKindOf, checkSettings } from "../../apps/deploy/settings/schema.ts";
 import { readDefinition as readSavedDefinition } from "../../apps/deploy/settings/stored_definition.ts";
+import { toNamespaceText } from "../apps/find_app.ts";
 import type { Cli } from "../cli.ts";
 import {
   checkedProjectName,
@@ -66,7 +67,7 @@ export async function findProject(
   const { name, namespace } = target;
   const files = await findAppSources(cli, request, detected, settings);
   const definition = await readDefinition(cli, files.sources, files.options, name);
-  await cli.warn(`Deploying ${name} from ${definition.paths.map(baseName).join(", ")} to the namespace ${namespace}`);
+  await cli.warn(`Deploying ${name} from ${definition.paths.map(baseName).join(", ")}${toNamespaceText(target)}`);
   // A fork saves the original's domains, and does not serve them.
   const reused = describeReusedSettings(settings, request).filter((flag) => !fork || !/^--(host|redirect) /.test(flag));
   if (reused.length > 0)

@@ -1,4 +1,5 @@
 /** Tells the owner what the certificates of an app's domains wait for. */
+
 import { X509Certificate } from "node:crypto";
 import { ignoreForbiddenOrNotFound } from "../../apps/deploy/record/store.ts";
 import type { RestClient } from "../../client/rest/api_connection.ts";
@@ -6,10 +7,12 @@ import { readList } from "../../client/rest/object.ts";
 import { sleep } from "../../env/clock.ts";
 import { certificateStatus, tlsSecretName } from "../../health/diagnosis/app_settings/certificate_status.ts";
 import { tlsSecretSelector } from "../../health/diagnosis/causes/ingress_causes.ts";
+import { appCommand, wherryCommand } from "../../health/diagnosis/command_text.ts";
 import { matchesHost } from "../../ingress/certificates.ts";
 import { eventKind } from "../../kinds/core/event.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";
+import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
 import { tlsAnnotation } from "../../wherry_api/networking/tls_annotation.ts";
 import type { Cli } from "../cli.ts";
 import { printableLines } from "../sources/source_details.ts";
@@ -23,6 +26,7 @@ interface Pending {
   readonly reason: string | undefined;
   readonly addresses: readonly string[];
   readonly ingress: string;
+  readonly project: string | undefined;
 }
 
 export async function reportPendingCertificates(cli: Cli, namespace: string, urls: readonly string[]): Promise<void> {
@@ -37,7 +41,10 @@ export async function reportPendingCertificates(cli: Cli, namespace: string, url
     await sleep(clock, 1000);
     pending = await read();
   }
-  for (const { host, reason, addresses, ingress } of pending) {
+  for (const { host, reason, addresses, ingress, project } of pending) {
+    const command = project
+      ? appCommand("why", { name: project, namespace })
+      : wherryCommand(["describe", "ingress", ingress], namespace);
     const record = [
       ...addresses.map((address) => `  DNS record: ${host} ${address.includes(":") ? "AAAA" : "A"} ${address}`),
       "  Behind NAT, a CDN or a floating address, the record needs that public address instead.",
@@ -46,7 +53,7 @@ export async function reportPendingCertificates(cli: Cli, namespace: string, url
       `note: the certificate of ${host} is pending: ${reason ?? "it is being ordered"}`,
       // A wildcard is validated through a TXT record, so its address does not matter.
       ...(reason !== undefined && !host.startsWith("*") ? record : []),
-      `  Wherry keeps trying. To follow it, run: wherry describe ingress ${ingress} -n ${namespace}`,
+      `  Wherry keeps trying. To follow it, run: ${command}`,
     ];
     await cli.warn(printableLines(lines.join("\n")));
   }
@@ -70,7 +77,8 @@ async function findPending(api: RestClient, namespace: string, hosts: readonly s
     if (status.state === "ready") return [];
     const addresses = (ingress.status.loadBalancer?.ingress ?? []).flatMap(({ ip }) => ip ?? []);
     const reason = status.state === "failing" ? status.reason : undefined;
-    return [{ host, reason, addresses, ingress: ingress.metadata.name }];
+    const { name, labels } = ingress.metadata;
+    return [{ host, reason, addresses, ingress: name, project: labels?.[composeProjectLabel] }];
   });
 }
 

@@ -1,10 +1,13 @@
 /** Prints the outcome of `wherry deploy`. */
+
 import type { DeployResult } from "../../apps/deploy/deploy_app.ts";
 import { keyOf, refOf } from "../../apps/deploy/manifest.ts";
 import type { Preview } from "../../apps/deploy/preview.ts";
 import { isComposeWorkloadKind } from "../../apps/deploy/record/workloads.ts";
 import { savedLogsHint } from "../../apps/deploy/releases/release.ts";
 import { continuationText, failureDetails } from "../../apps/deploy/trial/conclusion.ts";
+import { appCommand } from "../../health/diagnosis/command_text.ts";
+import { inOwnerWords } from "../../health/diagnosis/owner_words.ts";
 import { SecretMasker } from "../../lib/secret_masker.ts";
 import { tlsAnnotation } from "../../wherry_api/networking/tls_annotation.ts";
 import type { Cli } from "../cli.ts";
@@ -53,7 +56,9 @@ export async function reportDeploy(cli: Cli, { name, result, variables }: Deploy
   const { bundle, preview, release, conclusion } = result;
   for (const { object, reason } of preview.kept)
     if (bundle.project === undefined || isComposeWorkloadKind(object))
-      await cli.warn(`warning: ${object.kind} ${object.name} is no longer in the files. It is kept, because ${reason}`);
+      await cli.warn(
+        `warning: ${bundle.project === undefined ? object.kind : "the service"} ${object.name} is no longer in the files. It is kept, because ${reason}`,
+      );
   const releaseLabel = release === undefined ? name : `release ${release} of ${name}`;
   if (conclusion?.outcome !== "failed") {
     for (const warning of conclusion?.warnings ?? []) await cli.warn(printableLines(`warning: ${warning}`));
@@ -67,9 +72,10 @@ export async function reportDeploy(cli: Cli, { name, result, variables }: Deploy
   if (conclusion.isReplaced) throw new Error(printableLines(conclusion.message));
   const masker = SecretMasker.forLogs(Object.values({ ...bundle.generated, ...variables }));
   const logLines = conclusion.logLines.map((line) => masker.mask(line));
-  const lines = [`${releaseLabel} has failed: ${conclusion.message}`, ...failureDetails({ ...conclusion, logLines })];
+  const message = bundle.project === undefined ? conclusion.message : inOwnerWords(conclusion.message);
+  const lines = [`${releaseLabel} has failed: ${message}`, ...failureDetails({ ...conclusion, logLines })];
   if (release !== undefined) lines.push(savedLogsHint({ name, namespace: bundle.namespace }, release));
   if (conclusion.rolledBackTo === undefined && release !== 1)
-    lines.push(`To list the releases, run: wherry releases ${name} -n ${bundle.namespace}`);
+    lines.push(`To list the releases, run: ${appCommand("releases", { name, namespace: bundle.namespace })}`);
   throw new Error(printableLines(lines.join("\n")));
 }

@@ -17,6 +17,7 @@ import { readDefinition } from "../../apps/deploy/settings/stored_definition.ts"
 import { changePolicy } from "../../apps/deploy/updates/policy.ts";
 import { findOwningSource } from "../../apps/sources/owning_source.ts";
 import { imageOfApp } from "../../wherry_api/deploy/image_app.ts";
+import { toNamespaceText } from "../apps/find_app.ts";
 import type { Cli } from "../cli.ts";
 import { composeContext } from "../compose/deployment.ts";
 import { checkPreview, reportAllowedHazards } from "../compose/hazards.ts";
@@ -118,7 +119,7 @@ export async function deploySavedApp(
   const settings = mergeSettings(definition.settings, change, appKindOf({ isDockerfileApp }));
   const fork = await findFork(context.api, namespace);
   const domainNotes = reviewDomainChange(namespace, fork, definition.settings, settings, change);
-  await cli.warn(`Deploying the saved files of ${name} to the namespace ${namespace}`);
+  await cli.warn(`Deploying the saved files of ${name}${toNamespaceText(id)}`);
   for (const note of [...domainNotes, ...unsavedSettingNotes(definition.settings, change)])
     await cli.warn(printableLines(note));
   return deployFiles(cli, savedRequestOf(id, { ...definition, settings }), flags);

@@ -11,6 +11,7 @@ import { mergeSettings, type SettingsChange } from "../../apps/deploy/settings/s
 import { readDefinition } from "../../apps/deploy/settings/stored_definition.ts";
 import { movedToTemplate } from "../../apps/templates/newer_version.ts";
 import { composePath, type Template } from "../../apps/templates/protocol.ts";
+import { toNamespaceText } from "../apps/find_app.ts";
 import type { Cli } from "../cli.ts";
 import { withAllowFlagHints } from "../compose/hazards.ts";
 import { findTarget, type TargetProject } from "../compose/target.ts";
@@ -46,7 +47,7 @@ async function deploy(cli: Cli, templateName: string, request: DeployRequest): P
   const moved = movedToTemplate(earlier?.files ?? [], template.files ?? []);
   const definition = { files: moved.files, paths: [composePath], settings };
   const { saved, ...files } = savedRequestOf(app, definition);
-  await cli.warn(`Deploying ${app.name} from the template ${template.name} to the namespace ${app.namespace}`);
+  await cli.warn(`Deploying ${app.name} from the template ${template.name}${toNamespaceText(app)}`);
   const before = earlier?.settings ?? {};
   for (const note of [...domainChangeNotes(before, settings, change), ...unsavedSettingNotes(before, change)])
     await cli.warn(note);

@@ -11,7 +11,10 @@ test("every command is listed exactly once: add a new one to a section in pages.
 
 test("the help begins with deploy, and kubectl's commands follow those for apps and data", () => {
   expect(listed[0]).toBe("deploy");
-  const kubectlPositions = listed.flatMap((name, position) => (name in unsupportedKubectlFlags ? [position] : []));
+  const takesApps = (name: string) => commandTable.some((one) => one.name === name && one.completesApps);
+  const kubectlPositions = listed.flatMap((name, position) =>
+    name in unsupportedKubectlFlags && !takesApps(name) ? [position] : [],
+  );
   expect(kubectlPositions).not.toEqual([]);
   expect(Math.min(...kubectlPositions)).toBeGreaterThan(listed.indexOf("restore"));
 });

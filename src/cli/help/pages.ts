@@ -17,7 +17,7 @@ export const commandsOutsideTable = [
 ];
 
 const sectionCommandNames = {
-  Apps: "deploy compose template source releases rollback console",
+  Apps: "deploy apps logs env exec run restart stop start releases rollback remove compose template source console",
   Data: "backup restore volume fork undelete",
   Health: "status why doctor alerts",
   "People and jobs": "invite login access",
@@ -25,7 +25,7 @@ const sectionCommandNames = {
   Images: "build push images",
   "This client": "connect kubeconfig completion version manual licenses",
   "Kubernetes objects": "get describe create apply diff replace delete edit patch label annotate wait explain events",
-  "Kubernetes workloads": "run expose scale autoscale set rollout logs exec cp debug attach port-forward",
+  "Kubernetes workloads": "expose scale autoscale set rollout cp debug attach port-forward",
   "Kubernetes nodes": "top cordon uncordon drain taint",
   "Kubernetes access": "config auth certificate cluster-info proxy api-resources api-versions",
 };

@@ -203,7 +203,7 @@ async function waitUntilServed(cli: Cli, name: string): Promise<void> {
   throw new Error(`${outcome.problem}. To remove the Ingress, run: ${deleteCommand}`);
 }
 
-export const trustInternalCaHint = `To trust the certificate, install the cluster's CA in your browser or system. Print the CA with: wherry get configmap ${internalCaConfigMap.name} -n ${internalCaConfigMap.namespace} -o jsonpath='{.data.ca\\.crt}'`;
+export const trustInternalCaHint = `To trust the certificate, install Wherry's CA in your browser or system. Print the CA with: wherry get configmap ${internalCaConfigMap.name} -n ${internalCaConfigMap.namespace} -o jsonpath='{.data.ca\\.crt}'`;
 
 type EventFilter = (event: Observed<Event>) => boolean;
 const acceptAllEvents: EventFilter = () => true;

@@ -2,14 +2,17 @@
  * Formats the output of `wherry releases`, an app's deploy history. Control characters are removed from every field,
  * because any user with write access to the namespace can modify a stored release.
  */
+
 import type { Release } from "../../apps/deploy/releases/release.ts";
 import type { ReleaseLog } from "../../apps/deploy/route/protocol.ts";
 import { shortCommit } from "../../apps/sources/source_text.ts";
+import { inOwnerWords } from "../../health/diagnosis/owner_words.ts";
 import { ageOf } from "../../lib/duration.ts";
 import { alignTabs, kubectlDescribeTabStops, kubectlTableTabStops } from "../output/tab_writer.ts";
 import { printable } from "../output/table.ts";
+import { summarizeChanges } from "./change_summary.ts";
 
-function descriptionOf(release: Release): string {
+function descriptionOf(release: Release, isProject: boolean): string {
   const {
     restores: restoredRelease,
     source,
@@ -21,13 +24,11 @@ function descriptionOf(release: Release): string {
   if (isFailedBuild) return commit === undefined ? "build failed" : `build failed: ${commit.subject}`;
   if (restoredRelease !== undefined) return `${isAutomatic ? "automatic rollback" : "rollback"} to ${restoredRelease}`;
   if (commit !== undefined) return commit.subject;
-  const firstChangedObjects = changes.slice(0, 3).map(({ object }) => object);
-  return (
-    [...firstChangedObjects, ...(changes.length > firstChangedObjects.length ? ["..."] : [])].join(", ") || "no changes"
-  );
+  const texts = isProject ? summarizeChanges(changes) : changes.map(({ object }) => object);
+  return [...texts.slice(0, 3), ...(texts.length > 3 ? ["..."] : [])].join(isProject ? "; " : ", ") || "no changes";
 }
 
-export function releaseTable(releases: readonly Release[], nowMs: number): string {
+export function releaseTable(releases: readonly Release[], nowMs: number, isProject: boolean): string {
   const rows = releases.map((release) => [
     String(release.number),
     release.outcome,
@@ -35,18 +36,29 @@ export function releaseTable(releases: readonly Release[], nowMs: number): strin
     release.user,
     release.via,
     release.commit === undefined ? "<none>" : shortCommit(release.commit),
-    descriptionOf(release),
+    descriptionOf(release, isProject),
   ]);
   const headerRow = ["RELEASE", "OUTCOME", "AGE", "USER", "VIA", "COMMIT", "DESCRIPTION"];
   return alignTabs([headerRow, ...rows].map((row) => row.map(printable).join("\t")).join("\n"), kubectlTableTabStops);
 }
 
-export function releaseDetails(release: Release, { log, buildLog, containerLogs }: ReleaseLog): string {
+/** Leaves out the lines about objects, which repeat the changes. A line with "|" is a release command's output. */
+const projectLogLines = (log: string) =>
+  log
+    .split("\n")
+    .filter((line) => !/^[A-Z]\w+ \S+ (created|configured|deleted)$/.test(line))
+    .map((line) => (/^\S+ \| /.test(line) ? line : inOwnerWords(line)));
+
+export function releaseDetails(
+  release: Release,
+  { log, buildLog, containerLogs }: ReleaseLog,
+  isProject: boolean,
+): string {
   const { commit, images, changes, failure = release.applyFailure } = release;
   const rows: [title: string, lines: readonly string[]][] = [
     ["Release", [String(release.number)]],
     ["Outcome", [release.outcome]],
-    ["Failure", failure === undefined ? [] : [failure]],
+    ["Failure", failure === undefined ? [] : [isProject ? inOwnerWords(failure) : failure]],
     ["Not rolled back", release.notRolledBack === undefined ? [] : [release.notRolledBack]],
     ["Started", [release.at]],
     ["User", [release.user]],
@@ -57,10 +69,12 @@ export function releaseDetails(release: Release, { log, buildLog, containerLogs 
     ["Images", images.map(({ container, image, id }) => `${container}: ${image}${id ? ` (${id})` : ""}`)],
     [
       "Changes",
-      changes.flatMap(({ object, action, fields }) => [`${action} ${object}`, ...fields.map((f) => `  ${f}`)]),
+      isProject
+        ? summarizeChanges(changes)
+        : changes.flatMap(({ object, action, fields }) => [`${action} ${object}`, ...fields.map((f) => `  ${f}`)]),
     ],
     ["Build log", buildLog === "" ? [] : buildLog.trimEnd().replaceAll("\t", "  ").split("\n")],
-    ["Log", log === "" ? [] : log.split("\n")],
+    ["Log", log === "" ? [] : isProject ? projectLogLines(log) : log.split("\n")],
   ];
   const lines = rows.flatMap(([title, texts]) =>
     texts.map((text, index) => `${index === 0 ? `${title}:` : ""}\t${printable(text)}`),

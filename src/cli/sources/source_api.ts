@@ -2,6 +2,7 @@
  * Sends API requests for Git sources (repositories that the cluster deploys from), and waits for the leader to apply
  * their commits.
  */
+
 import { Option } from "@commander-js/extra-typings";
 import { hostsOf } from "../../apps/deploy/settings/domains.ts";
 import { withoutBuild } from "../../apps/sources/builds/build_log.ts";
@@ -9,6 +10,7 @@ import type { PreviewChange } from "../../apps/sources/previews/previews.ts";
 import { Source, SourceList, sourcesPath } from "../../apps/sources/source.ts";
 import { shortCommit } from "../../apps/sources/source_text.ts";
 import { sleep } from "../../env/clock.ts";
+import { inOwnerWords } from "../../health/diagnosis/owner_words.ts";
 import { isForbidden, isNotFound, StatusError } from "../../kinds/meta/status_error.ts";
 import type { Cli } from "../cli.ts";
 import { reportPendingCertificates } from "../deploy/pending_certificates.ts";
@@ -138,6 +140,7 @@ export async function waitAndReportSync(
   const { name } = initialSource;
   const deadlineMs = clock.monotonicMs() + timeout;
   let source = initialSource;
+  const words = (text: string) => (source.status.deployment?.type === "manifests" ? text : inOwnerWords(text));
   let lastPrintedStep: string | undefined;
   const printBuildLog = buildLogPrinter(cli, initialSource);
   if (source.state === "Syncing" && timeout > 0) await printBuildLog(source);
@@ -151,7 +154,7 @@ export async function waitAndReportSync(
       ? `applying ${shortCommit(applying)} ${applying.subject}`
       : isBuilding
         ? undefined
-        : rollout && `waiting for ${rollout}`;
+        : rollout && `waiting for ${words(rollout)}`;
     if (step !== undefined && step !== lastPrintedStep) await cli.warn(printableLines(step));
     lastPrintedStep = step;
     await sleep(clock, 250);
@@ -183,7 +186,7 @@ export async function waitAndReportSync(
     );
   if (error !== undefined) {
     const commit = error.commit === undefined ? "" : `commit ${shortCommit(error.commit)}: `;
-    await cli.warn(printableLines(`error: ${commit}${error.message}`));
+    await cli.warn(printableLines(`error: ${commit}${words(error.message)}`));
     // `notRolledBack` is the reason why there was no automatic rollback.
     if (error.notRolledBack) await cli.warn(printableLines(`It was not rolled back, because ${error.notRolledBack}`));
     if (error.logLines?.length) await cli.warn(printableLines(["Last log lines:", ...error.logLines].join("\n  ")));
@@ -197,6 +200,6 @@ export async function waitAndReportSync(
   for (const url of source.status.urls ?? []) await cli.print(printableLines(url));
   if (source.isDockerfileApp && source.spec.host === undefined)
     await cli.warn(
-      `note: the app is reachable only in the cluster. To publish it, run: wherry source set ${name} --host DOMAIN`,
+      `note: the app has no domain, so visitors cannot reach it. To publish it, run: wherry source set ${name} --host DOMAIN`,
     );
 }

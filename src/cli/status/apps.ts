@@ -138,17 +138,25 @@ const stateOrder = ["down", "degraded", "failed", "starting", "stopped", "health
 const partialStates: Readonly<Record<string, string>> = { failed: "degraded", stopped: "partly stopped" };
 const maxNamesShown = 5;
 
+/** Nobody has stopped a scheduled command that has not run yet. The console calls it idle too. */
+export const workloadStateOf = ({ kind, status: { state } }: ClusterApp) =>
+  kind === "CronJob" && state === "stopped" ? "idle" : state;
+
+const worstFirst = (workloads: readonly ClusterApp[]) =>
+  workloads.toSorted((a, b) => stateOrder.indexOf(workloadStateOf(a)) - stateOrder.indexOf(workloadStateOf(b)));
+
+/** The state of the app that consists of these workloads. */
+export function appStateOf(workloads: readonly ClusterApp[]): string {
+  const [worst = "", ...others] = worstFirst(workloads).map(workloadStateOf);
+  return (others.includes("healthy") && partialStates[worst]) || worst;
+}
+
 /** Groups workloads into apps as the console does, and names them by state, such as "1 down (a), 2 healthy (b, c)". */
 export function formatApps(workloads: readonly ClusterApp[]): string {
-  // Nobody has stopped a scheduled command that has not run yet. The console calls it idle too.
-  const stateOf = ({ kind, status: { state } }: ClusterApp) =>
-    kind === "CronJob" && state === "stopped" ? "idle" : state;
-  const worstFirst = workloads.toSorted((a, b) => stateOrder.indexOf(stateOf(a)) - stateOrder.indexOf(stateOf(b)));
-  const apps = Map.groupBy(worstFirst, (one) => [...new Set([one.namespace, projectOf(one).name])].join("/"));
-  const byState = Map.groupBy(apps, ([, members]) => {
-    const [worst = "", ...others] = members.map(stateOf);
-    return (others.includes("healthy") && partialStates[worst]) || worst;
-  });
+  const apps = Map.groupBy(worstFirst(workloads), (one) =>
+    [...new Set([one.namespace, projectOf(one).name])].join("/"),
+  );
+  const byState = Map.groupBy(apps, ([, members]) => appStateOf(members));
   const texts = [...byState].map(([state, group]) => {
     const names = group.length > maxNamesShown ? "" : ` (${group.map(([name]) => name).join(", ")})`;
     return `${group.length} ${state}${names}`;

@@ -25,7 +25,11 @@ const redrawMs = 5000;
  * Shows the cluster's status, the failing pods and recent warnings on one screen. Redraws the screen when the cluster
  * changes, until the user presses q or Ctrl-C.
  */
-export async function watchStatus(cli: Cli, printStatus: (capturingCli: Cli) => Promise<unknown>): Promise<void> {
+export async function watchStatus(
+  cli: Cli,
+  printStatus: (capturingCli: Cli) => Promise<unknown>,
+  { listsProblems = true } = {},
+): Promise<void> {
   const { terminal, clock } = cli.env;
   if (!terminal.outputIsTerminal)
     throw new UsageError("--watch requires a terminal; in a script, run wherry status repeatedly instead");
@@ -36,7 +40,7 @@ export async function watchStatus(cli: Cli, printStatus: (capturingCli: Cli) => 
     while (!quit.signal.aborted) {
       const resourceVersion = await readResourceVersion(cli);
       const { columns, rows } = terminal.size() ?? { columns: 80, rows: 24 };
-      await terminal.write(renderScreen(await screenText(cli, printStatus), columns, rows));
+      await terminal.write(renderScreen(await screenText(cli, printStatus, listsProblems), columns, rows));
       const drawnAtMs = clock.monotonicMs();
       do await sleep(clock, pollMs, quit.signal);
       while (
@@ -68,19 +72,23 @@ async function readResourceVersion(cli: Cli): Promise<string | undefined> {
   );
 }
 
-async function screenText(cli: Cli, printStatus: (capturingCli: Cli) => Promise<unknown>): Promise<string> {
+async function screenText(
+  cli: Cli,
+  printStatus: (capturingCli: Cli) => Promise<unknown>,
+  listsProblems: boolean,
+): Promise<string> {
   const text: string[] = [];
   const print = async (line: string) => {
     text.push(line);
   };
   try {
     await printStatus({ ...cli, print });
-    await print(await problemsText(cli));
+    if (listsProblems) await print(await problemsText(cli));
   } catch (error) {
     if (!(error instanceof ExitError)) text.push(formatError(error));
     // `printStatus` throws ExitError if the cluster is unhealthy, after printing the cause. Still show the failing pods
     // and the warnings, if the API responds.
-    else await print(await problemsText(cli).catch(() => ""));
+    else if (listsProblems) await print(await problemsText(cli).catch(() => ""));
   }
   return text.join("\n");
 }

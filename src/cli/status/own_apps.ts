@@ -34,7 +34,12 @@ export function readOwnApps(cli: Cli, checkOptions: { readonly isFresh: boolean 
   });
 }
 
-async function reportOf(cli: Cli, namespace: string | undefined, checkOptions: { readonly isFresh: boolean }) {
+/** Reads the apps of a namespace, or of all but forks, and what is wrong with them. */
+export async function readNamespaceHealth(
+  cli: Cli,
+  namespace: string | undefined,
+  checkOptions: { readonly isFresh: boolean },
+) {
   const { api } = await cli.session();
   const [pods, services, closedRoutes] = await Promise.all([
     readList(api, podKind, namespace),
@@ -52,6 +57,16 @@ async function reportOf(cli: Cli, namespace: string | undefined, checkOptions: {
   const updates = updateReports(own ? [own] : namespaces, records, cli.env.clock.now());
   const updateProblems = updates.flatMap(({ problems }) => problems);
   const sourceProblems = sourceFindings(await listSourcesOrEmpty(cli));
+  const findings = [...health.findings, ...releaseProblems, ...updateProblems, ...sourceProblems];
+  return { health, findings, releaseProblems, updates, updateProblems, sourceProblems };
+}
+
+async function reportOf(cli: Cli, namespace: string | undefined, checkOptions: { readonly isFresh: boolean }) {
+  const { health, releaseProblems, updates, updateProblems, sourceProblems } = await readNamespaceHealth(
+    cli,
+    namespace,
+    checkOptions,
+  );
   return {
     areAppsUp: ![...health.findings, ...releaseProblems, ...updateProblems].some(({ severity }) => severity === "high"),
     report: {

@@ -1,5 +1,6 @@
 import { resourcePath } from "../../client/rest/api_connection.ts";
-import { podKind } from "../../kinds/core/pod.ts";
+import { type Pod, podKind } from "../../kinds/core/pod.ts";
+import type { Observed } from "../../kinds/kind.ts";
 import type { Cli } from "../cli.ts";
 import { ExitError } from "../errors.ts";
 import { chooseContainer, findPod } from "../objects/pod_owner.ts";
@@ -21,14 +22,14 @@ export interface StreamFlags {
 export async function streamPod(
   cli: Cli,
   verb: "exec" | "attach",
-  target: string,
+  target: string | Observed<Pod>,
   flags: StreamFlags,
   command: readonly string[],
   terminal: Parameters<typeof streamContainer>[1] = cli.env.terminal,
 ): Promise<void> {
   const session = await cli.session();
   const scopedSession = { ...session, namespace: flags.namespace ?? session.namespace };
-  const pod = await findPod(cli.kinds, scopedSession, target, verb);
+  const pod = typeof target === "string" ? await findPod(cli.kinds, scopedSession, target, verb) : target;
   const { name, namespace } = pod.metadata;
   if (pod.status.phase === "Succeeded" || pod.status.phase === "Failed")
     throw new Error(

@@ -62,5 +62,5 @@ export async function findTarget(cli: Cli, args: readonly string[]): Promise<Dia
   const pod = items.find(({ metadata }) => metadata?.name?.startsWith(argument));
   if (pod !== undefined) return { kind: podKind, object: pod };
   const problem = `there is no application, pod or node "${argument}" in the namespace ${namespace}`;
-  throw new Error(`${problem}. List all pods with "wherry get pods -A", and select a namespace with -n`);
+  throw new Error(`${problem}. List the apps with "wherry apps", or all pods with "wherry get pods -A"`);
 }

@@ -33,9 +33,10 @@ export function whyText(diagnosis: Diagnosis, nowMs: number, width: number): str
     }
   }
   // Despite its name, `diagnosis.containers` starts with a line about the pod. The other lines describe its containers.
+  // That line is empty for an app's owner.
   const [podLine, ...containerLines] = diagnosis.containers;
   if (podLine !== undefined) {
-    text.push("", `Pod ${podLine}`);
+    text.push("", podLine === "" ? "Containers" : `Pod ${podLine}`);
     for (const line of containerLines) text.push(...wrapText(line, width, "    ", "  "));
   }
   for (const { pod: podName, container, lines, endedMs } of diagnosis.lastLogLines)

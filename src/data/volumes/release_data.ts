@@ -6,6 +6,7 @@
 import type { DeploymentRecord } from "../../apps/deploy/record/record.ts";
 import { writablePathsOf } from "../../apps/deploy/rehearsal/plan.ts";
 import type { DataRollback, RestoreData } from "../../apps/deploy/releases/data_rollback.ts";
+import { rollbackCommand } from "../../apps/deploy/releases/release.ts";
 import type { RestClient } from "../../client/rest/api_connection.ts";
 import type { Item } from "../../cluster/inventory/item.ts";
 import type { Workload } from "../../cluster/inventory/workloads.ts";
@@ -47,7 +48,7 @@ export async function planReleaseData(
   const unknownPath = paths.find((path) => !codePaths.includes(path) && !items.some((item) => item.path === path));
   if (unknownPath !== undefined)
     throw refusal(
-      `no service mounts ${unknownPath} now, so it cannot be replaced. To go back to that directory as it is, run: wherry rollback ${name} ${number} -n ${namespace}\nAfter that, --with-data can restore the data of the backup`,
+      `no service mounts ${unknownPath} now, so it cannot be replaced. To go back to that directory as it is, run: ${rollbackCommand({ name, namespace }, number)}\nAfter that, --with-data can restore the data of the backup`,
     );
   const app = { objects: record.objects, project: rollback.bundle.project };
   const own = items.filter((item) => isRestorableItem(item) && belongsTo(app, item));
@@ -84,7 +85,7 @@ export async function planReleaseData(
     ...kept.map(({ title }) => `The ${title} keeps its newer data, because the backup does not have it.`),
     ...code.map(({ title }) => `The ${title} stays as it is, with any data in it, because it has the app's code.`),
   ];
-  const finishCommand = `wherry rollback ${name} ${number} --with-data -n ${namespace}`;
+  const finishCommand = rollbackCommand({ name, namespace }, number, "--with-data");
   return {
     losses: lines.join("\n"),
     restore: (beforeCommit) => runPlan(context, reader, { ...all, groups, finishCommand }, beforeCommit),

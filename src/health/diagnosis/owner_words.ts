@@ -19,7 +19,7 @@ const phrases: readonly (readonly [RegExp, string])[] = [
   [/\bresource requests\b/g, "reservations"],
   [/\bresolves to the cluster\b/g, "resolves to your server"],
   [
-    new RegExp(String.raw`(?<=\b(?<!delete )([Aa]|[Tt]he|[Ii]ts|new|old|no|ready|\d+) )pod(s?)${end}`, "g"),
+    new RegExp(String.raw`(?<=\b(?<!delete |port of )([Aa]|[Tt]he|[Ii]ts|new|old|no|ready|\d+) )pod(s?)${end}`, "g"),
     "container$2",
   ],
   [new RegExp(String.raw`(?<=\b([Aa]|[Tt]he|its|no|any|because) )node(s?)${end}`, "g"), "server$2"],

@@ -188,7 +188,7 @@ scenario(
     const url = await push(`CMD sim print rejected-${password} exit 1`);
     await cluster.sleep(40_000);
     for (const command of ["status", "why web -n shop"])
-      expect((await shop.run(command)).stdout).toMatch(/(degraded|in shop): a pod is failing during the rollout/);
+      expect((await shop.run(command)).stdout).toMatch(/(degraded: a container|in shop: a pod) is failing during the/);
     cluster.git.remove(url);
     await cluster.restartServer();
     await cluster.sleep(60_000);

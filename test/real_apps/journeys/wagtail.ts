@@ -55,7 +55,7 @@ export const wagtailJourney: Journey = {
     async "publish a page and a document"(server) {
       const { tutorial, visitor } = server;
       const unattended = {
-        "exec web": `exec -T web env DJANGO_SUPERUSER_PASSWORD=${password}`,
+        "mysite --": `mysite -- env DJANGO_SUPERUSER_PASSWORD=${password}`,
         createsuperuser: `createsuperuser --noinput --username ${username} --email ada@example.com`,
       };
       await server.run(tutorial.command("createsuperuser", unattended));

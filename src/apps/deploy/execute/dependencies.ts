@@ -1,5 +1,6 @@
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { describeOverrun } from "../../../health/diagnosis/causes/release_command.ts";
+import { whyCommand } from "../../../health/diagnosis/command_text.ts";
 import { humanDuration } from "../../../lib/duration.ts";
 import type { DeployContext } from "../context.ts";
 import { type Manifest, refOf } from "../manifest.ts";
@@ -46,7 +47,7 @@ export async function waitForDependencies(
     const timeoutMs =
       condition === "service_completed_successfully" ? Math.max(defaultStepTimeoutMs, readyTimeoutMs) : readyTimeoutMs;
     const hintTimer = context.clock.schedule(hintDelayMs, () => {
-      const text = `still waiting for ${name}, for up to ${durationText(timeoutMs)}. For details, run: wherry why ${name} -n ${namespace}`;
+      const text = `still waiting for ${name}, for up to ${durationText(timeoutMs)}. For details, run: ${whyCommand(name, namespace, object)}`;
       void context.report({ type: "progress", text });
     });
     const result = await waitForCondition(context, dependency, condition, dependent, timeoutMs).finally(() =>

@@ -2,8 +2,10 @@
  * Executes the steps of a deploy plan that has passed its dry run. The deployment record is the stored list of the
  * objects that a deployment manages. See "The executor" in ../DESIGN.md.
  */
+
 import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { type AnyObject, findObject } from "../../../client/rest/object.ts";
+import { whyCommand } from "../../../health/diagnosis/command_text.ts";
 import { isAlreadyExists } from "../../../kinds/meta/status_error.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
 import { fieldOf } from "../../../lib/record.ts";
@@ -167,7 +169,7 @@ export class Execution {
       if (podTemplateOf(object) !== undefined && !this.#failedServices.has(name))
         this.#failedServices.set(name, { failedService: name });
       if (error instanceof DependencyError) {
-        await this.#reportUnmet(targetOf(step), error);
+        await this.#reportUnmet(targetOf(step), object, error);
         return false;
       }
       for (const text of failureTexts(targetOf(step), error)) {
@@ -180,12 +182,12 @@ export class Execution {
   }
 
   /** Reports one error for each cause. A scheduled command follows its service, so it needs no line of its own. */
-  async #reportUnmet({ kind, name, namespace }: Target, { unmet }: DependencyError): Promise<void> {
+  async #reportUnmet({ kind, name, namespace }: Target, object: AnyObject, { unmet }: DependencyError): Promise<void> {
     const { failedService, problem = "failed", isFailedJob } = unmet;
     const text = `${name} was not applied because ${failedService} ${problem}`;
     if (!this.#reportedCauses.has(failedService)) {
       this.#reportedCauses.add(failedService);
-      const hint = `For details, run: wherry why ${failedService} -n ${namespace}`;
+      const hint = `For details, run: ${whyCommand(failedService, namespace, object)}`;
       await this.#context.report({ type: "error", text: `${text}. ${hint}`, ...(isFailedJob && { isFailedJob }) });
     } else if (kind.kind !== "CronJob") await this.#context.report({ type: "progress", text });
   }

@@ -2,6 +2,7 @@
 
 import { readList } from "../../../client/rest/object.ts";
 import { sleep } from "../../../env/clock.ts";
+import { whyCommand } from "../../../health/diagnosis/command_text.ts";
 import { eventKind } from "../../../kinds/core/event.ts";
 import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
@@ -154,9 +155,9 @@ export async function reportOutcomes(context: DeployContext, manifests: readonly
       ),
     ),
   );
-  for (const [at, { name, namespace }] of watched.entries()) {
+  for (const [at, { name, namespace, object }] of watched.entries()) {
     const outcome = outcomes[at] ?? "ok";
-    const hint = `For details, run: wherry why ${name.replace(/-published$/, "")} -n ${namespace}`;
+    const hint = `For details, run: ${whyCommand(name.replace(/-published$/, ""), namespace, object)}`;
     if (outcome === "pending") await context.report({ type: "note", text: `${name} has not started yet. ${hint}` });
     else if (outcome !== "ok")
       await context.report({ type: "error", text: `${name}: ${outcome.problem.replace(/\.\s*$/, "")}. ${hint}` });

@@ -1,6 +1,8 @@
 /** Reports the output of a release command while it runs. */
+
 import { readAnyList } from "../../../client/rest/object.ts";
 import { sleep } from "../../../env/clock.ts";
+import { workloadCommand } from "../../../health/diagnosis/command_text.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
 import { isForbidden } from "../../../kinds/meta/status_error.ts";
 import { humanDuration } from "../../../lib/duration.ts";
@@ -38,6 +40,7 @@ export async function followReleaseCommand(context: DeployContext, job: Workload
 async function reportOutput(context: DeployContext, job: Workload, signal: AbortSignal): Promise<void> {
   const { api, clock } = context;
   const { namespace, name } = job;
+  const logsCommand = workloadCommand("logs", `job/${name}`, namespace, job.object, "-f");
   const report = (line: string) => context.report({ type: "progress", text: `${name} | ${line}`, isOutput: true });
   const labelSelector = `batch.kubernetes.io/controller-uid=${job.object.metadata?.uid}`;
   for (let [shown, round] = [0, 1]; !signal.aborted; await sleep(clock, retryMs * Math.min(round++, 16), signal))
@@ -47,7 +50,7 @@ async function reportOutput(context: DeployContext, job: Workload, signal: Abort
       let read = 0;
       for await (const line of maskedLog(api, pod, { container: name, follow: "true" }, signal)) {
         if (++read <= shown) continue;
-        if (++shown > maxLines) return await report(`(for the rest, run: wherry logs -f job/${name} -n ${namespace})`);
+        if (++shown > maxLines) return await report(`(for the rest, run: ${logsCommand})`);
         await report(line);
       }
       if (isFinished(pod)) return;

@@ -4,6 +4,7 @@
  */
 
 import type { AnyObject } from "../../../client/rest/object.ts";
+import { whyCommand } from "../../../health/diagnosis/command_text.ts";
 import type { DeployContext } from "../context.ts";
 import { type CheckedPlan, liveObject } from "../dry_run.ts";
 import { keyOf, type Manifest, refOf } from "../manifest.ts";
@@ -58,7 +59,7 @@ export async function waitForRollout(
   if (outcome === "ok") return;
   const cause = outcome === "pending" ? "" : ` (${outcome.problem})`;
   throw new Error(
-    `it was not applied, because it would publish the previous version of ${name}${cause}. For details, run: wherry why ${name} -n ${namespace}`,
+    `it was not applied, because it would publish the previous version of ${name}${cause}. For details, run: ${whyCommand(name, namespace, workload.object)}`,
   );
 }
 
@@ -78,7 +79,7 @@ export async function waitForOldPodsToStop(context: DeployContext, workload: Man
       : outcome.problem;
   const text = refusal
     ? `${name} still runs its previous version: ${refusal.message}`
-    : `${name} still runs its previous version, because the new one ${cause}. For details, run: wherry why ${name} -n ${namespace}`;
+    : `${name} still runs its previous version, because the new one ${cause}. For details, run: ${whyCommand(name, namespace, workload.object)}`;
   await context.report({ type: "note", text });
   return false;
 }

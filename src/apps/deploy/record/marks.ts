@@ -1,7 +1,9 @@
 /** What is stored beside an app's record, because neither a deploy nor a rollback may replace it. */
+
 import * as z from "zod/mini";
 import type { RestClient } from "../../../client/rest/api_connection.ts";
 import { findObject } from "../../../client/rest/object.ts";
+import { appCommand } from "../../../health/diagnosis/command_text.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import { type DeployContext, HazardError } from "../context.ts";
 import { hazardText } from "../plan/hazard.ts";
@@ -50,7 +52,7 @@ export async function requireNoDataRollback(
     id: "data:unfinished-rollback",
     kind: "data",
     message: `a rollback of ${id.name} with its data has not finished, so its code and its data may not match`,
-    remedy: `To finish it, run: wherry rollback ${id.name} ${dataRollback.release} --with-data -n ${id.namespace}`,
+    remedy: `To finish it, run: ${appCommand("rollback", id, dataRollback.release, "--with-data")}`,
   } as const;
   if (!allow.includes(hazard.id) && !(await confirm?.([hazard])))
     throw new HazardError(`nothing was changed, because ${hazardText(hazard)}`, [hazard]);

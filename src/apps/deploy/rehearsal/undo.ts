@@ -1,4 +1,5 @@
 /** Decides whether `wherry rollback --with-data` could undo a rehearsed deploy. */
+import { appCommand } from "../../../health/diagnosis/command_text.ts";
 import type { CreatedFork } from "../../../wherry_api/storage/fork_api.ts";
 import type { Bundle } from "../bundle.ts";
 import { type DeployContext, DeployError, HazardError } from "../context.ts";
@@ -10,8 +11,7 @@ import { prepareRollback } from "../releases/rollback.ts";
 
 export const noUndoHazardId = "data:no-undo";
 
-export const undoCommandOf = ({ name, namespace }: DeploymentId) =>
-  `wherry rollback ${name} --with-data -n ${namespace}`;
+export const undoCommandOf = (id: DeploymentId) => appCommand("rollback", id, "--with-data");
 
 /** The data that an image from a moved tag would open untried, and without a backup. */
 export const untriedVolumes = ({ volumes }: CreatedFork, { withMovedTag = [] }: Bundle): string[] =>

@@ -2,6 +2,7 @@
 
 import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { findObject } from "../../../client/rest/object.ts";
+import { appCommand } from "../../../health/diagnosis/command_text.ts";
 import { listAt } from "../../../lib/record.ts";
 import { type ApplyResult, requireApproved } from "../apply.ts";
 import { type DeployContext, DeployError, HazardError } from "../context.ts";
@@ -130,7 +131,7 @@ export async function runDataRollback(
   const { plan: planned, observed } = requireApproved(checked, undefined);
   // An old release's image may be gone, and the app must then keep running on its data.
   for (const step of planned.steps) if (step.type === "pull") await pullImages(context, step.manifest, observed);
-  const hint = `${id.name} is stopped until its rollback has finished. To finish it, run: wherry rollback ${id.name} ${release} --with-data -n ${id.namespace}`;
+  const hint = `${id.name} is stopped until its rollback has finished. To finish it, run: ${appCommand("rollback", id, release, "--with-data")}`;
   let isUnfinished = restore === undefined;
   const stopListening = context.onInterrupt?.(() => (isUnfinished ? [hint] : []));
   try {

@@ -2,7 +2,9 @@
  * The list of a deployment's releases. Each deploy or rollback adds one release. The list contains no secret values.
  * This module does no I/O.
  */
+
 import * as z from "zod/mini";
+import { type AppRef, appCommand } from "../../../health/diagnosis/command_text.ts";
 import { ExactImage, exactNameOf } from "../../../wherry_api/deploy/exact_images.ts";
 
 const boundedString = (maxLength: number) => z.string().check(z.maxLength(maxLength));
@@ -213,8 +215,11 @@ export function defaultRollbackTarget(releases: readonly Release[]): Release | u
   return deployed.find(({ number, restores = number }) => restores < running);
 }
 
-export const savedLogsHint = ({ name, namespace }: { name: string; namespace: string }, number: number): string =>
-  `For the logs of the failed release ${number}, run: wherry releases ${name} ${number} -n ${namespace}`;
+export const rollbackCommand = (app: AppRef, ...args: readonly (string | number)[]): string =>
+  appCommand("rollback", app, ...args);
+
+export const savedLogsHint = (app: AppRef, number: number): string =>
+  `For the logs of the failed release ${number}, run: ${appCommand("releases", app, number)}`;
 
 /** The newest release if it has failed, or the failed release that it has rolled back. */
 export function recentFailure(releases: readonly Release[]): Release | undefined {

@@ -1,5 +1,6 @@
 /** Deploys a stored release again, with the caller's permissions. */
 
+import { appCommand, whyCommand } from "../../../health/diagnosis/command_text.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
 import { fieldOf, isRecord } from "../../../lib/record.ts";
 import { builtImagePrefix } from "../../builds/image_name.ts";
@@ -193,11 +194,11 @@ async function requireBuiltImages(release: Release, releases: readonly Release[]
       );
 }
 
-const restartNote = ({ kind, namespace, name }: Manifest) =>
-  `${name} keeps its pods, so any pod that started with the newer variables or files still has them. To check when they started, run: wherry why ${kind.kind.toLowerCase()}/${name} -n ${namespace}`;
+const restartNote = ({ kind, namespace, name, object }: Manifest) =>
+  `${name} keeps its containers, so any that started with the newer variables or files still has them. To check when they started, run: ${whyCommand(`${kind.kind.toLowerCase()}/${name}`, namespace, object)}`;
 
 function chooseRelease(releases: readonly Release[], { id, number }: RollbackRequest): Release {
-  const listHint = `To list the releases, run: wherry releases ${id.name} -n ${id.namespace}`;
+  const listHint = `To list the releases, run: ${appCommand("releases", id)}`;
   const release =
     number === undefined ? defaultRollbackTarget(releases) : releases.find((one) => one.number === number);
   if (release === undefined)

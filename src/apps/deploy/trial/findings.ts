@@ -1,9 +1,10 @@
 /** Tells the owner about failed trials and unfinished rollbacks, which no command may have reported. */
 
 import type { AnyObject } from "../../../client/rest/object.ts";
-import { wherryCommand } from "../../../health/diagnosis/command_text.ts";
+import { appCommand } from "../../../health/diagnosis/command_text.ts";
 import type { Finding } from "../../../health/diagnosis/finding.ts";
 import { type Namespaces, outsideForks } from "../../../health/diagnosis/outside_forks.ts";
+import { inOwnerWords } from "../../../health/diagnosis/owner_words.ts";
 import { isWithinGracePeriod } from "../../../health/diagnosis/pod_view.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import { releasesKey } from "../record/keys.ts";
@@ -38,12 +39,16 @@ function rollbackFindings(records: readonly AnyObject[], nowMs: number): Finding
         about: `${id.namespace}/${id.name}`,
         severity: "medium",
         // The editors of the namespace can write these texts.
-        finding: `release ${failed.number} of ${id.name} has failed (${cause}), and ${result}`.replace(/\p{Cc}/gu, " "),
+        finding:
+          `release ${failed.number} of ${id.name} has failed (${id.type === "compose" ? inOwnerWords(cause) : cause}), and ${result}`.replace(
+            /\p{Cc}/gu,
+            " ",
+          ),
         risk:
           isRolledBack || failed.unreplaced
             ? "the newest changes are not deployed"
             : "the failed release stays in place",
-        command: wherryCommand(["releases", id.name, String(failed.number)], id.namespace),
+        command: appCommand("releases", id, failed.number),
         autoFixable: false,
       },
     ];
@@ -62,7 +67,7 @@ export function unfinishedRollbackFindings(records: readonly AnyObject[]): Findi
         severity: "high",
         finding: `the rollback of ${id.name} to release ${release} with its data has not finished`,
         risk: "the app stays stopped, because its code and its data may not match",
-        command: wherryCommand(["rollback", id.name, String(release), "--with-data"], id.namespace),
+        command: appCommand("rollback", id, release, "--with-data"),
         autoFixable: false,
       },
     ];

@@ -1,5 +1,6 @@
 /** Rolls back a release that has failed its trial, unless it may have migrated data. */
 
+import { appCommand } from "../../../health/diagnosis/command_text.ts";
 import { isForbidden } from "../../../kinds/meta/status_error.ts";
 import type { ApplyResult } from "../apply.ts";
 import { type DeployContext, DeployError, HazardError } from "../context.ts";
@@ -109,7 +110,7 @@ async function howToUndo(context: DeployContext, rollback: Rollback, options: Pr
   if (added.length === 0 || bundle.owner?.type === "source") return advice;
   // Removing a variable that the files use needs the same confirmation as this rollback would.
   const { hazards } = await preview(context, bundle, { ...options, ...rollback.options });
-  const allow = hazards.flatMap((one) => (one.kind === "blank" ? `--allow ${one.id}` : []));
-  const flags = [...added.map((name) => `-e ${name}-`), ...allow].join(" ");
-  return `${advice}. To remove the new variables, run "wherry deploy --name ${id.name} -n ${id.namespace} ${flags}"`;
+  const allow = hazards.flatMap((one) => (one.kind === "blank" ? ["--allow", one.id] : []));
+  const command = appCommand("env", id, ...added.map((name) => `${name}-`), ...allow);
+  return `${advice}. To remove the new variables, run "${command}"`;
 }

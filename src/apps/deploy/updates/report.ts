@@ -1,6 +1,6 @@
 /** What `status`, alerts and the console say about automatic updates. Pure. */
 
-import { wherryCommand } from "../../../health/diagnosis/command_text.ts";
+import { appCommand, namespaceToName, wherryCommand } from "../../../health/diagnosis/command_text.ts";
 import type { Finding } from "../../../health/diagnosis/finding.ts";
 import { ageOf } from "../../../lib/duration.ts";
 import { builtImagePrefix } from "../../../wherry_api/deploy/built_images.ts";
@@ -77,7 +77,7 @@ const tagsOf = ({ images }: { readonly images: readonly { readonly tag: string }
 const oneLine = (text: string) => text.replace(/\p{Cc}/gu, " ");
 
 const pullCommand = ({ app, namespace }: AppUpdates) =>
-  wherryCommand(["deploy", "--name", app, "--saved-files", "--pull"], namespace);
+  wherryCommand(["deploy", "--name", app, "--saved-files", "--pull"], namespaceToName({ name: app, namespace }));
 
 const productionTexts = {
   unchanged: "its rehearsal, so production was not changed",
@@ -104,7 +104,7 @@ function failureFinding(entry: AppUpdates, failure: NonNullable<AppUpdates["fail
     risk: isDown
       ? "the app may be down. Going back with its data loses every write since the update began"
       : "that image is not tried again, so the app lacks its fixes",
-    command: isDown ? (undoCommand ?? wherryCommand(["releases", app], namespace)) : pullCommand(entry),
+    command: isDown ? (undoCommand ?? appCommand("releases", { name: app, namespace })) : pullCommand(entry),
     autoFixable: false,
   };
 }

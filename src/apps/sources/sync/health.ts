@@ -4,7 +4,7 @@
  */
 
 import { rfc3339 } from "../../../env/clock.ts";
-import { wherryCommand } from "../../../health/diagnosis/command_text.ts";
+import { appCommand, wherryCommand } from "../../../health/diagnosis/command_text.ts";
 import { SecretMasker } from "../../../lib/secret_masker.ts";
 import { applyBundle } from "../../deploy/apply.ts";
 import { readStoredValues } from "../../deploy/generated_values.ts";
@@ -158,7 +158,10 @@ export function failureIfDegraded(state: SyncState, source: StoredSource): Failu
   if (first === undefined) return undefined;
   const lines = failing.map(({ object, message }) => `${objectText(object, definition.namespace)}: ${message}`);
   const { kind, name, namespace } = first.object;
-  const whyHint = `For the cause, run: ${wherryCommand(["why", `${kind.toLowerCase()}/${name}`], namespace)}`;
+  const { deployment: id } = state.status;
+  const why =
+    id?.type === "compose" ? appCommand("why", id) : wherryCommand(["why", `${kind.toLowerCase()}/${name}`], namespace);
+  const whyHint = `For the cause, run: ${why}`;
   const error = new SourceError("Degraded", [...lines.slice(0, 10), whyHint].join("\n"));
   return failureOf(error, state.valuesToMask(source), state.status.applied?.commit);
 }

@@ -5,11 +5,11 @@ import { retryOnConflict } from "../../../client/retry_on_conflict.ts";
 import { networkPolicyKind } from "../../../kinds/networking/network_policy.ts";
 import { limitsOf, limitsPolicy, namespaceAccess } from "../../../wherry_api/access/limits.ts";
 import { limitsPolicyName } from "../../../wherry_api/access/names.ts";
+import { findApp } from "../../apps/find_app.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { commaSeparated } from "../../flags.ts";
 import { printable } from "../../output/table.ts";
-import { findApp } from "../../releases/find_app.ts";
 
 export function define(cli: Cli) {
   return new Command()

@@ -4,11 +4,11 @@ import { isNotFound, StatusError } from "../../../kinds/meta/status_error.ts";
 import { humanDuration } from "../../../lib/duration.ts";
 import { accessRoles, accountsPath, type InviteRequest, needsForceReason } from "../../../wherry_api/access/routes.ts";
 import { abilityText, Summary } from "../../access/account_text.ts";
+import { findApp } from "../../apps/find_app.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { commaSeparated, ttlSecondsOf } from "../../flags.ts";
 import { printable } from "../../output/table.ts";
-import { findApp } from "../../releases/find_app.ts";
 
 const Invitation = z.object({
   account: Summary,

@@ -24,6 +24,7 @@ import { hostLocalNodeIp } from "../../../lib/node_ipv6.ts";
 import { isRecord } from "../../../lib/record.ts";
 import { wherryVersionFromKubeletVersion } from "../../../lib/version.ts";
 import { isFork } from "../../../wherry_api/storage/fork.ts";
+import { printAppStatus } from "../../apps/status.ts";
 import { drillStatus } from "../../backup/drill_report.ts";
 import { clientOf, findBackupState } from "../../backup/schedule.ts";
 import type { Cli } from "../../cli.ts";
@@ -55,22 +56,26 @@ export function define(cli: Cli) {
 function statusCommand(baseCli: Cli, checkOptions: { readonly isFresh: boolean }) {
   return new Command()
     .description(
-      "Show the health of the cluster: API, quorum, nodes, apps, sources, disks, backups, volumes and alerts",
+      "Show the health of an app, or of the cluster: API, quorum, nodes, apps, sources, disks, backups, volumes and alerts",
     )
+    .argument("[app]", "Name of the app, or APP/SERVICE (default: the whole cluster)")
     .option("-w, --watch", "Show a live view that also lists failing pods and recent warnings; press q to quit")
     .addOption(new Option("-o, --output <format>", "Output format").choices(["json"]).conflicts("watch"))
     .addHelpText(
       "after",
-      "\nThe Cluster line shows how many more server failures the cluster tolerates. Writes require a quorum: a majority of the voting members (servers and witnesses). With several servers, the Survival line says whether each app would answer after the loss of any one of them, or what is missing.\n\nExits with 1 if the cluster cannot write, if the API, a member, a node, the backups, a restore drill, a volume, a file in the manifests directory or the alert configuration has a problem, if an app is down, or if a disk is about to be full. Warnings do not affect the exit code, and neither do apps that are starting, completed, scaled to zero or in a fork.\n\nExamples:\n  wherry status\n  wherry status --watch",
+      "\nThe Cluster line shows how many more server failures the cluster tolerates. Writes require a quorum: a majority of the voting members (servers and witnesses). With several servers, the Survival line says whether each app would answer after the loss of any one of them, or what is missing.\n\nExits with 1 if the cluster cannot write, if the API, a member, a node, the backups, a restore drill, a volume, a file in the manifests directory or the alert configuration has a problem, if an app is down, or if a disk is about to be full. Warnings do not affect the exit code, and neither do apps that are starting, completed, scaled to zero or in a fork. For one app, only its own problems count, and the exit code is 1 too if it has no services.\n\nExamples:\n  wherry status\n  wherry status shop\n  wherry status --watch",
     )
-    .action(async ({ watch, output }) => {
+    .action(async (app, { watch, output }) => {
       if (watch === true) {
         const { watchStatus } = await import("../../status/live_view.ts");
         const runOnce = (capturingCli: Cli): Promise<unknown> =>
-          statusCommand(capturingCli, { isFresh: false }).parseAsync([], { from: "user" });
-        await watchStatus(baseCli, runOnce);
+          statusCommand(capturingCli, { isFresh: false }).parseAsync(app === undefined ? [] : ["--", app], {
+            from: "user",
+          });
+        await watchStatus(baseCli, runOnce, { listsProblems: app === undefined });
         return;
       }
+      if (app !== undefined) return printAppStatus(baseCli, app, { ...checkOptions, isJson: output === "json" });
       const localAgent = await inspectAgentIfNoKubeconfig(baseCli);
       if (localAgent !== undefined) {
         await baseCli.print(alignTabs(localAgentLines(localAgent).join("\n"), kubectlDescribeTabStops));

@@ -35,7 +35,7 @@ test("--at accepts a time, a date or an age, and defaults to UTC", () => {
 
 test.each([
   [{}, /^WARNING: secrets.a has changed.*delete it/],
-  [{ [composeProjectLabel]: "shop" }, /^note: shop keeps its current settings.*wherry rollback shop -n shop$/],
+  [{ [composeProjectLabel]: "shop" }, /^note: shop keeps its current settings.*wherry rollback shop$/],
   [{ [releaseLabel]: "shop" }, /^$/],
 ])("a changed Secret with the labels %j gets advice that fits", (labels, text) => {
   const object = { apiVersion: "v1", kind: "Secret", metadata: { name: "a", namespace: "shop", labels } };

@@ -4,6 +4,8 @@ import { listItems } from "../../../client/rest/object.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
 import type { AnyKind } from "../../../kinds/kind.ts";
+import { listApps } from "../../apps/find_app.ts";
+import { listServices } from "../../apps/selection.ts";
 import type { Cli } from "../../cli.ts";
 import type { CommandEntry } from "../../command_table/entry.ts";
 import { commandTable } from "../../command_table.ts";
@@ -43,7 +45,35 @@ interface ParsedLine {
 }
 
 async function candidates(cli: Cli, precedingWords: readonly string[], prefix: string): Promise<readonly string[]> {
-  const { entry, args, flags, pendingFlag } = await parseLine(cli, precedingWords);
+  const line = await parseLine(cli, precedingWords);
+  // Someone who may see only an app cannot list anything else.
+  const lists = await Promise.allSettled([appNames(cli, line, prefix), otherCandidates(cli, line, prefix)]);
+  return lists.flatMap((list) => (list.status === "fulfilled" ? list.value : []));
+}
+
+async function appNames(cli: Cli, { entry, args, flags, pendingFlag }: ParsedLine, prefix: string): Promise<string[]> {
+  const isFirstArgument = args.length === 0 && pendingFlag === undefined && !prefix.startsWith("-");
+  if (entry?.completesApps === undefined || !isFirstArgument) return [];
+  const globalFlags = { ...sessionFlagsOf(flags), requestTimeoutMs: timeoutMs };
+  const session = await openSession(cli.env, globalFlags, () => undefined);
+  const connected = { ...cli, flags: globalFlags, session: async () => session };
+  const apps = await listApps(connected);
+  const app = entry.completesApps === "services" && apps.find(({ id }) => prefix.startsWith(`${id.name}/`));
+  const names = app
+    ? (await listServices(connected, app)).map(({ name }) => `${app.id.name}/${name}`)
+    : apps.map(({ id }) => id.name);
+  // The shell inserts a candidate as it is, and an app's editors can write its record.
+  return names.filter((name) => /^[\w./-]+$/.test(name));
+}
+
+const sessionFlagsOf = (flags: ReadonlyMap<string, string>) => ({
+  namespace: flags.get("--namespace"),
+  kubeconfig: flags.get("--kubeconfig"),
+  context: flags.get("--context"),
+});
+
+async function otherCandidates(cli: Cli, line: ParsedLine, prefix: string): Promise<readonly string[]> {
+  const { entry, args, flags, pendingFlag } = line;
   if (pendingFlag === "--namespace") return objectNames(cli, cli.kinds.byName("namespaces"), flags);
   if (pendingFlag === "--context") return contextNames(cli, flags);
   if (pendingFlag === "--output")
@@ -127,12 +157,7 @@ async function parseLine(cli: Cli, words: readonly string[]): Promise<ParsedLine
 
 async function objectNames(cli: Cli, kind: AnyKind | undefined, flags: ReadonlyMap<string, string>): Promise<string[]> {
   if (kind === undefined) return [];
-  const sessionFlags = {
-    namespace: flags.get("--namespace"),
-    kubeconfig: flags.get("--kubeconfig"),
-    context: flags.get("--context"),
-  };
-  const { api, namespace } = await openSession(cli.env, sessionFlags, () => undefined);
+  const { api, namespace } = await openSession(cli.env, sessionFlagsOf(flags), () => undefined);
   const timeout = new AbortController();
   const timer = cli.env.clock.schedule(timeoutMs, () => timeout.abort());
   try {

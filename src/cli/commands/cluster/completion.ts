@@ -35,7 +35,7 @@ complete -c wherry -s f -l filename -r --force-files
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Print a shell completion script for commands, resource types and object names")
+    .description("Print a shell completion script for commands, apps, resource types and object names")
     .argument("[shell]", "bash, zsh or fish")
     .addHelpText("after", "\nExample:\n  source <(wherry completion bash)")
     .action(async (shell) => {

@@ -1,11 +1,9 @@
 import { InvalidArgumentError } from "@commander-js/extra-typings";
 import type { Cli } from "../../cli.ts";
 import { findServices } from "../../compose/containers.ts";
-import { haveAllExited } from "../../compose/lifecycle.ts";
-import { LogPrinter } from "../../compose/log_lines.ts";
+import { printServiceLogs } from "../../compose/log_lines.ts";
 import { composeCommand, parseCount } from "../../compose/project_flags.ts";
 import { findTarget } from "../../compose/target.ts";
-import { ExitError } from "../../errors.ts";
 import { parseDurationMs } from "../../flags.ts";
 
 export function define(cli: Cli) {
@@ -33,10 +31,11 @@ export function define(cli: Cli) {
     .option("--no-log-prefix", "Do not prefix the lines with their service")
     .addHelpText("after", "\nExample:\n  wherry compose logs -f --tail 50 web")
     .action(async (serviceArguments, flags) => {
-      const { clock, terminal, environment } = cli.env;
+      const { terminal, environment } = cli.env;
       const target = await findTarget(cli, flags);
       const services = await findServices(cli, target, serviceArguments);
-      const printer = new LogPrinter(cli, target, services, {
+      await printServiceLogs(cli, target, services, {
+        follows: flags.follow === true,
         hasPrefix: flags.logPrefix,
         hasColor: flags.color && flags.ansi !== "never" && terminal.outputIsTerminal && !environment.NO_COLOR,
         hasTimestamps: flags.timestamps === true,
@@ -45,18 +44,5 @@ export function define(cli: Cli) {
         untilMs: flags.until,
         index: flags.index || undefined,
       });
-      if (!flags.follow) {
-        if (await printer.printAll()) return;
-        throw new ExitError(1);
-      }
-      const untilMs = flags.until ?? Number.POSITIVE_INFINITY;
-      if (untilMs < clock.now()) return void (await printer.printAll());
-      const cancellation = new AbortController();
-      await printer
-        .follow(
-          async (containers) => clock.now() > untilMs || haveAllExited(cli, target, services.selected, containers),
-          cancellation.signal,
-        )
-        .finally(() => cancellation.abort());
     });
 }

@@ -7,7 +7,7 @@ import { warnAboutSharedPods } from "../../compose/lifecycle.ts";
 import { composeCommand, stopTimeoutOption } from "../../compose/project_flags.ts";
 import { noteStaleCopies } from "../../compose/stale_copies.ts";
 import { stopOrStartServices } from "../../compose/stop_start.ts";
-import { findTarget } from "../../compose/target.ts";
+import { findTarget, type TargetProject } from "../../compose/target.ts";
 
 export function define(cli: Cli) {
   return composeCommand("Replace the pods of services. Changes to the Compose file and newer images need up instead")
@@ -20,13 +20,21 @@ export function define(cli: Cli) {
       const target = await findTarget(cli, flags);
       const toRestart =
         flags.deps && target.definition ? withDependents(target.definition.fullProject, serviceNames) : serviceNames;
-      const services = await findServices(cli, target, toRestart, { isLimitedToFile: true });
-      await warnAboutSharedPods(cli, services);
-      const { timeout: graceSeconds, allow } = flags;
-      const workloads = services.selectedWorkloads;
-      await noteStaleCopies(cli, target, workloads);
-      await stopOrStartServices(cli, target, { action: "restart", workloads, graceSeconds, allow });
+      await restartServices(cli, target, toRestart, flags);
     });
+}
+
+export async function restartServices(
+  cli: Cli,
+  target: TargetProject,
+  names: readonly string[],
+  { timeout: graceSeconds, allow }: { readonly timeout?: number; readonly allow?: readonly string[] },
+): Promise<void> {
+  const services = await findServices(cli, target, names, { isLimitedToFile: true });
+  await warnAboutSharedPods(cli, services);
+  const workloads = services.selectedWorkloads;
+  await noteStaleCopies(cli, target, workloads);
+  await stopOrStartServices(cli, target, { action: "restart", workloads, graceSeconds, allow });
 }
 
 /** Returns the given services, plus all services that directly or indirectly depend on them with `restart: true`. */

@@ -23,7 +23,7 @@ import {
   StartError,
   waitUntilStarted,
 } from "../../compose/run/session.ts";
-import { findTargetFromFiles } from "../../compose/target.ts";
+import { findTargetFromFiles, type TargetWithFiles } from "../../compose/target.ts";
 import { pullOption } from "../../compose/up_images.ts";
 import { ExitError, UsageError } from "../../errors.ts";
 import { collect } from "../../flags.ts";
@@ -83,64 +83,76 @@ function createRunCommand() {
 
 export function define(cli: Cli) {
   const command = createRunCommand();
-  return command.action(async (service, commandArgs, flags) => {
-    const { terminal, environment, workingDirectory, random } = cli.env;
+  return command.action((service, commandArgs, flags) => {
     const args = commandArgs[0] === "--" ? commandArgs.slice(1) : commandArgs;
-    const resolve = (path: string) => resolvePath(workingDirectory, path, environment.HOME);
-    const { entrypoint, env, label: labels, volume: volumes, publish: ports } = flags;
-    const serviceTree = toLongSyntax({ entrypoint, environment: env, labels, volumes, ports }, "run", resolve);
-    const serviceFlags = readService(service, serviceTree, () => undefined);
-    const target = await findTargetFromFiles(cli, flags);
-    const project = await target.definition.enabledProject([service]);
-    const spec = serviceSpec(project, service);
-    const variables: Record<string, string> = {};
-    for (const path of flags.envFromFile ?? []) {
-      const text = await projectFiles(cli).readText(resolve(path));
-      if (text === undefined) throw new UsageError(`the environment file ${path} does not exist`);
-      Object.assign(variables, parseEnvFile(text, path, project.environment));
-    }
-    // For `-e NAME` without a value, take the value from the user's environment.
-    for (const [name, flagValue] of Object.entries(serviceFlags.environment ?? {})) {
-      const value = flagValue ?? project.environment[name] ?? environment[name];
-      if (value !== undefined) variables[name] = value;
-    }
-    if (serviceFlags.ports?.some(({ published }) => !published))
-      throw new UsageError(
-        "--publish needs the port on the node too, as in 8080:80, because Wherry does not choose one",
-      );
-    const { workload, policy, ...placement } = await prepareRun(cli, target, project, {
-      ...{ service, build: flags.build, pull: flags.pull, quietPull: flags.quietPull, allow: flags.allow },
-      builder: flags.builder,
-      quietBuild: flags.quietBuild,
-      startsDependencies: flags.deps,
-      runsDefaultCommand: args.length === 0 && entrypoint === undefined,
-      volumes: serviceFlags.volumes ?? [],
-      ports: ((flags.servicePorts ? spec.ports : serviceFlags.ports) ?? []).filter(({ published }) => published),
-      prunes: flags.removeOrphans,
-    });
-    const container = objectName(service);
-    const name = objectName(flags.name ?? `${container.slice(0, 46)}-run-${nameSuffix(random, 12)}`);
     const user: unknown = command.getOptionValue("runAs");
-    const stdin = flags.interactive !== false;
-    const tty = flags.tty !== false && stdin && terminal.inputIsTerminal && terminal.outputIsTerminal;
-    const overrides = {
-      ...{ name, variables, ...placement, command: args, workdir: flags.workdir },
-      entrypoint: serviceFlags.entrypoint ?? undefined,
-      hasNoEntrypoint: spec.entrypoint?.join("") === "",
-      labels: Object.fromEntries(Object.entries(serviceFlags.labels ?? {}).map(([key, value]) => [key, value ?? ""])),
-      user: typeof user === "string" ? user : undefined,
-      capAdd: flags.capAdd ?? [],
-      capDrop: flags.capDrop ?? [],
-      attach: flags.detach ? undefined : { stdin, tty },
-    };
-    const { namespace } = target;
-    const pod = oneOffPod(workload, container, overrides);
-    await createOneOff(cli, namespace, pod, policy && oneOffPolicy(policy, overrides));
-    const outputCli = flags.quiet
-      ? { ...cli, env: { ...cli.env, terminal: { ...terminal, write: async () => {} } } }
-      : cli;
-    await supervise(outputCli, { kind: podKind, namespace, name, container }, overrides.attach, flags.rm === true);
+    const runFlags = { ...flags, user: typeof user === "string" ? user : undefined };
+    return runOneOff(cli, () => findTargetFromFiles(cli, flags), service, args, runFlags);
   });
+}
+
+type RunFlags = ReturnType<ReturnType<typeof createRunCommand>["opts"]>;
+
+/** Runs `args` in a new container of the service. The flags are checked before `findTarget` is called. */
+export async function runOneOff(
+  cli: Cli,
+  findTarget: () => Promise<TargetWithFiles>,
+  service: string,
+  args: readonly string[],
+  flags: { readonly [Name in keyof RunFlags]?: RunFlags[Name] | undefined },
+): Promise<void> {
+  const { terminal, environment, workingDirectory, random } = cli.env;
+  const resolve = (path: string) => resolvePath(workingDirectory, path, environment.HOME);
+  const { entrypoint, env, label: labels, volume: volumes, publish: ports } = flags;
+  const serviceTree = toLongSyntax({ entrypoint, environment: env, labels, volumes, ports }, "run", resolve);
+  const serviceFlags = readService(service, serviceTree, () => undefined);
+  const target = await findTarget();
+  const project = await target.definition.enabledProject([service]);
+  const spec = serviceSpec(project, service);
+  const variables: Record<string, string> = {};
+  for (const path of flags.envFromFile ?? []) {
+    const text = await projectFiles(cli).readText(resolve(path));
+    if (text === undefined) throw new UsageError(`the environment file ${path} does not exist`);
+    Object.assign(variables, parseEnvFile(text, path, project.environment));
+  }
+  // For `-e NAME` without a value, take the value from the user's environment.
+  for (const [name, flagValue] of Object.entries(serviceFlags.environment ?? {})) {
+    const value = flagValue ?? project.environment[name] ?? environment[name];
+    if (value !== undefined) variables[name] = value;
+  }
+  if (serviceFlags.ports?.some(({ published }) => !published))
+    throw new UsageError("--publish needs the port on the node too, as in 8080:80, because Wherry does not choose one");
+  const { workload, policy, ...placement } = await prepareRun(cli, target, project, {
+    ...{ service, build: flags.build, pull: flags.pull, quietPull: flags.quietPull, allow: flags.allow },
+    builder: flags.builder,
+    quietBuild: flags.quietBuild,
+    startsDependencies: flags.deps !== false,
+    runsDefaultCommand: args.length === 0 && entrypoint === undefined,
+    volumes: serviceFlags.volumes ?? [],
+    ports: ((flags.servicePorts ? spec.ports : serviceFlags.ports) ?? []).filter(({ published }) => published),
+    prunes: flags.removeOrphans,
+  });
+  const container = objectName(service);
+  const name = objectName(flags.name ?? `${container.slice(0, 46)}-run-${nameSuffix(random, 12)}`);
+  const stdin = flags.interactive !== false;
+  const tty = flags.tty !== false && stdin && terminal.inputIsTerminal && terminal.outputIsTerminal;
+  const overrides = {
+    ...{ name, variables, ...placement, command: args, workdir: flags.workdir },
+    entrypoint: serviceFlags.entrypoint ?? undefined,
+    hasNoEntrypoint: spec.entrypoint?.join("") === "",
+    labels: Object.fromEntries(Object.entries(serviceFlags.labels ?? {}).map(([key, value]) => [key, value ?? ""])),
+    user: flags.user,
+    capAdd: flags.capAdd ?? [],
+    capDrop: flags.capDrop ?? [],
+    attach: flags.detach ? undefined : { stdin, tty },
+  };
+  const { namespace } = target;
+  const pod = oneOffPod(workload, container, overrides);
+  await createOneOff(cli, namespace, pod, policy && oneOffPolicy(policy, overrides));
+  const outputCli = flags.quiet
+    ? { ...cli, env: { ...cli.env, terminal: { ...terminal, write: async () => {} } } }
+    : cli;
+  await supervise(outputCli, { kind: podKind, namespace, name, container }, overrides.attach, flags.rm === true);
 }
 
 /** Runs the one-off pod. The pod is deleted if a signal arrives or if its container cannot start. */

@@ -3,19 +3,20 @@ import { findServices } from "../../compose/containers.ts";
 import { warnAboutSharedPods } from "../../compose/lifecycle.ts";
 import { composeCommand, stopTimeoutOption } from "../../compose/project_flags.ts";
 import { stopOrStartServices } from "../../compose/stop_start.ts";
-import { findTarget } from "../../compose/target.ts";
+import { findTarget, type TargetProject } from "../../compose/target.ts";
 
 export function define(cli: Cli) {
   return composeCommand("Stop services until the next start or up. Their pods are deleted, and their volumes stay")
     .argument("[service...]", "Services to stop (default: all)")
     .addOption(stopTimeoutOption)
     .addHelpText("after", "\nExample:\n  wherry compose stop worker")
-    .action(async (serviceArguments, flags) => {
-      const target = await findTarget(cli, flags);
-      // If no services are named, stop only the services that the Compose file enables.
-      const services = await findServices(cli, target, serviceArguments, { isLimitedToFile: true });
-      await warnAboutSharedPods(cli, services);
-      const workloads = services.selectedWorkloads;
-      await stopOrStartServices(cli, target, { action: "stop", workloads, graceSeconds: flags.timeout });
-    });
+    .action(async (names, flags) => stopServices(cli, await findTarget(cli, flags), names, flags.timeout));
+}
+
+export async function stopServices(cli: Cli, target: TargetProject, names: readonly string[], graceSeconds?: number) {
+  // If no services are named, stop only the services that the Compose file enables.
+  const services = await findServices(cli, target, names, { isLimitedToFile: true });
+  await warnAboutSharedPods(cli, services);
+  const workloads = services.selectedWorkloads;
+  await stopOrStartServices(cli, target, { action: "stop", workloads, graceSeconds });
 }

@@ -45,7 +45,7 @@ test("apply times out if a service's dependency does not become healthy", async 
   const { respond } = fakeApiServer({}, { availableReplicas: 0, observedGeneration: 1, succeeded: 1 });
   const { code, out, err } = await wherry(["apply", "-f", "compose.yaml"], { files, respond });
   expect(code).toBe(1);
-  expect(err).toMatch(/web was not applied because db .*wherry why db -n default/);
+  expect(err).toMatch(/web was not applied because db .*wherry why shop\/db -n default/);
   expect(out).not.toContain("deployment.apps/web");
 });
 

@@ -1,18 +1,22 @@
 import { Command } from "@commander-js/extra-typings";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
+import { findPod } from "../../objects/pod_owner.ts";
 import { streamPod } from "../../streams/pod_stream.ts";
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Run a command in a container")
-    .argument("[target]", "Pod name, or TYPE/NAME such as deployment/web")
+    .description("Run a command in a running container, and exit with its exit code")
+    .argument("[target]", "Name of the app or APP/SERVICE, or a pod name or TYPE/NAME as in kubectl")
     .argument("[command...]", 'Command to run in the container, after "--"')
     .option("-c, --container <name>", "Container name (default: the first container)")
     .option("-i, --stdin", "Pass standard input to the container")
     .option("-t, --tty", "Allocate a terminal (TTY)")
     .option("-q, --quiet", "Print only the command's output")
-    .addHelpText("after", "\nExample:\n  wherry exec -it deployment/web -- sh")
+    .addHelpText(
+      "after",
+      "\nWithout a service, the one with the domain is used. A command in an app always gets standard input, and a terminal if you have one.\n\nExamples:\n  wherry exec shop -- sh\n  wherry exec shop/postgres -- psql -U app\n  wherry exec -it deployment/web -- sh",
+    )
     .action(async (target, command, flags) => {
       const argsAfterDash = cli.afterDash ?? [];
       if (target === undefined) throw new UsageError("pod, type/name or --filename must be specified");
@@ -21,6 +25,10 @@ export function define(cli: Cli) {
         throw new UsageError(
           "exec [POD] [COMMAND] is not supported anymore. Use exec [POD] -- [COMMAND] instead\nSee wherry exec --help.",
         );
-      await streamPod(cli, "exec", target, flags, argsAfterDash);
+      const found = await findPod(cli.kinds, await cli.session(), target, "exec").catch(async (error: unknown) =>
+        (await import("../../apps/selection.ts")).selectInstead(cli, target, error),
+      );
+      if ("metadata" in found) return streamPod(cli, "exec", found, flags, argsAfterDash);
+      await (await import("../../apps/exec.ts")).execInApp(cli, found, flags, argsAfterDash);
     });
 }

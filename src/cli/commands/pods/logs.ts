@@ -18,8 +18,8 @@ interface LogSource {
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Print container logs")
-    .argument("[target]", "Pod name, or TYPE/NAME such as deployment/web")
+    .description("Print the logs of all services of an app, of one service, or of a container")
+    .argument("[target]", "Name of the app or APP/SERVICE, or a pod name or TYPE/NAME as in kubectl")
     .argument("[container]", "Container name, as an alternative to -c")
     .option("-f, --follow", "Stream the logs until the container exits")
     .option("-p, --previous", "Print the logs of the container's previous run, before its last restart")
@@ -33,8 +33,11 @@ export function define(cli: Cli) {
     .option("--timestamps", "Prefix each line with its timestamp")
     .option("--limit-bytes <bytes>", "Maximum number of bytes to print per container", parseInteger)
     .option("--prefix", "Prefix each line with its pod and container")
-    .option("--max-log-requests <number>", "Maximum number of containers to follow at once", parseInteger, 5)
-    .addHelpText("after", "\nExample:\n  wherry logs -f deployment/web")
+    .option("--max-log-requests <number>", "Maximum number of pods' containers to follow at once", parseInteger, 5)
+    .addHelpText(
+      "after",
+      "\nExamples:\n  wherry logs shop --tail 50\n  wherry logs -f shop/worker\n  wherry logs -f deployment/web",
+    )
     .action(async (target, container, flags) => {
       if (target === undefined && flags.selector === undefined)
         throw new UsageError("expected 'logs [-f] [-p] (POD | TYPE/NAME) [-c CONTAINER]'");
@@ -43,8 +46,16 @@ export function define(cli: Cli) {
       const containerName = flags.container ?? container;
       if (containerName !== undefined && flags.allContainers === true)
         throw new UsageError(`--all-containers=true should not be specified with container name ${containerName}`);
-      const prefixed = flags.prefix === true || flags.allPods === true;
-      const pods = await podsToRead(cli, target, flags);
+      let prefixed = flags.prefix === true || flags.allPods === true;
+      const pods = await podsToRead(cli, target, flags).catch(async (error: unknown) => {
+        if (target === undefined) throw error;
+        const found = await (await import("../../apps/logs.ts")).printAppLogs(cli, target, error, {
+          ...flags,
+          container: containerName,
+        });
+        prefixed ||= found.length > 1;
+        return found;
+      });
       const sources = await Promise.all(
         pods.map((pod) =>
           sourcesOf(cli, pod, containerName, {

@@ -44,7 +44,7 @@ export function define(cli: Cli) {
     .option("--print-compose", "Print the Compose file that a deployed Dockerfile app stands for, and change nothing")
     .addHelpText(
       "after",
-      "\nLater deploys of a project keep its settings. With --name, they can be changed without the directory.\n\nExamples:\n  wherry deploy --host shop.example.com --env-file production.env\n  wherry deploy --with postgres --release-command './manage.py migrate'\n  wherry deploy --template wordpress --host blog.example.com\n  wherry deploy --image nginx:1.27 --name site --host www.example.com\n  wherry deploy\n  wherry deploy --rehearse\n  wherry deploy --name shop --pull\n  wherry deploy --name shop --auto-update '0 4 * * *'\n  wherry deploy --name shop -e LOG_LEVEL=debug\n  wherry deploy ./k8s --name shop",
+      "\nLater deploys of a project keep its settings. With --name, they can be changed without the directory.\n\nExamples:\n  wherry deploy --host shop.example.com --env-file production.env\n  wherry deploy --with postgres --release-command './manage.py migrate'\n  wherry deploy --template wordpress --host blog.example.com\n  wherry deploy --image nginx:1.27 --name site --host www.example.com\n  wherry deploy\n  wherry deploy --rehearse\n  wherry deploy --name shop --pull\n  wherry deploy --name shop --auto-update '0 4 * * *'\n  wherry deploy --name shop --host +www.example.com\n  wherry deploy ./k8s --name shop",
     )
     .action(async (givenPath, flags) => {
       const path = givenPath ?? ".";

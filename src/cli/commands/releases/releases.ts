@@ -23,18 +23,20 @@ export function define(cli: Cli) {
       if (number === undefined) {
         if (output === "json") return printJson(cli, { items });
         if (items.length === 0) return cli.warn(`${app} has no releases yet. Its next deploy becomes release 1.`);
-        await cli.print(releaseTable(items, cli.env.clock.now()));
+        await cli.print(releaseTable(items, cli.env.clock.now(), id.type === "compose"));
         const failed = recentFailure(items);
-        return failed && cli.warn(savedLogsHint({ name: app, namespace: id.namespace }, failed.number));
+        return failed && cli.warn(savedLogsHint(id, failed.number));
       }
       const release = items.find((one) => one.number === number);
       if (release === undefined)
         throw new Error(`${app} has no release ${number}. To list the releases, run: wherry releases ${app}`);
       const logs = await readLogs(api, id, number).catch(async (error: unknown) => {
         if (!isForbidden(error)) throw error;
-        await cli.warn(`note: the log is not shown, because you may not read Secrets in the namespace ${id.namespace}`);
+        await cli.warn(`note: the log is not shown, because it may contain variables, which you may not read`);
         return { log: "", buildLog: "", containerLogs: [] };
       });
-      await (output === "json" ? printJson(cli, { ...release, ...logs }) : cli.print(releaseDetails(release, logs)));
+      await (output === "json"
+        ? printJson(cli, { ...release, ...logs })
+        : cli.print(releaseDetails(release, logs, id.type === "compose")));
     });
 }

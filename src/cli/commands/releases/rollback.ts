@@ -9,6 +9,7 @@ import {
   runManualRollback,
 } from "../../../apps/deploy/releases/manual_rollback.ts";
 import { findOwningSource } from "../../../apps/sources/owning_source.ts";
+import { appCommand } from "../../../health/diagnosis/command_text.ts";
 import { appArgumentHelp, findApp } from "../../apps/find_app.ts";
 import type { Cli } from "../../cli.ts";
 import { composeContext } from "../../compose/deployment.ts";
@@ -19,7 +20,6 @@ import { printChanges } from "../../deploy/report.ts";
 import { deployContext } from "../../deploy_context.ts";
 import { ExitError } from "../../errors.ts";
 import { parseDurationMs } from "../../flags.ts";
-import { rejectEmptyNamespace } from "../../global_flags.ts";
 import { parseReleaseNumber } from "../../releases/release_number.ts";
 import { planRollbackWithData } from "../../releases/with_data.ts";
 import { printableLines } from "../../sources/source_details.ts";
@@ -35,14 +35,14 @@ export function define(cli: Cli) {
     .option("--by-tag", "Use the images that the tags name now, instead of those that the release ran")
     .addOption(allowOption)
     .option("--dry-run", "Print what would change, and change nothing")
-    .option("--timeout <duration>", "How long to wait for the pods; 0 does not wait (default: 5m)", parseDurationMs)
+    .option("--timeout <duration>", "How long to wait for the services; 0 does not wait (default: 5m)", parseDurationMs)
     .addHelpText(
       "after",
       "\nIf a Git source deploys the app, the source is paused until you resume it.\n\nExamples:\n  wherry rollback shop\n  wherry rollback shop --with-data\n  wherry rollback shop 12 --dry-run",
     )
     .action(async (app, number, flags) => {
-      rejectEmptyNamespace(cli.flags);
-      const record = await findApp(cli, app);
+      const { record } = await findApp(cli, app);
+      if (record === undefined) throw new Error(`${app} has no releases that you may see`);
       const context = await sanitizingDeployContext(cli, record.id.type);
       const request = {
         record,
@@ -84,7 +84,7 @@ export function define(cli: Cli) {
       );
       if (withData?.plan.newerRelease !== undefined)
         await cli.print(
-          `If you get the newer data back, return to its release too: wherry rollback ${rollback.id.name} ${withData.plan.newerRelease} -n ${rollback.id.namespace}`,
+          `If you get the newer data back, return to its release too: ${appCommand("rollback", rollback.id, withData.plan.newerRelease)}`,
         );
     });
 }
@@ -98,7 +98,8 @@ async function sanitizingDeployContext(cli: Cli, type: DeploymentId["type"]): Pr
   // Scripts read the objects from standard output.
   const printsObjects = type !== "compose" || !cli.env.terminal.outputIsTerminal;
   const report: DeployContext["report"] = async (event) => {
-    if (event.type !== "object") return context.report({ ...event, text: printableLines(event.text) });
+    if (event.type !== "object")
+      return (type === "compose" ? withServiceLines : context).report({ ...event, text: printableLines(event.text) });
     if (type === "compose") await withServiceLines.report(event);
     if (printsObjects && event.action !== "unchanged") await context.report(event);
   };

@@ -11,6 +11,7 @@ import { isRecord } from "../../../lib/record.ts";
 import type { Cli } from "../../cli.ts";
 import { ExitError, UsageError } from "../../errors.ts";
 import { collect, dryRunOption, outputOption, parseInteger } from "../../flags.ts";
+import { globalOptions } from "../../global_flags.ts";
 import { parseEnvVar, parseLabels } from "../../key_value_args.ts";
 import { createObject } from "../../objects/create.ts";
 import { podSpecOf } from "../../objects/pod_owner.ts";
@@ -18,14 +19,19 @@ import { attachWhenRunning, containerState, waitForPod } from "../../streams/att
 import type { StreamOptions } from "../../streams/container_stream.ts";
 import { canUseTty } from "../../streams/tty.ts";
 
+const appFlags = ["env", "command", "stdin", "tty", "attach", "rm"];
+const missingImage = "required option '--image <image>' not specified";
+
 export function define(cli: Cli) {
   return new Command()
-    .description("Run an image in a new pod")
-    .argument("<name>", "Name of the new object")
+    .description(
+      "Run a command in a new container of an app, which is removed afterwards, or run an image in a new pod",
+    )
+    .argument("<name>", "Name of the app or APP/SERVICE; with --image, name of the new pod")
     .argument("[args...]", 'After "--": arguments for the image\'s entrypoint, or the command itself with --command')
-    .requiredOption("--image <image>", "Container image to run")
+    .option("--image <image>", "Container image to run in a new pod, as kubectl does")
     .option("--port <port>", "Port that the container listens on", parseInteger)
-    .option("--env <name=value>", "Set an environment variable; may be repeated", collect)
+    .option("-e, --env <name=value>", "Set an environment variable; may be repeated", collect)
     .option("-l, --labels <labels>", "Labels of the pod (default: run=NAME)")
     .option("--annotations <key=value>", "Add an annotation; may be repeated", collect)
     .option("--command", "Use the arguments after -- as the command, replacing the image's entrypoint")
@@ -47,9 +53,15 @@ export function define(cli: Cli) {
     .addOption(dryRunOption)
     .addHelpText(
       "after",
-      "\nExample:\n  wherry run web --image=nginx --port=80\n  wherry run -it --rm shell --image=busybox -- sh",
+      "\nWithout a service, the one with the domain is used. The container has its image, variables and volumes, and gets standard input. For an app, only --env, --command, --stdin, --tty and --rm apply.\n\nExamples:\n  wherry run shop -- python manage.py shell\n  wherry run web --image=nginx --port=80\n  wherry run -it --rm shell --image=busybox -- sh",
     )
-    .action(async (name, args, flags) => {
+    .action(async (name, args, flags, command) => {
+      if (flags.image === undefined) {
+        const given = command.options.filter((one) => command.getOptionValueSource(one.attributeName()) === "cli");
+        const podFlag = given.find((one) => !globalOptions.includes(one) && !appFlags.includes(one.name()));
+        if (podFlag !== undefined) throw new UsageError(`${missingImage}, which ${podFlag.long} needs`);
+        return (await import("../../apps/run.ts")).runInApp(cli, name, args, flags, missingImage);
+      }
       const wantsAttach = flags.attach === true || flags.stdin === true;
       if (flags.rm === true && !wantsAttach) throw new UsageError("--rm should only be used for attached containers");
       if (flags.expose === true && flags.port === undefined)

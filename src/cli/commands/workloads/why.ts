@@ -1,16 +1,23 @@
 import { Command, Option } from "@commander-js/extra-typings";
+import { objectName } from "../../../apps/compose/names.ts";
 import { readReleases } from "../../../apps/deploy/releases/ledger.ts";
 import { recentFailure, savedLogsHint } from "../../../apps/deploy/releases/release.ts";
 import { readList } from "../../../client/rest/object.ts";
 import { diagnoseDeleted } from "../../../health/diagnosis/causes/deleted_object.ts";
 import { diagnose } from "../../../health/diagnosis/causes/diagnose.ts";
+import { appCommand } from "../../../health/diagnosis/command_text.ts";
+import type { Diagnosis } from "../../../health/diagnosis/diagnosis.ts";
 import type { WorkloadView } from "../../../health/diagnosis/observation.ts";
 import { diagnosePodDeletedByHold } from "../../../health/diagnosis/storage/held_volumes.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
+import { inNamespace } from "../../apps/find_app.ts";
+import { lookUpSelection, selectInstead, UnknownServiceError } from "../../apps/selection.ts";
+import { explainApp } from "../../apps/why.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
+import { printable } from "../../output/table.ts";
 import { textWidth } from "../../output/word_wrap.ts";
 import { readDiagnosisInput, readPastEvents } from "../../why/diagnosis_input.ts";
 import { findTarget } from "../../why/target.ts";
@@ -18,41 +25,73 @@ import { whyText } from "../../why/why_text.ts";
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Explain why an application, pod or node is failing: the cause, recent events and a fix")
-    .argument("[target...]", "A name, or TYPE/NAME such as deployment/web or node/n1")
+    .description("Explain why an app, pod or node is failing: the cause, recent events and a fix")
+    .argument(
+      "[target...]",
+      "Name of the app or APP/SERVICE, another name, or TYPE/NAME such as deployment/web or node/n1",
+    )
     .addOption(new Option("-o, --output <format>", "Output format; json includes the full timeline").choices(["json"]))
-    .addHelpText("after", "\nExamples:\n  wherry why web\n  wherry why pod/web-0 -n shop\n  wherry why node/n1")
+    .addHelpText(
+      "after",
+      "\nExamples:\n  wherry why shop\n  wherry why shop/worker\n  wherry why pod/web-0 -n shop\n  wherry why node/n1",
+    )
     .action(async (args, { output }) => {
       if (args.length === 0) throw new UsageError("specify what to diagnose: wherry why APP, POD or NODE");
-      let workload: WorkloadView | undefined;
-      const diagnosis = await findTarget(cli, args).then(
-        async (subject) => {
-          const observation = await readDiagnosisInput(cli, subject);
-          workload = observation.workload;
-          return diagnose(observation);
-        },
-        async (error: unknown) => {
-          if (error instanceof UsageError || error instanceof StatusError) throw error;
-          const { api, namespace } = await cli.session();
-          const name = args.at(-1)?.split("/").at(-1) ?? "";
-          const nowMs = cli.env.clock.now();
-          const volumes = await readList(api, persistentVolumeKind, undefined).catch(() => []);
-          // The target was not found, so it may have been deleted. First check whether a volume operation deleted the
-          // pod temporarily, in which case its manifest is saved on the PersistentVolume. Then search the event
-          // history.
-          const deletedTargetDiagnosis =
-            diagnosePodDeletedByHold(name, namespace, volumes) ??
-            diagnoseDeleted(name, namespace, await readPastEvents(api, namespace, nowMs), nowMs);
-          if (deletedTargetDiagnosis === undefined) throw error;
-          return deletedTargetDiagnosis;
-        },
-      );
+      const subject = await findSubject(cli, args, output === "json");
+      if ("services" in subject) return explainApp(cli, subject, output === "json");
+      const input = "object" in subject ? await readDiagnosisInput(cli, subject) : subject;
+      const [diagnosis, workload] = "causes" in input ? [input, undefined] : [diagnose(input), input.workload];
       // Also emit `timeline` and `lastLogLines` under their legacy names, which existing scripts still read.
       const legacyFields = { story: diagnosis.timeline, lastWords: diagnosis.lastLogLines };
       if (output === "json") return cli.print(JSON.stringify({ ...diagnosis, ...legacyFields }, null, 4));
       await cli.print(whyText(diagnosis, cli.env.clock.now(), textWidth(cli.env.terminal)));
       if (workload !== undefined) await pointToSavedLogs(cli, workload);
     });
+}
+
+/** Tries an object in the current namespace, then an app, and then an object that was deleted. */
+async function findSubject(cli: Cli, args: readonly string[], isJson: boolean) {
+  const [argument = ""] = args;
+  const target = await findTarget(cli, args).then(
+    (found) => ({ found }),
+    (error: unknown) => ({ error }),
+  );
+  if ("error" in target)
+    return (args.length > 1 ? Promise.reject(target.error) : selectInstead(cli, argument, target.error)).catch(
+      async (error: unknown) => {
+        // A rollback removes the service that its release had added.
+        const scope =
+          error instanceof UnknownServiceError ? inNamespace(cli, error.namespace) : error === target.error && cli;
+        return (scope && (await diagnoseMissing(scope, args, error))) || Promise.reject(error);
+      },
+    );
+  const { metadata } = target.found.object;
+  const isBareName = args.length === 1 && !argument.includes("/") && !isJson;
+  const app = isBareName ? await lookUpSelection(cli, argument).catch(() => undefined) : undefined;
+  if (app === undefined) return target.found;
+  // A service is often named after its app, and the app's diagnosis includes it.
+  const isOwnService =
+    app.id.namespace === metadata?.namespace && metadata.labels?.[composeProjectLabel] === objectName(app.id.name);
+  if (isOwnService) return app;
+  const command = appCommand("why", { ...app.id, name: `${app.id.type}/${app.id.name}` });
+  await cli.warn(printable(`note: ${argument} is also an app. For the app, run: ${command}`));
+  return target.found;
+}
+
+/**
+ * A volume operation may have deleted the pod temporarily, in which case its manifest is saved on the PersistentVolume.
+ * Otherwise the event history may know the target.
+ */
+async function diagnoseMissing(cli: Cli, args: readonly string[], error: unknown): Promise<Diagnosis | undefined> {
+  if (error instanceof UsageError || error instanceof StatusError) return undefined;
+  const { api, namespace } = await cli.session();
+  const name = args.at(-1)?.split("/").at(-1) ?? "";
+  const nowMs = cli.env.clock.now();
+  const volumes = await readList(api, persistentVolumeKind, undefined).catch(() => []);
+  return (
+    diagnosePodDeletedByHold(name, namespace, volumes) ??
+    diagnoseDeleted(name, namespace, await readPastEvents(api, namespace, nowMs), nowMs)
+  );
 }
 
 /** After a rollback the workload is healthy, and only its release has the error. */

@@ -19,6 +19,7 @@ import { dependenciesOf, referencesObject, selects } from "../../../apps/deploy/
 import { isolatesDirection } from "../../../apps/deploy/record/exposure.ts";
 import { observe } from "../../../apps/deploy/record/observe.ts";
 import type { RecordedMount } from "../../../apps/deploy/record/record.ts";
+import { serviceCommand } from "../../../health/diagnosis/command_text.ts";
 import type { Cli } from "../../cli.ts";
 import { deployContext, questionOf } from "../../deploy_context.ts";
 import { ExitError, UsageError } from "../../errors.ts";
@@ -60,7 +61,7 @@ export async function prepareRun(cli: Cli, target: TargetWithFiles, project: Pro
   const spec = serviceSpec(project, service);
   if (spec.network_mode?.startsWith("service:"))
     throw new Error(
-      `${service} uses the network of another service, which a new pod cannot join. Use: wherry compose exec ${service}`,
+      `${service} uses the network of another service, which a new container cannot join. Use: wherry exec ${target.name}/${service} -- COMMAND`,
     );
   const services = request.startsDependencies ? withDependencies(project, [service]) : [service];
   const planned = await loadServices(cli, target, project, services);
@@ -117,7 +118,7 @@ async function planRun(cli: Cli, fullDeployment: ComposeDeployment, request: Run
   const isRunning = async () =>
     (await listContainers(cli, target)).some((item) => item.name === name && item.state === "running");
   if (request.runsDefaultCommand && writableMount !== undefined && (await isRunning()))
-    hazards.push(secondWriterHazard(service, writableMount.path));
+    hazards.push(secondWriterHazard(target, service, writableMount.path));
   const remainingHazards = unconfirmedHazards(hazards, allow);
   if (
     plan.problems.length > 0 ||
@@ -188,11 +189,11 @@ async function planRun(cli: Cli, fullDeployment: ComposeDeployment, request: Run
   };
 }
 
-const secondWriterHazard = (service: string, path: string): Hazard => ({
+const secondWriterHazard = (app: TargetWithFiles, service: string, path: string): Hazard => ({
   id: `writer:${objectName(service)}:run`,
   kind: "writer",
   message: `a second copy of ${service} would write to ${path} beside the one that runs`,
-  remedy: `Give a command, use wherry compose exec, or first run: wherry compose stop ${service}`,
+  remedy: `Give a command, use wherry exec, or first run: ${serviceCommand("stop", app, service)}`,
 });
 
 function claimNameOf(

@@ -58,7 +58,7 @@ async function checkAddresses(options: CheckOptions, host: string, dnsAdvice: st
   const adviceIfPrivate = mayBePrivate ? [dnsAdvice] : [];
   if (addresses.length === 0) {
     const type = nodeAddresses.length > 0 && nodeAddresses.every(isIpv6) ? "AAAA" : "A";
-    const problem = `${host} has no address in DNS yet: create an ${type} record that points to this cluster (${nodeAddresses.join(", ")})`;
+    const problem = `${host} has no address in DNS yet: create an ${type} record that points to your server (${nodeAddresses.join(", ")})`;
     return { problem: [problem, ...adviceIfPrivate].join(". "), lacksDnsRecords: true };
   }
   const foreign = foreignAddresses(addresses, nodeAddresses);

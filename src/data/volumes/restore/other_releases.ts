@@ -3,7 +3,7 @@
 import { recordLabel, releasesKey } from "../../../apps/deploy/record/keys.ts";
 import type { DeploymentRecord } from "../../../apps/deploy/record/record.ts";
 import { parseRecord } from "../../../apps/deploy/record/store.ts";
-import { parseReleases, type Release } from "../../../apps/deploy/releases/release.ts";
+import { parseReleases, type Release, rollbackCommand } from "../../../apps/deploy/releases/release.ts";
 import type { Client } from "../../../client/client.ts";
 import { anyObject } from "../../../client/rest/object.ts";
 import { configMapKind } from "../../../kinds/core/config_map.ts";
@@ -48,7 +48,7 @@ export async function findOtherReleases(
       warning: `the backup's data is from release ${before.number} of ${name}, but release ${now.number} stays deployed. If a migration lies between them, the app may fail on this data`,
       advice: [
         listed?.isSaved
-          ? `To go back to the code of the restored data, run: wherry rollback ${name} ${listed.number} -n ${namespace}`
+          ? `To go back to the code of the restored data, run: ${rollbackCommand({ name, namespace }, listed.number)}`
           : `To go back to the code of the restored data, deploy the files of ${plain(before.at)} again, because that release is no longer kept`,
         ...(deploy ? [`To keep the code, and run its migrations on the restored data, run: ${deploy}`] : []),
       ],

@@ -2,6 +2,7 @@
 
 import { isDeepStrictEqual } from "node:util";
 import { releaseLabel } from "../../../apps/deploy/releases/content.ts";
+import { rollbackCommand } from "../../../apps/deploy/releases/release.ts";
 import type { Client } from "../../../client/client.ts";
 import { describeError } from "../../../env/log.ts";
 import { namespaceKind } from "../../../kinds/core/namespace.ts";
@@ -341,7 +342,7 @@ export function changedSecretText(secret: RestorableObject, hasReleaseAdvice = f
   if (app !== undefined && hasReleaseAdvice) return undefined;
   return app === undefined
     ? `WARNING: ${objectDisplayName(secret)} has changed since the backup. If the restored data needs its old values, delete it and restore again`
-    : `note: ${app} keeps its current settings, which differ from the backup's. If the restored data needs the earlier ones, go back with: wherry rollback ${app} -n ${namespace}`;
+    : `note: ${app} keeps its current settings, which differ from the backup's. If the restored data needs the earlier ones, go back with: ${rollbackCommand({ name: String(app), namespace: String(namespace) })}`;
 }
 
 type CreatorOptions = Readonly<Record<"hasRestoredData" | "hasReleaseAdvice" | "listsUnchanged", boolean>>;

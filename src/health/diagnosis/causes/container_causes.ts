@@ -2,7 +2,7 @@ import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { addQuantities, formatQuantity, parseQuantity } from "../../../kinds/machinery/quantity.ts";
 import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
-import { quoted, resourceArgument, wherryCommand } from "../command_text.ts";
+import { appCommand, quoted, resourceArgument, wherryCommand } from "../command_text.ts";
 import type { Cause, Remedy } from "../diagnosis.ts";
 import { terminationText } from "../exit_code.ts";
 import type { Observation, WorkloadView } from "../observation.ts";
@@ -101,8 +101,8 @@ function evictedPodCause({ status, spec }: Observed<Pod>): Cause {
 /** A Compose project is rolled back as a whole, with its variables and files. */
 function rollbackCommand(workload: WorkloadView): string {
   const project = workload.labels[composeProjectLabel];
-  const args = project === undefined ? ["rollout", "undo", resourceArgument(workload)] : ["rollback", project];
-  return wherryCommand(args, workload.namespace);
+  if (project === undefined) return wherryCommand(["rollout", "undo", resourceArgument(workload)], workload.namespace);
+  return appCommand("rollback", { name: project, namespace: workload.namespace ?? "default" });
 }
 
 /** Suggests a rollback if the previous revision had a different image. */

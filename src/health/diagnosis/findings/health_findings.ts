@@ -1,11 +1,13 @@
 /** Converts the health of apps to findings for `wherry doctor`, `wherry status` and the web console. */
 
+import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import { type DomainCheck, isFailedCheck } from "../../../wherry_api/networking/checks.ts";
 import type { ClusterApp, ClusterObjects } from "../apps.ts";
 import { isNewRoute, routeRemedy } from "../causes/domain_causes.ts";
-import { wherryCommand } from "../command_text.ts";
+import { wherryCommand, whyCommand } from "../command_text.ts";
 import { hasProblem } from "../diagnosis.ts";
 import type { Finding } from "../finding.ts";
+import { inOwnerWords } from "../owner_words.ts";
 import { isWithinGracePeriod } from "../pod_view.ts";
 import { ingressesRoutingTo } from "../routing.ts";
 
@@ -64,7 +66,7 @@ const findingsByAppState = {
   failed: { id: "JobFailed", severity: "medium", verb: "failed", risk: "its work was not completed" },
 } as const;
 
-export function appFindings({ typeName, namespace, name, status }: ClusterApp): Finding[] {
+export function appFindings({ typeName, namespace, name, status, metadata }: ClusterApp): Finding[] {
   const { state, reason, reachabilityCauses } = status;
   if (!hasProblem(state)) return [];
   // The app is only suspected of having lost this domain, which has a finding of its own.
@@ -73,13 +75,14 @@ export function appFindings({ typeName, namespace, name, status }: ClusterApp): 
     reachabilityCauses.some(({ id, summary }) => id === "ServiceMissing" && summary === reason)
   )
     return [];
+  const isService = metadata.labels?.[composeProjectLabel] !== undefined;
   const { verb, ...findingFields } = findingsByAppState[state];
   return [
     {
       ...findingFields,
       about: `${namespace}/${name}`,
-      finding: `${namespace}/${name} ${verb}: ${reason}`,
-      command: wherryCommand(["why", `${typeName}/${name}`], namespace),
+      finding: `${namespace}/${name} ${verb}: ${isService ? inOwnerWords(reason ?? "") : reason}`,
+      command: whyCommand(`${typeName}/${name}`, namespace, { metadata }),
       autoFixable: false,
     },
   ];

@@ -9,7 +9,7 @@ import type { Observed } from "../../../kinds/kind.ts";
 import { isReplicated, replicaRecordOf, replicationParameters } from "../../../kinds/storage/replicated.ts";
 import { type SurvivalGap, shortList } from "../../../wherry_api/cluster/survival.ts";
 import type { ClusterApp } from "../apps.ts";
-import { wherryCommand } from "../command_text.ts";
+import { wherryCommand, whyCommand } from "../command_text.ts";
 import { isReady, isSucceededOrDeleting } from "../pod_view.ts";
 
 export interface ServiceInput {
@@ -42,7 +42,7 @@ export function serviceGaps(
     const pods = service.pods.filter((pod) => isReady(pod) && !isSucceededOrDeleting(pod));
     const [node, secondNode] = new Set(pods.flatMap(({ spec }) => spec.nodeName ?? []));
     if (node === undefined) {
-      const remedy = wherryCommand(["why", `${service.typeName}/${service.name}`], service.namespace);
+      const remedy = whyCommand(`${service.typeName}/${service.name}`, service.namespace, service);
       gaps.push({ part: "service", problem: `${service.name} is not ready`, remedy });
     } else if (secondNode === undefined) toMove.push({ service, node, pods });
   }

@@ -241,7 +241,7 @@ scenario("an unchanged service is excused only if it failed before the update to
   });
   expect(await deploy(shop, version("2"))).toEqual({
     code: 0,
-    output: expect.stringContaining("before the update too: Deployment worker"),
+    output: expect.stringContaining("before the update too: service worker"),
   });
 });
 

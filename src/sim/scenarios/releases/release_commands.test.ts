@@ -52,7 +52,7 @@ scenario("a release keeps the masked logs of what it has replaced and of what ha
     return (await shop.run("deploy -e PASSWORD=swordfish")).stderr;
   };
   await deploy(`${Array.from({ length: 210 }, (_, at) => `print ${at}`).join(" ")} sleep 9999000`);
-  const hint = "wherry releases shop 2 -n shop";
+  const hint = "wherry releases shop 2\n";
   expect(await deploy("print denied print swordfish exit 1")).toContain(hint);
   for (const line of ["why web -n shop", "releases shop"]) expect(await shop.mustRun(line)).toContain(hint);
   const [previous, failed] = JSON.parse(await shop.mustRun("releases shop 2 -o json")).containerLogs;

@@ -293,7 +293,7 @@ scenario(
     await composeUp(shop, composeFile(serviceWithLevel("web", "1")));
     await composeUp(shop, crashing("2"));
     await cluster.sleep(70_000);
-    expect(await shop.mustRun("releases shop 2")).toMatch(/Outcome: +failed\nFailure: +Deployment web/);
+    expect(await shop.mustRun("releases shop 2")).toMatch(/Outcome: +failed\nFailure: +service web/);
     // Deploy the crashing files again as release 3. Release 4 replaces it before the leader has checked its health.
     await composeUp(shop, crashing("2"));
     await composeUp(shop, composeFile(serviceWithLevel("web", "4")));

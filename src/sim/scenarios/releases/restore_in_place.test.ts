@@ -87,7 +87,7 @@ scenario("a restore in place checks an app that was down before, but no stopped 
   };
   for (const scope of ["", " --volume data"])
     expect(await quickly(`${restore}${scope} --dry-run`)).toContain("from release 1 of shop");
-  expect(await quickly(`${restore} --timeout 0`)).toContain("wherry rollback shop 1 -n shop");
+  expect(await quickly(`${restore} --timeout 0`)).toContain("wherry rollback shop 1\n");
   await cluster.sleep(10_000);
   expect(site.status).toBe(500);
   expect(await shop.run(restore)).toMatchObject({ code: 1, stderr: expect.stringContaining("DOES NOT SERVE") });

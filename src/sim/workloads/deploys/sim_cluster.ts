@@ -36,6 +36,8 @@ export class SimCluster implements DeployCluster {
   clientClockOffsetMs = 0;
   /** Handles the HTTP requests that the CLI forwards, such as requests to a pod's proxy subresource. */
   clientRelay: HttpRelay | undefined;
+  /** If set, commands have a terminal, on which this is typed. */
+  typedInput: string | undefined;
   #clientsStalledUntilMs = 0;
   readonly #sim: Simulation;
   readonly #laptopFiles = new SimPodFiles();
@@ -104,6 +106,7 @@ export class SimCluster implements DeployCluster {
     return runWherry(this.#sim, this.node, argv, {
       directory: this.#directoryOf(checkout),
       killAfterMs,
+      ...(this.typedInput !== undefined && { input: this.typedInput, isTerminal: true }),
       environment,
       clockOffsetMs: this.clientClockOffsetMs,
       httpRelay: this.clientRelay,

@@ -2,7 +2,7 @@ import { useEffect, useState } from "preact/hooks";
 import type { DeploymentId } from "../../../../apps/deploy/record/record.ts";
 import { appliedReleases, type Release } from "../../../../apps/deploy/releases/release.ts";
 import type { ReleaseLog } from "../../../../apps/deploy/route/protocol.ts";
-import { wherryCommand } from "../../../../health/diagnosis/command_text.ts";
+import { appCommand } from "../../../../health/diagnosis/command_text.ts";
 import { Card, Command, Failure } from "../../components.tsx";
 import { linkTo } from "../../hooks.ts";
 import { Badge, Icon, useAction } from "../../ui/index.ts";
@@ -58,7 +58,7 @@ export function Releases({ id, showsName, nowMs }: ReleasesProps) {
           </li>
         ))}
       </ul>
-      <Command line={wherryCommand(["releases", id.name], id.namespace)} />
+      <Command line={appCommand("releases", id)} />
     </Card>
   );
 }

@@ -5,7 +5,7 @@ import type {
   ReleaseRollbackRequest,
   RollbackPreview,
 } from "../../../../apps/deploy/route/protocol.ts";
-import { wherryCommand } from "../../../../health/diagnosis/command_text.ts";
+import { appCommand } from "../../../../health/diagnosis/command_text.ts";
 import { Card, Failure } from "../../components.tsx";
 import { Icon, Notice, PageHeader, useAction } from "../../ui/index.ts";
 import type { ViewProps } from "../../view_props.ts";
@@ -41,7 +41,7 @@ export function RollbackPage({
       )}
       {releases.some(({ backupOf }) => backupOf === number) && (
         <p class="card">
-          {texts.withDataNotice} <code>{wherryCommand(["rollback", name, `${number}`, "--with-data"], namespace)}</code>
+          {texts.withDataNotice} <code>{appCommand("rollback", id, number, "--with-data")}</code>
         </p>
       )}
       <RollbackForm key={routeParams.join("/")} target={{ id, number }} nowMs={nowMs} />

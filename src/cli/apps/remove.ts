@@ -1,0 +1,122 @@
+/** `wherry remove`. See "Removal" in DESIGN.md. */
+
+import type { RemovalRequest } from "../../apps/deploy/plan/plan.ts";
+import { noTrashNote } from "../../apps/deploy/plan/removal.ts";
+import type { Preview } from "../../apps/deploy/preview.ts";
+import { ignoreForbiddenOrNotFound } from "../../apps/deploy/record/store.ts";
+import { readSettings, settingsSecret } from "../../apps/deploy/settings/saved.ts";
+import { readDefinition } from "../../apps/deploy/settings/stored_definition.ts";
+import { resourcePath } from "../../client/rest/api_connection.ts";
+import { appCommand, wherryCommand } from "../../health/diagnosis/command_text.ts";
+import { secretKind } from "../../kinds/core/secret.ts";
+import type { Cli } from "../cli.ts";
+import { rememberCurrentImages } from "../compose/builds/history.ts";
+import { listOneOffContainers } from "../compose/containers.ts";
+import { composeContext } from "../compose/deployment.ts";
+import {
+  checkRemoval,
+  deletedObjectsOf,
+  isClaim,
+  performRemoval,
+  printKeptObjects,
+  removeOneOffContainers,
+} from "../compose/take_down.ts";
+import { UsageError } from "../errors.ts";
+import { ask } from "../hazard_prompt.ts";
+import { printable } from "../output/table.ts";
+import { callSourceApi } from "../sources/source_api.ts";
+import { projectOf, type Selection } from "./selection.ts";
+import { readSource } from "./variables.ts";
+
+interface RemoveFlags {
+  readonly volumes?: true | undefined;
+  readonly yes?: true | undefined;
+  readonly allow?: readonly string[] | undefined;
+}
+
+export async function removeApp(cli: Cli, selection: Selection, flags: RemoveFlags): Promise<void> {
+  const { id, service } = selection;
+  const subject = printable(service ? `${id.name}/${service.name}` : id.name);
+  // A source goes on deploying the other services, so removing only one remains a hazard.
+  const source = service ? undefined : await readSource(cli, selection);
+  const allow = [...(flags.allow ?? []), ...(source ? [`owner:source:${source.name}`] : [])];
+  const request = { ...requestOf(selection, flags.volumes === true), allow };
+  const preview = await checkRemoval(cli, request);
+  if (deletedObjectsOf(preview).length === 0 && !flags.volumes)
+    return cli.warn(`${subject} was removed before. To delete its volumes and variables, add --volumes`);
+  if (!flags.yes) await confirm(cli, `${consequences(selection, request, preview)}\nRemove ${subject}? [y/N] `);
+  if (source !== undefined && source.pausedBy === undefined) await callSourceApi(cli, "POST", [source.name, "pause"]);
+  if (id.type === "compose") await prepareProject(cli, selection, request);
+  const result = await performRemoval(await composeContext(cli), request);
+  if (source !== undefined && flags.volumes) await callSourceApi(cli, "DELETE", [source.name]);
+  // The line below covers the saved variables.
+  await printKeptObjects(cli, { ...result, kept: result.kept.filter(({ object }) => object.kind !== "Secret") });
+  for (const { name } of deletedObjectsOf(result).filter(isClaim))
+    if (!result.notes.includes(noTrashNote(name)))
+      await cli.warn(`note: to get the volume back, run: ${wherryCommand(["undelete", "pvc", name], id.namespace)}`);
+  await cli.print(`Removed ${subject}`);
+  if (service !== undefined) await cli.warn("The next deploy creates it again, unless you remove it from the files.");
+  else if (flags.volumes) return;
+  else if (source === undefined)
+    await cli.warn(`Its volumes and variables stay. To delete them, run: ${appCommand("remove", id, "--volumes")}`);
+  else
+    await cli.warn(
+      `Its volumes and variables stay, and its Git source is paused. To deploy it again, run: wherry source resume ${source.name}`,
+    );
+}
+
+function requestOf({ id, service, services }: Selection, volumes: boolean): RemovalRequest {
+  const { namespace, name } = id;
+  const guests = services.filter((one) => one !== service && one.workload.name === service?.workload.name);
+  if (guests.length > 0)
+    throw new Error(`nothing was removed, because ${service?.name} shares its network with ${guests[0]?.name}`);
+  if (id.type === "compose" && service?.workload.kind === "CronJob")
+    throw new Error(`${service.name} is a scheduled command. To remove it, deploy the app without its schedule`);
+  const chosen = service ? [service] : services;
+  if (chosen.some((one) => one.namespace !== namespace))
+    throw new Error(printable(`${name} is in several namespaces. Remove it with: wherry delete -f MANIFESTS`));
+  const request = { namespace, volumes, forgets: volumes && service === undefined };
+  const workloads = chosen.map(({ workload }) => workload);
+  return id.type === "manifests"
+    ? { ...request, workloads }
+    : { ...request, project: name, workloads: service && workloads };
+}
+
+function consequences(
+  { service, services }: Selection,
+  { volumes, forgets }: RemovalRequest,
+  preview: Preview,
+): string {
+  const names = (service ? [service] : services).map(({ name }) => name);
+  const claims = deletedObjectsOf(preview).flatMap((one) => (isClaim(one) ? one.name : []));
+  return [
+    ...(names.length > 0 ? [`Services to remove: ${names.join(", ")}`] : []),
+    volumes ? `Volumes to delete: ${claims.join(", ") || "none"}` : "The volumes and variables stay.",
+    ...(forgets ? ["The variables and releases are deleted, and cannot be brought back."] : []),
+    ...preview.notes.map((note) => `warning: ${note}`),
+  ].join("\n");
+}
+
+async function confirm({ env: { terminal } }: Cli, question: string): Promise<void> {
+  if (!terminal.inputIsTerminal)
+    throw new UsageError("cannot ask for confirmation because standard input is not a terminal: use --yes");
+  if (!/^y(es)?$/i.test(await ask(terminal, question))) throw new Error("nothing was removed");
+}
+
+async function prepareProject(cli: Cli, selection: Selection, { forgets }: RemovalRequest): Promise<void> {
+  const { api } = await cli.session();
+  const { id, service } = selection;
+  const target = projectOf(selection);
+  await rememberCurrentImages(api, target).catch(ignoreForbiddenOrNotFound);
+  // The console keeps a project's variables only in its releases, which go with an app that has no volumes.
+  const { variables = {} } = (await readDefinition(api, id))?.settings ?? {};
+  if (!forgets && !service && Object.keys(variables).length > 0 && (await readSettings(api, id)) === undefined) {
+    const body = settingsSecret(id.name, { variables, directories: [] });
+    await api.json({ method: "POST", path: resourcePath(secretKind, id.namespace), body });
+  }
+  const oneOffs = await listOneOffContainers(cli, target);
+  await removeOneOffContainers(
+    cli,
+    oneOffs.filter(({ name }) => name === (service?.name ?? name)),
+  );
+}

@@ -1,0 +1,155 @@
+/** Reads the argument APP or APP/SERVICE. See "Names" in DESIGN.md. */
+
+import { objectName } from "../../apps/compose/names.ts";
+import { backendNames } from "../../apps/deploy/plan/usage.ts";
+import { readSettings } from "../../apps/deploy/settings/saved.ts";
+import { ConnectionFailed } from "../../client/rest/errors.ts";
+import { readAnyList } from "../../client/rest/object.ts";
+import { quoted, wherryCommand } from "../../health/diagnosis/command_text.ts";
+import { cronJobKind } from "../../kinds/batch/cron_job.ts";
+import { isForbidden, isNotFound, StatusError } from "../../kinds/meta/status_error.ts";
+import { ingressKind } from "../../kinds/networking/ingress.ts";
+import type { Cli } from "../cli.ts";
+import { listObjects, type TargetProject, workloadKinds } from "../compose/target.ts";
+import { serviceNamesIn } from "../compose/workload_fields.ts";
+import { UsageError } from "../errors.ts";
+import { UnknownKindError } from "../objects/resource_args.ts";
+import { printable } from "../output/table.ts";
+import { type App, findApp, lookUpApp, nearestApps } from "./find_app.ts";
+
+/** A Compose service or scheduled command, or a workload of manifests. */
+export interface AppService {
+  readonly name: string;
+  /** Several services share a workload if they share a network. */
+  readonly workload: { readonly apiVersion: string; readonly kind: string; readonly name: string };
+  readonly namespace: string;
+}
+
+export interface Selection extends App {
+  readonly services: readonly AppService[];
+  /** Undefined if the whole app is meant. */
+  readonly service: AppService | undefined;
+}
+
+export const selectionHelp = "Name of the app, or APP/SERVICE";
+
+export async function listServices(cli: Cli, { id, record }: App): Promise<AppService[]> {
+  if (id.type === "manifests")
+    return (record?.objects ?? [])
+      .filter(({ kind }) => /^(Deployment|StatefulSet|DaemonSet|Job|CronJob|Pod)$/.test(kind))
+      .map(({ apiVersion, kind, name, namespace = id.namespace }) => ({
+        ...{ name, namespace },
+        workload: { apiVersion, kind, name },
+      }));
+  return (await listObjects(cli, id, [...workloadKinds, cronJobKind]))
+    .filter(({ object }) => object.metadata?.ownerReferences === undefined)
+    .flatMap(({ kind: { apiVersion, kind }, name, namespace, object }) =>
+      serviceNamesIn(object).map((one) => ({ name: one, namespace, workload: { apiVersion, kind, name } })),
+    );
+}
+
+/** "compose/shop" and "manifests/shop" tell two apps of one name apart. */
+function splitArgument(argument: string): { readonly name: string; readonly service: string | undefined } {
+  const [, name = argument, service] = /^((?:(?:compose|manifests)\/)?[^/]*)(?:\/(.*))?$/s.exec(argument) ?? [];
+  return { name, service };
+}
+
+const namesOf = (services: readonly AppService[]) => services.map(({ name }) => name).join(", ");
+
+export class UnknownServiceError extends Error {
+  readonly namespace: string;
+
+  constructor(message: string, namespace: string) {
+    super(message);
+    this.namespace = namespace;
+  }
+}
+
+export function serviceNamed({ id, services }: Omit<Selection, "service">, name: string): AppService {
+  const spellings = [name, /[a-z\d]/i.test(name) && objectName(name)];
+  const service = services.find((one) => spellings.includes(one.name));
+  if (service !== undefined) return service;
+  const message = `${id.name} has no service "${name}". Its services are: ${namesOf(services) || "none"}`;
+  throw new UnknownServiceError(printable(message), id.namespace);
+}
+
+async function selectIn(cli: Cli, app: App, service: string | undefined): Promise<Selection> {
+  const whole = { ...app, services: await listServices(cli, app) };
+  return { ...whole, service: service === undefined ? undefined : serviceNamed(whole, service) };
+}
+
+/** Throws if there is no such app or service. */
+export async function select(cli: Cli, argument: string): Promise<Selection> {
+  const { name, service } = splitArgument(argument);
+  return selectIn(cli, await findApp(cli, name), service);
+}
+
+/** Returns undefined if there is no such app. */
+export async function lookUpSelection(cli: Cli, argument: string): Promise<Selection | undefined> {
+  const { name, service } = splitArgument(argument);
+  const app = await lookUpApp(cli, name);
+  return app && selectIn(cli, app, service);
+}
+
+/**
+ * Handles the error of kubectl's reading of `argument`, by reading it as an app. If there is none, throws that error
+ * with the nearest names.
+ */
+export async function selectInstead(cli: Cli, argument: string, error: unknown): Promise<Selection> {
+  const mayBeCustomKind = error instanceof UnknownKindError && cli.kinds.generation === 1;
+  const isFailure = error instanceof StatusError && !isNotFound(error) && !isForbidden(error);
+  if (mayBeCustomKind || isFailure || error instanceof ConnectionFailed || !(error instanceof Error)) throw error;
+  const selection = await lookUpSelection(cli, argument);
+  if (selection !== undefined) return selection;
+  const { name } = splitArgument(argument);
+  const nearest = await nearestApps(cli, name);
+  if (nearest !== "") error.message += `\nThere is no app "${printable(name)}" either${nearest}`;
+  throw error;
+}
+
+export const projectOf = ({ id: { name, namespace } }: App): TargetProject => ({
+  name,
+  namespace,
+  definition: undefined,
+});
+
+/** Returns the Compose project and the chosen service, if any. `instead` is kubectl's command for manifests. */
+export function composeServicesOf(selection: Selection, instead: (workload: string) => readonly string[]) {
+  const { id, service, services } = selection;
+  const first = service ?? services[0];
+  if (first === undefined) throw new Error(printable(`${id.name} has no services. Deploy it first`));
+  if (id.type === "manifests") {
+    const command = wherryCommand(instead(`${first.workload.kind.toLowerCase()}/${first.name}`), first.namespace);
+    throw new Error(printable(`${id.name} was deployed from manifests, so use a command such as: ${command}`));
+  }
+  if (service?.workload.kind === "CronJob")
+    throw new Error(`${service.name} is a scheduled command, which follows its service. Name that service instead`);
+  return { target: projectOf(selection), names: service === undefined ? [] : [service.name] };
+}
+
+/** The service in which a command runs: the chosen one, or else the one with the domain. */
+export async function mainService(cli: Cli, { id, record, services, service }: Selection): Promise<AppService> {
+  if (service !== undefined) return service;
+  const { api } = await cli.session();
+  const { items: ingresses } = await readAnyList(api, ingressKind, id.namespace, {});
+  const routed = [
+    ...ingresses.flatMap(backendNames),
+    ...(record?.services ?? []).flatMap(({ name, routes }) => (routes.length > 0 ? objectName(name) : [])),
+  ];
+  const servers = services.filter(({ workload }) => !workload.kind.endsWith("Job"));
+  const withDomain = servers.filter(({ name }) => routed.includes(name));
+  const candidates = withDomain.length > 0 ? withDomain : servers.length > 0 ? servers : services;
+  const [first, second] = candidates;
+  if (first === undefined) throw new Error(printable(`${id.name} has no services. Deploy it first`));
+  if (second === undefined) return first;
+  const { hostService, isDockerfileApp } = (await readSettings(api, id)) ?? {};
+  const mainName = isDockerfileApp ? "web" : hostService && objectName(hostService);
+  const main = candidates.find(({ name }) => name === mainName);
+  if (main !== undefined) return main;
+  const problem = withDomain.length > 0 ? "several services with a domain" : "no service with a domain";
+  throw new UsageError(
+    printable(
+      `${id.name} has ${problem}. Name one of ${namesOf(candidates)}, as in ${quoted(`${id.name}/${first.name}`)}`,
+    ),
+  );
+}

@@ -1,0 +1,97 @@
+/** Reads the health, the addresses and the release of apps. The verdicts are those of `wherry status`. */
+
+import { objectName } from "../../apps/compose/names.ts";
+import { ignoreForbiddenOrNotFound } from "../../apps/deploy/record/store.ts";
+import { readReleases } from "../../apps/deploy/releases/ledger.ts";
+import { appliedReleases, type Release } from "../../apps/deploy/releases/release.ts";
+import { urlsOfIngresses } from "../../apps/deploy/urls.ts";
+import type { ClusterApp } from "../../health/diagnosis/apps.ts";
+import type { Finding } from "../../health/diagnosis/finding.ts";
+import { inOwnerWords } from "../../health/diagnosis/owner_words.ts";
+import { isForbidden } from "../../kinds/meta/status_error.ts";
+import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
+import type { Cli } from "../cli.ts";
+import { appStateOf } from "../status/apps.ts";
+import { readNamespaceHealth } from "../status/own_apps.ts";
+import { type App, sourceNameOf } from "./find_app.ts";
+import type { Selection } from "./selection.ts";
+
+export interface AppState extends App {
+  /** A state of `wherry status`. Without services, "removed" or "not deployed". */
+  readonly health: string;
+  readonly workloads: readonly ClusterApp[];
+  readonly urls: readonly string[];
+  /** Newest first. */
+  readonly releases: readonly Release[];
+  readonly findings: readonly Finding[];
+}
+
+type Report = Awaited<ReturnType<typeof readNamespaceHealth>>;
+type CheckOptions = { readonly isFresh: boolean };
+
+/** Those who deploy manifests know Kubernetes' terms, and need them. */
+export const wordsFor = ({ id }: Pick<App, "id">) => (id.type === "compose" ? inOwnerWords : (text: string) => text);
+
+function belongsTo({ id, record }: App, { kind, name, namespace, metadata }: ClusterApp): boolean {
+  if (id.type === "manifests")
+    return (record?.objects ?? []).some((one) => one.kind === kind && one.name === name && one.namespace === namespace);
+  // A pod without a workload is the container of `run`.
+  return kind !== "Pod" && namespace === id.namespace && metadata.labels?.[composeProjectLabel] === objectName(id.name);
+}
+
+const namespacesOf = ({ id, record }: App) => [id, ...(record?.objects ?? [])].flatMap((one) => one.namespace ?? []);
+
+/** Each namespace is read once. Reading all at once is cheaper, if the user may. */
+async function readReports(cli: Cli, apps: readonly App[], options: CheckOptions): Promise<Report[]> {
+  const namespaces = [...new Set(apps.flatMap(namespacesOf))];
+  const readEach = () => Promise.all(namespaces.map((one) => readNamespaceHealth(cli, one, options)));
+  if (apps.length <= 1 || cli.flags.namespace !== undefined) return readEach();
+  return readNamespaceHealth(cli, undefined, options).then(
+    (report) => [report],
+    (error: unknown) => (isForbidden(error) ? readEach() : Promise.reject(error)),
+  );
+}
+
+async function stateOf(cli: Cli, app: App & Partial<Selection>, reports: readonly Report[]): Promise<AppState> {
+  const { id, record, service } = app;
+  const all = reports.flatMap(({ health }) => health.apps).filter((one) => belongsTo(app, one));
+  const workloads = all.filter(({ name }) => name === (service?.workload.name ?? name));
+  const releases = (await readReleases((await cli.session()).api, id).catch(ignoreForbiddenOrNotFound)) ?? [];
+  const keysOf = (parts: readonly { readonly namespace?: string | undefined; readonly name: string }[]) =>
+    parts.map(({ namespace, name }) => `${namespace}/${name}`);
+  const subjects = [
+    ...keysOf(workloads),
+    ...(service === undefined ? [...keysOf([id, ...(record?.objects ?? [])]), sourceNameOf(app)] : []),
+  ];
+  const wasDeployed = releases.length === 0 || appliedReleases(releases).length > 0;
+  return {
+    ...{ id, record, workloads, releases },
+    health: workloads.length > 0 ? appStateOf(workloads) : wasDeployed ? "removed" : "not deployed",
+    urls: urlsOfIngresses(workloads.flatMap(({ ingresses }) => ingresses)),
+    findings: reports.flatMap(({ findings }) => findings).filter(({ about = "" }) => subjects.includes(about)),
+  };
+}
+
+export async function readAppStates(cli: Cli, apps: readonly App[]): Promise<AppState[]> {
+  const reports = await readReports(cli, apps, { isFresh: true });
+  return Promise.all(apps.map((app) => stateOf(cli, app, reports)));
+}
+
+/** If a service is selected, the state is only that service's. */
+export const readAppState = async (cli: Cli, selection: Selection, options = { isFresh: true }): Promise<AppState> =>
+  stateOf(cli, selection, await readReports(cli, [selection], options));
+
+export const currentRelease = ({ releases }: AppState): Release | undefined => appliedReleases(releases)[0];
+
+export function stateToJson(state: AppState) {
+  const { id, health, urls, workloads, findings } = state;
+  const release = currentRelease(state);
+  return {
+    ...{ name: id.name, namespace: id.namespace, health, urls, source: sourceNameOf(state) },
+    release: release && { number: release.number, outcome: release.outcome, at: release.at, user: release.user },
+    services: workloads.map(({ name, status: { state: health, ready, wanted, reason } }) => ({
+      ...{ name, health, ready, wanted, reason },
+    })),
+    problems: findings,
+  };
+}

@@ -1,0 +1,19 @@
+import { Command } from "@commander-js/extra-typings";
+import { removeApp } from "../../apps/remove.ts";
+import { select, selectionHelp } from "../../apps/selection.ts";
+import type { Cli } from "../../cli.ts";
+import { allowOption } from "../../compose/hazards.ts";
+
+export function define(cli: Cli) {
+  return new Command()
+    .description("Remove an app or one service, after asking. Its volumes and variables stay for the next deploy")
+    .argument("<app>", selectionHelp)
+    .option("--volumes", "Also delete the volumes, which go to the trash, and the whole app's variables and releases")
+    .option("-y, --yes", "Do not ask for confirmation")
+    .addOption(allowOption)
+    .addHelpText(
+      "after",
+      "\nIf a Git source deploys the app, it is paused. With --volumes, it is removed.\n\nExamples:\n  wherry remove shop\n  wherry remove shop --volumes",
+    )
+    .action(async (argument, flags) => removeApp(cli, await select(cli, argument), flags));
+}

@@ -1,0 +1,19 @@
+import { Command } from "@commander-js/extra-typings";
+import { composeServicesOf, select, selectionHelp } from "../../apps/selection.ts";
+import type { Cli } from "../../cli.ts";
+import { allowOption } from "../../compose/hazards.ts";
+import { stopTimeoutOption } from "../../compose/project_flags.ts";
+import { restartServices } from "../compose/restart.ts";
+
+export function define(cli: Cli) {
+  return new Command()
+    .description("Replace the containers of an app or of one service, with the same images and settings")
+    .argument("<app>", selectionHelp)
+    .addOption(stopTimeoutOption)
+    .addOption(allowOption)
+    .addHelpText("after", "\nExamples:\n  wherry restart shop\n  wherry restart shop/worker")
+    .action(async (argument, flags) => {
+      const { target, names } = composeServicesOf(await select(cli, argument), (one) => ["rollout", "restart", one]);
+      await restartServices(cli, target, names, flags);
+    });
+}

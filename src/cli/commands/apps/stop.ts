@@ -1,0 +1,17 @@
+import { Command } from "@commander-js/extra-typings";
+import { composeServicesOf, select, selectionHelp } from "../../apps/selection.ts";
+import type { Cli } from "../../cli.ts";
+import { stopTimeoutOption } from "../../compose/project_flags.ts";
+import { stopServices } from "../compose/stop.ts";
+
+export function define(cli: Cli) {
+  return new Command()
+    .description("Stop an app or one service until its next start or deploy. Volumes and variables stay")
+    .argument("<app>", selectionHelp)
+    .addOption(stopTimeoutOption)
+    .addHelpText("after", "\nExamples:\n  wherry stop shop\n  wherry stop shop/worker")
+    .action(async (argument, { timeout }) => {
+      const { target, names } = composeServicesOf(await select(cli, argument), (one) => ["scale", one, "--replicas=0"]);
+      await stopServices(cli, target, names, timeout);
+    });
+}

@@ -1,0 +1,188 @@
+/** Tests the commands that take an app's name, and that the daily tasks need no Kubernetes term. */
+import { expect } from "bun:test";
+import { kubernetesTermsIn } from "../../../lib/kubernetes_terms.test_support.ts";
+import { composeFile, image, projectDir, type Shop, scenario, service } from "../shop.test_support.ts";
+
+const web = service("web", {
+  expose: [80],
+  environment: { PROJECT: "shop", SERVICE: "web", LEVEL: "$LEVEL" },
+  volumes: ["data:/data"],
+});
+const worker = service("worker", { command: "sim print started $SCRIPT" });
+const withVolume = (...services: object[]) => ({
+  "compose.yaml": `${composeFile(...services)["compose.yaml"]}\nvolumes: {data: }`,
+});
+const deployShop = async (shop: Shop) => {
+  await shop.cluster.writeProjectFiles(projectDir, withVolume(web, worker));
+  await shop.mustRun("deploy -e LEVEL=1 -e SCRIPT=exit-on-sigterm");
+};
+const failure = (text: string, code = 1) => ({ code, stderr: expect.stringContaining(text) });
+
+scenario("the daily tasks, with a failing service among them, print no Kubernetes term", async (_shop, cluster) => {
+  const transcript: string[] = [];
+  const run = async (line: string | readonly string[], code = 0) => {
+    const argv = typeof line === "string" ? line.split(" ") : line;
+    const { stdout, stderr, ...result } = await cluster.wherry(projectDir, argv, 900_000);
+    transcript.push(`$ wherry ${argv.join(" ")}\n${stderr}${stdout}`);
+    expect(result.code, transcript.join("")).toBe(code);
+    return stderr + stdout;
+  };
+  cluster.typedInput = "y\n";
+  await run("apps");
+  await cluster.writeProjectFiles(projectDir, withVolume(web, worker));
+  await run("deploy -e LEVEL=1 -e SCRIPT=exit-on-sigterm");
+  expect(await run("apps")).toMatch(/^shop +healthy +1 +-$/m);
+  expect(await run("why shop")).toContain("No problems found.");
+  expect(await run("logs shop")).toMatch(/worker-1 +\| .*started/);
+  await run("env shop LEVEL=2");
+  await run("env shop");
+  await run("restart shop");
+  await run("deploy --name shop --scale worker=2");
+  expect(await run("status shop")).toMatch(/worker +healthy, 2 of 2 ready/);
+  await run("rollback shop");
+
+  const crash = ["env", "shop", "SCRIPT=print missing-setting exit 1"];
+  expect(await run(crash, 1)).toMatch(/has failed: service worker: it keeps crashing[\s\S]*Rolled back/);
+  expect(await run("status shop")).toContain("wherry releases shop 5\n");
+  await run("releases shop");
+  expect(await run("releases shop 5")).toContain("worker: command");
+  await run(["deploy", "--no-auto-rollback", "-e", "SCRIPT=print missing-setting exit 1", "--scale", "worker=1"], 1);
+  expect(await run("apps")).toMatch(/^shop +down /m);
+  expect(await run("status shop", 1)).toContain("wherry why shop/worker\n");
+  await run("status shop/web");
+  for (const target of ["shop", "shop/worker"])
+    expect(await run(`why ${target}`)).toMatch(/missing-setting[\s\S]*wherry rollback shop\n/);
+  expect(await run("logs shop/worker --previous")).toBe("started\nmissing-setting\n");
+  expect(await run("exec shop/worker -- sh", 1)).toContain("worker is not running");
+  await run("rollback shop");
+
+  expect(await run("deploy --name shop --host shop.example.com")).toContain("shop.example.com is pending");
+  expect(await run("apps")).toContain(" https://shop.example.com\n");
+  expect(await run("why shop")).toContain("has no address in DNS");
+  await run("stop shop");
+  expect(await run("why shop")).toContain("wherry start shop");
+  await run("logs shop");
+  await run("start shop");
+  await run("remove shop");
+  expect(kubernetesTermsIn(transcript.join(""))).toEqual([]);
+  expect(transcript.join("")).not.toMatch(/ -n |wherry compose/);
+});
+
+for (const entry of ["a directory", "the console", "Git"])
+  scenario(`env and remove keep the variables of an app from ${entry}, until --volumes`, async (shop, cluster) => {
+    const files = composeFile(service("web", { environment: { PROJECT: "shop", SERVICE: "web", LEVEL: "$LEVEL" } }));
+    await cluster.writeProjectFiles(projectDir, files);
+    if (entry === "a directory") await shop.mustRun("deploy -e LEVEL=first -e OLD=1");
+    else if (entry === "the console") await shop.deploy(files, { variables: { LEVEL: "first", OLD: "1" } });
+    else await shop.mustRun(`source add ${await cluster.push("shop", files)} -e LEVEL=first -e OLD=1`);
+    const names = await shop.mustRun("env shop");
+    expect(names).toMatch(/^LEVEL +web\nOLD +-\n/m);
+    expect(names + (await shop.mustRun("env shop -o json"))).not.toContain("first");
+
+    await cluster.writeProjectFiles(
+      projectDir,
+      composeFile(service("unfinished", { environment: { PROJECT: "shop" } })),
+    );
+    expect(kubernetesTermsIn(await shop.mustRun("env shop LEVEL=second OLD-"))).toEqual([]);
+    expect(await shop.levelEnvByService()).toEqual({ web: "second" });
+    expect(await shop.containerIds()).toHaveLength(1);
+    expect(await shop.mustRun("env shop --values")).toMatch(/^LEVEL +web +second\nPROJECT/m);
+    expect(await shop.releaseOutcomes()).toEqual(["2 deployed", "1 deployed"]);
+    expect(await shop.mustRun("env shop TYPO=1")).toMatch(/note: .*TYPO/);
+
+    await shop.mustRun("remove shop --yes");
+    await cluster.sleep(10_000);
+    expect(await shop.containerIds()).toEqual([]);
+    expect(await shop.mustRun("apps")).toContain("There are no apps");
+    await cluster.writeProjectFiles(projectDir, files);
+    await shop.mustRun(entry === "Git" ? "source resume shop" : "deploy --name shop");
+    expect(await shop.levelEnvByService()).toEqual({ web: "second" });
+    if (entry !== "Git") await shop.mustRun("remove shop --yes");
+    await shop.mustRun("remove shop --yes --volumes");
+    expect(await shop.mustRun("get secrets,configmaps -n shop -o name")).not.toContain("wherry");
+    expect(await shop.run("env shop")).toMatchObject(failure('there is no app "shop"'));
+  });
+
+scenario("remove asks first, and keeps the volumes unless it gets --volumes", async (shop, cluster) => {
+  await deployShop(shop);
+  const claims = () => shop.mustRun("get pvc -n shop -o name");
+  await (await cluster.containers("shop")).find((one) => one.environment.SERVICE === "web")?.write("/data/a", "kept");
+  expect(await shop.run("remove shop")).toMatchObject(failure("use --yes", 2));
+  cluster.typedInput = "\n";
+  expect(await shop.run("remove shop --volumes")).toMatchObject(failure("Volumes to delete: data"));
+  expect(await shop.containerIds()).toHaveLength(2);
+  await shop.mustRun("remove shop/worker --yes --volumes");
+  expect([await shop.containerIds(), await claims()]).toEqual([[expect.any(String)], "persistentvolumeclaim/data\n"]);
+  await shop.mustRun("remove shop --yes");
+  expect(await shop.mustRun("apps --all")).toMatch(/^shop +removed/m);
+  expect(await shop.run("env shop LEVEL=2")).toMatchObject(failure("has no services"));
+  await shop.mustRun("deploy");
+  const restarted = (await cluster.containers("shop")).find((one) => one.environment.SERVICE === "web");
+  expect(await restarted?.read("/data/a")).toBe("kept");
+  expect(await shop.mustRun("remove shop --yes --volumes")).toContain("wherry undelete pvc data");
+  expect(await claims()).toBe("");
+});
+
+scenario("kubectl's reading of a name wins, and an unknown app gets the nearest names", async (shop) => {
+  await deployShop(shop);
+  for (const line of ["logs shpo", "why shpo", "exec shpo -- sh", "status shpo", "stop shpo/web", "rollback shpo"])
+    expect(await shop.run(line), line).toMatchObject(failure('did you mean "shop"?'));
+  for (const line of ["run shpo -- sh", "logs shpo/web"])
+    expect(await shop.run(line), line).toMatchObject(failure('did you mean "shop"?', 2));
+  expect((await shop.run("logs other")).stderr).toBe('Error from server (NotFound): pods "other" not found\n');
+  expect(await shop.run("logs shop/wbe")).toMatchObject(failure("Its services are: web, worker"));
+  expect(await shop.run("run shop --port 80 -- sh")).toMatchObject(failure("--image", 2));
+  const complete = (words: string) => shop.mustRun(`__complete -- ${words}`);
+  expect([await complete("restart s"), await complete("logs shop/wo")]).toEqual(["shop\n", "shop/worker\n"]);
+
+  await shop.mustRun(`run shop --image ${image} --command -- sim print from-the-pod`);
+  await shop.cluster.sleep(10_000);
+  expect(await shop.mustRun("logs shop")).toBe("from-the-pod\n");
+  expect(await shop.mustRun("why shop")).toMatch(/^pod\/shop in default[\s\S]*wherry why compose\/shop/);
+  expect(await shop.mustRun("logs compose/shop/worker")).toBe("started\n");
+
+  // An app may have the name of a resource type.
+  await shop.mustRun("deploy --name node -e LEVEL=1 -e SCRIPT=exit-on-sigterm");
+  expect(await shop.mustRun("logs node/worker")).toBe("started\n");
+});
+
+scenario("a name means the app in its own namespace, and never one of several others", async (shop) => {
+  await deployShop(shop);
+  for (const namespace of ["staging", "testing"]) {
+    await shop.mustRun(`create namespace ${namespace}`);
+    await shop.mustRun(`deploy --name shop -n ${namespace} -e LEVEL=1 -e SCRIPT=exit-on-sigterm`);
+  }
+  await shop.mustRun("stop shop");
+  expect(await shop.mustRun("apps")).toMatch(/^shop +stopped .*\nshop -n staging +healthy/m);
+  await shop.mustRun("remove shop --yes --volumes");
+  expect(await shop.run("stop shop")).toMatchObject(failure("compose/shop -n staging\n  compose/shop -n testing"));
+  await shop.mustRun("remove shop -n testing --yes --volumes");
+  await shop.mustRun("stop shop/web");
+  expect(await shop.mustRun("why shop")).toContain("wherry start shop -n staging");
+});
+
+scenario("a user with rights in only the app's namespace finds it, and sees no values", async (shop) => {
+  await deployShop(shop);
+  await shop.mustRun("create rolebinding ada -n shop --clusterrole view --user ada");
+  await shop.cluster.sleep(1000);
+  for (const line of ["status shop", "why shop", "logs shop/worker", "env shop", "releases shop", "apps -n shop"])
+    await shop.mustRun(`${line} --as ada`);
+  expect(await shop.run("env shop --values --as ada")).toMatchObject(failure("you may not see the values"));
+  for (const line of ["stop shop", "env shop LEVEL=2", "remove shop --yes"])
+    expect((await shop.run(`${line} --as ada`)).code).not.toBe(0);
+  expect(await shop.levelEnvByService()).toEqual({ web: "1" });
+});
+
+scenario("an app of manifests has a status, logs and a removal", async (shop, cluster) => {
+  const labels = { app: "api" };
+  const containers = [{ name: "main", image, command: ["sim", "print", "started"] }];
+  const spec = { selector: { matchLabels: labels }, template: { metadata: { labels }, spec: { containers } } };
+  const manifest = { apiVersion: "apps/v1", kind: "Deployment", metadata: { name: "api" }, spec };
+  await cluster.writeProjectFiles(projectDir, { "api.yaml": JSON.stringify(manifest) });
+  await shop.mustRun("deploy --name shop");
+  expect(await shop.mustRun("status shop")).toMatch(/api +healthy/);
+  expect(await shop.mustRun("logs shop")).toBe("started\n");
+  expect(await shop.run("restart shop")).toMatchObject(failure("wherry rollout restart deployment/api"));
+  await shop.mustRun("remove shop --yes");
+  expect(await shop.mustRun("get deployments -A -o name")).toBe("");
+});
