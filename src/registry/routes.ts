@@ -114,7 +114,7 @@ export const routes: readonly Route[] = [
     ["GET /wherry/v1/sources", "users", callerRights, "Lists the Git sources"],
     ["POST /wherry/v1/sources", "admins", "`create` on `sources.wherry`", "Adds a Git source, which deploys with the caller's rights"],
     ["GET /wherry/v1/sources/:name", "users", callerRights, "Returns a source, without its credentials"],
-    ["PATCH /wherry/v1/sources/:name", "users", callerRights, "Changes a source"],
+    ["PATCH /wherry/v1/sources/:name", "users", callerRights, "Changes a source, or previews that with `dryRun` in the body"],
     ["DELETE /wherry/v1/sources/:name", "users", callerRights, "Removes a source"],
     ["POST /wherry/v1/sources/:name/sync", "users", callerRights, "Polls a source now"],
     ["POST /wherry/v1/sources/:name/rebuild", "users", callerRights, "Polls a source now, and builds its images again"],

@@ -114,6 +114,12 @@ export const SourceChange = z
   .partial();
 export type SourceChange = z.infer<typeof SourceChange>;
 
+/**
+ * With `dryRun`, a PATCH stores nothing, and responds with a Preview. It is no query parameter, because an earlier
+ * release would ignore that and make the change.
+ */
+export const SourcePatch = SourceChange.extend({ dryRun: z.boolean().optional() });
+
 /** The body of a POST. */
 export const NewSource = SourceChange.omit({ takeOver: true, keepCredentials: true }).extend({
   url: SourceSpec.shape.url,

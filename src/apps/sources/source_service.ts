@@ -14,8 +14,9 @@ import { equalJson } from "../../lib/json/fields.ts";
 import { isFork } from "../../wherry_api/storage/fork.ts";
 import { withService } from "../compose/domain_text.ts";
 import { isAddedDatabaseHazard } from "../deploy/plan/hazards/added_services.ts";
-import { preview } from "../deploy/preview.ts";
+import { type Preview, preview } from "../deploy/preview.ts";
 import { noPullForManifests } from "../deploy/route/protocol.ts";
+import { editsOf } from "../deploy/settings/edits.ts";
 import { readSettings } from "../deploy/settings/saved.ts";
 import { sourcePolicyOf, withOptIns } from "../deploy/settings/schema.ts";
 import { resolvePolicy } from "../deploy/updates/policy.ts";
@@ -79,6 +80,7 @@ interface DraftValidationRequest {
   readonly allow: readonly string[] | undefined;
   /** The variables that the request for a new source sets or removes. */
   readonly given?: NewSource["variables"];
+  readonly onPreview?: (preview: Preview) => void;
 }
 
 export class SourceService {
@@ -176,6 +178,24 @@ export class SourceService {
     const revision = this.#newRevision();
     const definition = await this.#validateDraft({ name, draft, source, revision, allow: change.allow }, signal);
     return this.#replaceDefinition(source, definition, revision);
+  }
+
+  /** Reports what `change` would do, with the hazards that it needs confirmed. Nothing is stored or built. */
+  async previewChange(name: string, change: SourceChange, signal: AbortSignal): Promise<Preview> {
+    const source = await this.getForUpdate(name);
+    const user = await this.#userAfterUpdate(source, true);
+    const draft = withChange({ ...source.definition, user, type: sourceTypeOf(source) }, change);
+    const previews: Preview[] = [];
+    const request = { name, draft, source, revision: source.revision, allow: [] };
+    const hazards = await this.#validateDraft({ ...request, onPreview: (one) => previews.push(one) }, signal).then(
+      () => [],
+      (error: unknown) => (error instanceof NeedsApproval ? error.hazards : Promise.reject(error)),
+    );
+    const [result] = previews;
+    if (result === undefined) throw invalid("the newest commit cannot be previewed");
+    const definitionOf = ({ spec, variables }: DraftDefinition) => ({ files: [], settings: { ...spec, variables } });
+    const edits = editsOf(definitionOf(source.definition), definitionOf(draft));
+    return { ...result, hazards, problems: [], problemKinds: [], edits };
   }
 
   /**
@@ -342,6 +362,7 @@ export class SourceService {
       const statuses = others.map(({ status }) => status);
       const previous = toRecordedObjects(source?.status.objects ?? [], statuses);
       const previewResult = await preview(attempt, bundle, { previous, prunes: draft.spec.prune, allow });
+      request.onPreview?.(previewResult);
       const isNewProject = source === undefined && project !== undefined;
       const saved = isNewProject ? await readSettings(attempt.api, { name: project, namespace }) : undefined;
       const sourceHazards =

@@ -14,7 +14,7 @@ import type { SourceContext } from "../../apps/sources/context.ts";
 import { withHistory } from "../../apps/sources/history.ts";
 import type { Poller } from "../../apps/sources/poller.ts";
 import { withPreviewStates } from "../../apps/sources/previews/preview_settings.ts";
-import { Approval, NewSource, SourceChange, SyncRequest, sourceInspectionPath } from "../../apps/sources/source.ts";
+import { Approval, NewSource, SourcePatch, SyncRequest, sourceInspectionPath } from "../../apps/sources/source.ts";
 import { SourceError } from "../../apps/sources/source_error.ts";
 import { SourceService } from "../../apps/sources/source_service.ts";
 import { type StoredSource, toApiSource } from "../../apps/sources/stored_source.ts";
@@ -62,6 +62,11 @@ export async function serveSources(options: SourceRouteOptions, request: Request
   }
   const service = new SourceService(options.context, { ...identity, groups: [...identity.groups] });
   const [name = "", action = ""] = pathname.split("/").slice(4);
+  const respond = async (source: StoredSource) => {
+    const pollTimes = request.method === "GET" ? await lastPollTimes(options) : {};
+    const shown = toApiSource(await withHistory(options.context, source), pollTimes[source.uid]);
+    return jsonResponse(name === "" ? 201 : 200, await withPreviewStates(options.context, shown));
+  };
   try {
     if (pathname.startsWith(sourceInspectionPath)) {
       if (request.method !== "POST") throw methodNotAllowed();
@@ -70,16 +75,19 @@ export async function serveSources(options: SourceRouteOptions, request: Request
     }
     if (request.method === "GET" && action === "build-log")
       return jsonResponse(200, await readBuildLogPage(options, await service.getForBuildLog(name), searchParams));
+    if (request.method === "PATCH" && name !== "" && action === "") {
+      const { dryRun, ...change } = await readJson(request, SourcePatch, bodyOptions);
+      const check = <T>(work: (signal: AbortSignal) => Promise<T>) => withTimeout(options.clock, request, work);
+      if (dryRun) return jsonResponse(200, await check((signal) => service.previewChange(name, change, signal)));
+      return await respond(await check((signal) => service.change(name, change, signal)));
+    }
     if (name === "" && request.method === "GET") {
       const sources = await service.list();
       const pollTimes = sources.length === 0 ? {} : await lastPollTimes(options);
       const complete = await Promise.all(sources.map((source) => withHistory(options.context, source)));
       return jsonResponse(200, { items: complete.map((source) => toApiSource(source, pollTimes[source.uid])) });
     }
-    const source = await handleSourceRequest(options, service, request, name, action);
-    const pollTimes = request.method === "GET" ? await lastPollTimes(options) : {};
-    const shown = toApiSource(await withHistory(options.context, source), pollTimes[source.uid]);
-    return jsonResponse(name === "" ? 201 : 200, await withPreviewStates(options.context, shown));
+    return await respond(await handleSourceRequest(options, service, request, name, action));
   } catch (error) {
     if (!(error instanceof SourceError)) throw error;
     // A hazard is a risky change that a user must approve before it is deployed.
@@ -104,10 +112,6 @@ async function handleSourceRequest(
   if (name !== "" && action === "") {
     if (method === "GET") return service.get(name);
     if (method === "DELETE") return service.remove(name);
-    if (method === "PATCH") {
-      const body = await readJson(request, SourceChange, bodyOptions);
-      return withTimeout(clock, request, (signal) => service.change(name, body, signal));
-    }
   }
   if (method === "POST" && (action === "sync" || action === "pause" || action === "resume"))
     return service[action](name);

@@ -143,3 +143,26 @@ scenario(
     await shop.mustRun(`source approve app ${status.error?.commit?.id}`);
   },
 );
+
+scenario(
+  "a dry run of a source's change names the variable and the hazard, and stores nothing",
+  async (shop, cluster) => {
+    const files = composeFile(service("app", { environment: { LEVEL: "$LEVEL" } }), service("other"));
+    await shop.mustRun(`source add ${await cluster.push("shop", files)} -e LEVEL=first --interval 24h`);
+    const before = await shop.gitSource("shop");
+    const previewOf = (LEVEL: string | null) =>
+      cluster.post("/wherry/v1/sources/shop", { variables: { LEVEL }, dryRun: true }, "PATCH");
+    const changed = await previewOf("second-value");
+    expect(changed).not.toContain("second-value");
+    expect(JSON.parse(changed)).toMatchObject({
+      edits: [{ lines: ["-", "+"].map((sign) => ({ sign, text: "Variable: LEVEL=***" })) }],
+      services: [
+        { name: "app", action: "change" },
+        { name: "other", action: "unchanged" },
+      ],
+      hazards: [],
+    });
+    expect(JSON.parse(await previewOf(null))).toMatchObject({ hazards: [{ kind: "blank" }], problems: [] });
+    expect(await shop.gitSource("shop")).toMatchObject({ revision: before.revision, variables: ["LEVEL"] });
+  },
+);

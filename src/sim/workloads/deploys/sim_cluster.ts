@@ -119,11 +119,11 @@ export class SimCluster implements DeployCluster {
     this.#clientsStalledUntilMs = this.#sim.clock.monotonicMs() + durationMs;
   }
 
-  async post(path: string, body: object): Promise<string> {
+  async post(path: string, body: object, method = "POST"): Promise<string> {
     const { http, config, token } = this.node;
     const headers = { authorization: `Bearer ${token}`, "content-type": "application/json" };
     const url = `https://127.0.0.1:${config.httpsListenPort}${path}`;
-    return (await http.client().fetch(url, { method: "POST", headers, body: JSON.stringify(body) })).text();
+    return (await http.client().fetch(url, { method, headers, body: JSON.stringify(body) })).text();
   }
 
   async push(repository: string, files: Files): Promise<string> {
