@@ -99,8 +99,9 @@ export async function stopProject(context: DeployContext, request: ProjectReques
   await changeRunState(context, { ...request, action: "stop" });
 }
 
-/** Implements the web console's Start button. Returns false if a service failed to start. */
+/** Implements the web console's Start and Restart buttons. Returns false if a service failed to start. */
 export async function startProject(context: DeployContext, request: StartRequest): Promise<boolean> {
   const imagesFor: RunOptions["imagesFor"] = (starting) => pinnedImages(context, starting, inspectThroughApi(context));
-  return reportOutcomes(context, await changeRunState(context, { ...request, action: "resume" }, { imagesFor }));
+  const action = request.restarts ? "restart" : "resume";
+  return reportOutcomes(context, await changeRunState(context, { ...request, action }, { imagesFor }));
 }

@@ -47,6 +47,9 @@ scenario(
       const events = await cluster.post(`${deployPath}/${action}`, { namespace: "shop", project: "shop" });
       expect([events, (await shop.containerIds()).length]).toEqual([expect.stringContaining('"isOk":true'), count]);
     }
+    const before = await shop.containerIds();
+    await cluster.post(`${deployPath}/start`, { namespace: "shop", project: "shop", restarts: true });
+    expect((await shop.containerIds()).filter((id) => !before.includes(id))).toHaveLength(2);
   },
 );
 

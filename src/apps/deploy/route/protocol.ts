@@ -111,6 +111,8 @@ export interface ProjectRequest {
 }
 
 export interface StartRequest extends ProjectRequest {
+  /** Also restarts the services that are running. */
+  readonly restarts?: boolean | undefined;
   /** The IDs of the confirmed hazards. */
   readonly allow?: readonly string[] | undefined;
 }
