@@ -83,7 +83,7 @@ ui.test("an empty server invites a first deploy with no alarm, and alerts are se
 ui.test("a pasted Compose file is checked, previewed, deployed and edited again", async () => {
   const { page } = ui;
   await page.getByRole("link", { name: "Deploy", exact: true }).click();
-  await page.getByLabel("Compose file or manifest").fill(compose.replace("ports:", "prots:"));
+  await page.getByLabel("Compose file").fill(compose.replace("ports:", "prots:"));
   await page.getByLabel("DB_PASSWORD").fill("s3cret-word");
   await ui.button("Preview").click();
   await shows(page.getByRole("alert"), "compose.yaml, line 9: services.web.prots");
@@ -101,7 +101,7 @@ ui.test("a pasted Compose file is checked, previewed, deployed and edited again"
   await ui.checkLayout("deploy file");
   await ui.button("Use start.sh").click();
   await ui.button("Preview").click();
-  await page.getByText("Kubernetes objects").click();
+  await page.getByText("Technical details").click();
   await shows(ui.card("Changes to shop").locator("details li"), "Secret shop-start-sh");
   expect(await page.textContent("main")).not.toMatch(new RegExp(`s3cret-word|${btoa("s3cret-wo")}`));
   expect(await ui.kubectl(["get", "namespaces"])).not.toContain("shop");
@@ -113,7 +113,7 @@ ui.test("a pasted Compose file is checked, previewed, deployed and edited again"
   await ui.host.inside("ip", "address", "add", "192.0.2.21/24", "dev", "uplink0");
   expect((await aborted).failure()?.errorText).toBe("net::ERR_NETWORK_CHANGED");
   await shows(page.getByRole("status"), "Deployed.");
-  await ui.card("Apps").getByRole("link", { name: "web", exact: true }).waitFor();
+  await ui.card("Services").getByRole("link", { name: "web", exact: true }).waitFor();
   await ui.checkLayout("deploy done");
   await serves("ahoy from shop");
 
@@ -121,10 +121,10 @@ ui.test("a pasted Compose file is checked, previewed, deployed and edited again"
   await page.getByRole("link", { name: "Edit shop" }).click();
   await page.getByLabel("GREETING").fill("<b>moin</b>");
   await ui.button("Preview").click();
-  await shows(ui.card("Changed lines"), "+ Variable: GREETING=***");
+  await shows(ui.card("Your changes"), /Added\s*Variable: GREETING/);
   await shows(page.locator(".services li"), /^db\s*unchanged$/);
   await ui.checkLayout("deploy change");
-  await page.getByText("Kubernetes objects").click();
+  await page.getByText("Technical details").click();
   const changed = page.locator("li > details[open]");
   await shows(changed, "Deployment web");
   expect(await changed.locator("dt").allTextContents()).toEqual([expect.stringContaining("env[GREETING]")]);
@@ -134,56 +134,60 @@ ui.test("a pasted Compose file is checked, previewed, deployed and edited again"
   await serves("<b>moin</b> from shop");
 });
 
-ui.test(
-  "a project's page shows its parts, stops, starts and redeploys it, and a hazard must be confirmed",
-  async () => {
-    const { page, button, card } = ui;
-    const get = (...args: string[]) => ui.kubectl(["get", "-n", "shop", ...args]);
-    const replicas = (text: string) =>
-      until(text, async () => (await get("deploy", "-o", "jsonpath={..spec.replicas}")) === text);
-    await ui.open("apps");
-    await page.getByRole("link", { name: "shop", exact: true }).click();
-    await shows(card("Variables"), /DB_PASSWORD.*PGPASSWORD/s);
-    await shows(card("Volumes"), /data.*Never/s);
-    await card("Releases").locator("summary").last().click();
-    await shows(card("Releases").locator("details[open]"), "Deployment web created");
-    await ui.checkLayout("project");
+ui.test("an app's page shows its parts, stops, starts and redeploys it, and a hazard must be confirmed", async () => {
+  const { page, button, card } = ui;
+  const get = (...args: string[]) => ui.kubectl(["get", "-n", "shop", ...args]);
+  const replicas = (text: string) =>
+    until(text, async () => (await get("deploy", "-o", "jsonpath={..spec.replicas}")) === text);
+  await ui.open("apps");
+  await page.getByRole("link", { name: "shop", exact: true }).click();
+  await card("Services").waitFor();
+  await ui.open("app/shop/deployment/web/environment");
+  await page.waitForURL(/#\/project\/shop\/shop\/variables$/);
+  expect(await page.getByLabel("Value of GREETING").inputValue()).toBe("<b>moin</b>");
+  expect(await page.getByLabel("Value of DB_PASSWORD").count()).toBe(0);
+  await ui.open("project/shop/shpo");
+  await page.getByRole("link", { name: "shop", exact: true }).click();
+  await page.getByRole("link", { name: "Releases", exact: true }).click();
+  await card("Releases").locator("summary").last().click();
+  await shows(card("Releases").locator("details[open]"), "Deployment web created");
 
-    await page.getByRole("link", { name: "Edit", exact: true }).click();
-    await page.getByLabel("DB_PASSWORD").waitFor();
-    await page.getByRole("button", { name: "compose.yaml" }).click();
-    await page.getByLabel("Contents of compose.yaml").fill(compose.replaceAll(/\bdata:/g, "other:"));
-    await button("Preview").click();
-    await shows(page.getByRole("alert"), "/tmp");
-    await shows(card("Changed lines").locator(".added"), "volumes: [other:/tmp]");
-    await shows(page.locator(".services li"), "restarts; may not keep its data");
-    await ui.checkLayout("hazard");
-    await button("Deploy").click();
-    await page.locator(".hazard input:invalid:focus").waitFor();
-    // The apply is bound to the preview, which did not show this change.
-    await ui.kubectl(["set", "env", "-n", "shop", "deploy/web", "GREETING=changed"]);
-    await page.locator(".hazard input").check();
-    await button("Deploy").click();
-    await shows(page.getByRole("alert"), /did not succeed.*preview/s);
-    expect(await get("pvc", "-o", "name")).not.toContain("other");
+  await page.getByRole("link", { name: "Settings", exact: true }).click();
+  await page.getByRole("link", { name: "Edit files" }).click();
+  await page.getByLabel("DB_PASSWORD").waitFor();
+  await page.getByRole("button", { name: "compose.yaml" }).click();
+  await page.getByLabel("Contents of compose.yaml").fill(compose.replaceAll(/\bdata:/g, "other:"));
+  await button("Preview").click();
+  await shows(page.getByRole("alert"), "/tmp");
+  await shows(card("Your changes").locator(".added"), "volumes: [other:/tmp]");
+  await shows(page.locator(".services li"), "restarts; may not keep its data");
+  await ui.checkLayout("hazard");
+  await button("Deploy").click();
+  await page.locator(".hazard input:invalid:focus").waitFor();
+  // The apply is bound to the preview, which did not show this change.
+  await ui.kubectl(["set", "env", "-n", "shop", "deploy/web", "GREETING=changed"]);
+  await page.locator(".hazard input").check();
+  await button("Deploy").click();
+  await shows(page.getByRole("alert"), /did not succeed.*preview/s);
+  expect(await get("pvc", "-o", "name")).not.toContain("other");
 
-    await ui.open("project/shop/shop");
-    await button("Redeploy").click();
-    await page.getByText("differ from what runs").waitFor();
-    await button("Deploy").click();
-    await shows(page.getByRole("status"), "Deployed.");
-    await page.getByRole("link", { name: "Open the project" }).click();
-    await button("Stop").click();
-    await ui.confirm("Stop");
-    await replicas("0 0");
-    await button("Start").click();
-    await replicas("1 1");
-    await button("Delete").click();
-    await ui.confirm("Delete project", "shop");
-    await page.waitForURL(/#\/apps$/);
-    expect(await get("deploy,secrets,services", "-o", "name")).toBe("");
-  },
-);
+  await ui.open("project/shop/shop/settings");
+  await page.getByRole("link", { name: "Redeploy" }).click();
+  await page.getByText("differ from what runs").waitFor();
+  await button("Deploy").click();
+  await shows(page.getByRole("status"), "Deployed.");
+  await page.getByRole("link", { name: "Open the app" }).click();
+  await button("Stop").click();
+  await ui.confirm("Stop");
+  await replicas("0 0");
+  await button("Start").click();
+  await replicas("1 1");
+  await page.getByRole("link", { name: "Settings", exact: true }).click();
+  await button("Delete").click();
+  await ui.confirm("Delete app", "shop");
+  await page.waitForURL(/#\/apps$/);
+  expect(await get("deploy,secrets,services", "-o", "name")).toBe("");
+});
 
 ui.test("an image becomes an ordinary app, but not for a user without permission", async () => {
   await ui.kubectl(["create", "serviceaccount", "viewer"]);
@@ -240,7 +244,7 @@ ui.test(
     await page.getByLabel("Repository URL").waitFor();
     await ui.picture("deploy git");
     await ui.open("deploy/file");
-    await page.getByLabel("Compose file or manifest").fill("FROM busybox:1.36\nEXPOSE 80\n");
+    await page.getByLabel("Compose file").fill("FROM busybox:1.36\nEXPOSE 80\n");
     await page.getByLabel("Name", { exact: true }).fill("blog");
     await page.getByLabel("Databases").fill("postgres");
     await page.getByLabel("Release command").fill("./migrate");
@@ -273,7 +277,7 @@ services:
 ui.test("a template's app shows its login, keeps its name, and opens for a user of its namespace", async () => {
   const { page, button, card } = ui;
   await ui.open("deploy/file");
-  await page.getByLabel("Compose file or manifest").fill(fromTemplate);
+  await page.getByLabel("Compose file").fill(fromTemplate);
   await page.getByLabel("OPTIONAL").waitFor();
   await page.getByLabel("Domain", { exact: true }).fill("web:80=red.example.test");
   await page.getByLabel("Certificate").selectOption("internal");
@@ -293,11 +297,11 @@ ui.test("a template's app shows its login, keeps its name, and opens for a user 
   expect(await card("Login").getByLabel("Password").inputValue()).toMatch(/^\w{16,}$/);
   await ui.checkLayout("login");
 
-  await page.getByRole("link", { name: "Edit domains" }).click();
+  await page.getByRole("link", { name: "Domains", exact: true }).click();
   await page.getByLabel("Other domains").fill("other.example.test");
   await button("Preview").click();
-  await shows(card("Changed lines"), "other.example.test");
-  await ui.open("app/node-red/deployment/web/domains");
+  await shows(card("Your changes"), "other.example.test");
+  await button("Back").click();
   await page.getByText("Add a domain with your own certificate").click();
   await page.getByLabel("Certificate chain").waitFor();
   await ui.checkLayout("own certificate");
@@ -307,7 +311,13 @@ ui.test("a template's app shows its login, keeps its name, and opens for a user 
   await ui.kubectl(["create", "-n", "node-red", ...binding]);
   const guest = await ui.signedIn(await ui.kubectl(["create", "token", "guest"]));
   await ui.open("project/node-red/node-red", guest);
-  await shows(guest.locator(".domains tr"), "red.example.test");
-  await shows(card("Source", guest), "you may not read them");
-  expect(await guest.getByRole("button", { name: /^Remove|Show the login/ }).count()).toBe(0);
+  await shows(guest.getByRole("status"), "red.example.test");
+  const tabs = { Variables: "PASSWORD", Domains: "red.example.test", Releases: "Release 1", Settings: "not change it" };
+  for (const [name, text] of Object.entries(tabs)) {
+    await guest.getByRole("link", { name, exact: true }).click();
+    await shows(guest.locator(".card"), text);
+    expect(await guest.locator("main :is(button:not(.command *), input, textarea, .failure)").count()).toBe(0);
+    await ui.checkLayout(`viewer ${name}`, guest);
+  }
+  expect(await guest.getByRole("link", { name: "Shell" }).count()).toBe(0);
 });

@@ -1,11 +1,12 @@
 /**
  * Tests a web app with PostgreSQL from deployment to restore, in Chromium. After signing in, the test uses only the
- * page, and reaches the app as a customer does: over HTTPS, at its domain.
+ * page, and reaches the app as a customer does: over HTTPS, at its domain. No daily task may show a Kubernetes term.
  */
 import { expect } from "bun:test";
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import Docker from "dockerode";
+import { kubernetesTermsIn } from "../../src/lib/kubernetes_terms.test_support.ts";
 import { consoleUnderTest, shows, until } from "./support/console_browser.ts";
 import { loadPostgresImage } from "./support/database_images.ts";
 
@@ -20,6 +21,7 @@ services:
   web:
     image: postgres:test
     init: true
+    stop_grace_period: 1s
     restart: unless-stopped
     environment: { PGHOST: db, PGUSER: shop, PGDATABASE: postgres, PGPASSWORD: "\${DB_PASSWORD}", GREETING: hello }
     configs: [{ source: orders, target: /www/cgi-bin/orders, mode: 0755 }]
@@ -58,18 +60,47 @@ async function visit(query = ""): Promise<string> {
 }
 const serves = (text: string) => until(`the shop to serve "${text}"`, async () => (await visit()) === text);
 
-async function openTab(app: string, tab: string): Promise<void> {
-  await follow("Apps");
-  await follow("shop");
-  await follow(app);
-  await main().getByRole("link", { name: tab, exact: true }).click();
+const openTab = (name: string) => ui.page.locator(".tabs").getByRole("link", { name, exact: true }).click();
+
+/** Fails if the page shows a Kubernetes term. What the app itself has printed does not count. */
+async function checkWords(): Promise<void> {
+  const text = await ui.page.evaluate(() => {
+    const all = (selector: string) => [...document.querySelectorAll<HTMLElement>(selector)];
+    const output = all(".logs .line, .last-lines, .xterm");
+    for (const element of output) element.style.visibility = "hidden";
+    // biome-ignore lint/performance/useDomNodeTextContent: only what is rendered counts
+    const shown = all("main, dialog").map(({ innerText }) => innerText);
+    for (const element of output) element.style.visibility = "";
+    const placeholders = all("main [placeholder]").filter((element) => element.checkVisibility());
+    return [...shown, ...placeholders.map((element) => element.getAttribute("placeholder"))].join("\n");
+  });
+  expect(kubernetesTermsIn(text)).toEqual([]);
 }
 
-async function setVariable(name: string, value: string): Promise<void> {
-  await openTab("web", "Environment");
-  await ui.page.getByLabel(`Value of ${name}`).fill(value);
-  await button("Save and restart").click();
-  await shows(ui.page.getByRole("status"), "Saved");
+async function checkView(name: string): Promise<void> {
+  await ui.checkLayout(name);
+  await checkWords();
+  await ui.checkAccessibility(name);
+}
+
+/** Previews the form's edits, and deploys them once the preview shows `change`. */
+async function deployEdit(change: RegExp): Promise<void> {
+  await button("Preview").click();
+  await shows(card("Your changes"), change);
+  await checkWords();
+  await button("Deploy").click();
+  await shows(ui.page.getByRole("status"), "Deployed.");
+  await checkWords();
+}
+
+async function runInShell(service: string, command: string, output: string): Promise<void> {
+  await openTab("Shell");
+  await main().getByRole("link", { name: service, exact: true }).click();
+  const screen = card(`Shell in ${service}`).locator(".xterm-rows");
+  await shows(screen, /[#$] /);
+  await screen.click({ force: true });
+  await ui.page.keyboard.type(`${command}\n`);
+  await shows(screen, output);
 }
 
 async function succeeds(job: string): Promise<void> {
@@ -81,44 +112,48 @@ test("a pasted Compose file is deployed, and gets a domain with TLS", async () =
   const { page } = ui;
   await picture("1 empty");
   await follow("Deploy");
-  await page.getByLabel("Compose file or manifest").fill(compose);
+  await page.getByLabel("Compose file").fill(compose);
   await page.getByLabel("DB_PASSWORD").fill("s3cret-word");
   await page.getByLabel("Domain", { exact: true }).fill(`web=${domain}`);
   await page.getByLabel("Port").fill("8080");
   await page.getByLabel("Certificate").selectOption("internal");
   await button("More domains, redirects and access").click();
-  await page.getByLabel("Other domains").fill("admin.example.com");
   await page.getByLabel("Redirects").fill(`www.example.com=${domain}`);
+  await checkWords();
   await button("Preview").click();
   await shows(card("Changes to shop").locator(".services li"), /^db\s*new$/);
-  await picture("2 preview");
+  await checkView("2 preview");
   await button("Deploy").click();
   await shows(page.getByRole("status"), "Deployed.");
+  await checkWords();
 
-  await follow("Open the project");
-  await shows(page.locator(".domains tr"), /^shop\.example\.com.*Ready/);
-  await shows(page.locator(".domains tr"), /^admin\.example\.com.*Ready/);
-  await shows(page.locator(".domains tr"), /^www\.example\.com.*Redirects to shop\.example\.com/);
-  await shows(page.getByRole("status"), "shop is running.");
-  await shows(card("Logs").getByRole("log"), "ready to accept connections");
-  await ui.checkLayout("3 project");
+  await follow("Apps");
+  await shows(main().getByRole("link"), domain);
+  await checkWords();
+  await follow("shop");
+  await shows(page.getByRole("status"), /shop is running\..*shop\.example\.com answers/);
+  await checkView("3 overview");
+  const tabs = {
+    Logs: "ready to accept connections",
+    Metrics: "Metrics for the last",
+    Variables: "For web, in compose.yaml",
+    Domains: /shop\.example\.com.*Ready.*Redirects to shop\.example\.com/,
+    Releases: "Release 1",
+    Data: /orders.*Never/,
+    Settings: "Update images",
+  };
+  await page.locator(".tabs a").first().focus();
+  for (const [tab, text] of Object.entries(tabs)) {
+    await page.keyboard.press("Tab");
+    await page.keyboard.press("Enter");
+    await shows(main(), text);
+    await checkView(`3 ${tab}`);
+  }
+  await button("Update images").click();
+  await shows(page.locator(".services li"), /^web\s*updates if there is a newer image$/);
+  expect(await main().textContent()).not.toContain("already");
+  await checkWords();
 
-  // This is only previewed, because the trial of a second release would undo the next test's wrong variable.
-  await openTab("web", "Domains");
-  await follow("Edit domains");
-  await page.getByLabel("Redirects").fill("www.example.com=other.example.com");
-  await button("Add a password").click();
-  await page.getByLabel("User name").fill("ada");
-  await page.getByLabel("Password", { exact: true }).fill("open-sesame");
-  await page.getByLabel("Protects").fill("admin.example.com");
-  await button("Preview").click();
-  await shows(page.getByRole("alert"), "other.example.com, which is not a domain of the app");
-  await ui.checkLayout("3 domain form");
-  await page.getByLabel("Redirects").fill(`old.example.com=${domain}`);
-  await button("Preview").click();
-  await shows(card("Changed lines"), `+ Redirect: old.example.com=${domain}`);
-  await shows(card("Changed lines"), "+ Password: admin.example.com=ada:***");
-  await ui.checkLayout("3 domain preview");
   const path = "/api/v1/namespaces/kube-public/configmaps/wherry-internal-authority";
   const ca = await page.evaluate(
     async (from) =>
@@ -134,24 +169,69 @@ test("a pasted Compose file is deployed, and gets a domain with TLS", async () =
   expect(await visit("anchor")).toBe("hello: anchor");
 });
 
-test("a variable is changed, and a wrong one is explained and rolled back", async () => {
+test("a variable, a domain and the scale are each a release, and a rollback undoes the last two", async () => {
   const { page } = ui;
-  await setVariable("GREETING", "welcome");
+  await openTab("Variables");
+  await button("Paste .env").click();
+  await page.getByLabel("Contents of a .env file").fill("GREETING=welcome\nSPARE=1");
+  await button("Add variables").click();
+  await shows(page.locator(".value-row"), /SPARE.*Has no effect/);
+  await checkView("4 variables");
+  await deployEdit(/Added\s*Variable: SPARE.*GREETING: "welcome"/s);
+
+  await openTab("Domains");
+  await page.getByLabel("Other domains").fill("admin.example.com");
+  await page.getByLabel("Redirects").fill("www.example.com=other.example.com");
+  await button("Add a password").click();
+  await page.getByLabel("User name").fill("ada");
+  await page.getByLabel("Password", { exact: true }).fill("open-sesame");
+  await page.getByLabel("Protects").fill("admin.example.com");
+  await button("Preview").click();
+  await shows(page.getByRole("alert"), "other.example.com, which is not a domain of the app");
+  await checkView("4 domain form");
+  await page.getByLabel("Redirects").fill(`www.example.com=${domain}`);
+  await deployEdit(/Added\s*Password: admin\.example\.com=ada/);
   await serves("welcome: anchor");
 
-  await setVariable("PGUSER", "nobody");
-  await follow("Overview");
-  await shows(main(), "shop/web is down");
-  await ui.checkLayout("4 down");
-  await openTab("web", "Overview");
-  await shows(page.locator(".why"), /exit code 2.*password authentication failed for user "nobody"/s);
-  await ui.checkLayout("5 why");
+  await openTab("Settings");
+  await page.getByLabel("Scale").fill("web=2");
+  await deployEdit(/web=2/);
+  await openTab("Overview");
+  await shows(card("Services"), "2 of 2");
 
-  await openTab("web", "History");
-  await button("Roll back to revision 2").click();
-  await confirm("Roll back");
+  await openTab("Releases");
+  await shows(card("Releases"), /Release 4.*the scale of web.*Release 2.*Changed GREETING/s);
+  await checkView("5 releases");
+  await follow("Roll back to release 2");
+  await page.locator(".services li").first().waitFor();
+  await checkView("5 rollback");
+  await button("Roll back").click();
+  await shows(page.getByRole("status"), "Rolled back.");
+  await checkWords();
+  await follow("Open the app");
+  await shows(page.getByRole("status"), "shop is running.");
+  expect(await main().textContent()).not.toMatch(/admin\.example\.com|2 of 2/);
+});
+
+test("commands run in a shell, and a service that fails after a restart is explained", async () => {
+  const { page } = ui;
+  const changePassword = (from: string, to: string) =>
+    runInShell("db", `PGPASSWORD=${from} psql -h /tmp -U shop postgres -c "alter user shop password '${to}'"`, "ALTER");
+  await runInShell("web", "psql -Atc 'select upper(item) from orders'", "ANCHOR");
+  await checkView("6 shell");
+  await changePassword("s3cret-word", "changed");
+  await openTab("Overview");
+  await button("Restart").click();
+  await checkWords();
+  await confirm("Restart");
+  await shows(page.locator(".why"), /web: .*exit code 2.*password authentication failed for user "shop"/s);
+  await shows(page.getByRole("status"), /shop is down\..*shop\.example\.com does not answer/);
+  await checkView("6 down");
+  await follow("Show the full log");
+  await shows(page.getByRole("log"), "password authentication failed");
+  await checkWords();
+  await changePassword("changed", "s3cret-word");
   await serves("welcome: anchor");
-  await picture("6 history");
 });
 
 test("the project is backed up, deleted and restored with its rows and domain (needs restic)", async () => {
@@ -174,9 +254,10 @@ test("the project is backed up, deleted and restored with its rows and domain (n
 
   await follow("Apps");
   await follow("shop");
+  await openTab("Data");
   await shows(card("Volumes"), /orders.*ago/s);
   expect(await main().textContent()).not.toContain("no backup");
-  await picture("7 project");
+  await ui.checkLayout("7 data");
   await follow("Restore");
   await page.getByLabel("Key file").setInputFiles(inHost("key.txt"));
   await button("Restore shop").waitFor();
@@ -194,10 +275,13 @@ test("the project is backed up, deleted and restored with its rows and domain (n
   await shows(page.getByRole("status"), "The volume orders keeps its current data");
   expect(await button("Restore now").count()).toBe(0);
 
-  await openTab("web", "Settings");
-  await page.getByRole("link", { name: "Open the project" }).click();
+  await follow("Apps");
+  await follow("shop");
+  await openTab("Settings");
   await button("Delete").click();
-  await confirm("Delete project", "shop");
+  await shows(page.getByRole("dialog"), "These services are deleted");
+  await checkView("8 delete");
+  await confirm("Delete app", "shop");
   await until("the shop to be gone", async () => !(await visit()).includes("anchor"));
   // Purged, so that the rows can come only from the backup.
   await follow("Data");

@@ -1,35 +1,42 @@
-/** An app's Environment, Domains and Settings tabs in Chromium, and the console under a hostname. */
+/** A plain workload's Environment, Domains and Settings tabs in Chromium, and the console under a hostname. */
 import { expect } from "bun:test";
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { consoleUnderTest, screens, shows, timeoutMs, until } from "./support/console_browser.ts";
-import { executable } from "./support/node_under_test.ts";
+import { consoleUnderTest, screens, shows, until } from "./support/console_browser.ts";
 
-const compose = `name: shop
-services:
-  web:
-    image: busybox:1.36
-    command: [sh, -c, 'echo "$$GREETING $$PASSWORD $$API_TOKEN" > /tmp/index.html; exec httpd -f -p 8080 -h /tmp']
-    environment: { GREETING: hello }
-    env_file: web.env
-    volumes: ["files:/data"]
-    stop_grace_period: 1s
-volumes: { files: {} }
-`;
+const script = 'echo "$GREETING $PASSWORD $API_TOKEN" > /tmp/index.html; exec httpd -f -p 8080 -h /tmp';
+const metadata = { name: "web", labels: { app: "web", "app.kubernetes.io/part-of": "shop" } };
+const web = {
+  name: "web",
+  image: "busybox:1.36",
+  command: ["sh", "-c", script],
+  env: [
+    { name: "GREETING", value: "hello" },
+    { name: "PASSWORD", valueFrom: { secretKeyRef: { name: "web", key: "password" } } },
+  ],
+  volumeMounts: [{ name: "files", mountPath: "/data" }],
+};
+const volumes = [{ name: "files", persistentVolumeClaim: { claimName: "files" } }];
 
 const ui = consoleUnderTest({
   name: "wherry-cs",
   images: ["busybox:1.36"],
-  async setUp({ server }) {
-    await writeFile(join(server.directory, "compose.yaml"), compose);
-    await writeFile(join(server.directory, "web.env"), "PASSWORD=first\n");
-    const applied = await server.client(executable, ["apply", "-f", join(server.directory, "compose.yaml")], {
-      timeoutMs,
-    });
-    expect(applied).toMatchObject({ code: 0 });
-    // A project without saved files has no settings to edit, so its Domains tab has a form of its own.
-    expect(await server.wherry("delete", "secrets", "-l", "wherry.io/release-of")).toMatchObject({ code: 0 });
-  },
+  setUp: ({ apply }) =>
+    apply(
+      { apiVersion: "v1", kind: "Secret", metadata, stringData: { password: "first" } },
+      {
+        ...{ apiVersion: "v1", kind: "PersistentVolumeClaim", metadata: { ...metadata, name: "files" } },
+        spec: { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } } },
+      },
+      {
+        ...{ apiVersion: "apps/v1", kind: "Deployment", metadata },
+        spec: {
+          selector: { matchLabels: metadata.labels },
+          strategy: { type: "Recreate" },
+          template: { metadata, spec: { terminationGracePeriodSeconds: 1, containers: [web], volumes } },
+        },
+      },
+    ),
 });
 const { test, open, button, confirm, kubectl, field, checkLayout } = ui;
 const app = "app/default/deployment/web";
@@ -180,11 +187,11 @@ test("a deletion without every permission changes nothing, and a project's volum
   await shows(limited.getByRole("alert"), /Nothing was deleted.*the right to delete deployments/);
   expect(await objects()).toBe(before);
 
-  await open("project/default/shop");
+  await open("project/default/shop/settings");
   await button("Delete").click();
   await shows(ui.page.getByRole("dialog"), /shop\.example\.com.*to the trash: files/s);
   await checkLayout("delete");
-  await confirm("Delete project", "shop");
+  await confirm("Delete app", "shop");
   await until("the project is gone", async () => (await objects()) === "service/kubernetes");
   await until("the volume is in the trash", async () =>
     (await ui.server.wherry("undelete", "--list")).stdout.includes("files"),

@@ -59,7 +59,7 @@ ui.test("a repository is added in the form, a push deploys, and drift and errors
 
   await git.push("shop", { "compose.yaml": `${composeFile("third")}    volumes: [./data:/data]\n` }, "Fix the file");
   await page.getByRole("link", { name: "shop", exact: true }).click();
-  await shows(card("Drift"), "The cluster matches");
+  await shows(card("Drift"), "The app matches");
   await page.getByText("Change the branch").click();
   await page.getByLabel("Variables").fill("GREETING=hello");
   // Saving the variable must not undo a change that was made while the form was open.
@@ -77,14 +77,21 @@ ui.test("a repository is added in the form, a push deploys, and drift and errors
   for (const checkbox of await page.getByRole("dialog").getByRole("checkbox").all()) await checkbox.check();
   await ui.confirm("Deploy");
   await shows(card("Releases"), /Lose a volume.*Open the shop/s);
-  await page.getByRole("link", { name: "Project shop" }).click();
+  await ui.open("sources/shop/variables");
+  await page.waitForURL(/#\/project\/shop\/shop\/variables$/);
+  await page.getByLabel("Value of GREETING").fill("moin");
+  await ui.checkLayout("source variables");
+  await button("Preview").click();
+  await shows(card("Your changes"), /Changed\s*Variable: GREETING/);
+  await shows(page.locator(".services li"), /^web\s*(restarts|starts)/);
+  await ui.checkLayout("source preview");
+  await button("Deploy").click();
+  await shows(card("Releases").locator("li").first(), "Changed GREETING");
+  await logs("fourth moin");
+  await page.getByRole("link", { name: "Settings", exact: true }).click();
   await shows(card("Source"), "Lose a volume");
-  await ui.checkLayout("source project");
-  await page.getByRole("link", { name: "Edit variables" }).click();
-  await shows(page.getByRole("heading"), "Variables of shop");
-  await page.getByLabel("Variables").waitFor();
-  await page.goBack();
-  await page.getByRole("link", { name: "Edit", exact: true }).click();
+  await ui.checkLayout("source settings");
+  await page.getByRole("link", { name: "Edit source" }).click();
   await page.getByLabel("Repository URL").waitFor();
   await ui.checkLayout("source edit");
   await button("Set up a webhook").click();

@@ -169,7 +169,8 @@ test("a commit that does not build and one that crashes leave the old page up un
 
 test("a rollback brings back the old variable, keeps the data and pauses the source", async () => {
   const { page } = ui;
-  await page.getByRole("link", { name: "Project shop" }).click();
+  await page.getByRole("link", { name: "Open shop" }).click();
+  await page.getByRole("link", { name: "Releases", exact: true }).click();
   await releases().filter({ hasText: "Build failed" }).locator("summary").click();
   await shows(releases().getByRole("log", { name: "Build log" }), "exit 3");
   await ui.checkLayout("push releases");
@@ -180,8 +181,8 @@ test("a rollback brings back the old variable, keeps the data and pauses the sou
   await shows(page.getByRole("status"), "Rolled back.");
   await ui.checkLayout("push rollback done");
   await serves(orders, "hello: anchor,rope");
-  await page.getByRole("link", { name: "Open the project" }).click();
-  await shows(card("Source"), "Paused");
+  await page.getByRole("link", { name: "Open the app" }).click();
+  await shows(page.getByRole("status"), "Paused by");
 });
 
 test("a restore on a new host runs the built image without the Git server (needs restic)", async () => {

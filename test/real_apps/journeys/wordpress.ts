@@ -95,7 +95,7 @@ export const wordpressJourney: Journey = {
         assert.match(await server.visitor.read("/"), /Logbook/);
         assert.match(await server.visitor.read("/wp-admin/install.php"), /Already Installed/);
 
-        await click(page, "link", "Open the project");
+        await click(page, "link", "Open the app");
         await click(page, "link", "Set up nightly backups");
         await page.getByLabel("Path").fill("/mnt/backups");
         await click(page, "button", "Generate a key");

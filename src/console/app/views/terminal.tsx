@@ -1,5 +1,5 @@
 import { FitAddon } from "@xterm/addon-fit";
-import { Terminal } from "@xterm/xterm";
+import { Terminal as XTerm } from "@xterm/xterm";
 import { useEffect, useRef } from "preact/hooks";
 import { wherryCommand } from "../../../health/diagnosis/command_text.ts";
 import { openSocket } from "../api.ts";
@@ -20,12 +20,24 @@ const [stdin, stdout, stderr, statusChannel, resizeChannel] = [0, 1, 2, 3, 4];
 /** The command that starts the shell. It prefers bash and falls back to sh. */
 const startShellScript = "command -v bash >/dev/null && exec bash || exec sh";
 
+/** The page #/shell/NAMESPACE/POD/CONTAINER. */
+export function TerminalView(props: ShellProps) {
+  const { namespace, pod, container } = props;
+  return (
+    <>
+      <PageHeader title={pod} subtitle={`${strings.shell.subtitle(container)} ${strings.shell.leaveHint}`} />
+      <Terminal {...props} />
+      <Command line={`${wherryCommand(["exec", "-it", pod, "-c", container], namespace)} -- sh`} />
+    </>
+  );
+}
+
 /** A shell in a container, in the browser. */
-export function TerminalView({ namespace, pod, container }: ShellProps) {
+export function Terminal({ namespace, pod, container }: ShellProps) {
   const element = useRef<HTMLDivElement>(null);
   useEffect(() => {
     if (element.current === null) return undefined;
-    const terminal = new Terminal({ fontSize: 13, cursorBlink: true, screenReaderMode: false });
+    const terminal = new XTerm({ fontSize: 13, cursorBlink: true, screenReaderMode: false });
     const fit = new FitAddon();
     terminal.loadAddon(fit);
     terminal.open(element.current);
@@ -63,13 +75,7 @@ export function TerminalView({ namespace, pod, container }: ShellProps) {
       terminal.dispose();
     };
   }, [namespace, pod, container]);
-  return (
-    <>
-      <PageHeader title={pod} subtitle={`${strings.shell.subtitle(container)} ${strings.shell.leaveHint}`} />
-      <div class="shell" ref={element} />
-      <Command line={`${wherryCommand(["exec", "-it", pod, "-c", container], namespace)} -- sh`} />
-    </>
-  );
+  return <div class="shell" ref={element} />;
 }
 
 /** The server's error message, or an empty string after a normal exit. */

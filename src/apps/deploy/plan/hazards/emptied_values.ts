@@ -58,7 +58,7 @@ function dotEnvOverrideHazards({ bundle: { replacedByDotEnv = [] } }: Comparison
       "blank",
       [".env", name],
       `the saved value of the variable ${name} would be replaced by its value in .env`,
-      `Set ${name} again, or upload the files with Edit on the project's page`,
+      `Set ${name} again, or upload the files with Edit files under the app's Settings`,
     ),
   );
 }

@@ -23,16 +23,16 @@ const allSeries = [
 ];
 
 test("an app's load is summed over its pods and Services on all nodes, including deleted pods", () => {
-  expect(appUsageOf(app({ dependentNames: ["web-a1"], services: [service] }), allSeries, 3, 3_600_000)).toEqual({
+  expect(appUsageOf([app({ dependentNames: ["web-a1"], services: [service] })], allSeries, 3, 3_600_000)).toEqual({
     times: [1800, 2700, 3600],
     cpuMillis: [null, 10, 21],
     memoryBytes: [null, 10, 21],
     requestsPerMinute: [0, 3, 1],
     restarts: [0, 3, 1],
   });
-  expect(appUsageOf(app({ typeName: "statefulset" }), allSeries, 3, 0).cpuMillis).toEqual([7, 7, 7]);
-  expect(appUsageOf(app({}), allSeries, 3, 0)).toMatchObject({ cpuMillis: [null, null, null], restarts: [0, 0, 0] });
-  expect(appUsageOf(app({}), [], 3, 0).times).toEqual([]);
+  expect(appUsageOf([app({ typeName: "statefulset" })], allSeries, 3, 0).cpuMillis).toEqual([7, 7, 7]);
+  expect(appUsageOf([app({})], allSeries, 3, 0)).toMatchObject({ cpuMillis: [null, null, null], restarts: [0, 0, 0] });
+  expect(appUsageOf([app({})], [], 3, 0).times).toEqual([]);
 });
 
 test("the time range grows with the app's age, up to a day", () => {

@@ -20,8 +20,14 @@ export function timeRangeOf(ageMs: number): Omit<TimeSeriesQuery, "namespace"> {
 }
 
 /** Sums the series of all nodes. CPU and memory are null in the steps in which no pod ran. */
-export function appUsageOf(app: App, allSeries: readonly NodeTimeSeries[], steps: number, nowMs: number): AppUsage {
-  const podSeries = allSeries.flatMap(({ pods }) => pods.filter(({ name }) => isPodOf(app, name)));
+export function appUsageOf(
+  apps: readonly App[],
+  allSeries: readonly NodeTimeSeries[],
+  steps: number,
+  nowMs: number,
+): AppUsage {
+  const isOwn = ({ name }: { readonly name: string }) => apps.some((app) => isPodOf(app, name));
+  const podSeries = allSeries.flatMap(({ pods }) => pods.filter(isOwn));
   const stepMinutes = allSeries[0]?.stepMinutes ?? 1;
   const perStep = <T>(select: (step: number) => T) =>
     Array.from({ length: allSeries.length === 0 ? 0 : steps }, (_, step) => select(step));
@@ -32,14 +38,14 @@ export function appUsageOf(app: App, allSeries: readonly NodeTimeSeries[], steps
     });
   const sumCounts = (all: readonly CountSeries[]) =>
     perStep((step) => all.reduce((sum, one) => sum + (one.counts[step] ?? 0), 0));
-  const services = new Set(app.services.map(({ metadata }) => metadata.name));
+  const services = new Set(apps.flatMap((app) => app.services.map(({ metadata }) => metadata.name)));
   const requests = allSeries.flatMap((nodeSeries) => nodeSeries.requests.filter(({ name }) => services.has(name)));
   return {
     times: perStep((step) => Math.round(nowMs / 1000) - (steps - 1 - step) * stepMinutes * 60),
     cpuMillis: sumUsage(({ cpuMillis }) => cpuMillis),
     memoryBytes: sumUsage(({ memoryBytes }) => memoryBytes),
     requestsPerMinute: sumCounts(requests).map((count) => count / stepMinutes),
-    restarts: sumCounts(allSeries.flatMap(({ restarts }) => restarts.filter(({ name }) => isPodOf(app, name)))),
+    restarts: sumCounts(allSeries.flatMap(({ restarts }) => restarts.filter(isOwn))),
   };
 }
 
@@ -47,7 +53,7 @@ export function appUsageOf(app: App, allSeries: readonly NodeTimeSeries[], steps
  * Whether the pod belongs to the app. A deleted pod is no longer in `pods`, so it is recognised by its generated name.
  * That name starts with the name of the pod's owner: a ReplicaSet or Job in `dependentNames`, or the app itself.
  */
-function isPodOf({ name, typeName, dependentNames, pods }: App, podName: string): boolean {
+export function isPodOf({ name, typeName, dependentNames, pods }: App, podName: string): boolean {
   if (pods.some(({ metadata }) => metadata.name === podName)) return true;
   if (dependentNames.some((ownerName) => podName.startsWith(`${ownerName}-`))) return true;
   const nameSuffix = podName.startsWith(`${name}-`) ? podName.slice(name.length + 1) : "";

@@ -1,15 +1,10 @@
 import { useEffect, useMemo, useRef } from "preact/hooks";
 import { projectOf } from "../../../../health/diagnosis/project_of.ts";
 import type { ControllerRevision } from "../../../../kinds/apps/controller_revision.ts";
-import type { Event } from "../../../../kinds/core/event_versions.ts";
-import type { Node } from "../../../../kinds/core/node.ts";
-import type { PersistentVolume } from "../../../../kinds/core/persistent_volume.ts";
-import type { PersistentVolumeClaim } from "../../../../kinds/core/persistent_volume_claim.ts";
 import type { Observed } from "../../../../kinds/kind.ts";
-import { historyPath } from "../../../../wherry_api/cluster/event_history.ts";
 import { AppStatus } from "../../components.tsx";
-import { linkTo, useLiveObjects, usePolled } from "../../hooks.ts";
-import { observationOf } from "../../model/observation.ts";
+import { linkTo, useLiveObjects } from "../../hooks.ts";
+import type { App } from "../../model/apps.ts";
 import { originOf } from "../../model/origins.ts";
 import { pathOf } from "../../model/paths.ts";
 import { linkToProject } from "../../model/projects.ts";
@@ -18,30 +13,45 @@ import { useOrigins } from "../../origins.ts";
 import { strings } from "../../strings.ts";
 import { Empty, Icon, PageHeader, Tabs } from "../../ui/index.ts";
 import type { ViewProps } from "../../view_props.ts";
+import { strings as settingsStrings } from "../settings/strings.ts";
 import { StateNotice } from "../sources/source_parts.tsx";
 import { DiagnosisCard } from "./diagnosis_card.tsx";
 import { eventsOf } from "./events.tsx";
 import { appTabs, overviewTab } from "./tabs.ts";
+import { useEvidence } from "./use_evidence.ts";
 
-export function AppPage({
+/** The tabs of an app's page that take the place of a workload's. */
+const projectTabs = new Map([
+  ["environment", "variables"],
+  ["volumes", "data"],
+  ["history", "releases"],
+]);
+
+/** The page of one workload: #/app/NAMESPACE/KIND/NAME/TAB. A Compose service leads to its app's page instead. */
+export function AppPage(props: ViewProps) {
+  const [namespace, typeName, name, tab = "overview"] = props.routeParams;
+  const app = props.cluster.apps.find(
+    (one) => one.namespace === namespace && one.typeName === typeName && one.name === name,
+  );
+  const service = tab === "logs" || tab === "metrics" ? `/${name}` : "";
+  const target =
+    app && projectOf(app).origin === "compose" && `${linkToProject(app)}/${projectTabs.get(tab) ?? tab}${service}`;
+  useEffect(() => void (target && location.replace(target)), [target]);
+  return target ? null : <WorkloadPage {...props} app={app} />;
+}
+
+function WorkloadPage({
+  app,
   cluster,
   nowMs,
   routeParams: [namespace = "", typeName = "", name = "", tabName],
-}: ViewProps) {
-  const events = useLiveObjects<Observed<Event>>(pathOf("v1", "events", namespace));
-  const nodes = useLiveObjects<Observed<Node>>(pathOf("v1", "nodes", undefined));
-  const claims = useLiveObjects<Observed<PersistentVolumeClaim>>(pathOf("v1", "persistentvolumeclaims", namespace));
-  const volumes = useLiveObjects<Observed<PersistentVolume>>(pathOf("v1", "persistentvolumes", undefined));
-  const history = usePolled<{ readonly items: readonly Observed<Event>[] }>(
-    `${historyPath}?namespace=${encodeURIComponent(namespace)}`,
-    30_000,
-  );
+}: ViewProps & { readonly app: App | undefined }) {
   const origins = useOrigins(namespace);
+  const { events, history, pastEvents, claims, observe } = useEvidence(namespace, cluster, origins);
   const usesControllerRevisions = typeName === "statefulset" || typeName === "daemonset";
   const controllerRevisions = useLiveObjects<Observed<ControllerRevision>>(
     usesControllerRevisions ? pathOf("apps/v1", "controllerrevisions", namespace) : undefined,
   );
-  const app = cluster.apps.find((one) => one.namespace === namespace && one.typeName === typeName && one.name === name);
   const { replicaSets } = cluster.objects;
   const uid = app?.uid ?? "";
   const revisions = useMemo(
@@ -61,11 +71,7 @@ export function AppPage({
     const timer = isChanged ? setTimeout(history.refresh, 500) : undefined;
     return () => clearTimeout(timer);
   }, [generation]);
-  const pastEvents = history.value?.items ?? [];
-  const appEvents = useMemo(
-    () => (app ? eventsOf(app, events.items, pastEvents) : []),
-    [uid, events.items, history.value],
-  );
+  const appEvents = useMemo(() => (app ? eventsOf(app, events, pastEvents) : []), [uid, events, history.value]);
   if (app === undefined && !cluster.loaded) return <p class="loading">{strings.loading}</p>;
   if (app === undefined)
     return (
@@ -76,20 +82,8 @@ export function AppPage({
         </a>
       </Empty>
     );
-  const relatedObjects = {
-    events: events.items,
-    pastEvents,
-    sources: origins.sources,
-    nodes: nodes.items,
-    claims: claims.items,
-    volumes: volumes.items,
-    tlsSecrets: cluster.reachability.tlsSecrets,
-    portChecks: cluster.reachability.portChecks,
-    domainChecks: cluster.reachability.domainChecks,
-    // The Ingresses that return 503 because their access control cannot be enforced.
-    closedRoutes: cluster.reachability.closedRoutes,
-  };
-  const { source } = originOf(origins, app);
+  const { source, record } = originOf(origins, app);
+  const tabLink = (...tab: readonly string[]) => linkTo("app", namespace, typeName, name, ...tab);
   const url = app.addresses.find((address) => address.url)?.url;
   const tabs = appTabs.filter(({ appliesTo }) => appliesTo?.(app) ?? true);
   const tab = tabs.find((one) => one.name === tabName) ?? overviewTab;
@@ -114,7 +108,7 @@ export function AppPage({
       <Tabs
         tabs={tabs.map((one) => ({
           title: one.title,
-          href: linkTo("app", namespace, typeName, name, ...(one === overviewTab ? [] : [one.name])),
+          href: one === overviewTab ? tabLink() : tabLink(one.name),
           isCurrent: one === tab,
         }))}
       />
@@ -122,18 +116,23 @@ export function AppPage({
       {app.health === "bad" && tab === overviewTab && (
         <DiagnosisCard
           app={app}
-          observation={observationOf(app, relatedObjects, nowMs)}
-          canRollBack={revisions.length > 1}
+          observation={observe(app, nowMs)}
+          logsLink={tabLink("logs")}
+          rollbackLink={revisions.length > 1 ? tabLink("history") : undefined}
         />
       )}
-      <tab.View
-        app={app}
-        cluster={cluster}
-        nowMs={nowMs}
-        events={appEvents}
-        revisions={revisions}
-        claims={claims.items}
-      />
+      {tab.edits && !origins.loaded ? (
+        <p class="loading">{strings.loading}</p>
+      ) : tab.edits && (source ?? record) ? (
+        <Empty icon="edit" title={settingsStrings.deployed.title(projectOf(app).name)}>
+          <p>{settingsStrings.deployed.text}</p>
+          <a class="button primary" href={`${linkToProject(app)}/settings`}>
+            {settingsStrings.deployed.open}
+          </a>
+        </Empty>
+      ) : (
+        <tab.View app={app} cluster={cluster} nowMs={nowMs} events={appEvents} revisions={revisions} claims={claims} />
+      )}
     </>
   );
 }

@@ -2,8 +2,9 @@ import { useLayoutEffect, useRef } from "preact/hooks";
 import { diagnose } from "../../../../health/diagnosis/causes/diagnose.ts";
 import { asSentence, type Cause } from "../../../../health/diagnosis/diagnosis.ts";
 import type { Observation } from "../../../../health/diagnosis/observation.ts";
+import { diagnosisForOwner } from "../../../../health/diagnosis/owner_diagnosis.ts";
+import { projectOf } from "../../../../health/diagnosis/project_of.ts";
 import { Command } from "../../components.tsx";
-import { linkTo } from "../../hooks.ts";
 import type { App } from "../../model/apps.ts";
 import { strings } from "../../strings.ts";
 import { Icon } from "../../ui/index.ts";
@@ -12,25 +13,32 @@ import { useLogTail } from "./log_tail.ts";
 interface DiagnosisCardProps {
   readonly app: App;
   readonly observation: Observation;
-  readonly canRollBack: boolean;
+  /** Set on a page with several services. */
+  readonly namesService?: boolean;
+  readonly logsLink: string;
+  readonly rollbackLink: string | undefined;
 }
 
 /** Shows why an app is failing, as the `wherry why` command does: the root cause, the last log lines and the remedy. */
-export function DiagnosisCard({ app, observation, canRollBack }: DiagnosisCardProps) {
+export function DiagnosisCard({ app, observation, namesService, logsLink, rollbackLink }: DiagnosisCardProps) {
   const tail = useLogTail(app, observation.nowMs);
   const diagnosis = diagnose({ ...observation, lastLogLines: tail?.hasExited ? [tail] : [] });
-  const [cause, ...otherCauses] = diagnosis.causes;
+  const { name, origin } = projectOf(app);
+  const isService = origin === "compose";
+  const [cause, ...otherCauses] = (
+    isService ? diagnosisForOwner(diagnosis, { name, namespace: app.namespace }, app.name) : diagnosis
+  ).causes;
   // Prefer the lines fetched from the pod. If there are none and the cause is a crash, show the lines saved with the
   // crash event. For any other cause, those saved lines would be misleading.
   const lines = (tail ?? (cause?.id === "Crash" ? diagnosis.lastLogLines[0] : undefined))?.lines.join("\n");
+  const summary = cause?.summary ?? app.status.reason ?? "";
   const logBox = useRef<HTMLPreElement>(null);
   useLayoutEffect(() => logBox.current?.scrollTo(0, logBox.current.scrollHeight), [lines]);
-  const tabLink = (name: string) => linkTo("app", app.namespace, app.typeName, app.name, name);
   return (
     <section class={`card why tone-${app.status.state === "degraded" ? "warning" : "bad"}`}>
       <h2>
         <Icon name="warning" />
-        <span>{asSentence(cause?.summary ?? app.status.reason ?? "")}</span>
+        <span>{namesService ? `${app.name}: ${summary}` : asSentence(summary)}</span>
       </h2>
       {cause?.evidence !== undefined && <p class="evidence">{cause.evidence}</p>}
       {lines !== undefined && (
@@ -50,16 +58,16 @@ export function DiagnosisCard({ app, observation, canRollBack }: DiagnosisCardPr
           <Remedy cause={other} />
         </details>
       ))}
-      {(lines !== undefined || canRollBack) && (
+      {(lines !== undefined || rollbackLink) && (
         <div class="buttons">
           {lines !== undefined && (
-            <a class="button" href={tabLink("logs")}>
+            <a class="button" href={logsLink}>
               <Icon name="logs" />
               {strings.app.showFullLog}
             </a>
           )}
-          {canRollBack && (
-            <a class="button" href={tabLink("history")}>
+          {rollbackLink && (
+            <a class="button" href={rollbackLink}>
               <Icon name="history" />
               {strings.app.compare}
             </a>

@@ -7,10 +7,8 @@ export const logStrings = {
   noOutput: "No log output yet.",
   noMatches: "No matching lines.",
   olderLinesHidden: "Older lines are hidden. Use the search to find them.",
-  service: "Service",
-  allServices: "All services",
   allPods: "All pods",
   deletedPod: (pod: string) => `${pod} (deleted)`,
   followLimitReached: (followed: number, all: number) =>
-    `Following ${followed} of ${all} containers. Select a pod to see the others.`,
+    `Following ${followed} of ${all} containers. Narrow the selection to see the others.`,
 } as const;

@@ -1,5 +1,5 @@
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
-import { wherryCommand } from "../../../../health/diagnosis/command_text.ts";
+import { appCommand, serviceCommand, wherryCommand } from "../../../../health/diagnosis/command_text.ts";
 import { lastSeenMs } from "../../../../health/diagnosis/pod_view.ts";
 import type { Event } from "../../../../kinds/core/event_versions.ts";
 import type { Observed } from "../../../../kinds/kind.ts";
@@ -8,8 +8,13 @@ import { Card, Command, Search } from "../../components.tsx";
 import { LiveLogs, sourcesOf } from "../../live_logs.ts";
 import type { App } from "../../model/apps.ts";
 import { type LogLine, LogLines } from "../../model/log_lines.ts";
+import { isPodOf } from "../../model/metrics/load.ts";
 import { strings } from "../../strings.ts";
+import { serviceFilter } from "../project/service_filter.tsx";
+import type { ProjectTabProps } from "../project/use_project.ts";
+import { eventsOf } from "./events.tsx";
 import { logStrings } from "./log_strings.ts";
+import { useEvents } from "./use_evidence.ts";
 
 const [maxStoredLines, maxShownLines] = [20_000, 200];
 /**
@@ -61,33 +66,26 @@ export function Logs({ app, events }: LogsProps) {
   );
 }
 
-/** Merges the logs of a project's services. */
-export function ProjectLogs({ apps }: { readonly apps: readonly App[] }) {
-  const [selected, setSelected] = useState("");
-  const pods = apps.flatMap((app) => (selected === "" || app.name === selected ? app.pods : []));
-  const labelOf = (label: string) =>
-    apps.find((app) => app.pods.some(({ metadata }) => metadata.name === label))?.name ?? label;
-  const serviceSelect = (
-    <select
-      aria-label={logStrings.service}
-      value={selected}
-      onChange={({ currentTarget }) => setSelected(currentTarget.value)}
-    >
-      <option value="">{logStrings.allServices}</option>
-      {apps.map(({ uid, name }) => (
-        <option key={uid}>{name}</option>
-      ))}
-    </select>
-  );
+/** Merges the logs of an app's services. The URL may name one of them. */
+export function ProjectLogs({ project, params: [service] }: ProjectTabProps) {
+  const { apps, serviceSelect, selected } = serviceFilter(project, "logs", service);
+  const { events, pastEvents } = useEvents(project.namespace);
+  const ownEvents = apps.flatMap((app) => eventsOf(app, events, pastEvents));
+  const labelOf = (label: string) => {
+    const [pod = "", container] = label.split("/");
+    return container ?? apps.find((app) => isPodOf(app, pod))?.name ?? label;
+  };
+  const command = selected ? serviceCommand("logs", project, selected, "-f") : appCommand("logs", project, "-f");
   return (
-    <Card title={strings.app.logs}>
-      <LogViewer key={selected} pods={pods} events={[]} podSelect={serviceSelect} labelOf={labelOf} />
+    <Card title={strings.app.logs} actions={serviceSelect}>
+      <LogViewer key={selected} pods={apps.flatMap((app) => app.pods)} events={ownEvents} labelOf={labelOf} />
+      {project.origin === "compose" && <Command line={command} />}
     </Card>
   );
 }
 
 interface LogViewerProps extends Pick<App, "pods">, Pick<LogsProps, "events"> {
-  readonly podSelect: preact.VNode;
+  readonly podSelect?: preact.VNode;
   /** Replaces the name of a pod before its lines. */
   readonly labelOf?: (label: string) => string;
 }
@@ -121,7 +119,7 @@ function LogViewer({ pods, events, podSelect, labelOf = (label) => label }: LogV
       const [name = "", lastLines] = [event.involvedObject.name, event.metadata.annotations?.[lastLinesAnnotation]];
       if (lastLines === undefined) continue;
       seenPods.add(name);
-      for (const text of lastLines.split("\n")) addLine(logStrings.deletedPod(name), text, lastSeenMs(event));
+      for (const text of lastLines.split("\n")) addLine(logStrings.deletedPod(labelOf(name)), text, lastSeenMs(event));
     }
   }, [events, pods]);
   // While the Follow checkbox is off, `renderKey` is a constant, so new lines are not rendered.
@@ -177,9 +175,9 @@ function rowOf(line: LogLine): preact.VNode {
   return row;
 }
 
-/** Derives a colour from the pod's name, so that a pod has the same colour on every page. */
+/** Derives a colour from the pod's name, so that it is the same on every page. The factor keeps web and db apart. */
 function colourOf(pod: string): number {
   let sum = 0;
-  for (const character of pod) sum = (sum * 31 + character.charCodeAt(0)) % 997;
+  for (const character of pod) sum = (sum * 14 + character.charCodeAt(0)) % 997;
   return sum % 6;
 }

@@ -64,6 +64,6 @@ function toneOf({ status }: App, pod: Observed<Pod>) {
   return isSucceededOrDeleting(pod) ? "neutral" : isReady(pod) ? "good" : "info";
 }
 
-function runningContainers({ status }: Observed<Pod>): string[] {
+export function runningContainers({ status }: Observed<Pod>): string[] {
   return (status.containerStatuses ?? []).flatMap(({ name, state }) => (state?.running === undefined ? [] : [name]));
 }

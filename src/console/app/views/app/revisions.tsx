@@ -13,7 +13,6 @@ import { strings } from "../../strings.ts";
 import { confirmAction, Icon, Notice, useAction } from "../../ui/index.ts";
 import { DiffLines } from "../diff_lines.tsx";
 import { strings as releaseStrings } from "../releases/strings.ts";
-import { useReleases } from "../releases/use_releases.ts";
 
 interface RevisionsProps {
   readonly app: App;
@@ -32,25 +31,17 @@ export function Revisions({ app, revisions, nowMs }: RevisionsProps) {
   const from = revisions.find(({ number }) => number === selection.from) ?? previous;
   const to = revisions.find(({ number }) => number === selection.to) ?? current;
   const diffLines = useMemo(() => yamlDiff(from?.template, to?.template), [from, to]);
-  const { record, source: gitSource } = originOf(useOrigins(app.namespace), app);
-  // If the project has releases, link to them. A release covers the entire project, whereas a revision covers only this
-  // workload's pod template.
-  const hasReleases = useReleases(app.namespace)(record?.id).length > 0;
+  const origins = useOrigins(app.namespace);
+  const { record, source } = originOf(origins, app);
+  // The next deploy would revert a rollback of the pod template alone.
+  const isDeployed = (record ?? source) !== undefined;
   if (from === undefined || to === undefined) return null;
-  const releaseHint = hasReleases && (
-    <Notice tone="info">
-      {texts.scopeNote} {gitSource && texts.gitOverwriteNote(gitSource.name)}{" "}
-      <a href={linkToProject(app)}>{texts.releasesLink}</a>
-    </Notice>
-  );
   const rollBack = async () => {
-    const text = (
-      <>
-        <p>{texts.consequences}</p>
-        {releaseHint}
-      </>
-    );
-    const confirmation = { title: texts.confirmTitle(from.number), text, confirmLabel: texts.confirmLabel };
+    const confirmation = {
+      title: texts.confirmTitle(from.number),
+      text: texts.consequences,
+      confirmLabel: texts.confirmLabel,
+    };
     if (!(await confirmAction({ ...confirmation, buttonStyle: "primary" }))) return;
     setRestoredRevision(undefined);
     await run(async () => {
@@ -67,7 +58,11 @@ export function Revisions({ app, revisions, nowMs }: RevisionsProps) {
   const undoArguments = ["rollout", "undo", `${app.typeName}/${app.name}`, `--to-revision=${from.number}`];
   return (
     <Card title={texts.title}>
-      {releaseHint}
+      {isDeployed && (
+        <Notice tone="info">
+          <a href={`${linkToProject(app)}/releases`}>{texts.releasesLink}</a>
+        </Notice>
+      )}
       {restoredRevision !== undefined && <Notice tone="good">{texts.rolledBack(restoredRevision)}</Notice>}
       <div class="bar">
         {(["from", "to"] as const).map((side) => (
@@ -91,7 +86,7 @@ export function Revisions({ app, revisions, nowMs }: RevisionsProps) {
         ))}
       </div>
       <DiffLines lines={diffLines} emptyText={texts.identical} />
-      {from !== current && (
+      {from !== current && origins.loaded && !isDeployed && (
         <div class="bar">
           <button type="button" disabled={isBusy} onClick={rollBack}>
             <Icon name="history" />

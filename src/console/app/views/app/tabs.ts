@@ -1,4 +1,4 @@
-/** The tabs of an app's page, in the order in which they are displayed. */
+/** The tabs of a workload's page, in the order in which they are displayed. */
 import type { ComponentType } from "preact";
 import { lazyView } from "../../lazy.tsx";
 import type { App } from "../../model/apps.ts";
@@ -17,6 +17,8 @@ export interface AppTab {
   readonly View: ComponentType<AppTabProps>;
   /** Whether the tab is shown for the app (default: always). */
   readonly appliesTo?: (app: App) => boolean;
+  /** Whether the tab edits the workload directly. The next deploy would revert that, so it needs a plain workload. */
+  readonly edits?: true;
 }
 
 const lazyTab = lazyView<AppTabProps>;
@@ -31,11 +33,13 @@ export const appTabs: readonly AppTab[] = [
     name: "environment",
     title: "Environment",
     View: EnvironmentTab,
+    edits: true,
   },
   {
     name: "domains",
     title: "Domains",
     View: DomainsTab,
+    edits: true,
     appliesTo: ({ typeName }) => typeName !== "job" && typeName !== "cronjob",
   },
   { name: "volumes", title: "Volumes", View: VolumesTab },
@@ -44,5 +48,6 @@ export const appTabs: readonly AppTab[] = [
     name: "settings",
     title: "Settings",
     View: SettingsTab,
+    edits: true,
   },
 ];

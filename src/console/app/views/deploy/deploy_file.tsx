@@ -1,6 +1,6 @@
 import { useEffect, useRef, useState } from "preact/hooks";
 import { recordKey, releasesKey } from "../../../../apps/deploy/record/keys.ts";
-import type { Inspection } from "../../../../apps/deploy/route/protocol.ts";
+import type { AppRequest, Inspection } from "../../../../apps/deploy/route/protocol.ts";
 import { updatesOf } from "../../../../wherry_api/deploy/updates.ts";
 import { Card, Failure } from "../../components.tsx";
 import { linkTo } from "../../hooks.ts";
@@ -40,41 +40,46 @@ const Loading = () => <p class="loading">{sharedStrings.loading}</p>;
  *   changed.
  * - With /pull or /template in its place, the preview is for newer images, or for the template's current files.
  *   /pull-untried also skips the rehearsal.
- * - With /domains or /variables in place of /redeploy, the form has only those fields. The project's page shows it so.
  */
 export function DeployFile({ routeParams: [, savedNamespace = "", savedName, step], namespace, nowMs }: ViewProps) {
-  const [saved, setSaved] = useState<FileForm>();
-  const { run, failure } = useAction();
-  const readSaved = async () => formOf(await readSavedRequest(savedNamespace, savedName ?? ""));
-  useEffect(() => {
-    if (savedName) void run(async () => setSaved(await readSaved()));
-  }, []);
-  if (!savedName)
-    return (
-      <FileFormView
-        initial={{ ...emptyFileForm, namespace: namespace ?? "" }}
-        nowMs={nowMs}
-        namespaceFilter={namespace}
-      />
-    );
-  if (saved === undefined) return failure ? <Failure failure={failure} /> : <Loading />;
-  return <FileFormView initial={saved} readSaved={readSaved} step={step} nowMs={nowMs} />;
+  if (savedName) return <EditSavedFiles namespace={savedNamespace} name={savedName} step={step} nowMs={nowMs} />;
+  return (
+    <FileFormView
+      initial={{ ...emptyFileForm, namespace: namespace ?? "" }}
+      nowMs={nowMs}
+      namespaceFilter={namespace}
+    />
+  );
 }
 
-interface FileFormProps {
+interface StepProps {
+  readonly step?: string | undefined;
+  /** Set on the app's own page, whose other tabs have the domains and settings. */
+  readonly backLink?: string;
+  readonly nowMs: number;
+}
+
+export function EditSavedFiles({ namespace, name, ...props }: AppRequest & StepProps) {
+  const [saved, setSaved] = useState<FileForm>();
+  const { run, failure } = useAction();
+  const readSaved = async () => formOf(await readSavedRequest(namespace, name));
+  useEffect(() => void run(async () => setSaved(await readSaved())), []);
+  if (saved === undefined) return failure ? <Failure failure={failure} /> : <Loading />;
+  return <FileFormView initial={saved} readSaved={readSaved} {...props} />;
+}
+
+interface FileFormProps extends StepProps {
   readonly initial: FileForm;
   /** Reads the latest saved files. Set only if the form edits the files of an earlier deploy. */
   readonly readSaved?: () => Promise<FileForm>;
-  readonly step?: string | undefined;
-  readonly nowMs: number;
   /** The namespace whose saved files are listed (default: all). */
   readonly namespaceFilter?: string | undefined;
 }
 
-function FileFormView({ initial, readSaved, step, nowMs, namespaceFilter }: FileFormProps) {
+function FileFormView({ initial, readSaved, step, backLink, nowMs, namespaceFilter }: FileFormProps) {
   const [form, setForm] = useState(initial);
   const [selectedIndex, setSelectedIndex] = useState(0);
-  const [inspection, setInspection, wasInspected] = useInspection(form);
+  const [inspection, setInspection] = useInspection(form);
   const [problems, setProblems] = useState<readonly string[]>([]);
   const [hasNewVariables, setHasNewVariables] = useState(false);
   const [plan, setPlan] = useState<Plan>();
@@ -121,10 +126,8 @@ function FileFormView({ initial, readSaved, step, nowMs, namespaceFilter }: File
         });
     });
   };
-  useEffect(
-    () => void (["redeploy", "pull", "pull-untried", "template"].includes(step ?? "") && showPreview(step)),
-    [],
-  );
+  const opensPreview = ["redeploy", "pull", "pull-untried", "template"].includes(step ?? "");
+  useEffect(() => void (opensPreview && showPreview(step)), []);
   if (plan !== undefined) {
     // Warn if the deploy would revert changes that were made directly in the cluster. There are two ways to detect
     // this:
@@ -133,10 +136,10 @@ function FileFormView({ initial, readSaved, step, nowMs, namespaceFilter }: File
     //   placeholder image names, which always look like changes.
     const revertsClusterChanges =
       plan.request.recreate && !plan.servicesToBuild?.length ? revertsChanges(plan.preview) : hasClusterDrifted;
-    return (
-      <Review {...plan} revertsClusterChanges={revertsClusterChanges} nowMs={nowMs} onBack={() => setPlan(undefined)} />
-    );
+    const onBack = () => (opensPreview && backLink ? location.assign(backLink) : setPlan(undefined));
+    return <Review {...plan} revertsClusterChanges={revertsClusterChanges} nowMs={nowMs} onBack={onBack} />;
   }
+  if (opensPreview && backLink && problems.length === 0 && !hasNewVariables && !action.failure) return <Loading />;
 
   const submit = (event: Event) => {
     event.preventDefault();
@@ -173,44 +176,12 @@ function FileFormView({ initial, readSaved, step, nowMs, namespaceFilter }: File
       {texts[key]}
     </label>
   );
-  const driftNotice = hasClusterDrifted && <Notice tone="warning">{strings.review.revertWarning}</Notice>;
-  const variablesCard = (
-    <Variables
-      variables={inspection?.variables ?? []}
-      values={form.variables}
-      canAdd={inspection?.isDockerfileApp || inspection?.readsDotEnv}
-      onChange={(name, value) =>
-        setForm((before) => ({ ...before, variables: { ...before.variables, [name]: value } }))
-      }
-    />
-  );
-  const domainsCard = (
-    <Card title={texts.domains}>
-      <AddressFields values={form} onChange={update} isExpanded={step === "domains"} />
-    </Card>
-  );
-  const footer = (
-    <>
-      {hasNewVariables && <Notice tone="info">{texts.variablesRequired}</Notice>}
-      <PreviewButton action={action} problems={problems} renderAfterProblem={goToLineButton} />
-    </>
-  );
-  if (step === "domains" || step === "variables")
-    return (
-      <form onSubmit={submit}>
-        {driftNotice}
-        {step === "domains" && domainsCard}
-        {step === "variables" && <p class="quiet">{texts.variablesInFiles}</p>}
-        {step === "variables" && (wasInspected ? variablesCard : <Loading />)}
-        {footer}
-      </form>
-    );
   return (
     <form onSubmit={submit}>
       {form.files.every(({ path, text = "" }) => path === "" && text.trim() === "") && (
         <SavedFilesLinks namespace={namespaceFilter} />
       )}
-      {driftNotice}
+      {hasClusterDrifted && <Notice tone="warning">{strings.review.revertWarning}</Notice>}
       <FileEditor
         files={form.files}
         selectedIndex={selectedIndex}
@@ -221,21 +192,31 @@ function FileFormView({ initial, readSaved, step, nowMs, namespaceFilter }: File
           setSelectedIndex(index);
         }}
       />
-      {variablesCard}
-      {domainsCard}
+      <Variables
+        variables={inspection?.variables ?? []}
+        values={form.variables}
+        canAdd={inspection?.isDockerfileApp || inspection?.readsDotEnv}
+        onChange={(name, value) =>
+          setForm((before) => ({ ...before, variables: { ...before.variables, [name]: value } }))
+        }
+      />
+      {!backLink && (
+        <Card title={texts.domains}>
+          <AddressFields values={form} onChange={update} isExpanded={step === "domains"} />
+        </Card>
+      )}
       <Card title={texts.project}>
         <div class="fields">
-          <Field label={texts.name} hint={texts.nameHint}>
-            <input {...inputProps("name")} maxLength={63} placeholder={inspection?.project} />
-          </Field>
-          <Field label={strings.namespace} hint={texts.namespaceHint}>
-            <input {...inputProps("namespace")} />
-          </Field>
+          {!backLink && (
+            <Field label={texts.name} hint={texts.nameHint}>
+              <input {...inputProps("name")} maxLength={63} placeholder={inspection?.project} />
+            </Field>
+          )}
           <Field label={texts.profiles} hint={texts.profilesHint}>
             <input {...inputProps("profiles")} />
           </Field>
         </div>
-        <ServiceFields values={form} onChange={update} isDockerfileApp={inspection?.isDockerfileApp} />
+        {!backLink && <ServiceFields values={form} onChange={update} isDockerfileApp={inspection?.isDockerfileApp} />}
         <label class="choice">
           <input
             type="checkbox"
@@ -266,8 +247,17 @@ function FileFormView({ initial, readSaved, step, nowMs, namespaceFilter }: File
           <input type="checkbox" checked={form.prune} onChange={() => update({ prune: !form.prune })} />
           {texts.prune}
         </label>
+        {!backLink && (
+          <details>
+            <summary>{strings.moreOptions}</summary>
+            <Field label={strings.namespace} hint={texts.namespaceHint}>
+              <input {...inputProps("namespace")} />
+            </Field>
+          </details>
+        )}
       </Card>
-      {footer}
+      {hasNewVariables && <Notice tone="info">{texts.variablesRequired}</Notice>}
+      <PreviewButton action={action} problems={problems} renderAfterProblem={goToLineButton} />
     </form>
   );
 }
@@ -276,7 +266,7 @@ function FileFormView({ initial, readSaved, step, nowMs, namespaceFilter }: File
  * Returns whether the objects in the cluster differ from the saved files. While `readSaved` is undefined, the hook
  * keeps its last result. It checks again when `readSaved` becomes defined.
  */
-function useHasClusterDrifted(readSaved: (() => Promise<FileForm>) | undefined): boolean {
+export function useHasClusterDrifted(readSaved: (() => Promise<FileForm>) | undefined): boolean {
   const [hasClusterDrifted, setHasClusterDrifted] = useState(false);
   useEffect(() => {
     const check = async () => {
@@ -295,7 +285,6 @@ function useHasClusterDrifted(readSaved: (() => Promise<FileForm>) | undefined):
  */
 function useInspection(form: FileForm) {
   const [inspection, setInspection] = useState<Inspection>();
-  const [wasInspected, setInspected] = useState(false);
   const queue = useRef<Promise<unknown>>(Promise.resolve());
   useEffect(() => {
     const request = requestOf({ ...form, ...domainFormOf({}) });
@@ -305,7 +294,6 @@ function useInspection(form: FileForm) {
       // Ignore failures here, because the user's own preview reports them.
       const result = isCurrent && (await inspectFiles(request).catch(() => undefined));
       if (result && isCurrent) setInspection(result);
-      setInspected(true);
     };
     const timer = setTimeout(() => {
       queue.current = queue.current.then(inspect);
@@ -315,7 +303,7 @@ function useInspection(form: FileForm) {
       clearTimeout(timer);
     };
   }, [form.files, form.profiles, form.buildsNamedImages]);
-  return [inspection, setInspection, wasInspected] as const;
+  return [inspection, setInspection] as const;
 }
 
 /** Links to the saved files of the apps that are not from Git. */

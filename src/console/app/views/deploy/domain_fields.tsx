@@ -8,6 +8,8 @@ interface DomainFieldsProps {
   readonly values: DomainForm;
   readonly onChange: (change: Partial<DomainForm>) => void;
   readonly isDockerfileApp?: boolean | undefined;
+  /** An app that runs an image has the settings of a Dockerfile app, except for those of a build. */
+  readonly isImageApp?: boolean;
   /** Shows the fields for further domains, redirects and access even if they are empty. */
   readonly isExpanded?: boolean;
 }
@@ -75,10 +77,10 @@ export function AddressFields({ values, onChange, isExpanded = false }: DomainFi
   );
 }
 
-export function ServiceFields({ values, onChange, isDockerfileApp }: DomainFieldsProps) {
+export function ServiceFields({ values, onChange, isDockerfileApp, isImageApp }: DomainFieldsProps) {
   const textProps = textPropsOf({ values, onChange });
   // A field with a value stays visible, so that the user can clear it.
-  const hasBuildValues = [values.buildArgs, values.buildContext, values.target, values.volumes].some(Boolean);
+  const hasBuildValues = [values.buildArgs, values.buildContext, values.target].some(Boolean);
   return (
     <div class="fields wide">
       {(isDockerfileApp || Boolean(values.databases || values.releaseCommand)) && (
@@ -96,7 +98,7 @@ export function ServiceFields({ values, onChange, isDockerfileApp }: DomainField
           <input {...textProps("releaseTimeout")} placeholder="25m" />
         </Field>
       )}
-      <Field label={texts.scale}>
+      <Field label={texts.scale} hint={texts.scaleHint}>
         <input {...textProps("scale")} placeholder="web=2" />
       </Field>
       <Field label={texts.updateOrder} hint={texts.updateOrderHint}>
@@ -118,7 +120,7 @@ export function ServiceFields({ values, onChange, isDockerfileApp }: DomainField
           placeholder={`${isDockerfileApp ? "" : "web/"}cleanup=0 3 * * * ./cleanup`}
         />
       </Field>
-      {(isDockerfileApp || hasBuildValues) && (
+      {((isDockerfileApp && !isImageApp) || hasBuildValues) && (
         <>
           <Field label={texts.buildContext} hint={texts.buildContextHint}>
             <input {...textProps("buildContext")} />
@@ -129,10 +131,12 @@ export function ServiceFields({ values, onChange, isDockerfileApp }: DomainField
           <Field label={texts.buildArgs} hint={texts.buildArgsHint}>
             <textarea {...textProps("buildArgs")} rows={2} placeholder="NAME=value" />
           </Field>
-          <Field label={texts.volumes} hint={texts.volumesHint}>
-            <textarea {...textProps("volumes")} rows={2} placeholder="data:/var/lib/app" />
-          </Field>
         </>
+      )}
+      {(isDockerfileApp || values.volumes !== "") && (
+        <Field label={texts.volumes} hint={texts.volumesHint}>
+          <textarea {...textProps("volumes")} rows={2} placeholder="data:/var/lib/app" />
+        </Field>
       )}
     </div>
   );

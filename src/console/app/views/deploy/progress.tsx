@@ -1,12 +1,12 @@
 import type { Preview } from "../../../../apps/deploy/preview.ts";
 import type { ApplyEvent } from "../../../../apps/deploy/route/protocol.ts";
+import { inOwnerWords } from "../../../../health/diagnosis/owner_words.ts";
 import { useCluster } from "../../cluster.ts";
 import { Card, HealthBadge } from "../../components.tsx";
-import { linkTo } from "../../hooks.ts";
 import type { App } from "../../model/apps.ts";
 import { linkToProject } from "../../model/projects.ts";
 import { Icon, Notice } from "../../ui/index.ts";
-import { reasonOf } from "../apps.tsx";
+import { linkToApp, reasonOf } from "../apps.tsx";
 import { LogText } from "../releases/log_text.tsx";
 import { CertificateNotices, type DomainStatus, useDomainStatuses } from "../settings/certificates.tsx";
 import { errorsOf, hasRunSucceeded } from "./run_stream.ts";
@@ -39,7 +39,9 @@ export function Progress({
   wording = texts,
 }: ProgressProps) {
   const hasSucceeded = hasRunSucceeded(events);
-  const errors = errorsOf(events);
+  // The author of manifests knows their terms.
+  const inWords = preview.project === undefined ? String : inOwnerWords;
+  const errors = errorsOf(events).map((text) => inWords(text));
   const buildLog = events.flatMap((event) => (event.type === "build" ? event.text : [])).join("");
   // An "orphan" is an object that is no longer in the files but stays in the cluster, so it needs no change.
   const remainingCount = remainingChanges?.changes.filter(
@@ -98,7 +100,7 @@ export function Progress({
             {steps.map(({ icon, text }, index) => (
               <div key={index}>
                 <Icon name={icon} />
-                <span>{text}</span>
+                <span>{inWords(text)}</span>
               </div>
             ))}
           </div>
@@ -120,7 +122,7 @@ function DeployedApps({ apps, domains }: { readonly apps: readonly App[]; readon
         {apps.map((app) => (
           <li key={`${app.namespace}/${app.typeName}/${app.name}`} class="row">
             <HealthBadge health={app.health} />
-            <a href={linkTo("app", app.namespace, app.typeName, app.name)}>{app.name}</a>
+            <a href={linkToApp(app)}>{app.name}</a>
             {app.addresses.map(
               ({ text, url }) =>
                 url && (
@@ -129,11 +131,11 @@ function DeployedApps({ apps, domains }: { readonly apps: readonly App[]; readon
                   </a>
                 ),
             )}
-            {app.health === "bad" && <small>{reasonOf(app)}</small>}
+            {app.health === "bad" && <small>{inOwnerWords(reasonOf(app) ?? "")}</small>}
           </li>
         ))}
       </ul>
-      <CertificateNotices domains={domains} />
+      <CertificateNotices domains={domains} canRetry />
     </Card>
   );
 }

@@ -15,9 +15,9 @@ import { strings } from "./strings.ts";
 
 const { removal: texts } = strings;
 const claimKind = "PersistentVolumeClaim";
+const workloadKinds = ["Deployment", "DaemonSet", "Job", "CronJob"];
 
 interface Removal {
-  readonly subject: "app" | "project";
   readonly name: string;
   readonly request: RemovalRequest;
   /** The Git source that would re-create the apps, if any. */
@@ -41,7 +41,7 @@ async function loadRemovalOption(baseRequest: RemovalRequest, deleteVolumes: boo
 
 /** Shows what is deleted, deletes it if the user agrees, and then opens the list of apps. */
 export async function confirmAndRemove(removal: Removal): Promise<void> {
-  const { subject, name, request } = removal;
+  const { name, request } = removal;
   const keepVolumesOption = await loadRemovalOption(request, false);
   // Previewing the deletion of the volumes can fail, for example if the user may not delete PVCs. In that case, the
   // only option is to keep the volumes.
@@ -56,8 +56,8 @@ export async function confirmAndRemove(removal: Removal): Promise<void> {
     />
   );
   const dialog = {
-    title: texts.confirmTitle[subject](name),
-    confirmLabel: texts.confirmLabel[subject],
+    title: texts.confirmTitle(name),
+    confirmLabel: texts.confirmLabel,
     typeToConfirm: name,
     text,
   };
@@ -85,6 +85,7 @@ interface EffectsProps extends Removal {
 }
 
 function RemovalEffects({
+  request,
   gitSource,
   helmRelease,
   domains,
@@ -108,13 +109,19 @@ function RemovalEffects({
       {gitSource && hazards.length === 0 && <Notice tone="warning">{texts.gitSourceWarning(gitSource)}</Notice>}
       {helmRelease && <Notice tone="warning">{texts.helmWarning(helmRelease)}</Notice>}
       <ul class="effects">
-        <li>{texts.deletedObjects(objects.map(({ kind, name }) => `${kind} ${name}`))}</li>
+        <li>
+          {request.project === undefined
+            ? texts.deletedObjects(objects.map(({ kind, name }) => `${kind} ${name}`))
+            : texts.deletedServices(objects.flatMap(({ kind, name }) => (workloadKinds.includes(kind) ? name : [])))}
+        </li>
         {objects.some(
           ({ name }) => name.startsWith(savedFilesSecretName("")) || name.startsWith(savedSettingsSecretName("")),
         ) && <li>{texts.savedFilesWarning}</li>}
         {domains.length > 0 && <li>{texts.lostAddresses(domains)}</li>}
-        {kept.map(({ object, reason }) => (
-          <li key={`${object.kind}/${object.name}`}>{strings.review.keptBecause(object, reason)}</li>
+        {kept.map(({ object: { kind, name }, reason }) => (
+          <li key={`${kind}/${name}`}>
+            {strings.review.keptBecause({ kind: kind === claimKind ? texts.volume : kind, name }, reason)}
+          </li>
         ))}
         {volumes.length === 0 && <li>{texts.noVolumes}</li>}
       </ul>

@@ -3,6 +3,7 @@ import type { FieldChange } from "../../../../apps/deploy/field_diff.ts";
 import type { Change, Preview } from "../../../../apps/deploy/preview.ts";
 import type { ApplyEvent, DeployRequest } from "../../../../apps/deploy/route/protocol.ts";
 import { Card, Failure } from "../../components.tsx";
+import { settingChangesOf } from "../../model/deploy/change_words.ts";
 import { Badge, confirmAction, Icon, Notice, useAction } from "../../ui/index.ts";
 import { DiffLines } from "../diff_lines.tsx";
 import { applyFiles, confirmationFieldsOf, previewFiles } from "./deploy_api.ts";
@@ -28,6 +29,7 @@ interface ReviewProps extends Plan {
   readonly revertsClusterChanges?: boolean;
   readonly nowMs: number;
   readonly onBack: () => void;
+  readonly onDeployed?: () => void;
 }
 
 const { review: texts } = strings;
@@ -47,16 +49,12 @@ const rank = ({ action }: Pick<Change, "action">) => Object.keys(tones).indexOf(
 const titleOf = ({ object }: Change) => `${object.kind} ${object.name}`;
 
 /** Shows a preview, and applies it if the user agrees. */
-export function Review({ request, preview, servicesToBuild = [], revertsClusterChanges, nowMs, onBack }: ReviewProps) {
+export function Review(props: ReviewProps) {
+  const { request, preview, servicesToBuild = [], revertsClusterChanges, nowMs, onBack, onDeployed } = props;
   const [events, setEvents] = useState<readonly ApplyEvent[]>();
   const [remainingChanges, setRemainingChanges] = useState<Preview>();
   const { run, isBusy, failure } = useAction();
-  const topElement = useRef<HTMLDivElement>(null);
-  // Move the keyboard focus to the top, because the button that was focused is no longer on the page.
-  useEffect(() => {
-    topElement.current?.focus({ preventScroll: true });
-    scrollTo(0, 0);
-  }, [events === undefined]);
+  const topElement = useFocusAtTop(events === undefined);
   const deploy = async (event: SubmitEvent) => {
     event.preventDefault();
     // A Compose project's other objects follow from its files and settings, so only its services need a question.
@@ -80,6 +78,7 @@ export function Review({ request, preview, servicesToBuild = [], revertsClusterC
         const allow = [...confirmedRequest.allow, ...hazards.map(({ id }) => id)];
         allEvents = await applyFiles({ ...confirmedRequest, allow }, setEvents);
       }
+      if (hasRunSucceeded(allEvents)) onDeployed?.();
       // If the server reported no result, for example because it restarted, preview again to find out what is left to
       // apply.
       if (hasRunSucceeded(allEvents) === undefined)
@@ -96,17 +95,9 @@ export function Review({ request, preview, servicesToBuild = [], revertsClusterC
           {request.pull && <Notice tone="info">{texts.pullNotice}</Notice>}
           {request.recreate && <Notice tone="info">{texts.recreateNotice}</Notice>}
           {servicesToBuild.length > 0 && <Notice tone="info">{texts.buildNotice(servicesToBuild)}</Notice>}
-          <Changes preview={preview} />
+          <Changes preview={preview} pulls={request.pull} />
           <Failure failure={failure} />
-          <div class="buttons">
-            <button type="submit" class="primary">
-              <Icon name="deploy" />
-              {texts.deploy}
-            </button>
-            <button type="button" onClick={onBack}>
-              {texts.back}
-            </button>
-          </div>
+          <ReviewButtons onBack={onBack} />
         </form>
       ) : (
         <Progress
@@ -122,14 +113,43 @@ export function Review({ request, preview, servicesToBuild = [], revertsClusterC
   );
 }
 
+/** Moves the keyboard's focus to an element whenever `step` changes, because the focused button has left the page. */
+export function useFocusAtTop(step?: unknown) {
+  const element = useRef<HTMLDivElement>(null);
+  useEffect(() => {
+    element.current?.focus({ preventScroll: true });
+    scrollTo(0, 0);
+  }, [step]);
+  return element;
+}
+
+export function ReviewButtons({ isBusy, onBack }: { readonly isBusy?: boolean; readonly onBack: () => void }) {
+  return (
+    <div class="buttons">
+      <button type="submit" class="primary" aria-disabled={isBusy}>
+        <Icon name="deploy" />
+        {texts.deploy}
+      </button>
+      <button type="button" onClick={onBack}>
+        {texts.back}
+      </button>
+    </div>
+  );
+}
+
 interface ChangesProps {
   readonly preview: Preview;
+  /** Whether the deploy asks for newer images. A preview does not, so it cannot know that a service is unchanged. */
+  readonly pulls?: boolean | undefined;
   readonly wording?: Readonly<Record<"noChanges" | "orphans", string>>;
 }
 
-export function Changes({ preview, wording = texts }: ChangesProps) {
+export function Changes({ preview, pulls, wording = texts }: ChangesProps) {
   const { namespace, project, changes, notes, kept, services = [], edits = [] } = preview;
   const changed = changes.filter(({ action }) => action !== "unchanged").sort((a, b) => rank(a) - rank(b));
+  const settings = settingChangesOf(edits.find(({ path }) => path === undefined)?.lines ?? []);
+  const files = edits.filter(({ path }) => path !== undefined);
+  const isUnchanged = !pulls && changed.length === 0 && services.every(({ action }) => action === "unchanged");
   return (
     <>
       {notes.length > 0 && (
@@ -144,10 +164,18 @@ export function Changes({ preview, wording = texts }: ChangesProps) {
       )}
       {edits.length > 0 && (
         <Card title={texts.edits}>
-          {edits.map(({ path = "", action, lines }) => (
+          <ul class="deploy-changes">
+            {settings.map(({ action, text }) => (
+              <li key={action + text} class="row">
+                <Badge tone={tones[action]}>{texts.settingActions[action]}</Badge>
+                <span>{text}</span>
+              </li>
+            ))}
+          </ul>
+          {files.map(({ path, action, lines }) => (
             <div key={path} class="edit">
               <p>
-                <strong>{path || texts.settings}</strong>{" "}
+                <strong>{path}</strong>{" "}
                 <span class="quiet">
                   {texts.editActions[action]}
                   {lines.length === 0 && action !== "removed" && texts.linesHidden}
@@ -159,14 +187,18 @@ export function Changes({ preview, wording = texts }: ChangesProps) {
         </Card>
       )}
       <Card title={texts.title(project ?? namespace)}>
-        {changed.length === 0 && services.every(({ action }) => action === "unchanged") && <p>{wording.noChanges}</p>}
+        {isUnchanged && <p>{wording.noChanges}</p>}
         <ul class="deploy-changes services">
           {services
             .toSorted((a, b) => rank(a) - rank(b))
             .map(({ name, action, text }, index) => (
               <li key={index} class="row">
                 <strong>{name}</strong>
-                <Badge tone={tones[action]}>{text}</Badge>
+                {pulls && text === "unchanged" ? (
+                  <Badge tone="info">{texts.mayUpdate}</Badge>
+                ) : (
+                  <Badge tone={tones[action]}>{text}</Badge>
+                )}
               </li>
             ))}
         </ul>
@@ -175,7 +207,7 @@ export function Changes({ preview, wording = texts }: ChangesProps) {
         )}
         {/* Manifests are written as objects, so their owner sees those at once. */}
         <details open={project === undefined || services.length === 0}>
-          <summary>{texts.objects(namespace)}</summary>
+          <summary>{texts.details}</summary>
           <ul class="deploy-changes">
             {changed.map((change) => (
               <li key={JSON.stringify(change.object)}>

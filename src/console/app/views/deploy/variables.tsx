@@ -21,7 +21,7 @@ const { file: texts } = strings;
 
 export const lacksValue = ({ isNeeded, isInEnvFile }: Variable) => isNeeded && !isInEnvFile;
 
-function hintOf({ isNeeded, isInEnvFile, generate, fallback = "" }: Variable): string {
+export function hintOf({ isNeeded, isInEnvFile, generate, fallback = "" }: Variable): string {
   if (isInEnvFile) return texts.inEnvFile;
   if (generate) return generate === "domain" ? texts.generatedDomainHint : texts.generatedValueHint;
   return isNeeded ? texts.noDefaultHint : texts.defaultValueHint(fallback);

@@ -1,4 +1,4 @@
-/** The parts of a project's page that are about its drills, forks and previews. */
+/** The parts of an app's page that are about its drills, forks and previews. */
 import { useState } from "preact/hooks";
 import type { Source } from "../../../../apps/sources/source.ts";
 import { wherryCommand } from "../../../../health/diagnosis/command_text.ts";
@@ -124,8 +124,13 @@ export function AllDrillsCard({ nowMs }: { readonly nowMs: number }) {
   );
 }
 
-/** `source` is the app's Git source, without which it cannot have previews. */
-export function ForkCards({ source, ...props }: AppProps & { readonly source: Source | undefined }) {
+interface ForkCardsProps extends AppProps {
+  /** The app's Git source, without which it cannot have previews. */
+  readonly source: Source | undefined;
+  readonly forkLink: string;
+}
+
+export function ForkCards({ source, forkLink, ...props }: ForkCardsProps) {
   const { run, isBusy, failure } = useAction();
   const all = useForksOf(props);
   const [forks, previews] = ["fork", "preview"].map((purpose) => all.filter(({ fork }) => fork.purpose === purpose));
@@ -158,7 +163,16 @@ export function ForkCards({ source, ...props }: AppProps & { readonly source: So
   const flags = ["--previews", "feature/*", "--preview-domain", "preview.example.com"];
   return (
     <>
-      {forks?.[0] && <Card title={strings.forks}>{list(forks)}</Card>}
+      <Card
+        title={strings.forks}
+        actions={
+          <a class="button" href={forkLink}>
+            {strings.fork}
+          </a>
+        }
+      >
+        {forks?.[0] ? list(forks) : <p class="quiet">{strings.form.subtitle}</p>}
+      </Card>
       {previews?.[0] && <Card title={strings.previews}>{list(previews)}</Card>}
       {!previews?.[0] && source && (
         <Card title={strings.previews}>

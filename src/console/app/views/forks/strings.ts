@@ -14,6 +14,7 @@ export const strings = {
   deleteText: (origin: string) =>
     `Its services and data are deleted at once, without the trash. ${origin} is not affected.`,
   previewReturns: "The next push to its branch creates it again.",
+  fork: "Fork",
   forks: "Forks",
   previews: "Previews",
   noPreviews: "No branch has a preview. To deploy each matching branch as its own fork:",
@@ -25,7 +26,7 @@ export const strings = {
     lastRestored: (age: string) => `Last restored successfully ${age} ago.`,
     neverPassed: "Never restored successfully.",
     took: (duration: string) => `took ${duration}`,
-    withLiveObjects: "With the current settings, because the cluster has no key for those in the backup.",
+    withLiveObjects: "With the current settings, because the server has no key for those in the backup.",
     results: {
       passed: "Passed",
       failed: "Failed",

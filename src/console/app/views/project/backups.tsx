@@ -1,4 +1,4 @@
-/** The parts of a project's page that are about its backups. */
+/** The parts of an app's page that are about its backups. */
 import type { BackupsOverview, VolumeSummary } from "../../../../wherry_api/storage/data_api.ts";
 import { Card, Failure, useShowMore } from "../../components.tsx";
 import { linkTo, type Polled } from "../../hooks.ts";

@@ -1,34 +1,12 @@
 /** Finds the files and variables that a project's newest release has saved. */
 import { useEffect, useState } from "preact/hooks";
-import {
-  type DeployRequest,
-  type SavedApp,
-  savedFilesLabel,
-  savedObjectsKey,
-} from "../../../../apps/deploy/route/protocol.ts";
-import { linkTo, usePolled } from "../../hooks.ts";
+import { type SavedApp, savedFilesLabel, savedObjectsKey } from "../../../../apps/deploy/route/protocol.ts";
+import { usePolled } from "../../hooks.ts";
 import { manifestSetNameOf } from "../../model/origins.ts";
 import { pathOf } from "../../model/paths.ts";
 import type { Project } from "../../model/projects.ts";
 import type { ConfigObject } from "../../model/settings/entries.ts";
 import { findSavedApp, parseSavedJson } from "../deploy/deploy_api.ts";
-
-export interface SavedFiles {
-  readonly editLink: string;
-  readonly variables: readonly string[];
-  readonly request: DeployRequest;
-}
-
-/** Returns the form for one part of a Compose project's settings, or undefined if the user can reach none. */
-export function settingsLinkOf(
-  { namespace, name }: Pick<Project, "namespace" | "name">,
-  part: "domains" | "variables",
-  source: string | undefined,
-  files: SavedFiles | undefined,
-): string | undefined {
-  if (source !== undefined) return linkTo("sources", source, part);
-  return files && linkTo("project", namespace, name, part);
-}
 
 type SavedSecret = ConfigObject & { readonly metadata: { readonly labels?: Readonly<Record<string, string>> } };
 
@@ -61,17 +39,13 @@ export function useSavedFiles(
   const [saved, setSaved] = useState<SavedApp>();
   useEffect(() => {
     let isCurrent = true;
-    const show = (result: SavedApp) => isCurrent && setSaved(result);
+    // A failed read must not close a form. Each edit reads the files again anyway.
+    const show = (result: SavedApp) =>
+      isCurrent && setSaved((before) => (result.request ? result : (before ?? result)));
     if (app !== undefined) findSavedApp(app).then(show, () => show({}));
     return () => {
       isCurrent = false;
     };
   }, [app?.namespace, app?.name, version]);
-  const files: SavedFiles | undefined = app &&
-    saved?.request && {
-      editLink: linkTo("deploy", "file", app.namespace, app.name),
-      variables: Object.keys(saved.request.variables ?? {}),
-      request: saved.request,
-    };
-  return { files, loaded: app === undefined || saved !== undefined };
+  return { request: app && saved?.request, loaded: app === undefined || saved !== undefined };
 }

@@ -1,42 +1,45 @@
-/** The part of a project's page that gets newer images, and a newer version of its template. */
+/** The part of an app's page that gets newer images, and a newer version of its template. */
 
 import { useState } from "preact/hooks";
 import { templateFileOf } from "../../../../apps/compose/template/header.ts";
+import type { DeployRequest } from "../../../../apps/deploy/route/protocol.ts";
 import { updateReports } from "../../../../apps/deploy/updates/report.ts";
 import { movedToTemplate } from "../../../../apps/templates/newer_version.ts";
 import type { TemplateList } from "../../../../apps/templates/protocol.ts";
 import { wherryCommand } from "../../../../health/diagnosis/command_text.ts";
 import { Card, Command, Failure } from "../../components.tsx";
-import { linkTo, usePolled } from "../../hooks.ts";
+import { usePolled } from "../../hooks.ts";
 import { useRecordConfigMaps } from "../../origins.ts";
 import { confirmAction, Notice, useAction } from "../../ui/index.ts";
 import { templatePath } from "../deploy/deploy_api.ts";
 import { useNamespace } from "../forks/fork_banner.tsx";
 import { sendSourceRequest } from "../sources/source_api.ts";
-import type { SavedFiles } from "./saved_files.tsx";
 import { strings } from "./strings.ts";
+import type { ProjectDetails } from "./use_project.ts";
 
 const { updates: texts } = strings;
 
 interface UpdatesProps {
-  readonly namespace: string;
+  readonly project: ProjectDetails;
+  /** The Compose project's original name. */
   readonly app: string;
-  readonly source: string | undefined;
-  readonly savedFiles: SavedFiles | undefined;
   readonly nowMs: number;
 }
 
-export function UpdatesCard({ namespace, app, source, savedFiles, nowMs }: UpdatesProps) {
+export function UpdatesCard({ project, app, nowMs }: UpdatesProps) {
+  const { namespace, saved } = project;
+  const source = project.may.sync ? project.sources[0]?.name : undefined;
   const reports = updateReports([useNamespace(namespace) ?? {}], useRecordConfigMaps(namespace).items, nowMs);
   const report = reports.find((one) => one.app === app);
   const { run, isBusy, failure } = useAction();
   const [skipRehearsal, setSkipRehearsal] = useState(false);
   const pull = async () => {
-    if (source === undefined) return location.assign(`${savedFiles?.editLink}/pull${skipRehearsal ? "-untried" : ""}`);
+    if (source === undefined)
+      return location.assign(project.linkTo("settings", skipRehearsal ? "pull-untried" : "pull"));
     const question = { title: texts.pull, text: texts.pullSource(source), confirmLabel: texts.pull };
     if (!(await confirmAction({ ...question, buttonStyle: "primary" }))) return;
     await sendSourceRequest("POST", [source, "deploy"], { pull: true, skipRehearsal });
-    location.assign(linkTo("sources", source));
+    location.assign(project.linkTo("releases"));
   };
   const button = (
     <button type="button" disabled={isBusy} onClick={() => run(pull)}>
@@ -44,15 +47,18 @@ export function UpdatesCard({ namespace, app, source, savedFiles, nowMs }: Updat
     </button>
   );
   return (
-    <Card title={texts.title} actions={(source ?? savedFiles) && button}>
+    <Card title={texts.title} actions={(source ?? saved) && button}>
       <Failure failure={failure} />
       <p>{report ? texts.automatic(report.schedule ?? "", report.summary) : texts.manual}</p>
       {!report && (
         <Command
-          line={wherryCommand(["deploy", "--name", app, "--saved-files", "--auto-update", "@daily"], namespace)}
+          line={wherryCommand(
+            ["deploy", "--name", app, "--saved-files", "--auto-update", "@daily"],
+            namespace === app ? undefined : namespace,
+          )}
         />
       )}
-      {report && (source ?? savedFiles) && (
+      {report && (source ?? saved) && (
         <label class="choice">
           <input type="checkbox" checked={skipRehearsal} onChange={() => setSkipRehearsal(!skipRehearsal)} />
           {texts.skipRehearsal}
@@ -64,12 +70,12 @@ export function UpdatesCard({ namespace, app, source, savedFiles, nowMs }: Updat
           <Command line={command} />
         </Notice>
       ))}
-      {savedFiles && <NewerTemplate {...savedFiles} />}
+      {saved && <NewerTemplate files={saved.files} link={project.linkTo("settings", "template")} />}
     </Card>
   );
 }
 
-function NewerTemplate({ request: { files }, editLink }: SavedFiles) {
+function NewerTemplate({ files, link }: Pick<DeployRequest, "files"> & { readonly link: string }) {
   const name = templateFileOf(files)?.name;
   const { value } = usePolled<TemplateList>(name && templatePath(name), 600_000);
   const template = value?.items.find((one) => one.name === name);
@@ -79,7 +85,7 @@ function NewerTemplate({ request: { files }, editLink }: SavedFiles) {
   return (
     <Notice tone="info">
       <p>{texts.templateDiffers(template.name, notes)}</p>
-      <a href={`${editLink}/template`}>{texts.previewTemplate}</a>
+      <a href={link}>{texts.previewTemplate}</a>
     </Notice>
   );
 }

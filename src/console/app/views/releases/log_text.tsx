@@ -6,7 +6,8 @@ import { withoutEscapes } from "../../model/log_lines.ts";
  */
 export function LogText({ label, text }: { readonly label: string; readonly text: string }) {
   return (
-    <div class="logs log-text" role="log" aria-label={label}>
+    // biome-ignore lint/a11y/noNoninteractiveTabindex: it must be scrollable by keyboard
+    <div class="logs log-text" role="log" aria-label={label} tabIndex={0}>
       <div>{withoutEscapes(text)}</div>
     </div>
   );

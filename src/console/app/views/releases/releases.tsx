@@ -3,10 +3,13 @@ import type { DeploymentId } from "../../../../apps/deploy/record/record.ts";
 import { appliedReleases, type Release } from "../../../../apps/deploy/releases/release.ts";
 import type { ReleaseLog } from "../../../../apps/deploy/route/protocol.ts";
 import { appCommand } from "../../../../health/diagnosis/command_text.ts";
+import { inOwnerWords } from "../../../../health/diagnosis/owner_words.ts";
 import { Card, Command, Failure } from "../../components.tsx";
 import { linkTo } from "../../hooks.ts";
+import { changedPartsOf } from "../../model/deploy/change_words.ts";
 import { Badge, Icon, useAction } from "../../ui/index.ts";
 import { readReleaseLog } from "../deploy/deploy_api.ts";
+import { usePermissions } from "../project/use_project.ts";
 import { ago, CommitLine } from "../sources/source_parts.tsx";
 import { LogText } from "./log_text.tsx";
 import { strings } from "./strings.ts";
@@ -38,14 +41,15 @@ interface ReleasesProps {
 export function Releases({ id, showsName, nowMs }: ReleasesProps) {
   const releases = useReleases(id.namespace)(id);
   const [current] = appliedReleases(releases);
+  const may = usePermissions(id.namespace);
   if (releases.length === 0) return null;
   return (
     <Card title={showsName ? strings.titleWithName(id.name) : strings.title}>
       <ul class="deploy-changes releases">
         {releases.map((release) => (
           <li key={release.number}>
-            <ReleaseRow id={id} release={release} nowMs={nowMs} />
-            {canRestore(release, current) && (
+            <ReleaseRow id={id} release={release} hasLogs={may?.readSecrets} nowMs={nowMs} />
+            {may?.operate && may.readSecrets && canRestore(release, current) && (
               <a
                 class="button"
                 aria-label={strings.rollBackTo(release.number)}
@@ -66,6 +70,8 @@ export function Releases({ id, showsName, nowMs }: ReleasesProps) {
 interface ReleaseProps {
   readonly id: DeploymentId;
   readonly release: Release;
+  /** The logs are in a Secret, which not everybody may read. */
+  readonly hasLogs?: boolean | undefined;
   readonly nowMs: number;
 }
 
@@ -73,17 +79,19 @@ interface ReleaseProps {
 export function ReleaseTitle({ release, nowMs }: Omit<ReleaseProps, "id">) {
   const { number, restores, commit, user, via, at, failure } = release;
   const bylineParts = [`${user} (${strings.via.get(via) ?? via})`, ago(at, nowMs)];
+  const changed = changedPartsOf(release);
   return (
     <span class="release-title">
       <strong>{strings.release(number)}</strong>
       {restores !== undefined && ` (${strings.rollbackNote(restores)})`} {commit && <CommitLine commit={commit} />}
+      {changed.length > 0 && <small>{strings.changed(changed)}</small>}
       <small>{bylineParts.concat(commit ? strings.committedBy(commit.author) : []).join(", ")}</small>
-      {failure && <small>{failure}</small>}
+      {failure && <small>{inOwnerWords(failure)}</small>}
     </span>
   );
 }
 
-function ReleaseRow({ id, release, nowMs }: ReleaseProps) {
+function ReleaseRow({ id, release, hasLogs, nowMs }: ReleaseProps) {
   const [isOpen, setOpen] = useState(false);
   const { outcome } = release;
   return (
@@ -94,33 +102,36 @@ function ReleaseRow({ id, release, nowMs }: ReleaseProps) {
         <ReleaseTitle release={release} nowMs={nowMs} />
       </summary>
       {/* The log is stored only when the deploy finishes. `key={outcome}` remounts the details then, to reload it. */}
-      {isOpen && <ReleaseDetails key={outcome} id={id} release={release} />}
+      {isOpen && <ReleaseDetails key={outcome} id={id} release={release} hasLogs={hasLogs} />}
     </details>
   );
 }
 
-function ReleaseDetails({ id, release: { number, images, changes } }: Omit<ReleaseProps, "nowMs">) {
+function ReleaseDetails({ id, hasLogs, release: { number, outcome, images, changes } }: Omit<ReleaseProps, "nowMs">) {
   const [logs, setLogs] = useState<ReleaseLog>();
   const { run, failure } = useAction();
-  useEffect(() => void run(async () => setLogs(await readReleaseLog({ id, number }))), []);
+  useEffect(() => void (hasLogs && run(async () => setLogs(await readReleaseLog({ id, number })))), [hasLogs]);
   const imageLines = images.map(({ workload, image }) => `${workload}: ${image}`);
   const changeLines = changes.map(({ object, action, fields }) => `${object}: ${action} ${fields.join(", ")}`);
   return (
     <>
-      <dl>
-        <Lines title={strings.images} lines={imageLines} />
-        <Lines title={strings.changes} lines={changeLines} />
-      </dl>
       <Failure failure={failure} />
       {logs?.buildLog && <LogText label={strings.buildLog} text={logs.buildLog} />}
-      {logs?.log && <LogText label={strings.log} text={logs.log} />}
       {logs?.containerLogs?.map(({ pod, container, hasFailed, lines }) => (
         <div key={pod + container}>
           <p class="quiet">{strings.containerLog(container, hasFailed)}</p>
-          <LogText label={pod} text={lines.join("\n") || strings.noOutput} />
+          <LogText label={container} text={lines.join("\n") || strings.noOutput} />
         </div>
       ))}
       {logs?.log === "" && logs.buildLog === "" && <p class="quiet">{strings.noLog}</p>}
+      <details open={outcome === "failed"}>
+        <summary class="quiet">{strings.details}</summary>
+        {logs?.log && <LogText label={strings.log} text={logs.log} />}
+        <dl>
+          <Lines title={strings.images} lines={imageLines} />
+          <Lines title={strings.changes} lines={changeLines} />
+        </dl>
+      </details>
     </>
   );
 }

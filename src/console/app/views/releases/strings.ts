@@ -13,6 +13,9 @@ export const strings = {
   committedBy: (author: string) => `commit by ${author}`,
   images: "Images",
   changes: "Changes",
+  details: "Technical details",
+  changed: (names: readonly string[]) =>
+    `Changed ${names.slice(0, 6).join(", ")}${names.length > 6 ? " and more" : ""}`,
   log: "Deploy log",
   buildLog: "Build log",
   containerLog: (name: string, hasFailed: boolean) =>
@@ -32,10 +35,7 @@ export const strings = {
     consequences: "This replaces all pods of this app. Volumes, ConfigMaps and Secrets are not rolled back.",
     confirmLabel: "Roll back",
     rolledBack: (revision: number) => `Rolled back to revision ${revision}. The pods are being replaced.`,
-    scopeNote:
-      "A revision holds only this app's pod template. Use it to undo a change that you made in the app's tabs.",
-    gitOverwriteNote: (name: string) => `The Git source ${name} overwrites it at its next commit or sync.`,
-    releasesLink: "To undo a deploy, roll back to one of the project's releases.",
+    releasesLink: "To undo a deploy, roll back to one of the app's releases.",
   },
   rollback: {
     subtitle: (name: string) => `Restores the images, variables and files of ${name}, without building.`,
@@ -46,16 +46,16 @@ export const strings = {
     options: "Options",
     optionLabels: {
       prune: "Remove the services that the release does not have, but not their volumes",
-      runJobs: "Also restore its Jobs, such as a migration, which runs them if they differ (--run-jobs)",
+      runJobs: "Also restore its one-shot services, such as a migration, which runs them if they differ (--run-jobs)",
       byTag: "Use the images that the tags name now, instead of those that the release ran (--by-tag)",
     },
     checking: "Checking…",
     cancel: "Cancel",
     // The rollback page reuses the `Changes` and `Progress` components. The strings below replace their default
     // wording.
-    noChanges: "The cluster already matches this release.",
-    orphans: "Objects that the release does not have keep running, unless you remove them under Options.",
-    running: "Rolling back, and waiting for the pods… This continues if you close the page.",
+    noChanges: "The app already matches this release.",
+    orphans: "Services that the release does not have keep running, unless you remove them under Options.",
+    running: "Rolling back, and waiting for the services… This continues if you close the page.",
     succeeded: "Rolled back. Data in volumes and databases was left as it is.",
     failed: "The rollback did not succeed.",
     back: "Back to the preview",

@@ -1,3 +1,4 @@
+import type { ComponentChildren } from "preact";
 import { useId, useState } from "preact/hooks";
 import { composeProjectLabel } from "../../../../wherry_api/deploy/compose_label.ts";
 import { isProtectedProject } from "../../../../wherry_api/networking/host_ingress.ts";
@@ -19,7 +20,9 @@ interface AddDomainProps {
   readonly cluster: Cluster;
   /** The TLS Secrets of the app's namespace. */
   readonly secretNames: readonly string[];
-  readonly isOnlyForOwnCertificate: boolean;
+  readonly isOnlyForOwnCertificate?: boolean;
+  /** Further fields. */
+  readonly children?: ComponentChildren;
 }
 
 interface Draft {
@@ -36,11 +39,12 @@ interface Draft {
 
 const emptyDraft: Draft = { host: "", issuer: "auto", secretName: "", chain: "", key: "" };
 
-export function AddDomain({ app, cluster, secretNames, isOnlyForOwnCertificate }: AddDomainProps) {
+export function AddDomain({ app, cluster, secretNames, isOnlyForOwnCertificate = false, children }: AddDomainProps) {
   const initial: Draft = isOnlyForOwnCertificate ? { ...emptyDraft, issuer: "own" } : emptyDraft;
   const [draft, setDraft] = useState(initial);
   const [errors, setErrors] = useState<Partial<Record<keyof Draft, string | undefined>>>({});
   const { run, isBusy, failure } = useAction();
+  const [isOpen, setOpen] = useState(false);
   const portsId = useId();
   // Preselect a port if it is clearly the app's HTTP port.
   const { ports, defaultPort } = portsOf(app);
@@ -92,6 +96,7 @@ export function AddDomain({ app, cluster, secretNames, isOnlyForOwnCertificate }
   };
   const form = (
     <form onSubmit={submit}>
+      {children}
       <div class="fields">
         <Field label={texts.columns.host} error={errors.host}>
           <input {...noTextAssistance} {...inputProps("host")} required inputMode="url" placeholder="app.example.com" />
@@ -144,10 +149,10 @@ export function AddDomain({ app, cluster, secretNames, isOnlyForOwnCertificate }
   const nearby = cluster.objects.ingresses.filter(({ metadata }) => metadata.namespace === app.namespace);
   const isProtected = isProtectedProject(app.metadata.labels?.[composeProjectLabel], nearby);
   return (
-    <details class="card">
+    <details class="card" onToggle={({ currentTarget }) => setOpen(currentTarget.open)}>
       <summary>{texts.addOwnTitle}</summary>
       <p class="quiet">{isProtected ? texts.addOwnProtected : texts.addOwnHint}</p>
-      {!isProtected && form}
+      {isOpen && !isProtected && form}
     </details>
   );
 }

@@ -67,8 +67,13 @@ export function useDomainStatuses(namespace: string, apps: readonly App[], nowMs
   });
 }
 
+interface CertificateNoticesProps {
+  readonly domains: readonly DomainStatus[];
+  readonly canRetry: boolean | undefined;
+}
+
 /** Shows only the cause that the cluster reports, which names the DNS record if that is what is missing. */
-export function CertificateNotices({ domains }: { readonly domains: readonly DomainStatus[] }) {
+export function CertificateNotices({ domains, canRetry }: CertificateNoticesProps) {
   const { run, failure } = useAction();
   const retryIssuance = (ingress: Observed<Ingress>) =>
     mergePatch(ingressPath(ingress), { metadata: { annotations: { [tlsRetryAnnotation]: `${Date.now()}` } } });
@@ -82,7 +87,7 @@ export function CertificateNotices({ domains }: { readonly domains: readonly Dom
             <p>
               <b>{(state === "failing" ? texts.failing : texts.pending)(host)}</b> {reason ?? texts.beingOrdered}
             </p>
-            {isAutomatic && reason !== undefined && (
+            {canRetry && isAutomatic && reason !== undefined && (
               <button type="button" onClick={() => run(() => retryIssuance(ingress))}>
                 {texts.retry}
               </button>

@@ -8,10 +8,11 @@ import { internalCaConfigMap } from "../../../../wherry_api/networking/tls_annot
 import { applyChange, fetchJson } from "../../api.ts";
 import { Card, Command, Failure, TableHead } from "../../components.tsx";
 import type { App } from "../../model/apps.ts";
+import { originOf } from "../../model/origins.ts";
 import { type Domain, withoutDomain } from "../../model/settings/domains.ts";
+import { useOrigins } from "../../origins.ts";
 import { Badge, confirmAction, useAction } from "../../ui/index.ts";
 import type { AppTabProps } from "../app/tab_props.ts";
-import { settingsLinkOf, useSavedFiles } from "../project/saved_files.tsx";
 import { AddDomain } from "./add_domain.tsx";
 import {
   CertificateNotices,
@@ -22,7 +23,7 @@ import {
   useDomainStatuses,
   useTlsSecrets,
 } from "./certificates.tsx";
-import { ManagedNotice, useManagers } from "./managed.tsx";
+import { HelmNotice } from "./managed.tsx";
 import { mergePatch } from "./requests.ts";
 import { strings } from "./strings.ts";
 
@@ -40,31 +41,19 @@ const printCaCommand = wherryCommand(
   internalCaConfigMap.namespace,
 );
 
-/**
- * A project with settings gets its domains from those, so that its password and allow-list cover them all. They cannot
- * hold a certificate, so a domain with the user's own is added here, unless the project has such a protection.
- */
+/** The Domains tab of a plain workload. */
 export function DomainsTab({ app, cluster, nowMs }: AppTabProps) {
   const secrets = useTlsSecrets(app.namespace);
-  const managers = useManagers(app);
-  const { project: name, source } = managers;
-  const project = name === undefined ? undefined : { namespace: app.namespace, name };
-  const saved = useSavedFiles(project, true, "");
-  const editLink = project && settingsLinkOf(project, "domains", source, saved.files);
-  const hasOwnForm = editLink === undefined && saved.loaded;
   return (
     <>
-      {hasOwnForm && <ManagedNotice {...managers} project={undefined} />}
-      <DomainsCard namespace={app.namespace} apps={[app]} editLink={editLink} isLoaded={saved.loaded} nowMs={nowMs} />
-      {saved.loaded && (
-        <AddDomain
-          key={`${app.uid} ${hasOwnForm}`}
-          isOnlyForOwnCertificate={!hasOwnForm}
-          app={app}
-          cluster={cluster}
-          secretNames={secrets.items.map(({ metadata }) => metadata.name ?? "")}
-        />
-      )}
+      <HelmNotice app={app} />
+      <DomainsCard namespace={app.namespace} apps={[app]} hasSettings={false} canEdit nowMs={nowMs} />
+      <AddDomain
+        key={app.uid}
+        app={app}
+        cluster={cluster}
+        secretNames={secrets.items.map(({ metadata }) => metadata.name ?? "")}
+      />
     </>
   );
 }
@@ -72,48 +61,45 @@ export function DomainsTab({ app, cluster, nowMs }: AppTabProps) {
 interface DomainsCardProps {
   readonly namespace: string;
   readonly apps: readonly App[];
-  /** The form for the app's settings, if it has any. */
-  readonly editLink: string | undefined;
-  /** False until `editLink` is known. */
-  readonly isLoaded: boolean;
+  /** Whether the app has settings, which its domains normally come from. */
+  readonly hasSettings: boolean;
+  readonly canEdit: boolean;
   readonly nowMs: number;
   readonly children?: ComponentChildren;
 }
 
-export function DomainsCard({ namespace, apps, editLink, isLoaded, nowMs, children }: DomainsCardProps) {
+export function DomainsCard({ namespace, apps, hasSettings, canEdit, nowMs, children }: DomainsCardProps) {
   const domains = useDomainStatuses(namespace, apps, nowMs);
   const { run, failure } = useAction();
-  // The saved files are in a Secret, so a user who may not read Secrets gets no `editLink` even if they exist.
-  const mayReadSecrets = useTlsSecrets(namespace).loaded;
-  const mayHaveSettings = editLink !== undefined || !isLoaded || !mayReadSecrets;
-  const isSetting = ({ ingress }: Domain) =>
-    mayHaveSettings && ingress.metadata.labels?.[composeProjectLabel] !== undefined;
-  const editButton = editLink && (
-    <a class="button" href={editLink}>
-      {domains.length === 0 ? texts.addTitle : texts.edit}
-    </a>
-  );
+  const origins = useOrigins(namespace);
+  // The next deploy would bring such a domain back.
+  const isDeployed = ({ ingress: { metadata } }: Domain) => {
+    const { source, record } = originOf(origins, { kind: "Ingress", namespace, name: metadata.name });
+    return (metadata.labels?.[composeProjectLabel] ?? source ?? record) !== undefined;
+  };
   return (
-    <Card title={texts.title} actions={editButton}>
+    <Card title={texts.title}>
       {domains.length === 0 ? (
         <p>{texts.none}</p>
       ) : (
         <table class="domains">
-          <TableHead names={[...Object.values(texts.columns), ""]} />
+          <TableHead names={Object.values(texts.columns)} />
           <tbody>
             {domains.map((domain) => (
               <DomainRow
                 key={domain.key}
                 domain={domain}
                 state={domain.state}
-                isSeparate={editLink !== undefined && !isSetting(domain)}
-                remove={isSetting(domain) ? undefined : () => run(() => removeDomain(routesOf(apps), domain))}
+                isSeparate={hasSettings && !isDeployed(domain)}
+                remove={
+                  isDeployed(domain) || !canEdit ? undefined : () => run(() => removeDomain(routesOf(apps), domain))
+                }
               />
             ))}
           </tbody>
         </table>
       )}
-      <CertificateNotices domains={domains} />
+      <CertificateNotices domains={domains} canRetry={canEdit} />
       <Failure failure={failure} />
       {domains.length > 0 && <p class="quiet footnote">{texts.dnsHint}</p>}
       {domains.some(({ ingress }) => tlsModeOf(ingress) === "internal") && (
@@ -161,6 +147,11 @@ function DomainRow({ domain: { host, ingress, paths }, state, isSeparate, remove
         {option("auth-type") && <small>{texts.hasPassword}</small>}
         {ranges && <small>{texts.onlyFrom(ranges)}</small>}
         {isSeparate && <small>{texts.separate}</small>}
+        {remove && (
+          <button type="button" class="quiet danger" aria-label={`${texts.remove} ${host}`} onClick={remove}>
+            {texts.remove}
+          </button>
+        )}
       </td>
       <td data-name={texts.columns.backend}>
         <div>
@@ -188,13 +179,6 @@ function DomainRow({ domain: { host, ingress, paths }, state, isSeparate, remove
             </div>
           ))}
         </div>
-      </td>
-      <td>
-        {remove && (
-          <button type="button" class="quiet danger" aria-label={`${texts.remove} ${host}`} onClick={remove}>
-            {texts.remove}
-          </button>
-        )}
       </td>
     </tr>
   );

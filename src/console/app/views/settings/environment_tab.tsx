@@ -10,7 +10,7 @@ import type { AppTabProps } from "../app/tab_props.ts";
 import { useConfigObjects } from "./config_objects.ts";
 import { SaveBar } from "./form_parts.tsx";
 import { KeysForm } from "./keys_form.tsx";
-import { ManagedNotice, useManagers } from "./managed.tsx";
+import { HelmNotice } from "./managed.tsx";
 import { randomSuffix } from "./requests.ts";
 import { rollOut } from "./rollout.tsx";
 import { strings } from "./strings.ts";
@@ -26,7 +26,6 @@ export const EnvironmentTab = ({ app }: AppTabProps) => <Environment key={app.ui
 function Environment({ app }: { readonly app: App }) {
   const containers = containersOf(app.template);
   const configObjects = useConfigObjects(app.namespace, containers.flatMap(sourcesOf));
-  const managers = useManagers(app);
   const [edits, setEdits] = useState<readonly VariableEdit[]>([]);
   const [successMessage, setSuccessMessage] = useState<string>();
   const action = useAction();
@@ -54,12 +53,10 @@ function Environment({ app }: { readonly app: App }) {
       ? []
       : `${source.kind} ${source.name}`;
   });
-  // A variable from `envFrom` has no `entry` in `env`. Editing such a variable adds an entry that overrides it.
-  const overriddenNames = edits.filter(({ entry, isNew }) => entry === undefined && !isNew).map(({ name }) => name);
   return (
     <>
       {hasEditableContainers(app.typeName) ? (
-        <ManagedNotice {...managers} />
+        <HelmNotice app={app} />
       ) : (
         <Notice tone="info">{strings.containersNotEditable(app.kind)}</Notice>
       )}
@@ -87,9 +84,6 @@ function Environment({ app }: { readonly app: App }) {
           save={save}
           discard={() => setEdits([])}
         >
-          {managers.source && overriddenNames.length > 0 && (
-            <Notice tone="warning">{texts.overridesGitWarning(overriddenNames)}</Notice>
-          )}
           {sourcesToCopy.length > 0 && <p class="quiet">{texts.storedInCopyNote([...new Set(sourcesToCopy)])}</p>}
         </SaveBar>
       </div>

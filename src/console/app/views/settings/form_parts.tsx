@@ -160,7 +160,7 @@ interface SaveBarProps {
   readonly saveLabel: string;
   readonly action: ReturnType<typeof useAction>;
   /** The message to show after a successful save. */
-  readonly successMessage: string | undefined;
+  readonly successMessage?: string | undefined;
   readonly isValid?: boolean;
   readonly save: () => Promise<unknown>;
   readonly discard: () => void;
@@ -193,7 +193,13 @@ export function SaveBar({
           <Failure failure={action.failure} />
           {children}
           <div class="buttons">
-            <button type="button" class="primary" disabled={action.isBusy || !isValid} onClick={() => action.run(save)}>
+            <button
+              type="button"
+              class="primary"
+              disabled={!isValid}
+              aria-disabled={action.isBusy}
+              onClick={() => action.run(save)}
+            >
               {saveLabel}
             </button>
             <button type="button" disabled={action.isBusy} onClick={() => action.run(async () => discard())}>

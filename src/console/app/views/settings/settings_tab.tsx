@@ -23,7 +23,7 @@ import { confirmAction, Field, Icon, Notice, useAction } from "../../ui/index.ts
 import type { AppTabProps } from "../app/tab_props.ts";
 import { DeleteCard } from "./delete_card.tsx";
 import { noTextAssistance, SaveBar } from "./form_parts.tsx";
-import { ManagedNotice, useManagers } from "./managed.tsx";
+import { HelmNotice } from "./managed.tsx";
 import { updateWorkload } from "./requests.ts";
 import { confirmScale, restartPatch, rollOut } from "./rollout.tsx";
 import { strings } from "./strings.ts";
@@ -31,18 +31,17 @@ import { strings } from "./strings.ts";
 export const SettingsTab = (props: AppTabProps) => <Settings key={props.app.uid} {...props} />;
 
 function Settings({ app, cluster }: AppTabProps) {
-  const managers = useManagers(app);
   const stopped = isAppStopped(app, cluster.objects.cronJobs);
   return (
     <>
       {hasEditableContainers(app.typeName) ? (
-        <ManagedNotice {...managers} />
+        <HelmNotice app={app} />
       ) : (
         <Notice tone="info">{strings.containersNotEditable(app.kind)}</Notice>
       )}
       <LifecycleCard app={app} stopped={stopped} />
       {hasEditableContainers(app.typeName) && <ContainerForms app={app} />}
-      <DeleteCard app={app} managers={managers} />
+      <DeleteCard app={app} />
     </>
   );
 }

@@ -1,4 +1,4 @@
-/** The UI strings of an app's Settings, Environment and Domains tabs. */
+/** The UI strings of a workload's Settings, Environment and Domains tabs. */
 const joinNames = (names: readonly string[]) => names.join(", ");
 
 export const strings = {
@@ -18,15 +18,13 @@ export const strings = {
     `The containers of a ${kind} cannot be changed here. Deploy it again with the new values.`,
   appWasRecreated: (name: string) =>
     `Nothing was changed, because ${name} was deleted and created again. Reload the page.`,
-  managed: {
-    beforeSourceLink: "This app is managed by the Git source",
-    afterSourceLink:
-      ". Make changes in the repository. Its next sync resets the values that it sets on the app itself, and leaves all others.",
-    helm: (release: string) =>
-      `This app is managed by the Helm release ${release}. The next helm upgrade overwrites the values that the chart sets, so change them there too.`,
-    compose: (project: string) =>
-      `Deploying the Compose project ${project} again overwrites the values that its file sets, so change them there too.`,
+  deployed: {
+    title: (app: string) => `Change this on the page of ${app}`,
+    text: "It is deployed from files or from Git, so the next deploy would revert a change here.",
+    open: "Open the app",
   },
+  helm: (release: string) =>
+    `This app is managed by the Helm release ${release}. The next helm upgrade overwrites the values that the chart sets, so change them there too.`,
   sharedVolumeWarning: {
     text: (volumes: readonly string[]) =>
       `A rolling update starts the new pod before the old one stops, and both would write to ${volumes.join(" and ")}. This can corrupt a database.`,
@@ -73,8 +71,6 @@ export const strings = {
       `The changed values are stored in a new copy, so that you can roll back. Other apps that use ${joinNames(sources)} keep the old values.`,
     overrides: (objectName: string) =>
       `Overrides ${objectName}. Later changes there have no effect until you remove this value.`,
-    overridesGitWarning: (names: readonly string[]) =>
-      `${joinNames(names)} will outrank Git: no commit or sync restores the repository's value, and the source shows the override as drift.`,
     mountedFilesTitle: "Mounted Secrets and ConfigMaps",
     edit: "Edit",
   },
@@ -134,23 +130,22 @@ export const strings = {
       ready: "Ready",
       failing: "Failing",
     },
-    issuers: { auto: "Let's Encrypt", internal: "Cluster CA", own: "Own certificate", none: "None (plain HTTP)" },
+    issuers: { auto: "Let's Encrypt", internal: "Internal CA", own: "Own certificate", none: "None (plain HTTP)" },
     issuerHints: {
-      auto: "The domain must resolve to this cluster, and port 80 must be reachable from the internet.",
-      internal: "For private networks. Browsers trust it after you install the cluster's CA.",
+      auto: "The domain must resolve to this server, and port 80 must be reachable from the internet.",
+      internal: "For private networks. Browsers trust it after you install the server's CA.",
       own: "You renew it yourself.",
       none: "Traffic is not encrypted.",
     },
     dnsRecord: (address: string) => `${address.includes(":") ? "AAAA" : "A"} ${address}`,
-    edit: "Edit domains",
     hasPassword: "Needs a password",
     onlyFrom: (ranges: string) => `Only from ${ranges.replaceAll(",", ", ")}`,
     redirectsTo: (host: string) => `Redirects to ${host}`,
     separate: "Not in the app's settings, so its releases, password and allow-list do not cover it",
     pending: (host: string) => `The certificate for ${host} is pending:`,
     beingOrdered: "it is being ordered.",
-    noAddress: "No node serves it yet",
-    dnsHint: "Create the record at your DNS provider. If the cluster is behind NAT, use its public address.",
+    noAddress: "No server serves it yet",
+    dnsHint: "Create the record at your DNS provider. If the server is behind NAT, use its public address.",
     trustCaHint: "To avoid the browser's warning, install the certificate that this command prints",
     retry: "Retry now",
     failing: (host: string) => `The certificate for ${host} is failing:`,
@@ -177,6 +172,5 @@ export const strings = {
     title: "Delete",
     hint: "You see what is removed before anything is deleted.",
     deleteApp: "Delete app",
-    openProject: "Open the project",
   },
 } as const;

@@ -78,7 +78,7 @@ export function Variables({ app, container, title, variables, edits, setEdits }:
   );
   return (
     <Card title={title} actions={pasteButton}>
-      {isPasting && <PasteForm paste={paste} />}
+      {isPasting && <PasteForm paste={paste} hint={texts.pasteHint} />}
       {rows.length === 0 && <p class="quiet">{texts.none}</p>}
       <ul class="value-rows">
         {rows.map((variable) => {
@@ -127,7 +127,13 @@ export function Variables({ app, container, title, variables, edits, setEdits }:
   );
 }
 
-function PasteForm({ paste }: { readonly paste: (values: Readonly<Record<string, string>>) => void }) {
+interface PasteFormProps {
+  /** May throw, which rejects the text. */
+  readonly paste: (values: Readonly<Record<string, string>>) => void;
+  readonly hint: string;
+}
+
+export function PasteForm({ paste, hint }: PasteFormProps) {
   const [text, setText] = useState("");
   const { run, failure } = useAction();
   const submit = (event: SubmitEvent) => {
@@ -145,7 +151,7 @@ function PasteForm({ paste }: { readonly paste: (values: Readonly<Record<string,
   };
   return (
     <form class="paste" onSubmit={submit}>
-      <Field label={texts.pasteFieldLabel} hint={texts.pasteHint} error={failure?.message}>
+      <Field label={texts.pasteFieldLabel} hint={hint} error={failure?.message}>
         <textarea
           {...noTextAssistance}
           rows={6}

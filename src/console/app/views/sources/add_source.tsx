@@ -103,7 +103,7 @@ function InspectionCard({ inspection }: { readonly inspection: SourceInspection 
     <Card title={texts.title}>
       <p class="release-title">
         {detected && <strong>{texts.types[detected]}</strong>}
-        {detected && namespace && texts.namespace(namespace)}
+        {detected === "manifests" && namespace && texts.namespace(namespace)}
         <small>
           <CommitLine commit={commit} />
         </small>

@@ -1,7 +1,10 @@
-import type { NewSource, Source, SourceInspection } from "../../../../apps/sources/source.ts";
+import type { Preview } from "../../../../apps/deploy/preview.ts";
+import type { NewSource, Source, SourceChange, SourceInspection } from "../../../../apps/sources/source.ts";
 import { sourceInspectionPath, sourcesPath } from "../../../../apps/sources/sources_path.ts";
-import { ApiFailure, fetchJson } from "../../api.ts";
+import { ApiFailure, fetchJson, loadCurrentUser } from "../../api.ts";
+import { confirmAction } from "../../ui/index.ts";
 import { confirmHazards } from "../deploy/hazards.tsx";
+import { strings } from "./strings.ts";
 
 export const sourcePath = (...parts: readonly string[]): string =>
   [sourcesPath, ...parts.map(encodeURIComponent)].join("/");
@@ -27,4 +30,23 @@ export async function saveSource(method: string, path: readonly string[], body: 
     if (!(await confirmHazards(hazards))) return undefined;
     return sendSourceRequest(method, path, { ...body, allow: hazards.map(({ id }) => id) });
   }
+}
+
+/** Says what a PATCH would change, with the hazards to confirm. Throws what would reject it. */
+export const previewSourceChange = (name: string, change: SourceChange) =>
+  fetchJson<Preview>(sourcePath(name), {
+    method: "PATCH",
+    body: JSON.stringify({ ...change, dryRun: true }),
+    isRead: true,
+  });
+
+/**
+ * A source deploys with the permissions of the user in `source.user`. If someone else is signed in, this function asks
+ * them to confirm that the source will use their permissions from now on. Returns `{ takeOver }` to include in the
+ * request, or undefined if they decline.
+ */
+export async function confirmTakeOver({ user }: Source): Promise<{ readonly takeOver: boolean } | undefined> {
+  const takeOver = (await loadCurrentUser()) !== user;
+  const question = { title: strings.takeOverTitle, text: strings.takeOverText(user), confirmLabel: strings.takeOver };
+  return !takeOver || (await confirmAction(question)) ? { takeOver } : undefined;
 }

@@ -39,7 +39,7 @@ interface SourceFieldsProps {
   readonly children?: ComponentChildren;
 }
 
-export function VariablesField({ form, source }: Required<Omit<SourceFieldsProps, "children">>) {
+function VariablesField({ form, source }: Required<Omit<SourceFieldsProps, "children">>) {
   const text = strings.form;
   const stored = source.variables.join(", ");
   return (

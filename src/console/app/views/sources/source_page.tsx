@@ -2,7 +2,6 @@ import { useEffect, useRef } from "preact/hooks";
 import type { Source } from "../../../../apps/sources/source.ts";
 import { objectText } from "../../../../apps/sources/source_text.ts";
 import { projectOf } from "../../../../health/diagnosis/project_of.ts";
-import { loadCurrentUser } from "../../api.ts";
 import { AppStatus, Card, Command, Failure } from "../../components.tsx";
 import { linkTo, usePolled } from "../../hooks.ts";
 import type { App } from "../../model/apps.ts";
@@ -13,26 +12,29 @@ import { confirmAction, Field, Icon, PageHeader, useAction } from "../../ui/inde
 import type { ViewProps } from "../../view_props.ts";
 import { AddressLink, linkToApp } from "../apps.tsx";
 import { Choice } from "../data/choice.tsx";
-import { AddressFields } from "../deploy/domain_fields.tsx";
 import { confirmHazards } from "../deploy/hazards.tsx";
-import { strings as projectStrings } from "../project/strings.ts";
+import { usePermissions } from "../project/use_project.ts";
 import { Releases, ReleaseTitle } from "../releases/releases.tsx";
 import { useReleases } from "../releases/use_releases.ts";
 import { BuildCard } from "./build_log.tsx";
-import { saveSource, sendSourceRequest, sourcePath } from "./source_api.ts";
-import { SourceFields, useSourceForm, VariablesField } from "./source_fields.tsx";
+import { confirmTakeOver, saveSource, sendSourceRequest, sourcePath } from "./source_api.ts";
+import { SourceFields, useSourceForm } from "./source_fields.tsx";
 import { ago, CommitLine, Commits, StateBadge, StateNotice, useCurrentRollback } from "./source_parts.tsx";
 import { strings } from "./strings.ts";
 import { CommitStatusCard, WebhookCard } from "./webhook.tsx";
 
 /**
  * The page of one Git source (a repository that the cluster deploys from), at #/sources/NAME. The suffix /edit opens
- * its settings, and /domains and /variables show only those.
+ * its settings, and /domains and /variables lead to those tabs of its app.
  */
 export function SourcePage({ routeParams: [name = "", subpage], cluster, nowMs }: ViewProps) {
   const { value: source, failure, refresh } = usePolled<Source>(sourcePath(name), 1500);
   const action = useAction();
+  const may = usePermissions(source?.namespace) ?? {};
   const back = { title: strings.title, href: linkTo("sources") };
+  const [app] = source ? appsOfSource(source, cluster.apps) : [];
+  const appTab = app && (subpage === "domains" || subpage === "variables") && `${linkToProject(app)}/${subpage}`;
+  useEffect(() => void (appTab && location.replace(appTab)), [appTab]);
   if (source === undefined)
     return (
       <>
@@ -40,22 +42,6 @@ export function SourcePage({ routeParams: [name = "", subpage], cluster, nowMs }
         {failure === undefined ? <p class="loading">{strings.loading}</p> : <Failure failure={failure} />}
       </>
     );
-  if (subpage === "domains" || subpage === "variables") {
-    const [app] = appsOfSource(source, cluster.apps);
-    const parent = app ? { title: projectOf(app).name, href: linkToProject(app) } : back;
-    const showSource = () => {
-      refresh();
-      location.hash = linkTo("sources", name);
-    };
-    return (
-      <>
-        <PageHeader title={projectStrings.partOf[subpage](app ? parent.title : name)} back={parent} />
-        <section class="card">
-          <SettingsForm key={subpage} source={source} part={subpage} onSaved={showSource} />
-        </section>
-      </>
-    );
-  }
   const post = (verb: string) => action.run(() => sendSourceRequest("POST", [name, verb])).then(refresh);
   const sync = async (verb: "sync" | "rebuild") => {
     const question = { title: strings.syncTitle, text: strings.syncText, confirmLabel: strings[verb] };
@@ -90,26 +76,34 @@ export function SourcePage({ routeParams: [name = "", subpage], cluster, nowMs }
           </>
         }
       >
-        <button type="button" class="primary" disabled={action.isBusy || isPaused} onClick={() => sync("sync")}>
-          <Icon name="restart" /> {strings.sync}
-        </button>
-        {build && (
-          <button type="button" disabled={action.isBusy || isPaused} onClick={() => sync("rebuild")}>
-            {strings.rebuild}
+        {may.sync && (
+          <>
+            <button type="button" class="primary" disabled={action.isBusy || isPaused} onClick={() => sync("sync")}>
+              <Icon name="restart" /> {strings.sync}
+            </button>
+            {build && (
+              <button type="button" disabled={action.isBusy || isPaused} onClick={() => sync("rebuild")}>
+                {strings.rebuild}
+              </button>
+            )}
+            <button type="button" disabled={action.isBusy} onClick={() => post(isPaused ? "resume" : "pause")}>
+              <Icon name={isPaused ? "play" : "pause"} /> {isPaused ? strings.resume : strings.pause}
+            </button>
+          </>
+        )}
+        {may.changeSource && (
+          <button type="button" disabled={action.isBusy} onClick={remove}>
+            <Icon name="trash" /> {strings.remove}
           </button>
         )}
-        <button type="button" disabled={action.isBusy} onClick={() => post(isPaused ? "resume" : "pause")}>
-          <Icon name={isPaused ? "play" : "pause"} /> {isPaused ? strings.resume : strings.pause}
-        </button>
-        <button type="button" disabled={action.isBusy} onClick={remove}>
-          <Icon name="trash" /> {strings.remove}
-        </button>
       </PageHeader>
       <Failure failure={action.failure ?? failure} />
       <StateNotice source={source}>
-        <button type="button" disabled={action.isBusy} onClick={() => action.run(approve)}>
-          {strings.approve}
-        </button>
+        {may.changeSource === true && (
+          <button type="button" disabled={action.isBusy} onClick={() => action.run(approve)}>
+            {strings.approve}
+          </button>
+        )}
       </StateNotice>
       <SourceApps source={source} cluster={cluster} />
       {build && (
@@ -124,9 +118,13 @@ export function SourcePage({ routeParams: [name = "", subpage], cluster, nowMs }
       <Summary source={source} nowMs={nowMs} />
       <History source={source} nowMs={nowMs} />
       <Differences source={source} />
-      <WebhookCard key={name} source={source} nowMs={nowMs} onChanged={refresh} />
-      <CommitStatusCard source={source} nowMs={nowMs} onChanged={refresh} />
-      <Settings source={source} isOpen={subpage === "edit"} onSaved={refresh} />
+      {may.changeSource && (
+        <>
+          <WebhookCard key={name} source={source} nowMs={nowMs} onChanged={refresh} />
+          <CommitStatusCard source={source} nowMs={nowMs} onChanged={refresh} />
+          <Settings source={source} isOpen={subpage !== undefined} onSaved={refresh} />
+        </>
+      )}
     </>
   );
 }
@@ -185,7 +183,7 @@ function Summary({ source, nowMs }: { readonly source: Source; readonly nowMs: n
     [strings.repository, spec.url],
     [strings.form.ref, spec.ref || strings.form.refPlaceholder],
     [strings.form.path, spec.path || strings.form.pathPlaceholder],
-    [strings.columns.namespace, source.namespace],
+    ...(source.namespace === source.project ? [] : [[strings.form.namespace, source.namespace]]),
     [strings.runsAs, source.user],
     [strings.applied, ago((rollback ?? applied)?.at, nowMs)],
     [strings.columns.checked, ago(source.checkedAt, nowMs)],
@@ -262,17 +260,6 @@ function TextList({ items }: { readonly items: readonly string[] }) {
   );
 }
 
-/**
- * A source deploys with the permissions of the user in `source.user`. If someone else is signed in, this function asks
- * them to confirm that the source will use their permissions from now on. Returns `{ takeOver }` to include in the
- * request, or undefined if they decline.
- */
-async function confirmTakeOver({ user }: Source): Promise<{ readonly takeOver: boolean } | undefined> {
-  const takeOver = (await loadCurrentUser()) !== user;
-  const question = { title: strings.takeOverTitle, text: strings.takeOverText(user), confirmLabel: strings.takeOver };
-  return !takeOver || (await confirmAction(question)) ? { takeOver } : undefined;
-}
-
 interface SettingsProps {
   readonly source: Source;
   readonly onSaved: () => void;
@@ -295,7 +282,7 @@ function Settings({ isOpen, ...props }: SettingsProps & { readonly isOpen: boole
   );
 }
 
-function SettingsForm({ source, part, onSaved }: SettingsProps & { readonly part?: "domains" | "variables" }) {
+function SettingsForm({ source, onSaved }: SettingsProps) {
   const savedValues = sourceFormValuesOf(source);
   const form = useSourceForm(savedValues);
   const { values } = form;
@@ -312,21 +299,15 @@ function SettingsForm({ source, part, onSaved }: SettingsProps & { readonly part
   };
   return (
     <form class="source-form" onSubmit={submit}>
-      {part === "domains" && <AddressFields values={values} onChange={form.set} isExpanded />}
-      {part === "variables" && <VariablesField form={form} source={source} />}
-      {part === undefined && (
-        <>
-          <Field label={strings.form.url}>
-            <input {...form.inputProps("url")} required />
-          </Field>
-          {values.url.trim() !== savedValues.url && source.credentials.length > 0 && (
-            <Choice checked={values.keepCredentials} onChange={(keepCredentials) => form.set({ keepCredentials })}>
-              {strings.keepCredentials}
-            </Choice>
-          )}
-          <SourceFields form={form} source={source} />
-        </>
+      <Field label={strings.form.url}>
+        <input {...form.inputProps("url")} required />
+      </Field>
+      {values.url.trim() !== savedValues.url && source.credentials.length > 0 && (
+        <Choice checked={values.keepCredentials} onChange={(keepCredentials) => form.set({ keepCredentials })}>
+          {strings.keepCredentials}
+        </Choice>
       )}
+      <SourceFields form={form} source={source} />
       <Failure failure={failure} />
       <div class="buttons">
         <button type="submit" class="primary" disabled={isBusy}>

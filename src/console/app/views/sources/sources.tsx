@@ -51,7 +51,7 @@ function SourceList({ namespace, nowMs }: ViewProps) {
           <TableHead names={Object.values(columns)} />
           <tbody>
             {sources.map((source) => {
-              const { name, namespace, spec, state, status, checkedAt } = source;
+              const { name, spec, state, status, checkedAt } = source;
               return (
                 <tr key={name}>
                   <td>
@@ -69,7 +69,6 @@ function SourceList({ namespace, nowMs }: ViewProps) {
                       {state === "Failed" && <small class="source-error">{status.error?.message.split("\n")[0]}</small>}
                     </div>
                   </td>
-                  <td data-name={columns.namespace}>{namespace}</td>
                   <td data-name={columns.checked}>{ago(checkedAt, nowMs)}</td>
                 </tr>
               );

@@ -1,0 +1,49 @@
+import { expect, test } from "bun:test";
+import { editedRequest, sourceChangeOf } from "./app_edit.ts";
+import { changedPartsOf, settingChangesOf } from "./change_words.ts";
+import { domainFormOf } from "./domain_form.ts";
+
+const before = domainFormOf({ host: "shop.example.com" });
+const settings = { before, after: { ...before, scale: "web=2" } };
+
+test("an edit keeps what another deploy has changed meanwhile, and a variable that is empty", () => {
+  const files = [{ path: "compose.yaml", text: "services: {}" }];
+  const latest = { files, name: "shop", host: "new.example.com", variables: { EMPTY: "", OLD: "1" } };
+  expect(editedRequest(latest, { settings })).toMatchObject({ ...latest, scale: { web: "2" } });
+  expect(editedRequest(latest, { variables: { OLD: null, NEW: "2" } })).toEqual({
+    ...latest,
+    variables: { EMPTY: "", NEW: "2" },
+  });
+});
+
+test("a Git source gets only the edited settings", () => {
+  expect(sourceChangeOf({ settings, variables: { A: null } })).toEqual({ scale: { web: "2" }, variables: { A: null } });
+});
+
+test("a preview names a changed variable once", () => {
+  const lines = [
+    { sign: "-", text: "Variable: A=***" },
+    { sign: "-", text: "Variable: B=***" },
+    { sign: "+", text: "Variable: A=***" },
+    { sign: " ", text: "…" },
+    { sign: "+", text: "Domain: shop.example.com" },
+  ] as const;
+  expect(settingChangesOf(lines)).toEqual([
+    { action: "change", text: "Variable: A" },
+    { action: "delete", text: "Variable: B" },
+    { action: "create", text: "Domain: shop.example.com" },
+  ]);
+});
+
+test("a release names what it has changed, and a first release nothing", () => {
+  const paths = ["image", "env[A]", "env[B].value", "env[SAME].valueFrom.secretKeyRef.name"];
+  const fields = paths.map((path) => `spec.template.spec.containers[web].${path}`);
+  const route = { object: "Ingress/web", action: "create", fields: [] };
+  expect(changedPartsOf({ changes: [route] })).toEqual([]);
+  expect(changedPartsOf({ changes: [{ object: "Deployment/web", action: "change", fields }, route] })).toEqual([
+    "the image of web",
+    "A",
+    "B",
+    "domains",
+  ]);
+});

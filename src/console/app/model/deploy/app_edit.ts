@@ -1,0 +1,32 @@
+/** An edit on an app's page, and the requests that deploy it. Only what the user has changed is sent. Pure. */
+import type { DeployRequest } from "../../../../apps/deploy/route/protocol.ts";
+import type { SourceChange } from "../../../../apps/sources/source.ts";
+import { editedFields } from "../edited_fields.ts";
+import { changedFieldsOf, emptyForm } from "../source_form.ts";
+import type { DomainForm } from "./domain_form.ts";
+import { formOf, requestOf } from "./file_form.ts";
+
+export interface AppEdit {
+  readonly settings?: { readonly before: DomainForm; readonly after: DomainForm };
+  /** Null removes a variable. */
+  readonly variables?: Readonly<Record<string, string | null>>;
+  /** Only for saved files. */
+  readonly files?: ((latest: DeployRequest) => Pick<DeployRequest, "files" | "paths">) | undefined;
+}
+
+export function editedRequest(latest: DeployRequest, { settings, variables, files }: AppEdit): DeployRequest {
+  const edited = settings && requestOf({ ...formOf(latest), ...editedFields(settings.before, settings.after) });
+  const entries = Object.entries({ ...latest.variables, ...variables });
+  return {
+    ...(edited ?? latest),
+    ...files?.(latest),
+    variables: Object.fromEntries(entries.flatMap(([name, value]) => (value === null ? [] : [[name, value]]))),
+  };
+}
+
+export function sourceChangeOf({ settings, variables }: AppEdit): SourceChange {
+  return {
+    ...(settings && changedFieldsOf({ ...emptyForm, ...settings.after }, { ...emptyForm, ...settings.before })),
+    ...(variables && { variables }),
+  };
+}

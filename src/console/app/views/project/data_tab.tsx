@@ -1,0 +1,79 @@
+import type { PersistentVolumeClaim } from "../../../../kinds/core/persistent_volume_claim.ts";
+import type { Observed } from "../../../../kinds/kind.ts";
+import { formatBytes } from "../../../../lib/byte_size.ts";
+import { composeProjectLabel } from "../../../../wherry_api/deploy/compose_label.ts";
+import { Card, TableHead } from "../../components.tsx";
+import { useLiveObjects } from "../../hooks.ts";
+import { pathOf } from "../../model/paths.ts";
+import type { Project } from "../../model/projects.ts";
+import { backupRating, replicaRating, usesVolume } from "../../model/volumes.ts";
+import { useBackups } from "../data/backups.tsx";
+import { ListingNotices, RatingBadge, useVolumes } from "../data/volumes.tsx";
+import { DrillsCard } from "../forks/fork_cards.tsx";
+import { SurvivalNotice } from "../survival.tsx";
+import { BackupsCard, NoBackupNotice } from "./backups.tsx";
+import { strings } from "./strings.ts";
+import type { ProjectTabProps } from "./use_project.ts";
+
+/** Returns the backups, and the app's volumes and writable bind mounts, each with the services that use it. */
+export function useProjectData({ namespace, name, apps }: Project) {
+  const listing = useVolumes(namespace, name);
+  const claims = useLiveObjects<Observed<PersistentVolumeClaim>>(
+    pathOf("v1", "persistentvolumeclaims", namespace),
+  ).items;
+  // Include all PVCs with the project's label, because the volume of a removed service still holds data.
+  const projectClaims = claims.filter(({ metadata }) => metadata.labels?.[composeProjectLabel] === name);
+  const volumes = listing.value?.items
+    .map((volume) => ({ ...volume, users: apps.filter((app) => usesVolume(app, volume, claims)) }))
+    .filter(
+      ({ claim, users, isBindMount }) =>
+        isBindMount || users.length > 0 || projectClaims.some(({ metadata }) => metadata.name === claim),
+    );
+  return { listing, volumes, backups: useBackups(30_000) };
+}
+
+export function DataTab({ project, nowMs }: ProjectTabProps) {
+  const { listing, volumes, backups } = useProjectData(project);
+  const { volume, service, size, backup } = strings.volumeColumns;
+  return (
+    <>
+      {!project.isFork && <NoBackupNotice project={project} overview={backups} volumes={volumes ?? []} />}
+      <SurvivalNotice project={project} />
+      <Card title={strings.volumes}>
+        <ListingNotices listing={listing} />
+        {volumes?.length === 0 && <p class="quiet">{strings.noVolumes}</p>}
+        {volumes?.[0] && (
+          <table>
+            <TableHead names={[volume, service, size, backup]} />
+            <tbody>
+              {volumes.map((one) => (
+                <tr key={`${one.name} ${one.node}`}>
+                  <td>
+                    <b>{one.claim ?? one.name}</b> {one.replication && <RatingBadge {...replicaRating(one)} />}
+                    {one.hold && <small class="problem">{one.hold.message}</small>}
+                  </td>
+                  <td data-name={service}>{one.users.map(({ name }) => name).join(", ") || "–"}</td>
+                  <td data-name={size}>{one.usedBytes === undefined ? "–" : formatBytes(one.usedBytes)}</td>
+                  <td data-name={backup}>
+                    <RatingBadge {...backupRating(one, nowMs)} />
+                  </td>
+                </tr>
+              ))}
+            </tbody>
+          </table>
+        )}
+      </Card>
+      {!project.isFork && (
+        <>
+          <BackupsCard project={project} overview={backups} />
+          <DrillsCard
+            namespace={project.namespace}
+            app={project.id?.name}
+            nowMs={nowMs}
+            canRun={backups.value?.schedule !== undefined}
+          />
+        </>
+      )}
+    </>
+  );
+}

@@ -1,0 +1,173 @@
+import { useState } from "preact/hooks";
+import { projectOf } from "../../../../health/diagnosis/project_of.ts";
+import { imageAppFiles, imageOfApp, isImageReference } from "../../../../wherry_api/deploy/image_app.ts";
+import { Card, Failure } from "../../components.tsx";
+import { linkTo } from "../../hooks.ts";
+import { externalAddressesOf, workloadRef } from "../../model/projects.ts";
+import { confirmAction, Field, Icon, useAction } from "../../ui/index.ts";
+import { useBackups } from "../data/backups.tsx";
+import { EditSavedFiles } from "../deploy/deploy_file.tsx";
+import { ServiceFields } from "../deploy/domain_fields.tsx";
+import { plainTextInputProps } from "../deploy/preview_button.tsx";
+import { confirmAndRemove } from "../deploy/removal.tsx";
+import { ForkCards } from "../forks/fork_cards.tsx";
+import { SaveBar } from "../settings/form_parts.tsx";
+import { sendSourceRequest } from "../sources/source_api.ts";
+import { SourceLine, StateNotice } from "../sources/source_parts.tsx";
+import { EditElsewhere } from "./edit_elsewhere.tsx";
+import { strings } from "./strings.ts";
+import { UpdatesCard } from "./updates.tsx";
+import { useEdit } from "./use_edit.tsx";
+import type { ProjectDetails, ProjectTabProps } from "./use_project.ts";
+import { useSettingsForm } from "./use_settings_form.ts";
+
+const { settings: texts } = strings;
+
+/** A further part of the URL is a step of `EditSavedFiles`, such as "files" or "pull". */
+export function SettingsTab({ project, params: [step], nowMs }: ProjectTabProps) {
+  const { namespace, saved, id } = project;
+  const form = useSettingsForm(project);
+  const savedImage = saved && imageOfApp(saved.files);
+  const [typedImage, setTypedImage] = useState<string>();
+  const newImage = typedImage?.trim() === savedImage ? undefined : typedImage?.trim();
+  const isImageValid = newImage === undefined || isImageReference(newImage);
+  const discard = () => {
+    form.discard();
+    setTypedImage(undefined);
+  };
+  const { showPreview, review, action } = useEdit(project, nowMs, discard);
+  if (step && saved)
+    return (
+      <div class="deploy">
+        <EditSavedFiles
+          key={step}
+          {...{ namespace, step, nowMs }}
+          name={saved.name ?? ""}
+          backLink={project.linkTo("settings")}
+        />
+      </div>
+    );
+  if (review) return review;
+  const isDockerfileApp =
+    project.editedSource?.isDockerfileApp ?? (saved && !saved.files.some(({ path }) => /\.ya?ml$/.test(path)));
+  const save = () =>
+    showPreview({ settings: form.settings, files: newImage === undefined ? undefined : () => imageAppFiles(newImage) });
+  return (
+    <>
+      {savedImage === undefined && <SourceCard project={project} />}
+      {project.isEditable && (
+        <div>
+          <Card title={texts.title}>
+            {savedImage !== undefined && (
+              <Field label={texts.image} error={isImageValid ? undefined : texts.badImage}>
+                <input
+                  {...plainTextInputProps}
+                  value={typedImage ?? savedImage}
+                  onInput={({ currentTarget }) => setTypedImage(currentTarget.value)}
+                />
+              </Field>
+            )}
+            <ServiceFields
+              {...form.fieldProps}
+              isDockerfileApp={isDockerfileApp}
+              isImageApp={savedImage !== undefined}
+            />
+          </Card>
+          <SaveBar
+            {...{ action, discard, save }}
+            unsavedCount={form.unsavedCount + Number(newImage !== undefined)}
+            isValid={isImageValid}
+            saveLabel={strings.preview}
+          />
+        </div>
+      )}
+      {!project.isFork && id?.type === "compose" && <UpdatesCard project={project} app={id.name} nowMs={nowMs} />}
+      {!project.isFork && <Forks project={project} nowMs={nowMs} />}
+      {project.may.remove && <DeleteCard project={project} />}
+    </>
+  );
+}
+
+function SourceCard({ project }: { readonly project: ProjectDetails }) {
+  const { name, sources, saved, may } = project;
+  const { run, isBusy, failure } = useAction();
+  const sync = async () => {
+    const text = sources.map((one) => texts.syncText(one.name)).join("\n");
+    const question = { title: texts.redeployTitle(name), text, confirmLabel: texts.redeploy };
+    if (!(await confirmAction({ ...question, buttonStyle: "primary" }))) return;
+    for (const one of sources) await sendSourceRequest("POST", [one.name, "sync"]);
+  };
+  const editLink = sources[0]
+    ? may.changeSource && linkTo("sources", sources[0].name, "edit")
+    : saved && project.linkTo("settings", "files");
+  const actions = (
+    <>
+      {editLink && (
+        <a class="button" href={editLink}>
+          <Icon name="edit" />
+          {saved ? texts.editFiles : texts.editSource}
+        </a>
+      )}
+      {saved && (
+        <a class="button" href={project.linkTo("settings", "redeploy")}>
+          {texts.redeploy}
+        </a>
+      )}
+      {sources[0] && may.sync && (
+        <button type="button" disabled={isBusy} onClick={() => run(sync)}>
+          {texts.redeploy}
+        </button>
+      )}
+    </>
+  );
+  return (
+    <Card title={texts.source} actions={actions}>
+      {sources.map((source) => (
+        <div key={source.name}>
+          <SourceLine source={source} />
+          <StateNotice source={source} />
+        </div>
+      ))}
+      {saved && <p>{texts.files(saved.files.map(({ path }) => path.slice(path.lastIndexOf("/") + 1)))}</p>}
+      {!editLink && <EditElsewhere project={project} tab="settings" />}
+      <Failure failure={failure} />
+    </Card>
+  );
+}
+
+function Forks({ project: { namespace, id, sources }, nowMs }: Pick<ProjectTabProps, "project" | "nowMs">) {
+  // Forks need the same permission as backups.
+  if (useBackups(30_000).value === undefined) return null;
+  const forkLink = linkTo("fork", namespace, ...(id ? [id.name] : []));
+  return <ForkCards namespace={namespace} app={id?.name} nowMs={nowMs} source={sources[0]} forkLink={forkLink} />;
+}
+
+function DeleteCard({ project: { name, namespace, origin, apps, id, sources } }: { readonly project: ProjectDetails }) {
+  const { run, isBusy, failure } = useAction();
+  const isCompose = origin === "compose";
+  const remove = () =>
+    confirmAndRemove({
+      name,
+      request: {
+        namespace,
+        // The server also deletes what it has stored about the app: its files, its variables and its record.
+        forgets: true,
+        ...(isCompose ? { project: id?.name ?? name } : { workloads: apps.map(workloadRef) }),
+      },
+      gitSource: sources[0]?.name,
+      helmRelease: origin === "helm" ? name : undefined,
+      domains: externalAddressesOf(apps.filter((app) => !isCompose || projectOf(app).origin === "compose")),
+    });
+  const button = (
+    <button type="button" class="danger" aria-disabled={isBusy} onClick={() => run(remove)}>
+      <Icon name="trash" />
+      {texts.delete}
+    </button>
+  );
+  return (
+    <Card title={texts.deleteTitle} actions={button}>
+      <p class="quiet">{texts.deleteHint}</p>
+      <Failure failure={failure} />
+    </Card>
+  );
+}

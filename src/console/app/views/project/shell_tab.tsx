@@ -1,0 +1,55 @@
+import { serviceCommand } from "../../../../health/diagnosis/command_text.ts";
+import { Card, Command } from "../../components.tsx";
+import { lazyView } from "../../lazy.tsx";
+import { Empty } from "../../ui/index.ts";
+import { runningContainers } from "../app/pods.tsx";
+import { strings } from "./strings.ts";
+import type { ProjectTabProps } from "./use_project.ts";
+
+const Terminal = lazyView(async () => (await import("../terminal.tsx")).Terminal);
+const { shell: texts } = strings;
+
+/** The URL names the service. The default is the one with a domain, as for `wherry exec`. */
+export function ShellTab({ project, params: [requested] }: ProjectTabProps) {
+  const { namespace, apps } = project;
+  const shells = apps.flatMap((app) => {
+    // The oldest pod is chosen, so that a new replica does not end the session.
+    const [pod] = app.pods
+      .filter((one) => !one.metadata.deletionTimestamp && runningContainers(one).length > 0)
+      .sort((a, b) => (a.metadata.creationTimestamp ?? "").localeCompare(b.metadata.creationTimestamp ?? ""));
+    if (pod === undefined) return [];
+    const isShared = app.template.containers.length > 1;
+    return runningContainers(pod).map((container) => ({
+      service: isShared ? container : app.name,
+      hasDomain: app.ingresses.length > 0,
+      target: { namespace, pod: pod.metadata.name, container },
+    }));
+  });
+  const shell = requested
+    ? shells.find(({ service }) => service === requested)
+    : (shells.find(({ hasDomain }) => hasDomain) ?? shells[0]);
+  const links = shells.map((one) => (
+    <a
+      key={`${one.target.pod} ${one.service}`}
+      class="button"
+      href={project.linkTo("shell", one.service)}
+      aria-current={one === shell ? "true" : undefined}
+    >
+      {one.service}
+    </a>
+  ));
+  if (shell === undefined)
+    return (
+      <Empty icon="terminal" title={texts.notRunning(requested ?? project.name)}>
+        <p>{texts.notRunningHint}</p>
+        <div class="buttons">{links}</div>
+      </Empty>
+    );
+  return (
+    <Card title={texts.title(shell.service)} actions={shells.length > 1 && links}>
+      <Terminal key={JSON.stringify(shell.target)} {...shell.target} />
+      <p class="quiet">{texts.hint}</p>
+      {project.origin === "compose" && <Command line={`${serviceCommand("exec", project, shell.service)} -- sh`} />}
+    </Card>
+  );
+}

@@ -1,0 +1,85 @@
+/** Turns an edit on an app's page into a release: of its saved files, or of its Git source. Both are previewed first. */
+import type { VNode } from "preact";
+import { useState } from "preact/hooks";
+import type { Preview } from "../../../../apps/deploy/preview.ts";
+import type { DeployRequest } from "../../../../apps/deploy/route/protocol.ts";
+import type { Source, SourceChange } from "../../../../apps/sources/source.ts";
+import { Failure } from "../../components.tsx";
+import { type AppEdit, editedRequest, sourceChangeOf } from "../../model/deploy/app_edit.ts";
+import { formOf } from "../../model/deploy/file_form.ts";
+import { Notice, useAction } from "../../ui/index.ts";
+import { previewFiles, readSavedRequest } from "../deploy/deploy_api.ts";
+import { useHasClusterDrifted } from "../deploy/deploy_file.tsx";
+import { HazardCheckboxes } from "../deploy/hazards.tsx";
+import { Changes, type Plan, Review, ReviewButtons, useFocusAtTop } from "../deploy/review.tsx";
+import { confirmTakeOver, previewSourceChange, saveSource } from "../sources/source_api.ts";
+import { strings } from "./strings.ts";
+import type { ProjectDetails } from "./use_project.ts";
+
+interface SourcePlan {
+  readonly source: Source;
+  readonly change: SourceChange;
+  readonly preview: Preview;
+}
+
+/**
+ * While `review` is set, the tab shows it in place of its form. `onDeployed` clears the form. If `showPreview` finds
+ * problems, it throws them.
+ */
+export function useEdit(project: ProjectDetails, nowMs: number, onDeployed: () => void) {
+  const { editedSource: source, saved, namespace } = project;
+  const [plan, setPlan] = useState<Plan | SourcePlan>();
+  // The edit is put on top of the newest release, because somebody else may have deployed meanwhile.
+  const readLatest = (): Promise<DeployRequest> => readSavedRequest(namespace, saved?.name ?? "");
+  const hasDrifted = useHasClusterDrifted(saved && !plan ? async () => formOf(await readLatest()) : undefined);
+  const showPreview = async (edit: AppEdit) => {
+    if (source !== undefined) {
+      const change = sourceChangeOf(edit);
+      return setPlan({ source, change, preview: await previewSourceChange(source.name, change) });
+    }
+    const request = editedRequest(await readLatest(), edit);
+    const { preview, problem, servicesToBuild } = await previewFiles(request);
+    if (preview === undefined || preview.problems.length > 0) throw new Error(preview?.problems.join("\n") ?? problem);
+    setPlan({ request, preview, servicesToBuild });
+  };
+  const onBack = () => setPlan(undefined);
+  const review: VNode | undefined =
+    plan &&
+    ("source" in plan ? (
+      <SourceReview {...plan} onBack={onBack} onSaved={() => location.assign(project.linkTo("releases"))} />
+    ) : (
+      <Review {...plan} revertsClusterChanges={hasDrifted} nowMs={nowMs} onBack={onBack} onDeployed={onDeployed} />
+    ));
+  return { showPreview, review: review && <div class="deploy">{review}</div>, action: useAction() };
+}
+
+interface SourceReviewProps extends SourcePlan {
+  readonly onBack: () => void;
+  readonly onSaved: () => void;
+}
+
+function SourceReview({ source, change, preview, onBack, onSaved }: SourceReviewProps) {
+  const { run, isBusy, failure } = useAction();
+  const save = async () => {
+    const takeOver = await confirmTakeOver(source);
+    const allow = preview.hazards.map(({ id }) => id);
+    if (takeOver && (await saveSource("PATCH", [source.name], { ...change, ...takeOver, allow }))) onSaved();
+  };
+  const submit = (event: SubmitEvent) => {
+    event.preventDefault();
+    void run(save);
+  };
+  return (
+    <div class="review" ref={useFocusAtTop()} tabIndex={-1}>
+      <form onSubmit={submit}>
+        <HazardCheckboxes hazards={preview.hazards} />
+        <Notice tone={source.pausedBy ? "warning" : "info"}>
+          {source.pausedBy ? strings.sourcePaused : strings.deploysNewestCommit}
+        </Notice>
+        <Changes preview={preview} />
+        <Failure failure={failure} />
+        <ReviewButtons isBusy={isBusy} onBack={onBack} />
+      </form>
+    </div>
+  );
+}

@@ -1,0 +1,112 @@
+/** Gathers what the tabs of an app's page share: how the app was deployed, and what the user may do with it. */
+import { useEffect, useState } from "preact/hooks";
+import type { DeploymentId } from "../../../../apps/deploy/record/record.ts";
+import type { Release } from "../../../../apps/deploy/releases/release.ts";
+import type { DeployRequest } from "../../../../apps/deploy/route/protocol.ts";
+import type { Source } from "../../../../apps/sources/source.ts";
+import { isFork } from "../../../../wherry_api/storage/fork.ts";
+import { fetchJson, withRetries } from "../../api.ts";
+import type { Cluster } from "../../cluster.ts";
+import { linkTo } from "../../hooks.ts";
+import { type OriginCandidates, originOf } from "../../model/origins.ts";
+import type { Project } from "../../model/projects.ts";
+import { useOrigins } from "../../origins.ts";
+import { useNamespace } from "../forks/fork_banner.tsx";
+import { useReleases } from "../releases/use_releases.ts";
+import { useLegacyFilesId, useSavedFiles } from "./saved_files.tsx";
+
+const permissions = {
+  operate: { verb: "patch", group: "apps", resource: "deployments" },
+  remove: { verb: "delete", group: "apps", resource: "deployments" },
+  readSecrets: { verb: "get", resource: "secrets" },
+  openShell: { verb: "create", resource: "pods", subresource: "exec" },
+  sync: { verb: "patch", group: "wherry", resource: "sources" },
+  changeSource: { verb: "update", group: "wherry", resource: "sources" },
+} as const;
+
+/** These only decide which buttons appear. The server authorizes every request. */
+export type Permissions = Readonly<Partial<Record<keyof typeof permissions, boolean>>>;
+
+export interface ProjectDetails extends Project {
+  readonly origins: OriginCandidates;
+  readonly sources: readonly Source[];
+  /** Workloads that share only a namespace or a label may come from several deploys. */
+  readonly deployments: readonly DeploymentId[];
+  /** Undefined unless one deploy made the app. */
+  readonly id: DeploymentId | undefined;
+  /** The releases of `id`, newest first. */
+  readonly releases: readonly Release[];
+  /** Deploys the newest release again. Undefined for a Git app, and if the user may not deploy. */
+  readonly saved: DeployRequest | undefined;
+  /** The Git source that holds a Compose app's settings, if the user may change it. */
+  readonly editedSource: Source | undefined;
+  /** Whether the user can change the domains, variables and settings. Manifests have none. */
+  readonly isEditable: boolean;
+  readonly isFork: boolean;
+  readonly may: Permissions;
+  /** False until the fields above are final. */
+  readonly isLoaded: boolean;
+  readonly linkTo: (...parts: readonly string[]) => string;
+}
+
+export interface ProjectTabProps {
+  readonly project: ProjectDetails;
+  /** The parts of the URL after the tab's name. */
+  readonly params: readonly string[];
+  readonly cluster: Cluster;
+  readonly nowMs: number;
+}
+
+export function useProject(project: Project): ProjectDetails {
+  const { namespace, name } = project;
+  const apps = project.apps.toSorted((a, b) => a.name.localeCompare(b.name));
+  const origins = useOrigins(namespace);
+  const appOrigins = apps.map((app) => originOf(origins, app));
+  const sources = [...new Set(appOrigins.flatMap(({ source }) => source ?? []))];
+  const records = [...new Set(appOrigins.flatMap(({ record }) => record ?? []))];
+  const deployments = records.map(({ id }) => ({ ...id, namespace }));
+  const id = deployments.length === 1 ? deployments[0] : undefined;
+  const releases = useReleases(namespace)(id);
+  const may = usePermissions(namespace);
+  const isCompose = project.origin === "compose";
+  const mayHaveFiles = origins.loaded && sources.length === 0 && may?.operate === true;
+  const legacyFiles = useLegacyFilesId(project, mayHaveFiles && !isCompose && records.length === 0);
+  const saved = useSavedFiles(
+    id ?? (isCompose ? project : legacyFiles.id),
+    mayHaveFiles,
+    `${releases[0]?.number} ${releases[0]?.isSaved}`,
+  );
+  const editedSource = isCompose && may?.changeSource ? sources[0] : undefined;
+  return {
+    ...project,
+    ...{ apps, origins, sources, deployments, id, releases, editedSource },
+    saved: saved.request,
+    isEditable: isCompose && (editedSource ?? saved.request) !== undefined,
+    isFork: isFork(useNamespace(namespace)),
+    may: may ?? {},
+    isLoaded: origins.loaded && may !== undefined && legacyFiles.loaded && saved.loaded,
+    linkTo: (...parts) => linkTo("project", namespace, name, ...parts),
+  };
+}
+
+/** Undefined until the server has answered. */
+export function usePermissions(namespace: string | undefined): Permissions | undefined {
+  const [may, setMay] = useState<Permissions>();
+  useEffect(() => {
+    if (namespace === undefined) return;
+    const review = async ([name, attributes]: [string, object]) => {
+      const spec = { resourceAttributes: { ...attributes, namespace } };
+      const body = JSON.stringify({ apiVersion: "authorization.k8s.io/v1", kind: "SelfSubjectAccessReview", spec });
+      const send = () =>
+        fetchJson<{ readonly status: { readonly allowed: boolean } }>(
+          "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews",
+          { method: "POST", body, isRead: true },
+        );
+      // If the review is refused, the button stays, and its own request reports any denial.
+      const response = await withRetries(send).catch(() => undefined);
+      return [name, response?.status.allowed ?? true];
+    };
+    void Promise.all(Object.entries(permissions).map(review)).then((entries) => setMay(Object.fromEntries(entries)));
+  }, [namespace]);
+  return may;
+}

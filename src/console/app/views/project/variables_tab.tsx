@@ -1,0 +1,180 @@
+import { useEffect, useState } from "preact/hooks";
+import type { Inspection } from "../../../../apps/deploy/route/protocol.ts";
+import { Card } from "../../components.tsx";
+import { looksSecret } from "../../model/settings/environment.ts";
+import type * as FileVariables from "../../model/settings/file_variables.ts";
+import { containersOf } from "../../model/settings/workload.ts";
+import { strings as sharedStrings } from "../../strings.ts";
+import { inspectFiles } from "../deploy/deploy_api.ts";
+import { hintOf } from "../deploy/variables.tsx";
+import { AddRow, SaveBar, ValueRow } from "../settings/form_parts.tsx";
+import { strings as settingsStrings } from "../settings/strings.ts";
+import { PasteForm } from "../settings/variables.tsx";
+import { EditElsewhere } from "./edit_elsewhere.tsx";
+import { strings } from "./strings.ts";
+import { useEdit } from "./use_edit.tsx";
+import type { ProjectDetails, ProjectTabProps } from "./use_project.ts";
+
+const { variables: texts } = strings;
+
+export function VariablesTab(props: ProjectTabProps) {
+  const { project } = props;
+  if (project.isEditable) return <Editor {...props} />;
+  return (
+    <Card title={strings.tabs.variables}>
+      <NamesByService project={project} />
+      <EditElsewhere project={project} tab="environment" />
+    </Card>
+  );
+}
+
+function NamesByService({ project }: { readonly project: ProjectDetails }) {
+  return (
+    <dl class="project-variables">
+      {project.apps.map(({ uid, name, template }) => {
+        const names = containersOf(template).flatMap(({ env = [] }) => env.map((one) => one.name));
+        return (
+          <div key={uid}>
+            <dt>{name}</dt>
+            <dd class="mono">{[...new Set(names)].sort().join(", ") || texts.noNames}</dd>
+          </div>
+        );
+      })}
+    </dl>
+  );
+}
+
+/** Finds out which variables the saved files use, and which they set themselves. */
+function useFileDetails({ saved }: ProjectDetails) {
+  const [details, setDetails] = useState<{
+    inspection?: Inspection | undefined;
+    yaml?: typeof FileVariables | undefined;
+  }>();
+  useEffect(() => {
+    if (saved === undefined) return setDetails({});
+    // Without either, the saved variables can still be edited. The YAML parser is large, so it is loaded on demand.
+    void Promise.all([
+      inspectFiles(saved).catch(() => undefined),
+      import("../../model/settings/file_variables.ts").catch(() => undefined),
+    ]).then(([inspection, yaml]) => setDetails({ inspection, yaml }));
+  }, [saved]);
+  return details;
+}
+
+interface Row {
+  /** The name of a variable of the app, or the key of a `FileVariable`. */
+  readonly key: string;
+  readonly name: string;
+  /** Undefined if the variable is unset, or if a Git source keeps the value to itself. */
+  readonly value?: string | undefined;
+  readonly note?: string | undefined;
+  readonly isSet: boolean;
+}
+
+function Editor({ project, nowMs }: ProjectTabProps) {
+  const { saved, editedSource: source } = project;
+  const [edits, setEdits] = useState<ReadonlyMap<string, string | null>>(new Map());
+  const [isPasting, setPasting] = useState(false);
+  const discard = () => setEdits(new Map());
+  const { showPreview, review, action } = useEdit(project, nowMs, discard);
+  const details = useFileDetails(project);
+  if (review) return review;
+  if (details === undefined) return <p class="loading">{sharedStrings.loading}</p>;
+
+  const { inspection, yaml } = details;
+  const values = new Map<string, string | undefined>(
+    source?.variables.map((name) => [name, undefined]) ?? Object.entries(saved?.variables ?? {}),
+  );
+  const declared = new Map(inspection?.variables.map((one) => [one.name, one]));
+  const usesEveryVariable = inspection === undefined || inspection.isDockerfileApp || inspection.readsDotEnv;
+  const inFiles = (saved && yaml?.fileVariablesOf(saved)) ?? [];
+  const isInFile = (key: string) => inFiles.some((one) => one.key === key);
+  const names = new Set([...values.keys(), ...declared.keys()].sort());
+  const rows: readonly Row[] = [
+    ...[...new Set([...names, ...edits.keys()])].flatMap((name): Row[] => {
+      const use = declared.get(name);
+      const unusedNote = usesEveryVariable ? undefined : texts.unused(name);
+      const note = use === undefined ? unusedNote : values.has(name) ? undefined : hintOf(use);
+      return isInFile(name) ? [] : [{ key: name, name, value: values.get(name), note, isSet: values.has(name) }];
+    }),
+    ...inFiles.map((one) => ({ ...one, isSet: true, note: texts.inFile(one.service, one.path) })),
+  ];
+  const withEdit = (before: typeof edits, key: string, value: string | null | undefined) => {
+    const row = rows.find((one) => one.key === key);
+    const isUnchanged = value === undefined || value === row?.value || (value === "" && names.has(key) && !row?.value);
+    return new Map(isUnchanged ? [...before].filter(([other]) => other !== key) : [...before, [key, value] as const]);
+  };
+  const set = (key: string, value: string | null | undefined) => setEdits((before) => withEdit(before, key, value));
+  // A value that a Git app's Compose file sets itself would not change.
+  const isFixedInGit = (name: string) =>
+    source !== undefined &&
+    !source.isDockerfileApp &&
+    !values.has(name) &&
+    project.apps.some(({ template }) =>
+      containersOf(template).some(({ env }) => env?.some((one) => one.name === name && !one.valueFrom)),
+    );
+  const nameProblem = (name: string) =>
+    !/^[A-Za-z_][\w.-]*$/.test(name) ? texts.badName(name) : isFixedInGit(name) ? texts.fixedInGit(name) : undefined;
+  const paste = (pasted: Readonly<Record<string, string>>) => {
+    let all = edits;
+    for (const [name, value] of Object.entries(pasted)) {
+      const problem = nameProblem(name);
+      if (problem !== undefined) throw new Error(problem);
+      const keys = rows.flatMap((row) => (row.name === name ? row.key : []));
+      for (const key of keys.length > 0 ? keys : [name]) all = withEdit(all, key, value);
+    }
+    setEdits(all);
+    setPasting(false);
+  };
+  const fileEdits = new Map([...edits].flatMap(([key, value]) => (isInFile(key) ? [[key, value ?? ""] as const] : [])));
+  const save = () =>
+    showPreview({
+      variables: Object.fromEntries([...edits].filter(([key]) => !fileEdits.has(key))),
+      files: yaml && ((latest) => yaml.withFileVariables(latest, fileEdits)),
+    });
+  const pasteButton = (
+    <button type="button" aria-expanded={isPasting} onClick={() => setPasting(!isPasting)}>
+      {settingsStrings.environment.paste}
+    </button>
+  );
+  return (
+    <div>
+      <Card title={strings.tabs.variables} actions={pasteButton}>
+        {isPasting && <PasteForm paste={paste} hint={texts.pasteHint} />}
+        {rows.length === 0 && <p class="quiet">{texts.none}</p>}
+        <ul class="value-rows">
+          {rows.map(({ key, name, value, note, isSet }) => {
+            const edit = edits.get(key);
+            return (
+              <ValueRow
+                key={key}
+                {...{ name, note }}
+                value={edit ?? value}
+                placeholder={isSet ? texts.hiddenValue : ""}
+                // An empty input is never masked, so that it stays while the user types.
+                isMasked={(value !== undefined || !names.has(key)) && looksSecret(name, value ?? "")}
+                state={edit === undefined ? undefined : edit === null ? "removed" : isSet ? "changed" : "new"}
+                onChange={(text) => set(key, text)}
+                onRemove={values.has(key) ? () => set(key, null) : undefined}
+                onUndo={() => set(key, undefined)}
+              />
+            );
+          })}
+        </ul>
+        <AddRow
+          validateName={(name) =>
+            rows.some((row) => row.name === name) ? settingsStrings.value.exists(name) : nameProblem(name)
+          }
+          add={(name, value) => set(name, value)}
+        />
+      </Card>
+      <details class="card">
+        <summary>{texts.byService}</summary>
+        <NamesByService project={project} />
+      </details>
+      <SaveBar {...{ action, save, discard }} unsavedCount={edits.size} saveLabel={strings.preview}>
+        {fileEdits.size > 0 && <p class="quiet">{texts.changesSavedFile}</p>}
+      </SaveBar>
+    </div>
+  );
+}
