@@ -15,7 +15,9 @@ import { browserOn } from "./support/browser_host.ts";
 import { consoleUnderTest, consoleUrl as home, screens, shows, timeoutMs, until } from "./support/console_browser.ts";
 import { boat, consoleObjects, markup, markupName } from "./support/console_objects.ts";
 import type { DockerInNamespace } from "./support/docker_in_namespace.ts";
+import { executable } from "./support/node_under_test.ts";
 
+const domain = "console.example.com";
 let servers: DockerInNamespace[] = [];
 let firstFlags: readonly string[];
 let issuer: ChildProcess | undefined;
@@ -23,7 +25,7 @@ let issuer: ChildProcess | undefined;
 const ui = consoleUnderTest({
   name: "wherry-c",
   images: ["busybox:1.36", "nginx:1.27"],
-  otherUrls: /^https:\/\/(192\.0\.2\.1[23]:6443|127\.0\.0\.1:9443)\//,
+  otherUrls: /^https:\/\/(192\.0\.2\.1[23]:6443|127\.0\.0\.1:9443|console\.example\.com)\//,
   async prepare(fixture) {
     const { name, directory } = fixture.server;
     const program = [process.execPath, join(import.meta.dirname, "programs", "oidc_issuer.ts"), "9443", directory];
@@ -483,6 +485,124 @@ test("a user signs in with OpenID Connect, and has the permissions of their grou
   } finally {
     await localBrowser.close();
   }
+});
+
+/** Creates an invitation on the People page, and returns its link. */
+async function invite(name: string, role: string, app: string): Promise<string> {
+  await open("people");
+  await ui.page.getByLabel("Name", { exact: true }).fill(name);
+  await ui.page.getByRole("radio", { name: new RegExp(`^${role}`) }).check();
+  await ui.page.getByLabel("App", { exact: true }).selectOption({ label: app });
+  await button("Create invitation").press("Enter");
+  return `${await ui.page
+    .getByRole("status")
+    .filter({ hasText: `link to ${name}.` })
+    .locator(".command code")
+    .textContent()}`;
+}
+
+/** Gives the page a device that stores passkeys, and that its user always unlocks. */
+async function addAuthenticator(page: Page): Promise<void> {
+  const devTools = await page.context().newCDPSession(page);
+  const abilities = { hasResidentKey: true, hasUserVerification: true, isUserVerified: true };
+  await devTools.send("WebAuthn.enable");
+  await devTools.send("WebAuthn.addVirtualAuthenticator", {
+    options: { protocol: "ctap2", transport: "internal", ...abilities },
+  });
+}
+
+async function checkPage(name: string, page: Page): Promise<void> {
+  await ui.checkLayout(name, page);
+  await ui.checkAccessibility(name, page);
+}
+
+test("at a bare address, an invitation gives a session of 30 days, and only a click uses it up", async () => {
+  const file = join(ui.server.directory, "blog.yaml");
+  const web = { image: "busybox:1.36", command: ["sleep", "1d"], init: true, environment: { TONE: `\${TONE:-calm}` } };
+  const deploy = { placement: { constraints: [`node.hostname==${ui.server.name}`] } };
+  await Bun.write(file, JSON.stringify({ name: "blog", services: { web: { ...web, deploy } } }));
+  expect(await ui.server.client(executable, ["compose", "-f", file, "up", "-d"], { timeoutMs })).toMatchObject({
+    code: 0,
+  });
+  const link = await invite("vera", "View", "blog");
+  await checkPage("people", ui.page);
+  const vera = await newPage();
+  await vera.goto(link);
+  await vera.getByText("View blog").waitFor();
+  await vera.reload();
+  await button("Accept and sign in", vera).press("Enter");
+  await shows(vera.getByRole("status"), /no passkey at a bare address.*wherry console --host/);
+  await checkPage("invitation at an address", vera);
+  const [{ expires = 0 } = {}] = await vera.context().cookies();
+  expect(Math.round((expires - Date.now() / 1000) / 86_400)).toBe(30);
+  await vera.keyboard.press("Enter");
+  await vera.getByRole("link", { name: "blog", exact: true }).waitFor();
+  expect(vera.url()).toBe(home);
+  await vera.goto(link);
+  await shows(vera.getByRole("alert"), "This link was already used");
+  await checkPage("used invitation", vera);
+});
+
+test("a person is invited, registers a passkey, signs in with it, deploys, and is revoked", async () => {
+  await using cleanup = new AsyncDisposableStack();
+  await ui.server.wherry("console", "--host", domain, "--tls", "internal");
+  cleanup.defer(async () => void (await ui.server.wherry("console", "--remove-host")));
+  // The link is issued by the first server, and the domain leads to the second.
+  const flags = [`--host-resolver-rules=MAP ${domain} 192.0.2.12`];
+  const browser = cleanup.adopt(await browserOn(ui.host.name, flags), (it) => it.close());
+  const link = await invite("ada", "Deploy", "blog");
+  const ada = await newPage(browser);
+  await addAuthenticator(ada);
+  await until("the domain", async () => (await ada.goto(link).catch(() => undefined))?.ok() === true);
+  await ada.getByText("View and deploy blog").waitFor();
+  await checkPage("invitation", ada);
+  await button("Accept and sign in", ada).click();
+  await button("Sign out", ada).click();
+  await button("Sign in with a passkey", ada).waitFor();
+  await checkPage("sign in at a domain", ada);
+  await button("Sign in with a passkey", ada).press("Enter");
+
+  await ada.getByRole("link", { name: "blog", exact: true }).click();
+  await ada.getByRole("link", { name: "Variables" }).click();
+  await button("Paste .env", ada).click();
+  await ada.getByLabel("Contents of a .env file").fill("TONE=bold");
+  for (const step of ["Add variables", "Preview", "Deploy"]) await button(step, ada).click();
+  await shows(ada.getByRole("status"), "Deployed.");
+  expect((await ui.server.wherry("releases", "blog")).stdout).toMatch(/^\W*2 .*\bada\b/m);
+
+  await ada.getByRole("link", { name: "Your account: ada" }).click();
+  await shows(card("Passkeys", ada).locator("tr"), /Chrome on Linux.*ago.*ago/);
+  await button("Create a link", ada).click();
+  const deviceLink = `${await card("Add a device", ada).locator(".command code").textContent()}`;
+  await checkPage("account", ada);
+  const phone = await newPage(browser);
+  await phone.goto(deviceLink);
+  await button("Accept and sign in", phone).click();
+  // Chromium overlooks an untrusted certificate only for a virtual authenticator.
+  await shows(phone.getByRole("status"), /does not trust the console's certificate.*wherry console --host/);
+  await addAuthenticator(phone);
+  await phone.getByRole("link", { name: "Open the console" }).click();
+  await phone.getByRole("link", { name: "Your account: ada" }).click();
+  await button("Add a passkey", phone).click();
+  await shows(phone.getByRole("status"), "The passkey is ready.");
+
+  await shows(ui.page.getByRole("row", { name: "ada" }), /View and deploy blog.*2 passkeys, 2 sessions/);
+  await button("Revoke ada").click();
+  await confirm("Revoke");
+  await shows(ui.page.getByRole("status"), "ada no longer has access.");
+  for (const page of [ada, phone]) await page.getByText("your access was revoked").waitFor({ timeout: 20_000 });
+  await button("Sign in with a passkey", ada).click();
+  await shows(ada.getByRole("alert"), "This passkey was removed, or its access was revoked.");
+
+  // The owner takes the phone over, which still has the revoked session's cookie.
+  await phone.goto(await signInLink());
+  await phone.getByRole("link", { name: "wherry-admin" }).click();
+  await phone.getByLabel("Your name").fill("olive");
+  await checkPage("owner's account", phone);
+  await button("Create my account", phone).click();
+  await button("Accept and sign in", phone).click();
+  await phone.getByRole("link", { name: "People" }).click();
+  await shows(phone.getByRole("row", { name: "olive" }), /Manage every app and server.*1 passkey/);
 });
 
 test("if its own server is killed, the page reports it, links to the others, and recovers", async () => {
