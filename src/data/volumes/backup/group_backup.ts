@@ -54,8 +54,11 @@ const inspectTimeoutMs = 60_000;
 /** The most data that may skip the live pass. restic may have to read all of it while the pods are frozen. */
 const maxSkippedBytes = 8 * 2 ** 20;
 
-/** How long the freeze waits for restic to start, because a pre-backup command may have locked a database. */
-const maxResticStartMs = 2000;
+/**
+ * How long the freeze waits for restic to start. A pre-backup command may have locked a database. restic retries for
+ * about 45 s if another node removes its lock file just before restic reads it.
+ */
+const maxResticStartMs = { afterCommand: 2000, otherwise: 90_000 };
 
 interface Member {
   readonly job: StorageJob;
@@ -93,7 +96,7 @@ export class GroupBackup {
   async save(): Promise<JobResult[]> {
     const { resticSlot, snapshotIdsToForget } = this.#context;
     // The slot is this job's permission to run restic. It limits the number of restic processes on the node.
-    await resticSlot.takeTurn();
+    await resticSlot.acquire();
     for (const job of this.#group.members)
       await this.#addMember(job).catch((error: unknown) => this.#recordFailure(job, error));
     try {
@@ -226,7 +229,6 @@ export class GroupBackup {
   async #captureInUse(): Promise<void> {
     const pods = (await this.#listContainers()).runningPods.map(parsePodSettings);
     const snapshottableVolume = this.#members[0]?.snapshottableVolume;
-    const { resticSlot, smallJobLimit } = this.#context;
     if (this.#members.length === 1 && snapshottableVolume !== undefined) {
       await this.#withPreAndPostCommands(pods, () =>
         this.#effects.pool.snapshot(snapshottableVolume, poolSnapshotName),
@@ -255,18 +257,13 @@ export class GroupBackup {
     const currentPods = (await this.#listContainers()).runningPods.map(parsePodSettings);
     const limits = currentPods.map(({ freezeLimitMs }) => freezeLimitMs);
     const limitMs = limits.length === 0 ? defaultFreezeLimitMs : Math.min(...limits);
-    const isSmall =
-      smallJobLimit > 1 &&
-      this.#members.every(({ saved }) => saved === undefined) &&
-      currentPods.every(({ commands }) => commands.pre === undefined && commands.post === undefined);
-    const frozenPass = () => this.#frozenPass(limitMs);
-    const summaries = await (isSmall
-      ? resticSlot.runAsSmallJob(smallJobLimit, frozenPass)
-      : this.#withPreAndPostCommands(currentPods, frozenPass));
+    const maxStartMs =
+      maxResticStartMs[currentPods.some(({ commands }) => commands.pre) ? "afterCommand" : "otherwise"];
+    const summaries = await this.#withPreAndPostCommands(currentPods, () => this.#frozenPass(limitMs, maxStartMs));
     await this.#finishMembers(summaries, "frozen");
   }
 
-  async #frozenPass(limitMs: number): Promise<Map<Member, BackupSummary>> {
+  async #frozenPass(limitMs: number, maxStartMs: number): Promise<Map<Member, BackupSummary>> {
     const { clock, freezer, pool } = this.#effects;
     // Acquire the restic slot before freezing the pods, so that they do not stay frozen while another job runs restic.
     await this.#context.resticSlot.acquire();
@@ -298,7 +295,7 @@ export class GroupBackup {
     const reading = readAll();
     let deadline: Timer | undefined;
     try {
-      await Promise.race([reading, sleep(clock, maxResticStartMs, isReady.signal)]);
+      await Promise.race([reading, sleep(clock, maxStartMs, isReady.signal)]);
       const containersBefore = await this.#listContainers();
       const startedMs = clock.monotonicMs();
       deadline = clock.schedule(limitMs, () => stopReading(this.#freezeLimitError(limitMs)));
@@ -337,8 +334,6 @@ export class GroupBackup {
    */
   async #withPreAndPostCommands<T>(pods: readonly PodSettings[], work: () => Promise<T>): Promise<T> {
     const { resticSlot, budget, postCommandBudget, signal, problems } = this.#context;
-    // A lock that a command takes must not be held while small jobs finish.
-    await resticSlot.acquire();
     const podsNeedingPostCommand: PodSettings[] = [];
     const runPreCommands = async () => {
       for (const pod of pods) {

@@ -33,7 +33,7 @@ import type {
 import { describeUnsharedDirectory } from "./preflight.ts";
 import type { Repository } from "./repository.ts";
 import { type Restic, ResticError, type ResticRepository } from "./restic.ts";
-import { Mutex, ResticSlot, SmallJobs } from "./restic_queue.ts";
+import { Mutex, ResticSlot } from "./restic_queue.ts";
 import { expiredSnapshots } from "./retention.ts";
 import { saveDump, saveImage } from "./stream_backup.ts";
 import { formatTag, isConsistent, itemKeyOf, parseSnapshotLabels, tagsOf } from "./tags.ts";
@@ -53,7 +53,6 @@ export class NodeBackup {
    */
   readonly #resticLock = new Mutex();
   readonly #slowDumpLock = new Mutex();
-  readonly #smallJobs = new SmallJobs();
   /** One lock per namespace, so that two backups never freeze its pods or run its backup commands at the same time. */
   readonly #namespaceLocks = new Map<string, Mutex>();
   readonly #runningRequests = new Set<SaveRequest>();
@@ -87,12 +86,11 @@ export class NodeBackup {
   async #save(request: SaveRequest, { signal, report }: OperationContext<SaveProgress>, buildTags: typeof tagsOf) {
     const { backup, repository: repositoryConfig } = request;
     const repository = this.#restic().open(repositoryConfig, signal);
-    const parentSnapshots = await this.#runAlone(signal, () => this.#findParentSnapshots(repository, request));
+    const parentSnapshots = await this.#resticLock.run(signal, () => this.#findParentSnapshots(repository, request));
     report({ finished: [] });
     const context: NodeBackupContext = {
       ...{ repository, to: repositoryConfig.to, backup, signal, parentSnapshots, report },
       ...{ snapshotIdsToForget: [], problems: [], tagsOf: buildTags },
-      smallJobLimit: (await repository.smallBackupLimit?.()) ?? 1,
     };
     const results: JobResult[] = [];
     await this.#saveAll(request, context, (finished) => {
@@ -203,7 +201,7 @@ export class NodeBackup {
     const { clock } = effects;
     const { groups, images, dumps, commandLimitMs, dumpLimitBytes: limitBytes } = request;
     const newBudget = () => new CommandBudget(clock, commandLimitMs);
-    const locks = { main: this.#resticLock, slowDump: this.#slowDumpLock, smallJobs: this.#smallJobs };
+    const locks = { main: this.#resticLock, slowDump: this.#slowDumpLock };
     const namespaceRuns = [...new Set([...groups, ...dumps].map(({ namespace }) => namespace))].map((namespace) => {
       const budgets = { budget: newBudget(), postCommandBudget: newBudget() };
       const becameSlow = Promise.withResolvers<void>();
@@ -236,7 +234,7 @@ export class NodeBackup {
     );
     // Images come last, so that a slow export delays no data.
     for (const image of images)
-      onFinished([await this.#runAlone(context.signal, () => saveImage(effects, context, image))]);
+      onFinished([await this.#resticLock.run(context.signal, () => saveImage(effects, context, image))]);
   }
 
   #withRepository<T>(
@@ -244,11 +242,7 @@ export class NodeBackup {
     signal: AbortSignal,
     work: (opened: ResticRepository) => Promise<T>,
   ) {
-    return this.#runAlone(signal, () => work(this.#restic().open(repositoryConfig, signal)));
-  }
-
-  #runAlone<T>(signal: AbortSignal, work: () => Promise<T>): Promise<T> {
-    return this.#resticLock.run(signal, () => this.#smallJobs.untilFewerThan(1).then(work));
+    return this.#resticLock.run(signal, () => work(this.#restic().open(repositoryConfig, signal)));
   }
 
   #restic(): Restic {

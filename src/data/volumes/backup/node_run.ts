@@ -17,8 +17,6 @@ export interface NodeBackupContext {
   readonly signal: AbortSignal;
   /** The restic parent snapshot for each volume, dump or image, keyed by `itemKeyOf` (tags.ts). */
   readonly parentSnapshots: ReadonlyMap<string, Snapshot>;
-  /** How many groups that look unchanged may be saved at once. */
-  readonly smallJobLimit: number;
   /** The IDs of the snapshots to remove with `restic forget` after the backup has finished. */
   readonly snapshotIdsToForget: string[];
   /** Failures that do not belong to a specific volume, dump or image. */

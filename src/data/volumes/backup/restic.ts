@@ -52,11 +52,6 @@ export interface ResticRepository {
    * size of the files that were saved last. This estimate must not decide whether data is saved. Never throws.
    */
   looksUnchanged?(directory: string, parent: { readonly time: string; readonly totalBytes: number }): Promise<boolean>;
-  /**
-   * How many backups of directories that look unchanged can run at once, within the memory limit of one command and
-   * the memory that is free. Never throws.
-   */
-  smallBackupLimit?(): Promise<number>;
   /** Removes the locks of processes that no longer run. */
   unlock(): Promise<void>;
   /** Backs up a directory or a single file. Throws the code "NotFound" if it does not exist. */

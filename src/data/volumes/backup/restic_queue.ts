@@ -1,7 +1,6 @@
 /**
  * Limits the number of concurrent restic processes on a node, to bound their memory use. Normally only one process
- * runs. A second process is allowed while a slow database dump is being streamed, and a few for small, unchanged
- * volumes, for which restic mostly waits.
+ * runs. A second process is allowed while a slow database dump is being streamed.
  */
 import type { Clock } from "../../../env/clock.ts";
 
@@ -54,28 +53,8 @@ export class Mutex {
  */
 const commandGraceMs = 15_000;
 
-/** The small jobs that are running. Only the holder of the main lock starts one or waits for them. */
-export class SmallJobs {
-  readonly #running = new Set<Promise<void>>();
-
-  async untilFewerThan(count: number): Promise<void> {
-    while (this.#running.size >= count) await Promise.race(this.#running);
-  }
-
-  /** Returns a function that ends the job. */
-  start(): () => void {
-    const { promise, resolve } = Promise.withResolvers<void>();
-    this.#running.add(promise);
-    return () => {
-      this.#running.delete(promise);
-      resolve();
-    };
-  }
-}
-
 export interface ResticLocks {
   readonly main: Mutex;
-  readonly smallJobs: SmallJobs;
   /**
    * A job with a slow database dump switches from `main` to this lock, so that the dump cannot block other jobs
    * indefinitely.
@@ -94,7 +73,6 @@ export class ResticSlot {
   readonly #signal: AbortSignal;
   #release: (() => void) | undefined;
   #hasAcquiredBefore = false;
-  #isSmall = false;
 
   /** `onSlow` is called if a command takes longer than `commandGraceMs`. */
   constructor(locks: ResticLocks, clock: Clock, signal: AbortSignal, onSlow: () => void) {
@@ -106,32 +84,16 @@ export class ResticSlot {
 
   /**
    * Acquires the main lock, unless the job already holds a lock. A job that has held the lock before goes to the front
-   * of the queue. Small jobs may still be running, so call `acquire` or `runAsSmallJob` before using restic.
+   * of the queue.
    */
-  async takeTurn(): Promise<void> {
+  async acquire(): Promise<void> {
     this.#release ??= await this.#locks.main.acquire(this.#signal, this.#hasAcquiredBefore);
     this.#hasAcquiredBefore = true;
   }
 
-  /** Waits until the job may run restic. */
-  async acquire(): Promise<void> {
-    await this.takeTurn();
-    if (!this.#isSmall) await this.#locks.smallJobs.untilFewerThan(1);
-  }
-
-  /** Runs `work` as one of at most `limit` small jobs, and lets the next job start meanwhile. */
-  async runAsSmallJob<T>(limit: number, work: () => Promise<T>): Promise<T> {
-    await this.takeTurn();
-    await this.#locks.smallJobs.untilFewerThan(limit);
-    const end = this.#locks.smallJobs.start();
-    this.release();
-    [this.#release, this.#isSmall] = [end, true];
-    return work().finally(() => this.release());
-  }
-
   release(): void {
     this.#release?.();
-    [this.#release, this.#isSmall] = [undefined, false];
+    this.#release = undefined;
   }
 
   /** Awaits a pod's command, and releases the lock if the command is slow. Call `acquire` before using restic again. */

@@ -190,7 +190,7 @@ class TestCluster {
   }
 
   unchangedDirectories: string[] = [];
-  smallBackupLimit = 1;
+  onResticStart = async () => {};
   totalBytes = 10;
   readonly images = new Map<string, ObservedImage>();
 
@@ -202,7 +202,6 @@ class TestCluster {
     ...{ restore: failIfCalled, ls: failIfCalled, dump: failIfCalled, sizeBytes: failIfCalled, init: failIfCalled },
     unlock: async () => {},
     looksUnchanged: async (directory) => this.unchangedDirectories.includes(directory),
-    smallBackupLimit: async () => this.smallBackupLimit,
     prune: async () => void this.steps.push("prune"),
     snapshots: async () => this.snapshots,
     forget: async (ids) => {
@@ -215,6 +214,7 @@ class TestCluster {
     backUpDirectory: async (directory, options) => {
       const consistency = options.tags.find((tag) => tag.startsWith("consistency="))?.split("=")[1] ?? "";
       await this.#countAsResticRun(async () => {
+        await this.onResticStart();
         await options.beforeReading?.();
         this.steps.push(`${consistency} ${directory}`);
         await this.onResticPass(consistency);
@@ -404,23 +404,16 @@ for (const [what, totalBytes, limit] of [
     expect(cluster.steps[0]).toBe("inconsistent /data/data");
   });
 
-scenario("saves a limited number of unchanged groups at once, and any other group alone", async (cluster) => {
-  const names = ["a", "b", "c", "changed", "d", "e"];
-  for (const namespace of names) {
-    await cluster.addVolume(namespace, { namespace });
-    await cluster.addPod([namespace], {}, { namespace });
-  }
-  await cluster.backUp();
-  cluster.unchangedDirectories = names.filter((name) => name !== "changed").map((name) => `/data/${name}`);
-  cluster.smallBackupLimit = 2;
-  cluster.steps.length = 0;
-  cluster.onResticPass = () => new Promise((resolve) => setTimeout(resolve, 20));
-  const { items } = await cluster.backUp();
-  expect(items.map(({ saved, gap }) => gap ?? saved?.consistency)).toEqual(names.map(() => "frozen"));
-  expect(cluster.maxConcurrentResticRuns).toBe(2);
-  expect(cluster.steps.join(", ")).toContain(
-    "thaw, inconsistent /data/changed, freeze, frozen /data/changed, thaw, freeze, frozen /data/d",
-  );
+scenario("freezes no pod while restic is slow to get its lock", async (cluster) => {
+  await cluster.addVolume("data");
+  await cluster.addPod(["data"]);
+  cluster.onResticStart = async () => {
+    for (let second = 0; second < 45; second++) {
+      await new Promise((resolve) => setImmediate(resolve));
+      cluster.clock.advance(1000);
+    }
+  };
+  expect((await cluster.backUp()).items).toMatchObject([{ frozenMs: 0, saved: { consistency: "frozen" } }]);
 });
 
 scenario("thaws the pods at the freeze limit, and does not count that backup as good", async (cluster) => {

@@ -22,7 +22,6 @@ export function lazyRestic(options: { readonly cacheDirectory?: string } = {}): 
         init: async () => (await open()).init(),
         addQuickKey: async () => (await open()).addQuickKey?.(),
         looksUnchanged: async (...args) => (await (await open()).looksUnchanged?.(...args)) ?? false,
-        smallBackupLimit: async () => (await (await open()).smallBackupLimit?.()) ?? 1,
         unlock: async () => (await open()).unlock(),
         backUpDirectory: async (...args) => (await open()).backUpDirectory(...args),
         backUpStream: async (...args) => (await open()).backUpStream(...args),

@@ -1,7 +1,6 @@
 /** Implements the `Restic` interface by running the restic binary, version 0.14 or later. */
 
 import { execFile } from "node:child_process";
-import { availableParallelism, freemem } from "node:os";
 import { basename, dirname } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
@@ -10,7 +9,7 @@ import { realDisk } from "../../../../env/real/fs/disk.ts";
 import { realPodFiles } from "../../../../env/real/fs/pod_files.ts";
 import { realHttpClient } from "../../../../env/real/http/client.ts";
 import { destinationAt } from "../../../backup/schedule.ts";
-import { defaultMemoryLimitBytes, repositoryLocation, writeSmallFile } from "../repository.ts";
+import { repositoryLocation, writeSmallFile } from "../repository.ts";
 import {
   type BackupOptions,
   type BackupSummary,
@@ -90,9 +89,6 @@ const lockRetryMs = 5000;
 const optionalStepMs = 20_000;
 /** A larger directory never looks unchanged, because a wrong guess would take too long to read. */
 const maxUnchangedEntries = 1000;
-const maxSmallBackups = 4;
-/** Bounds the memory of a backup that reads no file, given the size of the repository's compressed index. */
-const smallBackupBytes = (indexBytes: number) => 100 * 2 ** 20 + 8 * indexBytes;
 
 /** Escapes a path so that it is matched literally in a restic pattern. */
 const escapePattern = (path: string) => path.replace(/[\\*?[\]]/g, "\\$&");
@@ -229,8 +225,10 @@ class RealResticRepository implements ResticRepository {
     const { repository } = this.#context;
     if (!isGeneratedPassword(repository.password)) return;
     const signal = AbortSignal.any([this.#context.signal, AbortSignal.timeout(optionalStepMs)]);
+    // restic collapses repeated slashes in a bucket's prefix.
+    const location = `${repositoryLocation(repository)}/keys`.replace(/(?<!^s3:)\/{2,}/g, "/");
     try {
-      const keys = this.#directory("keys", signal);
+      const keys = destinationAt(location, repository.s3, { disk: realDisk, httpClient: realHttpClient }, signal);
       if ((await keys.list()).some(({ name }) => name.startsWith(quickKeyPrefix))) return;
       const output = await Array.fromAsync(this.#streamOutput(["cat", "--no-lock", "masterkey"], { signal }));
       // A key file that restic can decrypt but not parse would make every command fail.
@@ -240,26 +238,6 @@ class RealResticRepository implements ResticRepository {
     } catch {
       // restic's own key still opens the repository, and the backup reports any problem with the destination.
     }
-  }
-
-  async smallBackupLimit(): Promise<number> {
-    const { memoryLimitBytes = defaultMemoryLimitBytes } = this.#context.repository;
-    const signal = AbortSignal.any([this.#context.signal, AbortSignal.timeout(optionalStepMs)]);
-    try {
-      const indexBytes = (await this.#directory("index", signal).list()).reduce((sum, { bytes }) => sum + bytes, 0);
-      const fitting = Math.floor(Math.min(memoryLimitBytes, freemem() / 2) / smallBackupBytes(indexBytes));
-      return Math.max(1, Math.min(fitting, 2 * availableParallelism(), maxSmallBackups));
-    } catch {
-      return 1;
-    }
-  }
-
-  /** Opens a directory of the repository without restic. */
-  #directory(name: string, signal: AbortSignal) {
-    const { repository } = this.#context;
-    // restic collapses repeated slashes in a bucket's prefix.
-    const location = `${repositoryLocation(repository)}/${name}`.replace(/(?<!^s3:)\/{2,}/g, "/");
-    return destinationAt(location, repository.s3, { disk: realDisk, httpClient: realHttpClient }, signal);
   }
 
   async looksUnchanged(directory: string, parent: { readonly time: string; readonly totalBytes: number }) {
