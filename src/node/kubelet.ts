@@ -28,6 +28,7 @@ import { KubeletStats } from "./metrics/kubelet_stats.ts";
 import { meteredRuntime } from "./metrics/metered_runtime.ts";
 import { MeteredStorage } from "./metrics/metered_storage.ts";
 import { KubeletOperationMetrics } from "./metrics/operation_metrics.ts";
+import { closeKeptConnections } from "./network/kept_connections.ts";
 import { NetworkRepair } from "./network/network_repair.ts";
 import { NetworkSetup } from "./network/network_setup.ts";
 import { runNodeRoutes } from "./network/node_routes.ts";
@@ -51,6 +52,8 @@ export interface Kubelet {
   readonly requestHandler: KubeletRequestHandler;
   /** Checks TCP ports of a pod. Returns no checks if the pod does not run here. */
   checkPorts(podUid: string, request: PortRequest): Promise<PortCheck[]>;
+  /** Closes the idle connections from these addresses to a pod, if it runs here. */
+  closeConnections(podUid: string, clients: readonly string[]): Promise<void>;
   /** Serves this node's images to other nodes. */
   readonly imageExchange: ImageExchange;
   readonly isRuntimeDown: () => boolean;
@@ -264,6 +267,10 @@ export function createKubelet(options: KubeletOptions): Kubelet {
       const uid = workers.localUid(podUid);
       const [pod, pid] = [workers.pod(uid), runningSandbox(runtimeCache.forPod(uid))?.pid];
       return pod === undefined || !pid ? [] : portChecker.check(pod, pid, request);
+    },
+    async closeConnections(podUid, clients) {
+      const pid = runningSandbox(runtimeCache.forPod(workers.localUid(podUid)))?.pid;
+      if (pid) await closeKeptConnections(options, pid, clients);
     },
     imageExchange,
     isRuntimeDown: () => runtimeCache.isDown,

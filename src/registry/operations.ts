@@ -69,6 +69,7 @@ export const operations: readonly NodeOperation[] = [
     "check-domains": "Sends a GET to the pods behind each domain",
     "check-ports": "Reports whether the node's pods listen on their ports",
     "hold-requests": "Starts or ends the wait of a Service's HTTP requests during a deploy",
+    "close-connections": "Closes a pod's idle connections from the app's own proxy during a deploy",
     "image-pin": "Gives the image of a running service a name that refers to its content",
     "images-find": "Lists which of the apps' images the node has",
     "images-remove": "Removes the pulled images that no release needs, and lists the others",

@@ -28,7 +28,7 @@ import type { Config } from "./config/config.ts";
 import { streamBackupArchive } from "./datastore/backup_archive.ts";
 import { reportUnsupportedSchedule } from "./datastore/unsupported_schedule.ts";
 import type { DrillStarter } from "./drills/open_drills.ts";
-import { holdOnAllNodes } from "./holds/hold_during.ts";
+import { tryoutTraffic } from "./holds/tryout_traffic.ts";
 import { keepImages } from "./images/keep_images.ts";
 import { runWhileLeader } from "./leadership.ts";
 import type { Lifecycle } from "./lifecycle.ts";
@@ -143,7 +143,7 @@ export function startReleaseTasks(
       monitorTrials({ ...options, records, api: clientAs(identity, { signal }) }, signal),
       keepImages({ ...options, nodeRpc, serverNames, api: clientAs(identity, { signal }) }, records, signal),
       keepGates(
-        { ...options, holdDuring: holdOnAllNodes(client, nodeRpc), api: clientAs(identity, { signal }) },
+        { ...options, traffic: tryoutTraffic({ client, nodeRpc, clock }, signal), api: clientAs(identity, { signal }) },
         signal,
       ),
       publishKeptImages(options, records, signal),

@@ -15,7 +15,9 @@ test.each([
   ["a connection that was never used", "0 0", "lastsnd:4000 lastrcv:4000", false],
 ])("%s is told by the kernel's counters", (_, queues, counters, isBusy) => {
   const line = `ESTAB  ${queues}  [::ffff:10.42.0.2]:9000 [::ffff:10.42.0.3]:52960 bbr rto:204 ${counters} lastack:1`;
-  expect(parseClientConnections(`${listener}\n${line}\n`)).toEqual([{ client: "10.42.0.3", isBusy }]);
+  expect(parseClientConnections(`${listener}\n${line}\n`)).toEqual([
+    { client: "10.42.0.3", clientPort: 52960, isBusy },
+  ]);
 });
 
 test("only incoming connections from outside the pod are listed", () => {

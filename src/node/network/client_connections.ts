@@ -2,14 +2,23 @@
 
 export interface ClientConnection {
   readonly client: string;
+  readonly clientPort: number;
   /** False for a keep-alive or pooled connection that waits for its next request. */
   readonly isBusy: boolean;
 }
 
 export const ssArguments = ["--no-header", "--oneline", "-tni", "state", "listening", "state", "established"];
 
+/** An IPv4 address also matches its IPv4-mapped form. */
+export const ssCloseArguments = (connections: readonly ClientConnection[]) => [
+  ...["--kill", "-tn", "state", "established"],
+  connections.map(({ client, clientPort }) => `dst ${client}:${clientPort}`).join(" or "),
+];
+
 /** A response that is sent in parts counts as finished after this pause. */
 const quietMs = 1000;
+
+const portOf = (address: string) => Number(address.replace(/.*:/, ""));
 
 export function parseClientConnections(output: string): ClientConnection[] {
   const sockets = output.split("\n").map((line) => {
@@ -19,10 +28,11 @@ export function parseClientConnections(output: string): ClientConnection[] {
     const [sentAgoMs, receivedAgoMs] = [counter("lastsnd"), counter("lastrcv")];
     const awaitsResponse = counter("bytes_received") > 0 && (counter("bytes_sent") === 0 || receivedAgoMs < sentAgoMs);
     const isBusy = awaitsResponse || sentAgoMs < quietMs || unread !== "0" || unsent !== "0";
-    return { state, port: local.replace(/.*:/, ""), client: peer.replace(/^\[(::ffff:)?|\]?:\d+$/g, ""), isBusy };
+    const client = peer.replace(/^\[(::ffff:)?|\]?:\d+$/g, "");
+    return { state, port: portOf(local), connection: { client, clientPort: portOf(peer), isBusy } };
   });
   const ports = new Set(sockets.flatMap(({ state, port }) => (state === "LISTEN" ? port : [])));
-  return sockets.flatMap(({ state, port, client, isBusy }) =>
-    state === "ESTAB" && ports.has(port) && !/^(127\.|::1$)/.test(client) ? { client, isBusy } : [],
+  return sockets.flatMap(({ state, port, connection }) =>
+    state === "ESTAB" && ports.has(port) && !/^(127\.|::1$)/.test(connection.client) ? connection : [],
   );
 }

@@ -30,6 +30,8 @@ export interface PodNetwork {
   attach(podUid: string, pid: number, address: string, mayUseIpv6?: boolean): Promise<void>;
   /** Lists the connections to the listening ports in the network namespace of process `pid`. Empty if that fails. */
   clientConnections(pid: number): Promise<readonly ClientConnection[]>;
+  /** Resets some of those connections. Does nothing if the kernel cannot (CONFIG_INET_DIAG_DESTROY). */
+  closeConnections(pid: number, connections: readonly ClientConnection[]): Promise<void>;
   /** Removes the pod's veth pair, if it exists. */
   detach(podUid: string): Promise<void>;
   /**

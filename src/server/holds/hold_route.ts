@@ -16,7 +16,7 @@ import { composeServiceOf } from "../../wherry_api/storage/image_volumes.ts";
 import type { CallerRoute } from "../api/caller_routes.ts";
 import { readyNodeNames } from "../checks/cluster_checks.ts";
 import { checkPortsOperation } from "../checks/operations.ts";
-import { callHolds, callOptions, HoldRequestSchema } from "./operation.ts";
+import { beginHold, callHolds, callOptions, HoldRequestSchema } from "./operation.ts";
 import { readyPodOf, type SwappedService, swapState } from "./swap_state.ts";
 
 interface SwapOptions {
@@ -30,7 +30,7 @@ export interface HoldRouteOptions extends SwapOptions {
   readonly authorizer: Authorizer;
 }
 
-const pollMs = { drain: 20, swap: 100, released: 1000 };
+const pollMs = { swap: 100, released: 1000 };
 /** A caller that has not changed the Deployment after this time has failed, or was killed. */
 const abandonedMs = 5000;
 
@@ -99,18 +99,11 @@ class Swap {
 
   /** Resolves when the old pods may stop, to whether anything is held. */
   async begin(oldPod: Observed<Pod>): Promise<boolean> {
-    const { client, clock, signal } = this.#options;
     this.#didListen = (await this.#listens(oldPod)) === true;
-    const deadlineMs = clock.monotonicMs() + maxDrainMs;
     const drain = async (node: string) => {
-      let state = await this.#call(node, "begin");
-      if (state !== "unused") this.#nodes.push(node);
-      while (state === "draining" && clock.monotonicMs() < deadlineMs && !signal.aborted) {
-        await sleep(clock, pollMs.drain, signal);
-        state = await this.#call(node, "begin");
-      }
+      if (await beginHold(this.#options, node, this.#hold, maxDrainMs)) this.#nodes.push(node);
     };
-    await Promise.all((await readyNodeNames(client)).map(drain));
+    await Promise.all((await readyNodeNames(this.#options.client)).map(drain));
     return this.#nodes.length > 0;
   }
 
@@ -146,7 +139,7 @@ class Swap {
     return result?.items[0]?.listening.some(({ address }) => !/^(127\.|::1$)/.test(address));
   }
 
-  #call(node: string, step: "begin" | "finish" | "cancel") {
+  #call(node: string, step: "finish" | "cancel") {
     return callHolds(this.#options.nodeRpc, node, this.#hold, step);
   }
 }

@@ -26,7 +26,7 @@ import { type PathCheck, pathProblems } from "../../wherry_api/node/pod_network.
 import { startBuilds } from "../builds/start_builds.ts";
 import { checkDomainsOperation, checkPortsOperation } from "../checks/operations.ts";
 import type { Config } from "../config/config.ts";
-import { holdOperation } from "../holds/operation.ts";
+import { closeConnectionsOperation, holdOperation } from "../holds/operation.ts";
 import { serveAppImages } from "../images/operations.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { Rpc } from "../rpc/open_rpc.ts";
@@ -135,6 +135,8 @@ export async function startNode(
     for (const { uid, ports } of pods) items.push(...(await checkPorts(uid, { ports, isFresh })));
     return { items };
   });
+  let closeConnections: Kubelet["closeConnections"] = async () => {};
+  handlers.handle(closeConnectionsOperation, ({ uid, clients }) => closeConnections(uid, clients).then(() => ({})));
   serveAppImages(handlers, { runtime, origins: imageOrigins, log: env.log.with({ area: "images" }) });
   const prefetcher = Promise.withResolvers<ImagePrefetcher>();
   servePrefetch(handlers, client, prefetcher.promise);
@@ -171,7 +173,7 @@ export async function startNode(
       signal: lifecycle.stopSignal,
     }),
   );
-  checkPorts = started.checkPorts;
+  ({ checkPorts, closeConnections } = started);
   isDockerDown = started.isRuntimeDown;
   const kubelet = startNodeStats(
     { link: requestHandler, forgetUsage: forgetNamespaceUsage },

@@ -93,6 +93,11 @@ export class SimPodNetwork implements PodNetwork {
     return this.connectionsByPid.get(pid) ?? [];
   }
 
+  async closeConnections(pid: number, connections: readonly ClientConnection[]) {
+    const open = (await this.clientConnections(pid)).filter((one) => !connections.includes(one));
+    this.connectionsByPid.set(pid, open);
+  }
+
   async detach(podUid: string): Promise<void> {
     await this.#simulateCall("detach");
     this.addressByPodUid.delete(podUid);

@@ -34,8 +34,7 @@ const badUpdate =
     );
     assert.equal(update.code, 1, update.output);
     assert.match(update.output, cause);
-    // PHP-FPM can be checked only through nginx, so some visitors get its new version.
-    if ((app.overlaps && app.fixture !== "php-fpm") || fault === "release") assertNoFailedRequest(update);
+    if (app.overlaps || fault === "release") assertNoFailedRequest(update);
     // A new image may have migrated a database in its volume, so the owner decides about the rollback.
     const mayStay = from === "image" && !app.overlaps;
     // A source's sync does not wait for the restored pods.

@@ -20,7 +20,7 @@ import {
   hasReadyContainers,
   isCandidate,
 } from "../../../wherry_api/deploy/gate.ts";
-import type { HoldDuring } from "./tryout.ts";
+import type { TryoutTraffic } from "./tryout.ts";
 import type { Expectation } from "./verdict.ts";
 
 export interface KeeperOptions {
@@ -29,7 +29,7 @@ export interface KeeperOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Log;
-  readonly holdDuring: HoldDuring;
+  readonly traffic: TryoutTraffic;
 }
 
 /** A check can wait for an app that hangs, which must not delay the other apps. */

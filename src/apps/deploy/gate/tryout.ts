@@ -12,17 +12,22 @@ import { timeMs } from "../../../kinds/meta/timestamp.ts";
 import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import { type GateRefusal, hasReadyContainers, isTriedOut, tryingOut } from "../../../wherry_api/deploy/gate.ts";
 import type { HoldRequest } from "../../../wherry_api/networking/holds.ts";
+import { composeServiceOf } from "../../../wherry_api/storage/image_volumes.ts";
 import { readPodChecks } from "../readiness/site.ts";
 import { type Expectation, refusalOf } from "./verdict.ts";
 
-/** Makes the proxies hold the Services' new requests until `work` has ended. */
-export type HoldDuring = <T>(hold: HoldRequest, work: () => Promise<T>) => Promise<T>;
+export interface TryoutTraffic {
+  /** Makes the proxies hold the Services' new requests until `work` has ended. */
+  holdDuring<T>(hold: HoldRequest, work: () => Promise<T>): Promise<T>;
+  /** Closes the idle connections from these addresses to a pod. */
+  closeConnections(pod: Observed<Pod>, clients: readonly string[]): Promise<void>;
+}
 
 export interface TryoutContext {
   readonly api: RestClient;
   readonly clock: Clock;
   readonly signal: AbortSignal;
-  readonly holdDuring: HoldDuring;
+  readonly traffic: TryoutTraffic;
   /** Sets the candidate's gate. It opens if there is no refusal. */
   readonly setGate: (refusal: GateRefusal | undefined) => Promise<void>;
 }
@@ -37,17 +42,18 @@ export async function tryOut(
   candidate: Observed<Pod>,
   expectation: Expectation,
 ): Promise<GateRefusal | undefined> {
-  const { api, holdDuring, setGate } = context;
+  const { api, traffic, setGate } = context;
   const { namespace = "", name } = candidate.metadata;
   const live = (await readDomainChecks(api, namespace, { isFresh: true })).filter(({ cause }) => cause !== "noPods");
   const front = await readFront(api, candidate);
-  // A repair must not wait for a domain that fails already, for example on connections that a proxy keeps open.
+  // A repair must not wait for a domain that fails already.
   if (!front.hasTryout && refusalOf(expectation, live) !== undefined) return undefined;
-  return holdDuring({ namespace, deployment: name, services: front.services }, async () => {
+  return traffic.holdDuring({ namespace, deployment: name, services: front.services }, async () => {
     let refusal: GateRefusal | undefined = { reason: "Starting", message: "it could not be checked yet" };
     try {
       await setGate(tryingOut);
       if (await waitForEndpoint(context, candidate, true)) {
+        await Promise.all(front.replaced.map((pod) => traffic.closeConnections(pod, front.addresses)));
         const checks = (await Promise.all(front.pods.map((pod) => readPodChecks(api, pod)))).flat();
         const found = refusalOf(expectation, checks);
         refusal = found && { ...found, message: `through it, ${found.message}` };
@@ -55,13 +61,16 @@ export async function tryOut(
       return refusal;
     } finally {
       await setGate(refusal);
-      if (refusal !== undefined) await waitForEndpoint(context, candidate, false);
+      if (refusal !== undefined) {
+        await waitForEndpoint(context, candidate, false);
+        await traffic.closeConnections(candidate, front.addresses);
+      }
     }
   });
 }
 
-/** The Services with a domain, and the newest pod of each, because the candidate may need the new proxy. */
-async function readFront(api: RestClient, { metadata: { namespace, labels = {} } }: Observed<Pod>) {
+async function readFront(api: RestClient, candidate: Observed<Pod>) {
+  const { namespace, labels = {} } = candidate.metadata;
   const select = { labelSelector: `${composeProjectLabel}=${labels[composeProjectLabel]}` };
   const [routes, services, pods] = await Promise.all([
     readDomainChecks(api, namespace, { skipsApps: true }),
@@ -74,8 +83,19 @@ async function readFront(api: RestClient, { metadata: { namespace, labels = {} }
     .filter((pod) => hasReadyContainers(pod) && pod.metadata.deletionTimestamp === undefined)
     .sort((a, b) => createdMs(b) - createdMs(a));
   const newest = routed.flatMap((one) => running.find(({ metadata }) => serviceSelects(one, metadata.labels)) ?? []);
-  const names = routed.map(({ metadata }) => metadata.name);
-  return { services: names, pods: [...new Set(newest)], hasTryout: pods.some(isTriedOut) };
+  const proxies = running.filter(({ metadata }) => routed.some((one) => serviceSelects(one, metadata.labels)));
+  const service = composeServiceOf(candidate)?.service;
+  return {
+    /** The Services with a domain. */
+    services: routed.map(({ metadata }) => metadata.name),
+    /** The newest pod of each, because the candidate may need the new proxy. */
+    pods: [...new Set(newest)],
+    addresses: proxies.flatMap(({ status }) => status.podIP ?? []),
+    replaced: running.filter(
+      (pod) => composeServiceOf(pod)?.service === service && pod.metadata.uid !== candidate.metadata.uid,
+    ),
+    hasTryout: pods.some(isTriedOut),
+  };
 }
 
 /** Returns false if the EndpointSlices have not changed in time. */

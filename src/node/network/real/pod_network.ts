@@ -15,7 +15,7 @@ import { openNetlink } from "../../../env/real/net/netlink.ts";
 import { RulesGeneration } from "../../../env/real/net/rules_generation.ts";
 import { RulesMonitor } from "../../../env/real/net/rules_monitor.ts";
 import type { PathCheck } from "../../../wherry_api/node/pod_network.ts";
-import { parseClientConnections, ssArguments } from "../client_connections.ts";
+import { type ClientConnection, parseClientConnections, ssArguments, ssCloseArguments } from "../client_connections.ts";
 import { gatewayOf, macOf } from "../ip_pool.ts";
 import type {
   LocalEndpoint,
@@ -367,10 +367,12 @@ class LinuxPodNetwork implements PodNetwork {
   }
 
   async clientConnections(pid: number) {
-    const result = await run("nsenter", ["-t", String(pid), "-n", "ss", ...ssArguments], "", 5000).catch(
-      () => undefined,
-    );
-    return parseClientConnections(result?.stdout ?? "");
+    return parseClientConnections(await runSs(pid, ssArguments));
+  }
+
+  async closeConnections(pid: number, connections: readonly ClientConnection[]) {
+    // Without a filter, ss would close every connection.
+    if (connections.length > 0) await runSs(pid, ssCloseArguments(connections));
   }
 
   async detach(podUid: string): Promise<void> {
@@ -413,4 +415,10 @@ export function createPodNetwork(
   keyFile: string,
 ): PodNetwork & Pick<LinuxPodNetwork, "restrictIpv6" | "closedToIpv6"> {
   return new LinuxPodNetwork(log, proxyAddress, keyFile);
+}
+
+/** Returns nothing if ss fails. */
+async function runSs(pid: number, args: readonly string[]): Promise<string> {
+  const result = await run("nsenter", ["-t", String(pid), "-n", "ss", ...args], "", 5000).catch(() => undefined);
+  return result?.stdout ?? "";
 }

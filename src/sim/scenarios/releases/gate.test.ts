@@ -111,16 +111,45 @@ scenario("a service that speaks no HTTP replaces the old one only if the domain 
   await cluster.sleep(15_000);
   expect([observe(), seen.has("down")]).toEqual(["201", false]);
 
-  // A front that keeps its connections reaches the oldest pod that runs, so the gate misses the bad version.
-  let kept = "";
+  // A front that keeps its connection stays with one pod, until that pod's node closes it.
+  const { docker, podNetwork } = cluster.node;
   const addresses = () =>
     (proxy.state?.listeners ?? []).flatMap(({ endpoints }) => endpoints.filter(({ port }) => port === 9000));
+  const pidAt = (address: string) =>
+    [...docker.sandboxes.values()].find(({ config }) =>
+      podNetwork.addressByPodUid.get(config.pod.uid)?.startsWith(`${address}/`),
+    )?.pid ?? 0;
+  let kept = "";
   proxy.statusAt = (address, port) => {
     if (port !== 80) return direct(address, port);
-    if (!direct(kept, 9001)) kept = addresses()[0]?.address ?? "";
+    if (!direct(kept, 9001) || !podNetwork.connectionsByPid.get(pidAt(kept))?.length) {
+      kept = addresses()[0]?.address ?? "";
+      podNetwork.connectionsByPid.set(pidAt(kept), [{ client: address, clientPort: 40000, isBusy: false }]);
+    }
     return direct(kept, 9001) ?? 502;
   };
-  expect(await deploy(shop, fpm(500), "deploy --wait")).toMatch(/status 500.*Rolled back to/s);
+  const keptPages = new Set();
+  proxy.apply = async (state) => {
+    await apply(state);
+    if (!state.http?.heldServices?.length && podNetwork.connectionsByPid.get(pidAt(kept))?.length)
+      keptPages.add(direct(kept, 9001));
+  };
+  expect(await deploy(shop, fpm(500))).toMatch(/kept from visitors.*through it.*status 500.*Rolled back/s);
+  expect([...keptPages]).toEqual([201]);
+  expect(await deploy(shop, fpm(202))).toEndWith("exit code 0");
+});
+
+scenario("deploy --wait fails for a Git app that crashes after it has served", async (shop, cluster) => {
+  const push = (command: string) => cluster.push("shop", composeFile(service("worker", { command })));
+  await cluster.writeProjectFiles(projectDir, { "notes.txt": "" });
+  await shop.mustRun(`source add ${await push("sim print one")}`);
+  await cluster.sleep(70_000);
+  await push("sim sleep 8000 exit 1");
+  const { code, stderr } = await shop.run("deploy --name shop --pull --wait");
+  expect(`${stderr}exit code ${code}`).toMatch(/rolled back.*exit code 1$/is);
+  await push("sim print two");
+  await shop.mustRun("deploy --name shop --pull --wait");
+  expect(await shop.mustRun("releases shop -o json")).not.toContain('"onTrial"');
 });
 
 scenario("a bad version is kept out even if the old one was failing when the deploy began", async (shop) => {
