@@ -15,6 +15,9 @@ const deleteTimeoutMs = 120_000;
 /** The server has refused the fork, or has given up on it. */
 export class ForkFailed extends DeployError {}
 
+/** The connection ended before the fork was complete. */
+export class ForkInterrupted extends DeployError {}
+
 /** Resolves when the fork is complete. Aborting `signal` deletes an unfinished fork, and a rehearsal's at any time. */
 export async function requestFork(
   api: RestClient,
@@ -46,7 +49,7 @@ export async function requestFork(
     return event.fork;
   }
   signal.throwIfAborted();
-  throw new DeployError(
+  throw new ForkInterrupted(
     `the connection to the server was lost. The original is unchanged, and the unfinished fork ${request.name} is deleted within about a minute. Then try again`,
   );
 }

@@ -1,5 +1,6 @@
 /** Tries a deploy on a fork of the app. See DESIGN.md. */
 
+import { ConnectionFailed } from "../../../client/rest/errors.ts";
 import { describeError } from "../../../env/log.ts";
 import { ingressKind } from "../../../kinds/networking/ingress.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
@@ -10,6 +11,7 @@ import { type ApplyBundleOptions, type ApprovedPlan, applyBundle } from "../appl
 import type { Bundle } from "../bundle.ts";
 import { type DeployContext, DeployError, HazardError } from "../context.ts";
 import type { CheckedPlan } from "../dry_run.ts";
+import { ForkInterrupted } from "../fork/client.ts";
 import { type Manifest, type ObjectRef, refOf } from "../manifest.ts";
 import { noBaseline } from "../readiness/baseline.ts";
 import type { DeploymentId } from "../record/record.ts";
@@ -103,7 +105,8 @@ export async function rehearse(
     context.signal?.throwIfAborted();
     if (error instanceof RehearsalError || (error instanceof HazardError && !policy.isOptional)) throw error;
     const cause = `${id.name} cannot be rehearsed: ${describeError(error)}`;
-    if (policy.isOptional)
+    // A lost connection does not show that the app cannot be rehearsed.
+    if (policy.isOptional && !(error instanceof ForkInterrupted || error instanceof ConnectionFailed))
       return void (await context.report({ type: "note", text: `the new image is deployed untried, because ${cause}` }));
     const hint = context.unattended ? "" : "\nTo deploy without a rehearsal this once, use --skip-rehearsal";
     throw new RehearsalError(`${unchanged}, because ${cause}${hint}`);

@@ -273,6 +273,17 @@ scenario("an edited tag that cannot be rehearsed is deployed, with the reason", 
   expect(await deploy(4)).toMatch(/untried, because .* no backup destination/);
 });
 
+scenario("an edited tag is not deployed untried because the server has restarted", async (shop, cluster) => {
+  await install(shop);
+  await editTag(shop, 2);
+  const deploying = shop.run("deploy");
+  while (!(await shop.mustRun("get namespaces")).includes("rehearsal")) await cluster.sleep(100);
+  await cluster.restartServer();
+  const { code, stderr } = await deploying;
+  expect(stderr).not.toContain("untried");
+  expect([code, await running(shop)]).toEqual([1, "db 1, web 1"]);
+});
+
 scenario("a rehearsal runs the app's data check, and admits what the copy could reach", async (shop, cluster) => {
   await install(shop);
   const checkedIn: string[] = [];
