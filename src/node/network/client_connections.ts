@@ -5,6 +5,8 @@ export interface ClientConnection {
   readonly clientPort: number;
   /** False for a keep-alive or pooled connection that waits for its next request. */
   readonly isBusy: boolean;
+  /** Whether it is idle, or has answered a recent request. A long response that is still being sent has not. */
+  readonly hasAnswered: boolean;
 }
 
 export const ssArguments = ["--no-header", "--oneline", "-tni", "state", "listening", "state", "established"];
@@ -27,9 +29,11 @@ export function parseClientConnections(output: string): ClientConnection[] {
     const counter = (name: string) => Number(new RegExp(`\\b${name}:(\\d+)`).exec(line)?.[1] ?? 0);
     const [sentAgoMs, receivedAgoMs] = [counter("lastsnd"), counter("lastrcv")];
     const awaitsResponse = counter("bytes_received") > 0 && (counter("bytes_sent") === 0 || receivedAgoMs < sentAgoMs);
-    const isBusy = awaitsResponse || sentAgoMs < quietMs || unread !== "0" || unsent !== "0";
+    const hasWork = awaitsResponse || unread !== "0" || unsent !== "0";
+    const isBusy = hasWork || sentAgoMs < quietMs;
+    const hasAnswered = !isBusy || (!hasWork && receivedAgoMs < quietMs);
     const client = peer.replace(/^\[(::ffff:)?|\]?:\d+$/g, "");
-    return { state, port: portOf(local), connection: { client, clientPort: portOf(peer), isBusy } };
+    return { state, port: portOf(local), connection: { client, clientPort: portOf(peer), isBusy, hasAnswered } };
   });
   const ports = new Set(sockets.flatMap(({ state, port }) => (state === "LISTEN" ? port : [])));
   return sockets.flatMap(({ state, port, connection }) =>

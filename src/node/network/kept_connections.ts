@@ -1,10 +1,13 @@
 import { type Clock, sleep } from "../../env/clock.ts";
 import type { PodNetwork } from "./pod_network_link.ts";
 
-/** A connection counts as busy for a second after its last response. */
+/** A slow response counts as finished only after a second of silence. */
 const [pollMs, maxWaitMs] = [100, 1500];
 
-/** Closes the connections that `clients` keep open to a pod, each once it is idle, so that they connect again. */
+/**
+ * Closes the connections that `clients` keep open to a pod, so that they connect again. Visitors must be held. A recent
+ * request is then one of Wherry's own checks, which come so often that a connection may never be idle.
+ */
 export async function closeKeptConnections(
   { podNetwork, clock }: { readonly podNetwork: PodNetwork; readonly clock: Clock },
   pid: number,
@@ -12,8 +15,8 @@ export async function closeKeptConnections(
 ): Promise<void> {
   for (const untilMs = clock.monotonicMs() + maxWaitMs; ; await sleep(clock, pollMs)) {
     const open = (await podNetwork.clientConnections(pid)).filter(({ client }) => clients.includes(client));
-    const idle = open.filter(({ isBusy }) => !isBusy);
-    await podNetwork.closeConnections(pid, idle);
-    if (idle.length === open.length || clock.monotonicMs() >= untilMs) return;
+    const finished = open.filter(({ hasAnswered }) => hasAnswered);
+    await podNetwork.closeConnections(pid, finished);
+    if (finished.length === open.length || clock.monotonicMs() >= untilMs) return;
   }
 }

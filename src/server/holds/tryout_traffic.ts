@@ -6,7 +6,7 @@ import { readyNodeNames } from "../checks/cluster_checks.ts";
 import { beginHold, callHolds, callOptions, closeConnectionsOperation } from "./operation.ts";
 
 /** Shorter than for a swap, because no pod stops. */
-const maxDrainMs = 2000;
+const maxDrainMs = 5000;
 
 export function tryoutTraffic(
   options: { readonly client: Client; readonly nodeRpc: NodeRpcClient; readonly clock: Clock },

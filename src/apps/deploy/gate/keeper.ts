@@ -74,7 +74,8 @@ export async function keepGates(options: KeeperOptions, signal: AbortSignal): Pr
     const tryOutIfDue = async (expectation: Expectation) => {
       if (last && clock.now() - last.atMs < Math.max(minTryoutIntervalMs, ageMs / 3)) return last.refusal;
       const { tryOut } = await import("./tryout.ts");
-      stored = await tryOut({ ...options, signal, setGate: (one) => setGate(pod, one) }, pod, expectation);
+      const wasRefused = last !== undefined || stored?.reason === "Failing";
+      stored = await tryOut({ ...options, signal, wasRefused, setGate: (one) => setGate(pod, one) }, pod, expectation);
       if (stored) results.set(pod.metadata.uid, { refusal: stored, atMs: clock.now() });
       return stored;
     };

@@ -28,6 +28,8 @@ export interface TryoutContext {
   readonly clock: Clock;
   readonly signal: AbortSignal;
   readonly traffic: TryoutTraffic;
+  /** Whether the candidate has failed a check before. It may then be the reason why a domain fails. */
+  readonly wasRefused: boolean;
   /** Sets the candidate's gate. It opens if there is no refusal. */
   readonly setGate: (refusal: GateRefusal | undefined) => Promise<void>;
 }
@@ -47,7 +49,7 @@ export async function tryOut(
   const live = (await readDomainChecks(api, namespace, { isFresh: true })).filter(({ cause }) => cause !== "noPods");
   const front = await readFront(api, candidate);
   // A repair must not wait for a domain that fails already.
-  if (!front.hasTryout && refusalOf(expectation, live) !== undefined) return undefined;
+  if (!front.hasTryout && !context.wasRefused && refusalOf(expectation, live) !== undefined) return undefined;
   return traffic.holdDuring({ namespace, deployment: name, services: front.services }, async () => {
     let refusal: GateRefusal | undefined = { reason: "Starting", message: "it could not be checked yet" };
     try {

@@ -46,15 +46,15 @@ export async function checkCandidate(
   if (expectation === undefined) return undefined;
   const { baseline, outdated } = expectation;
   const service = labels[composeServiceLabel] ?? "";
-  const [checks, ports] = await Promise.all([
-    Object.keys(baseline.domains).length > 0 || hasAnsweredHttp(baseline, service) ? readPodChecks(api, candidate) : [],
-    readPortChecks(api, namespace, { isFresh: true }),
-  ]);
+  const ports = await readPortChecks(api, namespace, { isFresh: true });
   const closed = comparePorts(baseline, {
     workload: { apiVersion: "apps/v1", kind: "Deployment", name: service },
     checks: ports.filter((one) => one.pod === pod && !outdated.includes(String(one.port))),
   });
   if (closed && !closed.isNew) return { reason: closed.isLoopback ? "Failing" : "Starting", message: closed.message };
+  // After the ports, because a pod that does not listen yet shows no protocol, and would get no tryout.
+  const isChecked = Object.keys(baseline.domains).length > 0 || hasAnsweredHttp(baseline, service);
+  const checks = isChecked ? await readPodChecks(api, candidate) : [];
   const live = checks.some(({ isChosenPath, isIndirect }) => isChosenPath && !isIndirect)
     ? await readDomainChecks(api, namespace, { isFresh: true })
     : [];

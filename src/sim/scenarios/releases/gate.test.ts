@@ -124,7 +124,9 @@ scenario("a service that speaks no HTTP replaces the old one only if the domain 
     if (port !== 80) return direct(address, port);
     if (!direct(kept, 9001) || !podNetwork.connectionsByPid.get(pidAt(kept))?.length) {
       kept = addresses()[0]?.address ?? "";
-      podNetwork.connectionsByPid.set(pidAt(kept), [{ client: address, clientPort: 40000, isBusy: false }]);
+      podNetwork.connectionsByPid.set(pidAt(kept), [
+        { client: address, clientPort: 40000, isBusy: true, hasAnswered: true },
+      ]);
     }
     return direct(kept, 9001) ?? 502;
   };
@@ -137,6 +139,13 @@ scenario("a service that speaks no HTTP replaces the old one only if the domain 
   expect(await deploy(shop, fpm(500))).toMatch(/kept from visitors.*through it.*status 500.*Rolled back/s);
   expect([...keptPages]).toEqual([201]);
   expect(await deploy(shop, fpm(202))).toEndWith("exit code 0");
+
+  // If a connection to a refused pod stays open, the failing domain must not make that pod count as a repair.
+  await cluster.sleep(70_000);
+  const [good, close] = [addresses()[0]?.address ?? "", podNetwork.closeConnections.bind(podNetwork)];
+  podNetwork.closeConnections = async (pid, connections) => (pid === pidAt(good) ? close(pid, connections) : undefined);
+  expect(await deploy(shop, fpm(500))).toContain("Rolled back");
+  expect(direct(good, 9001)).toBe(202);
 });
 
 scenario("deploy --wait fails for a Git app that crashes after it has served", async (shop, cluster) => {

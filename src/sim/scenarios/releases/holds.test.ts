@@ -96,7 +96,9 @@ scenario("the old pod of a rolling update stops only when its requests have ende
     ["3", "a pod", false, false],
   ] as const) {
     const peer = await shop.mustRun("get pods -n shop -o jsonpath={.items[0].status.podIP}");
-    const connections = [{ client: from === "a pod" ? peer : "192.0.2.12", clientPort: 40000, isBusy }];
+    const connections = [
+      { client: from === "a pod" ? peer : "192.0.2.12", clientPort: 40000, isBusy, hasAnswered: !isBusy },
+    ];
     for (const { pid } of docker.sandboxes.values()) podNetwork.connectionsByPid.set(pid, connections);
     await deploy(shop, version(level), "compose up -d");
     await cluster.sleep(3000);
