@@ -2,11 +2,12 @@
 import type { RestClient } from "../../../client/rest/api_connection.ts";
 import { secretKind } from "../../../kinds/core/secret.ts";
 import { hasFailoverMark } from "../../../wherry_api/deploy/failover.ts";
+import { startFirstOnVolumes } from "../../compose/mounts.ts";
 import { objectName } from "../../compose/names.ts";
 import type { Bundle } from "../bundle.ts";
 import type { Manifest } from "../manifest.ts";
 import type { LiveObject } from "../plan/plan.ts";
-import { isSetToStopFirst } from "../plan/sql_databases.ts";
+import { type AppContents, isSetToStopFirst } from "../plan/sql_databases.ts";
 import type { DeploymentId } from "../record/record.ts";
 import { readRecord } from "../record/store.ts";
 import { projectOf } from "../record/workloads.ts";
@@ -22,8 +23,18 @@ export async function withKeptSettings(
   live: readonly LiveObject[],
 ): Promise<Bundle> {
   if (id.type !== "compose") return bundle;
-  return withCurrentStopFirst(api, id, await withCurrentFailover(api, id, bundle, live));
+  const current = (await readRecord(api, id))?.services ?? [];
+  const kept = await withCurrentStopFirst(api, id, await withCurrentFailover(api, id, bundle, live), current);
+  return { ...kept, notes: [...kept.notes, ...startFirstNotes(kept, current)] };
 }
+
+/** That order is not kept, because the earlier release may have a database in its volumes. */
+const startFirstNotes = ({ services }: Bundle, current: AppContents["services"]): string[] =>
+  services
+    .filter(({ name, updateOrder }) =>
+      current.some((one) => one.workload === name && one.updateOrder === startFirstOnVolumes && !updateOrder),
+    )
+    .map(({ name }) => `this also undoes --update-order ${name}=start-first, which the earlier release did not have`);
 
 async function withCurrentFailover(api: RestClient, id: DeploymentId, bundle: Bundle, live: readonly LiveObject[]) {
   const own = live.filter((one) => projectOf(one) === bundle.project);
@@ -39,8 +50,12 @@ async function withCurrentFailover(api: RestClient, id: DeploymentId, bundle: Bu
 }
 
 /** A service whose versions must never run at once stops first, even for a release from before its owner said so. */
-async function withCurrentStopFirst(api: RestClient, id: DeploymentId, bundle: Bundle): Promise<Bundle> {
-  const current = (await readRecord(api, id))?.services ?? [];
+async function withCurrentStopFirst(
+  api: RestClient,
+  id: DeploymentId,
+  bundle: Bundle,
+  current: AppContents["services"],
+): Promise<Bundle> {
   const services = bundle.services.map((one) =>
     isSetToStopFirst(current, one.name) && one.updateOrder !== "stop-first"
       ? { ...one, updateOrder: "stop-first" }

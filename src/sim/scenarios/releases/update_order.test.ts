@@ -95,6 +95,8 @@ scenario("an app of an earlier release keeps its order, is told once, and is rol
   const bad = await deploy(shop, dockerfile(2, crashes));
   expect(bad).toMatchObject({ ending: "Rolled back", overlaps: false });
   expect(bad.output).not.toContain("--update-order");
+  await deploy(shop, dockerfile(3), "--update-order start-first");
+  expect(await shop.mustRun("rollback shop")).toContain("also undoes --update-order web=start-first");
 });
 
 scenario("a Compose service with a volume overlaps only if the setting names it", async (shop) => {
