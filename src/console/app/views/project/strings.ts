@@ -1,4 +1,4 @@
-/** The UI strings of an app's page. They use an owner's words: app, service, domain, variable, volume, release, server. */
+/** The UI strings of an app's page, in an owner's words: app, service, domain, variable, volume, release, server. */
 export const strings = {
   notFound: (name: string) => `There is no app named ${name}`,
   notFoundHint: "It may have been deleted, or you may have no access to it.",

@@ -1,4 +1,4 @@
-/** Turns an edit on an app's page into a release: of its saved files, or of its Git source. Both are previewed first. */
+/** Turns an edit on an app's page into a previewed release: of its saved files, or of its Git source. */
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import type { Preview } from "../../../../apps/deploy/preview.ts";
@@ -29,7 +29,7 @@ interface SourcePlan {
 export function useEdit(project: ProjectDetails, nowMs: number, onDeployed: () => void) {
   const { editedSource: source, saved, namespace } = project;
   const [plan, setPlan] = useState<Plan | SourcePlan>();
-  // The edit is put on top of the newest release, because somebody else may have deployed meanwhile.
+  // The edit is put on top of the newest release, because another user may have deployed meanwhile.
   const readLatest = (): Promise<DeployRequest> => readSavedRequest(namespace, saved?.name ?? "");
   const hasDrifted = useHasClusterDrifted(saved && !plan ? async () => formOf(await readLatest()) : undefined);
   const showPreview = async (edit: AppEdit) => {
