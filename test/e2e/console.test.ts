@@ -172,7 +172,7 @@ test("requests and restarts are counted and plotted, with deploys marked", async
   await until("a restart", async () => (await sum("restarts", "shop-0")) === 1);
   await open("app/default/statefulset/shop/metrics");
   await shows(ui.page.locator(".marks .deploy"), "revision 1 (nginx:1.27)");
-  await shows(ui.page.locator(".plot"), "Ingress requests");
+  await shows(ui.page.locator(".plot"), "Requests per minute");
   // The caption shows the value under the pointer.
   const plot = ui.page.locator(".plot", { hasText: "Restarts" });
   await plot.scrollIntoViewIfNeeded();
