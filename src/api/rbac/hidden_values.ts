@@ -4,6 +4,7 @@
  */
 import { fieldOf, isRecord } from "../../lib/record.ts";
 import { accountsGroup } from "../../wherry_api/access/names.ts";
+import { parseRouters, routersAnnotation } from "../../wherry_api/networking/routers.ts";
 import type { Authorizer } from "../authorization.ts";
 import type { CoreEvent, CoreResponse, CoreTarget, Identity } from "../core.ts";
 
@@ -54,5 +55,9 @@ function withHiddenValues(value: unknown): unknown {
 function withHiddenAnnotations(annotations: Record<string, unknown>) {
   // Clients parse this one.
   const { "kubectl.kubernetes.io/last-applied-configuration": _, ...others } = annotations;
-  return mapValues(others, (key, text) => (harmlessAnnotation.test(key) ? text : hidden));
+  return mapValues(others, (key, text) => {
+    // A middleware's options can hold a key or a password.
+    if (key === routersAnnotation) return JSON.stringify({ routers: parseRouters(String(text))?.routers ?? [] });
+    return harmlessAnnotation.test(key) ? text : hidden;
+  });
 }

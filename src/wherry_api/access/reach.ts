@@ -2,6 +2,7 @@
 import { networksAnnotation } from "../../kinds/core/service/annotations.ts";
 import { fieldOf, isRecord, listAt } from "../../lib/record.ts";
 import { composeSettingsAnnotation, composeSettingsOf, needsHostAccess } from "../deploy/compose_settings.ts";
+import { parseRouters, routersAnnotation } from "../networking/routers.ts";
 import { podTemplatePaths, privateVolumeKeys, probedHostsOf } from "../storage/fork_rules.ts";
 import { containersOfSpec, deviceAccess, hostStorageOf, privilegesOf } from "./host_access.ts";
 import { apiTokenAccess, type Limits, networkAccess, networkLabelPrefixes } from "./limits.ts";
@@ -30,12 +31,8 @@ export function reachOf(object: unknown, owner: Owner): string[] {
       return reachOfIngress(object, owner);
     case "/Secret":
       return fieldOf(object, "type") === "kubernetes.io/service-account-token" ? ["a lasting token for the API"] : [];
-    case "traefik.io/Middleware": {
-      const address = fieldOf(object, "spec", "forwardAuth", "address");
-      const host = address === undefined ? undefined : hostOfUrl(address);
-      // Here, a name without a dot is a Service of the same namespace.
-      return host === undefined || /^(?!localhost$)[a-z][\w-]*$/.test(host) ? [] : requestsTo(host, owner);
-    }
+    case "traefik.io/Middleware":
+      return reachOfMiddleware(fieldOf(object, "spec"), owner);
     default:
       return [];
   }
@@ -114,11 +111,22 @@ function reachOfIngress(ingress: unknown, owner: Owner): string[] {
     hasCatchAll && "the requests for every domain that no app has",
     ...domainsOf(ingress).map((host) => host.startsWith("*") && `the domains ${host}`),
     ...annotationsOf(ingress).flatMap(([key, value]) => {
+      if (key === routersAnnotation)
+        return Object.values(parseRouters(String(value))?.middlewares ?? {}).flatMap((spec) =>
+          reachOfMiddleware(spec, owner),
+        );
       if (key.endsWith("/auth-url")) return requestsTo(hostOfUrl(value), owner);
       const [namespace, name] = /-(secret|headers)$/.test(key) ? String(value).split("/") : [];
       return name !== undefined && namespace?.trim() !== owner.namespace && `${value}, which belongs to another app`;
     }),
   ]);
+}
+
+function reachOfMiddleware(spec: unknown, owner: Owner): string[] {
+  const address = fieldOf(spec, "forwardAuth", "address");
+  const host = address === undefined ? undefined : hostOfUrl(address);
+  // Here, a name without a dot is a Service of the same namespace.
+  return host === undefined || /^(?!localhost$)[a-z][\w-]*$/.test(host) ? [] : requestsTo(host, owner);
 }
 
 const hostOfUrl = (url: unknown) => URL.parse(String(url))?.hostname ?? String(url);

@@ -4,6 +4,7 @@
  * that the `edit` role can write.
  */
 
+import { limitsPolicyName } from "../../../wherry_api/access/names.ts";
 import { DeployError } from "../context.ts";
 import type { ObjectRef } from "../manifest.ts";
 import { type Manifest, refOf } from "../manifest.ts";
@@ -19,8 +20,11 @@ const editableKinds: ReadonlyMap<string, readonly string[]> = new Map([
   ["policy/v1", ["PodDisruptionBudget"]],
 ]);
 
+/** An app's limits are a NetworkPolicy, but only an administrator can write that one. */
 export const isAllowedInRelease = (namespace: string, object: ObjectRef): boolean =>
-  object.namespace === namespace && editableKinds.get(object.apiVersion)?.includes(object.kind) === true;
+  object.namespace === namespace &&
+  editableKinds.get(object.apiVersion)?.includes(object.kind) === true &&
+  !(object.kind === "NetworkPolicy" && object.name === limitsPolicyName);
 
 /** Returns a string such as "Deployment/web". */
 export const kindAndName = ({ kind, name }: Pick<ObjectRef, "kind" | "name">): string => `${kind}/${name}`;

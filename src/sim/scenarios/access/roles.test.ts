@@ -49,7 +49,12 @@ scenario("`view` reads logs and releases, but no variable's value, and changes n
             configs: ["site"],
           },
           environment: { LITERAL: "hunter2-literal", FROM_FILE: "${WORD}" },
-          labels: { note: "${WORD}-label" },
+          labels: {
+            note: "${WORD}-label",
+            "traefik.http.routers.api.rule": "Host(`api.example.com`)",
+            "traefik.http.routers.api.middlewares": "key",
+            "traefik.http.middlewares.key.headers.customrequestheaders.X-Key": "${WORD}-header",
+          },
           healthcheck: { test: ["CMD", "sim", "print", "${WORD}-check", "exit", "0"] },
         },
       },
@@ -117,6 +122,17 @@ scenario("`deploy` gets no host access, and no other app's domain, network, data
   expect(await refusalOf({ networks: ["blog_default"] }, { networks: { blog_default: { external: true } } })).toContain(
     "the network blog_default",
   );
+  const labels = {
+    "traefik.http.routers.api.rule": "Host(`api.example.com`)",
+    "traefik.http.routers.api.middlewares": "login",
+    "traefik.http.middlewares.login.forwardauth.address": "http://web.blog.svc/",
+  };
+  expect(
+    await refusalOf(
+      {},
+      { services: { ...service("web", { expose: [80] }), ...service("api", { expose: [80], labels }) } },
+    ),
+  ).toContain("requests from the server to web.blog.svc");
   expect(await refusalOf({}, {}, " --host +blog.example.com")).toMatch(/blog.example.com belongs to/);
 
   const ingress = (spec: object, annotations = {}) => ({ metadata: { name: "x", annotations }, spec });
