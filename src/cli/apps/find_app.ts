@@ -12,7 +12,6 @@ import { type AppRef, namespaceToName } from "../../health/diagnosis/command_tex
 import { deploymentKind } from "../../kinds/apps/deployment.ts";
 import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
 import type { Cli } from "../cli.ts";
-import { rejectEmptyNamespace } from "../global_flags.ts";
 import { printable } from "../output/table.ts";
 import { listSourcesOrEmpty } from "../sources/source_api.ts";
 import { didYouMean } from "../suggestions.ts";
@@ -97,7 +96,6 @@ export async function nearestApps(cli: Cli, name: string): Promise<string> {
 }
 
 export async function findApp(cli: Cli, name: string): Promise<App> {
-  rejectEmptyNamespace(cli.flags);
   const app = (await lookUpApp(cli, name)) ?? (await findKeptVariables(cli, name));
   if (app !== undefined) return app;
   if ((await listSourcesOrEmpty(cli)).some((source) => source.name === name))

@@ -44,7 +44,11 @@ export async function removeApp(cli: Cli, selection: Selection, flags: RemoveFla
   const preview = await checkRemoval(cli, request);
   if (deletedObjectsOf(preview).length === 0 && !flags.volumes)
     return cli.warn(`${subject} was removed before. To delete its volumes and variables, add --volumes`);
-  if (!flags.yes) await confirm(cli, `${consequences(selection, request, preview)}\nRemove ${subject}? [y/N] `);
+  // The claims of manifests are found through the workloads that mount them.
+  if (deletedObjectsOf(preview).length === 0 && id.type === "manifests")
+    throw new Error(`nothing was removed, because ${subject} has no workloads any more. ${claimsHint(id)}`);
+  if (!flags.yes)
+    await confirm(cli, `${consequences(selection, request, preview, source?.name)}\nRemove ${subject}? [y/N] `);
   if (source !== undefined && source.pausedBy === undefined) await callSourceApi(cli, "POST", [source.name, "pause"]);
   if (id.type === "compose") await prepareProject(cli, selection, request);
   const result = await performRemoval(await composeContext(cli), request);
@@ -57,6 +61,7 @@ export async function removeApp(cli: Cli, selection: Selection, flags: RemoveFla
   await cli.print(`Removed ${subject}`);
   if (service !== undefined) await cli.warn("The next deploy creates it again, unless you remove it from the files.");
   else if (flags.volumes) return;
+  else if (source === undefined && id.type === "manifests") await cli.warn(`Its volumes stay. ${claimsHint(id)}`);
   else if (source === undefined)
     await cli.warn(`Its volumes and variables stay. To delete them, run: ${appCommand("remove", id, "--volumes")}`);
   else
@@ -64,6 +69,11 @@ export async function removeApp(cli: Cli, selection: Selection, flags: RemoveFla
       `Its volumes and variables stay, and its Git source is paused. To deploy it again, run: wherry source resume ${source.name}`,
     );
 }
+
+const claimsHint = ({ namespace }: Selection["id"]) =>
+  `To delete a volume, run: ${wherryCommand(["delete", "pvc", "NAME"], namespace)}`;
+
+const removesEveryService = ({ service, services }: Selection) => service === undefined || services.length === 1;
 
 function requestOf({ id, service, services }: Selection, volumes: boolean): RemovalRequest {
   const { namespace, name } = id;
@@ -83,16 +93,22 @@ function requestOf({ id, service, services }: Selection, volumes: boolean): Remo
 }
 
 function consequences(
-  { service, services }: Selection,
+  selection: Selection,
   { volumes, forgets }: RemovalRequest,
   preview: Preview,
+  source: string | undefined,
 ): string {
+  const { id, record, service, services } = selection;
+  const hasMounts = record?.services.some(({ mounts }) => mounts.length > 0);
+  const losesReleases = !forgets && id.type === "compose" && removesEveryService(selection) && !hasMounts;
   const names = (service ? [service] : services).map(({ name }) => name);
   const claims = deletedObjectsOf(preview).flatMap((one) => (isClaim(one) ? one.name : []));
   return [
     ...(names.length > 0 ? [`Services to remove: ${names.join(", ")}`] : []),
     volumes ? `Volumes to delete: ${claims.join(", ") || "none"}` : "The volumes and variables stay.",
     ...(forgets ? ["The variables and releases are deleted, and cannot be brought back."] : []),
+    ...(forgets && source ? [`The Git source ${source} is deleted, with its credentials.`] : []),
+    ...(losesReleases ? ["The releases are deleted, with their copy of the app's files."] : []),
     ...preview.notes.map((note) => `warning: ${note}`),
   ].join("\n");
 }
@@ -110,7 +126,8 @@ async function prepareProject(cli: Cli, selection: Selection, { forgets }: Remov
   await rememberCurrentImages(api, target).catch(ignoreForbiddenOrNotFound);
   // The console keeps a project's variables only in its releases, which go with an app that has no volumes.
   const { variables = {} } = (await readDefinition(api, id))?.settings ?? {};
-  if (!forgets && !service && Object.keys(variables).length > 0 && (await readSettings(api, id)) === undefined) {
+  const losesVariables = !forgets && removesEveryService(selection) && Object.keys(variables).length > 0;
+  if (losesVariables && (await readSettings(api, id)) === undefined) {
     const body = settingsSecret(id.name, { variables, directories: [] });
     await api.json({ method: "POST", path: resourcePath(secretKind, id.namespace), body });
   }

@@ -13,6 +13,7 @@ import type { Cli } from "../cli.ts";
 import { listObjects, type TargetProject, workloadKinds } from "../compose/target.ts";
 import { serviceNamesIn } from "../compose/workload_fields.ts";
 import { UsageError } from "../errors.ts";
+import { rejectEmptyNamespace } from "../global_flags.ts";
 import { UnknownKindError } from "../objects/resource_args.ts";
 import { printable } from "../output/table.ts";
 import { type App, findApp, lookUpApp, nearestApps } from "./find_app.ts";
@@ -81,6 +82,7 @@ async function selectIn(cli: Cli, app: App, service: string | undefined): Promis
 /** Throws if there is no such app or service. */
 export async function select(cli: Cli, argument: string): Promise<Selection> {
   const { name, service } = splitArgument(argument);
+  rejectEmptyNamespace(cli.flags);
   return selectIn(cli, await findApp(cli, name), service);
 }
 

@@ -9,6 +9,7 @@ import { findApp } from "../../apps/find_app.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { commaSeparated } from "../../flags.ts";
+import { rejectEmptyNamespace } from "../../global_flags.ts";
 import { printable } from "../../output/table.ts";
 
 export function define(cli: Cli) {
@@ -24,6 +25,7 @@ export function define(cli: Cli) {
     .action(async (app, access, { connectTo = [] }) => {
       if (access.length + connectTo.length === 0) throw new UsageError("specify what to allow, or --connect-to");
       const { api } = await cli.session();
+      rejectEmptyNamespace(cli.flags);
       const { namespace } = (await findApp(cli, app)).id;
       const inAnyNamespace = { ...cli, flags: { ...cli.flags, namespace: undefined } };
       const added = [...access];

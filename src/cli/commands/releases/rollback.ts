@@ -20,6 +20,7 @@ import { printChanges } from "../../deploy/report.ts";
 import { deployContext } from "../../deploy_context.ts";
 import { ExitError } from "../../errors.ts";
 import { parseDurationMs } from "../../flags.ts";
+import { rejectEmptyNamespace } from "../../global_flags.ts";
 import { parseReleaseNumber } from "../../releases/release_number.ts";
 import { planRollbackWithData } from "../../releases/with_data.ts";
 import { printableLines } from "../../sources/source_details.ts";
@@ -41,6 +42,7 @@ export function define(cli: Cli) {
       "\nIf a Git source deploys the app, the source is paused until you resume it.\n\nExamples:\n  wherry rollback shop\n  wherry rollback shop --with-data\n  wherry rollback shop 12 --dry-run",
     )
     .action(async (app, number, flags) => {
+      rejectEmptyNamespace(cli.flags);
       const { record } = await findApp(cli, app);
       if (record === undefined) throw new Error(`${app} has no releases that you may see`);
       const context = await sanitizingDeployContext(cli, record.id.type);

@@ -90,7 +90,10 @@ for (const entry of ["a directory", "the console", "Git"])
     expect(await shop.releaseOutcomes()).toEqual(["2 deployed", "1 deployed"]);
     expect(await shop.mustRun("env shop TYPO=1")).toMatch(/note: .*TYPO/);
 
-    await shop.mustRun("remove shop --yes");
+    cluster.typedInput = "\n";
+    expect(await shop.run("remove shop")).toMatchObject(failure("The releases are deleted"));
+    if (entry === "Git") expect(await shop.run("remove shop --volumes")).toMatchObject(failure("Git source shop is"));
+    await shop.mustRun(`remove ${entry === "the console" ? "shop/web" : "shop"} --yes`);
     await cluster.sleep(10_000);
     expect(await shop.containerIds()).toEqual([]);
     expect(await shop.mustRun("apps")).toContain("There are no apps");
@@ -183,6 +186,9 @@ scenario("an app of manifests has a status, logs and a removal", async (shop, cl
   expect(await shop.mustRun("status shop")).toMatch(/api +healthy/);
   expect(await shop.mustRun("logs shop")).toBe("started\n");
   expect(await shop.run("restart shop")).toMatchObject(failure("wherry rollout restart deployment/api"));
-  await shop.mustRun("remove shop --yes");
+  expect(await shop.mustRun("releases shop --namespace=")).toMatch(/^1 /m);
+  expect(await shop.run("remove shop --yes --namespace=")).toMatchObject({ code: 2 });
+  expect(await shop.mustRun("remove shop --yes")).toContain("wherry delete pvc");
   expect(await shop.mustRun("get deployments -A -o name")).toBe("");
+  expect(await shop.run("remove shop --yes --volumes")).toMatchObject(failure("wherry delete pvc"));
 });
