@@ -1,6 +1,6 @@
 /** Reads the host's name and address, and locks the data directory and the network namespace. */
 import { existsSync, readFileSync, realpathSync } from "node:fs";
-import { chmod, lstat, mkdir, readdir, readFile, readlink, rename, rm, stat, symlink } from "node:fs/promises";
+import { chmod, lstat, mkdir, readdir, readFile, readlink, rm, stat, symlink } from "node:fs/promises";
 import { connect, createServer } from "node:net";
 import { hostname, networkInterfaces } from "node:os";
 import { join, resolve as resolveRelative } from "node:path";
@@ -139,7 +139,10 @@ export async function makePrivate(directory: string): Promise<void> {
  */
 export async function lockDataDirectory(dataDir: string): Promise<() => Promise<void>> {
   await mkdir(dataDir, { recursive: true, mode: 0o700 });
-  const path = join(dataDir, "lock");
+  return takeLock(dataDir, join(dataDir, "lock"));
+}
+
+async function takeLock(dataDir: string, path: string): Promise<() => Promise<void>> {
   const ownLock = `${process.pid} ${(await startTimeOf(process.pid)) ?? ""}`;
   for (let tries = 0; tries < 10; tries++) {
     try {
@@ -156,7 +159,7 @@ export async function lockDataDirectory(dataDir: string): Promise<() => Promise<
         `cannot use the data directory ${dataDir}: process ${pid} is using it; stop that process, or choose another directory with --data-dir`,
       );
     }
-    await removeStaleLock(path, holder);
+    await removeStaleLock(dataDir, path, holder);
   }
   throw new DataDirectoryInUse(
     `cannot lock the data directory ${dataDir}: other processes are competing for the lock; try again`,
@@ -173,20 +176,16 @@ async function holderOf(path: string): Promise<string> {
   return content.trim();
 }
 
-/**
- * Removes the lock if it still names `holder`. A check followed by a delete would be racy, so the lock is renamed first
- * and checked afterwards. If the renamed lock turns out to belong to another process, it is moved back.
- */
-async function removeStaleLock(path: string, holder: string): Promise<void> {
-  const renamedPath = `${path}.${process.pid}`;
+/** Removes the lock if it still names `holder`. A second lock keeps other processes from replacing it meanwhile. */
+async function removeStaleLock(dataDir: string, path: string, holder: string): Promise<void> {
+  const unlock = await takeLock(dataDir, `${path}.takeover`);
   try {
-    await rename(path, renamedPath);
-  } catch (error) {
-    if (hasCode(error, "ENOENT")) return;
-    throw error;
+    // A lock that is missing has no content either, and may belong to another process a moment later.
+    const isStale = holder !== "" || (await lstat(path).catch(() => undefined))?.isSymbolicLink() === false;
+    if (isStale && (await holderOf(path)) === holder) await rm(path, { force: true });
+  } finally {
+    await unlock();
   }
-  if ((await holderOf(renamedPath)) === holder) await rm(renamedPath, { force: true });
-  else await rename(renamedPath, path);
 }
 
 /** Thrown if another node is using the network namespace. The message names that node. */
