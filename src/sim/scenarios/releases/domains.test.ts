@@ -90,7 +90,7 @@ scenario("a failed release keeps its new password, and the advised command repai
   const { stderr } = await shop.run(`deploy -e BAD=exit -e CODE=1 --password ${login}`);
   expect(stderr).toContain("a.test would stay reachable without the password");
   expect((await shop.run("rollback shop")).stderr).not.toContain("Set BAD again");
-  await shop.mustRun(/run "wherry (deploy .*)"/.exec(stderr)?.[1] ?? "");
+  await shop.mustRun(/run "wherry (env .*)"/.exec(stderr)?.[1] ?? "");
   expect(await shop.mustRun("get ingress -n shop -o yaml")).toMatch(/auth-secret/);
 });
 
