@@ -34,6 +34,10 @@ export const storedFormats = {
   forks: "0.3.0",
   /** An older server would admit anything into an app with limits, and an older node would let it reach other apps. */
   "app-limits": "0.5.0",
+  /** An older proxy would not wait for the standby, and an older leader would promote a copy that lacks writes. */
+  "sync-writes": "0.5.0",
+  /** An older node would set the limits of such a pool as if it had full quota groups. */
+  "simple-quotas": "0.5.0",
 } as const;
 
 export const formatsConfigMap = { namespace: "kube-system", name: "wherry-stored-formats" } as const;

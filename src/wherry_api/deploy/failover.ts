@@ -56,6 +56,8 @@ export interface ConversionRequest {
   readonly claims: readonly ClaimToConvert[];
   /** Whether the cluster must also be able to lose a server. */
   readonly needsFailover: boolean;
+  /** Whether every node must also support `--sync-writes`. */
+  readonly needsSyncWrites?: boolean | undefined;
   readonly isDryRun: boolean;
 }
 
@@ -65,6 +67,8 @@ export interface ConversionCheck {
   readonly notes: readonly string[];
   /** Set if a conversion has started. */
   readonly id?: string | undefined;
+  /** Set if the server has checked `needsSyncWrites`, which an earlier release ignores. */
+  readonly supportsSyncWrites?: boolean | undefined;
 }
 
 export interface ConversionProgress {
