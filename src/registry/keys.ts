@@ -90,12 +90,15 @@ export const registeredKeys: readonly Key[] = [
   ]),
   ...group("annotation", "PersistentVolumeClaim", "editor", [
     ["wherry.io/failover-after", "object", "Overrides the `failoverAfter` of a replicated volume's class with a duration or `never`. Wherry copies it to the volume, and to the pods of a Compose service", "30s"],
-    ["wherry.io/failover-armed", "object", "Shows that a replicated volume would fail over now", "true"],
+    ["wherry.io/failover-armed", "object", "Shows that a replicated volume would fail over now: `true`, or `sync` if it would keep every confirmed write", "true"],
     ["wherry.io/holder", "object", "Shows the node that holds a replicated volume", "n1"],
     ["wherry.io/standby-obstacle", "object", "Shows why a replicated volume's workloads would not start on its standby", "none"],
   ]),
   ...group("annotation", "Deployment, PersistentVolumeClaim", "editor", [
     ["wherry.io/failover", "namespace", "Marks an app with `--failover`, whose services without data leave a lost node after 30 s", "true"],
+  ]),
+  ...group("annotation", "Deployment, Service", "editor", [
+    ["wherry.io/sync-writes", "namespace", "Marks an app with `--sync-writes`, whose responses wait for the standby. Wherry copies it to the app's volumes", "true"],
   ]),
   ...group("annotation", "PersistentVolumeClaim, PersistentVolume, Pod", "editor", [
     ["wherry.io/backup-exclude", "object", "Leaves files of the volume, or of the pod's host paths, out of backups", "*"],
@@ -149,6 +152,7 @@ export const registeredKeys: readonly Key[] = [
   ]),
 
   ...group("annotation", "Node", "node", [
+    ["wherry.io/cordoned-for-shutdown", "node", "Shows that the node has cordoned itself for a shutdown of its host, so that its next start uncordons it"],
     ["wherry.io/node-labels", "node", "Lists the labels that came from `--node-label`"],
     ["wherry.io/node-taints", "node", "Lists the taints that came from `--node-taint`"],
     ["wherry.io/image-copy-problem", "node", "Names an app's image that cannot be copied to this server, and the cause"],

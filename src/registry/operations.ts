@@ -63,6 +63,7 @@ export const operations: readonly NodeOperation[] = [
     "convert-discard": "Deletes the copy of a volume that has stayed local",
     "convert-trash": "Puts a converted volume's former directory into the trash",
     "replica-sync": "Makes a standby fetch a volume's changes",
+    "replica-flush": "Makes a holder copy an app's writes to the standby before a response confirms them",
     "replica-stream": "Streams a volume's changes",
     upgrade: "Replaces the node's executable",
     history: "Returns a server's own history of events, with containers' last log lines",

@@ -9,8 +9,10 @@
  */
 import * as z from "zod/mini";
 import { tryParseJsonAs } from "../../lib/json/try_parse.ts";
+import type { Deployment } from "../apps/deployment.ts";
 import type { PersistentVolume } from "../core/persistent_volume.ts";
 import type { PersistentVolumeClaim } from "../core/persistent_volume_claim.ts";
+import type { Pod } from "../core/pod.ts";
 import type { Observed } from "../kind.ts";
 import type { Errors } from "../machinery/validation.ts";
 import { invalidValue, notSupportedValue } from "../meta/status_error.ts";
@@ -29,6 +31,13 @@ export const replicaAnnotation = "wherry.io/replica";
 /** The leader repeats these parts of the record on the claim, because a namespace's users cannot read volumes. */
 export const holderAnnotation = "wherry.io/holder";
 export const standbyObstacleAnnotation = "wherry.io/standby-obstacle";
+/**
+ * Marks the Services and Deployments of an app with `--sync-writes`. The leader repeats it on the app's volumes. See
+ * src/data/volumes/output_gate/DESIGN.md.
+ */
+export const syncWritesAnnotation = "wherry.io/sync-writes";
+/** Marks a Node that has cordoned itself, because its host is shutting down. */
+export const shutdownAnnotation = "wherry.io/cordoned-for-shutdown";
 
 /** How often a changed volume is copied to its standby. */
 export const copyIntervalMs = 10_000;
@@ -148,6 +157,8 @@ const ReplicaRecord = z.object({
    * no data, however old it is. Set only if `failoverAfter` is configured.
    */
   idleCopy: z.optional(z.string()),
+  /** Set while the standby has every confirmed write. Only a volume with `syncWritesAnnotation` has it. */
+  inSync: z.optional(z.literal(true)),
   /** The standbys that ran out of space for the copy since the volume was last Protected. */
   noSpaceOn: z.optional(z.array(z.string())),
   /** An administrator's request to make a specific node the group's next holder. */
@@ -181,6 +192,12 @@ const ReplicaRecord = z.object({
        * committed by writing the record of just one of its volumes. Only that volume's record has this field.
        */
       followers: z.optional(z.array(z.object({ volume: z.string(), snapshot: z.optional(z.string()) }))),
+      /** Set if every record of the group had `inSync`, so that no confirmed write is missing. */
+      wasInSync: z.optional(z.literal(true)),
+      /** The new holder's boot and uptime when it ended Promoting. */
+      tookOver: z.optional(z.object({ bootId: z.string(), uptimeMs: z.number() })),
+      /** In a switchover, the time for which the former holder's data could not have lost a write. */
+      dataAgeMs: z.optional(z.number()),
     }),
   ),
 });
@@ -251,6 +268,42 @@ export function estimateReplicationLagMs({ state, copiedAt }: ReplicaRecord, now
   const copiedAtMs = timeMs(copiedAt);
   if (copiedAtMs !== undefined) return Math.max(0, nowMs - copiedAtMs);
   return state === "Protected" || state === "Switching" ? 0 : undefined;
+}
+
+export const hasSyncWritesMark = (object: { readonly metadata?: { readonly annotations?: StringMap | undefined } }) =>
+  object.metadata?.annotations?.[syncWritesAnnotation] === "true";
+
+/**
+ * Returns the claims that the marked Deployments mount, as "NAMESPACE/NAME". Their pods count too, because a pod of an
+ * earlier template can still write.
+ */
+export function syncedClaimsOf(deployments: readonly Observed<Deployment>[], pods: readonly Observed<Pod>[]): string[] {
+  const keys = deployments.filter(hasSyncWritesMark).flatMap(({ metadata: { namespace, name }, spec }) => {
+    const isOwn = ({ metadata }: Observed<Pod>) =>
+      metadata.namespace === namespace &&
+      metadata.ownerReferences?.some((owner) => owner.name === `${name}-${metadata.labels?.["pod-template-hash"]}`);
+    return [spec.template, ...pods.filter(isOwn)]
+      .flatMap((one) => one?.spec?.volumes ?? [])
+      .flatMap(({ persistentVolumeClaim: claim }) => (claim === undefined ? [] : `${namespace}/${claim.claimName}`));
+  });
+  return [...new Set(keys)];
+}
+
+/**
+ * Returns what happens to an app with these volumes if their holder is lost.
+ * - "manual": it waits for the holder, or for a person.
+ * - "lastSeconds": it fails over without its last writes.
+ * - "inSync": it fails over with every confirmed write.
+ * - "unprotected": it has `--sync-writes`, but waits, because a standby may lack confirmed writes.
+ */
+export function promiseOf(
+  volumes: readonly Observed<PersistentVolume>[],
+): "manual" | "lastSeconds" | "inSync" | "unprotected" {
+  if (volumes.some((volume) => !isReplicated(volume) || replicationParameters(volume).failoverAfterMs === undefined))
+    return "manual";
+  const marked = volumes.filter(hasSyncWritesMark);
+  if (marked.some((volume) => replicaRecordOf(volume)?.inSync !== true)) return "unprotected";
+  return marked.length > 0 && marked.length === volumes.length ? "inSync" : "lastSeconds";
 }
 
 interface VolumeClass {

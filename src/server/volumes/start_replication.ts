@@ -3,15 +3,18 @@
 import { EventRecorder } from "../../client/events.ts";
 import type { Informer } from "../../client/informer.ts";
 import type { NodeRpcClient } from "../../cluster/rpc/operation.ts";
+import { needsFencing } from "../../data/volumes/fencing/lease.ts";
 import type { MountCheck } from "../../data/volumes/pool/pool_storage.ts";
 import { runVolumeReplicaController } from "../../data/volumes/replication/controller.ts";
 import { takeGroupSnapshot } from "../../data/volumes/replication/group_snapshot.ts";
 import type { NodeContext } from "../../data/volumes/replication/node_context.ts";
 import { NodeReplicas } from "../../data/volumes/replication/node_replicas.ts";
+import type { VolumeShutdown } from "../../data/volumes/replication/shutdown.ts";
 import { createRoundTimeSource } from "../../data/volumes/replication/snapshot_names.ts";
 import { moveStatelessPods } from "../../data/volumes/replication/stateless_pods.ts";
 import type { Trash } from "../../data/volumes/trash/trash.ts";
 import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
+import { replicaRecordOf } from "../../kinds/storage/replicated.ts";
 import { KubeletRoot } from "../../node/kubelet_root.ts";
 import { isLocalVolumeInUse } from "../../node/volumes/local_storage.ts";
 import type { ApiServer } from "../api/api_server.ts";
@@ -26,7 +29,7 @@ export function startReplication(
   { client, handlers, nodeRpc, clock, config, env, fence, runtime, isDockerDown, lifecycle }: VolumeContext,
   { volumes, beforeMount: mountChecks }: { volumes: Informer<PersistentVolume>; beforeMount: MountCheck[] },
   trash: Trash,
-): void {
+): VolumeShutdown {
   const podsDir = new KubeletRoot(config.dataDir).podsDir;
   const log = env.log.with({ area: "replication" });
   const isFenced = (podUid: string) => fence.isFrozen(podUid);
@@ -64,6 +67,16 @@ export function startReplication(
   fence.renewOnlyIf((name) => replicas.mayRenewLease(name));
   fence.armOnlyIf((name) => replicas.mayEnableFailover(name));
   lifecycle.trackTask("replication", replicas.run(lifecycle.stopSignal));
+  return {
+    hasFailoverData: () =>
+      volumes.list().some((volume) => {
+        const { holder, standby } = replicaRecordOf(volume) ?? {};
+        return needsFencing(volume) && [holder, standby].includes(config.nodeName);
+      }),
+    begin: () => fence.disarm().then(() => ({ isDisarmed: true })),
+    stopArmedPods: async () => {},
+    finish: async () => {},
+  };
 }
 
 export function startReplicaController(

@@ -32,7 +32,7 @@ export interface VolumeContext {
    * Self-fencing for replicated volumes. If a volume is "armed", this node stops writes to it when the node's lease on
    * it expires.
    */
-  readonly fence: Pick<Fence, "renewOnlyIf" | "armOnlyIf" | "isFrozen">;
+  readonly fence: Fence;
   /** This node's pods. The informer may not have synced yet. */
   readonly pods: Informer<Pod>;
   readonly lifecycle: Lifecycle;

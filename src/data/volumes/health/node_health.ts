@@ -29,8 +29,15 @@ const NodeHealth = z.object({
     .optional(),
   /** The volumes that have almost reached their size limit. */
   nearlyFull: z.array(z.object({ name: z.string(), sizeBytes: z.number(), usedBytes: z.number() })).optional(),
-  /** Snapshots that preserve a volume's old data after a failover, a rollback or a restore. */
-  kept: z.array(z.object({ volume: z.string(), snapshot: z.string() })),
+  /** The kind of btrfs quotas that the pool uses. */
+  quotas: z.enum(["full", "simple"]).optional(),
+  /** Why the pool has no simple quotas, although the node's configuration asks for them. */
+  whyNotSimple: z.string().optional(),
+  /**
+   * Snapshots that preserve a volume's old data after a failover, a rollback or a restore. `isUnchanged` is set if a
+   * former holder's data equals the copy that was promoted, so that it has no lost writes.
+   */
+  kept: z.array(z.object({ volume: z.string(), snapshot: z.string(), isUnchanged: z.boolean().optional() })),
 });
 type NodeHealth = z.infer<typeof NodeHealth>;
 

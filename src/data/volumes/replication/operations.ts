@@ -26,6 +26,8 @@ export const CopyStatus = z.object({
   copies: z.array(z.object({ name: z.string(), id: z.string(), ageMs: z.number().optional() })),
   /** The `ageMs` of the newest copy. Absent if there is no copy. */
   ageMs: z.number().optional(),
+  /** Set if the holder may have written after the copies, because one of the two nodes was stopped. */
+  isInterrupted: z.boolean().optional(),
   /** Snapshots of the data as it was before a failover or a rollback replaced it. */
   kept: z.array(z.object({ name: z.string(), createdAtMs: z.number(), path: z.string() })),
   /**
@@ -79,6 +81,8 @@ const SyncRequest = z.object({
    * only consistent set.
    */
   retain: Name.optional(),
+  /** Set if the holder is stopping without having disarmed the volume, so that its pods may write on. */
+  isInterrupted: z.boolean().optional(),
 });
 export type SyncRequest = z.infer<typeof SyncRequest>;
 

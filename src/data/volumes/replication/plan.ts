@@ -156,11 +156,10 @@ function planLiveHolder(observation: HolderObservation, holder: NodeState): Plan
   const standbyName = target ?? standbys.find((name) => canRunWorkloads(nodeOf(observation, name))) ?? standbys[0];
   const standby = nodeOf(observation, standbyName);
 
+  const imageProblem = target === undefined ? observation.standbyImageProblem?.text : undefined;
   const shouldSwitch =
-    (target !== undefined || (isHolderDrained && observation.standbyImageProblem === undefined)) &&
-    canRunWorkloads(standby) &&
-    !holderVolumes.some(({ isOnHold }) => isOnHold) &&
-    records.every((record) => record.standby === standbyName && stateWithoutSwitchover(record.state) === "Protected");
+    (target !== undefined || isHolderDrained) &&
+    whyCannotSwitch(holderVolumes, standby, standby?.unschedulableReason ?? imageProblem) === undefined;
   // The holder commits a switchover by updating the first volume's record, so that record decides the outcome for the
   // whole group. Starting or cancelling a switchover must therefore write the records in the order of `holderVolumes`.
   if (shouldSwitch) return planRecordUpdate(holderVolumes, () => ({ state: "Switching", requested })) ?? wait;
@@ -172,6 +171,24 @@ function planLiveHolder(observation: HolderObservation, holder: NodeState): Plan
   const next = standbyUpdate || planFailoverBlockedUpdate(observation);
   if (next !== undefined) return next;
   return target !== undefined || !holder.isReady ? wait : planStandby(observation, standby, isHolderDrained);
+}
+
+/**
+ * Returns why a group cannot be switched over to `standby` now, or undefined if it can. Callers other than the leader
+ * pass the record's `standbyObstacle` as `obstacle`.
+ */
+export function whyCannotSwitch(
+  members: readonly Pick<MemberState, "record" | "isOnHold">[],
+  standby: Pick<NodeState, "name" | "isReady" | "isCordoned"> | undefined,
+  obstacle: string | undefined,
+): string | undefined {
+  if (standby === undefined) return "it has no standby";
+  if (!standby.isReady || standby.isCordoned)
+    return `its standby ${standby.name} is ${standby.isReady ? "cordoned" : "not ready"}`;
+  if (members.some(({ isOnHold }) => isOnHold)) return "a restore or a rollback is in progress";
+  const hasCurrentCopy = ({ record }: (typeof members)[number]) =>
+    record.standby === standby.name && stateWithoutSwitchover(record.state) === "Protected";
+  return members.every(hasCurrentCopy) ? obstacle : `node ${standby.name} has no current copy`;
 }
 
 export function withStandby(record: ReplicaRecord, standby: string): ReplicaRecord {
