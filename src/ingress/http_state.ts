@@ -22,6 +22,8 @@ export interface HttpState {
   readonly sharedPems?: Readonly<Record<string, string>>;
   /** The Services, as "namespace/name", whose new requests wait. */
   readonly heldServices?: readonly string[];
+  /** The Services of the apps with `--sync-writes`. */
+  readonly syncedServices?: readonly SyncedService[];
   /** Overrides for the default settings. */
   readonly settings?: Partial<HttpSettings>;
   /**
@@ -31,6 +33,13 @@ export interface HttpState {
   readonly hasForwardedPorts?: true;
   /** The Service addresses and ports that the proxy must never connect to. */
   readonly restrictedFrontends?: RestrictedFrontends;
+}
+
+export interface SyncedService {
+  /** "namespace/name" */
+  readonly service: string;
+  /** "namespace/project" */
+  readonly app: string;
 }
 
 /**

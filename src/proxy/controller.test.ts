@@ -13,9 +13,11 @@ import { serviceKind } from "../kinds/core/service.ts";
 import { type Endpoint, endpointSliceKind } from "../kinds/discovery/endpoint_slice.ts";
 import type { Kind, KubeObject } from "../kinds/kind.ts";
 import { ingressKind } from "../kinds/networking/ingress.ts";
+import { syncWritesAnnotation } from "../kinds/storage/replicated.ts";
 import { VirtualClock } from "../sim/clock.ts";
 import { FakeApi } from "../sim/fake_api.ts";
 import { SeededRandom } from "../sim/random.ts";
+import { composeProjectLabel } from "../wherry_api/deploy/compose_label.ts";
 import { type ProxyController, type ProxyControllerOptions, startProxyController } from "./controller.ts";
 import type { HostListeningPort, ProxyLink, ProxyState } from "./state.ts";
 
@@ -366,6 +368,29 @@ describe("the proxy controller", () => {
       () => endpoints()?.[0]?.[1] !== undefined && JSON.stringify(endpoints()) === "[[80,[]],[443,[]]]",
       "no pod",
     );
+    cluster.stop();
+  });
+
+  test("gates the Services of an app with --sync-writes, also one that was written by hand", async () => {
+    const cluster = new TestCluster();
+    const { client, clock, link } = cluster;
+    const options = { client, clock, random: new SeededRandom(4), log: silentLog };
+    const informers = new Informers(options);
+    informers.start(cluster.signal);
+    const of = (project: string) => ({ [composeProjectLabel]: project });
+    const create = (name: string, project: string, metadata: object = {}) =>
+      client.create(serviceKind, {
+        metadata: { namespace: "default", name, ...metadata },
+        spec: { selector: of(project) },
+      });
+    await create("by-hand", "shop");
+    await create("blog", "blog", { labels: of("blog") });
+    await create("web", "shop", { labels: of("shop"), annotations: { [syncWritesAnnotation]: "true" } });
+    await clock.complete(cluster.start({ http: { ...options, informers } }).ready, 5000);
+    const synced = () => link.states.at(-1)?.http?.syncedServices;
+    expect(synced()).toEqual(["default/by-hand", "default/web"].map((service) => ({ service, app: "default/shop" })));
+    await client.delete(serviceKind, { namespace: "default", name: "web" });
+    await cluster.until(() => synced() === undefined, "no gate");
     cluster.stop();
   });
 

@@ -4,7 +4,7 @@ import type { Informers } from "../client/informers.ts";
 import { type Clock, sleep, type Timer } from "../env/clock.ts";
 import { describeError, type Log } from "../env/log.ts";
 import type { HttpSettings } from "../ingress/http_settings.ts";
-import type { HttpState } from "../ingress/http_state.ts";
+import type { HttpState, SyncedService } from "../ingress/http_state.ts";
 import { unavailablePorts } from "../ingress/node_condition.ts";
 import { ObservedRoutes, type RouteSources } from "../ingress/observed_routes.ts";
 import { applySizeLimit, type Translation } from "../ingress/owners/size_limit.ts";
@@ -28,6 +28,7 @@ import { RestrictedFrontendIndex } from "./restricted_frontends.ts";
 import { type AdmittedClients, applyRoutePolicies } from "./route_policies.ts";
 import { dnsAddressesOf, hasReadyEndpoint, type RuleOptions } from "./rules.ts";
 import type { HostListeningPort, Listener, ProxyLink, ProxyState } from "./state.ts";
+import { watchSyncedServices } from "./synced_services.ts";
 
 export interface ProxyControllerOptions extends RuleOptions {
   readonly informers: Informers;
@@ -137,6 +138,7 @@ class Controller implements ProxyController {
   readonly #slices: Informer<EndpointSlice>;
   readonly #nodes: Informer<Node>;
   readonly #observedServices: ObservedServices;
+  readonly #syncedServices: () => readonly SyncedService[];
   readonly #dns: ObservedDns | undefined;
   readonly #routes: ObservedRoutes | undefined;
   /** ClusterIPs outside the primary Service CIDR, keyed by the Service's namespace and name. */
@@ -181,6 +183,7 @@ class Controller implements ProxyController {
     });
     this.#services = options.informers.of(serviceKind);
     this.#slices = options.informers.of(endpointSliceKind);
+    this.#syncedServices = watchSyncedServices(this.#services);
     const notifyChange = () => this.#onChange();
     const keyOf = ({ metadata }: Observed<Service>) => `${metadata.namespace}/${metadata.name}`;
     const noteClusterIp = (service: Observed<Service>) => {
@@ -393,9 +396,11 @@ class Controller implements ProxyController {
     const keptPorts = hostPorts.exemptPorts;
     this.#reportServiceProblems(services.problems);
     const dnsState = this.#dns?.current(services.dnsRecords, this.#ownDnsAddresses());
+    const syncedServices = this.#syncedServices();
     const http = routes && {
       ...withSharedCas(this.#httpState(routes, services.listeners, hostPorts.listeners)),
       ...(this.#heldServices.length > 0 && { heldServices: this.#heldServices }),
+      ...(syncedServices.length > 0 && { syncedServices }),
     };
     const otherClusterIps = [...this.#extraClusterIps.values()].sort();
     const ipv6Ports = await this.#syncIpv6Ports(services.listeners, hostPorts.listeners);

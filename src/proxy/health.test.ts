@@ -6,6 +6,7 @@ import type { Log } from "../env/log.ts";
 import { realHttpServer } from "../env/real/http/server.ts";
 import { nodeKind } from "../kinds/core/node.ts";
 import { storedObject } from "../kinds/machinery/validation.test_support.ts";
+import { shutdownAnnotation } from "../kinds/storage/replicated.ts";
 import { SteppedClock } from "./dataplane/http/peers.test_support.ts";
 import { createHealthHandler, type ProxyHealth, proxyHeaderLength } from "./health.ts";
 
@@ -16,6 +17,12 @@ test.each<[string, Partial<ProxyHealth>, number, number]>([
   ["no rules yet", { updatedAtMs: undefined }, 503, 503],
   ["rules that cannot be applied", { isFailing: true }, 503, 503],
   ["a deleted Node", { node: undefined }, 503, 200],
+  [
+    "a Node that is shutting down",
+    { node: storedObject(nodeKind, { metadata: { annotations: { [shutdownAnnotation]: "true" } } }) },
+    503,
+    200,
+  ],
   ["a Node that is being removed", { node: nodeWithTaint("ToBeDeletedByClusterAutoscaler") }, 503, 200],
 ])("the health port with %s", async (_, changes, healthz, livez) => {
   const health = { updatedAtMs: 0, isFailing: false, node: nodeWithTaint("other"), ...changes };

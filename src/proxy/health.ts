@@ -4,6 +4,7 @@ import { type Clock, rfc3339, withinTime } from "../env/clock.ts";
 import type { HttpHandler } from "../env/http.ts";
 import type { Node } from "../kinds/core/node.ts";
 import type { Observed } from "../kinds/kind.ts";
+import { shutdownAnnotation } from "../kinds/storage/replicated.ts";
 import { parseProxyHeader } from "../protocols/proxy/proxy_header.ts";
 
 export interface ProxyHealth {
@@ -15,6 +16,7 @@ export interface ProxyHealth {
 
 function isEligible(node: Observed<Node> | undefined): boolean {
   if (node === undefined || node.metadata.deletionTimestamp !== undefined) return false;
+  if (node.metadata.annotations?.[shutdownAnnotation] !== undefined) return false;
   return !node.spec.taints?.some(({ key }) => key === "ToBeDeletedByClusterAutoscaler");
 }
 
@@ -29,8 +31,9 @@ export function proxyHeaderLength(bytes: Buffer): number | "incomplete" {
 const quorumTimeoutMs = 1500;
 
 /**
- * `/livez` reports whether the proxy's rules are current. `/healthz` also fails on a node that is being removed.
- * `/readyz`, which kube-proxy lacks, also fails on a node that is cut off, because its rules may lead to lost pods.
+ * `/livez` reports whether the proxy's rules are current. `/healthz` also fails on a node that is being removed or
+ * shut down. `/readyz`, which kube-proxy lacks, also fails on a node that is cut off, because its rules may lead to
+ * lost pods.
  */
 export function createHealthHandler(
   health: () => ProxyHealth,

@@ -1,5 +1,6 @@
 import type { ClusterRecords } from "../dns/cluster_records.ts";
 import type { HttpState } from "../ingress/http_state.ts";
+import type { Flush } from "./flushes.ts";
 import type { HttpMetrics } from "./http_metrics.ts";
 import type { Probe, ProbeResult } from "./probe.ts";
 import type { RequestCounts } from "./request_counts.ts";
@@ -157,6 +158,7 @@ export interface ProxyLink {
     readonly http?: {
       readonly listeners: readonly { readonly port: number; readonly problem?: string }[];
       readonly busyServices?: readonly string[];
+      readonly heldRequests?: number;
     };
   }>;
   /** The HTTP metrics, by route key. */
@@ -165,4 +167,6 @@ export interface ProxyLink {
   takeRequests?(): Promise<readonly RequestCounts[]>;
   /** Throws if the proxy cannot be asked. */
   probe?(probe: Probe): Promise<ProbeResult>;
+  /** Answers the flushes of this proxy and of retired ones, until `signal` is aborted. */
+  serveFlushes?(flush: Flush, signal: AbortSignal): void;
 }

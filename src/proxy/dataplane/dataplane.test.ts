@@ -139,6 +139,7 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
         const accessLogPath = "/nowhere";
         const clock = options.clock ?? realClock;
         return new IngressProxy({
+          flush: async () => ({}),
           lookup: async () => ({ addresses: [] }),
           socketProvider: bunSocketProvider,
           clock,

@@ -52,6 +52,8 @@ export interface HttpServer {
 export interface HttpStatus {
   /** The held Services that still have requests in flight. */
   readonly busyServices?: readonly string[];
+  /** The requests that a hold has delayed, and that are not answered yet. */
+  readonly heldRequests?: number;
   readonly listeners: readonly { readonly port: number; readonly address?: string; readonly problem?: string }[];
 }
 

@@ -44,6 +44,10 @@ export class ProxyDirectory {
     return join(this.path, "control.sock");
   }
 
+  get flushSocketPath(): string {
+    return join(this.path, "flush.sock");
+  }
+
   get logPath(): string {
     return join(this.path, "proxy.log");
   }

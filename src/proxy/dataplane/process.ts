@@ -7,6 +7,7 @@ import { describeError, type Log } from "../../env/log.ts";
 import type { Random } from "../../env/random.ts";
 import { cachedInterfaces } from "../../env/real/net/interfaces.ts";
 import { requestsDirectoryName } from "../../wherry_api/metrics/request_files.ts";
+import type { Flush } from "../flushes.ts";
 import type { ProxyState } from "../state.ts";
 import { type Hello, protocolVersion, type Request } from "./control/protocol.ts";
 import { serveControl } from "./control/server.ts";
@@ -106,7 +107,13 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
       const lookup = (name: string) => resolver.lookup(name);
       const localAddresses = () =>
         Object.values(cachedInterfaces()).flatMap((all = []) => all.map(({ address }) => address));
+      // Loaded at the first flush, because it needs node:net.
+      let flush: Promise<Flush> | undefined;
       return new IngressProxy({
+        async flush(request) {
+          flush ??= import("./control/flush_socket.ts").then((one) => one.flushClient(directory.flushSocketPath));
+          return (await flush)(request);
+        },
         socketProvider,
         clock,
         random: options.random,

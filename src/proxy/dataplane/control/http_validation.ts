@@ -14,8 +14,13 @@ import {
 
 /** Validates the required fields of the ingress proxy's state. Other fields are passed on unchecked. */
 export function validateHttpState(value: unknown, at: string): HttpState {
-  const { listeners, certificates, heldServices = [] } = checkObject(value, at);
+  const { listeners, certificates, heldServices = [], syncedServices = [] } = checkObject(value, at);
   checkEach(heldServices, `${at}.heldServices`, checkString);
+  checkEach(syncedServices, `${at}.syncedServices`, (item, itemPath) => {
+    const { service, app } = checkObject(item, itemPath);
+    checkString(service, `${itemPath}.service`);
+    checkString(app, `${itemPath}.app`);
+  });
   checkEach(listeners, `${at}.listeners`, checkListener);
   checkEach(certificates, `${at}.certificates`, (item, itemPath) => {
     const certificate = checkObject(item, itemPath);

@@ -37,8 +37,9 @@ import {
  * - Version 9 added Traefik's middlewares.
  * - Version 10 added holds, and probes that follow redirects or check a single pod.
  * - Version 11 added the request log, and the counts for the apps' series.
+ * - Version 12 added the output gate.
  */
-export const protocolVersion = 11;
+export const protocolVersion = 12;
 export const maxLineBytes = 48 * 1024 * 1024;
 
 /** The first message from the proxy. */
@@ -266,8 +267,9 @@ function checkRequestCounts(value: unknown, at: string): RequestCounts {
 }
 
 function checkHttpStatus(value: unknown): HttpStatus {
-  const { listeners, busyServices } = checkObject(value, "status.http");
+  const { listeners, busyServices, heldRequests } = checkObject(value, "status.http");
   return {
+    ...(heldRequests !== undefined && { heldRequests: checkInteger(heldRequests, "heldRequests", 0) }),
     ...(busyServices !== undefined && { busyServices: checkListOf(busyServices, "busyServices", checkString) }),
     listeners: checkArray(listeners, "status.http.listeners").map((item, n) => {
       const at = `status.http.listeners[${n}]`;

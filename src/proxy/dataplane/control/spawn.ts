@@ -3,6 +3,7 @@ import { closeSync, existsSync, openSync, readFileSync, renameSync, statSync } f
 import { type Clock, sleep } from "../../../env/clock.ts";
 import { describeError, type Log } from "../../../env/log.ts";
 import { nextBackoffMs } from "../../../lib/backoff.ts";
+import type { Flush } from "../../flushes.ts";
 import type { HttpMetrics } from "../../http_metrics.ts";
 import type { Probe, ProbeResult } from "../../probe.ts";
 import type { RequestCounts } from "../../request_counts.ts";
@@ -12,6 +13,7 @@ import { ProxyDirectory } from "../directory.ts";
 import { defaultPrivateAddress, removeFromHost } from "../nftables/host_network.ts";
 import { type Command, wrapInSystemdScope } from "../systemd_scope.ts";
 import { type ControlConnection, connectControl } from "./client.ts";
+import { serveFlushes } from "./flush_socket.ts";
 import { protocolVersion } from "./protocol.ts";
 import { changeBetween } from "./state_change.ts";
 
@@ -125,6 +127,10 @@ class ReconnectingProxyConnection implements ProxyConnection {
 
   async probe(probe: Probe): Promise<ProbeResult> {
     return (await this.#connection?.request({ type: "probe", probe }))?.probed ?? { outcome: "unknown" };
+  }
+
+  serveFlushes(flush: Flush, signal: AbortSignal): void {
+    serveFlushes(this.#directory.flushSocketPath, flush, this.#options.log, signal);
   }
 
   close(): void {

@@ -24,6 +24,7 @@ import type {
 } from "./interfaces.ts";
 import { areValidFields, type HeaderCasing, type Headers, withoutFramingFields } from "./messages/fields.ts";
 import { chunkedBody } from "./messages/head.ts";
+import { type AppGate, GatedResponse, type GateOutput, type OutputGates } from "./output_gate.ts";
 import { outcomeOf, type RequestCounter } from "./request_counter.ts";
 import type { RequestLog } from "./request_log.ts";
 import type { LiveBackend, LiveRoute } from "./routing/live_route.ts";
@@ -44,6 +45,7 @@ export interface ExchangeDependencies extends DecisionDependencies {
   readonly requestCounter: RequestCounter;
   readonly requestLog: RequestLog;
   readonly holds: HoldQueues;
+  readonly gates: OutputGates;
 }
 
 export interface RouteSource {
@@ -107,6 +109,11 @@ export class Exchange implements ClientEvents, UpstreamEvents, ConnectCallbacks,
   #responseChanges: readonly HttpHeaderChange[] = [];
   #compression: readonly Compress[] | undefined;
   #encoder: GzipEncoder | undefined;
+  /** Set if the response must wait for a flush. */
+  #gate: AppGate | undefined;
+  #gatedResponse: GatedResponse | undefined;
+  /** The time of the first attempt. A held request arrives earlier, before its app has moved. */
+  #forwardedAtMs = 0;
   /** The response status, or 0 until the response starts. */
   #status = 0;
   #hasConnectTimedOut = false;
@@ -135,8 +142,16 @@ export class Exchange implements ClientEvents, UpstreamEvents, ConnectCallbacks,
     const { holds, monotonicMs } = this.#dependencies;
     const config = this.#backend?.config;
     if (config === undefined || !holds.isHeld(config) || monotonicMs() - this.#startedMs > maxDrainMs) return undefined;
-    const isStream = this.#tunnel !== undefined || headerValue(this.#request.headers, "accept") === "text/event-stream";
-    return isStream ? undefined : serviceOf(config);
+    return this.#isStream ? undefined : serviceOf(config);
+  }
+
+  /** Whether a hold has delayed this request, and its response is expected to end. */
+  get isDelayed(): boolean {
+    return this.#wasHeld && !this.#isStream;
+  }
+
+  get #isStream(): boolean {
+    return this.#tunnel !== undefined || headerValue(this.#request.headers, "accept") === "text/event-stream";
   }
 
   begin(): void {
@@ -180,6 +195,14 @@ export class Exchange implements ClientEvents, UpstreamEvents, ConnectCallbacks,
       this.#hold(backend);
       return;
     }
+    this.#gate = this.#dependencies.gates.gateFor(backend.config, head.method);
+    if (this.#gate !== undefined) {
+      if (this.#gate.load >= 1) {
+        this.#refuse();
+        return;
+      }
+      this.#forwardedAtMs = this.#dependencies.monotonicMs();
+    }
     this.#backend = backend;
     this.#affinity = upstream.affinity;
     this.#compression = upstream.compression;
@@ -203,9 +226,7 @@ export class Exchange implements ClientEvents, UpstreamEvents, ConnectCallbacks,
       }
     });
     if (leave === undefined) {
-      // Idle connections of rejected clients would use up the connections that other sites need.
-      this.#client.closeAfterResponse?.();
-      this.#respondLocally(retryLaterPage);
+      this.#refuse();
       return;
     }
     this.isHeld = true;
@@ -214,6 +235,13 @@ export class Exchange implements ClientEvents, UpstreamEvents, ConnectCallbacks,
     // A request can meet a second hold, which must not extend its wait.
     this.deadlineMs = Math.min(this.#requestDeadlineMs, this.#startedMs + maxHoldMs);
     this.#dependencies.deadlines.watch(this);
+  }
+
+  /** Responds to a request that has no room to wait. */
+  #refuse(): void {
+    // Idle connections of rejected clients would use up the connections that other sites need.
+    this.#client.closeAfterResponse?.();
+    this.#respondLocally(retryLaterPage);
   }
 
   #invalidMessageResponse(messageKind: "request" | "response"): LocalResponse {
@@ -351,8 +379,8 @@ export class Exchange implements ClientEvents, UpstreamEvents, ConnectCallbacks,
   upstreamFailed(_reason: string, mayHaveBeenProcessed: boolean): void {
     this.#upstreamRequest = undefined;
     if (this.#isFinished) return;
-    if (this.#status !== 0) {
-      this.#abort();
+    if (this.#hasBackendResponded) {
+      this.#fail(502);
       return;
     }
     // A failure on a reused connection does not count against the endpoint, because the connection may just have been
@@ -371,12 +399,17 @@ export class Exchange implements ClientEvents, UpstreamEvents, ConnectCallbacks,
 
   // Timeouts.
 
+  get #hasBackendResponded(): boolean {
+    return this.#status !== 0 || this.#gatedResponse !== undefined;
+  }
+
   get #waitState(): WaitState {
+    if (this.#gatedResponse?.isWaiting) return "flush";
     if (this.#backoffTimer !== undefined) return "backoff";
     if (this.#connecting !== undefined) return "connection";
     if (this.#head === undefined) return "decision";
     if (this.#isClientBackpressured) return "clientRead";
-    if (this.#status !== 0 || this.isGrpc) return "stream";
+    if (this.#hasBackendResponded || this.isGrpc) return "stream";
     if (this.#isBackendBackpressured) return "backendRead";
     return this.#isRequestComplete ? "responseHead" : "requestBody";
   }
@@ -488,8 +521,30 @@ export class Exchange implements ClientEvents, UpstreamEvents, ConnectCallbacks,
     if (status !== 100) this.#client.sendInformational(status, headers);
   }
 
-  responseStarted(status: number, backendHeaders: Headers, length: number, headerCasing?: HeaderCasing): void {
+  responseStarted(status: number, headers: Headers, length: number, headerCasing?: HeaderCasing): void {
     if (this.#route?.retryPolicy?.codes.includes(status) && this.#retryByPolicy()) return;
+    this.#replayBody = undefined;
+    this.#responseDeadlineMs = unlimited;
+    if (this.#gate === undefined) this.#startResponse(status, headers, length, headerCasing);
+    else this.#gateResponse(this.#gate, status, headers, length, headerCasing);
+  }
+
+  #gateResponse(gate: AppGate, status: number, headers: Headers, length: number, headerCasing?: HeaderCasing): void {
+    const output: GateOutput = {
+      start: () => this.#startResponse(status, headers, length, headerCasing),
+      send: (bytes) => this.#sendResponseData(bytes, 0, bytes.length),
+      end: (trailers) => this.#endResponse(trailers),
+      fail: () => this.#fail(504),
+      changed: () => {
+        this.#restartTimeout();
+        this.#upstreamRequest?.setReadingResponse(!this.#isClientBackpressured && !this.#gatedResponse?.isFull);
+      },
+    };
+    this.#gatedResponse = new GatedResponse(gate, this.#forwardedAtMs, { status, headers, length }, output);
+    this.#restartTimeout();
+  }
+
+  #startResponse(status: number, backendHeaders: Headers, length: number, headerCasing?: HeaderCasing): void {
     const filteredHeaders = this.#applyResponseChanges(backendHeaders, status);
     const changedHeaders = this.#affinity?.withCookie(filteredHeaders, this.#endpoint) ?? filteredHeaders;
     if (changedHeaders !== backendHeaders && !areValidFields(changedHeaders)) {
@@ -498,8 +553,6 @@ export class Exchange implements ClientEvents, UpstreamEvents, ConnectCallbacks,
       return;
     }
     this.#status = status;
-    this.#replayBody = undefined;
-    this.#responseDeadlineMs = unlimited;
     this.#restartTimeout();
     // Remove framing headers that a filter may have added. HEAD and 304 responses have no body, so they keep their
     // Content-Length header.
@@ -525,6 +578,11 @@ export class Exchange implements ClientEvents, UpstreamEvents, ConnectCallbacks,
   }
 
   responseData(bytes: Uint8Array, from: number, to: number): void {
+    if (this.#gatedResponse === undefined) this.#sendResponseData(bytes, from, to);
+    else if (!this.#isFinished) this.#gatedResponse.data(bytes.subarray(from, to));
+  }
+
+  #sendResponseData(bytes: Uint8Array, from: number, to: number): void {
     const encoded = this.#encoder?.encode(bytes.subarray(from, to));
     this.#sentBytes += encoded?.length ?? to - from;
     this.#isClientBackpressured = !(encoded
@@ -546,6 +604,11 @@ export class Exchange implements ClientEvents, UpstreamEvents, ConnectCallbacks,
   responseEnded(trailers: Headers | undefined): void {
     this.#upstreamRequest = undefined;
     if (this.#isFinished) return;
+    if (this.#gatedResponse === undefined) this.#endResponse(trailers);
+    else this.#gatedResponse.end(trailers);
+  }
+
+  #endResponse(trailers: Headers | undefined): void {
     const end = this.#encoder?.end();
     if (end !== undefined) this.#client.send(end, 0, end.length);
     this.#finish();
@@ -612,6 +675,7 @@ export class Exchange implements ClientEvents, UpstreamEvents, ConnectCallbacks,
     if (this.#isFinished) return;
     this.#isFinished = true;
     this.#replayBody = undefined;
+    this.#gatedResponse?.cancel();
     this.#dependencies.deadlines.unwatch(this);
     if (this.#releaseCallbacks !== undefined) for (const release of this.#releaseCallbacks) release();
     if (!this.#isRequestComplete) for (const mirror of this.#mirrors) mirror.stop();

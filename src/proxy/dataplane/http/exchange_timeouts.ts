@@ -11,6 +11,8 @@ export type WaitState =
   | "decision"
   /** Waiting for the retry delay, which has its own timer. */
   | "backoff"
+  /** Waiting at the output gate, which has its own timer. */
+  | "flush"
   | "connection"
   /** Waiting for the client to send more of the request body. */
   | "requestBody"
@@ -49,6 +51,7 @@ export function timeoutOf(
     case "stream":
       return route?.readTimeoutMs ?? settings.streamTimeoutMs;
     case "backoff":
+    case "flush":
     case "clientRead":
       return Number.POSITIVE_INFINITY;
   }

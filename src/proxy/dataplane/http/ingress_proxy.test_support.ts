@@ -10,6 +10,7 @@ import { realClock } from "../../../env/real/clock.ts";
 import { realRandom } from "../../../env/real/random.ts";
 import type { HttpSettings } from "../../../ingress/http_settings.ts";
 import type { HttpBackend, HttpCertificate, HttpListener, HttpRoute, HttpState } from "../../../ingress/http_state.ts";
+import type { Flush } from "../../flushes.ts";
 import { IngressProxy } from "./ingress_proxy.ts";
 import type { SocketProvider } from "./transport/wire.ts";
 import { bunSocketProvider } from "./transport/wire_bun.ts";
@@ -44,6 +45,8 @@ export class HttpFixture {
   /** The fake DNS records. */
   readonly dnsRecords = new Map<string, readonly string[]>();
   readonly warnings: string[] = [];
+  /** Answers the flushes of `syncedServices`. */
+  flush: Flush = async () => ({});
   /** The port for plain HTTP. */
   port = 0;
   /** The port for TLS. */
@@ -63,6 +66,7 @@ export class HttpFixture {
       budget: this.connectionBudget,
       accessLogPath: this.accessLogPath,
       requestLogPath: this.requestLogPath,
+      flush: (request) => this.flush(request),
       lookup: async (name) => ({ addresses: this.dnsRecords.get(name) ?? [] }),
     });
     this.#cleanups.push(() => {
@@ -93,7 +97,8 @@ export class HttpFixture {
     {
       tlsRoutes,
       ...rest
-    }: Pick<HttpState, "restrictedFrontends" | "heldServices"> & Pick<HttpListener, "tlsRoutes"> = {},
+    }: Pick<HttpState, "restrictedFrontends" | "heldServices" | "syncedServices"> &
+      Pick<HttpListener, "tlsRoutes"> = {},
   ): Promise<void> {
     const state: HttpState = {
       listeners: [false, true].map((tls) => ({

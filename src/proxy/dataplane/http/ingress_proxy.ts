@@ -2,6 +2,7 @@ import type { Clock, Timer } from "../../../env/clock.ts";
 import type { Log } from "../../../env/log.ts";
 import type { Random } from "../../../env/random.ts";
 import type { HttpBackend, HttpListener, HttpState } from "../../../ingress/http_state.ts";
+import type { Flush } from "../../flushes.ts";
 import type { Probe, ProbeResult } from "../../probe.ts";
 import type { RequestCounts } from "../../request_counts.ts";
 import type { HttpServer, HttpStatus } from "../dataplane.ts";
@@ -16,6 +17,7 @@ import { createRequestIdGenerator } from "./filters/forwarded.ts";
 import { HoldQueues } from "./hold_queues.ts";
 import { Listener, type ListenerOptions } from "./listener.ts";
 import { RouteMetrics } from "./metrics.ts";
+import { OutputGates } from "./output_gate.ts";
 import { probePod, probePort } from "./probe.ts";
 import { RequestCounter } from "./request_counter.ts";
 import { RequestLog } from "./request_log.ts";
@@ -43,6 +45,7 @@ export interface IngressProxyOptions {
   readonly budget: ConnectionBudget;
   /** Resolves the DNS names of backends outside the cluster. */
   readonly lookup: Lookup;
+  readonly flush: Flush;
   /** The IP addresses of all interfaces of this host. */
   readonly localAddresses?: () => readonly string[];
 }
@@ -98,6 +101,7 @@ export class IngressProxy implements HttpServer {
         },
       }),
       holds: new HoldQueues(sharedState),
+      gates: new OutputGates(sharedState, options.flush),
       accessLog: new AccessLog(options.accessLogPath, clock),
       requestCounter: new RequestCounter(),
       requestLog: new RequestLog(options.requestLogPath, clock),
@@ -129,9 +133,11 @@ export class IngressProxy implements HttpServer {
 
   get status(): HttpStatus {
     // Every request in flight has a deadline, so requests need no counter of their own.
-    const { items } = this.#listenerOptions.dependencies.deadlines;
-    const busy = new Set(items.flatMap((item) => (item instanceof Exchange && item.drainingService) || []));
+    const exchanges = this.#listenerOptions.dependencies.deadlines.items.filter((item) => item instanceof Exchange);
+    const busy = new Set(exchanges.flatMap(({ drainingService }) => drainingService ?? []));
+    const heldRequests = exchanges.filter(({ isDelayed }) => isDelayed).length;
     return {
+      ...(heldRequests > 0 && { heldRequests }),
       ...(busy.size > 0 && { busyServices: [...busy] }),
       listeners: [...this.#listeners.values()].map(({ port, address, problem }) => ({
         port,
@@ -212,6 +218,7 @@ export class IngressProxy implements HttpServer {
     for (const [key] of obsoleteListeners) this.#listeners.delete(key);
     for (const [key, listener] of desiredListeners) this.#listeners.set(key, listener);
     this.#updateMetrics(state);
+    this.#listenerOptions.dependencies.gates.configure(state.syncedServices ?? []);
     this.#listenerOptions.dependencies.holds.configure(state.heldServices ?? []);
     // Open new listeners before closing old ones, so that no client is refused while a port's socket is replaced. A
     // socket is replaced, for example, when its port gets its first TLSRoute.
