@@ -56,6 +56,20 @@ test("both shutdown phases are shortened proportionally if the host allows less 
   expect(node.clock.monotonicMs() - startedMs).toBeLessThan(25_000);
 });
 
+test("a pod that the drain will move keeps running, and does not delay the shutdown", async () => {
+  node = new TestNode();
+  node.settings = { ...node.settings, shutdown: { graceSeconds: 30, criticalSeconds: 10 } };
+  node.start();
+  for (const name of ["shop", "blog"]) await node.createPod(name, { containers: [{ name, image: "nginx" }] });
+  await node.until(() => node.isReady("shop") && node.isReady("blog"), "ready pods");
+  node.podsToDrain = [node.pod("shop")?.metadata.uid ?? ""];
+  const startedMs = node.clock.monotonicMs();
+  node.shutdownInhibitor.shutDown();
+  await node.until(() => node.shutdownInhibitor.isReleased, "the release of the inhibitor lock");
+  expect(node.clock.monotonicMs() - startedMs).toBeLessThan(5000);
+  expect([node.isReady("shop"), node.pod("blog")?.status.phase]).toEqual([true, "Failed"]);
+});
+
 test("the shutdown is not delayed if no grace period is configured", async () => {
   node = new TestNode();
   node.start();

@@ -26,6 +26,8 @@ export interface ShutdownOptions {
   readonly clock: Clock;
   readonly log: Log;
   pods(): readonly Observed<Pod>[];
+  /** Returns the UIDs of the pods that keep running, because they move to another node at SIGTERM. Never throws. */
+  readonly podsToDrain?: (() => Promise<readonly string[]>) | undefined;
   /** Terminates the pod, and marks it as failed. */
   failPod(uid: string, failure: PodFailure): void;
   /** Called when `GracefulShutdown.notReadyReason` has changed, which affects the node's readiness. */
@@ -88,13 +90,16 @@ export class GracefulShutdown {
     const { settings, clock } = this.#options;
     const criticalSeconds = Math.ceil((settings.criticalSeconds * graceSeconds) / settings.graceSeconds);
     const startMs = clock.monotonicMs();
+    const drained = (await this.#options.podsToDrain?.()) ?? [];
+    const unterminatedPods = () =>
+      this.#options.pods().filter((pod) => !isTerminated(pod) && !drained.includes(pod.metadata.uid));
     const isCritical = ({ spec }: Observed<Pod>) => (spec.priority ?? 0) >= criticalPriority;
     const groups = [
       { seconds: graceSeconds - criticalSeconds, includesPod: (pod: Observed<Pod>) => !isCritical(pod) },
       { seconds: criticalSeconds, includesPod: isCritical },
     ];
     for (const { seconds, includesPod } of groups) {
-      const remainingPods = () => this.#options.pods().filter((pod) => includesPod(pod) && !isTerminated(pod));
+      const remainingPods = () => unterminatedPods().filter(includesPod);
       for (const { metadata, spec } of remainingPods())
         this.#options.failPod(metadata.uid, {
           reason: "Terminated",
@@ -105,7 +110,6 @@ export class GracefulShutdown {
       await this.#waitForTermination(remainingPods, clock.monotonicMs() + seconds * 1000, signal);
     }
     // Pods that used their entire grace period may still need time to report their status.
-    const unterminatedPods = () => this.#options.pods().filter((pod) => !isTerminated(pod));
     await this.#waitForTermination(unterminatedPods, startMs + graceSeconds * 1000, signal);
   }
 

@@ -49,6 +49,7 @@ export class TestNode {
   /** HTTP status codes by URL. Requests to other URLs fail with ConnectionRefused. */
   readonly httpStatusByUrl = new Map<string, number>();
   readonly shutdownInhibitor = new SimShutdownInhibitor();
+  podsToDrain: readonly string[] = [];
   settings: NodeSettings = defaultNodeSettings;
   /** Stands in for the Service proxy. The kubelet waits for the proxy to drain a pod before it stops the containers. */
   endpointGate: EndpointGate = { waitUntilDrained: () => Promise.resolve() };
@@ -121,6 +122,7 @@ export class TestNode {
       clusterDomain: "cluster.local",
       settings: this.settings,
       shutdownInhibitor: this.shutdownInhibitor,
+      podsToDrain: async () => this.podsToDrain,
       extraMetrics: () => [],
       kubeletPort: 10250,
       kubeletVersion: "v1.35.0+wherry.0.1.0",

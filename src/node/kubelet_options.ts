@@ -101,6 +101,8 @@ export interface KubeletOptions {
   readonly clusterDomain: string;
   readonly settings: NodeSettings;
   readonly shutdownInhibitor: ShutdownInhibitor;
+  /** See `ShutdownOptions`. */
+  readonly podsToDrain?: () => Promise<readonly string[]>;
   /** Additional metrics for the kubelet to serve: those of its API clients and of the ingress proxy. */
   readonly extraMetrics: () => readonly MetricFamily[] | Promise<readonly MetricFamily[]>;
   /** Statistics of the connections between this node's pods. Absent if they are not collected. */

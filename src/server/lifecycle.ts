@@ -12,8 +12,8 @@ interface Closer {
 }
 
 /**
- * Tracks a server's components. On shutdown, it calls the `onStop` callbacks, closes the network listeners, waits for
- * the background tasks, and finally closes resources such as the store.
+ * Tracks a server's components. On shutdown, it runs the `beforeStop` work, calls the `onStop` callbacks, closes the
+ * network listeners, waits for the background tasks, and finally closes resources such as the store.
  */
 export class Lifecycle {
   readonly #env: Pick<Env, "clock" | "log">;
@@ -22,6 +22,10 @@ export class Lifecycle {
   readonly #listeners: Closer[] = [];
   readonly #tasks: Closer[] = [];
   readonly #resources: Closer[] = [];
+  #beforeStop: (() => Promise<void>) | undefined;
+  #preparation: Promise<void> | undefined;
+  /** Set while the node drains before its host shuts down, so that new clients go to the other nodes. */
+  isLeaving = false;
 
   constructor(env: Pick<Env, "clock" | "log">) {
     this.#env = env;
@@ -41,6 +45,11 @@ export class Lifecycle {
     this.#tasks.push({ component, close: () => finished });
   }
 
+  /** Sets work that the shutdown runs once, while every component still runs. It must limit its own time. */
+  beforeStop(work: () => Promise<void>): void {
+    this.#beforeStop = work;
+  }
+
   /** Registers a callback that runs at the start of the shutdown, before anything is closed. */
   onStop(callback: () => void): void {
     this.#stopCallbacks.push(callback);
@@ -57,6 +66,12 @@ export class Lifecycle {
   }
 
   async stop(): Promise<void> {
+    if (this.#beforeStop !== undefined && !this.stopSignal.aborted) {
+      this.#preparation ??= this.#beforeStop().catch((error: unknown) =>
+        this.#env.log.error("cannot prepare the shutdown", { error: describeError(error) }),
+      );
+      await this.#preparation;
+    }
     this.#shutdown.abort();
     for (const callback of this.#stopCallbacks) callback();
     for (const closers of [this.#listeners, this.#tasks, this.#resources])

@@ -45,10 +45,12 @@ import { listMembers } from "./members/member_list.ts";
 import { serverAccess } from "./node/server_access.ts";
 import { serveImages } from "./node/server_images.ts";
 import { type RunningNode, startNode } from "./node/start_node.ts";
+import { appFlushOperation, flushApp } from "./output_gate/app_flush.ts";
 import { startWithAutoRejoin } from "./rejoining.ts";
 import { openRpc } from "./rpc/open_rpc.ts";
 import type { Server } from "./running_server.ts";
 import type { ServerEnv } from "./server_env.ts";
+import { drainNode, drainOperation } from "./shutdown/drain.ts";
 import { openSources } from "./sources/open_sources.ts";
 import { startAutomaticUpdates } from "./updates/start_updates.ts";
 import { startUpgrades } from "./upgrade/start_upgrades.ts";
@@ -102,6 +104,11 @@ async function startComponents(config: Config, env: ServerEnv, lifecycle: Lifecy
   const api = await openApiServer(datastore, config, env, credentialFiles, rpc, agents, lifecycle);
   const clusterUid = (await api.admin.get(namespaceKind, { name: "kube-system" })).metadata.uid;
   await saveClusterUid(disk, config.dataDir, clusterUid);
+  const caller = { ...env, client: api.admin, nodeRpc: rpc.nodeRpc };
+  rpc.handlers.handle(appFlushOperation, (request, { signal }) => flushApp(caller, request, signal));
+  rpc.handlers.handle(drainOperation, ({ node: name, isDryRun }, { signal }) =>
+    drainNode({ ...caller, log: env.log.with({ area: "shutdown" }), signal }, name, isDryRun),
+  );
 
   // Set up the HTTP API for external clients.
   const requestFilters = await createRequestFilters(

@@ -73,6 +73,8 @@ export interface ServerEnv extends ApiAddressEnv, ApiPortEnv, EmbeddedDatastoreE
   readonly policyFirewall: PolicyFirewall;
   readonly forkFirewall: ForkFirewall;
   readonly shutdownInhibitor: ShutdownInhibitor;
+  /** Whether the host is shutting down or rebooting. Never throws. */
+  readonly isHostShuttingDown?: () => Promise<boolean>;
   readonly podFiles: PodFiles;
   /** Connects to CSI drivers and device plugins. */
   readonly plugins: PluginSockets;

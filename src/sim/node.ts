@@ -9,7 +9,7 @@ import type { NodeUpgradeHandler } from "../cluster/upgrade/node_protocol.ts";
 import type { AppFiles } from "../console/app_files.ts";
 import type { Restic } from "../data/volumes/backup/restic.ts";
 import type { RestoreFiles } from "../data/volumes/restore/files.ts";
-import { sleep } from "../env/clock.ts";
+import { sleep, withinTime } from "../env/clock.ts";
 import type { CommandRunner } from "../env/command_runner.ts";
 import type { Disk } from "../env/disk.ts";
 import type { HostRoute } from "../env/host_inspector.ts";
@@ -166,6 +166,7 @@ export class SimulatedNode {
   readonly #pki: SimulatedPki;
   /** The raw connections that the process has opened through HTTP Upgrade requests. */
   readonly #upgradedConnections: RawConnection[] = [];
+  #isShuttingDown = false;
   #token: string | undefined;
   #lifetime: ProcessLifetime | undefined;
   #server: Server | undefined;
@@ -259,6 +260,7 @@ export class SimulatedNode {
     if (this.#lifetime !== undefined) throw new Error(`The node ${this.name} is already running`);
     if (this.disk.isDown) this.disk.restorePower();
     this.isPowered = true;
+    this.#isShuttingDown = false;
     const { clock, log, trace } = this.#sim;
     const lifetime = new ProcessLifetime();
     this.#lifetime = lifetime;
@@ -303,6 +305,7 @@ export class SimulatedNode {
         policyFirewall: lifetime.bind(this.policies),
         forkFirewall: lifetime.bind(this.forkFirewall),
         shutdownInhibitor: new SimShutdownInhibitor(),
+        isHostShuttingDown: async () => this.#isShuttingDown,
         podFiles: lifetime.bind(this.files),
         plugins: lifetime.bind(this.plugins),
         pool: lifetime.bind(this.pool),
@@ -393,13 +396,37 @@ export class SimulatedNode {
   /** Simulates SIGTERM, which causes a graceful shutdown. */
   async stop(): Promise<void> {
     const lifetime = this.#lifetime;
-    await this.server.stop();
+    await Promise.race([this.server.stop(), lifetime?.ended]);
+    if (this.#lifetime !== lifetime) return;
     lifetime?.end();
     this.#lifetime = undefined;
     this.#server = undefined;
     this.host.kill();
     this.http.closeAll();
     this.#sim.trace.note(`node ${this.name} has stopped`);
+  }
+
+  /** Simulates `systemctl poweroff`, which stops Wherry, then the guard and the containers, and syncs the disks. */
+  async shutDownHost(): Promise<void> {
+    const { clock, trace } = this.#sim;
+    trace.note(`host ${this.name} shuts down`);
+    this.#isShuttingDown = true;
+    if (this.isUp) await this.stop();
+    else if (this.isRunning) this.kill();
+    // The guard freezes its pods as it exits, and a frozen process cannot handle SIGTERM.
+    const guarded = ((await this.guard.readInheritedInstructions()) ?? []).map(({ podUid }) => podUid);
+    const exits = [...this.docker.containers.values()].flatMap(({ config, process }) => {
+      if (process === undefined || guarded.includes(config.pod.uid)) return [];
+      process.terminate();
+      return process.exitCode;
+    });
+    await withinTime(clock, 10_000, Promise.all(exits));
+    // The power was cut meanwhile, and the host may have started again.
+    if (!this.isPowered || !this.#isShuttingDown) return;
+    this.docker.restart();
+    this.guard.reboot();
+    await this.pool.sync().catch(() => undefined);
+    this.cutPower();
   }
 
   /** Whether something at a pod's address would accept a connection. */

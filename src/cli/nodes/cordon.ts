@@ -1,3 +1,4 @@
+import { shutdownAnnotation } from "../../kinds/storage/replicated.ts";
 import { isRecord } from "../../lib/record.ts";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
@@ -27,12 +28,16 @@ export function setCordoned(
 ): Promise<void> {
   const shouldCordon = verb !== "uncordon";
   const operation = shouldCordon ? "cordoned" : "uncordoned";
-  return patchEach(cli, targets, verb, flags, "kubectl-cordon", ({ spec }, kind) => {
+  return patchEach(cli, targets, verb, flags, "kubectl-cordon", ({ metadata, spec }, kind) => {
     if (kind.kind !== "Node") throw new UsageError(`cannot ${verb} a ${kind.kind}: only nodes can be ${operation}`);
-    const isUnchanged = (isRecord(spec) && spec.unschedulable === true) === shouldCordon;
+    // The node's next start would undo a cordon that still has the annotation.
+    const shutdown = metadata?.annotations?.[shutdownAnnotation] && {
+      metadata: { annotations: { [shutdownAnnotation]: null } },
+    };
+    const isUnchanged = !shutdown && (isRecord(spec) && spec.unschedulable === true) === shouldCordon;
     return {
       contentType: "application/strategic-merge-patch+json",
-      patch: isUnchanged ? undefined : { spec: { unschedulable: shouldCordon || null } },
+      patch: isUnchanged ? undefined : { ...shutdown, spec: { unschedulable: shouldCordon || null } },
       operation: isUnchanged ? `already ${operation}` : operation,
     };
   });

@@ -145,6 +145,7 @@ export async function openAgentHub(
       });
       const routeOptions = {
         ...env,
+        nodeName,
         routeSecrets,
         enrollment,
         registry,

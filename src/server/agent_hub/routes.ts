@@ -20,6 +20,7 @@ import {
   AgentOperationCall,
   AgentSyncRequest,
   agentPaths,
+  connectedServer,
   hostIdHeader,
   tunnelProtocol,
 } from "../tunnel/agent_protocol.ts";
@@ -33,6 +34,8 @@ import type { AgentTunnels } from "./tunnels.ts";
 import type { AgentVolumeCallAuthorizer } from "./volume_calls.ts";
 
 export interface AgentRoutesOptions {
+  /** The name of this server. */
+  readonly nodeName: string;
   readonly enrollment: Enrollment;
   readonly registry: AgentRegistry;
   readonly routeSecrets: RouteSecrets;
@@ -74,9 +77,10 @@ export function withAgentRoutes(api: HttpHandler, options: AgentRoutesOptions): 
         return jsonResponse(200, { certificatePem: await enrollment.issueCertificate(agent) });
       case `POST ${agentPaths.volumes}`: {
         const { body, ...target } = await readJson(request, AgentOperationCall);
-        await volumeCalls.authorize(agent.name, { ...target, body });
+        await volumeCalls.authorize(agent.name, { ...target, body }, agent.ingress);
+        const nodeName = target.nodeName === connectedServer ? options.nodeName : target.nodeName;
         return operationResponse(request.signal, (signal) =>
-          runNodeOperation({ ...target, body, access: "servers", signal }),
+          runNodeOperation({ ...target, nodeName, body, access: "servers", signal }),
         );
       }
       case `GET ${agentPaths.pods}`:

@@ -3,6 +3,8 @@
  * - the agent is the volume's "holder", which has the primary copy;
  * - the agent is the volume's "standby", which has the replica; or
  * - a server is moving the volume to or from the agent.
+ *
+ * An agent may also ask its server for its own drain, and for a flush if it serves Ingresses.
  */
 import { z } from "zod";
 import type { Client } from "../../client/client.ts";
@@ -10,6 +12,7 @@ import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { isNotFound, StatusError } from "../../kinds/meta/status_error.ts";
 import { replicaRecordOf } from "../../kinds/storage/replicated.ts";
 import type { NodeOperationRequest } from "../../wherry_api/storage/node_operations.ts";
+import { connectedServer } from "../tunnel/agent_protocol.ts";
 
 /**
  * The temporary permissions of an agent during a volume move. For example, while a server runs "move-copy" on an agent,
@@ -27,6 +30,7 @@ const delegatedOperations: ReadonlyMap<string, readonly string[]> = new Map([
 const unrestrictedOperations: ReadonlySet<string> = new Set(["replica-volumes", "replica-status"]);
 
 const MoveRequest = z.object({ volumeName: z.string() });
+const DrainRequest = z.object({ node: z.string() });
 const ReplicaRequest = z.object({ volume: z.string() });
 
 export class AgentVolumeCallAuthorizer {
@@ -70,9 +74,15 @@ export class AgentVolumeCallAuthorizer {
   }
 
   /** Throws StatusError 403 unless the agent may make the call. */
-  async authorize(agent: string, call: Pick<NodeOperationRequest, "nodeName" | "operation" | "body">): Promise<void> {
+  async authorize(
+    agent: string,
+    call: Pick<NodeOperationRequest, "nodeName" | "operation" | "body">,
+    servesIngress = false,
+  ): Promise<void> {
     const { nodeName, operation, body } = call;
     if (unrestrictedOperations.has(operation)) return;
+    const isOwnDrain = operation === "node-drain" && DrainRequest.safeParse(body).data?.node === agent;
+    if (nodeName === connectedServer && (isOwnDrain || (operation === "app-flush" && servesIngress))) return;
     const movedVolumeName = MoveRequest.safeParse(body).data?.volumeName;
     for (const serverRequest of this.#delegatingRequests) {
       const isDelegated =

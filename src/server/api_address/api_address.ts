@@ -109,7 +109,9 @@ export async function startApiAddress(
       ownAddress: config.nodeIp,
       otherAddresses: () => servers.otherUrls().map((url) => new URL(url).hostname),
       isEligible: () =>
-        servers.failoverUrl() === undefined && (cluster === undefined || listMembers(cluster, clock).hasQuorum),
+        !lifecycle.isLeaving &&
+        servers.failoverUrl() === undefined &&
+        (cluster === undefined || listMembers(cluster, clock).hasQuorum),
       confirmOwnQuorum,
       async confirmOtherQuorum() {
         for await (const { ok } of rpc.callServers(confirmQuorumOperation, {}, requestTimeoutMs)) if (ok) return;

@@ -61,9 +61,16 @@ export function holdRoute(options: HoldRouteOptions): CallerRoute {
   };
 }
 
-/** Holds the requests to the apps of pods that the caller is about to delete, until their replacements are ready. */
-export async function holdForRestart(options: SwapOptions, pods: readonly Observed<Pod>[]): Promise<void> {
+/**
+ * Holds the requests to the apps of pods that the caller is about to delete, until their replacements are ready.
+ * `released` resolves when the nodes can end the holds without this server.
+ */
+export async function holdForRestart(
+  options: SwapOptions,
+  pods: readonly Observed<Pod>[],
+): Promise<{ readonly released: Promise<unknown> }> {
   const { client } = options;
+  const releases: Promise<void>[] = [];
   const holdFor = async (pod: Observed<Pod>) => {
     const service = composeServiceOf(pod);
     if (service === undefined) return;
@@ -72,10 +79,12 @@ export async function holdForRestart(options: SwapOptions, pods: readonly Observ
     const services = items.map(({ metadata }) => metadata.name);
     const hold = { namespace, deployment: service.service, services, keepsTemplate: true };
     const swap = new Swap(options, hold, await readService(client, hold));
-    await swap.begin(pod).finally(() => void swap.follow(() => true));
+    const follow = (onFinished: () => void) => void swap.follow(() => true, onFinished).finally(onFinished);
+    await swap.begin(pod).finally(() => void releases.push(new Promise(follow)));
   };
   // The restart must not fail for want of a hold.
   await Promise.allSettled(pods.map(holdFor));
+  return { released: Promise.all(releases) };
 }
 
 async function readService(client: Client, { namespace, deployment: name }: HoldRequest): Promise<SwappedService> {
@@ -108,7 +117,7 @@ class Swap {
   }
 
   /** Goes on after the new pod is ready, because it may still crash while the nodes wait for its first answer. */
-  async follow(isLatest: () => boolean): Promise<void> {
+  async follow(isLatest: () => boolean, onFinished?: () => void): Promise<void> {
     const { client, clock, signal } = this.#options;
     const startMs = clock.monotonicMs();
     const tellNodes = (step: "finish" | "cancel") =>
@@ -127,6 +136,7 @@ class Swap {
         continue;
       isFinished = true;
       await tellNodes("finish");
+      onFinished?.();
     }
   }
 

@@ -79,6 +79,7 @@ interface KubeletDependencies {
   /** The proxy's current HTTP routes. */
   readonly httpRoutes: () => HttpState | undefined;
   readonly series: NodeSeries;
+  readonly podsToDrain: () => Promise<readonly string[]>;
 }
 
 export async function startKubelet(
@@ -97,6 +98,7 @@ export async function startKubelet(
     shrinkPool,
     reclaimBuilds,
     storagePlugins,
+    podsToDrain,
   }: KubeletDependencies,
   config: Config,
   env: ServerEnv,
@@ -132,6 +134,7 @@ export async function startKubelet(
     podNetwork: env.podNetwork,
     policies: startFirewalls({ access, namespaces, proxy }, podCidr, config, env, lifecycle),
     shutdownInhibitor: env.shutdownInhibitor,
+    podsToDrain,
     files: env.podFiles,
     pki: env.pki,
     plugins: env.plugins,

@@ -16,6 +16,7 @@ import { ImagePrefetcher } from "../../node/images/prefetcher.ts";
 import type { Kubelet } from "../../node/kubelet.ts";
 import type { ProxyController } from "../../proxy/controller.ts";
 import { DomainChecker } from "../../proxy/domain_checker.ts";
+import { maxFlushWaitMs } from "../../proxy/flushes.ts";
 import { Holds } from "../../proxy/holds.ts";
 import { excludingProxyHttpPorts } from "../../proxy/http_ports.ts";
 import type { ProxyLink } from "../../proxy/state.ts";
@@ -30,9 +31,12 @@ import { closeConnectionsOperation, holdOperation } from "../holds/operation.ts"
 import { serveAppImages } from "../images/operations.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import { keepingLogs, serveLogs } from "../logs/start_logs.ts";
+import { appFlushOperation } from "../output_gate/app_flush.ts";
 import type { Rpc } from "../rpc/open_rpc.ts";
 import { startSeries } from "../series/start_series.ts";
 import type { ServerEnv } from "../server_env.ts";
+import { NodeShutdown } from "../shutdown/node_shutdown.ts";
+import { connectedServer } from "../tunnel/agent_protocol.ts";
 import { startFencing } from "../volumes/start_fencing.ts";
 import { startVolumes } from "../volumes/start_volumes.ts";
 import type { NodeAccess } from "./node_access.ts";
@@ -64,6 +68,7 @@ export async function startNode(
   const { installation } = env;
   if (installation !== undefined) handlers.handle(upgradeOperation, (request) => installation.handle(request));
   const pods = config.disable.includes("kubelet") ? undefined : watchNodePods(access, config, env, lifecycle);
+  const serverName = config.agent ? connectedServer : config.nodeName;
   let proxy: ProxyController | undefined;
   let httpMetrics: ProxyLink["httpMetrics"];
   let httpRoutes: HttpState | undefined;
@@ -76,6 +81,10 @@ export async function startNode(
     httpMetrics = proxyLink.httpMetrics;
     // A reboot would lose the counts that stay in the proxy.
     lifecycle.onStop(() => void series.collect().then(() => proxyConnection.close()));
+    proxyConnection.serveFlushes?.(
+      (request) => nodeRpc.call(serverName, appFlushOperation, request, { timeoutMs: maxFlushWaitMs }),
+      lifecycle.stopSignal,
+    );
     const health = () => proxy?.health() ?? { updatedAtMs: undefined, isFailing: false, node: undefined };
     const listeningPorts = serveProxyHealth(health, access, config, env, lifecycle);
     const proxyEnv = { ...env, listeningPorts: excludingProxyHttpPorts(listeningPorts, proxyLink) };
@@ -128,6 +137,21 @@ export async function startNode(
     pods,
     lifecycle,
   });
+  const shutdown = new NodeShutdown(
+    {
+      ...env,
+      nodeName: config.nodeName,
+      serverName,
+      client,
+      nodeRpc,
+      volumes: volumes.shutdown,
+      pods,
+      proxy: proxyConnection,
+      hasOtherServers: () => access.otherServerUrls().length > 0,
+      log: env.log.with({ area: "shutdown" }),
+    },
+    lifecycle,
+  );
   let exchange: ImageExchange | undefined;
   // Under memory or disk pressure, the kubelet calls `reclaimBuilds` to stop an image build or delete build caches.
   const reclaimBuilds = startBuilds(
@@ -159,6 +183,7 @@ export async function startNode(
     httpRoutes: () => httpRoutes,
     series,
     reclaimBuilds,
+    podsToDrain: () => shutdown.podsToDrain(),
     ...volumes,
   };
   const { requestHandler, imageExchange, ready, forgetNamespaceUsage, ...started } = await startKubelet(

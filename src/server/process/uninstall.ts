@@ -28,6 +28,7 @@ import {
   stopAndDisableUnit,
 } from "../../env/real/host/installation.ts";
 import { logindDropInPath, oldLogindDropInPath } from "../../env/real/host/shutdown_inhibitor.ts";
+import { removeShutdownDropIns } from "../../env/real/host/unit_order.ts";
 import { removeHostLocalNodeIp } from "../../env/real/net/ipv6_only_host.ts";
 import { LoadBalancerAddresses } from "../../env/real/net/load_balancer_addresses.ts";
 import { removeBrokenLogLinks } from "../../node/container/log_links.ts";
@@ -258,6 +259,7 @@ async function removeNetwork(dataDir: string, log: Log, print: (line: string) =>
   await removeForkRules();
   await print("Removed the pod network.");
   for (const path of [logindDropInPath, oldLogindDropInPath]) await rm(path, { force: true });
+  await removeShutdownDropIns();
 }
 
 /** Resolves to whether the directory was removed. A mount point cannot be removed, which is not an error. */

@@ -38,6 +38,7 @@ import { delayJitDuringStartup } from "../../env/real/host/jit_delay.ts";
 import { realKernelFiles } from "../../env/real/host/kernel_files.ts";
 import { createShutdownInhibitor } from "../../env/real/host/shutdown_inhibitor.ts";
 import { transferGarbageCollector } from "../../env/real/host/transfer_garbage.ts";
+import { isHostShuttingDown, orderUnitsForShutdown } from "../../env/real/host/unit_order.ts";
 import { resolveIpv4, sourceAddressTo } from "../../env/real/net/host_routing.ts";
 import { cachedInterfaces } from "../../env/real/net/interfaces.ts";
 import { hostIpv6Addresses } from "../../env/real/net/ipv6_addresses.ts";
@@ -205,6 +206,12 @@ export async function up(argv: readonly string[], version: string): Promise<numb
         (error: unknown) => env.log.debug("cannot check the host", { error: describeError(error) }),
       );
   if (touchesNetwork && !config.agent) void warnAboutHost();
+  if (touchesNetwork && existsSync(systemdMarkerPath))
+    void orderUnitsForShutdown().catch((error: unknown) =>
+      env.log.warn("cannot order systemd's units; requests may fail while this host shuts down", {
+        error: describeError(error),
+      }),
+    );
   await setup.beforeStart(config, env.log);
   await recordStart(
     {
@@ -322,6 +329,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
       policyFirewall: new KernelPolicies((addresses) => podNetwork.restrictIpv6(addresses)),
       forkFirewall: new KernelForks(),
       shutdownInhibitor: createShutdownInhibitor({ clock: env.clock, log: env.log.with({ area: "power" }) }),
+      isHostShuttingDown,
       podFiles: realPodFiles,
       plugins: createPluginSockets(env),
       pool: new BtrfsPool({ dataDir: config.dataDir, poolPath: config.volumePoolPath }),

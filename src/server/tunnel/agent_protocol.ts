@@ -74,6 +74,9 @@ export const AgentSettings = z.object({
 });
 export type AgentSettings = z.infer<typeof AgentSettings>;
 
+/** The `nodeName` with which an agent calls the server that it is connected to. No node can have this name. */
+export const connectedServer = "(server)";
+
 export const AgentOperationCall = z.object({
   nodeName: z.string(),
   operation: z.string(),

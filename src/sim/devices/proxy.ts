@@ -1,5 +1,6 @@
 import { type Clock, sleep } from "../../env/clock.ts";
 import type { Random } from "../../env/random.ts";
+import { type Flush, Flushes } from "../../proxy/flushes.ts";
 import type { Probe, ProbeResult, RouteProbe } from "../../proxy/probe.ts";
 import type { RequestCounts } from "../../proxy/request_counts.ts";
 import type { EndpointAddress, Listener, ProxyLink, ProxyState } from "../../proxy/state.ts";
@@ -15,6 +16,8 @@ export class SimulatedProxy implements ProxyLink {
   readonly #clock: Clock;
   readonly #random: Random;
   #roundRobinIndex = 0;
+  #flush: Flush | undefined;
+  readonly #flushesByApp = new Map<string, Flushes>();
   /** The number of states applied so far. */
   applyCount = 0;
   state: ProxyState | undefined;
@@ -26,6 +29,8 @@ export class SimulatedProxy implements ProxyLink {
   readonly interceptedPorts = new Set<number>();
   /** The held Services that have requests in flight. */
   busyServices: readonly string[] = [];
+  /** The requests that a hold has delayed, and that are not answered yet. */
+  heldRequests = 0;
   /** The route probes so far. */
   readonly probes: RouteProbe[] = [];
   /** What every route reports about its visitors' recent requests. */
@@ -52,7 +57,7 @@ export class SimulatedProxy implements ProxyLink {
       const holder = this.hostProcesses.get(port);
       return holder === undefined ? { port } : { port, problem: `port ${port} is in use by ${holder}` };
     });
-    return { http: { listeners, busyServices: this.busyServices } };
+    return { http: { listeners, busyServices: this.busyServices, heldRequests: this.heldRequests } };
   }
 
   async probe(probe: Probe): Promise<ProbeResult> {
@@ -75,6 +80,23 @@ export class SimulatedProxy implements ProxyLink {
 
   async takeRequests(): Promise<readonly RequestCounts[]> {
     return this.requests.splice(0);
+  }
+
+  serveFlushes(flush: Flush): void {
+    this.#flush = flush;
+  }
+
+  /**
+   * The output gate's verdict on a response that the Service ("namespace/name") has just given. `forwardedAtMs` is the
+   * monotonic time at which it was sent the request. True at once if this proxy does not gate the Service.
+   */
+  async confirm(service: string, forwardedAtMs: number): Promise<boolean> {
+    const app = this.state?.http?.syncedServices?.find((one) => one.service === service)?.app;
+    if (app === undefined) return true;
+    const flush: Flush = (request) => this.#flush?.(request) ?? Promise.reject(new Error("nothing listens"));
+    const flushes = this.#flushesByApp.get(app) ?? new Flushes(app, flush, this.#clock);
+    this.#flushesByApp.set(app, flushes);
+    return new Promise((resolve) => flushes.wait(forwardedAtMs, (problem) => resolve(problem === undefined)));
   }
 
   close(): void {}

@@ -43,7 +43,7 @@ export interface ConversionOptions extends VolumeCluster {
   readonly random: Random;
   readonly log: Log;
   /** Makes the requests that need these pods wait for their replacements. */
-  holdRequests(pods: readonly Observed<Pod>[]): Promise<void>;
+  holdRequests(pods: readonly Observed<Pod>[]): Promise<unknown>;
 }
 
 /** How long the pods must have been ready before the old data goes, because a crash at startup takes a moment. */

@@ -28,6 +28,7 @@ export class Site {
   readonly #laptop = new SimPodFiles();
   readonly #acknowledged = new Map<string, number>();
   readonly #poweredOff = new Set<SimulatedNode>();
+  readonly #leaving = new Set<SimulatedNode>();
 
   constructor(sim: Simulation, nodes: readonly SimulatedNode[]) {
     this.sim = sim;
@@ -36,7 +37,7 @@ export class Site {
 
   /** The server through which the test acts. */
   get api(): SimulatedNode {
-    return this.nodes.findLast((node) => !this.#poweredOff.has(node)) ?? this.nodes[2];
+    return this.nodes.findLast((node) => !this.#poweredOff.has(node) && !this.#leaving.has(node)) ?? this.nodes[2];
   }
 
   async run(line: string, path = "/home/ada/shop") {
@@ -121,9 +122,18 @@ export class Site {
     node.guard.reboot();
   }
 
-  async powerOn(): Promise<void> {
-    await Promise.all([...this.#poweredOff].map((node) => node.start()));
-    this.#poweredOff.clear();
+  async shutDown(node: SimulatedNode): Promise<void> {
+    this.#leaving.add(node);
+    await node.shutDownHost();
+    this.#poweredOff.add(node);
+    this.#leaving.delete(node);
+  }
+
+  /** Starts these nodes, or all that are off. */
+  async powerOn(...nodes: SimulatedNode[]): Promise<void> {
+    const starting = nodes.length > 0 ? nodes : [...this.#poweredOff];
+    await Promise.all(starting.map((node) => node.start()));
+    for (const node of starting) this.#poweredOff.delete(node);
   }
 
   /** Counts up in each service's volume. Throws if a write is missing, or if a service runs twice. */
