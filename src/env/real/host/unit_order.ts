@@ -6,10 +6,13 @@ import { run, runOrThrow } from "./run_tool.ts";
 const runtimeUnits = "/run/systemd/system";
 const fileName = "50-wherry-shutdown.conf";
 
-/** Asks twice, because the SIGTERM that stops a unit can also kill its child process. */
+/** Asks again if there is no answer, because the SIGTERM that stops a unit also kills a child that has just started. */
 export async function isHostShuttingDown(): Promise<boolean> {
-  const ask = async () => (await run("systemctl", ["is-system-running"], "", 2000).catch(() => undefined))?.stdout;
-  return ((await ask()) || (await ask()))?.trim() === "stopping";
+  for (let attempt = 0; attempt < 3; attempt++) {
+    const result = await run("systemctl", ["is-system-running"], "", 2000).catch(() => undefined);
+    if (result?.code !== -1) return result?.stdout.trim() === "stopping";
+  }
+  return false;
 }
 
 /** Returns the drop-ins by their directory, or none if the process is not in a system service. */

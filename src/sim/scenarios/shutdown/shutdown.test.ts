@@ -213,7 +213,7 @@ longTest("an agent's services without data move, and its next start uncordons it
     await site.mustRun("cordon a1");
     await deploy(site);
     await site.mustRun("uncordon a1");
-    await site.only(agent, () => site.mustRun("restart shop web"));
+    await site.only(agent, () => site.mustRun("delete pod -n shop -l app.kubernetes.io/name=web"));
     await site.until("the move", () => site.running("web").length === 0);
     expect(await shutDown(site, agent)).toMatchObject({ downMs: 0 });
     expect(site.running("web")).toHaveLength(1);

@@ -6,6 +6,8 @@ import { type Call, decode, encode, type Reply } from "./messages.ts";
 
 /** Runs the parent's calls concurrently, until standard input closes. */
 export async function serveFileCalls(): Promise<void> {
+  // systemd signals every process of the unit, but the parent still writes to the pool while it stops.
+  process.on("SIGTERM", () => {});
   const targets = new Map<Call["target"], unknown>(isolatedObjects);
   const run = async (id: number, { target, method, args }: Call): Promise<Reply> => {
     try {
