@@ -18,6 +18,7 @@ import {
   PoolError,
   type PoolSpace,
   type Snapshot,
+  type VolumeNote,
   type VolumeUsage,
 } from "../../data/volumes/pool/pool.ts";
 import type { SimPodFiles } from "./host.ts";
@@ -347,6 +348,15 @@ export class SimPool implements Pool {
   async writeLineage(volume: string, text: string): Promise<void> {
     this.#requirePool();
     this.#writeFile(`${this.directoryOf(volume)}/lineage`, text);
+  }
+
+  async readNote(volume: string, note: VolumeNote): Promise<string> {
+    return (this.#isInitializedAndPresent() && this.#files.text(`${this.directoryOf(volume)}/${note}`)) || "";
+  }
+
+  async writeNote(volume: string, note: VolumeNote, text: string): Promise<void> {
+    this.#requirePool();
+    this.#writeFile(`${this.directoryOf(volume)}/${note}`, text);
   }
 
   #initialize(): void {

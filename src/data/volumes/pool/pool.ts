@@ -165,7 +165,7 @@ export interface Pool {
   snapshots(volume: string): Promise<Snapshot[]>;
   /** Returns a snapshot's total size, and the size of the blocks that only this snapshot uses. */
   snapshotBytes(volume: string, name: string): Promise<{ totalBytes: number; exclusiveBytes: number }>;
-  /** Deletes a snapshot. It does nothing if the snapshot does not exist. */
+  /** Deletes a snapshot, if it exists. A power cut can bring a replication snapshot back until the next sync. */
   deleteSnapshot(volume: string, name: string): Promise<void>;
   /** Renames a snapshot, which needs no free space. Throws "Exists" if the new name is in use. */
   renameSnapshot(volume: string, name: string, newName: string): Promise<void>;
@@ -228,7 +228,17 @@ export interface Pool {
    */
   readLineage(volume: string): Promise<string | undefined>;
   writeLineage(volume: string, text: string): Promise<void>;
+  /** Returns "" if the note was never written. Notes are stored outside the data too. */
+  readNote(volume: string, note: VolumeNote): Promise<string>;
+  /** The volume must have a part in the pool. */
+  writeNote(volume: string, note: VolumeNote, text: string): Promise<void>;
 }
+
+/**
+ * - "interrupted" is not empty while an orderly stop may have left the standby's copy incomplete.
+ * - "unchanged" has a line for each kept snapshot that has no lost writes.
+ */
+export type VolumeNote = "interrupted" | "unchanged";
 
 export type PoolErrorCode =
   | "Unsupported"

@@ -12,6 +12,7 @@ import {
   PoolError,
   type PoolSpace,
   type Snapshot,
+  type VolumeNote,
   type VolumeUsage,
 } from "../pool.ts";
 import { btrfs, sendStream, showQuota, syncFileSystem } from "./btrfs.ts";
@@ -21,7 +22,7 @@ import { Receiver } from "./receiver.ts";
 import { Scrubber } from "./scrubber.ts";
 import { PoolSpaceManager } from "./space.ts";
 import { removeWithSubvolumes } from "./subvolume_removal.ts";
-import { Subvolumes } from "./subvolumes.ts";
+import { isReplicationSnapshot, Subvolumes } from "./subvolumes.ts";
 import { VolumeQuotas } from "./volume_quotas.ts";
 
 /**
@@ -183,13 +184,15 @@ export class BtrfsPool implements Pool {
   async deleteSnapshot(volume: string, name: string): Promise<void> {
     const path = this.snapshotPath(volume, name);
     if (!(await this.#subvolumes.openIfInitialized())) return;
-    await this.#subvolumes.withVolumeLockAndSync(volume, async () => {
+    await this.#subvolumes.withVolumeLock(volume, async () => {
       if (await exists(path)) await btrfs("subvolume", "delete", path);
       if (await exists(this.#subvolumes.snapshotDirectory(volume, name)))
         await rmdir(this.#subvolumes.snapshotDirectory(volume, name));
       this.#subvolumes.evictFromCache(volume, name);
       if (this.#snapshotDeletionCount++ % deletionsPerQuotaCleanup === 0)
         await btrfs("qgroup", "clear-stale", this.root).catch(() => undefined);
+      // A copy that a power cut brings back is only deleted again, so a round saves this commit.
+      if (!isReplicationSnapshot(name)) await this.#subvolumes.sync();
     });
   }
 
@@ -207,7 +210,7 @@ export class BtrfsPool implements Pool {
 
   async sync(): Promise<void> {
     await this.#subvolumes.open();
-    await syncFileSystem(this.root);
+    await this.#subvolumes.sync();
   }
 
   hasChangedSince(volume: string, snapshot: string): Promise<boolean> {
@@ -314,6 +317,16 @@ export class BtrfsPool implements Pool {
 
   writeLineage(volume: string, text: string): Promise<void> {
     return this.#subvolumes.withVolumeLock(volume, () => writeAtomically(`${this.directoryOf(volume)}/lineage`, text));
+  }
+
+  async readNote(volume: string, note: VolumeNote): Promise<string> {
+    return (
+      ((await this.#subvolumes.openIfInitialized()) && (await readText(`${this.directoryOf(volume)}/${note}`))) || ""
+    );
+  }
+
+  writeNote(volume: string, note: VolumeNote, text: string): Promise<void> {
+    return this.#subvolumes.withVolumeLock(volume, () => writeAtomically(`${this.directoryOf(volume)}/${note}`, text));
   }
 
   #stagePath(volume: string): string {

@@ -32,6 +32,8 @@ export class Subvolumes {
    * of the snapshot's directory. It changes if the name is reused for a new snapshot.
    */
   readonly #snapshotCache = new Map<string, Map<string, { stamp: string; subvolume: Subvolume }>>();
+  #lastSync: Promise<unknown> = Promise.resolve();
+  #nextSync: Promise<void> | undefined;
 
   constructor(fileSystem: PoolFileSystem) {
     this.fileSystem = fileSystem;
@@ -79,11 +81,22 @@ export class Subvolumes {
     });
   }
 
+  /** Syncs the file system. Callers that arrive during a sync share the next one. */
+  sync(): Promise<void> {
+    this.#nextSync ??= this.#lastSync.then(() => {
+      this.#nextSync = undefined;
+      const sync = syncFileSystem(this.root);
+      this.#lastSync = sync.catch(() => undefined);
+      return sync;
+    });
+    return this.#nextSync;
+  }
+
   /** Like `withVolumeLock`, but also syncs the file system afterwards, so that the change is durable. */
   withVolumeLockAndSync(volume: string, action: () => Promise<void>): Promise<void> {
     return this.withVolumeLock(volume, async () => {
       await action();
-      await syncFileSystem(this.root);
+      await this.sync();
     });
   }
 
@@ -136,7 +149,7 @@ export class Subvolumes {
     const snapshot = await this.requireSnapshot(volume, name);
     // A change is detected by the subvolume's generation number, which btrfs increases only when it commits a
     // transaction. Sync first, so that writes that are still in the page cache are committed too.
-    await syncFileSystem(path);
+    await this.sync();
     const data = await showSubvolume(path);
     return snapshot.parentUuid !== data.uuid || data.generation > snapshot.generationAtCreation;
   }
