@@ -65,6 +65,7 @@ export const operations: readonly NodeOperation[] = [
     "replica-sync": "Makes a standby fetch a volume's changes",
     "app-flush": "Finds an app's volumes, and calls their holders for a flush",
     "replica-flush": "Makes a holder copy an app's writes to the standby before a response confirms them",
+    "replica-interrupt": "Marks a standby's copy as incomplete, because its holder is stopping without a quorum",
     "replica-stream": "Streams a volume's changes",
     upgrade: "Replaces the node's executable",
     history: "Returns a server's own history of events, with containers' last log lines",

@@ -141,6 +141,8 @@ const ReplicaRecord = z.object({
   standbyObstacle: z.optional(z.string()),
   /** True if `standbyObstacle` is only a fetch of an image that has recently begun. */
   standbyIsFetching: z.optional(z.boolean()),
+  /** True while the standby's host is shutting down, so that responses do not wait for it. */
+  standbyIsStopping: z.optional(z.boolean()),
   /** The epoch in which the holder has found that its pool lacks the volume. It counts only in the state Behind. */
   dataLostInEpoch: z.optional(z.int()),
   /**
@@ -221,15 +223,20 @@ export function firstReplicaRecord(holder: string, nowMs: number): ReplicaRecord
   return { version: 1, sequence: 1, epoch: 1, holder, state: "Alone", since: formatTime(nowMs), armed: false };
 }
 
+export const canBeInSync = ({ state, standbyIsStopping }: ReplicaRecord): boolean =>
+  (state === "Protected" || state === "Switching" || state === "Fencing") && !standbyIsStopping;
+
 /**
  * Returns a JSON merge patch that replaces the record with compare-and-swap semantics: it fails with 409 Conflict if
  * the volume has changed since it was read. `changeRecord` in src/data/volumes/replication/change_record.ts sends
- * the patch and retries.
+ * the patch and retries. `inSync` is dropped unless it can still be true of the same copy.
  */
-export function replicaRecordPatch(volume: Observed<PersistentVolume>, next: ReplicaRecord, nowMs: number): unknown {
+export function replicaRecordPatch(volume: Observed<PersistentVolume>, next: ReplicaRecord, nowMs: number) {
   const old = replicaRecordOf(volume);
   const since = old?.state === next.state && old.epoch === next.epoch ? old.since : formatTime(nowMs);
-  const record: ReplicaRecord = { ...next, sequence: (old?.sequence ?? 0) + 1, since };
+  const isSameCopy = old?.epoch === next.epoch && old.standby === next.standby && `${old.group}` === `${next.group}`;
+  const inSync = isSameCopy && canBeInSync(next) ? next.inSync : undefined;
+  const record: ReplicaRecord = { ...next, sequence: (old?.sequence ?? 0) + 1, since, inSync };
   const { uid, resourceVersion } = volume.metadata;
   return { metadata: { uid, resourceVersion, annotations: { [replicaAnnotation]: JSON.stringify(record) } } };
 }
@@ -289,6 +296,10 @@ export function syncedClaimsOf(deployments: readonly Observed<Deployment>[], pod
   return [...new Set(keys)];
 }
 
+/** Whether the volume has `--sync-writes`, and its standby may lack confirmed writes. */
+export const isUnprotected = (volume: Observed<PersistentVolume>): boolean =>
+  hasSyncWritesMark(volume) && replicaRecordOf(volume)?.inSync !== true;
+
 /**
  * Returns what happens to an app with these volumes if their holder is lost.
  * - "manual": it waits for the holder, or for a person.
@@ -301,9 +312,8 @@ export function promiseOf(
 ): "manual" | "lastSeconds" | "inSync" | "unprotected" {
   if (volumes.some((volume) => !isReplicated(volume) || replicationParameters(volume).failoverAfterMs === undefined))
     return "manual";
-  const marked = volumes.filter(hasSyncWritesMark);
-  if (marked.some((volume) => replicaRecordOf(volume)?.inSync !== true)) return "unprotected";
-  return marked.length > 0 && marked.length === volumes.length ? "inSync" : "lastSeconds";
+  if (volumes.some(isUnprotected)) return "unprotected";
+  return volumes.length > 0 && volumes.every(hasSyncWritesMark) ? "inSync" : "lastSeconds";
 }
 
 interface VolumeClass {

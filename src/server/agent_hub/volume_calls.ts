@@ -94,10 +94,10 @@ export class AgentVolumeCallAuthorizer {
       )
         return;
     }
-    if (operation === "replica-sync" || operation === "replica-stream") {
+    if (["replica-sync", "replica-interrupt", "replica-stream"].includes(operation)) {
       const record = await this.#replicaRecord(ReplicaRequest.safeParse(body).data?.volume);
-      // The holder calls "replica-sync" on the standby, and the standby calls "replica-stream" on the holder.
-      const [holder, standby] = operation === "replica-sync" ? [agent, nodeName] : [nodeName, agent];
+      // The standby calls "replica-stream" on the holder. The holder calls the others on the standby.
+      const [holder, standby] = operation === "replica-stream" ? [nodeName, agent] : [agent, nodeName];
       if (record?.holder === holder && record.standby === standby) return;
     }
     const message = `agent "${agent}" may not run the operation "${operation}" on node "${nodeName}"`;

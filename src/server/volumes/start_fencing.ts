@@ -40,9 +40,9 @@ export async function startFencing(
     return uids;
   };
   const fence = new Fence({ client, events, guard, pods: fencedPods, podsUsing, runtime, nodeName, clock, log });
-  // Automatic failover must not be enabled ("armed") before replication starts. The replication code later replaces
-  // this callback with one that checks whether the volume's standby copy is up to date.
+  // Nothing is armed or renewed before replication starts, and replaces these with checks of the standby's copy.
   fence.armOnlyIf(() => false);
+  fence.renewOnlyIf(() => false);
   await fence.recover();
   const volumes = new Informer(persistentVolumeKind, { client, clock, random, log });
   volumes.on({

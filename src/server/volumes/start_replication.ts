@@ -3,18 +3,16 @@
 import { EventRecorder } from "../../client/events.ts";
 import type { Informer } from "../../client/informer.ts";
 import type { NodeRpcClient } from "../../cluster/rpc/operation.ts";
-import { needsFencing } from "../../data/volumes/fencing/lease.ts";
 import type { MountCheck } from "../../data/volumes/pool/pool_storage.ts";
 import { runVolumeReplicaController } from "../../data/volumes/replication/controller.ts";
-import { takeGroupSnapshot } from "../../data/volumes/replication/group_snapshot.ts";
+import { takeTimedSnapshot } from "../../data/volumes/replication/group_snapshot.ts";
 import type { NodeContext } from "../../data/volumes/replication/node_context.ts";
 import { NodeReplicas } from "../../data/volumes/replication/node_replicas.ts";
-import type { VolumeShutdown } from "../../data/volumes/replication/shutdown.ts";
+import { VolumeShutdown } from "../../data/volumes/replication/shutdown.ts";
 import { createRoundTimeSource } from "../../data/volumes/replication/snapshot_names.ts";
 import { moveStatelessPods } from "../../data/volumes/replication/stateless_pods.ts";
 import type { Trash } from "../../data/volumes/trash/trash.ts";
 import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
-import { replicaRecordOf } from "../../kinds/storage/replicated.ts";
 import { KubeletRoot } from "../../node/kubelet_root.ts";
 import { isLocalVolumeInUse } from "../../node/volumes/local_storage.ts";
 import type { ApiServer } from "../api/api_server.ts";
@@ -26,7 +24,7 @@ import type { ServerEnv } from "../server_env.ts";
 import type { VolumeContext } from "./volume_context.ts";
 
 export function startReplication(
-  { client, handlers, nodeRpc, clock, config, env, fence, runtime, isDockerDown, lifecycle }: VolumeContext,
+  { client, handlers, nodeRpc, clock, config, env, fence, runtime, pods, isDockerDown, lifecycle }: VolumeContext,
   { volumes, beforeMount: mountChecks }: { volumes: Informer<PersistentVolume>; beforeMount: MountCheck[] },
   trash: Trash,
 ): VolumeShutdown {
@@ -50,7 +48,8 @@ export function startReplication(
     trash,
     log,
     events: new EventRecorder({ client, clock, log, component: "volume-replication", host: config.nodeName }),
-    takeGroupSnapshot: (specs) => takeGroupSnapshot(snapshotDependencies, specs),
+    takeGroupSnapshot: (specs) => takeTimedSnapshot(snapshotDependencies, clock, specs),
+    uptime: () => ({ bootId: env.guard.bootId(), uptimeMs: env.guard.nowMs() }),
     // Provides a strictly increasing timestamp for each round of replication.
     nextRoundTimeMs: createRoundTimeSource(clock),
     isInUse: (name) => isLocalVolumeInUse(env.podFiles, podsDir, name),
@@ -59,24 +58,15 @@ export function startReplication(
     isInTrash: async (name) =>
       (await trash.list()).some(({ reason, volume }) => reason === "deleted" && volume.metadata.name === name),
   };
-  const replicas = new NodeReplicas(context, volumes, handlers);
+  const replicas = new NodeReplicas(context, volumes, handlers, lifecycle.stopSignal);
   mountChecks.push((volume) => replicas.checkSafeToMount(volume));
   // This node holds a lease on each of its replicated volumes that has automatic failover. If a lease expires, `fence`
   // freezes the volume's pods. Make `fence` ask `replicas` before it renews a lease, and before it enables ("arms")
   // automatic failover.
-  fence.renewOnlyIf((name) => replicas.mayRenewLease(name));
+  fence.renewOnlyIf((volume) => replicas.mayRenewLease(volume));
   fence.armOnlyIf((name) => replicas.mayEnableFailover(name));
-  lifecycle.trackTask("replication", replicas.run(lifecycle.stopSignal));
-  return {
-    hasFailoverData: () =>
-      volumes.list().some((volume) => {
-        const { holder, standby } = replicaRecordOf(volume) ?? {};
-        return needsFencing(volume) && [holder, standby].includes(config.nodeName);
-      }),
-    begin: () => fence.disarm().then(() => ({ isDisarmed: true })),
-    stopArmedPods: async () => {},
-    finish: async () => {},
-  };
+  lifecycle.trackTask("replication", replicas.run());
+  return new VolumeShutdown(context, { fence, replicas, runtime, volumes, pods });
 }
 
 export function startReplicaController(

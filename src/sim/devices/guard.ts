@@ -19,6 +19,7 @@ export class SimGuard implements Guard {
   readonly #resetHost: () => void;
   #instructions: readonly GuardInstruction[] | undefined;
   #isRunning = false;
+  #boot = { count: 0, atMs: 0 };
   /** Fires when the next lease expires or, if the guard has died, when the watchdog resets the host. */
   #timer: Timer | undefined;
 
@@ -33,7 +34,11 @@ export class SimGuard implements Guard {
   }
 
   nowMs(): number {
-    return this.#clock.monotonicMs();
+    return this.#clock.monotonicMs() - this.#boot.atMs;
+  }
+
+  bootId(): string {
+    return `boot-${this.#boot.count}`;
   }
 
   /** Returns the instructions that an earlier node process left with the guard. */
@@ -56,8 +61,7 @@ export class SimGuard implements Guard {
   }
 
   async release(): Promise<void> {
-    // Stopping the guard clears the same state as a reboot.
-    this.reboot();
+    this.#stop();
   }
 
   /** Injects a fault that kills the guard. Unless the node starts a new guard, the watchdog resets the host. */
@@ -76,6 +80,11 @@ export class SimGuard implements Guard {
    * `SimDocker.restart` for that.
    */
   reboot(): void {
+    this.#boot = { count: this.#boot.count + 1, atMs: this.#clock.monotonicMs() };
+    this.#stop();
+  }
+
+  #stop(): void {
     this.#timer?.cancel();
     this.#instructions = undefined;
     this.#isRunning = false;

@@ -275,7 +275,8 @@ test("an outdated standby must be promoted manually, which needs --allow-mixed i
     automaticFailover,
     async ({ holder, standby, volumeNames, wait, untilBothVolumes, wherry, records, patchNode }) => {
       const restoreDisk = savePoolState(standby);
-      await wait(50_000);
+      // After a blackout, only the Node's heartbeat shows how long the holder ran. It is stored every five minutes.
+      await wait(320_000);
       powerOff(holder);
       powerOff(standby);
       restoreDisk();

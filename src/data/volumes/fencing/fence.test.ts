@@ -184,6 +184,20 @@ testWithArmedVolume(
   },
 );
 
+testWithArmedVolume("at a shutdown, no pod starts again, and a released volume stays armed", async (fixture, node) => {
+  const { fence, runtime } = node;
+  expect(fence.isArmed(fixture.pod.uid)).toBe(true);
+  await fixture.complete(fence.disarm());
+  expect(fence.armedVolumes()).toEqual([]);
+  fence.admitNoMore();
+  for (const id of fixture.docker.sandboxes.keys()) await fixture.complete(runtime.stopPodSandbox(id));
+  expect(await fixture.runPod(node, 1).catch((error) => error.message)).toContain("shutting down");
+  await fixture.complete(fence.release(fixture.api.stored(persistentVolumeKind).map(({ metadata }) => metadata.name)));
+  await fixture.patchRecord({ armed: true });
+  await fixture.complete(fence.disarm());
+  expect([fixture.record().armed, fixture.guard.isRunning]).toEqual([true, false]);
+});
+
 for (const moved of [
   { holder: "n2", epoch: 2 },
   { holder: "n1", epoch: 3 },

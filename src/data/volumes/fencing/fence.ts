@@ -81,7 +81,10 @@ export class Fence {
   /** The last reason that was reported for not arming each volume. */
   readonly #reportedReasonsNotArmed = new Map<string, string>();
   readonly #stoppingSandboxIds = new Set<string>();
-  #mayRenew: (volumeName: string) => boolean = () => true;
+  /** The volumes that `release` has left to the shutdown. */
+  readonly #released = new Set<string>();
+  #isAdmitting = true;
+  #mayRenew: (volume: Observed<PersistentVolume>) => boolean = () => true;
   #mayArm: (volumeName: string) => boolean = () => true;
   #isStopping = false;
   #currentPass: Promise<void> = Promise.resolve();
@@ -109,7 +112,7 @@ export class Fence {
   }
 
   /** While `mayRenew` returns false for an armed volume, its lease is not renewed. */
-  renewOnlyIf(mayRenew: (volumeName: string) => boolean): void {
+  renewOnlyIf(mayRenew: (volume: Observed<PersistentVolume>) => boolean): void {
     this.#mayRenew = mayRenew;
   }
 
@@ -165,6 +168,29 @@ export class Fence {
       this.#options.log.warn("cannot disarm automatic failover; its pods freeze until this node has a lease again");
   }
 
+  /** The volumes that this node holds, or held when it last knew, and whose records may say `armed`. */
+  armedVolumes(): string[] {
+    return [...this.#leases].flatMap(([name, { epoch, mayBeArmed }]) => (mayBeArmed && epoch !== "lost" ? name : []));
+  }
+
+  isArmed(podUid: string): boolean {
+    return this.armedVolumes().some((name) => this.#options.pods.get(podUid)?.epochs.has(name));
+  }
+
+  /** From now on, no container of a fenced pod starts in this process. */
+  admitNoMore(): void {
+    this.#isAdmitting = false;
+  }
+
+  /**
+   * Gives up the leases of volumes that no pod uses, after `admitNoMore`. Nothing is left to freeze, so the caller may
+   * arm them without a guard, and `disarm` leaves them alone.
+   */
+  async release(volumeNames: readonly string[]): Promise<void> {
+    for (const name of volumeNames) this.#released.add(name);
+    await this.#requestPass();
+  }
+
   /**
    * Acquires a lease on each volume, and returns the volumes' epochs. Throws RuntimeError if a lease cannot be
    * acquired.
@@ -187,6 +213,7 @@ export class Fence {
     await pods.updateCanFreeze(podUid);
     await this.acquire(volumeNames);
     const pod = pods.get(podUid);
+    if (!this.#isAdmitting) throw retryableError("the host is shutting down");
     if (pod === undefined || hasVolumeMoved(pod.epochs, this.#leases))
       throw retryableError("the pod's sandbox was stopped");
     const isGuarded = pod.canFreeze && this.#guardFailure === undefined && this.#confirmedInstructions?.has(podUid);
@@ -247,6 +274,10 @@ export class Fence {
     // until those pods are known (see `#shouldArm`).
     await this.#withTimeout(pods.discoverExisting()).catch(() => undefined);
     const names = new Set([...this.#observedHeldVolumeNames, ...this.#leases.keys(), ...pods.volumeNames()]);
+    for (const name of this.#released) {
+      names.delete(name);
+      this.#leases.delete(name);
+    }
     const heldVolumes = (await Promise.all([...names].map((name) => this.#renewLease(name)))).filter(
       (one) => one !== undefined,
     );
@@ -274,7 +305,7 @@ export class Fence {
       const volume = await this.#withTimeout(client.get(persistentVolumeKind, { name })).catch(ignoreNotFound);
       const record = volume && replicaRecordOf(volume);
       if (volume !== undefined && record === undefined) throw new Error("its record is unreadable");
-      const readResult = { record, requestedAtMs, mayRenew: this.#mayRenew(name) };
+      const readResult = { record, requestedAtMs, mayRenew: volume !== undefined && this.#mayRenew(volume) };
       this.#leases.set(name, leaseAfterRead(this.#leases.get(name) ?? noLease, readResult, nodeName));
       if (volume === undefined || record?.holder !== nodeName) return undefined;
       return { volume, record, hasUnfencedPod: !record.armed && (await this.#hasUnfencedPod(volume)) };

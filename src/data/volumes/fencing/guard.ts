@@ -22,6 +22,8 @@ export interface GuardInstruction {
 export interface Guard {
   /** Milliseconds since the host booted, including the time that it was suspended. */
   nowMs(): number;
+  /** Identifies the boot from which `nowMs` counts. */
+  bootId(): string;
   /**
    * Returns the orders from the previous Wherry process. Returns undefined if that process called `release`, or if the
    * host has rebooted since.

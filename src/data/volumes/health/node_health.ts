@@ -29,13 +29,9 @@ const NodeHealth = z.object({
     .optional(),
   /** The volumes that have almost reached their size limit. */
   nearlyFull: z.array(z.object({ name: z.string(), sizeBytes: z.number(), usedBytes: z.number() })).optional(),
-  /** The kind of btrfs quotas that the pool uses. */
-  quotas: z.enum(["full", "simple"]).optional(),
-  /** Why the pool has no simple quotas, although the node's configuration asks for them. */
-  whyNotSimple: z.string().optional(),
   /**
    * Snapshots that preserve a volume's old data after a failover, a rollback or a restore. `isUnchanged` is set if a
-   * former holder's data equals the copy that was promoted, so that it has no lost writes.
+   * former holder's data has no lost writes: it equals the copy that was promoted, or the group was in sync.
    */
   kept: z.array(z.object({ volume: z.string(), snapshot: z.string(), isUnchanged: z.boolean().optional() })),
 });
@@ -57,7 +53,10 @@ const resticRecheckMs = 10 * 60_000;
 
 interface HealthSources {
   readonly clock: Clock;
-  readonly pool: Pick<Pool, "isInitialized" | "ensureHeadroom" | "budget" | "damage" | "volumes" | "snapshots">;
+  readonly pool: Pick<
+    Pool,
+    "isInitialized" | "ensureHeadroom" | "budget" | "damage" | "volumes" | "snapshots" | "readNote"
+  >;
   readonly restic: Pick<Restic, "version"> | undefined;
 }
 
@@ -78,8 +77,11 @@ async function poolHealth(pool: HealthSources["pool"]): Promise<NodeHealth> {
   const report: NodeHealth = { kept: keptSnapshots };
   try {
     for (const volume of await pool.volumes())
-      for (const { name } of await pool.snapshots(volume))
-        if (name.startsWith(snapshotPrefixes.kept)) keptSnapshots.push({ volume, snapshot: name });
+      for (const { name } of await pool.snapshots(volume)) {
+        if (!name.startsWith(snapshotPrefixes.kept)) continue;
+        const isUnchanged = (await pool.readNote(volume, "unchanged")).split("\n").includes(name);
+        keptSnapshots.push({ volume, snapshot: name, ...(isUnchanged && { isUnchanged }) });
+      }
     report.poolDamage = await pool.damage();
     report.nearlyFull = (await pool.budget()).volumes.filter(isVolumeNearlyFull);
     // The pool's image file grows on demand, so let it grow before reporting its free space.

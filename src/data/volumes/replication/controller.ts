@@ -20,9 +20,9 @@ import { type PersistentVolume, persistentVolumeKind } from "../../../kinds/core
 import { podKind } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { isConflict, isNotFound } from "../../../kinds/meta/status_error.ts";
-import { isReplicated, type ReplicaRecord } from "../../../kinds/storage/replicated.ts";
+import { hasSyncWritesMark, isReplicated, type ReplicaRecord } from "../../../kinds/storage/replicated.ts";
 import { compareAndSwapRecord } from "./change_record.ts";
-import { syncClaim } from "./claim_sync.ts";
+import { setSyncWritesMark, syncClaim } from "./claim_sync.ts";
 import { readCopyStatus } from "./copy_status.ts";
 import type { GroupMember, ReplicaGroup } from "./groups.ts";
 import { dockerGraceMs, type Observation } from "./observation.ts";
@@ -136,11 +136,16 @@ export async function runVolumeReplicaController(
     return images.refresh(first.name, standby.name, source, clusterObserver.workloadsToStart(group));
   };
 
-  const syncClaims = async ({ members, items }: ReplicaGroup) => {
+  const syncClaims = async (clusterObserver: Observer, { members, items }: ReplicaGroup) => {
     for (const member of members) {
       const claim = items.find(({ volume }) => volume?.metadata.name === member.name)?.claim;
       if (claim === undefined) continue;
-      await syncClaim(client, member, claim).catch((error: unknown) =>
+      const syncsWrites = clusterObserver.syncedAppsOf(member).length > 0;
+      const work =
+        syncsWrites === hasSyncWritesMark(member.volume)
+          ? syncClaim(client, member, members, claim)
+          : setSyncWritesMark(client, member, syncsWrites, clock.now());
+      await work.catch((error: unknown) =>
         log.debug("cannot update a replicated volume's claim", { volume: member.name, error: describeError(error) }),
       );
     }
@@ -170,7 +175,7 @@ export async function runVolumeReplicaController(
       plan = planGroup({ ...observed, nowMs: clock.now() });
     }
     if (plan.action === "wait") {
-      await syncClaims(group);
+      await syncClaims(observer, group);
       const graceLeftMs = observed.nodes
         .map(({ dockerDownForMs = dockerGraceMs }) => dockerGraceMs - dockerDownForMs)
         .filter((ms) => ms > 0);

@@ -2,6 +2,7 @@
  * Takes snapshots of several volumes at one instant. btrfs can snapshot only one subvolume at a time, so the containers
  * that use the volumes are paused meanwhile.
  */
+import type { Clock } from "../../../env/clock.ts";
 import type { ContainerRuntime } from "../../../node/container/runtime.ts";
 import type { PodFiles } from "../../../node/host.ts";
 import { markersDir } from "../../../node/volumes/local_storage.ts";
@@ -70,6 +71,24 @@ export async function takeGroupSnapshot(
     for (const { volume, name } of taken) await pool.deleteSnapshot(volume, name);
     throw error;
   }
+}
+
+/** Like `takeGroupSnapshot`, but also returns the time for which the containers were paused. */
+export async function takeTimedSnapshot(
+  { freezer, ...dependencies }: GroupSnapshotDependencies,
+  clock: Clock,
+  specs: readonly SnapshotSpec[],
+): Promise<{ snapshots: Snapshot[]; pausedMs: number }> {
+  let pausedAtMs: number | undefined;
+  const timedFreezer: typeof freezer = freezer && {
+    whileFrozen: (ids, limitMs, work) =>
+      freezer.whileFrozen(ids, limitMs, () => {
+        pausedAtMs = clock.monotonicMs();
+        return work();
+      }),
+  };
+  const snapshots = await takeGroupSnapshot({ ...dependencies, freezer: timedFreezer }, specs);
+  return { snapshots, pausedMs: pausedAtMs === undefined ? 0 : clock.monotonicMs() - pausedAtMs };
 }
 
 /**

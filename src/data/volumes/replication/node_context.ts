@@ -3,6 +3,7 @@ import type { EventRecorder } from "../../../client/events.ts";
 import type { NodeRpcClient } from "../../../cluster/rpc/operation.ts";
 import type { Clock } from "../../../env/clock.ts";
 import type { Log } from "../../../env/log.ts";
+import type { Uptime } from "../output_gate/data_age.ts";
 import type { Pool, Snapshot } from "../pool/pool.ts";
 import type { Trash } from "../trash/trash.ts";
 import type { SnapshotSpec } from "./group_snapshot.ts";
@@ -17,7 +18,9 @@ export interface NodeContext {
   readonly clock: Clock;
   readonly log: Log;
   readonly events: Pick<EventRecorder, "report">;
-  takeGroupSnapshot(specs: readonly SnapshotSpec[]): Promise<Snapshot[]>;
+  /** `pausedMs` is the time for which containers were paused. */
+  takeGroupSnapshot(specs: readonly SnapshotSpec[]): Promise<{ snapshots: Snapshot[]; pausedMs: number }>;
+  uptime(): Uptime;
   /**
    * Returns the timestamp for the next "round" (a set of replication snapshots taken at one instant). This is normally
    * the current time. It is always later than `afterMs`, and later than every timestamp returned before.

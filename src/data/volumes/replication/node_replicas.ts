@@ -16,9 +16,16 @@ import { nodeKind } from "../../../kinds/core/node.ts";
 import { type PersistentVolume, persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { badRequest, isNotFound, StatusError } from "../../../kinds/meta/status_error.ts";
-import { isReplicated, type ReplicaRecord, replicaRecordOf } from "../../../kinds/storage/replicated.ts";
+import {
+  isReplicated,
+  type ReplicaRecord,
+  replicaRecordOf,
+  replicationParameters,
+} from "../../../kinds/storage/replicated.ts";
 import { holdOf } from "../../../kinds/storage/volume_hold.ts";
 import { childAbortController } from "../../../lib/abort.ts";
+import { Gates } from "../output_gate/gates.ts";
+import { flushOperation } from "../output_gate/operations.ts";
 import { PoolError, snapshotPrefixes } from "../pool/pool.ts";
 import { changeRecord } from "./change_record.ts";
 import { readCopyStatusByNode } from "./copy_status.ts";
@@ -31,6 +38,7 @@ import {
   type CopyStatus,
   copyStatusOperation,
   deleteCopyOperation,
+  interruptCopyOperation,
   listPoolVolumesOperation,
   type SyncRequest,
   snapshotDownload,
@@ -39,7 +47,7 @@ import {
 } from "./operations.ts";
 import { isAddressedTo, Receiver } from "./receiver.ts";
 import { ensureEpochMarker, removeFormerStandbyCopy, removeIfEmpty, stepDown, takeOver } from "./role_changes.ts";
-import { Sender } from "./sender.ts";
+import { isProtected, Sender } from "./sender.ts";
 import { copiesOf } from "./snapshot_names.ts";
 import { isBeingDeleted } from "./volume_pods.ts";
 
@@ -60,6 +68,12 @@ export class NodeReplicas {
   readonly #receiver: Receiver;
   /** The senders by volume name. Volumes that the same pods use form a group, and share one sender. */
   readonly #senders = new Map<string, Sender>();
+  /** What each volume's former sender had copied, which still counts while only the group has changed. */
+  readonly #formerlyCopiedUntilMs = new Map<string, number>();
+  /** The volumes whose pods may write on after this process has stopped, although they are armed. */
+  readonly #interrupted = new Set<string>();
+  readonly #gates: Gates;
+  readonly #signal: AbortSignal;
   /** The last task in each volume's queue. */
   readonly #lastTask = new Map<string, Promise<unknown>>();
   /**
@@ -76,17 +90,28 @@ export class NodeReplicas {
   readonly #verifiedEpochs = new Map<string, number>();
 
   /** The caller must run the `volumes` informer. */
-  constructor(context: NodeContext, volumes: Informer<PersistentVolume>, handlers: OperationHandlers) {
+  constructor(
+    context: NodeContext,
+    volumes: Informer<PersistentVolume>,
+    handlers: OperationHandlers,
+    signal: AbortSignal,
+  ) {
     this.#context = context;
+    this.#signal = signal;
     this.#volumes = volumes;
     this.#queue = new WorkQueue(context.clock, { retryMaxMs: 5000 });
     this.#receiver = new Receiver(context);
+    const membersOf = (name: string) => this.#volumesCopiedWith(name);
+    this.#gates = new Gates(context, { membersOf, wakeSender: (name) => this.#queue.add(name) }, signal);
     const onVolumeChange = (volume: Volume, old?: Volume) => {
       if (!isReplicated(volume)) return;
       const { name } = volume.metadata;
       if (old && rolesKeyOf(replicaRecordOf(volume)) !== rolesKeyOf(replicaRecordOf(old)))
         this.#taskAborts.get(name)?.abort();
-      for (const other of [name, ...(replicaRecordOf(old ?? volume)?.group ?? [])]) this.#queue.add(other);
+      for (const other of [name, ...(replicaRecordOf(old ?? volume)?.group ?? [])]) {
+        this.#gates.update(other);
+        this.#queue.add(other);
+      }
     };
     volumes.on({
       add: (volume) => onVolumeChange(volume),
@@ -100,19 +125,21 @@ export class NodeReplicas {
     const { pool } = context;
     handlers.handle(copyStatusOperation, ({ volume }) => this.#status(volume));
     handlers.handle(startRoundOperation, async ({ volume }) => {
-      this.#senders.get(volume)?.startRoundSoon();
-      if (this.#senders.has(volume)) this.#queue.add(volume);
+      this.#startRoundSoon(volume);
       return null;
     });
     handlers.handle(listPoolVolumesOperation, () => pool.volumes());
     handlers.handle(syncCopyOperation, (request, { signal }) => this.#receiveCopy(request, signal));
+    handlers.handle(flushOperation, (request, { signal }) => this.#gates.flush(request, signal));
+    handlers.handle(interruptCopyOperation, ({ volume }) => this.#receiver.interrupt(volume).then(() => null));
     handlers.handle(deleteCopyOperation, ({ volume, snapshot }) => this.#deleteSnapshot(volume, snapshot));
     handlers.serve(snapshotDownload, async ({ volume, snapshot, parent }, signal) =>
       pool.send(volume, snapshot, parent, signal),
     );
   }
 
-  async run(signal: AbortSignal): Promise<void> {
+  async run(): Promise<void> {
+    const signal = this.#signal;
     const { clock, log, pool } = this.#context;
     await syncedOrAborted([this.#volumes.synced], signal);
     try {
@@ -140,14 +167,61 @@ export class NodeReplicas {
   }
 
   /**
-   * Whether this node may renew its lease on the volume, which is its time-limited permission to write. Returns false
-   * if the standby's copy is too old while the record still says Protected, because an automatic failover would then
-   * lose too many writes. The lease then expires, and the volume's pods are frozen so that they stop writing.
+   * Whether this node may renew its lease on the volume, which is its time-limited permission to write. While the
+   * record says Protected, that takes a round of this process within `maxLoss`, because an automatic failover would
+   * otherwise lose too many writes. The lease then expires, and the volume's pods are frozen so that they stop writing.
    */
-  mayRenewLease(name: string): boolean {
-    const volume = this.#volumes.get(undefined, name);
-    const record = volume && replicaRecordOf(volume);
-    return record === undefined || this.#senders.get(name)?.isOverdue(record) !== true;
+  mayRenewLease(volume: Volume): boolean {
+    const [{ name }, record] = [volume.metadata, replicaRecordOf(volume)];
+    if (record === undefined || !isProtected(record)) return true;
+    const copiedUntilMs = this.#senders.get(name)?.copiedUntilMs ?? this.#formerlyCopiedUntilMs.get(name) ?? -Infinity;
+    return this.#context.clock.monotonicMs() - copiedUntilMs < replicationParameters(volume).maxLossMs;
+  }
+
+  heldGroups(): GroupMember[][] {
+    return this.#volumes.list().flatMap(({ metadata: { name } }) => {
+      const members = this.#volumesCopiedWith(name);
+      return members?.[0]?.name === name ? [members] : [];
+    });
+  }
+
+  interruptOwnCopies(): Promise<void> {
+    return this.#receiver.stop();
+  }
+
+  /** Has the standby mark its copy. If the call fails, the next round carries the mark. */
+  async interruptStandbyCopy(name: string): Promise<void> {
+    const standby = toGroupMember(this.#volumes.get(undefined, name))?.record.standby;
+    this.#interrupted.add(name);
+    this.#taskAborts.get(name)?.abort();
+    this.#startRoundSoon(name);
+    if (standby !== undefined) await this.#context.nodeRpc.call(standby, interruptCopyOperation, { volume: name });
+  }
+
+  /** For a group to which no pod will write again. Returns whether its standby has all of its data. */
+  async sendLastRound(members: readonly GroupMember[], signal: AbortSignal): Promise<boolean> {
+    const names = members.map(({ name }) => name);
+    const [first = ""] = names;
+    const isComplete = await this.#runExclusive(names, signal, async (taskSignal) => {
+      for (const name of names) this.#interrupted.delete(name);
+      this.#senders.get(first)?.startRoundSoon();
+      await this.#reconcile(first, names, taskSignal);
+      const sender = this.#senders.get(first);
+      return sender?.hasSameRoles(members) === true && sender.isCopyComplete();
+    });
+    if (isComplete) await this.#gates.of(members)?.untilInSync(signal);
+    return isComplete;
+  }
+
+  #startRoundSoon(name: string): void {
+    this.#senders.get(name)?.startRoundSoon();
+    if (this.#senders.has(name)) this.#queue.add(name);
+  }
+
+  #dropSender(name: string): void {
+    const copiedUntilMs = this.#senders.get(name)?.copiedUntilMs;
+    if (copiedUntilMs !== undefined) this.#formerlyCopiedUntilMs.set(name, copiedUntilMs);
+    this.#senders.delete(name);
   }
 
   /**
@@ -269,6 +343,7 @@ export class NodeReplicas {
     const cached = this.#volumes.get(undefined, name);
     if (cached === undefined) {
       this.#senders.delete(name);
+      this.#formerlyCopiedUntilMs.delete(name);
       this.#verifiedEpochs.delete(name);
       if ((await this.#getVolume(name)) !== undefined) return undefined;
       return (await trashIfDeleted(context, name)) ? undefined : deletedVolumePollMs;
@@ -280,7 +355,7 @@ export class NodeReplicas {
     if (members !== undefined)
       // If the group has changed since its volumes were locked, reconcile again immediately.
       return members.map((member) => member.name).join() === lockedNames.join() ? this.#send(members, signal) : 0;
-    this.#senders.delete(name);
+    this.#dropSender(name);
     const state = await this.#poolState(name);
     const planned = nextNodeAction(cachedRecord, nodeName, state);
     return planned === "nothing" || planned === "send" ? undefined : this.#changeRole(name, state);
@@ -294,8 +369,8 @@ export class NodeReplicas {
       existingSender?.hasSameRoles(members) &&
       members.every(({ name }) => this.#senders.get(name) === existingSender)
     )
-      return existingSender.step(members, signal);
-    for (const { name } of members) this.#senders.delete(name);
+      return existingSender.step(members, this.#gates.of(members), signal);
+    for (const { name } of members) this.#dropSender(name);
     for (const { name, record } of members) {
       // If the pool cannot be read, treat it as empty instead of failing here. The sender must still run, because it
       // sets the volume's state to Behind, which shows that the standby has no current copy.
@@ -304,10 +379,13 @@ export class NodeReplicas {
       if (state.hasData) await ensureEpochMarker(context, name, record.epoch);
     }
     if (standby === undefined) return undefined;
-    const isOnHold = () => members.some(({ name, volume }) => holdOf(this.#volumes.get(undefined, name) ?? volume));
-    const sender = new Sender(context, members, standby, isOnHold);
+    const sender = new Sender(context, members, standby, {
+      isBlockedByRestore: () =>
+        members.some(({ name, volume }) => holdOf(this.#volumes.get(undefined, name) ?? volume)),
+      isInterrupted: () => members.some(({ name }) => this.#interrupted.has(name)),
+    });
     for (const { name } of members) this.#senders.set(name, sender);
-    return sender.step(members, signal);
+    return sender.step(members, this.#gates.of(members), signal);
   }
 
   /**
@@ -352,8 +430,10 @@ export class NodeReplicas {
   }
 
   #receiveCopy(request: SyncRequest, signal: AbortSignal): Promise<null> {
-    const { nodeName } = this.#context;
-    return this.#runExclusive([request.volume], signal, async (taskSignal) => {
+    const { nodeName, log } = this.#context;
+    const { promise, resolve, reject } = Promise.withResolvers<null>();
+    // The task goes on after the response, so that the holder does not wait for the older copies to be deleted.
+    this.#runExclusive([request.volume], signal, async (taskSignal) => {
       // The cached record is enough to accept a copy, so replication continues while the cluster has no quorum.
       const accepts = (volume: Volume | undefined) =>
         volume !== undefined && !isBeingDeleted(volume) && isAddressedTo(nodeName, request, replicaRecordOf(volume));
@@ -363,9 +443,13 @@ export class NodeReplicas {
       }
       const volume = this.#volumes.get(undefined, request.volume) ?? (await this.#getVolume(request.volume));
       await recoverUndeletedVolume(this.#context, volume);
-      await this.#receiver.sync(request, toGroupMember(volume)?.record.state === "Fencing", taskSignal);
-      return null;
-    });
+      const cleanUp = await this.#receiver.sync(request, toGroupMember(volume)?.record.state === "Fencing", taskSignal);
+      resolve(null);
+      await cleanUp().catch((error: unknown) =>
+        log.warn("cannot delete a volume's older copies", { volume: request.volume, error: describeError(error) }),
+      );
+    }).catch(reject);
+    return promise;
   }
 
   async #deleteSnapshot(name: string, snapshot: string): Promise<null> {

@@ -16,6 +16,8 @@ export interface NodeState {
   readonly isServer: boolean;
   readonly isReady: boolean;
   readonly isCordoned: boolean;
+  /** Whether the node has cordoned itself for a shutdown of its host. */
+  readonly isShuttingDown?: boolean | undefined;
   /** How long this leader has seen the node's Ready condition as Unknown. Undefined if the condition is not Unknown. */
   readonly readyUnknownForMs: number | undefined;
   /**
@@ -51,6 +53,10 @@ export interface MemberState extends VolumeRecord {
    * the holder node.
    */
   readonly isOnHold: boolean;
+  /** Whether the volume has the mark of `--sync-writes`. */
+  readonly syncsWrites?: boolean | undefined;
+  /** Whether the holder has an unprotected volume of an app that uses this one, and so could not start. */
+  readonly hasUnprotectedApp?: boolean | undefined;
   /**
    * The names of the volumes that belong in this volume's group, according to the current workloads. This is the
    * desired value of `record.group`.

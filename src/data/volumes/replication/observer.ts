@@ -22,8 +22,17 @@ import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume
 import { type Pod, podKind } from "../../../kinds/core/pod.ts";
 import type { Kind, KubeObject, Observed } from "../../../kinds/kind.ts";
 import { timeMs } from "../../../kinds/meta/timestamp.ts";
-import { isReplicated, replicationParameters } from "../../../kinds/storage/replicated.ts";
+import {
+  hasSyncWritesMark,
+  isReplicated,
+  isUnprotected,
+  replicaRecordOf,
+  replicationParameters,
+  shutdownAnnotation,
+  syncedClaimsOf,
+} from "../../../kinds/storage/replicated.ts";
 import { holdOf } from "../../../kinds/storage/volume_hold.ts";
+import { appKeyOf } from "../../../wherry_api/deploy/failover.ts";
 import { isOutOfService, isRuntimeDown } from "../../../wherry_api/node/runtime_down.ts";
 import { PlacementChecker } from "../groups/placement.ts";
 import {
@@ -67,6 +76,8 @@ interface History {
   readonly unschedulableSinceMs: Map<string, number>;
 }
 
+/** A new leader needs a moment to start the controller that detects lost nodes. */
+const detectionStartMs = 5000;
 const claimIndex = "replica claim";
 const namespaceIndex = "replica namespace";
 const readyConditionOf = ({ status }: Observed<Node>) => status.conditions?.find(({ type }) => type === "Ready");
@@ -76,6 +87,7 @@ export class Observer {
   readonly #options: ObserverOptions;
   readonly #placement: PlacementChecker;
   readonly #volumes: Informer<PersistentVolume>;
+  readonly #startedAtMs: number;
   readonly #histories = new Map<string, History>();
   readonly #readyUnknownSinceMs = new Map<string, number>();
   readonly #dockerDownSinceMs = new Map<string, number>();
@@ -87,6 +99,7 @@ export class Observer {
   constructor(options: ObserverOptions, enqueue: (volume: Volume) => void) {
     const { informers } = options;
     this.#options = options;
+    this.#startedAtMs = options.clock.monotonicMs();
     this.#placement = new PlacementChecker(options);
     const volumes = informers.of(persistentVolumeKind);
     this.#volumes = volumes;
@@ -96,7 +109,8 @@ export class Observer {
     };
     volumes.on({
       update: (volume) => {
-        if (!isReplicated(volume)) enqueueNamespace(volume.spec.claimRef?.namespace);
+        // A marked volume can keep the other groups of its app from failing over.
+        if (!isReplicated(volume) || hasSyncWritesMark(volume)) enqueueNamespace(volume.spec.claimRef?.namespace);
       },
       delete: ({ metadata, spec }) => {
         this.#histories.delete(metadata.name);
@@ -192,6 +206,24 @@ export class Observer {
     return pods.filter((pod) => pod.spec.nodeName === promotion.from && isMovableComposePod(pod));
   }
 
+  /** For each app with `--sync-writes` that uses the volume, the claims of all its volumes. */
+  syncedAppsOf({ volume }: GroupMember): string[][] {
+    const { informers } = this.#options;
+    const namespace = volume.spec.claimRef?.namespace ?? "";
+    const apps = Map.groupBy(informers.of(deploymentKind).list(namespace).filter(hasSyncWritesMark), appKeyOf);
+    return [...apps.values()]
+      .map((deployments) => syncedClaimsOf(deployments, informers.of(podKind).list(namespace)))
+      .filter((claims) => claims.includes(claimKeyOfVolume(volume) ?? ""));
+  }
+
+  #hasUnprotectedApp(member: GroupMember): boolean {
+    const claims = this.syncedAppsOf(member).flat();
+    return this.#volumes
+      .byIndex(namespaceIndex, member.volume.spec.claimRef?.namespace ?? "")
+      .filter((other) => claims.includes(claimKeyOfVolume(other) ?? "") && isUnprotected(other))
+      .some((other) => replicaRecordOf(other)?.holder === member.record.holder);
+  }
+
   /** Whether the node cannot confirm that a pod has stopped: it is unreachable or deleted, or its Docker is down. */
   isLost(nodeName: string): boolean {
     return (
@@ -248,6 +280,8 @@ export class Observer {
       ),
       hasUnreadyPod: this.podsOf(member).some(isOutOfService),
       isOnHold: holdOf(volume) !== undefined,
+      syncsWrites: hasSyncWritesMark(volume),
+      hasUnprotectedApp: this.#hasUnprotectedApp(member),
       wantedGroup: toGroupFieldValue(wantedMembers.map((each) => each.name)),
     };
   }
@@ -270,6 +304,7 @@ export class Observer {
       isServer,
       isReady,
       isCordoned: node.spec.unschedulable === true,
+      isShuttingDown: node.spec.unschedulable && node.metadata.annotations?.[shutdownAnnotation] !== undefined,
       readyUnknownForMs,
       dockerDownForMs: this.#elapsed(this.#dockerDownSinceMs.get(name)),
       sinceFailureMs: this.#sinceFailureMs(name, this.#lostForMs(node), group),
@@ -279,13 +314,16 @@ export class Observer {
     };
   }
 
-  /** How long the node's Ready condition has been Unknown, or 0 if it is not Unknown. */
+  /** How long the node has been lost, or 0 if its Ready condition is not Unknown. See "Age" in DESIGN.md. */
   #lostForMs(node: Observed<Node>): number {
-    const observedForMs = this.#elapsed(this.#readyUnknownSinceMs.get(node.metadata.name));
-    if (observedForMs === undefined) return 0;
-    // Also use the condition's timestamp, because this leader may have been elected after the node was lost.
-    const nowMs = this.#options.clock.now();
-    return Math.max(observedForMs, nowMs - (timeMs(readyConditionOf(node)?.lastTransitionTime) ?? nowMs));
+    const { clock, failureDetectionMs } = this.#options;
+    const sinceMs = this.#readyUnknownSinceMs.get(node.metadata.name);
+    if (sinceMs === undefined) return 0;
+    // If this leader has never heard from the node, it may have failed at any time since its last stored heartbeat.
+    const isUnheard = sinceMs - this.#startedAtMs <= failureDetectionMs(node.metadata.name) + detectionStartMs;
+    const { lastHeartbeatTime, lastTransitionTime } = readyConditionOf(node) ?? {};
+    const lostAtMs = timeMs(isUnheard ? lastHeartbeatTime : lastTransitionTime) ?? clock.now();
+    return Math.max(clock.monotonicMs() - sinceMs, clock.now() - lostAtMs);
   }
 
   /**

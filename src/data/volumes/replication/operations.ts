@@ -109,6 +109,14 @@ export const startRoundOperation: Operation<{ volume: string }, null> = {
   result: z.null(),
 };
 
+/** Makes the standby mark its copy as interrupted, so that it is not promoted automatically. */
+export const interruptCopyOperation: Operation<{ volume: string }, null> = {
+  name: "replica-interrupt",
+  allowed: "servers",
+  request: z.object({ volume: Name }),
+  result: z.null(),
+};
+
 export const snapshotDownload: Download<{ volume: string; snapshot: string; parent?: string | undefined }> = {
   name: "replica-stream",
   allowed: "servers",

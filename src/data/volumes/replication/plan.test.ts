@@ -98,6 +98,39 @@ test("failover requires an armed, Protected volume and a ready standby with a co
   expect(nextRecord({ state: "Fencing" }, { a: lostNode }, { unchangedForMs: 30_000, status })?.state).toBe("Behind");
 });
 
+test("a group with --sync-writes fails over only if it is in sync, and stays armed otherwise", () => {
+  const inSync = { copiedAt, inSync: true } as const;
+  const states = (second: Partial<ReplicaRecord>, overrides: Overrides = {}) =>
+    Object.values(plannedRecords({ data: inSync, wal: second }, { a: lostNode }, { syncsWrites: true, ...overrides }));
+  expect(states(inSync)).toMatchObject([{ state: "Fencing" }, { state: "Fencing" }]);
+  expect(states({ copiedAt })).toEqual([]);
+  expect(states(inSync, { hasUnprotectedApp: true })).toEqual([]);
+  const afterFencing = (record: Partial<ReplicaRecord>) =>
+    nextRecord({ state: "Fencing", ...record }, { a: lostNode }, { syncsWrites: true, unchangedForMs: 30_000 });
+  expect(afterFencing({})).toBeUndefined();
+  expect(afterFencing(inSync)).toMatchObject({ holder: "b", promotion: { wasInSync: true } });
+});
+
+test("an interrupted copy is not promoted automatically", () => {
+  const status = { ...standbyStatus, isInterrupted: true };
+  for (const state of ["Protected", "Fencing"] as const)
+    expect(nextRecord({ copiedAt, state }, { a: lostNode }, { unchangedForMs: 30_000, status })).toMatchObject({
+      state: "Behind",
+      reason: expect.stringContaining("Start node a"),
+    });
+});
+
+test("a holder that shuts down keeps its standby, and a standby that shuts down needs no uncordon", () => {
+  const shuttingDown = { isCordoned: true, isShuttingDown: true };
+  const nodes = { b: lostNode, c: {} };
+  expect(nextRecord({}, { a: { isCordoned: true }, ...nodes }, { isInUse: false })?.standby).toBe("c");
+  expect(nextRecord({}, { a: shuttingDown, ...nodes }, { isInUse: false })).toBeUndefined();
+  expect(nextRecord({}, { b: shuttingDown }, { syncsWrites: true })).toMatchObject({
+    failoverBlocked: "the standby b has been shut down",
+    standbyIsStopping: true,
+  });
+});
+
 test("reports that failover is blocked if there are too few voting members or the standby is unusable", () => {
   const cases: [Nodes, Partial<Observation>, string][] = [
     [{}, { toleratesServerFailure: false }, "witness"],

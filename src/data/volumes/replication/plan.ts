@@ -170,7 +170,9 @@ function planLiveHolder(observation: HolderObservation, holder: NodeState): Plan
     standbyName !== undefined && planRecordUpdate(holderVolumes, (record) => withStandby(record, standbyName));
   const next = standbyUpdate || planFailoverBlockedUpdate(observation);
   if (next !== undefined) return next;
-  return target !== undefined || !holder.isReady ? wait : planStandby(observation, standby, isHolderDrained);
+  // A holder that shuts down could not finish a full copy to another standby.
+  if (target !== undefined || !holder.isReady || holder.isShuttingDown) return wait;
+  return planStandby(observation, standby, isHolderDrained);
 }
 
 /**
@@ -199,6 +201,7 @@ export function withStandby(record: ReplicaRecord, standby: string): ReplicaReco
     idleCopy: undefined,
     standbyObstacle: undefined,
     standbyIsFetching: undefined,
+    standbyIsStopping: undefined,
   };
   return { ...record, ...clearedCopyFields, standby, state: "Copying", reason: undefined };
 }

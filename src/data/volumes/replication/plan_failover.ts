@@ -46,6 +46,7 @@ function whyCannotFailOver(observation: HolderObservation): string | undefined {
   )
     return `${displayNamesOf(holderVolumes)} have not been copied at one instant yet; if this persists, upgrade the holder and the standby`;
   const standby = nodeOf(observation, holderVolumes[0]?.record.standby);
+  if (standby?.isShuttingDown) return `the standby ${standby.name} has been shut down`;
   if (standby?.isCordoned) return `the standby is cordoned; run "wherry uncordon ${standby.name}"`;
   return standbyObstacleOf(observation)?.text;
 }
@@ -60,11 +61,22 @@ function standbyObstacleOf(observation: HolderObservation): HolderObservation["s
 export function planFailoverBlockedUpdate(observation: HolderObservation): Plan | undefined {
   const blockedReason = whyCannotFailOver(observation);
   const obstacle = standbyObstacleOf(observation);
-  return planRecordUpdate(observation.holderVolumes, (_, { parameters }) => ({
+  const isHolderReady = nodeOf(observation, observation.holder)?.isReady;
+  return planRecordUpdate(observation.holderVolumes, ({ standby }, { parameters, syncsWrites }) => ({
     failoverBlocked: parameters.failoverAfterMs === undefined ? undefined : blockedReason,
     standbyObstacle: obstacle?.text,
     standbyIsFetching: obstacle?.isRecentFetch || undefined,
+    // This drops `inSync`, which a lost holder could not restore.
+    standbyIsStopping: (syncsWrites && isHolderReady && nodeOf(observation, standby)?.isShuttingDown) || undefined,
   }));
+}
+
+/** Whether a failover would keep the promise of `--sync-writes`. If not, the group waits but stays armed. */
+function keepsConfirmedWrites({ holderVolumes }: HolderObservation): boolean {
+  return (
+    !holderVolumes.some(({ syncsWrites }) => syncsWrites) ||
+    holderVolumes.every(({ record, hasUnprotectedApp }) => record.inSync && !hasUnprotectedApp)
+  );
 }
 
 /**
@@ -78,6 +90,7 @@ export function failsOverFromDocker(observation: HolderObservation): boolean {
     (nodeOf(observation, holder)?.dockerDownForMs ?? 0) >= dockerGraceMs &&
     holderVolumes.some(({ hasUnreadyPod, record }) => hasUnreadyPod || record.state === "Fencing") &&
     whyCannotFailOver(observation) === undefined &&
+    keepsConfirmedWrites(observation) &&
     holderVolumes.every(
       ({ record: { state, armed, requested, standby } }) =>
         (state === "Protected" || state === "Fencing") &&
@@ -118,7 +131,11 @@ export function planLostHolder(observation: HolderObservation): Plan {
   const standby = holderVolumes[0]?.record.standby;
   const isEligible = ({ state, armed, standby: recordStandby }: ReplicaRecord) =>
     (state === "Protected" || state === "Fencing") && armed && recordStandby === standby;
-  if (standby === undefined || !holderVolumes.every(({ record }) => isEligible(record)))
+  if (
+    standby === undefined ||
+    !holderVolumes.every(({ record }) => isEligible(record)) ||
+    !keepsConfirmedWrites(observation)
+  )
     return planFailoverBlockedUpdate(observation) ?? wait;
   if (!isFencing) {
     const msUntilFencing =
@@ -174,6 +191,11 @@ function planFailover(
   const round = newestRound(statuses);
   if (round === undefined)
     return markBehind(`node ${standby} has no copies of ${displayNamesOf(holderVolumes)} from one instant`);
+  if (statuses.some(({ isInterrupted }) => isInterrupted))
+    return markBehind(
+      `the copy on node ${standby} may lack the last writes, because one of the two nodes was stopped after it was taken. Start node ${holder}, or accept the loss with "wherry volume promote"`,
+      formatTime(nowMs - round.ageMs),
+    );
 
   // `idleCopy` names a snapshot after which the holder wrote nothing. A failover to that snapshot loses no data,
   // however old the snapshot is.

@@ -19,6 +19,7 @@ export interface PromotionDetails {
   readonly nowMs: number;
   /** For each volume, the snapshot from which the new holder creates its writable data. */
   readonly snapshots: readonly (string | undefined)[];
+  readonly dataAgeMs?: number;
 }
 
 /**
@@ -28,12 +29,13 @@ export interface PromotionDetails {
 export function promotionRecords(
   members: readonly VolumeRecord[],
   holder: string,
-  { kind, nowMs, snapshots }: PromotionDetails,
+  { kind, nowMs, snapshots, dataAgeMs }: PromotionDetails,
 ): VolumeRecord[] {
   const [first, ...otherMembers] = members;
   if (first === undefined) return [];
   const { record } = first;
   const isLossless = kind === "switchover";
+  const isFailover = kind === "automatic" || kind === "manual";
   // The first record lists the group's other volumes as its `followers`. The term is unrelated to Raft.
   const followers = otherMembers.map(({ name }, index) => ({ volume: name, snapshot: snapshots[index + 1] }));
   const next: ReplicaRecord = {
@@ -53,6 +55,8 @@ export function promotionRecords(
       kind,
       snapshot: snapshots[0],
       followers: followers.length === 0 ? undefined : followers,
+      wasInSync: (isFailover && members.every(({ record }) => record.inSync)) || undefined,
+      dataAgeMs,
     },
   };
   return [{ name: first.name, record: next }, ...remainingPromotionRecords(next, otherMembers)];

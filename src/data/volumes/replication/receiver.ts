@@ -7,6 +7,7 @@
  */
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { ReplicaRecord } from "../../../kinds/storage/replicated.ts";
+import { KeyedMutex } from "../../../node/csi/keyed_mutex.ts";
 import { PoolError, snapshotPrefixes } from "../pool/pool.ts";
 import { descendsFrom, readLineage, writeLineage } from "./lineage.ts";
 import type { NodeContext } from "./node_context.ts";
@@ -38,17 +39,41 @@ export class Receiver {
    * kept in memory, so that an idle volume causes no disk writes.
    */
   readonly #confirmedAtMs = new Map<string, ReadonlyMap<string, number>>();
+  /** Orders the writes of each volume's mark, so that the last decision stays. */
+  readonly #markLocks = new KeyedMutex();
+  #isStopping = false;
 
   constructor(context: NodeContext) {
     this.#context = context;
   }
 
+  /** Marks all copies as interrupted, and those that still arrive, because their holders may write on. */
+  async stop(): Promise<void> {
+    this.#isStopping = true;
+    await Promise.all((await this.#context.pool.volumes()).map((volume) => this.interrupt(volume)));
+  }
+
+  async interrupt(volume: string): Promise<void> {
+    const { pool } = this.#context;
+    if (!(await pool.hasData(volume)) && (await copiesOf(pool, volume)).length > 0)
+      await this.#mark(volume, () => true);
+  }
+
+  #mark(volume: string, isInterrupted: (isMarked: boolean) => boolean): Promise<void> {
+    const { pool } = this.#context;
+    return this.#markLocks.run(volume, async () => {
+      const stored = await pool.readNote(volume, "interrupted");
+      const text = isInterrupted(stored !== "") ? "yes\n" : "";
+      if (text !== stored) await pool.writeNote(volume, "interrupted", text);
+    });
+  }
+
   /**
-   * Receives the requested snapshot, and deletes older copies. The caller must have checked the request with
-   * `isAddressedTo`, and must run nothing else on this volume meanwhile. During a failover no copy is
-   * deleted, because the leader may be choosing which copy to promote.
+   * Receives the requested snapshot. Returns the work that the holder need not wait for, which deletes older copies.
+   * The caller must have checked the request with `isAddressedTo`, and must run nothing else on this volume until both
+   * have finished. During a failover no copy is deleted, because the leader may be choosing which copy to promote.
    */
-  async sync(request: SyncRequest, isFailingOver: boolean, signal: AbortSignal): Promise<void> {
+  async sync(request: SyncRequest, isFailingOver: boolean, signal: AbortSignal): Promise<() => Promise<void>> {
     const { pool, clock, nodeName } = this.#context;
     const { volume, epoch, snapshot } = request;
     const confirmedAtMs = clock.monotonicMs() - request.ageMs;
@@ -62,18 +87,24 @@ export class Receiver {
       throw conflictError(`has not yet entered epoch ${epoch}`);
     const alreadyHadSnapshot = copies.some(({ id, isDamaged }) => id === snapshot.id && !isDamaged);
     if (!alreadyHadSnapshot) await this.#download(request, signal);
-    if (!alreadyHadSnapshot && request.lineage !== undefined) await writeLineage(pool, volume, request.lineage);
     if (localEpoch !== epoch) await pool.writeEpoch(volume, epoch);
+    // The holder aborts its round before it asks for the mark, which that round must not remove.
+    await this.#mark(volume, (isMarked) => this.#isStopping || !!request.isInterrupted || (isMarked && signal.aborted));
     const earlierConfirmations = [...(this.#confirmedAtMs.get(volume) ?? [])].filter(([id]) =>
       copies.some((copy) => copy.id === id),
     );
     this.#confirmedAtMs.set(volume, new Map([...earlierConfirmations, [snapshot.id, confirmedAtMs]]));
-    if (isFailingOver || copies.every(({ name }) => name === snapshot.name)) return;
-    await pruneCopies(this.#context, volume, {
-      namesToKeep: [snapshot.name, request.retain],
-      replacedAtMs: clock.now() - request.ageMs,
-      descendsFrom: (copy) => isAncestor(copy, request, alreadyHadSnapshot),
-    });
+    const hasOlderCopies = copies.some(({ name }) => name !== snapshot.name);
+    return async () => {
+      if ((!alreadyHadSnapshot || hasOlderCopies) && request.lineage !== undefined)
+        await writeLineage(pool, volume, request.lineage);
+      if (isFailingOver || !hasOlderCopies) return;
+      await pruneCopies(this.#context, volume, {
+        namesToKeep: [snapshot.name, request.retain],
+        replacedAtMs: clock.now() - request.ageMs,
+        descendsFrom: (copy) => isAncestor(copy, request, alreadyHadSnapshot),
+      });
+    };
   }
 
   async #download({ volume, holder, snapshot, parent }: SyncRequest, signal: AbortSignal): Promise<void> {
@@ -126,6 +157,7 @@ export class Receiver {
       inTrash,
       copies,
       ageMs: copies.at(-1)?.ageMs,
+      isInterrupted: (await pool.readNote(volume, "interrupted")) !== "" || undefined,
       lineage: await readLineage(pool, volume, allCopies),
       kept: (await pool.snapshots(volume))
         .filter(({ name }) => name.startsWith(snapshotPrefixes.kept))

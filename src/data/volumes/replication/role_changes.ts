@@ -86,6 +86,7 @@ export async function takeOver(context: NodeContext, member: GroupMember): Promi
     ...current,
     state: current.standby === undefined ? "Alone" : "Copying",
     reason: undefined,
+    promotion: current.promotion && { ...current.promotion, tookOver: context.uptime() },
   }));
   return true;
 }
@@ -151,19 +152,16 @@ async function cancelInterruptedRollback(context: NodeContext, { name, volume, r
 export async function stepDown(context: NodeContext, member: GroupMember): Promise<boolean> {
   const { pool, clock, log, nodeName } = context;
   const { name, record } = member;
-  const { kind, from, snapshot } = record.promotion ?? {};
+  const { kind, from, snapshot, wasInSync } = record.promotion ?? {};
   if (await pool.hasData(name)) {
     if (await context.isInUse(name)) return false;
     const copies = await copiesOf(pool, name);
     const promotedCopy = copies.find((copy) => copy.name === snapshot);
-    const commonSnapshot = (promotedCopy ?? (await findCommonCopy(context, member, copies)))?.name;
+    const { copy, isGuess } = promotedCopy ? { copy: promotedCopy } : await findCommonCopy(context, member, copies);
+    const commonSnapshot = copy?.name;
     await pruneAncestorCopies(context, name, commonSnapshot);
-    if (
-      kind === "switchover" &&
-      from === nodeName &&
-      promotedCopy &&
-      !(await pool.hasChangedSince(name, promotedCopy.name))
-    ) {
+    const isUnchanged = copy !== undefined && !isGuess && !(await pool.hasChangedSince(name, copy.name));
+    if (kind === "switchover" && from === nodeName && promotedCopy && isUnchanged) {
       // After a planned move, the new holder has all of this data. Turn the data into a copy with the special epoch 0,
       // which the pruning below may always delete.
       await pool.convertDataToSnapshot(name, copyName(0, clock.now()));
@@ -171,6 +169,8 @@ export async function stepDown(context: NodeContext, member: GroupMember): Promi
     } else {
       const keepAs = await keptSnapshotName(context, member);
       await pool.convertDataToSnapshot(name, keepAs);
+      if (isUnchanged || (wasInSync && from === nodeName))
+        await pool.writeNote(name, "unchanged", `${await pool.readNote(name, "unchanged")}${keepAs}\n`);
       const fields = { volume: name, holder: record.holder, path: pool.snapshotPath(name, keepAs) };
       log.warn("another node has taken over a volume; this node's data is kept", fields);
     }
@@ -189,13 +189,17 @@ export async function stepDown(context: NodeContext, member: GroupMember): Promi
  * Returns the newest copy that the new holder's data descends from, as the base for an incremental transfer. Any later
  * copy is only an earlier state of the data that this node keeps, and would otherwise be kept as well.
  */
-async function findCommonCopy(context: NodeContext, { name, record }: GroupMember, copies: readonly Copy[]) {
-  if (record.promotion?.snapshot?.startsWith(snapshotPrefixes.kept)) return undefined;
+async function findCommonCopy(
+  context: NodeContext,
+  { name, record }: GroupMember,
+  copies: readonly Copy[],
+): Promise<{ copy: Copy | undefined; isGuess?: boolean }> {
+  if (record.promotion?.snapshot?.startsWith(snapshotPrefixes.kept)) return { copy: undefined };
   const lineage = (await readCopyStatus(context, record.holder, name).catch(() => undefined))?.lineage;
   // Without an answer, guess: the newest copy may not have reached the new holder.
   return lineage === undefined
-    ? (copies.at(-2) ?? copies.at(-1))
-    : copies.findLast((copy) => descendsFrom(lineage, copy));
+    ? { copy: copies.at(-2) ?? copies.at(-1), isGuess: true }
+    : { copy: copies.findLast((copy) => descendsFrom(lineage, copy)) };
 }
 
 /**

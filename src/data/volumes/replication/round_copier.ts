@@ -28,6 +28,21 @@ export interface ConfirmedRound {
   readonly upToDateAtMs: number;
 }
 
+export interface RoundOptions {
+  /** Skips the check for changes, because the caller has just made it. */
+  readonly hasChanged: boolean;
+  /** Is called if snapshots were taken, with the time for which containers were paused. */
+  onSnapshot(pausedMs: number): void;
+}
+
+/** What can change on the holder while a round runs. */
+export interface GroupConditions {
+  /** Whether a restore or rollback of the volumes is in progress. */
+  isBlockedByRestore(): boolean;
+  /** Whether the standby must keep its copy marked as interrupted. */
+  isInterrupted(): boolean;
+}
+
 interface VolumeState {
   readonly volume: string;
   /** A counter that increases whenever the holder changes. */
@@ -57,10 +72,17 @@ export class RoundCopier {
   readonly #context: NodeContext;
   readonly #standby: string;
   readonly #volumeStates: readonly VolumeState[];
+  readonly #conditions: GroupConditions;
   #isStandbyStateKnown = false;
 
-  constructor(context: NodeContext, volumes: readonly { volume: string; epoch: number }[], standby: string) {
+  constructor(
+    context: NodeContext,
+    volumes: readonly { volume: string; epoch: number }[],
+    standby: string,
+    conditions: GroupConditions,
+  ) {
     this.#context = context;
+    this.#conditions = conditions;
     this.#standby = standby;
     this.#volumeStates = volumes.map((each) => ({
       ...each,
@@ -72,10 +94,9 @@ export class RoundCopier {
 
   /**
    * Snapshots all volumes of the group, and sends this round to the standby. Resolves once the standby has every write
-   * that was made before this call. `isBlockedByRestore` reports whether a restore or rollback of the volumes is in
-   * progress.
+   * that was made before this call. Call `prune` afterwards.
    */
-  async run(isBlockedByRestore: () => boolean, signal: AbortSignal): Promise<ConfirmedRound> {
+  async run({ hasChanged, onSnapshot }: RoundOptions, signal: AbortSignal): Promise<ConfirmedRound> {
     const { clock } = this.#context;
     const states = this.#volumeStates;
     const wasStandbyStateKnown = this.#isStandbyStateKnown && (this.standbyKeepsRounds || states.length === 1);
@@ -86,27 +107,31 @@ export class RoundCopier {
       await this.#compareWithStandby();
 
     const upToDateAtMs = clock.monotonicMs();
-    let copies = await this.#unchangedCopies();
+    let copies = hasChanged ? undefined : await this.#unchangedCopies();
     const isAlreadyOnStandby = copies?.every(({ id }, index) => id === states[index]?.parent?.id) === true;
     // Do not copy the group while a rollback or restore is in progress. Those operations replace the volumes one by
     // one, so the volumes may be inconsistent with each other.
     const checkNotBlocked = () => {
-      if (states.length > 1 && !isAlreadyOnStandby && isBlockedByRestore())
+      if (states.length > 1 && !isAlreadyOnStandby && this.#conditions.isBlockedByRestore())
         throw new Error("a restore or a rollback is in progress");
     };
     checkNotBlocked();
-    copies ??= await this.#snapshot();
+    copies ??= await this.#snapshot(onSnapshot);
     checkNotBlocked();
     for (const [index, state] of states.entries()) await this.#send(state, copies[index], upToDateAtMs, signal);
 
     this.confirmedRound = { copies, upToDateAtMs };
     this.#isStandbyStateKnown = true;
-    for (const [index, state] of states.entries()) {
+    for (const [index, state] of states.entries())
       [state.parent, state.copyToRetain] = [copies[index], copies[index]?.name];
+    return this.confirmedRound;
+  }
+
+  /** Deletes the snapshots that the last round has replaced. */
+  async prune(): Promise<void> {
+    for (const state of this.#volumeStates)
       if (state.localCopies.some(({ name }) => name !== state.copyToRetain))
         await this.#prune(state, [state.copyToRetain]);
-    }
-    return this.confirmedRound;
   }
 
   async #load(state: VolumeState): Promise<void> {
@@ -155,7 +180,7 @@ export class RoundCopier {
     return copies;
   }
 
-  async #snapshot(): Promise<Copy[]> {
+  async #snapshot(onSnapshot: RoundOptions["onSnapshot"]): Promise<Copy[]> {
     const { pool } = this.#context;
     const states = this.#volumeStates;
     const times = states.flatMap(({ localCopies, lineage }) => [
@@ -169,9 +194,10 @@ export class RoundCopier {
       await writeLineage(pool, state.volume, state.lineage);
       state.lastLineageSnapshotMs = takenAtMs;
     }
-    const snapshots = await this.#context.takeGroupSnapshot(
+    const { snapshots, pausedMs } = await this.#context.takeGroupSnapshot(
       states.map(({ volume, epoch }) => ({ volume, name: copyName(epoch, takenAtMs, states.length > 1) })),
     );
+    onSnapshot(pausedMs);
     for (const [index, state] of states.entries())
       if (state.localCopies.length > 1) await this.#prune(state, [snapshots[index]?.name, state.parent?.name]);
     return snapshots.map((snapshot, index) => ({ ...snapshot, epoch: states[index]?.epoch ?? 0, takenAtMs }));
@@ -193,6 +219,7 @@ export class RoundCopier {
       // The standby must always have one complete round, so it retains the previous round until the new round has
       // arrived. Sending the last volume completes the new round, so nothing needs to be retained for that volume.
       retain: state === this.#volumeStates.at(-1) ? undefined : state.copyToRetain,
+      isInterrupted: this.#conditions.isInterrupted() || undefined,
     };
     try {
       await nodeRpc.call(this.#standby, syncCopyOperation, request, { signal });

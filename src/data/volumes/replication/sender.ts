@@ -16,12 +16,21 @@ import {
   type ReplicaRecord,
   replicationParameters,
 } from "../../../kinds/storage/replicated.ts";
+import { dataAgeMsOf } from "../output_gate/data_age.ts";
+import type { Gate } from "../output_gate/gate.ts";
+import { RoundPace } from "../output_gate/round_pace.ts";
 import { changeRecord } from "./change_record.ts";
 import type { GroupMember } from "./groups.ts";
 import type { NodeContext } from "./node_context.ts";
 import { withConflict } from "./node_plan.ts";
 import { promotionRecords, type VolumeRecord } from "./promotion.ts";
-import { type ConfirmedRound, LostDataError, RoundCopier, StandbyIsNewerError } from "./round_copier.ts";
+import {
+  type ConfirmedRound,
+  type GroupConditions,
+  LostDataError,
+  RoundCopier,
+  StandbyIsNewerError,
+} from "./round_copier.ts";
 import { copiesOf } from "./snapshot_names.ts";
 
 /**
@@ -37,7 +46,7 @@ const longestRetryMs = 160_000;
 const reasonRewriteIntervalMs = 60_000;
 const tooSlowReason = "the copy takes too long";
 
-const isProtected = ({ state }: ReplicaRecord) => state === "Protected" || state === "Switching";
+export const isProtected = ({ state }: ReplicaRecord) => state === "Protected" || state === "Switching";
 const anyProtected = (members: readonly GroupMember[]) => members.some(({ record }) => isProtected(record));
 const rolesKeyOf = (members: readonly GroupMember[]) =>
   members.map(({ name, record }) => `${name} ${record.epoch} ${record.standby}`).join();
@@ -47,10 +56,12 @@ export class Sender {
   /** The group's volumes at the time the sender was created. */
   readonly #members: readonly GroupMember[];
   readonly #standby: string;
-  readonly #isBlockedByRestore: () => boolean;
   readonly #copier: RoundCopier;
+  readonly #pace = new RoundPace();
   readonly #maxLossMs: number;
   readonly #startedAtMs: number;
+  /** The last round that the standby has acknowledged, unless it lacks the files of a nested subvolume. */
+  #completeRound: ConfirmedRound | undefined;
   #nextRoundAtMs = 0;
   #failedRounds = 0;
   /** How many of the `#failedRounds` failed because the standby rejected the data or had no space. */
@@ -62,21 +73,13 @@ export class Sender {
   /** True once this sender has written the state Behind, even if the cached records do not show it yet. */
   #isBehindCommitted = false;
 
-  /**
-   * `members` must be sorted by name. `isBlockedByRestore` returns whether any member is being restored or rolled back.
-   */
-  constructor(
-    context: NodeContext,
-    members: readonly GroupMember[],
-    standby: string,
-    isBlockedByRestore: () => boolean,
-  ) {
+  /** `members` must be sorted by name. */
+  constructor(context: NodeContext, members: readonly GroupMember[], standby: string, conditions: GroupConditions) {
     this.#context = context;
     this.#members = members;
     this.#standby = standby;
-    this.#isBlockedByRestore = isBlockedByRestore;
     const volumes = members.map(({ name, record }) => ({ volume: name, epoch: record.epoch }));
-    this.#copier = new RoundCopier(context, volumes, standby);
+    this.#copier = new RoundCopier(context, volumes, standby, conditions);
     this.#maxLossMs = Math.min(...members.map(({ volume }) => replicationParameters(volume).maxLossMs));
     this.#startedAtMs = context.clock.monotonicMs();
   }
@@ -90,9 +93,18 @@ export class Sender {
     return this.#copier.confirmedRound !== undefined && this.#msUntilBehind() > 0;
   }
 
-  /** True if the copy is older than `maxLoss`, but the stored record may still be Protected. */
-  isOverdue(record: ReplicaRecord): boolean {
-    return isProtected(record) && !this.#isBehindCommitted && this.#msUntilBehind() + commitMarginMs <= 0;
+  /** The monotonic time up to which the standby has acknowledged every write. */
+  get copiedUntilMs(): number | undefined {
+    return this.#copier.confirmedRound?.upToDateAtMs;
+  }
+
+  /** Whether the volumes still equal a round that the standby has acknowledged. It does not call the standby. */
+  async isCopyComplete(): Promise<boolean> {
+    const copies = this.#completeRound?.copies;
+    if (copies === undefined) return false;
+    for (const [index, { name }] of this.#members.entries())
+      if (await this.#context.pool.hasChangedSince(name, copies[index]?.name ?? "").catch(() => true)) return false;
+    return true;
   }
 
   /** Makes the next call to `step` send a round immediately. */
@@ -101,19 +113,28 @@ export class Sender {
   }
 
   /** Sends a round or updates the records if either is due. Returns the delay until the next call. */
-  async step(members: readonly GroupMember[], signal: AbortSignal): Promise<number> {
+  async step(members: readonly GroupMember[], gate: Gate | undefined, signal: AbortSignal): Promise<number> {
     const { clock } = this.#context;
     const isSwitching = members.every(({ record }) => record.state === "Switching");
     const isFinalRound = isSwitching && (await this.#areAllVolumesUnused());
     if (isFinalRound || clock.monotonicMs() >= this.#nextRoundAtMs)
-      await this.#attemptRound(members, isFinalRound, signal);
+      await this.#attemptRound(members, gate, { isFinalRound, hasChanged: false }, signal);
+    else if (gate?.needsRound && clock.monotonicMs() >= this.#pace.nextAtMs) {
+      const endCheck = gate.beginRound();
+      if (await this.isCopyComplete()) endCheck("unchanged");
+      else {
+        const hasChanged = this.#completeRound !== undefined && this.#failedRounds === 0;
+        await this.#attemptRound(members, gate, { isFinalRound, hasChanged }, signal);
+      }
+    }
     const isMarkedProtected = anyProtected(members) && !signal.aborted;
     const hasCopyTime = members.every(({ record }) => record.copiedAt !== undefined);
     if (isMarkedProtected && this.#msUntilBehind() <= 0) await this.#markBehind(this.#lastError);
     else if (isMarkedProtected && !hasCopyTime && this.#msUntilStalled() <= 0) await this.#markStalled();
     if (isSwitching) return stopPollMs;
     const deadlines = isMarkedProtected ? [this.#msUntilBehind(), this.#msUntilStalled()].filter((ms) => ms > 0) : [];
-    return Math.max(1, Math.min(this.#nextRoundAtMs - clock.monotonicMs(), ...deadlines));
+    const nextRoundAtMs = Math.min(this.#nextRoundAtMs, gate?.needsRound ? this.#pace.nextAtMs : Infinity);
+    return Math.max(1, Math.min(nextRoundAtMs - clock.monotonicMs(), ...deadlines));
   }
 
   /**
@@ -151,13 +172,18 @@ export class Sender {
     return true;
   }
 
-  async #attemptRound(members: readonly GroupMember[], isFinalRound: boolean, signal: AbortSignal): Promise<void> {
+  async #attemptRound(
+    members: readonly GroupMember[],
+    gate: Gate | undefined,
+    { isFinalRound, hasChanged }: { isFinalRound: boolean; hasChanged: boolean },
+    signal: AbortSignal,
+  ): Promise<void> {
     const { clock } = this.#context;
-    this.#nextRoundAtMs = clock.monotonicMs() + copyIntervalMs;
+    const beganAtMs = clock.monotonicMs();
+    this.#nextRoundAtMs = beganAtMs + copyIntervalMs;
     const scheduleStatusWrite = (delayMs: number, write: () => Promise<void>) =>
       clock.schedule(Math.max(delayMs, quickRetryMs), () => {
-        // Errors are safe to ignore. If the state Behind cannot be written, `isOverdue` makes the node stop renewing
-        // its lease.
+        // Errors are safe to ignore. If the state Behind cannot be written, the node stops renewing its lease.
         if (anyProtected(members)) write().catch(() => undefined);
       });
     const statusTimers = [
@@ -166,10 +192,18 @@ export class Sender {
     ];
     let round: ConfirmedRound;
     let nestedSubvolumeProblem: string | undefined;
+    const endRound = gate?.beginRound();
     try {
-      round = await this.#copier.run(this.#isBlockedByRestore, signal);
+      const onSnapshot = (pausedMs: number) => this.#pace.noteRound(beganAtMs, pausedMs);
+      round = await this.#copier.run({ hasChanged, onSnapshot }, signal);
       nestedSubvolumeProblem = await this.#nestedSubvolumeProblem();
+      this.#completeRound = nestedSubvolumeProblem === undefined ? round : undefined;
+      if (nestedSubvolumeProblem !== undefined) this.#pace.nextAtMs = clock.monotonicMs() + quickRetryMs;
+      endRound?.(nestedSubvolumeProblem === undefined ? "delivered" : "failed");
+      await this.#copier.prune();
     } catch (error) {
+      this.#pace.nextAtMs = clock.monotonicMs() + quickRetryMs;
+      endRound?.("failed");
       if (!signal.aborted) await this.#handleFailure(error, members, isFinalRound);
       return;
     } finally {
@@ -262,6 +296,10 @@ export class Sender {
       kind: "switchover",
       nowMs: clock.now(),
       snapshots,
+      dataAgeMs: dataAgeMsOf(
+        records.map(({ record }) => record),
+        this.#context.uptime(),
+      ),
     });
     if (firstChange === undefined) return;
     const write = ({ name, record }: VolumeRecord, shouldWrite: (current: ReplicaRecord) => boolean) =>

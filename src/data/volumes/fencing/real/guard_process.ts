@@ -39,10 +39,11 @@ interface GuardStatus {
  */
 const confirmTimeoutMs = 3000;
 const pollMs = 50;
+const bootIdPath = "/proc/sys/kernel/random/boot_id";
 
 /** Returns the guard's directory, which is unique to the data directory and the current boot. */
 export function guardDirectory(dataDir: string): string {
-  const identity = `${resolve(dataDir)}\n${readTextOrEmpty("/proc/sys/kernel/random/boot_id")}`;
+  const identity = `${resolve(dataDir)}\n${readTextOrEmpty(bootIdPath)}`;
   return `/run/wherry-fence-${createHash("sha256").update(identity).digest("hex").slice(0, 16)}`;
 }
 
@@ -63,6 +64,10 @@ export class GuardProcess implements Guard {
 
   nowMs(): number {
     return Math.round(Number.parseFloat(readFileSync("/proc/uptime", "utf8")) * 1000);
+  }
+
+  bootId(): string {
+    return readTextOrEmpty(bootIdPath).trim();
   }
 
   /** Returns the orders that were last written to the guard, or undefined if there is no orders file. */
