@@ -7,16 +7,18 @@ import { SimulationFailure, simulate } from "../src/sim/simulation.ts";
 import { Violation } from "../src/sim/violation.ts";
 import { runFleetWorkload } from "../src/sim/workloads/fleet/fleet_workload.ts";
 import { runWorkload } from "../src/sim/workloads/node/workload.ts";
+import { runOrdersWorkload } from "../src/sim/workloads/orders/workload.ts";
 import { runStoreWorkload } from "../src/sim/workloads/store/store_workload.ts";
 
-const usage = `Usage: bun run simulate (--seed N | --seeds A..B[,C...]) [--fleet | --store | --volumes | --deploys | --tenants] [OPTIONS]
+const usage = `Usage: bun run simulate (--seed N | --seeds A..B[,C...]) [--fleet | --orders | --store | --volumes | --deploys | --tenants] [OPTIONS]
 
 Runs a node with a simulated clock, disk and container runtime. The seed determines the load and the faults.
 
 Options:
-  --minutes M    Virtual minutes of load and faults (default: 10; 2 with --fleet; 0.5 with --store)
+  --minutes M    Virtual minutes of load and faults (default: 10; 2 with --fleet; 5 with --orders; 0.5 with --store)
   --trace        Print the complete trace, not only the last lines before a failure
   --fleet        Simulate three servers with workloads of every kind
+  --orders       Simulate an app with --sync-writes, and check that it loses no confirmed write
   --store        Simulate only the store, with several members on simulated disks and links
   --volumes      Run a generated sequence of backups, restores, deletions, moves and faults
   --deploys      Run a generated sequence of edits and deploys of a Compose project
@@ -59,6 +61,7 @@ function parse() {
       seeds: { type: "string" },
       minutes: { type: "string" },
       fleet: { type: "boolean", default: false },
+      orders: { type: "boolean", default: false },
       workloads: { type: "string", default: "100" },
       small: { type: "string", default: "0" },
       store: { type: "boolean", default: false },
@@ -86,7 +89,11 @@ if (parsed.help) {
   console.log(usage);
   process.exit(0);
 }
-const minutes = number("minutes", parsed.minutes ?? (parsed.store ? "0.5" : parsed.fleet ? "2" : "10"), 0);
+const minutes = number(
+  "minutes",
+  parsed.minutes ?? (parsed.store ? "0.5" : parsed.fleet ? "2" : parsed.orders ? "5" : "10"),
+  0,
+);
 const workloads = number("workloads", parsed.workloads, 1);
 const small = number("small", parsed.small, 0);
 if (small >= workloads) usageError(`--small ${small} must be less than --workloads ${workloads}`);
@@ -110,8 +117,8 @@ const [flag, secondFlag] = (["volumes", "deploys", "tenants"] as const)
   .map((name) => `--${name}`);
 if (flag !== undefined) {
   if (secondFlag !== undefined) usageError(`${flag} cannot be combined with ${secondFlag}`);
-  if (parsed.fleet || parsed.store || parsed.minutes !== undefined)
-    usageError(`${flag} cannot be combined with --fleet, --store or --minutes`);
+  if (parsed.fleet || parsed.orders || parsed.store || parsed.minutes !== undefined)
+    usageError(`${flag} cannot be combined with --fleet, --orders, --store or --minutes`);
   const { simulateSequences } = await import("./simulate_sequences.ts");
   if (parsed.volumes) {
     const { generatePlan: drawPlan } = await import("../src/sim/workloads/volumes/plan.ts");
@@ -146,7 +153,9 @@ function failed(seed: number, error: unknown): number {
     ? ` --store --members ${members}${parsed.witness ? " --witness" : ""}${parsed.lease ? " --lease" : ""}${parsed.changes ? " --changes" : ""}${parsed.compact ? " --compact" : ""}`
     : parsed.fleet
       ? ` --fleet --workloads ${workloads} --small ${small}`
-      : "";
+      : parsed.orders
+        ? " --orders"
+        : "";
   console.error(`seed ${seed}: ${verdict}\nreplay: bun run simulate --seed ${seed} --minutes ${minutes}${more}`);
   return code;
 }
@@ -172,7 +181,7 @@ for (running of seeds) {
           })
         : parsed.fleet
           ? runFleetWorkload(sim, { workloads, small, minutes })
-          : runWorkload(sim, { minutes }),
+          : (parsed.orders ? runOrdersWorkload : runWorkload)(sim, { minutes }),
     );
     if (parsed.trace) console.log(lines.join("\n"));
     const { faults, ...counts } = value;
