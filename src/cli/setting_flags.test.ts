@@ -51,6 +51,7 @@ const examples: { [Name in SettingName]: [args: string[], value: NonNullable<App
   requestLog: [["--no-request-log"], "off"],
   startCommand: [["--start-command", "node app.js"], "node app.js"],
   procfile: [["--procfile"], true],
+  syncWrites: [["--sync-writes"], true],
 };
 const all = AppSettings.parse(Object.fromEntries(Object.entries(examples).map(([name, [, value]]) => [name, value])));
 const saved = SavedSettings.parse({ ...all, directories: [] });

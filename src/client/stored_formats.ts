@@ -36,8 +36,6 @@ export const storedFormats = {
   "app-limits": "0.5.0",
   /** An older proxy would not wait for the standby, and an older leader would promote a copy that lacks writes. */
   "sync-writes": "0.5.0",
-  /** An older node would set the limits of such a pool as if it had full quota groups. */
-  "simple-quotas": "0.5.0",
 } as const;
 
 export const formatsConfigMap = { namespace: "kube-system", name: "wherry-stored-formats" } as const;
@@ -56,9 +54,13 @@ const tooOldError = (message: string) => new StatusError(409, "VersionTooOld", m
 
 /**
  * Records that the format is in use. Throws a 409 error if a node's version is too old for the format, or if an upgrade
- * in progress could leave a node on such a version.
+ * in progress could leave a node on such a version. A dry run only checks.
  */
-export async function markFormatInUse(client: Client, format: keyof typeof storedFormats): Promise<void> {
+export async function markFormatInUse(
+  client: Client,
+  format: keyof typeof storedFormats,
+  { isDryRun = false } = {},
+): Promise<void> {
   const release = storedFormats[format];
   const problem = `cannot use ${format} until every node runs Wherry ${release} or later`;
   await updateFormatsConfigMap(client, async (stored) => {
@@ -73,7 +75,7 @@ export async function markFormatInUse(client: Client, format: keyof typeof store
       throw tooOldError(
         `${problem}: an upgrade from or to ${pinnedVersion} is in progress. Try again when it has finished`,
       );
-    return { ...stored, data: { ...stored.data, [format]: release } };
+    return isDryRun ? undefined : { ...stored, data: { ...stored.data, [format]: release } };
   });
 }
 

@@ -38,7 +38,7 @@ import { PodSecurity } from "./pod_security/pod_security.ts";
 import { Priority } from "./priority.ts";
 import { RuntimeClassAdmission } from "./runtime_class.ts";
 import { ServiceAccountAdmission } from "./service_account.ts";
-import { ClaimFailover, ClaimResize, storageObjectInUseProtection } from "./storage_objects.ts";
+import { ClaimFailover, ClaimResize, storageObjectInUseProtection, syncWritesProtection } from "./storage_objects.ts";
 import { traefikClientAuth } from "./traefik_client_auth.ts";
 import { ValidatingPolicies } from "./validating_policies.ts";
 import { ValidatingWebhooks } from "./validating_webhooks.ts";
@@ -95,6 +95,7 @@ export function standardPlugins(
     storageObjectInUseProtection,
     new ClaimResize(storageClasses),
     new ClaimFailover(storageClasses),
+    syncWritesProtection,
     new RuntimeClassAdmission(watchObjects(runtimeClassKind)),
     new DefaultClass(defaultIngressClassConfig, watchObjects(ingressClassKind)),
     podResizeValidator(storage),

@@ -1,5 +1,6 @@
 import { compareQuantities, parseQuantity } from "../../kinds/machinery/quantity.ts";
 import { failoverAfterAnnotation, replicatedDriver } from "../../kinds/storage/failover_setting.ts";
+import { hasSyncWritesMark, syncWritesAnnotation } from "../../kinds/storage/replicated.ts";
 import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
 import { isRecord } from "../../lib/record.ts";
 import type { Fields } from "../registry/object.ts";
@@ -92,6 +93,20 @@ export class ClaimFailover implements AdmissionPlugin {
     return loading ? loading.then(check) : check();
   }
 }
+
+/** An earlier client does not know `--sync-writes`, so its deploy would remove the mark without a word. */
+export const syncWritesProtection: AdmissionPlugin = {
+  name: "SyncWritesProtection",
+  validate(request) {
+    const { kind, subresource, object, old } = request;
+    if (kind.group !== "apps" || kind.plural !== "deployments" || subresource !== undefined || !object || !old) return;
+    if (!hasSyncWritesMark(old) || object.metadata.annotations?.[syncWritesAnnotation] !== undefined) return;
+    throw admissionForbidden(
+      request,
+      `the app has --sync-writes, which this change would turn off. Upgrade your wherry command. To turn it off, deploy with --no-sync-writes, or set the annotation ${syncWritesAnnotation} to "false"`,
+    );
+  },
+};
 
 type Claim = Readonly<Fields> & {
   readonly metadata: { readonly annotations?: Readonly<Record<string, string>> | undefined };

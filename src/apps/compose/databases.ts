@@ -16,6 +16,8 @@ export interface Database {
   readonly dumpCommand: string;
 }
 
+const redisOptions = ["--appendonly", "yes", "--requirepass"];
+
 const databases = new Map<string, Database>([
   [
     "postgres",
@@ -64,7 +66,7 @@ const databases = new Map<string, Database>([
       url: "redis://:${SERVICE_PASSWORD_REDIS}@redis:6379/0",
       dataPath: () => "/data",
       settings: {
-        command: ["redis-server", "--appendonly", "yes", "--requirepass", "${SERVICE_PASSWORD_REDIS}"],
+        command: ["redis-server", ...redisOptions, "${SERVICE_PASSWORD_REDIS}"],
         environment: { REDISCLI_AUTH: "${SERVICE_PASSWORD_REDIS}" },
       },
       healthTest: ["CMD-SHELL", "redis-cli ping | grep -q PONG"],
@@ -106,3 +108,10 @@ export function databaseService(name: string, database: Database, version: strin
  * stays, because it has another user and other collations. Since version 10, PostgreSQL's second number is that level.
  */
 export const seriesOf = (image = ""): string => image.replace(/^(postgres:\d\d|\w+:\d+\.\d+)\.\d+/, "$1");
+
+/** Returns undefined unless `command` is that of the Redis above, in either form. */
+export function redisCommandWith(command: readonly unknown[], { syncsEachWrite }: { syncsEachWrite: boolean }) {
+  const [plain, synced] = [[], ["--appendfsync", "always"]].map((first) => ["redis-server", ...first, ...redisOptions]);
+  if (![`${plain}`, `${synced}`].includes(`${command.slice(0, -1)}`)) return undefined;
+  return [syncsEachWrite ? synced : plain, command.at(-1)].flat();
+}

@@ -34,6 +34,7 @@ const Request = z.object({
   namespace: Name,
   claims: z.array(z.object({ claim: Name, className: Name })).max(100),
   needsFailover: z.boolean(),
+  needsSyncWrites: z.boolean().optional(),
   isDryRun: z.boolean(),
 });
 
@@ -93,7 +94,7 @@ export function conversionRoute(
       const body = await readJson(request, Request);
       requireRight("patch", "persistentvolumeclaims", body.namespace);
       if (body.claims.length > 0) requireRight("delete", "pods", body.namespace);
-      return Response.json(await start(body));
+      return Response.json({ ...(await start(body)), supportsSyncWrites: true });
     },
   };
 }

@@ -4,7 +4,7 @@ import type { Bundle } from "../bundle.ts";
 import type { DeployContext, DeployEvent } from "../context.ts";
 import { finishFailover } from "./failover.ts";
 
-test.each([undefined, { conversions: [], laterConversions: [], isTurnedOn: true }])(
+test.each([undefined, { conversions: [], laterConversions: [], isTurnedOn: true, turnsSyncWritesOn: false }])(
   "an applied deploy does not fail, or say that failover is on, if its claims cannot be listed (plan: %j)",
   async (plan) => {
     const events: DeployEvent[] = [];

@@ -23,6 +23,7 @@ import type { Manifest } from "../manifest.ts";
 import type { FailoverPlan } from "../plan/plan.ts";
 import { podTemplateOf, referencesObject } from "../plan/usage.ts";
 import { isKind } from "../record/workloads.ts";
+import { isSyncWritesOn } from "../settings/sync_writes_mark.ts";
 import { waitForOldPodsToStop } from "./rollout.ts";
 
 const pollMs = 500;
@@ -35,14 +36,16 @@ const armingTimeoutMs = 120_000;
 export async function requestConversion(
   { api, signal }: DeployContext,
   namespace: string,
-  { conversions, laterConversions, isTurnedOn }: FailoverPlan,
+  { conversions, laterConversions, isTurnedOn, turnsSyncWritesOn: needsSyncWrites }: FailoverPlan,
   isDryRun: boolean,
 ): Promise<ConversionCheck> {
   const claims = isDryRun ? [...conversions, ...laterConversions] : conversions;
-  const body: ConversionRequest = { namespace, claims, needsFailover: isTurnedOn, isDryRun };
+  const body: ConversionRequest = { namespace, claims, needsFailover: isTurnedOn, needsSyncWrites, isDryRun };
   try {
     // Safe cast: the route's response has this type.
-    return (await api.json({ method: "POST", path: conversionsPath, body }, signal)) as ConversionCheck;
+    const check = (await api.json({ method: "POST", path: conversionsPath, body }, signal)) as ConversionCheck;
+    if (check.supportsSyncWrites || !needsSyncWrites || !isDryRun) return check;
+    return { problems: ["this server does not support --sync-writes. Upgrade Wherry on every node first"], notes: [] };
   } catch (error) {
     if (isForbidden(error)) return { problems: [describeError(error)], notes: [] };
     if (!isNotFound(error)) throw error;
@@ -149,6 +152,7 @@ async function reportWhenArmed(context: DeployContext, applied: readonly Manifes
   for (const { namespace, object } of applied.filter((one) => isKind(one, "Deployment")))
     for (const { persistentVolumeClaim: { claimName = "" } = {} } of podTemplateOf(object)?.spec.volumes ?? [])
       if (claimName !== "") paths.set(claimName, resourcePath(persistentVolumeClaimKind, namespace, claimName));
+  const syncs = isSyncWritesOn(applied);
   const local: string[] = [];
   const turnedOff: string[] = [];
   const isWaiting = async (name: string, path: string) => {
@@ -157,7 +161,8 @@ async function reportWhenArmed(context: DeployContext, applied: readonly Manifes
     if (provisioner === localPathProvisioner) local.push(name);
     // The plan's notes name such a volume.
     if (annotations[failoverAfterAnnotation] === "never") turnedOff.push(name);
-    return provisioner === replicatedDriver && !turnedOff.includes(name) && annotations[armedAnnotation] === undefined;
+    const isArmed = syncs ? annotations[armedAnnotation] === "sync" : annotations[armedAnnotation] !== undefined;
+    return provisioner === replicatedDriver && !turnedOff.includes(name) && !isArmed;
   };
   if (paths.size > 0) await report({ type: "progress", text: "copying the volumes to a second server" });
   for (const deadlineMs = clock.monotonicMs() + armingTimeoutMs; ; await sleep(clock, pollMs, signal)) {
@@ -174,5 +179,6 @@ async function reportWhenArmed(context: DeployContext, applied: readonly Manifes
       type: "note",
       text: `failover does not protect ${[...paths.keys()].join(", ")} yet: the first copy is still in progress, or the server has no watchdog. To see which, run: wherry status`,
     });
-  if (local.length + turnedOff.length + paths.size === 0) await report({ type: "progress", text: "failover is on" });
+  if (local.length + turnedOff.length + paths.size === 0)
+    await report({ type: "progress", text: `failover is on${syncs ? ", and loses no confirmed write" : ""}` });
 }

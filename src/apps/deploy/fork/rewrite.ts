@@ -17,6 +17,7 @@ import { imageVolumeOf } from "../../../wherry_api/storage/image_volumes.ts";
 import type { ServiceInfo } from "../../compose/mounts.ts";
 import { routesOf } from "../record/exposure.ts";
 import { withFailoverMark } from "../settings/failover_mark.ts";
+import { withSyncWritesMark } from "../settings/sync_writes_mark.ts";
 import { moveAddresses } from "./addresses.ts";
 import { ingressInFork } from "./routes.ts";
 import {
@@ -69,7 +70,7 @@ export function rewriteForFork(original: AnyObject, input: RewriteInput): Rewrit
   const object =
     original.kind === "Ingress"
       ? ingressInFork(original, input.fork)
-      : structuredClone(withFailoverMark(original, false));
+      : structuredClone(withSyncWritesMark(withFailoverMark(original, false), false));
   if (object === undefined) {
     const domains = new Set(routesOf(original).map((route) => route.replace(/\/.*/, "")));
     return leftOut(`the fork does not serve ${[...domains].join(", ")}`);

@@ -47,7 +47,9 @@ export function withExistingClaimSettings(
       ? withField(wanted, classPath, classOf(live))
       : withExistingClass(wanted, live, turnsFailoverOff);
     if (isLocalClaim(wanted) && !isLocalClaim(claim))
-      notes.push(`the volume ${manifest.name} keeps its data and its copy on another server, but does not fail over`);
+      notes.push(
+        `the volume ${manifest.name} keeps its data and stays in the replicated class, but does not fail over`,
+      );
     const [size, liveSize] = [manifest, live].map((one) => tryParseQuantity(sizeOf(one)));
     if (size === undefined || liveSize === undefined || compareQuantities(size, liveSize) >= 0) return claim;
     // A conversion enlarges volumes whose files name no size.

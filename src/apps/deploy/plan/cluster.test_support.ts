@@ -23,6 +23,7 @@ import { appliedByAnnotation, appliedByAnnotationToAdd } from "../record/members
 import { observe } from "../record/observe.ts";
 import { writeRecord } from "../record/store.ts";
 import { withFailoverMark } from "../settings/failover_mark.ts";
+import { withSyncWritesMark } from "../settings/sync_writes_mark.ts";
 import { planDeploy } from "./deploy.ts";
 import type { Plan, PlanOptions } from "./plan.ts";
 
@@ -36,6 +37,7 @@ export interface AppVersion extends PlanOptions {
   /** The domain, as with `--host`. */
   readonly host?: string;
   readonly failover?: boolean;
+  readonly syncWrites?: boolean;
   readonly manifests?: readonly string[];
   readonly name?: string;
   readonly namespace?: string;
@@ -203,7 +205,9 @@ async function composeBundleOf(api: RestClient, version: AppVersion): Promise<Bu
     earlier === undefined
       ? guessed
       : await projectToObjects(parsed, effects, { ...version, earlier, failsOver: version.failover });
-  const objects = converted.objects.map((one) => withFailoverMark(one, version.failover === true));
+  const objects = converted.objects.map((one) =>
+    withSyncWritesMark(withFailoverMark(one, version.failover === true), version.syncWrites === true),
+  );
   return resolveBundle(api, readResultOf(parsed, { ...converted, objects }, "compose.yaml"), namespace);
 }
 

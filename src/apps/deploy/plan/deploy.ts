@@ -40,6 +40,7 @@ import { updateOrderNotes, updateOrderProblems, withRollingUpdates } from "./rol
 import { scaleNotes } from "./scale_notes.ts";
 import { withStorageOfServices } from "./scheduled_commands.ts";
 import { orderedSteps } from "./steps.ts";
+import { withSyncWritesTurnedOff } from "./sync_writes.ts";
 import { belongsToAny } from "./usage.ts";
 
 /** Plans how to deploy a bundle (a set of manifests and settings) to the observed cluster. */
@@ -144,7 +145,8 @@ function fitToCluster(observed: ClusterSnapshot, original: Bundle, options: Plan
   };
   const fitted = withFinalTemplates(withRunningConfigMaps(observed, original, (one) => withFinalTemplates(one).bundle));
   const { bundle, notes } = withKeptRestrictions(observed, withStorageOfServices(fitted.bundle));
-  return { ...fitted, bundle: withoutIpv6Default(observed, bundle), notes: [...fitted.notes, ...notes] };
+  const final = withSyncWritesTurnedOff(observed, withoutIpv6Default(observed, bundle));
+  return { ...fitted, bundle: final, notes: [...fitted.notes, ...notes] };
 }
 
 function compare(

@@ -10,6 +10,7 @@ import { isFailoverOn } from "../settings/failover_mark.ts";
 import { isLocalClaim } from "./claim_settings.ts";
 import type { Comparison, ServiceChange } from "./comparison.ts";
 import type { LiveObject } from "./plan.ts";
+import { planSyncWrites } from "./sync_writes.ts";
 import { podTemplateOf, referencesObject } from "./usage.ts";
 
 const claimKind = "PersistentVolumeClaim";
@@ -45,26 +46,32 @@ export function planFailover(comparison: Comparison, changedClasses: readonly Cl
     ...local.filter((one) => !isNewlyMounted(one)).map(toFailover),
   ];
   const isTurnedOn = isOn && !wasOn;
-  const obstacles = isOn ? [...new Set(changes.flatMap((change) => obstaclesOf(comparison, change)))] : [];
+  const sync = planSyncWrites(comparison);
+  const obstacles = isOn
+    ? [...new Set([...changes.flatMap((change) => obstaclesOf(comparison, change)), ...sync.obstacles])]
+    : [];
   const hasVolumes = changes.some(({ next }) => next.mounts.some(({ backing }) => backing.type === "claim"));
   // A rollback must work whatever the earlier release was like.
   const isCopy = bundle.copyOf !== undefined;
   return {
     failover:
-      isTurnedOn || conversions.length + laterConversions.length > 0
-        ? { conversions, laterConversions, isTurnedOn }
+      isTurnedOn || sync.isTurnedOn || conversions.length + laterConversions.length > 0
+        ? { conversions, laterConversions, isTurnedOn, turnsSyncWritesOn: sync.isTurnedOn }
         : undefined,
     problems: isCopy ? [] : obstacles,
     notes: [
-      ...(isTurnedOn && hasVolumes ? [costNote] : []),
+      ...(isTurnedOn && hasVolumes ? [costNote(sync.isOn)] : []),
+      ...(hasVolumes ? sync.notes : []),
       ...(isCopy ? obstacles : []),
       ...(isOn ? stillOffNotes(onlyMounted) : stillOnNotes(comparison, onlyMounted)),
     ],
   };
 }
 
-const costNote =
-  "failover has a cost. A database's commits become slower, because its volume is on btrfs. The volumes are copied to a second server every 10 s, so a failover loses the writes since the last copy: usually up to 10 s of them, and at most 60 s. A volume's size, by default 10 GiB, becomes a limit";
+const lossText =
+  "The volumes are copied to a second server every 10 s, so a failover loses the writes since the last copy: usually up to 10 s of them, and at most 75 s. To lose no confirmed write, add --sync-writes. ";
+const costNote = (syncsWrites: boolean) =>
+  `failover has a cost. A database's commits become slower, because its volume is on btrfs. ${syncsWrites ? "" : lossText}A volume's size, by default 10 GiB, becomes a limit`;
 
 function failsOver({ object }: Pick<LiveObject, "object">): boolean {
   const isOnByClass = fieldOf(object, "spec", "storageClassName") === failoverClassName;

@@ -105,6 +105,7 @@ export interface FailoverPlan {
   readonly laterConversions: readonly ClaimToConvert[];
   /** True if the app gets the setting with this deploy. */
   readonly isTurnedOn: boolean;
+  readonly turnsSyncWritesOn: boolean;
 }
 
 export interface Plan {
@@ -115,7 +116,7 @@ export interface Plan {
   /** Problems that block the deploy, and that no confirmation overrides. */
   readonly problems: readonly string[];
   readonly notes: readonly string[];
-  /** Undefined unless the deploy converts volumes or turns failover on. */
+  /** Undefined unless the deploy converts volumes or turns failover or `--sync-writes` on. */
   readonly failover?: FailoverPlan | undefined;
   /** Objects that are not deleted, although they were removed from the files or their removal was requested. */
   readonly kept: readonly KeptObject[];

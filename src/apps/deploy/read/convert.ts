@@ -18,6 +18,7 @@ import { hostsOf } from "../settings/domains.ts";
 import { withFailoverMark } from "../settings/failover_mark.ts";
 import { type ConversionSettings, isSet } from "../settings/schema.ts";
 import { checkScalable, withReleaseTimeout, withScale } from "../settings/service_settings.ts";
+import { withSyncWritesMark } from "../settings/sync_writes_mark.ts";
 import { settingTable } from "../settings/table.ts";
 import { withUpdateOrder } from "../settings/update_order.ts";
 import { withDomainSettings } from "./domain_ingresses.ts";
@@ -75,6 +76,7 @@ export async function convertApp(
           ? annotated(object, checkAnnotation, probe)
           : withFailoverMark(object, failsOver),
       )
+      .map((object) => withSyncWritesMark(object, settings.syncWrites === true))
       // The Services carry it too, so that it covers every route to the app.
       .map((object) =>
         requestLog && (object.kind === "Service" || isIngress(object))

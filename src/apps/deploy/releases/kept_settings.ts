@@ -14,6 +14,7 @@ import { projectOf } from "../record/workloads.ts";
 import { isFailoverOn, withFailoverMark } from "../settings/failover_mark.ts";
 import { parseSettingsSecret, readSettings, settingsLabel, settingsSecret } from "../settings/saved.ts";
 import type { SavedSettings } from "../settings/schema.ts";
+import { isSyncWritesOn, withSyncWritesMark } from "../settings/sync_writes_mark.ts";
 import { everyService } from "../settings/update_order_text.ts";
 
 export async function withKeptSettings(
@@ -40,13 +41,16 @@ async function withCurrentFailover(api: RestClient, id: DeploymentId, bundle: Bu
   const own = live.filter((one) => projectOf(one) === bundle.project);
   const isOn = isFailoverOn(own);
   const wasOn = bundle.manifests.some(({ object }) => hasFailoverMark(object));
-  if (own.length === 0 || isOn === wasOn) return bundle;
+  const syncs = isSyncWritesOn(own);
+  if (own.length === 0 || (isOn === wasOn && syncs === isSyncWritesOn(bundle.manifests))) return bundle;
+  const marked = (object: Manifest["object"]) => withSyncWritesMark(withFailoverMark(object, isOn), syncs);
   const manifests = bundle.manifests.map((one) => ({
     ...one,
-    object: withFailoverMark(one.object, isOn),
-    originalObject: withFailoverMark(one.originalObject, isOn),
+    object: marked(one.object),
+    originalObject: marked(one.originalObject),
   }));
-  return withSettings(api, id, { ...bundle, manifests }, { failover: isOn || undefined });
+  const change = { failover: isOn || undefined, syncWrites: syncs || undefined };
+  return withSettings(api, id, { ...bundle, manifests }, change);
 }
 
 /** A service whose versions must never run at once stops first, even for a release from before its owner said so. */
@@ -75,7 +79,7 @@ async function withSettings(
   api: RestClient,
   { name, namespace }: DeploymentId,
   bundle: Bundle,
-  change: Pick<SavedSettings, "failover" | "updateOrder">,
+  change: Pick<SavedSettings, "failover" | "syncWrites" | "updateOrder">,
 ): Promise<Bundle> {
   const { definition } = bundle;
   const stored = bundle.manifests.find(({ object }) => object.metadata?.labels?.[settingsLabel] !== undefined);

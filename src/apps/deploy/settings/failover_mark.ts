@@ -15,8 +15,13 @@ export function isFailoverOn(live: readonly { readonly kind: AnyKind; readonly o
 export function withFailoverMark<T extends Pick<AnyObject, "kind" | "metadata">>(object: T, isOn: boolean): T {
   if (hasFailoverMark(object) === isOn || !/^(Deployment|PersistentVolumeClaim)$/.test(object.kind ?? ""))
     return object;
+  return withAnnotation(object, failoverAnnotation, isOn ? "true" : undefined);
+}
+
+/** Removes the annotation if `value` is undefined. */
+export function withAnnotation<T extends Pick<AnyObject, "metadata">>(object: T, key: string, value?: string): T {
   const { annotations: before, ...metadata } = object.metadata ?? {};
-  const { [failoverAnnotation]: _, ...others } = before ?? {};
-  const annotations = isOn ? { ...others, [failoverAnnotation]: "true" } : others;
+  const { [key]: _, ...others } = before ?? {};
+  const annotations = value === undefined ? others : { ...others, [key]: value };
   return { ...object, metadata: Object.keys(annotations).length === 0 ? metadata : { ...metadata, annotations } };
 }

@@ -178,6 +178,9 @@ function settingsProblem(settings: Settings, kind: AppKind): string | undefined 
         : whyIneffective?.(settings, kind);
     if (reason) return `${flag} ${reason}`;
   }
+  // With `whyIneffective`, --no-failover would drop this protection silently.
+  if (settings.syncWrites && !settings.failover)
+    return "--sync-writes needs failover, which keeps the copy on a second server. Deploy with --failover, or with --no-sync-writes";
   const { port, probe, variables = {}, buildArgs = {}, buildContext = "", volumes = {} } = settings;
   const probeProblem = probe && checkValueProblem(probe);
   if (probeProblem) return `--probe ${JSON.stringify(probe)} ${probeProblem}`;

@@ -262,6 +262,11 @@ export const settingTable = {
     ...onlyForDockerfile("a service for each line"),
     reachesPreviews: true,
   }),
+  syncWrites: setting(z.boolean(), {
+    flag: "--sync-writes",
+    help: "With --failover, lose no confirmed write: answer a request that can change data only when a second server has the data. Such requests become slower",
+    offHelp: "Answer without waiting for the second server",
+  }),
 };
 
 /**

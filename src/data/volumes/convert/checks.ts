@@ -1,5 +1,6 @@
 /** Finds the obstacles to a conversion or to failover, before anything changes. */
 
+import { markFormatInUse } from "../../../client/stored_formats.ts";
 import { isBoundTo } from "../../../cluster/inventory/volume_items.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
@@ -51,6 +52,7 @@ export async function checkConversion(context: CheckContext, request: Conversion
   );
   const problems = [
     ...(needsFailover ? serverCountProblems(servers.length, context.toleratesServerFailure()) : []),
+    ...(request.needsSyncWrites ? await syncWritesProblems(context) : []),
     ...found.filter((one) => typeof one === "string"),
     ...roomProblems(members, rooms, needsFailover ? servers : undefined),
     ...(needsFailover ? holders.flatMap((node) => watchdogProblems(node, rooms.get(node))) : []),
@@ -66,6 +68,13 @@ function serverCountProblems(count: number, toleratesFailure: boolean): string[]
   if (toleratesFailure) return [];
   return [`failover needs a third server or a witness: the cluster stops if one of two is lost. ${join}`];
 }
+
+/** The leader records the format later, when it marks the first volume. */
+const syncWritesProblems = ({ client }: CheckContext): Promise<string[]> =>
+  markFormatInUse(client, "sync-writes", { isDryRun: true }).then(
+    () => [],
+    (error: unknown) => (error instanceof StatusError && error.code === 409 ? [error.message] : Promise.reject(error)),
+  );
 
 function watchdogProblems(node: string, room: Room | string | undefined): string[] {
   if (typeof room !== "object" || room.watchdogProblem === undefined) return [];

@@ -116,6 +116,7 @@ const textFields: { readonly [Name in TextName]: TextField<NonNullable<FormSetti
     (text) => Object.fromEntries([...text.matchAll(/([^\s,=]+)=?([^\s,]*)/g)].map((match) => match.slice(1))),
   ],
   failover: [() => "on", Boolean],
+  syncWrites: [() => "on", Boolean],
   requestLog: [String, () => "off"],
   updateOrder: [
     showEntries(updateOrderText, ", "),

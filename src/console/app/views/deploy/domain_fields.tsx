@@ -21,7 +21,7 @@ const { domain: texts } = strings;
 
 const textPropsOf =
   ({ values, onChange }: DomainFieldsProps) =>
-  (key: Exclude<keyof DomainForm, "passwords" | "tls" | "httpsRedirect" | "failover">) => ({
+  (key: Exclude<keyof DomainForm, "passwords" | "tls" | "httpsRedirect" | "failover" | "syncWrites">) => ({
     ...plainTextInputProps,
     value: values[key],
     onInput: ({ currentTarget }: { readonly currentTarget: { readonly value: string } }) =>
@@ -124,11 +124,14 @@ export function ServiceFields({ values, onChange, isDockerfileApp, isImageApp, i
       </Field>
       <Field label={texts.failover} hint={texts.failoverHint}>
         <select
-          value={values.failover}
-          onChange={({ currentTarget }) => onChange({ failover: currentTarget.value === "on" ? "on" : "" })}
+          value={values.syncWrites ? "sync" : values.failover}
+          onChange={({ currentTarget: { value } }) =>
+            onChange({ failover: value && "on", syncWrites: value === "sync" ? "on" : "" })
+          }
         >
           <option value="">{texts.failoverChoices.off}</option>
           <option value="on">{texts.failoverChoices.on}</option>
+          <option value="sync">{texts.failoverChoices.sync}</option>
         </select>
       </Field>
       <Field label={texts.schedules} hint={texts.schedulesHint}>

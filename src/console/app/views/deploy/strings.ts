@@ -56,8 +56,13 @@ export const strings = {
     updateOrder: "Update order",
     updateOrderHint: "start-first runs the new version beside the old one, and stop-first never does.",
     failover: "Failover",
-    failoverChoices: { off: "Off", on: "Keep running if a server is lost" },
-    failoverHint: "Replicates the volumes. Commits become slower, and a failover loses the last seconds of writes.",
+    failoverChoices: {
+      off: "Off",
+      on: "Keep running if a server is lost",
+      sync: "Keep running, and lose no confirmed write",
+    },
+    failoverHint:
+      "Replicates the volumes. Commits become slower, and a failover loses the last seconds of writes. To lose none, requests that write wait for a second server.",
     schedules: "Scheduled commands",
     schedulesHint: "One per line, as in a crontab, in UTC. A failure raises an alert.",
     host: "Domain",
