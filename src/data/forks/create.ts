@@ -32,6 +32,7 @@ import { withNodeNames } from "../volumes/restore/node_names.ts";
 import { getIfExists } from "../volumes/restore/restore_volume.ts";
 import { createIfMissing } from "../volumes/trash/create_objects.ts";
 import { type ForkContext, ForkObstacle, type ForkOutput, NotInBackup } from "./context.ts";
+import { findKeptItems } from "./kept.ts";
 import { type ForkRef, keepForkAlive, leaseMs, updateFork } from "./lease.ts";
 import { objectsForFork } from "./objects.ts";
 import { objectsOfApp, readLiveNamespace, savedNamespace } from "./original.ts";
@@ -54,6 +55,8 @@ interface Prepared {
   readonly all: readonly BackedUpObject[];
   readonly objects: readonly BackedUpObject[];
   readonly items: readonly Item[];
+  /** Those of `items` that get kept data. */
+  readonly kept: readonly Item[];
   readonly sizes: ReadonlyMap<string, number>;
   readonly routes: Routes;
   nodeOf(item: Item): string;
@@ -142,10 +145,10 @@ async function prepare(context: ForkContext, request: ForkRequest): Promise<Prep
   const { namespace, app, data } = request;
   const isDrill = request.purpose === "drill";
   await checkRequest(context, request);
-  const schedule = data === "none" ? undefined : await requireDestination(context);
+  let schedule = data === "none" || data === "kept" ? undefined : await requireDestination(context);
   const live = await readLiveNamespace(client, namespace);
   const source =
-    schedule === undefined || data === "none" || data === "new-backup"
+    schedule === undefined || data === "none" || data === "new-backup" || data === "kept"
       ? undefined
       : await openForkSource(context, schedule, await chooseEarlierBackup(context, schedule, data), {
           skipsCache: isDrill,
@@ -170,9 +173,13 @@ async function prepare(context: ForkContext, request: ForkRequest): Promise<Prep
   // The data goes where the original's is, so that pinned services and images without a registry are there too.
   const ready = await readyNodes(context);
   const nodeOf = ({ node = "" }: Item) => (ready.includes(node) ? node : ready[0]);
-  const items = itemsOf(objects, volumes);
-  const toSave =
-    data === "new-backup" ? items.filter((item) => item.isReadOnly || item.coverage.action === "save") : [];
+  const current = itemsOf(objects, volumes);
+  const kept = data === "kept" ? await findKeptItems(context, current) : [];
+  const items = current.map((item) => kept.find(({ id }) => id === item.id) ?? item);
+  const isFresh = data === "new-backup" || data === "kept";
+  const isSaved = (item: Item) => item.isReadOnly || item.coverage.action === "save" || kept.includes(item);
+  const toSave = isFresh ? items.filter(isSaved) : [];
+  if (toSave.some((item) => !item.isReadOnly && !kept.includes(item))) schedule ??= await requireDestination(context);
   const mayBeCopied = (item: Item) => !isDrill && item.volume === undefined && (item.isReadOnly || data === "none");
   const toMeasure = items.filter(
     (item) => (toSave.includes(item) || mayBeCopied(item)) && item.coverage.action !== "excluded",
@@ -182,10 +189,9 @@ async function prepare(context: ForkContext, request: ForkRequest): Promise<Prep
     toMeasure.filter((item) => (item.node ?? nodeOf(item)) === nodeOf(item)),
     nodeOf,
   );
-  const needs =
-    data === "new-backup"
-      ? toSave.map((item) => ({ item, bytes: sizes.get(item.id) ?? 0 }))
-      : planVolumes({ objects, items, sizes, source }).volumes;
+  const needs = isFresh
+    ? toSave.map((item) => ({ item, bytes: sizes.get(item.id) ?? 0 }))
+    : planVolumes({ objects, items, kept, sizes, source }).volumes;
   await checkDiskSpace(
     context,
     needs.map(({ item, bytes }) => ({ node: nodeOf(item), bytes })),
@@ -197,7 +203,7 @@ async function prepare(context: ForkContext, request: ForkRequest): Promise<Prep
     workloads.flatMap(({ pod }) => pod?.metadata.name ?? []),
   );
   if (!request.ignoresMemory) await checkMemory(context, namespace, pods, tiedPods);
-  return { schedule, source, all, objects, items, sizes, routes, nodeOf };
+  return { schedule, source, all, objects, items, kept, sizes, routes, nodeOf };
 }
 
 async function fill(
@@ -208,14 +214,14 @@ async function fill(
   output: ForkOutput,
 ) {
   const { name } = request;
-  const { schedule, items, routes, nodeOf } = prepared;
+  const { schedule, items, kept, routes, nodeOf } = prepared;
   let { source } = prepared;
   if (source === undefined && schedule !== undefined) {
     const backup = await backUpForFork(
       context,
       schedule,
       name,
-      items.filter((item) => !item.isReadOnly),
+      items.filter((item) => !item.isReadOnly && !kept.includes(item)),
       output,
     );
     source = await openForkSource(context, schedule, backup, { isAlone: true });
@@ -250,11 +256,14 @@ async function fill(
     const restoredBytes = data === undefined ? 0 : await fillClaim(context, { ...volume, ...target, data }, output);
     // The backup's sizes include the holes of sparse files, and `restoredBytes` does not.
     const shownBytes = restoredBytes && (typeof data === "object" ? (data.savedBytes ?? restoredBytes) : restoredBytes);
+    const origin = data === "kept" ? ` from ${item.path?.match(/kept-epoch[^/]*/)?.[0]} on ${item.node}` : "";
     if (data !== undefined)
       output({
         type: "line",
-        text: `${data === "node" ? "Copied" : "Restored"} ${item.title}: ${formatBytes(shownBytes)}`,
+        text: `${typeof data === "object" ? "Restored" : "Copied"} ${item.title}${origin}: ${formatBytes(shownBytes)}`,
       });
+    if (kept.length > 0 && data !== "kept" && !item.isReadOnly && problem === undefined)
+      warnings.push(`the ${item.title} has no kept data, so the fork has ${data ? "its current data" : "it empty"}`);
     if (problem !== undefined) warnings.push(`the ${item.title} is empty in the fork, because ${problem}`);
     if (typeof data === "object") warnings.push(...data.warnings.map((warning) => `${item.title}: ${warning}`));
     const earlier = [...(source?.manifests.keys() ?? [])].map(

@@ -46,8 +46,9 @@ export async function fillClaim(context: ForkContext, request: ClaimToFill, outp
       fraction: progress.doneBytes / (progress.totalBytes || 1),
     });
   const stage = async () => {
-    if (data === "node")
-      return nodeRpc.call(node, stageCopy, { target, path: item.path ?? "", entry: entryInClaim }, { signal });
+    const path = item.path ?? "";
+    if (data === "kept") return nodeRpc.call(node, stageCopy, { target, path }, { signal });
+    if (data === "node") return nodeRpc.call(node, stageCopy, { target, path, entry: entryInClaim }, { signal });
     if (repository === undefined) throw new BackupError("the destination has no volume data");
     const entry = isHostPath(item) ? entryInClaim : undefined;
     return nodeRpc.call(
@@ -65,7 +66,7 @@ export async function fillClaim(context: ForkContext, request: ClaimToFill, outp
   // The volume comes first, because its deletion removes the directory.
   await createOrUpdateVolume(context, volume);
   await nodeRpc.call(node, commitData, { target, stageId: staged.stageId, volume });
-  return data === "node" ? request.bytes : staged.bytes;
+  return typeof data === "object" ? staged.bytes : request.bytes;
 }
 
 /** Returns the claim's volume. It names the claim's UID, so it is released whenever the fork is deleted. */

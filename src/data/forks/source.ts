@@ -99,7 +99,7 @@ export async function backUpForFork(
 export async function chooseEarlierBackup(
   context: ForkContext,
   schedule: BackupSchedule,
-  data: Exclude<ForkRequest["data"], "none" | "new-backup">,
+  data: Exclude<ForkRequest["data"], "none" | "new-backup" | "kept">,
 ): Promise<string> {
   const { client } = context;
   const [cluster, password, state] = [

@@ -25,8 +25,8 @@ export const entryInClaim = "data";
 export interface PlannedVolume {
   readonly item: Item;
   readonly claim: string;
-  /** Undefined if the volume starts empty. "node" copies the path as it is now. */
-  readonly data: ChosenSnapshot | "node" | undefined;
+  /** Undefined if the volume starts empty. "node" copies the path as it is now, and "kept" a snapshot at that path. */
+  readonly data: ChosenSnapshot | "node" | "kept" | undefined;
   readonly bytes: number;
   readonly problem?: string | undefined;
 }
@@ -87,6 +87,8 @@ export function asSavedIn({ name, snapshots }: ForkSource, item: Item): Item {
 export interface VolumeInput {
   readonly objects: readonly BackedUpObject[];
   readonly items: readonly Item[];
+  /** Those of `items` whose path is a snapshot of kept data. */
+  readonly kept: readonly Item[];
   /** The measured sizes, by item ID. Only a path that was measured is copied from its node. */
   readonly sizes: ReadonlyMap<string, number>;
   /** Undefined for a fork without data. */
@@ -124,8 +126,8 @@ export function planVolumes(input: VolumeInput): { volumes: PlannedVolume[]; mou
   return { volumes: all.filter(isOwnClaim), mounts };
 }
 
-function chooseData({ objects, items, sizes, source }: VolumeInput): PlannedVolume[] {
-  const written = items.filter(({ isReadOnly }) => !isReadOnly);
+function chooseData({ objects, items, kept, sizes, source }: VolumeInput): PlannedVolume[] {
+  const written = items.filter((item) => !item.isReadOnly && !kept.includes(item));
   const contents = source && new BackupContents(source, source.snapshots, inventoryInputOf(objects).namespaces);
   const choices = groupsOf(written).flatMap((group) => contents?.chooseForGroup(group.items) ?? []);
   const expected = written.filter(({ coverage }) => coverage.action === "save");
@@ -135,6 +137,7 @@ function chooseData({ objects, items, sizes, source }: VolumeInput): PlannedVolu
   return items.map((item): PlannedVolume => {
     const claim = item.claim?.metadata.name ?? claimNameFor(projectOf(item), item.path ?? "");
     const size = sizes.get(item.id) ?? 0;
+    if (kept.includes(item)) return { item, claim, data: "kept", bytes: size };
     const empty = (problem?: string) => ({ item, claim, data: undefined, bytes: 0, problem });
     const isConfiguration = item.isReadOnly
       ? source !== undefined || size <= maxReadOnlyBytes

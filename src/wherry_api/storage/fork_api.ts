@@ -15,9 +15,12 @@ export const ForkRequest = z.strictObject({
   name: z.string(),
   /** A rehearsal's fork lives until its client disconnects. */
   purpose: forkRecordSchema.shape.purpose,
-  /** "none" gives the live objects with empty volumes. `at` is RFC 3339, and `backup` is an archive's file name. */
+  /**
+   * "none" gives the live objects with empty volumes, and "kept" gives them the data that a failover has left on a
+   * former holder. `at` is RFC 3339, and `backup` is an archive's file name.
+   */
   data: z.union([
-    z.enum(["new-backup", "newest-backup", "none"]),
+    z.enum(["new-backup", "newest-backup", "none", "kept"]),
     z.strictObject({ at: z.iso.datetime() }),
     z.strictObject({ backup: z.string() }),
   ]),

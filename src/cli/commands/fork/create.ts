@@ -45,6 +45,7 @@ export function define(cli: Cli) {
       (text) => parsePointInTime(text, cli.env.clock.now()),
     )
     .option("--no-data", "Start with empty volumes. This needs no backup destination")
+    .option("--kept", "Use the data that a lost server has kept after a failover, to read the writes that were lost")
     .option(
       "--host <hostname>",
       'Serve the fork at HOSTNAME or SERVICE:PORT=HOSTNAME, with TLS and a generated password. "auto" gives an automatic name. Can be repeated',
@@ -74,6 +75,8 @@ export function define(cli: Cli) {
       const { at, data, host: hosts, tls, allowEgress, ttl: ttlMs, timeout = 120_000 } = flags;
       if (at !== undefined && !data)
         throw new UsageError("--at chooses a backup, so it cannot be combined with --no-data");
+      if (flags.kept && (at !== undefined || !data))
+        throw new UsageError(`--kept chooses the data, so it cannot be combined with ${data ? "--at" : "--no-data"}`);
       if (hosts === undefined && (flags.public || tls))
         throw new UsageError(`${flags.public ? "--public" : "--tls"} applies only to a domain: add one with --host`);
       rejectEmptyNamespace(cli.flags);
@@ -89,7 +92,7 @@ export function define(cli: Cli) {
           isPublic: flags.public,
           ignoresMemory: flags.ignoreMemory,
         },
-        data: at === undefined ? (data ? "new-backup" : "none") : { at: rfc3339(at) },
+        data: at === undefined ? (flags.kept ? "kept" : data ? "new-backup" : "none") : { at: rfc3339(at) },
       });
       for (const warning of fork.warnings) await cli.warn(`note: ${printable(warning)}`);
       await cli.print(`Forked ${app} as ${name}. To work in it, add -n ${name} to a command`);

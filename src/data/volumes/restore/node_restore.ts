@@ -150,7 +150,8 @@ export class NodeRestore {
       const protectedPaths = await Promise.all(
         ((await protectedDirectories?.()) ?? []).map((each) => files.resolve(each)),
       );
-      if (isSystemPath(source) || protectedPaths.some((each) => isWithin(source, each) || isWithin(each, source)))
+      if (entry === undefined) await this.#requireKeptData(path);
+      else if (isSystemPath(source) || protectedPaths.some((each) => isWithin(source, each) || isWithin(each, source)))
         throw restoreError(
           `${source} overlaps the files of the system, Wherry or Docker. Leave the mount out with the label wherry.io/backup-skip-mounts`,
         );
@@ -158,7 +159,7 @@ export class NodeRestore {
         const [directory, id] = [await this.#createStage(target, 0), Buffer.from(random.bytes(8)).toString("hex")];
         const root = `${directory}/${id}`;
         await files.makeDirectory(root);
-        await files.copyTree(source, `${root}/${entry}`);
+        await files.copyTree(source, entry === undefined ? root : `${root}/${entry}`);
         await files.sync(directory);
         this.#stages.set(target.volume, { id, target, directory, root, excludes: [], stagedAtMs: clock.monotonicMs() });
         return { stageId: id, bytes: 0 };
@@ -167,6 +168,14 @@ export class NodeRestore {
         throw error;
       }
     });
+  }
+
+  async #requireKeptData(path: string): Promise<void> {
+    const { pool, nodeName } = this.#options;
+    for (const volume of await pool.volumes())
+      for (const { name } of await pool.snapshots(volume))
+        if (name.startsWith(snapshotPrefixes.kept) && pool.snapshotPath(volume, name) === path) return;
+    throw restoreError(`node ${nodeName} has no kept data at ${path}`);
   }
 
   async removeAbandonedForkStages(baseDirectory: string): Promise<void> {

@@ -146,10 +146,13 @@ export const stageData: Operation<StageRequest, z.infer<typeof StageResult>, Res
   progress: RestoreProgress,
 };
 
-const CopyRequest = z.object({ target: Target, path: z.string().startsWith("/"), entry: EntryName });
+const CopyRequest = z.object({ target: Target, path: z.string().startsWith("/"), entry: EntryName.optional() });
 export type CopyRequest = z.infer<typeof CopyRequest>;
 
-/** Stages a new volume whose only entry is a copy of a path on the node. */
+/**
+ * Stages a new volume whose only entry is a copy of a path on the node. Without `entry`, the path must be a snapshot of
+ * kept data, and the volume is a copy of it.
+ */
 export const stageCopy = operation("restore-stage-copy", CopyRequest, StageResult);
 
 /** Begins the name of a volume that is restored for a fork. Nobody repeats such a restore. */
