@@ -1,13 +1,19 @@
 /** `wherry status APP`. */
 
+import { readList } from "../../client/rest/object.ts";
 import { appCommand } from "../../health/diagnosis/command_text.ts";
+import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
+import { hasSyncWritesMark } from "../../kinds/storage/replicated.ts";
 import { ageOf } from "../../lib/duration.ts";
+import { type FailoverPromise, promiseTexts } from "../../wherry_api/cluster/survival.ts";
+import { armedAnnotation, hasFailoverMark } from "../../wherry_api/deploy/failover.ts";
 import type { Cli } from "../cli.ts";
 import { ExitError } from "../errors.ts";
 import { alignTabs, kubectlDescribeTabStops } from "../output/tab_writer.ts";
 import { printable } from "../output/table.ts";
 import { listSourcesOrEmpty } from "../sources/source_api.ts";
 import { findingLines, workloadStateOf } from "../status/apps.ts";
+import { readMembers } from "../status/members.ts";
 import { sourceNameOf } from "./find_app.ts";
 import { select } from "./selection.ts";
 import { type AppState, currentRelease, readAppState, stateToJson, wordsFor } from "./state.ts";
@@ -20,11 +26,30 @@ export async function printAppStatus(
 ): Promise<void> {
   const state = await readAppState(cli, await select(cli, argument), { isFresh });
   const healthy = state.workloads.length > 0 && !state.findings.some(({ severity }) => severity === "high");
-  await cli.print(isJson ? JSON.stringify({ healthy, ...stateToJson(state) }, null, 4) : await statusText(cli, state));
+  const promise = await readPromise(cli, state);
+  const report = { healthy, ...stateToJson(state), promise };
+  await cli.print(isJson ? JSON.stringify(report, null, 4) : await statusText(cli, state, promise));
   if (!healthy) throw new ExitError(1);
 }
 
-async function statusText(cli: Cli, state: AppState): Promise<string> {
+/** It is read from the claims, because an app's own users may not read volumes. */
+async function readPromise(cli: Cli, { id, workloads }: AppState): Promise<FailoverPromise | undefined> {
+  const names = workloads
+    .flatMap(({ template }) => template.volumes ?? [])
+    .map((one) => one.persistentVolumeClaim?.claimName);
+  if (!workloads.some(hasFailoverMark) || !names.some(Boolean)) return undefined;
+  const { api } = await cli.session();
+  const claims = await readList(api, persistentVolumeClaimKind, id.namespace).catch(() => []);
+  const marks = claims
+    .filter(({ metadata }) => names.includes(metadata.name))
+    .map(({ metadata }) => metadata.annotations?.[armedAnnotation]);
+  // A single server promises nothing, and has nothing to fix.
+  if (marks.length === 0 || (await readMembers(api).catch(() => undefined))?.members.length === 1) return undefined;
+  if (workloads.some(hasSyncWritesMark)) return marks.every((mark) => mark === "sync") ? "inSync" : "unprotected";
+  return marks.includes(undefined) ? "manual" : "lastSeconds";
+}
+
+async function statusText(cli: Cli, state: AppState, promise: FailoverPromise | undefined): Promise<string> {
   const nowMs = cli.env.clock.now();
   const source = sourceNameOf(state);
   const isPaused = source && (await listSourcesOrEmpty(cli)).some((one) => one.name === source && one.pausedBy);
@@ -52,6 +77,7 @@ async function statusText(cli: Cli, state: AppState): Promise<string> {
     ],
     ["Git source", source === undefined ? [] : [source + pause]],
     ["Services", serviceLines],
+    ["Failover", promise === undefined ? [] : [promiseTexts[promise]]],
   ];
   const lines = rows.flatMap(([title, texts]) =>
     texts.map((text, at) => `${at === 0 ? `${title}:` : ""}\t${printable(text)}`),

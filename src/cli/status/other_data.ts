@@ -48,7 +48,9 @@ export function otherDataLines({ otherData }: OtherDataReport): string[] {
   const listed = good.length > 1 ? shown.filter((item) => !good.includes(item)) : shown;
   const lines = listed.map(({ kind, title, node, backup }) => {
     const cannotBeBackedUp = backup.result === "unsupported" && (kind === "bind-mount" || kind === "host-path");
-    const text = cannotBeBackedUp ? "cannot be backed up" : backupText(backup);
+    const isStopped = backup.result === "excluded" && kind === "dump";
+    const stoppedText = isStopped ? "not taken while its service is stopped" : undefined;
+    const text = cannotBeBackedUp ? "cannot be backed up" : (stoppedText ?? backupText(backup));
     return `${title}: ${node === undefined ? "" : `on ${node}, `}${text}`;
   });
   if (good.length > 1) lines.unshift(backupSummary(good.map(({ backup }) => backup)));

@@ -2,7 +2,13 @@
 import { z } from "zod";
 import { type ApiConnection, query } from "../../client/rest/api_connection.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
-import { appTitle, type SurvivalGap, survivalPath, survivalSummary } from "../../wherry_api/cluster/survival.ts";
+import {
+  appTitle,
+  promiseTexts,
+  type SurvivalGap,
+  survivalPath,
+  survivalSummary,
+} from "../../wherry_api/cluster/survival.ts";
 import { printable } from "../output/table.ts";
 
 // A later release may know more parts.
@@ -15,6 +21,7 @@ const Report = z.object({
       name: z.string(),
       survives: z.boolean(),
       gaps: Gaps,
+      promise: z.string().optional(),
       conditions: z.string().array(),
     })
     .array(),
@@ -53,8 +60,17 @@ function survivalLines({ gaps, apps }: z.infer<typeof Report>): string[] {
   const hiddenCount = withGaps.length - maxAppsShown;
   return [
     `Survival:\t${printable(survivalSummary(apps))}`,
+    ...promiseLines(apps),
     ...linesOf("", gaps),
     ...withGaps.slice(0, maxAppsShown).flatMap((app) => linesOf(`${appTitle(app)}: `, app.gaps)),
     ...(hiddenCount > 0 ? [`\t${hiddenCount} more apps: run wherry status -o json`] : []),
   ];
+}
+
+/** The apps with the same promise share a line. An app without failover has a gap, which says so. */
+function promiseLines(apps: z.infer<typeof Report>["apps"]): string[] {
+  return (["inSync", "unprotected", "lastSeconds"] as const).flatMap((promise) => {
+    const titles = apps.filter((app) => app.promise === promise).map(appTitle);
+    return titles.length === 0 ? [] : `\t${printable(titles.join(", "))}: ${promiseTexts[promise]}`;
+  });
 }

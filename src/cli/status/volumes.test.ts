@@ -59,3 +59,10 @@ test.each([
   const dump = { id: "dump/shop/db", kind: "dump", title: "dump of pod shop/db", backup: { result } } as const;
   expect(otherDataLines({ otherData: [dump], backupNotes: [] })).toHaveLength(count);
 });
+
+test("a stopped service's dump is not called excluded, which its owner has never asked for", () => {
+  const dump = { id: "dump/shop/db", kind: "dump", title: "dump of db", backup: { result: "excluded" } } as const;
+  expect(otherDataLines({ otherData: [dump], backupNotes: [] })).toEqual([
+    "Other data:\tdump of db: not taken while its service is stopped",
+  ]);
+});

@@ -89,9 +89,17 @@ function volumeStatus(row: VolumeProtection, copyAgeMs: number | undefined, nowM
  * problems.
  */
 export function volumeLines(
-  { volumes, volumeProblems }: VolumesReport,
+  report: VolumesReport,
   nonVolumeDataLines: readonly string[] = [],
+  { isSingleServer = false } = {},
 ): string[] {
+  const volumeProblems = report.volumeProblems.filter(({ isCovered }) => !isCovered);
+  // An app's problem already names its volumes, and says what is wrong with their copies.
+  const isNamed = ({ namespace, claim }: VolumeStatus) =>
+    report.volumeProblems.some(({ about, app }) => app !== undefined && about === `${namespace}/${claim}`);
+  const volumes = report.volumes
+    .map((volume) => (isSingleServer ? { ...volume, replication: undefined } : volume))
+    .filter((volume) => isHealthy(volume) || !isNamed(volume));
   const healthy = volumes.filter(isHealthy);
   const listed = healthy.length > 1 ? volumes.filter((volume) => !isHealthy(volume)) : volumes;
   const width = Math.max(0, ...listed.map(({ namespace, claim }) => `${namespace}/${claim}`.length));
@@ -110,8 +118,8 @@ export function volumeLines(
   ];
 }
 
-export const failoverLines = ({ volumes = [], nowMs }: Input): string[] =>
-  failoverFindings(volumes, nowMs).flatMap(({ finding, risk, command }) => [
+export const failoverLines = (input: Input): string[] =>
+  failoverFindings(input, input.nowMs).flatMap(({ finding, risk, command }) => [
     `Failover:\t${printable(finding)}`,
     `\t  ${printable(risk)}: ${printable(command)}`,
   ]);

@@ -7,6 +7,7 @@ import {
   replicaAnnotation,
   replicatedDriver,
 } from "../../kinds/storage/replicated.ts";
+import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
 import { type RemainingCopy, removalWarnings } from "./removal_warnings.ts";
 
 /** Returns the warning for removing `removedNode`. The volume's live data is on node "a". */
@@ -54,4 +55,18 @@ test("warns about pods that automatic failover will freeze, and about volumes th
   expect(warning(record, "a", [{ ...copy, mayBeInconsistent: true }])).toMatch(
     /not from one instant.*pv-db --allow-mixed$/,
   );
+});
+
+test("an app's volumes share one line and one command", () => {
+  const record = { ...firstReplicaRecord("a", 0), standby: "b", state: "Protected" };
+  const annotations = { [replicaAnnotation]: JSON.stringify(record) };
+  const spec = { csi: { driver: replicatedDriver }, local: undefined };
+  const names = ["db", "media"];
+  const labels = { [composeProjectLabel]: "shop" };
+  const volumes = names.map((name) => volume(name, { annotations, spec }));
+  const items = takeInventory({ volumes, claims: names.map((name) => claim(name, { labels })) });
+  const copies = names.map((name, index) => ({ node: "b", volume: `pv-${name}`, ageMs: 5000 + index * 1000 }));
+  expect(removalWarnings(items, "a", copies).slice(1)).toEqual([
+    "  the data of shop (db and media) was on a. Its copy on b is 6s old. To use it, make sure that a is off or uninstalled, and run: wherry volume promote --app shop",
+  ]);
 });

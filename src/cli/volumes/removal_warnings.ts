@@ -1,7 +1,10 @@
 /** Builds the warnings that `wherry member remove` prints about data on the node that is being removed. */
 import type { Item } from "../../cluster/inventory/item.ts";
-import { replicaRecordOf } from "../../kinds/storage/replicated.ts";
+import { volumeCommand, wherryCommand } from "../../health/diagnosis/command_text.ts";
+import { isUnprotected, replicaRecordOf } from "../../kinds/storage/replicated.ts";
 import { humanDuration } from "../../lib/duration.ts";
+import { appTitle, shortList } from "../../wherry_api/cluster/survival.ts";
+import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
 import { printable } from "../output/table.ts";
 
 /** A complete copy of a volume on a node that remains in the cluster. */
@@ -44,10 +47,7 @@ export function removalWarnings(
       localItems.map(localVolumeWarning),
       "Pods that use them cannot run on other nodes. Copy the data that you need before you run wherry uninstall there.",
     ),
-    ...section(
-      "Warning: these replicated volumes are affected:",
-      items.flatMap((item) => replicatedVolumeWarning(item, node, copies) ?? []),
-    ),
+    ...section("Warning: these replicated volumes are affected:", replicatedVolumeWarnings(items, node, copies)),
     ...section(
       `Warning: the cluster loses these snapshots and kept data, because they are only on ${node} (claim, name, path):`,
       snapshots.map(({ volume, name, path }) => {
@@ -65,31 +65,51 @@ function localVolumeWarning({ kind, namespace, claim, volume, path }: Item): str
   return `${claimName}  ${volume.spec.capacity?.storage ?? "unknown size"}  ${path}`;
 }
 
-/**
- * Returns the warning for a replicated volume. Its `holder` is the node with the live data, and its `standby` has a
- * copy. `armed` means that automatic failover is active.
- */
-function replicatedVolumeWarning(
-  { volume, claim, namespace }: Item,
-  node: string,
-  copies: readonly RemainingCopy[],
-): string | undefined {
+/** Returns one line for each app and remedy. A volume that belongs to no app has its own line. */
+function replicatedVolumeWarnings(items: readonly Item[], node: string, copies: readonly RemainingCopy[]): string[] {
+  const affected = items.flatMap((item) => effectOn(item, node, copies) ?? []);
+  return [...Map.groupBy(affected, ({ owner, text }) => `${owner} ${text(0)}`).values()].flatMap((group) => {
+    const [first] = group;
+    if (first === undefined) return [];
+    const claims = shortList(group.flatMap(({ claim }) => claim ?? []));
+    const subject = claims === "" ? first.owner : `the data of ${first.owner} (${claims})`;
+    return `${subject} ${first.text(Math.max(...group.map(({ ageMs }) => ageMs)))}`;
+  });
+}
+
+/** `text` gets the age of the oldest copy. `claim` is set only if `owner` is an app. */
+function effectOn({ volume, claim, namespace = "", workloads }: Item, node: string, copies: readonly RemainingCopy[]) {
   const record = volume && replicaRecordOf(volume);
-  if (volume === undefined || record === undefined) return undefined;
+  if (volume === undefined || record === undefined || ![record.holder, record.standby].includes(node)) return undefined;
   const { name } = volume.metadata;
-  const subject = claim === undefined ? name : `${namespace}/${claim.metadata.name}`;
-  if (record.standby === node)
-    return `${subject} loses its standby. It stays on ${record.holder}, and is unprotected until another server has a copy.`;
-  if (record.holder !== node) return undefined;
+  const project = workloads[0]?.composeService?.project ?? claim?.metadata.labels?.[composeProjectLabel];
+  const app = project === undefined ? undefined : { namespace, name: project };
+  const owner = app ? appTitle(app) : claim ? `${namespace}/${claim.metadata.name}` : name;
   const [best] = copies
     .filter((copy) => copy.volume === name)
     .sort((a, b) => Number(a.mayBeInconsistent ?? false) - Number(b.mayBeInconsistent ?? false) || a.ageMs - b.ageMs);
-  if (best === undefined)
-    return `${subject} has no complete copy on a reachable node, so the cluster loses it. Copy the data before you run wherry uninstall there.`;
-  const command = `wherry volume promote ${name}${best.node === record.standby ? "" : ` --to ${best.node}`}`;
-  const mixedNote = best.mayBeInconsistent ? ", and not from one instant with the workload's other volumes" : "";
-  const nextStep = record.armed
-    ? `${freezeNote}, and it fails over only if three votes remain. Otherwise, run`
-    : `To use it, stop its pods on ${node} and run`;
-  return `${subject} was on ${node}. Its copy on ${best.node} is ${humanDuration(best.ageMs)} old${mixedNote}. ${nextStep}: ${command}${best.mayBeInconsistent ? " --allow-mixed" : ""}`;
+  const text = (ageMs: number) => {
+    if (record.standby === node)
+      return `loses its standby. It stays on ${record.holder}, and has no copy until another server has one.`;
+    if (best === undefined)
+      return "has no complete copy on a reachable node, so the cluster loses it. Copy the data before you run wherry uninstall there.";
+    const flags = best.mayBeInconsistent ? ["--allow-mixed"] : [];
+    const command =
+      app && best.node === record.standby
+        ? volumeCommand("promote", app, app, ...flags)
+        : wherryCommand([
+            "volume",
+            "promote",
+            name,
+            ...(best.node === record.standby ? [] : ["--to", best.node]),
+            ...flags,
+          ]);
+    const mixedNote = best.mayBeInconsistent ? ", and not from one instant with the workload's other volumes" : "";
+    const nextStep =
+      record.armed && !isUnprotected(volume)
+        ? `${freezeNote}, and it fails over only if three votes remain. Otherwise, run`
+        : `To use it, make sure that ${node} is off or uninstalled, and run`;
+    return `was on ${node}. Its copy on ${best.node} is ${humanDuration(ageMs)} old${mixedNote}. ${nextStep}: ${command}`;
+  };
+  return { owner, claim: app && claim?.metadata.name, ageMs: best?.ageMs ?? 0, text };
 }

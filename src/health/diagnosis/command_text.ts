@@ -23,6 +23,12 @@ export const appCommand = (verb: string, app: AppRef, ...args: readonly (string 
 export const serviceCommand = (verb: string, app: AppRef, service: string, ...args: readonly string[]): string =>
   wherryCommand([verb, `${app.name}/${service}`, ...args], namespaceToName(app));
 
+/** Builds a `wherry volume` command for all volumes of the app, or for the claim if it belongs to none. */
+export const volumeCommand = (verb: string, app: AppRef | undefined, claim: AppRef, ...args: readonly string[]) =>
+  app === undefined
+    ? wherryCommand(["volume", verb, claim.name, ...args], claim.namespace)
+    : wherryCommand(["volume", verb, "--app", app.name, ...args], namespaceToName(app));
+
 interface Labelled {
   readonly metadata?: { readonly labels?: Readonly<Record<string, string>> | null | undefined } | undefined;
 }

@@ -37,4 +37,8 @@ export interface Finding {
   readonly isOutage?: boolean;
   /** Set only for alerts: when the problem began, if the pods tell that. */
   readonly sinceMs?: number;
+  /** The app that `by_app.ts` has found for `about`. */
+  readonly app?: string;
+  /** Set if another finding about the same app stands for this one. */
+  readonly isCovered?: boolean;
 }

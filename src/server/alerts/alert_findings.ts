@@ -14,6 +14,7 @@ import { readBackupObjects } from "../../data/volumes/backup/read_protection.ts"
 import { readNodeHealth } from "../../data/volumes/health/node_health.ts";
 import { abortAfter } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
+import { markCovered } from "../../health/diagnosis/by_app.ts";
 import { isUnreachable } from "../../health/diagnosis/causes/node_causes.ts";
 import type { Finding } from "../../health/diagnosis/finding.ts";
 import { clusterCaName, isRenewedAutomatically } from "../../health/diagnosis/findings/certificate_findings.ts";
@@ -119,19 +120,21 @@ export async function collectAlertFindings(sources: FindingSources): Promise<Fin
     certificates,
   };
   const disks = await Promise.all(nodes.items.map(({ metadata: { name } }) => nodeDiskFindings(name, sources)));
-  return [
+  const findings = [
     // Leave out the findings about failing pods, because `collectAppFindings` reports failures per application.
     ...clusterFindings(snapshot).filter(({ id }) => id !== "PodFails" && id !== "PodsFail"),
     ...outsideForks(appFindings, namespaces),
     ...disks.flat(),
     // A failover cannot pass by itself, so it does not wait for `for`.
-    ...failoverFindings(snapshot.volumes ?? [], snapshot.nowMs).map((one) => ({ ...one, isOutage: true })),
+    ...failoverFindings(snapshot, snapshot.nowMs).map((one) => ({ ...one, isOutage: true })),
     ...(await manifestsDirectoryFindings(client, snapshot)),
     ...drillFindings(snapshot.backupObjects?.namespaces, pods.items),
     ...(await gitSourceFindings(client)),
     ...(await updateFindings(client, namespaces, clock.now())),
     ...(await readReleaseFindings(client, namespaces, clock.now())),
   ];
+  // The history needs each service's outage, but not each volume's.
+  return markCovered(findings, snapshot).filter(({ id, isCovered }) => !isCovered || !id.startsWith("Volume"));
 }
 
 async function manifestsDirectoryFindings(client: Client, { servers }: ClusterSnapshot): Promise<Finding[]> {

@@ -133,7 +133,9 @@ class AlertLoop {
       await record?.(findings, isSettling).catch((error: unknown) =>
         log.debug("cannot record the findings", { error: describeError(error) }),
       );
-    return findings.map((one) => (isSettling ? { ...one, isOutage: false } : one));
+    return findings
+      .filter(({ isCovered }) => !isCovered)
+      .map((one) => (isSettling ? { ...one, isOutage: false } : one));
   }
 
   /** Waits for `work` for at most `deliveryGraceMs`. */

@@ -18,10 +18,13 @@ const sectionOf = (status: string) =>
 test("a service, a domain and the quorum are each needed, and one line says that nothing is missing", async () => {
   await loadLazyModules();
   await runDatabaseScenario(automaticFailover, async ({ holder, third, wherry, wait }) => {
+    const promise = "default: a failover loses the last seconds of writes";
     const section = async (...command: string[]) => {
       if (command.length > 0) expect(await wherry(...command)).toMatchObject({ code: 0 });
       await wait(command.length > 0 ? 3000 : 0);
-      return sectionOf((await wherry("status")).stdout);
+      const lines = sectionOf((await wherry("status")).stdout);
+      expect(lines).toContain(promise);
+      return lines.filter((line) => line !== promise);
     };
     const survives = "default survives the loss of any one server";
     expect(await section()).toEqual([survives]);
@@ -85,7 +88,7 @@ test("local data is named with the command that protects it, and does not change
     const gaps = [{ part: "data", problem, remedy: "wherry deploy --name shop --failover -n default" }] as const;
     expect(survival).toEqual({
       gaps: [],
-      apps: [{ namespace: "default", name: "shop", survives: false, gaps, conditions: [] }],
+      apps: [{ namespace: "default", name: "shop", promise: "manual", survives: false, gaps, conditions: [] }],
     });
   }));
 

@@ -11,12 +11,22 @@ export interface SurvivalGap {
   readonly remedy: string;
 }
 
+export const promiseTexts = {
+  manual: "its data does not fail over by itself",
+  lastSeconds: "a failover loses the last seconds of writes",
+  inSync: "a failover loses no confirmed write",
+  unprotected: "unprotected: it does not fail over until a second server has every confirmed write",
+} as const;
+export type FailoverPromise = keyof typeof promiseTexts;
+
 export interface AppSurvival {
   readonly namespace: string;
   readonly name: string;
   /** False if the app or the cluster has a gap. */
   readonly survives: boolean;
   readonly gaps: readonly SurvivalGap[];
+  /** What a failover would lose. Absent if the app has no volumes. */
+  readonly promise?: FailoverPromise | undefined;
   /** What the cluster cannot check, as clauses that follow "if". */
   readonly conditions: readonly string[];
 }
@@ -40,7 +50,7 @@ export function shortList(items: readonly string[]): string {
 export const leadsToServer = "leads to a server that is up";
 
 /** The verdict on `apps` in one sentence, without its full stop. */
-export function survivalSummary(apps: readonly AppSurvival[]): string {
+export function survivalSummary(apps: readonly Omit<AppSurvival, "promise">[]): string {
   const survivors = apps.filter(({ survives }) => survives);
   const [only, second] = apps;
   if (survivors.length === 0)

@@ -6,6 +6,7 @@ import { findLocalNode } from "../../../cluster/installation/local_node.ts";
 import { nodeService, readServiceSettings, witnessService } from "../../../cluster/installation/service.ts";
 import { containsNode } from "../../../cluster/installation/service_setup.ts";
 import type { HostDiagnostics } from "../../../env/host_inspector.ts";
+import { onceForEachApp } from "../../../health/diagnosis/by_app.ts";
 import { closedRouteFindings } from "../../../health/diagnosis/closed_routes.ts";
 import { type Finding, severities } from "../../../health/diagnosis/finding.ts";
 import { buildxFindings } from "../../../health/diagnosis/findings/build_findings.ts";
@@ -130,8 +131,10 @@ export function define(cli: Cli) {
       ]);
       // If an app is down, its finding already covers its failing pods, so the text output omits the per-pod findings.
       // The JSON output keeps them, because existing scripts read them.
-      const findings =
-        appsReport === undefined ? unfilteredFindings : unfilteredFindings.filter((finding) => !isPodFinding(finding));
+      const findings = onceForEachApp(
+        unfilteredFindings.filter((finding) => appsReport === undefined || !isPodFinding(finding)),
+        typeof clusterOrError === "string" ? { nodes: [], pods: [] } : clusterOrError,
+      );
       if (output === "json") await cli.print(JSON.stringify(unfilteredFindings.map(withLegacyFieldNames), null, 4));
       else {
         const width = textWidth(cli.env.terminal);

@@ -5,11 +5,13 @@ import { updateReports } from "../../../apps/deploy/updates/report.ts";
 import { readList } from "../../../client/rest/object.ts";
 import { backupProblem } from "../../../data/backup/backup_problem.ts";
 import { readBackupObjects } from "../../../data/volumes/backup/read_protection.ts";
+import { markCovered } from "../../../health/diagnosis/by_app.ts";
 import { imageCopyFindings } from "../../../health/diagnosis/findings/image_copy_findings.ts";
 import { manifestFindings } from "../../../health/diagnosis/findings/manifest_findings.ts";
 import { sourceFindings } from "../../../health/diagnosis/findings/source_findings.ts";
 import { outsideForks } from "../../../health/diagnosis/outside_forks.ts";
 import { drillFindings } from "../../../health/diagnosis/storage/drill_findings.ts";
+import { isSingleServer } from "../../../health/diagnosis/storage/replica_problems.ts";
 import { deploymentKind } from "../../../kinds/apps/deployment.ts";
 import { configMapKind } from "../../../kinds/core/config_map.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
@@ -256,12 +258,28 @@ function statusCommand(baseCli: Cli, checkOptions: { readonly isFresh: boolean }
         readManifestsReports(api, membership?.members),
         readNodeStorage(cli, nodes, volumes),
       ]);
+      const backupsProblem = backups && backupProblem(backups, now);
+      const reportInput = {
+        nowMs: now,
+        servers: membership,
+        nodes,
+        pods,
+        volumes: volumes.filter((volume) => !isFork(volume)),
+        claims: outsideForks(claims, namespaces),
+        backups: backups && { problem: backupsProblem, state: backups },
+        backupObjects,
+        nodeStorage,
+      };
+      // The JSON output keeps every finding, because existing scripts read them.
+      const appProblems = apps instanceof StatusError ? [] : apps.findings;
+      const marked = markCovered([...appProblems, ...volumeProblemsOf(reportInput)], reportInput);
       if (apps instanceof StatusError) {
         lines.push(`Apps:\tcannot be checked: ${apps.message}`);
         report.appsError = apps.message;
         areAppsUp = apps.code < 500;
       } else {
-        lines.push(`Apps:\t${formatApps(apps.apps)}`, ...findingLines(apps.findings));
+        const shownAppProblems = marked.slice(0, appProblems.length).filter(({ isCovered }) => !isCovered);
+        lines.push(`Apps:\t${formatApps(apps.apps)}`, ...findingLines(shownAppProblems));
         report.apps = apps.apps.map(appToJson);
         report.appProblems = apps.findings;
         areAppsUp = !apps.findings.some(({ severity }) => severity === "high");
@@ -292,7 +310,6 @@ function statusCommand(baseCli: Cli, checkOptions: { readonly isFresh: boolean }
       lines.push(...findingLines(imageProblems), ...findingLines(diskFindings));
       report.diskProblems = diskFindings;
       isClusterHealthy = isClusterHealthy && !diskFindings.some(({ severity }) => severity === "high");
-      const backupsProblem = backups && backupProblem(backups, now);
       if (backups !== undefined) {
         report.backups = {
           to: backups.to,
@@ -311,22 +328,15 @@ function statusCommand(baseCli: Cli, checkOptions: { readonly isFresh: boolean }
       lines.push(...drills.lines, ...findingLines(drillProblems));
       if (drills.json.length > 0) Object.assign(report, { drills: drills.json, drillProblems });
       isClusterHealthy = isClusterHealthy && !drillProblems.some(({ severity }) => severity === "high");
-      const reportInput = {
-        nowMs: now,
-        servers: membership,
-        nodes,
-        pods,
-        volumes: volumes.filter((volume) => !isFork(volume)),
-        claims: outsideForks(claims, namespaces),
-        backups: backups && { problem: backupsProblem, state: backups },
-        backupObjects,
-        nodeStorage,
-      };
       const volumesReport = await readVolumesReport(cli, reportInput);
       // "Other data" is the backed-up data that is not in a volume, such as bind mounts.
       const otherData = otherDataReport(reportInput);
       Object.assign(report, volumesReport, otherData);
-      lines.push(...volumeLines(volumesReport, otherDataLines(otherData)), ...backupNoteLines(otherData));
+      const shownVolumes = { ...volumesReport, volumeProblems: marked.slice(appProblems.length) };
+      lines.push(
+        ...volumeLines(shownVolumes, otherDataLines(otherData), { isSingleServer: isSingleServer(reportInput) }),
+      );
+      lines.push(...backupNoteLines(otherData));
       lines.push(...failoverLines(reportInput));
       isClusterHealthy = isClusterHealthy && !volumesReport.volumeProblems.some(({ severity }) => severity === "high");
       if (alerts !== undefined) {

@@ -1,10 +1,14 @@
 import { Command, Option } from "@commander-js/extra-typings";
+import { objectName } from "../../../apps/compose/names.ts";
 import type { VolumeCluster } from "../../../data/volumes/cluster.ts";
 import { type CopyRow, listCopies } from "../../../data/volumes/replication/copy_list.ts";
+import type { GroupMember } from "../../../data/volumes/replication/groups.ts";
 import { deleteCopyOperation } from "../../../data/volumes/replication/operations.ts";
+import { replicatedVolumesOf } from "../../../data/volumes/replication/promote_app.ts";
 import { readReplicaGroup } from "../../../data/volumes/replication/read_group.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { humanDuration } from "../../../lib/duration.ts";
+import { findApp } from "../../apps/find_app.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { alignTabs, kubectlTableTabStops } from "../../output/tab_writer.ts";
@@ -22,16 +26,26 @@ export function define(cli: Cli) {
         "Permanently delete all kept data of the claim and of the volumes that are used with it",
       ).conflicts(["delete", "output"]),
     )
+    .option("--app <app>", "With --delete-kept, delete the kept data of all volumes of this app")
     .option("--node <node>", "Only this node")
     .option("-y, --yes", "Do not ask for confirmation")
     .addOption(new Option("-o, --output <format>", "Output format").choices(["json"]).conflicts("delete"))
     .addHelpText("after", "\nExample:\n  wherry volume copies data-db-0 -n shop")
-    .action(async (claim, { delete: snapshot, deleteKept, node, yes, output }) => {
+    .action(async (claim, { app, delete: snapshot, deleteKept, node, yes, output }) => {
       if (snapshot !== undefined && claim === undefined) throw new UsageError("--delete needs the name of a claim");
-      if (deleteKept && claim === undefined) throw new UsageError("--delete-kept needs the name of a claim");
+      if (app !== undefined && (!deleteKept || claim !== undefined))
+        throw new UsageError("--app needs --delete-kept, and takes no claim");
+      if (deleteKept && (claim ?? app) === undefined)
+        throw new UsageError("--delete-kept needs the name of a claim, or --app");
       const cluster = await connectVolumeCluster(cli);
+      if (app !== undefined) {
+        const { id } = await findApp(cli, app);
+        const members = await replicatedVolumesOf(cluster, id.namespace, objectName(id.name));
+        return deleteKeptData(cli, cluster, members, { node, yes });
+      }
       const volume = claim === undefined ? undefined : await volumeNameOf(cli, cluster.client, claim);
-      if (deleteKept && volume !== undefined) return deleteKeptData(cli, cluster, volume, { node, yes });
+      if (deleteKept && volume !== undefined)
+        return deleteKeptData(cli, cluster, await groupOf(cluster, volume), { node, yes });
       const { copies: all, unreachable } = await listCopies(cluster, volume);
       const copies = all.filter((row) => node === undefined || row.node === node);
       for (const [name, cause] of unreachable)
@@ -53,15 +67,18 @@ export function define(cli: Cli) {
     });
 }
 
+async function groupOf({ client }: VolumeCluster, name: string): Promise<readonly GroupMember[]> {
+  const { members } = await readReplicaGroup(client, await client.get(persistentVolumeKind, { name }));
+  if (members.length === 0) throw new Error(`volume ${name} is not a replicated volume, so it has no kept data`);
+  return members;
+}
+
 async function deleteKeptData(
   cli: Cli,
   cluster: VolumeCluster,
-  volumeName: string,
+  members: readonly GroupMember[],
   { node, yes }: { readonly node: string | undefined; readonly yes: boolean | undefined },
 ): Promise<void> {
-  const volume = await cluster.client.get(persistentVolumeKind, { name: volumeName });
-  const { members } = await readReplicaGroup(cluster.client, volume);
-  if (members.length === 0) throw new Error(`volume ${volumeName} is not a replicated volume, so it has no kept data`);
   const rows: CopyRow[] = [];
   const unreachableNodes = new Set<string>();
   for (const { name, record } of members) {

@@ -5,6 +5,7 @@
 
 import type { Source } from "../../../apps/sources/source.ts";
 import type { ClusterObjects } from "../../../health/diagnosis/apps.ts";
+import { onceForEachApp } from "../../../health/diagnosis/by_app.ts";
 import { closedRouteFindings } from "../../../health/diagnosis/closed_routes.ts";
 import { type Finding, severities } from "../../../health/diagnosis/finding.ts";
 import { type ClusterSnapshot, clusterFindings } from "../../../health/diagnosis/findings/cluster_findings.ts";
@@ -80,7 +81,7 @@ export function overviewFindings(input: OverviewInput): OverviewFinding[] {
     ...(input.drillProblems ?? []),
     ...clusterFindings(snapshot).filter((finding) => apps === undefined || !isPodFinding(finding)),
   ];
-  return findings
+  return onceForEachApp(findings, snapshot)
     .filter(({ id }) => !(id === "NoBackup" && hasNothingToLose))
     .map((one) => ({ ...one, finding: inServerWords(one.finding), risk: inServerWords(one.risk) }))
     .sort(bySeverity);

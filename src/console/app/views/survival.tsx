@@ -1,6 +1,7 @@
 /** Says whether apps survive the loss of a server, and what is missing. A single server shows nothing. */
 import {
   appTitle,
+  promiseTexts,
   type SurvivalGap,
   type SurvivalReport,
   survivalPath,
@@ -20,12 +21,14 @@ export function SurvivalNotice({ project }: SurvivalProps) {
   const apps = value?.apps.filter((app) => project === undefined || appTitle(app) === appTitle(project)) ?? [];
   if (value === undefined || apps.length === 0) return null;
   const gaps = [...value.gaps, ...(project === undefined ? [] : apps.flatMap((app) => app.gaps))];
+  const promise = project && apps[0]?.promise;
   const summary = survivalSummary(apps);
   return (
     <Notice tone={apps.every(({ survives }) => survives) ? "good" : "info"}>
       <p>
         <b>{apps.length === 1 ? summary : capitalized(summary)}.</b>
       </p>
+      {promise !== undefined && promise !== "manual" && <p>{capitalized(promiseTexts[promise])}.</p>}
       {[...Map.groupBy(gaps, ({ remedy }) => remedy)].map(([remedy, group]) => (
         <Gaps key={remedy} gaps={group} remedy={remedy} />
       ))}

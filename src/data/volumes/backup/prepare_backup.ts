@@ -96,6 +96,9 @@ export async function prepareVolumeBackup(options: VolumeBackupOptions): Promise
   const workloadsOutsideForks = workloadsOf(only ? {} : inventoryInput).filter(
     ({ namespace }) => !forks.has(namespace),
   );
+  // The services of a lost node that have moved have their images elsewhere.
+  const hasServices = (node: string) =>
+    inventoryInput.pods?.some(({ metadata, spec }) => spec.nodeName === node && !metadata.deletionTimestamp);
   const plan: BackupPlan = {
     ...{ items, statuses, nodeProblems, hasCapableNode },
     // The slow key derivation comes before the archive, so that the nodes start as soon as that is visible.
@@ -120,8 +123,10 @@ export async function prepareVolumeBackup(options: VolumeBackupOptions): Promise
             : [`image ${image} on node ${name}: NOT SAVED: ${problem}`],
         ),
       ),
-      ...nodes.flatMap(({ name, imageProblem }) =>
-        imageProblem && images.length > 0 ? [`images on node ${name}: NOT SAVED: ${imageProblem}`] : [],
+      ...nodes.flatMap(({ name, imageProblem, response }) =>
+        imageProblem && images.length > 0 && (response !== undefined || hasServices(name))
+          ? [`images on node ${name}: NOT SAVED: ${imageProblem}`]
+          : [],
       ),
     ],
   };

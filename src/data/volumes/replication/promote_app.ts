@@ -46,7 +46,7 @@ export async function promoteApp(
 }
 
 /** The volumes of the claims that the app owns or mounts. */
-async function replicatedVolumesOf({ client }: VolumeCluster, namespace: string, project: string) {
+export async function replicatedVolumesOf({ client }: VolumeCluster, namespace: string, project: string) {
   const labelSelector = `${composeProjectLabel}=${project}`;
   const mounted = (await client.list(deploymentKind, { namespace, labelSelector })).items
     .flatMap(({ spec }) => spec.template?.spec?.volumes ?? [])

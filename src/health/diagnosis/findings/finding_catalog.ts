@@ -128,12 +128,14 @@ const volumes = {
 
 // biome-ignore format: one row for each finding
 const replication = {
-  VolumeNoStandby: withAlert("medium; low on a single node", "A volume is `Alone`", "Join or start another server that has btrfs-progs"),
+  VolumeNoStandby: withAlert("medium", "A volume is `Alone`, and the cluster has several servers", "Join or start another server that has btrfs-progs"),
   VolumeBehind: withAlert("medium", "The copy is older than a minute or than `maxLoss`, or still incomplete after 30 minutes", "Fix the cause in the message. Copying resumes automatically"),
   StandbyCannotRun: withAlert("medium", "The copy is current, but the volume's pods [would not start on the standby](replication.md#would-it-start-there)", "Remove the obstacle that the message names"),
   FailoverNotArmed: withAlert("medium", "Automatic failover is turned on, but the volume [would not fail over](replication.md#automatic-failover)", "See the message, or the events in `wherry describe pv NAME`"),
   VolumeFrozen: withAlert("high", "The pods are frozen, during a failover or because the cluster has no quorum", "Wait for the failover, or start the unreachable servers"),
   FailedOver: withAlert("medium", "Volumes have failed over within the last hour. Only `status` and alerts report it", "Check whether the app lacks its last writes. The former holder's data is kept"),
+  LostWritesKept: withAlert("medium", "A former holder has returned with writes that a failover or a promotion has lost", "[Read them in a fork](../guides/high-availability.md#get-lost-writes-back), and then delete the kept data"),
+  AppUnprotected: withAlert("medium", "The standby of an app with [`--sync-writes`](../guides/sync-writes.md) may lack confirmed writes, so the app does not fail over", "Start the standby, or wait until it has caught up"),
   VolumePromotionStuck: withAlert("high", "The new holder cannot finish taking over", "Fix the cause in the message or in that node's log"),
   VolumeConflict: withAlert("high", "The cluster's record disagrees with the pools", "[Choose a copy](replication.md#conflicts)"),
   ReplicaRecordUnreadable: withAlert("high", "The annotation `wherry.io/replica` was edited, or is from a later release", "Undo the edit, or upgrade"),

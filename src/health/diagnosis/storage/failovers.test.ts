@@ -21,7 +21,7 @@ function volume(claim: string, kind: string, namespace = "shop") {
   } as never;
 }
 const findingsAfter = (minutes: number, ...volumes: never[]) =>
-  failoverFindings(volumes, Date.parse(at) + minutes * 60_000).map(({ finding }) => finding);
+  failoverFindings({ volumes }, Date.parse(at) + minutes * 60_000).map(({ finding }) => finding);
 
 test("a failover is reported once for each namespace, for an hour", () => {
   const volumes = [volume("db", "automatic"), volume("files", "automatic"), volume("db", "automatic", "blog")];

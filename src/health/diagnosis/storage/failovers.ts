@@ -1,36 +1,74 @@
-/** Reports recent automatic failovers. The app runs again, but its owner must learn that writes may be missing. */
-import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
-import type { Observed } from "../../../kinds/kind.ts";
+/** Reports what failovers have left. The app runs again, but its owner must learn whether writes are missing. */
+import type { InventoryInput } from "../../../cluster/inventory/inventory.ts";
 import { replicaRecordOf } from "../../../kinds/storage/replicated.ts";
-import { wherryCommand } from "../command_text.ts";
+import { appTitle, shortList } from "../../../wherry_api/cluster/survival.ts";
+import { appCommand, volumeCommand, wherryCommand } from "../command_text.ts";
 import type { Finding } from "../finding.ts";
+import { appOfClaim } from "./local_volumes.ts";
+import type { NodeStorage } from "./node_storage_findings.ts";
 
 const reportedForMs = 3_600_000;
 
-/** The volumes of a namespace that have left the same node share one finding. */
-export function failoverFindings(volumes: readonly Observed<PersistentVolume>[], nowMs: number): Finding[] {
-  const moves = volumes.flatMap((volume) => {
-    const { holder, promotion } = replicaRecordOf(volume) ?? {};
+type Input = Pick<InventoryInput, "volumes" | "claims" | "pods">;
+
+function promotionsOf(input: Input) {
+  return (input.volumes ?? []).flatMap((volume) => {
+    const { holder, promotion, group: [group = volume.metadata.name] = [] } = replicaRecordOf(volume) ?? {};
     const { namespace, name: claim } = volume.spec.claimRef ?? {};
-    if (promotion?.kind !== "automatic" || nowMs - Date.parse(promotion.at) >= reportedForMs) return [];
-    if (!namespace || !claim) return [];
-    return { namespace, claim, holder, ...promotion };
+    if (promotion === undefined || promotion.kind === "switchover" || !namespace || !claim) return [];
+    const app = appOfClaim(input, { namespace, name: claim });
+    return { ...promotion, volume: volume.metadata.name, namespace, claim, app, holder, group };
   });
-  return [...Map.groupBy(moves, ({ namespace, from }) => `${namespace} on ${from}`)].flatMap(
-    ([about, [first]]): Finding[] => {
-      if (first === undefined) return [];
-      const { namespace, claim, from, holder, at } = first;
-      return [
-        {
-          id: "FailedOver",
-          about,
-          severity: "medium",
-          finding: `the data of ${namespace} failed over from ${from} to ${holder} at ${at}`,
-          risk: `the last writes before ${from} was lost may be missing. Its data is kept, if it returns`,
-          command: wherryCommand(["volume", "copies", claim], namespace),
-          autoFixable: false,
-        },
-      ];
-    },
+}
+
+/** The volumes of a namespace that have left the same node share one finding. */
+export function failoverFindings(input: Input, nowMs: number): Finding[] {
+  const moves = promotionsOf(input).filter(
+    ({ kind, at }) => kind === "automatic" && nowMs - Date.parse(at) < reportedForMs,
   );
+  return [...Map.groupBy(moves, ({ namespace, from }) => `${namespace} on ${from}`)].flatMap(([about, own]) => {
+    const [first] = own;
+    if (first === undefined) return [];
+    const { namespace, claim, app, from, at } = first;
+    const list = (textOf: (move: (typeof own)[number]) => string) => shortList([...new Set(own.map(textOf))]);
+    const subject = list((move) => (move.app ? appTitle(move.app) : namespace));
+    const mixed = own.some((move) => move.group !== first.group)
+      ? ", and the services' volumes can be from different instants"
+      : "";
+    return {
+      id: "FailedOver",
+      about,
+      severity: "medium",
+      finding: `the data of ${subject} failed over from ${from} to ${list((move) => `${move.holder}`)} at ${at}`,
+      risk: own.every(({ wasInSync }) => wasInSync)
+        ? `no confirmed write is missing. Other writes from just before ${from} was lost may be${mixed}`
+        : `the last writes before ${from} was lost may be missing${mixed}. If ${from} returns with them, they are kept`,
+      command: app ? appCommand("status", app) : wherryCommand(["volume", "copies", claim], namespace),
+      autoFixable: false,
+    };
+  });
+}
+
+/** Reports a former holder that has returned with writes that its successor lacks. */
+export function lostWriteFindings(input: Input & { readonly nodeStorage?: readonly NodeStorage[] }): Finding[] {
+  return promotionsOf(input).flatMap(({ volume, namespace, claim, app, from, at, wasInSync }) => {
+    const newest = (input.nodeStorage?.find(({ node }) => node === from)?.kept ?? [])
+      .filter((one) => one.volume === volume && one.snapshot.startsWith("kept-epoch"))
+      .toSorted((a, b) => a.snapshot.localeCompare(b.snapshot, "en", { numeric: true }))
+      .at(-1);
+    if (newest === undefined || newest.isUnchanged || wasInSync) return [];
+    const fork = app
+      ? appCommand("fork", app, `${app.name}-kept`, "--kept")
+      : wherryCommand(["fork", `namespace/${namespace}`, `${namespace}-kept`, "--kept"]);
+    const deletion = volumeCommand("copies", app, { namespace, name: claim }, "--delete-kept");
+    return {
+      id: "LostWritesKept",
+      about: `${namespace}/${claim}`,
+      severity: "medium",
+      finding: `${from} has returned with writes that the data of the PVC ${namespace}/${claim} has lacked since ${at}`,
+      risk: "users may have seen those writes confirmed. They are kept, and use space, until you delete them",
+      command: `${fork}   # starts a copy that has them. Afterwards, run: ${deletion}`,
+      autoFixable: false,
+    };
+  });
 }

@@ -1,8 +1,10 @@
 import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
 import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
+import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import { backupStatusOf } from "../../../wherry_api/storage/volume_backup.ts";
-import { wherryCommand } from "../command_text.ts";
+import { type AppRef, wherryCommand } from "../command_text.ts";
+import type { StorageState } from "./storage_state.ts";
 
 export const hostnameLabel = "kubernetes.io/hostname";
 
@@ -46,6 +48,18 @@ export function podsUsing(pods: readonly Observed<Pod>[], claim: ClaimRef): Obse
   return pods.filter(
     (pod) => pod.status.phase !== "Succeeded" && pod.status.phase !== "Failed" && usesVolume(pod, { claim }),
   );
+}
+
+/** Returns the Compose project that uses the claim, or else the one that owns it. */
+export function appOfClaim(
+  { pods = [], claims = [] }: { readonly [Name in "pods" | "claims"]?: StorageState[Name] | undefined },
+  claim: ClaimRef,
+): AppRef | undefined {
+  const own = claims.filter(({ metadata }) => metadata.namespace === claim.namespace && metadata.name === claim.name);
+  const [name] = [...podsUsing(pods, claim), ...own].flatMap(
+    ({ metadata }) => metadata.labels?.[composeProjectLabel] ?? [],
+  );
+  return name === undefined ? undefined : { namespace: claim.namespace, name };
 }
 
 /**

@@ -2,24 +2,37 @@
  * Finds replicated volumes whose holder is unreachable or removed. The holder is the node with the writable data, and
  * the standby is the node that receives copies of it.
  */
-import { estimateReplicationLagMs, type ReplicaRecord, replicaRecordOf } from "../../../kinds/storage/replicated.ts";
+import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { estimateReplicationLagMs, isUnprotected, replicaRecordOf } from "../../../kinds/storage/replicated.ts";
 import { humanDuration } from "../../../lib/duration.ts";
 import { isUnreachable } from "../causes/node_causes.ts";
-import { wherryCommand } from "../command_text.ts";
-import { podsUsing, restoreCommand } from "./local_volumes.ts";
+import { volumeCommand, wherryCommand } from "../command_text.ts";
+import { appOfClaim, podsUsing, restoreCommand } from "./local_volumes.ts";
 import type { StorageState, VolumeProblem } from "./storage_state.ts";
 
 /**
  * True if the volume fails over without a user's help. There are two cases:
  * - State "Fencing": the failover has already begun.
- * - State "Protected" with `armed` set: the standby has a recent copy, and automatic failover is enabled.
+ * - State "Protected" with `armed` set: the standby has a recent copy, and automatic failover is enabled. With
+ *   `--sync-writes`, that copy must also be in sync.
  */
-const failsOverAutomatically = ({ state, armed }: ReplicaRecord) =>
-  state === "Fencing" || (state === "Protected" && armed);
+function failsOverAutomatically(volume: Observed<PersistentVolume>): boolean {
+  const { state, armed } = replicaRecordOf(volume) ?? {};
+  return state === "Fencing" || (state === "Protected" && armed === true && !isUnprotected(volume));
+}
 
+const repairs = ["restore", "mixed", "promote", "automatic"] as const;
+type Repair = (typeof repairs)[number];
+type RankedProblem = VolumeProblem & { readonly rank: number };
+
+export const automaticFailoverHint = "it fails over automatically";
+
+/** The problems that need more than a promotion come first, because an app's report shows only its first one. */
 export function lostHolderProblems({
   nodes,
   pods,
+  claims,
   volumes = [],
   nodeStorage = [],
   nowMs,
@@ -28,7 +41,7 @@ export function lostHolderProblems({
   // removed.
   if (nodes.length === 0) return [];
   const nodeNamed = (name: string | undefined) => nodes.find(({ metadata }) => metadata.name === name);
-  return volumes.flatMap((volume): VolumeProblem[] => {
+  const problems = volumes.flatMap((volume): RankedProblem[] => {
     const record = replicaRecordOf(volume);
     const { namespace, name } = volume.spec.claimRef ?? {};
     if (record === undefined || volume.status.phase !== "Bound" || !namespace || !name) return [];
@@ -46,8 +59,15 @@ export function lostHolderProblems({
       blockedReason === undefined
         ? (obstacleSuffix ?? "")
         : `, and its automatic failover is blocked: ${blockedReason}`;
-    const problem = (evidence: string, text: string, commandLine: string, hint: string): VolumeProblem[] => [
+    const problem = (
+      repair: Repair,
+      evidence: string,
+      text: string,
+      commandLine: string,
+      hint: string,
+    ): RankedProblem[] => [
       {
+        rank: repairs.indexOf(repair),
         about,
         hint,
         pods: podsUsing(pods, { namespace, name }),
@@ -62,22 +82,22 @@ export function lostHolderProblems({
     ];
     const reachableNodes = nodes.filter((node) => !isUnreachable(node)).map(({ metadata }) => metadata.name);
     // Volumes that a workload uses together form a group, and fail over together.
-    const groupRecords = volumes
-      .filter(({ metadata }) => record.group?.includes(metadata.name))
-      .flatMap((member) => replicaRecordOf(member) ?? [])
-      .filter((member) => member.holder === holder);
+    const group = volumes.filter(
+      (member) => record.group?.includes(member.metadata.name) && replicaRecordOf(member)?.holder === holder,
+    );
     const successor = record.requested?.node ?? standby ?? "";
     if (
       blockedReason === undefined &&
       reachableNodes.includes(successor) &&
-      [record, ...groupRecords].every(failsOverAutomatically)
+      [volume, ...group].every(failsOverAutomatically)
     ) {
       const listCommand = wherryCommand(["volume", "list"], namespace);
       return problem(
+        "automatic",
         `it is ${state}`,
         `It fails over to ${successor} automatically. To follow that, run`,
         listCommand,
-        "it fails over automatically",
+        automaticFailoverHint,
       );
     }
     const copiesReportedBy = (node: string) => nodeStorage.find((report) => report.node === node)?.copies;
@@ -112,6 +132,7 @@ export function lostHolderProblems({
         ? "no reachable node has a complete copy"
         : "it has no standby with a complete copy";
       return problem(
+        "restore",
         hasLostStandby ? `its standby ${standby} is unavailable too` : noCopyEvidence,
         `${checkAdvice}Bring back a node that has the data if you can. Otherwise ${removeAdvice}restore the last backup`,
         restoreCommand(volume, { namespace, name }),
@@ -119,23 +140,30 @@ export function lostHolderProblems({
       );
     }
     const { node, ageMs } = bestCopy;
-    const promoteArgs = ["volume", "promote", name, ...(node === standby ? [] : ["--to", node])];
+    // The app's other groups may have no copy on a node that is not their standby.
+    const promoteCommand = (...flags: string[]) =>
+      node === standby
+        ? volumeCommand("promote", appOfClaim({ pods, claims }, { namespace, name }), { namespace, name }, ...flags)
+        : wherryCommand(["volume", "promote", name, "--to", node, ...flags], namespace);
     if (consistentCopy === undefined)
       return problem(
+        "mixed",
         `${node} has a copy that is ${humanDuration(ageMs)} old, but not from one instant with the workload's other volumes`,
         `Start ${holder} again if you can. Otherwise make sure that it is powered off, and restore the last backup or ` +
           "continue from the copies, which can corrupt a database. The command shows their ages and asks first",
-        wherryCommand([...promoteArgs, "--allow-mixed"], namespace),
+        promoteCommand("--allow-mixed"),
         `only if ${holder} is powered off; the copies on ${node} are from different instants, so a backup may be safer`,
       );
     return problem(
+      "promote",
       `${node} has a copy${ageMs === 0 ? "" : ` that is ${humanDuration(ageMs)} old`}`,
       `Start ${holder} again if you can, because the copy lacks the last writes. Otherwise make sure that it is ` +
         "powered off, and continue from the copy. The command shows its age and asks first",
-      wherryCommand(promoteArgs, namespace),
+      promoteCommand(),
       node === standby && record.standbyObstacle !== undefined
         ? `only if ${holder} is powered off; it first lists the steps that let the pods start on ${node}`
-        : `only if ${holder} is powered off; the copy on ${node} lacks the last writes`,
+        : `only if ${holder} is powered off; the copy on ${node} ${isUnprotected(volume) ? "may lack confirmed" : "lacks the last"} writes`,
     );
   });
+  return problems.sort((a, b) => a.rank - b.rank);
 }

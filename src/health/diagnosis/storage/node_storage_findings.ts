@@ -31,7 +31,11 @@ export interface NodeStorage {
    * Snapshots of old volume data. The node takes such a snapshot when a failover, rollback or restore replaces a
    * volume's data.
    */
-  readonly kept: readonly { readonly volume: string; readonly snapshot: string }[];
+  readonly kept: readonly {
+    readonly volume: string;
+    readonly snapshot: string;
+    readonly isUnchanged?: boolean | undefined;
+  }[];
 }
 
 const minFreeFraction = 0.1;

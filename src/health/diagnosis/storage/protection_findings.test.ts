@@ -241,9 +241,9 @@ describe("replicated volumes", () => {
     expect(findingIds({ volumes: [replicatedVolume({})], nodeStorage })).toEqual(["VolumeDataKept low"]);
   });
 
-  test("on a single server, having no standby is only informational", () => {
+  test("on a single server, having no standby is no finding", () => {
     const volumes = [replicatedVolume({ state: "Alone", standby: undefined })];
-    expect(findingIds({ volumes, nodes: [node("n1")] })).toEqual(["VolumeNoStandby low"]);
+    expect(findingIds({ volumes, nodes: [node("n1")] })).toEqual([]);
   });
 
   test("a volume on a lost node gets no additional replication finding", () => {

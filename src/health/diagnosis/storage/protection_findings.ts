@@ -1,4 +1,5 @@
 import type { Finding } from "../finding.ts";
+import { lostWriteFindings } from "./failovers.ts";
 import { type NodeStorage, nodeStorageFindings } from "./node_storage_findings.ts";
 import { type ReplicaInput, replicaFindings } from "./replica_problems.ts";
 import { splitGroupFindings } from "./split_groups.ts";
@@ -9,6 +10,7 @@ export function protectionFindings(input: ReplicaInput & { readonly nodeStorage?
   return [
     ...replicaFindings(input),
     ...splitGroupFindings(input),
+    ...lostWriteFindings(input),
     ...nodeStorageFindings(input),
     ...volumeBackupFindings(input),
   ];

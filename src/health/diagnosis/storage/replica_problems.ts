@@ -14,6 +14,7 @@ import { timeMs } from "../../../kinds/meta/timestamp.ts";
 import {
   estimateReplicationLagMs,
   isReplicated,
+  isUnprotected,
   type ReplicaRecord,
   replicaAnnotation,
   replicationParameters,
@@ -32,7 +33,7 @@ export interface ReplicaInput extends ProtectionInput {
   readonly nowMs: number;
   /** Empty if the user may not list nodes. */
   readonly nodes: readonly Observed<Node>[];
-  readonly servers?: { readonly hasQuorum: boolean } | undefined;
+  readonly servers?: { readonly hasQuorum: boolean; readonly members?: readonly unknown[] } | undefined;
   readonly nodeStorage?: readonly NodeCopies[];
 }
 
@@ -50,7 +51,10 @@ export function replicaFindings(input: ReplicaInput): Finding[] {
     if (outage === undefined)
       return protection.record === undefined
         ? []
-        : [...riskFindings(protection, protection.record, input), ...strandedFindings(protection, input)];
+        : [
+            ...(isSingleServer(input) ? [] : standbyFindings(protection, protection.record, input)),
+            ...strandedFindings(protection, input),
+          ];
     const { id, summary, risk, remedyCommand, hint } = outage;
     const commandLine = `${remedyCommand}   # ${hint}`;
     return [
@@ -170,9 +174,37 @@ function outageOf(protection: VolumeProtection, input: ReplicaInput): Outage | u
   };
 }
 
-function riskFindings(protection: VolumeProtection, record: ReplicaRecord, input: ReplicaInput): Finding[] {
+/** Such a cluster cannot have a standby, so its owner has nothing to fix. */
+export const isSingleServer = ({ servers, nodes }: Pick<ReplicaInput, "servers" | "nodes">): boolean =>
+  (servers?.members ?? nodes).length === 1;
+
+function standbyFindings(protection: VolumeProtection, record: ReplicaRecord, input: ReplicaInput): Finding[] {
   // Without quorum, the record may be out of date, so report nothing.
   if (input.servers?.hasQuorum === false) return [];
+  const risks = riskFindings(protection, record, input);
+  if (!isUnprotected(protection.volume)) return risks;
+  const { about, namespace } = protection;
+  const { holder, standby, reason } = record;
+  const isLost = standby !== undefined && isNodeLost(standby, input);
+  const cause = isLost
+    ? `its standby ${standby} is unreachable`
+    : `${standby ? `its standby ${standby} has not caught up` : "it has no standby"}${reasonSuffix(reason)}`;
+  const unprotected: Finding = {
+    id: "AppUnprotected",
+    about,
+    severity: "medium",
+    finding: `the PVC ${about} is unprotected, because ${cause}`,
+    risk: `only ${holder} has the newest confirmed writes, so the app does not fail over if that server is lost`,
+    command: isLost ? restartCommand(standby) : (risks[0]?.command ?? wherryCommand(["volume", "list"], namespace)),
+    autoFixable: false,
+  };
+  return [unprotected, ...risks];
+}
+
+const restartCommand = (node: string) =>
+  `systemctl restart wherry   # on ${node}, after you check its power and network`;
+
+function riskFindings(protection: VolumeProtection, record: ReplicaRecord, input: ReplicaInput): Finding[] {
   const { about, volume, claim, namespace } = protection;
   const { state, holder, standby, reason, armed, failoverBlocked, standbyObstacle } = record;
   const makeFinding = (
@@ -187,13 +219,10 @@ function riskFindings(protection: VolumeProtection, record: ReplicaRecord, input
   if (state === "Alone" && isPastGrace)
     return makeFinding(
       "VolumeNoStandby",
-      // Use low severity in a single-node cluster, which cannot have a standby.
-      input.nodes.length === 1 ? "low" : "medium",
+      "medium",
       `the replicated PVC ${about} has no standby${reasonSuffix(reason)}`,
       onlyCopyRisk,
-      input.nodes.length === 1
-        ? `${wherryCommand(["token", "create"])}   # then join a second server, with btrfs-progs installed`
-        : `${wherryCommand(["get", "nodes"])}   # another server must be ready, and have btrfs-progs installed`,
+      `${wherryCommand(["get", "nodes"])}   # another server must be ready, and have btrfs-progs installed`,
     );
   const ageMs = estimateReplicationLagMs(record, input.nowMs);
   // A volume stays "Protected" until the standby's copy is older than the StorageClass's `maxLoss`. If `maxLoss` is
@@ -207,7 +236,7 @@ function riskFindings(protection: VolumeProtection, record: ReplicaRecord, input
       `the standby copy of the PVC ${about} on ${standby} is ${ageMs === undefined ? "incomplete" : `${humanDuration(ageMs)} old`}${reasonSuffix(reason)}`,
       ageMs === undefined ? onlyCopyRisk : `if ${holder} fails, later writes are lost${noFailoverNote}`,
       standby !== undefined && isNodeLost(standby, input)
-        ? `systemctl restart wherry   # on ${standby}, after you check its power and network`
+        ? restartCommand(standby)
         : `${wherryCommand(["volume", "copies", claim], namespace)}   # copying resumes after you fix the cause`,
     );
   }

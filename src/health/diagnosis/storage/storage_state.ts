@@ -2,6 +2,7 @@
 import type { Event } from "../../../kinds/core/event_versions.ts";
 import type { Node } from "../../../kinds/core/node.ts";
 import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
+import type { PersistentVolumeClaim } from "../../../kinds/core/persistent_volume_claim.ts";
 import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import type { Cause } from "../diagnosis.ts";
@@ -12,6 +13,7 @@ export interface StorageState {
   readonly nodes: readonly Observed<Node>[];
   readonly pods: readonly Observed<Pod>[];
   readonly volumes?: readonly Observed<PersistentVolume>[];
+  readonly claims?: readonly Observed<PersistentVolumeClaim>[] | undefined;
   readonly events?: readonly Observed<Event>[];
   readonly nodeStorage?: readonly NodeCopies[];
 }

@@ -6,7 +6,12 @@ import { pinnedNodeOf, workloadOfPod } from "../../../cluster/inventory/workload
 import type { Node } from "../../../kinds/core/node.ts";
 import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
-import { isReplicated, replicaRecordOf, replicationParameters } from "../../../kinds/storage/replicated.ts";
+import {
+  isReplicated,
+  isUnprotected,
+  replicaRecordOf,
+  replicationParameters,
+} from "../../../kinds/storage/replicated.ts";
 import { type SurvivalGap, shortList } from "../../../wherry_api/cluster/survival.ts";
 import type { ClusterApp } from "../apps.ts";
 import { wherryCommand, whyCommand } from "../command_text.ts";
@@ -51,6 +56,15 @@ export function serviceGaps(
   return gaps;
 }
 
+export const itemsUsedBy = (pods: readonly Observed<Pod>[], items: readonly Item[]): Item[] =>
+  items.filter(
+    ({ kind, node, coverage, workloads }) =>
+      kind !== "dump" &&
+      node !== undefined &&
+      coverage.action !== "system" &&
+      workloads.some(({ pod }) => pod !== undefined && pods.includes(pod)),
+  );
+
 /** A service whose ready pods are all on one node. */
 interface Mover {
   readonly service: ClusterApp;
@@ -65,14 +79,7 @@ function gapsOnNode(
   failoverCommand: string | undefined,
   input: ServiceInput,
 ): SurvivalGap[] {
-  const itemsOf = ({ pods }: Mover) =>
-    input.items.filter(
-      ({ kind, node, coverage, workloads }) =>
-        kind !== "dump" &&
-        node !== undefined &&
-        coverage.action !== "system" &&
-        workloads.some(({ pod }) => pod !== undefined && pods.includes(pod)),
-    );
+  const itemsOf = ({ pods }: Mover) => itemsUsedBy(pods, input.items);
   const items = [...new Set(movers.flatMap(itemsOf))];
   const data = dataGaps(node, items, failoverCommand);
   if (data.length > 0) return data;
@@ -150,5 +157,6 @@ function dataProblem(node: string, { volume, namespace }: Item, failoverCommand:
     return { text: `has no current copy on ${standby ?? "another server"}${reason ? `: ${reason}` : ""}`, remedy };
   const obstacle = standbyObstacle ?? failoverBlocked;
   if (obstacle !== undefined) return { text: `would not fail over: ${obstacle}`, remedy };
+  if (isUnprotected(volume)) return { text: `may lack confirmed writes on ${standby}`, remedy };
   return armed ? undefined : { text: "is not ready to fail over yet", remedy: wherryCommand(["doctor"]) };
 }

@@ -1,12 +1,13 @@
 /** Judges whether each app would answer after the loss of any one server. See ../DESIGN.md. */
 import type { Node } from "../../../kinds/core/node.ts";
 import type { Observed } from "../../../kinds/kind.ts";
+import { promiseOf } from "../../../kinds/storage/replicated.ts";
 import { type SurvivalGap, type SurvivalReport, shortList } from "../../../wherry_api/cluster/survival.ts";
 import type { ClusterApp } from "../apps.ts";
 import { wherryCommand } from "../command_text.ts";
 import { projectOf } from "../project_of.ts";
 import { type DomainInput, judgeDomains } from "./domain_gaps.ts";
-import { type ServiceInput, serviceGaps } from "./service_gaps.ts";
+import { itemsUsedBy, type ServiceInput, serviceGaps } from "./service_gaps.ts";
 
 export interface Membership {
   readonly members: readonly { readonly name: string; readonly connected: boolean }[];
@@ -41,13 +42,17 @@ export function judgeSurvival(input: SurvivalInput): SurvivalReport {
     const { namespace } = first;
     const { name, origin } = projectOf(first);
     const services = [first, ...others];
+    const volumes = services
+      .flatMap(({ pods }) => itemsUsedBy(pods, input.items))
+      .flatMap(({ volume }) => volume ?? []);
+    const app = { namespace, name, ...(volumes.length > 0 && { promise: promiseOf(volumes) }) };
     // While a server is down, every app lacks a copy or a place to go, and only that server's return helps.
-    if (hasLostMember(membership)) return { namespace, name, survives: false, gaps: [], conditions: [] };
+    if (hasLostMember(membership)) return { ...app, survives: false, gaps: [], conditions: [] };
     const command = failoverCommand(namespace, name, input.sourceOf(namespace, name));
     const domains = judgeDomains(domainsOf(services), input);
     const own = [...serviceGaps(services, origin === "compose" ? command : undefined, input), ...domains.gaps];
     const conditions = [...domains.conditions, ...(membership ? [] : ["the external etcd keeps its quorum"])];
-    return { namespace, name, survives: gaps.length + own.length === 0, gaps: own, conditions };
+    return { ...app, survives: gaps.length + own.length === 0, gaps: own, conditions };
   });
   return { gaps, apps };
 }
