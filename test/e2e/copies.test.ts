@@ -1,4 +1,4 @@
-/** Takes one small app through a fork, a drill, a rehearsal and an automatic update, with Docker and restic. */
+/** Takes one small app through a fork, a restore, a drill, a rehearsal and an update, with Docker and restic. */
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import { mkdir, writeFile } from "node:fs/promises";
 import { join } from "node:path";
@@ -12,8 +12,10 @@ setDefaultTimeout(300_000);
 let host: DockerInNamespace;
 let registry: ArchiveRegistry;
 
+const passphrase = "a passphrase made for the test";
+
 async function wherry(line: string, expectedCode = 0): Promise<string> {
-  const env = { WHERRY_BACKUP_PASSPHRASE: "a passphrase made for the test" };
+  const env = { WHERRY_BACKUP_PASSPHRASE: passphrase };
   const options = { cwd: host.directory, env, timeoutMs: 280_000 };
   const args = line.split(" ").map((word) => word.replaceAll("_", " "));
   const { code, stdout, stderr } = await host.client(executable, args, options);
@@ -64,6 +66,20 @@ test("a fork has the data, and its writes stay in it", async () => {
   await wherry("exec -n copy deploy/web -- rm /data/rows");
   expect(await rowsIn("shop")).toBe("first\n");
   await wherry("fork delete copy");
+});
+
+test("a new server that has only the backup serves the site with its data", async () => {
+  const fresh = await DockerInNamespace.create(`fresh-${process.pid}`);
+  try {
+    await fresh.startDocker();
+    const program = ["env", `WHERRY_BACKUP_PASSPHRASE=${passphrase}`, executable];
+    await fresh.startNode({ program, flags: ["--restore", join(host.directory, "backups")], timeoutMs: 120_000 });
+    const curl = ["-sk", "-m", "5", "--noproxy", "*", "--resolve", "shop.home.arpa:443:192.0.2.10"];
+    const readRows = async () => (await fresh.client("curl", [...curl, "https://shop.home.arpa/rows"])).stdout;
+    await eventually("the site on the new server", async () => (await readRows()) === "first\n", 120_000);
+  } finally {
+    await fresh.destroy();
+  }
 });
 
 test("a drill passes, while a rehearsal keeps a broken image from production", async () => {
