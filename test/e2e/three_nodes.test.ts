@@ -3,10 +3,16 @@
  * daemon.
  */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { mkdirSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { capture, eventually } from "./support/command.ts";
 import { DockerInNamespace, TestNetwork } from "./support/docker_in_namespace.ts";
+import { volumeOf, wherry } from "./support/volume_cluster.ts";
 
 setDefaultTimeout(180_000);
+
+/** The hosts share this machine's kernel, which a watchdog would reboot. */
+const noWatchdog = "--watchdog-device=none";
 
 let network: TestNetwork;
 const hosts: DockerInNamespace[] = [];
@@ -37,10 +43,10 @@ afterAll(async () => {
 
 describe("three servers", () => {
   test("join one after the other with a token, and each becomes a voter", async () => {
-    await first().startNode();
+    await first().startNode({ flags: [noWatchdog] });
     const { stdout: token } = await first().wherry("token", "create");
     for (const host of [second(), third()])
-      await host.startNode({ flags: ["--server", "https://192.0.2.11:6443", "--token", token.trim()] });
+      await host.startNode({ flags: [noWatchdog, "--server", "https://192.0.2.11:6443", "--token", token.trim()] });
     await eventually("three voters", async () => {
       const { stdout } = await third().wherry("member", "list");
       return (stdout.match(/voter/g) ?? []).length === 3 && stdout.includes("tolerates the loss of 1 more");
@@ -218,6 +224,41 @@ describe("three servers", () => {
     await kubectl(first(), "uncordon", second().name);
     await kubectl(first(), "delete", "deployment,svc,pdb", "shop");
   });
+
+  test("an app with --sync-writes fails over after a power cut, with the write that was confirmed last", async () => {
+    const cwd = join(first().directory, "notes");
+    mkdirSync(cwd);
+    const store =
+      "#!/bin/sh\necho $$QUERY_STRING >/data/index.html; printf 'Content-Type: text/plain\\r\\n\\r\\nstored'";
+    const start =
+      'mkdir -p cgi-bin; printf %s "$$STORE" >cgi-bin/store; chmod +x cgi-bin/*; touch index.html; exec httpd -f';
+    const web = {
+      ...{ image: "busybox:latest", restart: "always", stop_signal: "SIGKILL", expose: [80], working_dir: "/data" },
+      ...{ volumes: ["data:/data"], environment: { STORE: store }, command: ["sh", "-c", start] },
+    };
+    writeFileSync(join(cwd, "compose.yaml"), JSON.stringify({ services: { web }, volumes: { data: {} } }));
+    const flags = "--host notes.home.arpa --tls internal --no-https-redirect --failover --sync-writes";
+    await wherry(first(), `deploy ${flags}`, { cwd });
+    const { node } = await volumeOf(first(), "data");
+    const [holder, other] = hosts.toSorted((a, b) => Number(b.name === node) - Number(a.name === node));
+    if (holder === undefined || other === undefined) throw new Error("expected three hosts");
+    expect(await wherry(other, "status notes")).toContain("a failover loses no confirmed write");
+    const curl = ["-s", "-m", "20", "--noproxy", "*", "-H", "Host: notes.home.arpa"];
+    const request = async (path: string, ...args: string[]) =>
+      (await other.client("curl", [...curl, ...args, `http://192.0.2.1${hosts.indexOf(other) + 1}${path}`])).stdout;
+
+    expect(await request("/cgi-bin/store?confirmed", "-d", "")).toBe("stored");
+    await holder.cutPower();
+    await eventually(
+      "the write on another server",
+      async () => (await request("/", "-m", "2")) === "confirmed\n",
+      120_000,
+    );
+    await holder.powerOn();
+    await holder.startNode();
+    await kubectl(other, "delete", "namespace", "notes");
+    await kubectl(other, "wait", "--for=condition=Ready", `node/${holder.name}`, "--timeout=60s");
+  }, 300_000);
 
   test("if the leader is killed during writes, no acknowledged write is lost, and writes resume within seconds", async () => {
     const members = JSON.parse((await second().wherry("member", "list", "-o", "json")).stdout);
