@@ -8,15 +8,16 @@ import { benchPgbench } from "./pgbench.ts";
 import type { Setup } from "./setup.ts";
 import { benchTakeovers } from "./takeovers.ts";
 import { benchVisitors } from "./visitors.ts";
+import { benchWrites } from "./writes.ts";
 
-const allParts = ["memory", "pgbench", "backup", "drain", "failover", "visitors"];
+const allParts = ["memory", "pgbench", "backup", "drain", "failover", "visitors", "writes"];
 const usage = `Usage: bun run bench volumes [PART...] [OPTIONS]
 
 PART is ${allParts.join(", ")} (default: all). Needs root, Docker, btrfs-progs and restic.
 
 Options:
   --runs N          Runs of each measurement (default: 3)
-  --seconds N       Duration of a pgbench run (default: 10)
+  --seconds N       Duration of a pgbench run, and of a measurement of requests (default: 10)
   --rest-seconds N  Idle time before memory is measured (default: 75)
   --megabytes N     Size of the volume that is drained or converted; a quarter of it is backed up (default: 1000)
   --files N         Files in the smaller of the two backups (default: 2500)
@@ -80,6 +81,7 @@ try {
   if (parts.has("backup")) await benchBackup(setup);
   if (parts.has("drain") || parts.has("failover")) await benchTakeovers(setup, parts);
   if (parts.has("visitors")) await benchVisitors(setup);
+  if (parts.has("writes")) await benchWrites(setup);
 } catch (error) {
   for (const host of cluster.hosts) console.error(`--- ${host.name}\n${host.nodeLog().slice(-4000)}`);
   throw error;

@@ -271,6 +271,13 @@ export class SystemdHost {
     writeFileSync(path, String(bytes));
   }
 
+  /** Resolves when the host is off. Even after "reboot", it starts only when `reboot` is called. */
+  async stopBySystemctl(verb: "reboot" | "poweroff"): Promise<void> {
+    // The shutdown may kill the command before it returns.
+    await this.attempt(`systemctl ${verb}`);
+    await eventually(`${this.name} to stop`, () => !this.#isRunning, timeoutMs);
+  }
+
   shutDown(): Promise<void> {
     return this.#stopWith("RTMIN+4");
   }

@@ -34,20 +34,22 @@ export const publishAs =
     return [`/?p=${/<string>(\d+)</.exec(post)?.[1]}`, `${/\/wp-content\/uploads\/[^<]+/.exec(upload)?.[0]}`];
   };
 
+export async function installWordpress(visitor: Visitor): Promise<void> {
+  await visitor.submit("/wp-admin/install.php?step=2", {
+    weblog_title: "Logbook",
+    user_name: user,
+    admin_password: password,
+    admin_password2: password,
+    admin_email: "ada@example.com",
+  });
+}
+
 export const wordpress: RealApp = {
   name: "wordpress",
   images: { "wordpress:6": "wordpress:6", "mariadb:10": "mariadb:10" },
   webService: "wordpress",
 
-  async install(visitor) {
-    await visitor.submit("/wp-admin/install.php?step=2", {
-      weblog_title: "Logbook",
-      user_name: user,
-      admin_password: password,
-      admin_password2: password,
-      admin_email: "ada@example.com",
-    });
-  },
+  install: installWordpress,
 
   async logIn(visitor) {
     await visitor.submit("/wp-login.php", { log: user, pwd: password });

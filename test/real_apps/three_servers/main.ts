@@ -9,6 +9,7 @@ import { executable } from "../../e2e/support/node_under_test.ts";
 import { cleanUpOnInterrupt } from "../interrupt.ts";
 import { historyStages } from "./history.ts";
 import { Lab, type Stages } from "./lab.ts";
+import { orderStages } from "./orders.ts";
 import { tutorialStages } from "./tutorial.ts";
 import { visitorStages } from "./visitors.ts";
 
@@ -16,11 +17,12 @@ const scenarios = new Map<string, Stages>([
   ["three", { ...tutorialStages("server"), ...visitorStages }],
   ["witness", tutorialStages("witness")],
   ["history", historyStages],
+  ["orders", orderStages],
 ]);
-const usage = `Usage: [FROM=EXECUTABLE] bun run three-servers [SCENARIO...] [--keep DIR [--until STAGE | --down]]
+const usage = `Usage: [FROM=EXECUTABLE] [CUTS=N] bun run three-servers [SCENARIO...] [--keep DIR [--until STAGE | --down]]
 
 Needs root, Debian, Docker and dist/wherry. FROM is the earlier release that deploys the sites (default: commit
-${previousRelease}, which is built from Git).
+${previousRelease}, which is built from Git). CUTS is the number of cuts in each run of "orders" (default: 20).
 
 Scenarios and their stages (default: all):
 ${[...scenarios].map(([name, stages]) => `  ${name.padEnd(10)}${Object.keys(stages).join(", ")}`).join("\n")}

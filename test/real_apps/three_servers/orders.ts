@@ -1,0 +1,227 @@
+/** Cuts, reboots and shuts down servers while customers write, first without `--sync-writes` and then with it. */
+import assert from "node:assert/strict";
+import { copyFileSync } from "node:fs";
+import { join } from "node:path";
+import { z } from "zod";
+import { maxHoldMs } from "../../../src/wherry_api/networking/holds.ts";
+import { eventually } from "../../e2e/support/command.ts";
+import { DocPage } from "../../e2e/support/doc_page.ts";
+import { compileProgram } from "../../e2e/support/program_image.ts";
+import type { SystemdHost } from "../../e2e/support/systemd_host.ts";
+import { installWordpress } from "../apps/wordpress.ts";
+import { buildImages } from "../load_images.ts";
+import { Customers, shopDomain } from "./customers.ts";
+import type { Lab, Stages } from "./lab.ts";
+import { wordpressDomain } from "./sites.ts";
+
+const cuts = z.coerce.number().int().positive().default(20).parse(process.env.CUTS);
+const roles = ["holder", "standby", "leader"] as const;
+const images = {
+  ...{ "postgres:17": "postgres:15", "redis:8": "redis:7" },
+  ...{ "wordpress:6": "wordpress:6", "mariadb:10": "mariadb:10" },
+};
+const dockerfile = 'FROM redis:8\nCOPY order_server /\nEXPOSE 8080\nENTRYPOINT ["/order_server"]\nCMD []\n';
+/** WordPress's files are in its image's VOLUME, which no manifest names. */
+const blog = {
+  services: {
+    web: {
+      ...{ image: "wordpress:6", restart: "always", depends_on: ["db"] },
+      environment: {
+        WORDPRESS_DB_HOST: "db",
+        WORDPRESS_DB_NAME: "blog",
+        WORDPRESS_DB_USER: "blog",
+        WORDPRESS_DB_PASSWORD: "secret",
+      },
+    },
+    db: {
+      ...{ image: "mariadb:10", restart: "always", volumes: ["db:/var/lib/mysql"] },
+      environment: {
+        MARIADB_DATABASE: "blog",
+        MARIADB_USER: "blog",
+        MARIADB_PASSWORD: "secret",
+        MARIADB_ROOT_PASSWORD: "secret",
+      },
+    },
+  },
+  volumes: { db: {} },
+};
+const allowFloods = "<?php add_filter('wp_is_comment_flood', '__return_false', 99);";
+
+const Status = z.object({
+  cluster: z.object({ members: z.object({ name: z.string(), isLeader: z.boolean() }).array() }),
+  survival: z.object({ apps: z.object({ survives: z.boolean(), promise: z.string().optional() }).array() }),
+  volumes: z
+    .object({ namespace: z.string(), node: z.string(), replication: z.object({ standby: z.string() }) })
+    .array(),
+});
+type FailoverPromise = "lastSeconds" | "inSync";
+
+/** Waits until both apps would survive with that promise, and returns the shop's servers. */
+function untilPromised(lab: Lab, promise: FailoverPromise): Promise<Record<(typeof roles)[number], SystemdHost>> {
+  const hostOf = (name: string | undefined) => lab.hosts.find((host) => host.name === name) ?? assert.fail();
+  const check = async () => {
+    await Bun.sleep(3000);
+    const { cluster, survival, volumes } = Status.parse(
+      JSON.parse((await lab.hosts[0].attempt("wherry status -o json")).stdout),
+    );
+    assert(
+      survival.apps.length === 2 && survival.apps.every((app) => app.survives && app.promise === promise),
+      JSON.stringify(survival),
+    );
+    const volume = volumes.find(({ namespace }) => namespace === "shop");
+    const leader = hostOf(cluster.members.find(({ isLeader }) => isLeader)?.name);
+    return { holder: hostOf(volume?.node), standby: hostOf(volume?.replication.standby), leader };
+  };
+  return eventually(`the promise ${promise}`, check, 420_000);
+}
+
+const otherThan = ({ hosts }: Lab, host: SystemdHost) => hosts[host === hosts[0] ? 1 : 0];
+
+async function withCustomers(lab: Lab, work: (customers: Customers) => Promise<void>): Promise<void> {
+  const customers = new Customers(lab);
+  customers.start();
+  try {
+    await customers.untilServed();
+    await work(customers);
+  } finally {
+    await customers.stop();
+  }
+}
+
+/** Returns the confirmed writes that each cut has lost. The kind of cut alternates, and the role changes with each. */
+async function cutServers(lab: Lab, promise: FailoverPromise): Promise<string[][]> {
+  const losses: string[][] = [];
+  await withCustomers(lab, async (customers) => {
+    for (let count = 0; count < cuts; count++) {
+      const [role = "holder", isPowerCut] = [roles[count % roles.length], count % 2 === 0];
+      const lost = (await untilPromised(lab, promise))[role];
+      await Bun.sleep(10_000 * Math.random());
+      const cutMs = Date.now();
+      await (isPowerCut ? lost.cutPower(lab.network) : lab.network.setLink(lost.name, "down"));
+      await customers.untilServed();
+      const missing = (await customers.missing(otherThan(lab, lost))).filter((one) => !losses.flat().includes(one));
+      losses.push(missing);
+      const confirmed = customers.attempts.filter(({ error }) => error === undefined).length;
+      console.log(
+        `   ${isPowerCut ? "power" : "cable"} of the ${role}: ${customers.longestPauseSeconds(cutMs)} s without an order, ${missing.length} writes lost, ${confirmed} confirmed so far`,
+      );
+      await (isPowerCut ? lost.create(lab.network) : lab.network.setLink(lost.name, "up"));
+      if (count === 0 && promise === "lastSeconds") await findInKeptData(lab, missing);
+    }
+    await untilPromised(lab, promise);
+    assert.deepEqual((await customers.missing(lab.hosts[0])).toSorted(), losses.flat().toSorted());
+  });
+  return losses;
+}
+
+/** Runs the commands that `wherry status` prints. */
+async function findInKeptData(lab: Lab, missing: readonly string[]): Promise<void> {
+  const orders = missing.flatMap((one) => /^orders (.*)/.exec(one)?.[1] ?? []);
+  if (orders.length === 0) return;
+  const [first] = lab.hosts;
+  const commands = async () =>
+    /(wherry fork shop .*?) +#.*: (.*)/.exec((await first.attempt("wherry status")).stdout) ?? undefined;
+  await untilPromised(lab, "lastSeconds");
+  const [, fork, deletion] = await eventually("the warning about kept data", commands, 120_000);
+  await lab.run(first, `${fork} --timeout 5m`);
+  const rows = await lab.run(
+    first,
+    "wherry exec shop/postgres -n shop-kept -- psql -U app -Atc 'select * from orders'",
+  );
+  const files = await lab.run(first, "wherry exec shop/web -n shop-kept -- ls /uploads");
+  assert.deepEqual(
+    orders.filter((id) => !rows.includes(id) || !files.includes(id)),
+    [],
+  );
+  await lab.run(first, `wherry fork delete shop-kept; ${deletion} --yes`);
+  console.log(`   a fork from the kept data has the ${orders.length} lost orders`);
+}
+
+/** Nothing may be lost, and only a request that has waited for a whole hold may fail on a server that stays. */
+async function shutDown(lab: Lab, customers: Customers, host: SystemdHost, verb: "reboot" | "poweroff") {
+  await untilPromised(lab, "inSync");
+  const startMs = Date.now();
+  await host.stopBySystemctl(verb);
+  const stopSeconds = Math.round((Date.now() - startMs) / 1000);
+  await (verb === "reboot" ? host.reboot() : lab.network.setLink(host.name, "down"));
+  await customers.untilServed();
+  const failed = customers.attempts.filter((one) => one.host !== host && one.endMs > startMs && one.error);
+  console.log(
+    `   ${verb} of ${host.name}: stopped after ${stopSeconds} s, ${customers.longestPauseSeconds(startMs)} s without an order, ${failed.length} requests failed`,
+  );
+  assert.deepEqual(await customers.missing(otherThan(lab, host)), []);
+  return failed
+    .filter((one) => one.endMs - one.startMs < maxHoldMs)
+    .map(({ kind, startMs, error }) => `${new Date(startMs).toISOString()} ${kind.name}: ${error}`);
+}
+
+export const orderStages: Stages = {
+  async install(lab) {
+    const [first, ...others] = lab.hosts;
+    await lab.create();
+    await lab.loadImages(first, buildImages(images));
+    const directory = lab.sharePackage("current");
+    await lab.install(first, directory, new DocPage("tutorials/first-site").script("apt install"));
+    await lab.untilStatus(first, "single server", ["backup"]);
+    for (const host of lab.hosts) await lab.install(host, directory, lab.tutorial.command("apt install"));
+    for (const host of others) await lab.join(host, "server");
+  },
+
+  async deploy(lab) {
+    const [first] = lab.hosts;
+    const addresses = lab.hosts.map(({ address }) => address);
+    for (const domain of [shopDomain, wordpressDomain]) await lab.internet.point(domain, addresses);
+    copyFileSync(await compileProgram("order_server"), join(lab.shared, "order_server"));
+    await first.run("mkdir -p /srv/shop; cp /shared/order_server /srv/shop; cat >/srv/shop/Dockerfile", dockerfile);
+    await first.run("mkdir -p /srv/blog; cat >/srv/blog/compose.yaml", JSON.stringify(blog));
+    const shopFlags = "--with postgres --with redis --volume uploads:/uploads --volume /data";
+    await lab.run(first, `wherry deploy shop --host ${shopDomain} --tls internal ${shopFlags} --failover`);
+    await lab.run(first, `wherry deploy blog --host web=${wordpressDomain} --tls internal`);
+    await installWordpress(lab.visitor(wordpressDomain, first.address));
+    const plugins = "wp-content/mu-plugins";
+    await first.run(`wherry exec -i blog/web -- sh -c 'mkdir -p ${plugins}; cat >${plugins}/floods.php'`, allowFloods);
+    await lab.run(first, "wherry deploy --name blog --failover");
+    await untilPromised(lab, "lastSeconds");
+  },
+
+  async "cuts-without"(lab) {
+    assert((await cutServers(lab, "lastSeconds")).flat().length > 0, "the check cannot see lost writes");
+  },
+
+  async "sync-writes"(lab) {
+    const [first] = lab.hosts;
+    for (const app of ["shop", "blog"])
+      assert.match(await lab.run(first, `wherry deploy --name ${app} --sync-writes`), /loses no confirmed write/);
+    assert.match(await lab.run(first, "wherry exec shop/redis -- redis-cli config get appendfsync"), /always/);
+  },
+
+  async cuts(lab) {
+    assert.deepEqual((await cutServers(lab, "inSync")).flat(), [], "confirmed writes are missing");
+  },
+
+  reboots: (lab) =>
+    withCustomers(lab, async (customers) => {
+      const failures: string[] = [];
+      for (const host of lab.hosts) failures.push(...(await shutDown(lab, customers, host, "reboot")));
+      assert.deepEqual(failures, [], "requests have failed");
+    }),
+
+  /** The holder boots last, and later than a failover would take. */
+  "all-at-once": (lab) =>
+    withCustomers(lab, async (customers) => {
+      const { holder } = await untilPromised(lab, "inSync");
+      await Promise.all(lab.hosts.map((host) => host.stopBySystemctl("poweroff")));
+      await Promise.all(lab.hosts.filter((host) => host !== holder).map((host) => host.reboot()));
+      await Bun.sleep(90_000);
+      await holder.reboot();
+      await customers.untilServed();
+      await untilPromised(lab, "inSync");
+      assert.deepEqual(await customers.missing(holder), []);
+    }),
+
+  "for-good": (lab) =>
+    withCustomers(lab, async (customers) => {
+      const { holder } = await untilPromised(lab, "inSync");
+      assert.deepEqual(await shutDown(lab, customers, holder, "poweroff"), [], "requests have failed");
+    }),
+};
