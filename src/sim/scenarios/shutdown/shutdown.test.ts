@@ -2,7 +2,7 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { jobKind } from "../../../kinds/batch/job.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
-import { replicaRecordOf, shutdownAnnotation } from "../../../kinds/storage/replicated.ts";
+import { replicaRecordOf, shutdownAnnotation, syncWritesAnnotation } from "../../../kinds/storage/replicated.ts";
 import { createAgent } from "../../fleet.ts";
 import { simulationTimeoutMs } from "../../limits.test_support.ts";
 import type { SimulatedNode } from "../../node.ts";
@@ -214,11 +214,40 @@ longTest("an agent's services without data move, and its next start uncordons it
     await deploy(site);
     await site.mustRun("uncordon a1");
     await site.only(agent, () => site.mustRun("delete pod -n shop -l app.kubernetes.io/name=web"));
-    await site.until("the move", () => site.running("web").length === 0);
+    await site.sleep(10_000);
+    expect(site.running("web")).toEqual([]);
     expect(await shutDown(site, agent)).toMatchObject({ downMs: 0 });
     expect(site.running("web")).toHaveLength(1);
     expect(await cordonOf(site, agent)).toBe("shutdown");
     await site.powerOn();
     await site.until("the uncordon", async () => (await cordonOf(site, agent)) === undefined, 5000);
+  }),
+);
+
+longTest("with synchronous writes, a server and an agent confirm writes while the standby and the holder reboot", () =>
+  onSite(async (site) => {
+    const agent = await createAgent(site.sim, site.nodes[0], 1, { flags: ["--disable", "dns"] });
+    await agent.start();
+    await agent.server.ready;
+    await site.mustRun("cordon a1");
+    await deploy(site);
+    await site.mustRun(`annotate -n shop services,deployments --all ${syncWritesAnnotation}=true`);
+    for (const role of ["standby", "holder"] as const) {
+      await site.until("the sync", async () => (await recordOf(site))?.inSync);
+      const { third, [role]: host } = await rolesOf(site);
+      const { clock } = site.sim;
+      const waits: Promise<number>[] = [];
+      const confirm = async ({ proxy }: SimulatedNode, startMs = clock.monotonicMs()) =>
+        (await proxy.confirm("shop/web", startMs)) ? clock.monotonicMs() - startMs : Number.POSITIVE_INFINITY;
+      void site.shutDown(host);
+      for (let afterMs = 0; afterMs < 3000; afterMs += host.isPowered ? 0 : 250) {
+        waits.push(confirm(third), confirm(agent));
+        await site.sleep(250);
+      }
+      const waitsMs = await Promise.all(waits);
+      expect(Math.min(...waitsMs), role).toBeGreaterThan(0);
+      expect(Math.max(...waitsMs), role).toBeLessThan(4000);
+      await site.powerOn();
+    }
   }),
 );
