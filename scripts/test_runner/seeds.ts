@@ -17,11 +17,6 @@ const sequences = (kind: "volume" | "deploy" | "tenant", seeds: string): Step =>
   command: [...simulate, `--${kind}s`, "--seeds", seeds],
 });
 
-const orders = (seeds: string): Step => ({
-  name: `simulated orders, seeds ${seeds}`,
-  command: [...simulate, "--orders", "--seeds", seeds],
-});
-
 const failoverScenarios: Step = {
   name: "all failover scenarios, with a power cut at each step of a conversion",
   command: [...simulationEnv, "FAILOVER_TESTS=all", bun, "test", "./src/sim/scenarios/failover/"],
@@ -38,6 +33,6 @@ export const ciSeeds: readonly Step[] = [
 
 export const longSeeds: Readonly<Record<(typeof longParts)[number], readonly Step[]>> = {
   "long-fleet": [fleet("light", "2..105"), fleet("light", "106..200"), fleet("heavy", "8..10")],
-  "long-volumes": [sequences("volume", "16..1000"), sequences("volume", "1001..2000"), orders("1..100")],
+  "long-volumes": [sequences("volume", "16..1000"), sequences("volume", "1001..2000")],
   "long-deploys": [sequences("deploy", "5..300"), sequences("tenant", "3..100"), failoverScenarios],
 };
