@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { z } from "zod";
 import { writePackages } from "../../../packaging/packages.ts";
 import { installMissing } from "../../../scripts/docker.ts";
+import { poolImageName } from "../../../src/data/volumes/pool/pool_files.ts";
 import { capture, eventually, must } from "../../e2e/support/command.ts";
 import { DocPage } from "../../e2e/support/doc_page.ts";
 import { TestNetwork } from "../../e2e/support/docker_in_namespace.ts";
@@ -20,6 +21,8 @@ const Notes = z.object({
   wordpressPassword: z.string().default(""),
   /** The writes that the sites have acknowledged, and that no failover was allowed to lose. */
   writes: z.object({ domain: z.string(), path: z.string(), text: z.string(), atMs: z.number() }).array().default([]),
+  /** The confirmed writes that a failover without `--sync-writes` has lost. */
+  lostWrites: z.string().array().default([]),
 });
 export type Write = z.infer<typeof Notes>["writes"][number];
 
@@ -84,6 +87,23 @@ export class Lab {
         echo WHERRY_WATCHDOG_DEVICE=none >>/etc/default/wherry
         echo '${loopDevices}' >/etc/tmpfiles.d/loop.conf; systemd-tmpfiles --create /etc/tmpfiles.d/loop.conf
         ${installTools}`);
+    }
+  }
+
+  /**
+   * Cuts the power, and drops what the host's pool has not synced. The kernel outlives the host and would write that
+   * at the unmount, so the pool's image is immutable until then. The host's other files keep their unsynced writes.
+   */
+  async cutPowerAndPool(host: SystemdHost): Promise<void> {
+    const image = join(this.#directory, host.name, "wherry", poolImageName);
+    if (!existsSync(image)) return host.cutPower(this.network);
+    await this.network.setLink(host.name, "down");
+    await must("chattr", ["+i", image]);
+    try {
+      await host.cutPower(this.network);
+      await eventually(`${image} to be detached`, async () => (await must("losetup", ["--associated", image])) === "");
+    } finally {
+      await must("chattr", ["-i", image]);
     }
   }
 

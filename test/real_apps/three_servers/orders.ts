@@ -1,6 +1,7 @@
 /** Cuts, reboots and shuts down servers while customers write, first without `--sync-writes` and then with it. */
 import assert from "node:assert/strict";
 import { copyFileSync } from "node:fs";
+import { loadavg } from "node:os";
 import { join } from "node:path";
 import { z } from "zod";
 import { maxHoldMs } from "../../../src/wherry_api/networking/holds.ts";
@@ -56,11 +57,13 @@ const Status = z.object({
 });
 type FailoverPromise = "lastSeconds" | "inSync";
 
+type Servers = Record<(typeof roles)[number], SystemdHost> & { readonly holders: readonly SystemdHost[] };
+
 /** Waits until both apps would survive with that promise, and returns the shop's servers. */
-function untilPromised(lab: Lab, promise: FailoverPromise): Promise<Record<(typeof roles)[number], SystemdHost>> {
+function untilPromised(lab: Lab, promise: FailoverPromise): Promise<Servers> {
   const hostOf = (name: string | undefined) => lab.hosts.find((host) => host.name === name) ?? assert.fail();
   const check = async () => {
-    await Bun.sleep(3000);
+    await Bun.sleep(2000);
     const { cluster, survival, volumes } = Status.parse(
       JSON.parse((await lab.hosts[0].attempt("wherry status -o json")).stdout),
     );
@@ -68,9 +71,13 @@ function untilPromised(lab: Lab, promise: FailoverPromise): Promise<Record<(type
       survival.apps.length === 2 && survival.apps.every((app) => app.survives && app.promise === promise),
       JSON.stringify(survival),
     );
-    const volume = volumes.find(({ namespace }) => namespace === "shop");
+    const ofShop = volumes.filter(({ namespace }) => namespace === "shop");
+    const holders = ofShop.map(({ node }) => hostOf(node));
+    const standbys = ofShop.map(({ replication }) => hostOf(replication.standby));
+    // If possible, one whose loss makes nothing fail over.
+    const standby = standbys.find((host) => !holders.includes(host)) ?? standbys[0] ?? assert.fail();
     const leader = hostOf(cluster.members.find(({ isLeader }) => isLeader)?.name);
-    return { holder: hostOf(volume?.node), standby: hostOf(volume?.replication.standby), leader };
+    return { holder: holders[Math.floor(holders.length * Math.random())] ?? assert.fail(), holders, standby, leader };
   };
   return eventually(`the promise ${promise}`, check, 420_000);
 }
@@ -88,40 +95,57 @@ async function withCustomers(lab: Lab, work: (customers: Customers) => Promise<v
   }
 }
 
-/** Returns the confirmed writes that each cut has lost. The kind of cut alternates, and the role changes with each. */
-async function cutServers(lab: Lab, promise: FailoverPromise): Promise<string[][]> {
-  const losses: string[][] = [];
+/** Cuts one server off, and resolves to the function that brings it back. */
+async function cut(lab: Lab, host: SystemdHost, what: "power" | "cable"): Promise<() => Promise<void>> {
+  await (what === "power" ? lab.cutPowerAndPool(host) : lab.network.setLink(host.name, "down"));
+  return () => (what === "power" ? host.create(lab.network) : lab.network.setLink(host.name, "up"));
+}
+
+/** Seconds until the shop has read from all its stores. Each attempt is short, because one to a lost pod can hang. */
+async function secondsUntilAnswer(lab: Lab, host: SystemdHost, sinceMs: number): Promise<number> {
+  const visitor = lab.visitor(shopDomain, host.address);
+  visitor.timeoutSeconds = 2;
+  await eventually("the shop to answer", () => visitor.read("/orders"), 280_000);
+  return Math.round((Date.now() - sinceMs) / 1000);
+}
+
+/** The kind of cut alternates, and the role changes with each. Stops at the first losses, and returns them. */
+async function cutServers(lab: Lab, promise: FailoverPromise): Promise<string[]> {
+  let missing: string[] = [];
+  const longWaits: number[] = [];
   await withCustomers(lab, async (customers) => {
-    for (let count = 0; count < cuts; count++) {
-      const [role = "holder", isPowerCut] = [roles[count % roles.length], count % 2 === 0];
-      const lost = (await untilPromised(lab, promise))[role];
-      await Bun.sleep(10_000 * Math.random());
+    for (let count = 0; count < cuts && missing.length === 0; count++) {
+      const [role = "holder", what] = [roles[count % roles.length], count % 2 === 0 ? "power" : "cable"] as const;
+      const servers = await untilPromised(lab, promise);
+      const [lost, other] = [servers[role], otherThan(lab, servers[role])];
+      await Bun.sleep(5000 * Math.random());
       const cutMs = Date.now();
-      await (isPowerCut ? lost.cutPower(lab.network) : lab.network.setLink(lost.name, "down"));
-      await customers.untilServed();
-      const missing = (await customers.missing(otherThan(lab, lost))).filter((one) => !losses.flat().includes(one));
-      losses.push(missing);
+      const bringBack = await cut(lab, lost, what);
+      const [answerSeconds] = await Promise.all([secondsUntilAnswer(lab, other, cutMs), customers.untilServed()]);
+      missing = await customers.missing(other);
+      const [pauseSeconds, isHolder] = [customers.longestPauseSeconds(cutMs), servers.holders.includes(lost)];
+      if (!isHolder && pauseSeconds > 10) longWaits.push(count + 1);
       const confirmed = customers.attempts.filter(({ error }) => error === undefined).length;
+      const also = [isHolder && "holder", lost === servers.leader && "leader"].filter((one) => one && one !== role);
       console.log(
-        `   ${isPowerCut ? "power" : "cable"} of the ${role}: ${customers.longestPauseSeconds(cutMs)} s without an order, ${missing.length} writes lost, ${confirmed} confirmed so far`,
+        `   ${count + 1}. ${new Date(cutMs).toISOString().slice(11, 19)} ${what} of ${lost.name} (${[role, ...also].join(", ")}): answers after ${answerSeconds} s, ${pauseSeconds} s without an order, ${missing.length} of ${confirmed} confirmed writes lost, load ${loadavg()[0]?.toFixed(1)}`,
       );
-      await (isPowerCut ? lost.create(lab.network) : lab.network.setLink(lost.name, "up"));
-      if (count === 0 && promise === "lastSeconds") await findInKeptData(lab, missing);
+      await bringBack();
     }
     await untilPromised(lab, promise);
-    assert.deepEqual((await customers.missing(lab.hosts[0])).toSorted(), losses.flat().toSorted());
+    assert.deepEqual(await customers.missing(lab.hosts[0]), missing);
   });
-  return losses;
+  assert.deepEqual(longWaits, [], "these cuts have stopped the orders for more than 10 s, without a failover");
+  return missing;
 }
 
 /** Runs the commands that `wherry status` prints. */
 async function findInKeptData(lab: Lab, missing: readonly string[]): Promise<void> {
   const orders = missing.flatMap((one) => /^orders (.*)/.exec(one)?.[1] ?? []);
-  if (orders.length === 0) return;
+  assert(orders.length > 0, "no order was lost");
   const [first] = lab.hosts;
   const commands = async () =>
     /(wherry fork shop .*?) +#.*: (.*)/.exec((await first.attempt("wherry status")).stdout) ?? undefined;
-  await untilPromised(lab, "lastSeconds");
   const [, fork, deletion] = await eventually("the warning about kept data", commands, 120_000);
   await lab.run(first, `${fork} --timeout 5m`);
   const rows = await lab.run(
@@ -159,7 +183,7 @@ export const orderStages: Stages = {
   async install(lab) {
     const [first, ...others] = lab.hosts;
     await lab.create();
-    await lab.loadImages(first, buildImages(images));
+    await lab.loadImages([first], buildImages(images));
     const directory = lab.sharePackage("current");
     await lab.install(first, directory, new DocPage("tutorials/first-site").script("apt install"));
     await lab.untilStatus(first, "single server", ["backup"]);
@@ -185,8 +209,11 @@ export const orderStages: Stages = {
   },
 
   async "cuts-without"(lab) {
-    assert((await cutServers(lab, "lastSeconds")).flat().length > 0, "the check cannot see lost writes");
+    lab.notes.lostWrites = await cutServers(lab, "lastSeconds");
+    assert(lab.notes.lostWrites.length > 0, "the check cannot see lost writes");
   },
+
+  kept: (lab) => findInKeptData(lab, lab.notes.lostWrites),
 
   async "sync-writes"(lab) {
     const [first] = lab.hosts;
@@ -196,7 +223,7 @@ export const orderStages: Stages = {
   },
 
   async cuts(lab) {
-    assert.deepEqual((await cutServers(lab, "inSync")).flat(), [], "confirmed writes are missing");
+    assert.deepEqual(await cutServers(lab, "inSync"), [], "confirmed writes are missing");
   },
 
   reboots: (lab) =>
