@@ -17,7 +17,7 @@ import { unmountAll } from "../../../../env/real/fs/mounts.ts";
 import { defaultThresholdFlags } from "../../../../node/eviction/settings.ts";
 import { parseThresholds } from "../../../../node/eviction/thresholds.ts";
 import { expectErrorCode, poolContract } from "../pool_contract.ts";
-import { btrfs, runWithDefaults } from "./btrfs.ts";
+import { btrfs, runWithDefaults, showSubvolume } from "./btrfs.ts";
 import { BtrfsPool } from "./btrfs_pool.ts";
 import { unmountPoolImage } from "./unmount_pool.ts";
 
@@ -236,6 +236,24 @@ describe.skipIf(!canRun)("the btrfs pool (needs root) (needs btrfs)", () => {
     const script = "Bun.mmap(process.argv[1])[0] = 121";
     expect(spawnSync(process.execPath, ["-e", script, join(pool.dataPath("v"), "file")]).status).toBe(0);
     expect(await pool.hasChangedSince("v", "first")).toBe(true);
+  });
+
+  test("rapid rounds need no commit to find a change, leave no deleted snapshots, and keep the size limit", async () => {
+    const { pool, write } = createNode("rapid");
+    const generation = async () => (await showSubvolume(pool.dataPath("v"))).generation;
+    await pool.create("v", 8 * mebibyte);
+    await pool.snapshot("v", "s0");
+    for (let round = 1; round <= 12; round++) {
+      expect(await pool.hasChangedSince("v", `s${round - 1}`)).toBe(false);
+      const before = await generation();
+      await write("v", `file${round}`, "x".repeat(50_000));
+      expect(await pool.hasChangedSince("v", `s${round - 1}`)).toBe(true);
+      expect(await generation()).toBe(before);
+      await pool.snapshot("v", `s${round}`);
+      await pool.deleteSnapshot("v", `s${round - 1}`);
+    }
+    expect((await btrfs("subvolume", "list", "-d", pool.root)).split("\n").length).toBeLessThan(8);
+    await expect(shell(pool.dataPath("v"), "fallocate --length 16M large")).rejects.toThrow("quota exceeded");
   });
 
   test("the image grows, uses direct I/O, and stays fully allocated despite fstrim", async () => {

@@ -30,6 +30,8 @@ import { VolumeQuotas } from "./volume_quotas.ts";
  * snapshot leaves its quota group behind.
  */
 const deletionsPerQuotaCleanup = 100;
+/** Copies that are deleted this soon after each other come from rounds on demand. Scheduled rounds are slower. */
+const rapidDeletionMs = 5000;
 
 export class BtrfsPool implements Pool {
   readonly root: string;
@@ -40,6 +42,7 @@ export class BtrfsPool implements Pool {
   readonly #scrubber: Scrubber;
   readonly #receiver: Receiver;
   #snapshotDeletionCount = 0;
+  readonly #lastDeletionAtMs = new Map<string, number>();
 
   constructor(options: PoolOptions) {
     this.#fileSystem = new PoolFileSystem(options);
@@ -157,6 +160,7 @@ export class BtrfsPool implements Pool {
     await this.#subvolumes.withVolumeLockAndSync(volume, () => removeWithSubvolumes(this.directoryOf(volume)));
     this.#subvolumes.evictFromCache(volume);
     this.#quotas.forget(volume);
+    this.#lastDeletionAtMs.delete(volume);
   }
 
   async removeTrashed(path: string): Promise<void> {
@@ -194,6 +198,11 @@ export class BtrfsPool implements Pool {
       // A copy that a power cut brings back is only deleted again, so a round saves this commit.
       if (!isReplicationSnapshot(name)) await this.#subvolumes.sync();
     });
+    // The kernel frees deleted snapshots every 30 s, and until then quota accounting visits each of them at every
+    // commit. `filesystem sync` makes it free them now.
+    const isRapid = performance.now() - (this.#lastDeletionAtMs.get(volume) ?? -Infinity) < rapidDeletionMs;
+    this.#lastDeletionAtMs.set(volume, performance.now());
+    if (isRapid) await btrfs("filesystem", "sync", this.root).catch(() => undefined);
   }
 
   renameSnapshot(volume: string, name: string, newName: string): Promise<void> {

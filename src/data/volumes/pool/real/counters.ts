@@ -48,6 +48,11 @@ export class BtrfsCounters {
     return this.#sum(`qgroups/0_${subvolumeId}/referenced`, `qgroups/0_${subvolumeId}/rsv_data`);
   }
 
+  /** The bytes that are reserved for a subvolume's changes until the next commit. Undefined before Linux 5.9. */
+  uncommittedBytes(subvolumeId: number): Promise<number | undefined> {
+    return this.#sum(`qgroups/0_${subvolumeId}/rsv_data`, `qgroups/0_${subvolumeId}/rsv_meta_pertrans`);
+  }
+
   /** Returns the sysfs directories of the file system's devices. */
   async devices(): Promise<string[]> {
     if (this.#directory === undefined) return [];

@@ -32,6 +32,11 @@ export class Subvolumes {
    * of the snapshot's directory. It changes if the name is reused for a new snapshot.
    */
   readonly #snapshotCache = new Map<string, Map<string, { stamp: string; subvolume: Subvolume }>>();
+  /**
+   * By volume, the data's uncommitted bytes just after the last commit that was made for it. Later readings are
+   * compared with this one instead of with 0, because some kernels leak reservations.
+   */
+  readonly #afterCommit = new Map<string, { subvolumeId: number; uncommittedBytes: number }>();
   #lastSync: Promise<unknown> = Promise.resolve();
   #nextSync: Promise<void> | undefined;
 
@@ -141,17 +146,33 @@ export class Subvolumes {
     await this.checkSnapshotNameFree(volume, name);
     await mkdir(this.snapshotDirectory(volume, name), { recursive: true, mode: 0o700 });
     await btrfs("subvolume", "snapshot", "-r", data, this.snapshotPath(volume, name));
+    await this.#noteCommit(volume, this.#afterCommit.get(volume)?.subvolumeId);
     return toSnapshot(name, await this.requireSnapshot(volume, name));
   }
 
   async hasChangedSinceSnapshot(volume: string, name: string): Promise<boolean> {
     const path = await this.requireDataPath(volume);
     const snapshot = await this.requireSnapshot(volume, name);
+    if (await this.#hasUncommittedChanges(volume)) return true;
     // A change is detected by the subvolume's generation number, which btrfs increases only when it commits a
     // transaction. Sync first, so that writes that are still in the page cache are committed too.
     await this.sync();
     const data = await showSubvolume(path);
+    await this.#noteCommit(volume, data.id);
     return snapshot.parentUuid !== data.uuid || data.generation > snapshot.generationAtCreation;
+  }
+
+  /** Finds most changes without a commit. A result of false proves nothing. */
+  async #hasUncommittedChanges(volume: string): Promise<boolean> {
+    const last = this.#afterCommit.get(volume);
+    if (last === undefined) return false;
+    return ((await this.fileSystem.counters.uncommittedBytes(last.subvolumeId)) ?? 0) > last.uncommittedBytes;
+  }
+
+  async #noteCommit(volume: string, subvolumeId: number | undefined): Promise<void> {
+    if (subvolumeId === undefined) return;
+    const uncommittedBytes = (await this.fileSystem.counters.uncommittedBytes(subvolumeId)) ?? 0;
+    this.#afterCommit.set(volume, { subvolumeId, uncommittedBytes });
   }
 
   /** Returns the relative paths of the subvolumes that were created inside the volume's data. */
@@ -199,7 +220,7 @@ export class Subvolumes {
 
   /** Removes one snapshot, or all snapshots of the volume, from the cache. */
   evictFromCache(volume: string, snapshot?: string): void {
-    if (snapshot === undefined) this.#snapshotCache.delete(volume);
-    else this.#snapshotCache.get(volume)?.delete(snapshot);
+    if (snapshot !== undefined) this.#snapshotCache.get(volume)?.delete(snapshot);
+    else for (const cache of [this.#snapshotCache, this.#afterCommit]) cache.delete(volume);
   }
 }
