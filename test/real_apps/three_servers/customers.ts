@@ -71,17 +71,19 @@ export interface Attempt {
 export class Customers {
   readonly attempts: Attempt[] = [];
   readonly #lab: Lab;
+  readonly #kinds: readonly WriteKind[];
   #loops: Promise<void>[] = [];
   #isStopped = false;
   /** Later than the numbers of earlier stages. */
   #lastNumber = Date.now();
 
-  constructor(lab: Lab) {
+  constructor(lab: Lab, domains: readonly string[]) {
     this.#lab = lab;
+    this.#kinds = kinds.filter(({ domain }) => domains.includes(domain));
   }
 
   start(): void {
-    this.#loops = kinds.flatMap((kind) => this.#lab.hosts.map((host) => this.#keepWriting(kind, host)));
+    this.#loops = this.#kinds.flatMap((kind) => this.#lab.hosts.map((host) => this.#keepWriting(kind, host)));
   }
 
   async stop(): Promise<void> {
@@ -103,14 +105,14 @@ export class Customers {
     const sinceMs = Date.now();
     const isServed = (kind: WriteKind) =>
       this.attempts.some((one) => one.kind === kind && one.startMs > sinceMs && one.error === undefined);
-    await eventually("every kind of write to be confirmed", () => kinds.every(isServed), 280_000);
+    await eventually("every kind of write to be confirmed", () => this.#kinds.every(isServed), 280_000);
   }
 
   /** Returns the confirmed writes that the sites lack, as "KIND ID". */
   async missing(host: SystemdHost): Promise<string[]> {
     const confirmed = this.attempts.filter(({ error }) => error === undefined);
     const missing: string[] = [];
-    for (const kind of kinds) {
+    for (const kind of this.#kinds) {
       const stored = new Set(await eventually(`the stored ${kind.name}`, () => kind.stored(this.#lab, host), 120_000));
       for (const { id } of confirmed.filter((one) => one.kind === kind && !stored.has(one.id)))
         missing.push(`${kind.name} ${id}`);

@@ -10,6 +10,7 @@ import { cleanUpOnInterrupt } from "../interrupt.ts";
 import { historyStages } from "./history.ts";
 import { Lab, type Stages } from "./lab.ts";
 import { orderStages } from "./orders.ts";
+import { rebootStages } from "./reboots.ts";
 import { tutorialStages } from "./tutorial.ts";
 import { visitorStages } from "./visitors.ts";
 
@@ -18,6 +19,7 @@ const scenarios = new Map<string, Stages>([
   ["witness", tutorialStages("witness")],
   ["history", historyStages],
   ["orders", orderStages],
+  ["reboots", rebootStages],
 ]);
 const usage = `Usage: [FROM=EXECUTABLE] [CUTS=N] bun run three-servers [SCENARIO...] [--keep DIR [--until STAGE | --down]]
 

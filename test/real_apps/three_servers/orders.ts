@@ -1,10 +1,9 @@
-/** Cuts, reboots and shuts down servers while customers write, first without `--sync-writes` and then with it. */
+/** Cuts the power and the cables of servers while customers write, first without `--sync-writes` and then with it. */
 import assert from "node:assert/strict";
 import { copyFileSync } from "node:fs";
 import { loadavg } from "node:os";
 import { join } from "node:path";
 import { z } from "zod";
-import { maxHoldMs } from "../../../src/wherry_api/networking/holds.ts";
 import { eventually } from "../../e2e/support/command.ts";
 import { DocPage } from "../../e2e/support/doc_page.ts";
 import { compileProgram } from "../../e2e/support/program_image.ts";
@@ -17,10 +16,8 @@ import { wordpressDomain } from "./sites.ts";
 
 const cuts = z.coerce.number().int().positive().default(20).parse(process.env.CUTS);
 const roles = ["holder", "standby", "leader"] as const;
-const images = {
-  ...{ "postgres:17": "postgres:15", "redis:8": "redis:7" },
-  ...{ "wordpress:6": "wordpress:6", "mariadb:10": "mariadb:10" },
-};
+export const shopImages = { "postgres:17": "postgres:15", "redis:8": "redis:7" };
+const images = { ...shopImages, "wordpress:6": "wordpress:6", "mariadb:10": "mariadb:10" };
 const dockerfile = 'FROM redis:8\nCOPY order_server /\nEXPOSE 8080\nENTRYPOINT ["/order_server"]\nCMD []\n';
 /** WordPress's files are in its image's VOLUME, which no manifest names. */
 const blog = {
@@ -55,12 +52,12 @@ const Status = z.object({
     .object({ namespace: z.string(), node: z.string(), replication: z.object({ standby: z.string() }) })
     .array(),
 });
-type FailoverPromise = "lastSeconds" | "inSync";
+export type FailoverPromise = "lastSeconds" | "inSync";
 
 type Servers = Record<(typeof roles)[number], SystemdHost> & { readonly holders: readonly SystemdHost[] };
 
-/** Waits until both apps would survive with that promise, and returns the shop's servers. */
-function untilPromised(lab: Lab, promise: FailoverPromise): Promise<Servers> {
+/** Waits until every app would survive with that promise, and returns the shop's servers. */
+export function untilPromised(lab: Lab, promise: FailoverPromise): Promise<Servers> {
   const hostOf = (name: string | undefined) => lab.hosts.find((host) => host.name === name) ?? assert.fail();
   const check = async () => {
     await Bun.sleep(2000);
@@ -68,7 +65,7 @@ function untilPromised(lab: Lab, promise: FailoverPromise): Promise<Servers> {
       JSON.parse((await lab.hosts[0].attempt("wherry status -o json")).stdout),
     );
     assert(
-      survival.apps.length === 2 && survival.apps.every((app) => app.survives && app.promise === promise),
+      survival.apps.length > 0 && survival.apps.every((app) => app.survives && app.promise === promise),
       JSON.stringify(survival),
     );
     const ofShop = volumes.filter(({ namespace }) => namespace === "shop");
@@ -82,10 +79,14 @@ function untilPromised(lab: Lab, promise: FailoverPromise): Promise<Servers> {
   return eventually(`the promise ${promise}`, check, 420_000);
 }
 
-const otherThan = ({ hosts }: Lab, host: SystemdHost) => hosts[host === hosts[0] ? 1 : 0];
+export const otherThan = ({ hosts }: Lab, host: SystemdHost) => hosts[host === hosts[0] ? 1 : 0];
 
-async function withCustomers(lab: Lab, work: (customers: Customers) => Promise<void>): Promise<void> {
-  const customers = new Customers(lab);
+export async function withCustomers(
+  lab: Lab,
+  work: (customers: Customers) => Promise<void>,
+  domains = [shopDomain, wordpressDomain],
+): Promise<void> {
+  const customers = new Customers(lab, domains);
   customers.start();
   try {
     await customers.untilServed();
@@ -161,45 +162,40 @@ async function findInKeptData(lab: Lab, missing: readonly string[]): Promise<voi
   console.log(`   a fork from the kept data has the ${orders.length} lost orders`);
 }
 
-/** Nothing may be lost, and only a request that has waited for a whole hold may fail on a server that stays. */
-async function shutDown(lab: Lab, customers: Customers, host: SystemdHost, verb: "reboot" | "poweroff") {
-  await untilPromised(lab, "inSync");
-  const startMs = Date.now();
-  await host.stopBySystemctl(verb);
-  const stopSeconds = Math.round((Date.now() - startMs) / 1000);
-  await (verb === "reboot" ? host.reboot() : lab.network.setLink(host.name, "down"));
-  await customers.untilServed();
-  const failed = customers.attempts.filter((one) => one.host !== host && one.endMs > startMs && one.error);
-  console.log(
-    `   ${verb} of ${host.name}: stopped after ${stopSeconds} s, ${customers.longestPauseSeconds(startMs)} s without an order, ${failed.length} requests failed`,
+export async function installServers(lab: Lab, needed: Readonly<Record<string, string>>): Promise<void> {
+  const [first, ...others] = lab.hosts;
+  await lab.create();
+  await lab.loadImages([first], buildImages(needed));
+  const directory = lab.sharePackage("current");
+  await lab.install(first, directory, new DocPage("tutorials/first-site").script("apt install"));
+  await lab.untilStatus(first, "single server", ["backup"]);
+  for (const host of lab.hosts) await lab.install(host, directory, lab.tutorial.command("apt install"));
+  for (const host of others) await lab.join(host, "server");
+}
+
+export async function deployShop(lab: Lab): Promise<void> {
+  const [first] = lab.hosts;
+  await lab.internet.point(
+    shopDomain,
+    lab.hosts.map(({ address }) => address),
   );
-  assert.deepEqual(await customers.missing(otherThan(lab, host)), []);
-  return failed
-    .filter((one) => one.endMs - one.startMs < maxHoldMs)
-    .map(({ kind, startMs, error }) => `${new Date(startMs).toISOString()} ${kind.name}: ${error}`);
+  copyFileSync(await compileProgram("order_server"), join(lab.shared, "order_server"));
+  await first.run("mkdir -p /srv/shop; cp /shared/order_server /srv/shop; cat >/srv/shop/Dockerfile", dockerfile);
+  const shopFlags = "--with postgres --with redis --volume uploads:/uploads --volume /data";
+  await lab.run(first, `wherry deploy shop --host ${shopDomain} --tls internal ${shopFlags} --failover`);
 }
 
 export const orderStages: Stages = {
-  async install(lab) {
-    const [first, ...others] = lab.hosts;
-    await lab.create();
-    await lab.loadImages([first], buildImages(images));
-    const directory = lab.sharePackage("current");
-    await lab.install(first, directory, new DocPage("tutorials/first-site").script("apt install"));
-    await lab.untilStatus(first, "single server", ["backup"]);
-    for (const host of lab.hosts) await lab.install(host, directory, lab.tutorial.command("apt install"));
-    for (const host of others) await lab.join(host, "server");
-  },
+  install: (lab) => installServers(lab, images),
 
   async deploy(lab) {
     const [first] = lab.hosts;
-    const addresses = lab.hosts.map(({ address }) => address);
-    for (const domain of [shopDomain, wordpressDomain]) await lab.internet.point(domain, addresses);
-    copyFileSync(await compileProgram("order_server"), join(lab.shared, "order_server"));
-    await first.run("mkdir -p /srv/shop; cp /shared/order_server /srv/shop; cat >/srv/shop/Dockerfile", dockerfile);
+    await deployShop(lab);
+    await lab.internet.point(
+      wordpressDomain,
+      lab.hosts.map(({ address }) => address),
+    );
     await first.run("mkdir -p /srv/blog; cat >/srv/blog/compose.yaml", JSON.stringify(blog));
-    const shopFlags = "--with postgres --with redis --volume uploads:/uploads --volume /data";
-    await lab.run(first, `wherry deploy shop --host ${shopDomain} --tls internal ${shopFlags} --failover`);
     await lab.run(first, `wherry deploy blog --host web=${wordpressDomain} --tls internal`);
     await installWordpress(lab.visitor(wordpressDomain, first.address));
     const plugins = "wp-content/mu-plugins";
@@ -225,30 +221,4 @@ export const orderStages: Stages = {
   async cuts(lab) {
     assert.deepEqual(await cutServers(lab, "inSync"), [], "confirmed writes are missing");
   },
-
-  reboots: (lab) =>
-    withCustomers(lab, async (customers) => {
-      const failures: string[] = [];
-      for (const host of lab.hosts) failures.push(...(await shutDown(lab, customers, host, "reboot")));
-      assert.deepEqual(failures, [], "requests have failed");
-    }),
-
-  /** The holder boots last, and later than a failover would take. */
-  "all-at-once": (lab) =>
-    withCustomers(lab, async (customers) => {
-      const { holder } = await untilPromised(lab, "inSync");
-      await Promise.all(lab.hosts.map((host) => host.stopBySystemctl("poweroff")));
-      await Promise.all(lab.hosts.filter((host) => host !== holder).map((host) => host.reboot()));
-      await Bun.sleep(90_000);
-      await holder.reboot();
-      await customers.untilServed();
-      await untilPromised(lab, "inSync");
-      assert.deepEqual(await customers.missing(holder), []);
-    }),
-
-  "for-good": (lab) =>
-    withCustomers(lab, async (customers) => {
-      const { holder } = await untilPromised(lab, "inSync");
-      assert.deepEqual(await shutDown(lab, customers, holder, "poweroff"), [], "requests have failed");
-    }),
 };
