@@ -106,8 +106,10 @@ async function startComponents(config: Config, env: ServerEnv, lifecycle: Lifecy
   await saveClusterUid(disk, config.dataDir, clusterUid);
   const caller = { ...env, client: api.admin, nodeRpc: rpc.nodeRpc };
   rpc.handlers.handle(appFlushOperation, (request, { signal }) => flushApp(caller, request, signal));
+  const hasQuorum = () =>
+    datastore.cluster ? listMembers(datastore.cluster, env.clock).hasQuorum : datastore.problem?.() === undefined;
   rpc.handlers.handle(drainOperation, ({ node: name, isDryRun }, { signal }) =>
-    drainNode({ ...caller, log: env.log.with({ area: "shutdown" }), signal }, name, isDryRun),
+    drainNode({ ...caller, hasQuorum, log: env.log.with({ area: "shutdown" }), signal }, name, isDryRun),
   );
 
   // Set up the HTTP API for external clients.

@@ -11,7 +11,7 @@ import { ignoreNotFoundOrConflict, StatusError } from "../../kinds/meta/status_e
 import { shutdownAnnotation } from "../../kinds/storage/replicated.ts";
 import { appKeyOf } from "../../wherry_api/deploy/failover.ts";
 import { holdForRestart } from "../holds/hold_route.ts";
-import { DrainView } from "./drain_view.ts";
+import { DrainView, isOfJob } from "./drain_view.ts";
 
 /** A dry run changes nothing, and returns the UIDs of the pods that a drain would delete. */
 export const drainOperation: Operation<{ node: string; isDryRun?: boolean | undefined }, { pods: string[] }> = {
@@ -25,25 +25,32 @@ export const drainOperation: Operation<{ node: string; isDryRun?: boolean | unde
 export interface DrainOptions {
   readonly client: Client;
   readonly nodeRpc: NodeRpcClient;
+  /** Whether this server reaches a quorum. */
+  readonly hasQuorum: () => boolean;
   readonly clock: Clock;
   readonly log: Log;
   readonly signal: AbortSignal;
 }
 
 const pollMs = 100;
-const limitsMs = { withoutQuorum: 5000, disarming: 5000, untilMovable: 20_000 };
+const limitsMs = { pass: 5000, withoutQuorum: 5000, disarming: 5000, untilMovable: 20_000 };
 
 /** Runs until `signal` is aborted at the latest. Throws if the cluster has lost its quorum. */
 export async function drainNode(options: DrainOptions, node: string, isDryRun = false): Promise<{ pods: string[] }> {
-  const { client, clock, signal } = options;
+  const { client, clock, log, signal } = options;
   if (isDryRun) return { pods: (await DrainView.read(client, node)).podsToDelete.map(({ metadata }) => metadata.uid) };
   const drain = new Drain(options, node);
-  for (let workedAtMs = clock.monotonicMs(); !signal.aborted; await sleep(clock, pollMs, signal)) {
-    const result = await withinTime(clock, limitsMs.withoutQuorum, drain.advance().catch(describeError));
+  let lastError: string | undefined;
+  for (let hadQuorumAtMs = clock.monotonicMs(); !signal.aborted; await sleep(clock, pollMs, signal)) {
+    const result = await withinTime(clock, limitsMs.pass, drain.advance().catch(describeError));
     if (result === true) break;
-    if (result === false) workedAtMs = clock.monotonicMs();
-    else if (clock.monotonicMs() - workedAtMs >= limitsMs.withoutQuorum)
-      throw new StatusError(503, "ServiceUnavailable", result ?? "the cluster has no quorum");
+    if (result === false || options.hasQuorum()) hadQuorumAtMs = clock.monotonicMs();
+    else if (clock.monotonicMs() - hadQuorumAtMs >= limitsMs.withoutQuorum)
+      throw new StatusError(503, "ServiceUnavailable", "the cluster has no quorum");
+    if (typeof result === "string" && result !== lastError) {
+      log.warn("a step of the drain has failed; trying again", { node, error: result });
+      lastError = result;
+    }
   }
   return { pods: [] };
 }
@@ -84,17 +91,23 @@ class Drain {
   }
 
   async #advanceApp(app: string, pods: readonly Observed<Pod>[], view: DrainView, elapsedMs: number): Promise<void> {
-    const { client, log } = this.#options;
     if (!this.#steps.has(app)) {
-      const obstacle = view.whyCannotMove(pods);
-      if (obstacle === undefined) void this.#hold(app, view.podsToHoldFor(pods));
-      else if (elapsedMs < limitsMs.untilMovable) return;
-      else {
+      const [obstacle, jobs] = [view.whyCannotMove(pods), pods.filter(isOfJob)];
+      if ((obstacle !== undefined || jobs.length > 0) && elapsedMs < limitsMs.untilMovable) return;
+      if (obstacle !== undefined) {
+        const { log } = this.#options;
         log.warn("stopping an app that cannot move to another server", { app, node: this.#node, why: obstacle });
         this.#steps.set(app, "released");
       }
+      // The services go on while the Jobs stop, because a Job's grace period could use up the hold.
+      else if (jobs.length > 0) return this.#delete(jobs);
+      else void this.#hold(app, view.podsToHoldFor(pods));
     }
-    if (this.#steps.get(app) === "holding") return;
+    if (this.#steps.get(app) !== "holding") await this.#delete(pods);
+  }
+
+  async #delete(pods: readonly Observed<Pod>[]): Promise<void> {
+    const { client } = this.#options;
     const deletions = pods
       .filter(({ metadata }) => metadata.deletionTimestamp === undefined)
       .map(({ metadata }) => client.delete(podKind, metadata, { preconditions: { uid: metadata.uid } }));

@@ -34,6 +34,7 @@ const stateOf = ({ metadata: { name }, spec, status }: Observed<Node>) => ({
   isCordoned: spec.unschedulable === true,
 });
 const controllerOf = ({ metadata }: Observed<Pod>) => metadata.ownerReferences?.find((one) => one.controller)?.kind;
+export const isOfJob = (pod: Observed<Pod>) => controllerOf(pod) === "Job";
 /** A DaemonSet or a static pod would come back on this node, and a pod without a controller would be gone. */
 const isReplaceable = (pod: Observed<Pod>) => ![undefined, "DaemonSet", "Node"].includes(controllerOf(pod));
 const mounts = (pod: Observed<Pod>, { volume }: GroupMember) =>
@@ -87,8 +88,6 @@ export class DrainView {
 
   /** Why the volumes of these pods would not move at once if the pods were deleted. */
   whyCannotMove(pods: readonly Observed<Pod>[]): string | undefined {
-    const job = pods.find((pod) => controllerOf(pod) === "Job");
-    if (job !== undefined) return `the job of the pod ${job.metadata.name} has not finished`;
     for (const member of this.#held) {
       const reason = pods.some((pod) => mounts(pod, member)) ? this.#whyStays(member) : undefined;
       if (reason !== undefined) return `the volume ${displayNameOf(member)} stays: ${reason}`;

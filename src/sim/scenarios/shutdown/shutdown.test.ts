@@ -1,5 +1,7 @@
 /** Hosts shut down under an app with failover. The site's writer fails a test if any write is lost. */
 import { expect, setDefaultTimeout, test } from "bun:test";
+import { validatingAdmissionPolicyKind } from "../../../kinds/admissionregistration/validating_admission_policy.ts";
+import { validatingAdmissionPolicyBindingKind } from "../../../kinds/admissionregistration/validating_admission_policy_binding.ts";
 import { jobKind } from "../../../kinds/batch/job.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
 import { replicaRecordOf, shutdownAnnotation, syncWritesAnnotation } from "../../../kinds/storage/replicated.ts";
@@ -162,29 +164,51 @@ longTest("a service that ignores SIGTERM gets its grace period, but cannot delay
   }),
 );
 
-longTest("a job that shares the volume finishes before the visitors are held", () =>
+for (const [outcome, command] of Object.entries({
+  finishes: "sim sleep 12000 exit 0",
+  "is stopped": "sim ignore-sigterm sleep 86400000",
+}))
+  longTest(`a job that shares the volume ${outcome} before the visitors are held`, () =>
+    onSite(async (site) => {
+      const { holder } = await deploy(site);
+      const claimName = (await site.volumes())[0]?.spec.claimRef?.name ?? "";
+      const volumeMounts = [{ name: "data", mountPath: "/report" }];
+      const containers = [{ name: "report", image: "nginx:1", command: command.split(" "), volumeMounts }];
+      const spec = {
+        restartPolicy: "Never",
+        containers,
+        volumes: [{ name: "data", persistentVolumeClaim: { claimName } }],
+      };
+      const metadata = { namespace: "shop", name: "report" };
+      const labels = { "compose.wherry.io/project": "shop" };
+      await site.api.client.create(jobKind, {
+        metadata,
+        spec: { backoffLimit: 0, template: { metadata: { labels }, spec } },
+      });
+      await site.until("the job", () => site.running("report").length > 0);
+      const { heldMs, downMs } = await shutDown(site, holder);
+      expect([heldMs < 6000, downMs]).toEqual([true, 0]);
+      expect((await site.api.client.get(jobKind, metadata)).status.succeeded === 1).toBe(outcome === "finishes");
+    }),
+  );
+
+longTest("the drain goes on if the deletion of a pod is refused for a while", () =>
   onSite(async (site) => {
-    const { holder } = await deploy(site);
-    const claimName = (await site.volumes())[0]?.spec.claimRef?.name ?? "";
-    const volumeMounts = [{ name: "data", mountPath: "/report" }];
-    const containers = [
-      { name: "report", image: "nginx:1", command: "sim sleep 12000 exit 0".split(" "), volumeMounts },
-    ];
-    const spec = {
-      restartPolicy: "Never",
-      containers,
-      volumes: [{ name: "data", persistentVolumeClaim: { claimName } }],
-    };
-    const metadata = { namespace: "shop", name: "report" };
-    const labels = { "compose.wherry.io/project": "shop" };
-    await site.api.client.create(jobKind, {
-      metadata,
-      spec: { backoffLimit: 0, template: { metadata: { labels }, spec } },
-    });
-    await site.until("the job", () => site.running("report").length > 0);
-    const { heldMs, downMs } = await shutDown(site, holder);
-    expect([heldMs < 6000, downMs]).toEqual([true, 0]);
-    expect((await site.api.client.get(jobKind, metadata)).status.succeeded).toBe(1);
+    const { holder, standby } = await deploy(site);
+    const { client } = site.api;
+    const metadata = { name: "keep-pods" };
+    const resourceRules = [{ apiGroups: [""], apiVersions: ["v1"], operations: ["DELETE"], resources: ["pods"] }];
+    const spec = { matchConstraints: { resourceRules }, validations: [{ expression: "false" }] };
+    await client.create(validatingAdmissionPolicyKind, { metadata, spec });
+    const binding = { policyName: metadata.name, validationActions: ["Deny"] };
+    await client.create(validatingAdmissionPolicyBindingKind, { metadata, spec: binding });
+    await site.sleep(2000);
+    const shutdown = site.shutDown(holder);
+    await site.sleep(10_000);
+    expect(holder.isUp).toBe(true);
+    await client.delete(validatingAdmissionPolicyBindingKind, metadata);
+    await shutdown;
+    expect(await recordOf(site)).toMatchObject({ holder: standby.name, promotion: { kind: "switchover" } });
   }),
 );
 
