@@ -1,8 +1,9 @@
 /** Reboots and shuts down servers while customers order, first without `--sync-writes` and then with it. */
 import assert from "node:assert/strict";
+import { loadavg } from "node:os";
 import { maxHoldMs } from "../../../src/wherry_api/networking/holds.ts";
 import type { SystemdHost } from "../../e2e/support/systemd_host.ts";
-import { type Customers, shopDomain } from "./customers.ts";
+import { type Attempt, type Customers, shopDomain } from "./customers.ts";
 import type { Lab, Stages } from "./lab.ts";
 import {
   deployShop,
@@ -34,19 +35,23 @@ async function boot(lab: Lab, host: SystemdHost): Promise<void> {
   await host.reboot();
 }
 
-/** Nothing may be lost. Returns the failures on the other servers, except of requests that had waited a whole hold. */
-async function failuresWithout(lab: Lab, customers: Customers, host: SystemdHost, sinceMs: number): Promise<string[]> {
+/** Nothing may be lost, and on the other servers an order may fail only while the app starts after the hold's end. */
+async function checkOrders(lab: Lab, customers: Customers, host: SystemdHost, sinceMs: number): Promise<void> {
   await customers.untilServed();
   const attempts = customers.attempts.filter((one) => one.host !== host && one.endMs > sinceMs);
   const failed = attempts.filter(({ error }) => error !== undefined);
-  const longestMs = Math.max(...attempts.map(({ startMs, endMs }) => endMs - startMs));
-  console.log(`   ${failed.length} of ${attempts.length} orders failed, and the slowest took ${longestMs} ms`);
+  const pauseSeconds = customers.longestPauseSeconds(sinceMs);
+  console.log(
+    `   ${failed.length} of ${attempts.length} orders failed, ${pauseSeconds} s without one, load ${loadavg()[0]?.toFixed(1)}`,
+  );
   assert.deepEqual(await customers.missing(otherThan(lab, host)), []);
-  return failed
-    .filter(({ startMs, endMs }) => endMs - startMs < maxHoldMs)
-    .map(
-      (one) => `${new Date(one.startMs).toISOString()} ${one.host.name}, ${one.endMs - one.startMs} ms: ${one.error}`,
-    );
+  const holdEndMs = sinceMs + maxHoldMs;
+  const backMs = attempts.find(({ error, endMs }) => error === undefined && endMs > holdEndMs)?.endMs ?? 0;
+  const isExcused = ({ startMs, endMs }: Attempt) =>
+    pauseSeconds * 1000 >= maxHoldMs && endMs >= holdEndMs && startMs < backMs;
+  const describe = ({ host, startMs, endMs, error }: Attempt) =>
+    `${new Date(startMs).toISOString()} ${host.name}, after ${endMs - startMs} ms: ${error?.slice(0, 80)}`;
+  assert.deepEqual(failed.filter((one) => !isExcused(one)).map(describe), [], "requests have failed");
 }
 
 const rebootInTurn = (promise: FailoverPromise) =>
@@ -60,7 +65,7 @@ const rebootInTurn = (promise: FailoverPromise) =>
       await customers.untilServed();
       await boot(lab, host);
       roles = await untilPromised(lab, promise);
-      assert.deepEqual(await failuresWithout(lab, customers, host, startMs), [], "requests have failed");
+      await checkOrders(lab, customers, host, startMs);
     }
   });
 
@@ -100,7 +105,7 @@ export const rebootStages: Stages = {
     await lab.untilStatus(holder, "3 of 3 voting members connected", ["backup"]);
     assert.deepEqual((await untilPromised(lab, "lastSeconds")).holders, holders);
     assert.equal(await containers(), before);
-    assert.deepEqual(await failuresWithout(lab, customers, holder, startMs), [], "requests have failed");
+    await checkOrders(lab, customers, holder, startMs);
   }),
 
   "holder-last": allAtOnce("lastSeconds", longAbsenceMs),
@@ -135,6 +140,6 @@ export const rebootStages: Stages = {
     const startMs = Date.now();
     await shutDown(lab, holder, "poweroff");
     await Bun.sleep(longAbsenceMs);
-    assert.deepEqual(await failuresWithout(lab, customers, holder, startMs), [], "requests have failed");
+    await checkOrders(lab, customers, holder, startMs);
   }),
 };
