@@ -194,10 +194,10 @@ export class Shop {
     this.nodes[0].sharedNetwork.network.heal();
   }
 
-  /** Marks the app, or removes the marks. */
+  /** Marks the app, or turns the marks off as a deploy does. */
   async setSyncWrites(isOn: boolean): Promise<void> {
     const { client } = this.nodes[2];
-    const patch = { metadata: { annotations: { [syncWritesAnnotation]: isOn ? "true" : null } } };
+    const patch = { metadata: { annotations: { [syncWritesAnnotation]: `${isOn}` } } };
     for (const name of serviceNames) await client.patch(deploymentKind, { namespace, name }, mergePatch, patch);
     await client.patch(serviceKind, { namespace, name: "web" }, mergePatch, patch);
   }
