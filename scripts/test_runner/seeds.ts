@@ -17,9 +17,19 @@ const sequences = (kind: "volume" | "deploy" | "tenant", seeds: string): Step =>
   command: [...simulate, `--${kind}s`, "--seeds", seeds],
 });
 
+const orders = (seeds: string): Step => ({
+  name: `simulated orders, seeds ${seeds}`,
+  command: [...simulate, "--orders", "--minutes", "3", "--seeds", seeds],
+});
+
 const failoverScenarios: Step = {
   name: "all failover scenarios, with a power cut at each step of a conversion",
   command: [...simulationEnv, "FAILOVER_TESTS=all", bun, "test", "./src/sim/scenarios/failover/"],
+};
+
+const shutdownScenarios: Step = {
+  name: "all shutdown scenarios, with every order of the servers",
+  command: [...simulationEnv, "FAILOVER_TESTS=all", bun, "test", "./src/sim/scenarios/shutdown/"],
 };
 
 const volumeRegressions = "197,244,316,416,422,604,816";
@@ -29,10 +39,12 @@ export const ciSeeds: readonly Step[] = [
   sequences("deploy", "1..4"),
   fleet("light", "1..1"),
   sequences("tenant", "1..2"),
+  // Both move the volumes several times: the first in failovers, and the second in shutdowns.
+  orders("2,8"),
 ];
 
 export const longSeeds: Readonly<Record<(typeof longParts)[number], readonly Step[]>> = {
   "long-fleet": [fleet("light", "2..105"), fleet("light", "106..200"), fleet("heavy", "8..10")],
-  "long-volumes": [sequences("volume", "16..1000"), sequences("volume", "1001..2000")],
-  "long-deploys": [sequences("deploy", "5..300"), sequences("tenant", "3..100"), failoverScenarios],
+  "long-volumes": [sequences("volume", "16..1000"), sequences("volume", "1001..2000"), orders("1,3..7,9..100")],
+  "long-deploys": [sequences("deploy", "5..300"), sequences("tenant", "3..100"), failoverScenarios, shutdownScenarios],
 };
