@@ -31,7 +31,7 @@ import { closeConnectionsOperation, holdOperation } from "../holds/operation.ts"
 import { serveAppImages } from "../images/operations.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import { keepingLogs, serveLogs } from "../logs/start_logs.ts";
-import { appFlushOperation } from "../output_gate/app_flush.ts";
+import { appFlushOperation, dataAgeOn } from "../output_gate/app_flush.ts";
 import type { Rpc } from "../rpc/open_rpc.ts";
 import { startSeries } from "../series/start_series.ts";
 import type { ServerEnv } from "../server_env.ts";
@@ -71,6 +71,7 @@ export async function startNode(
   const serverName = config.agent ? connectedServer : config.nodeName;
   let proxy: ProxyController | undefined;
   let httpMetrics: ProxyLink["httpMetrics"];
+  let msSinceHeld = (_volume: string) => Infinity;
   let httpRoutes: HttpState | undefined;
   const proxyConnection = config.disable.includes("proxy") ? undefined : await env.connectProxy();
   const series = startSeries({ handlers, pods, proxy: proxyConnection }, config, env, lifecycle);
@@ -81,10 +82,10 @@ export async function startNode(
     httpMetrics = proxyLink.httpMetrics;
     // A reboot would lose the counts that stay in the proxy.
     lifecycle.onStop(() => void series.collect().then(() => proxyConnection.close()));
-    proxyConnection.serveFlushes?.(
-      (request) => nodeRpc.call(serverName, appFlushOperation, request, { timeoutMs: maxFlushWaitMs }),
-      lifecycle.stopSignal,
-    );
+    proxyConnection.serveFlushes?.(async (request) => {
+      const flush = await nodeRpc.call(serverName, appFlushOperation, request, { timeoutMs: maxFlushWaitMs });
+      return { dataAgeMs: dataAgeOn(config.nodeName, flush, msSinceHeld) };
+    }, lifecycle.stopSignal);
     const health = () => proxy?.health() ?? { updatedAtMs: undefined, isFailing: false, node: undefined };
     const listeningPorts = serveProxyHealth(health, access, config, env, lifecycle);
     const proxyEnv = { ...env, listeningPorts: excludingProxyHttpPorts(listeningPorts, proxyLink) };
@@ -137,6 +138,7 @@ export async function startNode(
     pods,
     lifecycle,
   });
+  msSinceHeld = volumes.msSinceHeld;
   const shutdown = new NodeShutdown(
     {
       ...env,

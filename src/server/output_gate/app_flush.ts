@@ -12,12 +12,19 @@ import { isReplicated, replicaRecordOf, syncedClaimsOf } from "../../kinds/stora
 import { type FlushRequest, maxFlushWaitMs } from "../../proxy/flushes.ts";
 import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
 
-export const appFlushOperation: Operation<FlushRequest, { dataAgeMs?: number | undefined }> = {
+const AppFlush = z.object({
+  dataAgeMs: z.number().optional(),
+  /** The volumes whose last move was no switchover, with their former holders. */
+  failovers: z.array(z.object({ volume: z.string(), from: z.string() })).optional(),
+});
+type AppFlush = z.infer<typeof AppFlush>;
+
+export const appFlushOperation: Operation<FlushRequest, AppFlush> = {
   name: "app-flush",
   allowed: "servers",
   isAlwaysAvailable: true,
   request: z.object({ app: z.string().regex(/^[-a-z0-9]{1,63}\/[-\w.]{1,63}$/), waitedMs: z.number().nonnegative() }),
-  result: z.object({ dataAgeMs: z.number().optional() }),
+  result: AppFlush,
 };
 
 /** Enough to make the holder check its standby. With more, an agent could make it give up a standby that works. */
@@ -28,7 +35,7 @@ export async function flushApp(
   { client, nodeRpc, clock }: { readonly client: Client; readonly nodeRpc: NodeRpcClient; readonly clock: Clock },
   request: FlushRequest,
   signal: AbortSignal,
-): Promise<{ dataAgeMs?: number }> {
+): Promise<AppFlush> {
   const sinceMs = clock.monotonicMs() - Math.min(request.waitedMs, maxWaitedMs);
   const volumes = await replicatedVolumesOf(client, request.app);
   const calls = [...Map.groupBy(volumes, (volume) => replicaRecordOf(volume)?.holder)].map(async ([holder, held]) => {
@@ -37,7 +44,24 @@ export async function flushApp(
     const flush = { volumes: names, waitedMs: clock.monotonicMs() - sinceMs };
     return (await nodeRpc.call(holder, flushOperation, flush, { signal, timeoutMs: maxFlushWaitMs })).dataAgeMs;
   });
-  return calls.length === 0 ? {} : { dataAgeMs: Math.min(...(await Promise.all(calls))) };
+  const failovers = volumes.flatMap((volume) => {
+    const { holder, promotion: { kind, from = holder } = {} } = replicaRecordOf(volume) ?? {};
+    return from === undefined || from === holder || kind === "switchover" ? [] : { volume: volume.metadata.name, from };
+  });
+  return calls.length === 0 ? {} : { dataAgeMs: Math.min(...(await Promise.all(calls))), failovers };
+}
+
+/**
+ * Returns the data's age for the proxy of one node. If a volume has failed over while that node's VM was paused, its
+ * proxy and its pod both go on as before. The age therefore counts only from when the node stopped that pod.
+ */
+export function dataAgeOn(
+  nodeName: string,
+  { dataAgeMs, failovers = [] }: AppFlush,
+  msSinceHeld: (volume: string) => number,
+): number | undefined {
+  const lost = failovers.filter(({ from }) => from === nodeName);
+  return dataAgeMs && Math.min(dataAgeMs, ...lost.map(({ volume }) => msSinceHeld(volume)));
 }
 
 /** Reads linearizably, because a cache could lack a volume that a new pod has already written to. */

@@ -27,7 +27,7 @@ export function startReplication(
   { client, handlers, nodeRpc, clock, config, env, fence, runtime, pods, isDockerDown, lifecycle }: VolumeContext,
   { volumes, beforeMount: mountChecks }: { volumes: Informer<PersistentVolume>; beforeMount: MountCheck[] },
   trash: Trash,
-): VolumeShutdown {
+): { shutdown: VolumeShutdown; msSinceHeld(volume: string): number } {
   const podsDir = new KubeletRoot(config.dataDir).podsDir;
   const log = env.log.with({ area: "replication" });
   const isFenced = (podUid: string) => fence.isFrozen(podUid);
@@ -66,7 +66,10 @@ export function startReplication(
   fence.renewOnlyIf((volume) => replicas.mayRenewLease(volume));
   fence.armOnlyIf((name) => replicas.mayEnableFailover(name));
   lifecycle.trackTask("replication", replicas.run());
-  return new VolumeShutdown(context, { fence, replicas, runtime, volumes, pods });
+  return {
+    shutdown: new VolumeShutdown(context, { fence, replicas, runtime, volumes, pods }),
+    msSinceHeld: (volume) => replicas.msSinceHeld(volume),
+  };
 }
 
 export function startReplicaController(

@@ -27,8 +27,13 @@ export async function startVolumes(context: VolumeContext) {
   serveNodeHealth(handlers, { clock: env.clock, pool: env.pool, restic: env.restic });
   serveNodeChecks(handlers, env);
   serveVolumeSizes(handlers, env.diskStats, env.pool);
-  const shutdown = startReplication(context, pool, trash);
+  const replication = startReplication(context, pool, trash);
   registerRestoreHandlers(context, trash);
 
-  return { storagePlugins: [pool.plugin], shrinkPool: () => pool.maintenance.reclaimDiskSpace(), trash, shutdown };
+  return {
+    storagePlugins: [pool.plugin],
+    shrinkPool: () => pool.maintenance.reclaimDiskSpace(),
+    trash,
+    ...replication,
+  };
 }

@@ -73,6 +73,8 @@ export class NodeReplicas {
   /** The volumes whose pods may write on after this process has stopped, although they are armed. */
   readonly #interrupted = new Set<string>();
   readonly #gates: Gates;
+  /** The monotonic time at which this process stepped down as a volume's holder, or Infinity while it has not. */
+  readonly #heldUntilMs = new Map<string, number>();
   readonly #signal: AbortSignal;
   /** The last task in each volume's queue. */
   readonly #lastTask = new Map<string, Promise<unknown>>();
@@ -298,6 +300,15 @@ export class NodeReplicas {
     return result;
   }
 
+  /** The time for which no pod on this node can have written to the volume, as far as this process has seen. */
+  msSinceHeld(name: string): number {
+    return Math.max(0, this.#context.clock.monotonicMs() - (this.#heldUntilMs.get(name) ?? -Infinity));
+  }
+
+  #noteNoLongerHeld(name: string): void {
+    if (this.#heldUntilMs.get(name) === Infinity) this.#heldUntilMs.set(name, this.#context.clock.monotonicMs());
+  }
+
   async #status(name: string): Promise<CopyStatus> {
     const { pool, nodeName } = this.#context;
     const status = await this.#receiver.status(name);
@@ -345,6 +356,7 @@ export class NodeReplicas {
       this.#senders.delete(name);
       this.#formerlyCopiedUntilMs.delete(name);
       this.#verifiedEpochs.delete(name);
+      this.#heldUntilMs.delete(name);
       if ((await this.#getVolume(name)) !== undefined) return undefined;
       return (await trashIfDeleted(context, name)) ? undefined : deletedVolumePollMs;
     }
@@ -357,6 +369,7 @@ export class NodeReplicas {
       return members.map((member) => member.name).join() === lockedNames.join() ? this.#send(members, signal) : 0;
     this.#dropSender(name);
     const state = await this.#poolState(name);
+    if (!state.hasData) this.#noteNoLongerHeld(name);
     const planned = nextNodeAction(cachedRecord, nodeName, state);
     return planned === "nothing" || planned === "send" ? undefined : this.#changeRole(name, state);
   }
@@ -370,7 +383,10 @@ export class NodeReplicas {
       members.every(({ name }) => this.#senders.get(name) === existingSender)
     )
       return existingSender.step(members, this.#gates.of(members), signal);
-    for (const { name } of members) this.#dropSender(name);
+    for (const { name } of members) {
+      this.#dropSender(name);
+      this.#heldUntilMs.set(name, Infinity);
+    }
     for (const { name, record } of members) {
       // If the pool cannot be read, treat it as empty instead of failing here. The sender must still run, because it
       // sets the volume's state to Behind, which shows that the standby has no current copy.
@@ -422,6 +438,7 @@ export class NodeReplicas {
       return isDone ? 0 : podStopPollMs;
     } catch (error) {
       if (!(error instanceof PoolError) || error.code !== "Nested") throw error;
+      this.#noteNoLongerHeld(name);
       const message = `Node ${this.#context.nodeName} cannot set its former data aside: ${error.message}`;
       if (!this.#reportedAsStranded.has(name)) this.#context.events.report(volume, "Warning", "DataStranded", message);
       this.#reportedAsStranded.add(name);

@@ -2,6 +2,7 @@
 import { afterEach, expect, mock, setDefaultTimeout, spyOn, test } from "bun:test";
 import { Gate } from "../../../data/volumes/output_gate/gate.ts";
 import { GateRecords } from "../../../data/volumes/output_gate/gate_records.ts";
+import { NodeReplicas } from "../../../data/volumes/replication/node_replicas.ts";
 import { Observer } from "../../../data/volumes/replication/observer.ts";
 import { Sender } from "../../../data/volumes/replication/sender.ts";
 import { VolumeShutdown } from "../../../data/volumes/replication/shutdown.ts";
@@ -81,6 +82,18 @@ const refusesAfterSetback: Scenario = async (shop, { holder, standby, third }) =
   verdicts.push(await beforeFailover?.confirm());
   shop.checkData();
   expect(verdicts).toEqual([false, false]);
+};
+
+/** A paused VM is imitated by its result: an answer of the former pod that is stamped later than the takeover. */
+const refusesAnswerOfFormerPod: Scenario = async (shop, { holder, standby, third }) => {
+  shop.cut(holder);
+  await untilOn(shop, standby);
+  await shop.order(third);
+  const forwardedAtMs = shop.sim.clock.monotonicMs();
+  shop.heal();
+  if (await holder.proxy.confirm("shop/web", forwardedAtMs)) throw new Error("the former pod's answer was confirmed");
+  await shop.sleep(20_000);
+  expect(await shop.order(holder)).toBeDefined();
 };
 
 /** The holder loses the leader. Its round hangs until the leader has chosen the round before it. */
@@ -213,6 +226,12 @@ const cases: [string, ShopOptions, Scenario, [string, string, (shop: Shop) => un
         },
       ],
     ],
+  ],
+  [
+    "a former holder confirms nothing until it has stepped down",
+    thirdLeads,
+    refusesAnswerOfFormerPod,
+    [["its own age", "former pod", () => spyOn(NodeReplicas.prototype, "msSinceHeld").mockReturnValue(Infinity)]],
   ],
   [
     "a round that arrives after the leader has chosen its copy confirms nothing",
