@@ -152,7 +152,7 @@ async function cancelInterruptedRollback(context: NodeContext, { name, volume, r
 export async function stepDown(context: NodeContext, member: GroupMember): Promise<boolean> {
   const { pool, clock, log, nodeName } = context;
   const { name, record } = member;
-  const { kind, from, snapshot, wasInSync } = record.promotion ?? {};
+  const { kind, from, snapshot } = record.promotion ?? {};
   if (await pool.hasData(name)) {
     if (await context.isInUse(name)) return false;
     const copies = await copiesOf(pool, name);
@@ -169,8 +169,7 @@ export async function stepDown(context: NodeContext, member: GroupMember): Promi
     } else {
       const keepAs = await keptSnapshotName(context, member);
       await pool.convertDataToSnapshot(name, keepAs);
-      if (isUnchanged || (wasInSync && from === nodeName))
-        await pool.writeNote(name, "unchanged", `${await pool.readNote(name, "unchanged")}${keepAs}\n`);
+      if (isUnchanged) await pool.writeNote(name, "unchanged", `${await pool.readNote(name, "unchanged")}${keepAs}\n`);
       const fields = { volume: name, holder: record.holder, path: pool.snapshotPath(name, keepAs) };
       log.warn("another node has taken over a volume; this node's data is kept", fields);
     }

@@ -17,7 +17,7 @@ function promotionsOf(input: Input) {
     const { namespace, name: claim } = volume.spec.claimRef ?? {};
     if (promotion === undefined || promotion.kind === "switchover" || !namespace || !claim) return [];
     const app = appOfClaim(input, { namespace, name: claim });
-    return { ...promotion, volume: volume.metadata.name, namespace, claim, app, holder, group };
+    return { ...promotion, namespace, claim, app, holder, group };
   });
 }
 
@@ -51,12 +51,16 @@ export function failoverFindings(input: Input, nowMs: number): Finding[] {
 
 /** Reports a former holder that has returned with writes that its successor lacks. */
 export function lostWriteFindings(input: Input & { readonly nodeStorage?: readonly NodeStorage[] }): Finding[] {
-  return promotionsOf(input).flatMap(({ volume, namespace, claim, app, from, at, wasInSync }) => {
-    const newest = (input.nodeStorage?.find(({ node }) => node === from)?.kept ?? [])
-      .filter((one) => one.volume === volume && one.snapshot.startsWith("kept-epoch"))
-      .toSorted((a, b) => a.snapshot.localeCompare(b.snapshot, "en", { numeric: true }))
-      .at(-1);
-    if (newest === undefined || newest.isUnchanged || wasInSync) return [];
+  return (input.volumes ?? []).flatMap((volume) => {
+    const { namespace, name: claim } = volume.spec.claimRef ?? {};
+    const hasLostWrites = (one: NodeStorage["kept"][number]) =>
+      one.volume === volume.metadata.name && one.snapshot.startsWith("kept-epoch") && !one.isUnchanged;
+    const nodes = (input.nodeStorage ?? []).filter(({ kept }) => kept.some(hasLostWrites)).map(({ node }) => node);
+    if (nodes.length === 0 || !namespace || !claim) return [];
+    const app = appOfClaim(input, { namespace, name: claim });
+    const who = replicaRecordOf(volume)?.promotion?.wasInSync
+      ? "at the last failover, no HTTP response had confirmed those writes, but a background job may have made them"
+      : "users may have seen those writes confirmed";
     const fork = app
       ? appCommand("fork", app, `${app.name}-kept`, "--kept")
       : wherryCommand(["fork", `namespace/${namespace}`, `${namespace}-kept`, "--kept"]);
@@ -65,8 +69,8 @@ export function lostWriteFindings(input: Input & { readonly nodeStorage?: readon
       id: "LostWritesKept",
       about: `${namespace}/${claim}`,
       severity: "medium",
-      finding: `${from} has returned with writes that the data of the PVC ${namespace}/${claim} has lacked since ${at}`,
-      risk: "users may have seen those writes confirmed. They are kept, and use space, until you delete them",
+      finding: `${shortList(nodes)} has returned with writes that the data of the PVC ${namespace}/${claim} lacks`,
+      risk: `${who}. They are kept, and use space, until you delete them`,
       command: `${fork}   # starts a copy that has them. Afterwards, run: ${deletion}`,
       autoFixable: false,
     };

@@ -58,6 +58,8 @@ test("an app with three volumes gets one line, one alert and one command, and a 
     expect(await site.mustRun(fork)).toMatch(/Copied .*rows.* from kept-epoch1-\S+ on n2/);
     const [copy] = site.running("db", "shop-kept");
     expect(copy?.node.files.text(`${copy.directory}/count`)).toBe(`${lastCount}`);
+    await site.mustRun("volume move rows -n shop --to n2");
+    expect(await statusOf(site)).toMatch(/returned.*keys, media and rows/);
     await site.mustRun(`${deletion} --yes`);
     expect(await commands()).toBeNull();
   }));
