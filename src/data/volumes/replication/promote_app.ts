@@ -1,8 +1,10 @@
 /** Implements `wherry volume promote --app`, which promotes each of an app's groups whose holder is lost. */
 import { deploymentKind } from "../../../kinds/apps/deployment.ts";
+import { nodeKind } from "../../../kinds/core/node.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
 import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
+import { isNodeReady } from "../../../wherry_api/node/node_ready.ts";
 import type { VolumeCluster } from "../cluster.ts";
 import { readCopyStatus } from "./copy_status.ts";
 import { type GroupMember, toGroupMember } from "./groups.ts";
@@ -30,14 +32,21 @@ export async function promoteApp(
   const statuses = await Promise.all(
     members.map(({ name, record }) => readCopyStatus(cluster, record.holder, name).catch(() => undefined)),
   );
+  const ready = (await cluster.client.list(nodeKind, {})).items
+    .filter(isNodeReady)
+    .map(({ metadata }) => metadata.name);
   const promotions: PreparedPromotion[] = [];
-  for (const [index, { name, volume }] of members.entries()) {
-    const isServed = statuses[index]?.hasData && !statuses[index].isMountedWithoutDocker;
+  for (const [index, { name, volume, record }] of members.entries()) {
+    const status = statuses[index];
+    // A busy holder can miss the query.
+    const isServed = status ? status.hasData && !status.isMountedWithoutDocker : ready.includes(record.holder);
     if (isServed || promotions.some((one) => one.members.some((member) => member.name === name))) continue;
     promotions.push(await preparePromotion(cluster, volume, options));
   }
   if (promotions.length === 0)
-    throw new Error(`no volume of ${project} needs a promotion, because the nodes that hold them are running`);
+    throw new Error(
+      `no volume of ${project} needs a promotion, because the nodes that hold them are ready. If one was just lost, try again in a minute`,
+    );
   if (!(await options.confirm(promotions))) return [];
   // In parallel, so that the groups wait for one fencing period together.
   const results = await Promise.allSettled(promotions.map((promotion) => promote(cluster, promotion, options)));
