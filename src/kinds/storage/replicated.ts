@@ -305,15 +305,17 @@ export const isUnprotected = (volume: Observed<PersistentVolume>): boolean =>
  * - "manual": it waits for the holder, or for a person.
  * - "lastSeconds": it fails over without its last writes.
  * - "inSync": it fails over with every confirmed write.
- * - "unprotected": it has `--sync-writes`, but waits, because a standby may lack confirmed writes.
+ * - "unprotected": it has `--sync-writes`, but waits, because a standby may lack confirmed writes or it is not armed.
  */
 export function promiseOf(
   volumes: readonly Observed<PersistentVolume>[],
 ): "manual" | "lastSeconds" | "inSync" | "unprotected" {
   if (volumes.some((volume) => !isReplicated(volume) || replicationParameters(volume).failoverAfterMs === undefined))
     return "manual";
+  const isArmed = volumes.every((volume) => replicaRecordOf(volume)?.armed);
   if (volumes.some(isUnprotected)) return "unprotected";
-  return volumes.length > 0 && volumes.every(hasSyncWritesMark) ? "inSync" : "lastSeconds";
+  if (volumes.length > 0 && volumes.every(hasSyncWritesMark)) return isArmed ? "inSync" : "unprotected";
+  return isArmed ? "lastSeconds" : "manual";
 }
 
 interface VolumeClass {

@@ -15,7 +15,7 @@ export const promiseTexts = {
   manual: "its data does not fail over by itself",
   lastSeconds: "a failover loses the last seconds of writes",
   inSync: "a failover loses no confirmed write",
-  unprotected: "unprotected: it does not fail over until a second server has every confirmed write",
+  unprotected: "unprotected: it would not fail over now",
 } as const;
 export type FailoverPromise = keyof typeof promiseTexts;
 

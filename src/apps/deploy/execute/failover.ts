@@ -180,5 +180,8 @@ async function reportWhenArmed(context: DeployContext, applied: readonly Manifes
       text: `failover does not protect ${[...paths.keys()].join(", ")} yet: the first copy is still in progress, or the server has no watchdog. To see which, run: wherry status`,
     });
   if (local.length + turnedOff.length + paths.size === 0)
-    await report({ type: "progress", text: `failover is on${syncs ? ", and loses no confirmed write" : ""}` });
+    await report({
+      type: "progress",
+      text: `failover is on${syncs ? ", and loses no write that an HTTP response has confirmed" : ""}`,
+    });
 }

@@ -20,13 +20,17 @@ export function planSyncWrites(comparison: Comparison) {
     isOn,
     isTurnedOn,
     obstacles: isOn ? changes.flatMap((change) => obstaclesOf(comparison, change)) : [],
-    notes: isTurnedOn ? [hasDomain ? coverageNote : noDomainNote, costNote, ...redisNotes(changes)] : [],
+    notes: [
+      ...(isOn && !hasDomain ? [noDomainNote] : []),
+      ...(isTurnedOn && hasDomain ? [coverageNote, costNote, ...redisNotes(changes)] : []),
+    ],
   };
 }
 
 const coverageNote =
   "--sync-writes covers requests to the app's domains, except GET, HEAD and OPTIONS. It does not cover published ports, WebSockets, background jobs, a GET that writes, or data that is still in the app's memory";
-const noDomainNote = "--sync-writes covers only requests to the app's domains, and it has none. Add one with --host";
+const noDomainNote =
+  "--sync-writes protects no write of this app, because it covers only requests to domains. Add one with --host";
 const costNote =
   "--sync-writes has a cost. Each such request waits for a copy to the second server, which can take a second, and writes several MB to both disks";
 

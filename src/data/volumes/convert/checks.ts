@@ -12,6 +12,7 @@ import { storageClassKind } from "../../../kinds/storage/storage_class.ts";
 import { describeHold, holdOf } from "../../../kinds/storage/volume_hold.ts";
 import { formatBytes } from "../../../lib/byte_size.ts";
 import type { ClaimToConvert, ConversionRequest } from "../../../wherry_api/deploy/failover.ts";
+import { isNodeReady } from "../../../wherry_api/node/node_ready.ts";
 import { imageVolumeOf } from "../../../wherry_api/storage/image_volumes.ts";
 import { builtInReplicatedClass } from "../../../wherry_api/storage/replicated_classes.ts";
 import type { VolumeCluster } from "../cluster.ts";
@@ -70,11 +71,20 @@ function serverCountProblems(count: number, toleratesFailure: boolean): string[]
 }
 
 /** The leader records the format later, when it marks the first volume. */
-const syncWritesProblems = ({ client }: CheckContext): Promise<string[]> =>
-  markFormatInUse(client, "sync-writes", { isDryRun: true }).then(
+async function syncWritesProblems({ client }: CheckContext): Promise<string[]> {
+  const versionProblems = await markFormatInUse(client, "sync-writes", { isDryRun: true }).then(
     () => [],
     (error: unknown) => (error instanceof StatusError && error.code === 409 ? [error.message] : Promise.reject(error)),
   );
+  const absent = (await client.list(nodeKind, {})).items.filter((node) => !isNodeReady(node));
+  return [
+    ...versionProblems,
+    ...absent.map(
+      ({ metadata }) =>
+        `${metadata.name} is not ready, so its proxy could go on answering without waiting for a copy. Start Wherry there, or remove the node`,
+    ),
+  ];
+}
 
 function watchdogProblems(node: string, room: Room | string | undefined): string[] {
   if (typeof room !== "object" || room.watchdogProblem === undefined) return [];

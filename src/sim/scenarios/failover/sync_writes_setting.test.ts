@@ -25,11 +25,13 @@ test("the setting is refused with its cause, and only its own flag turns it off"
 
     const status = { nodeInfo: { kubeletVersion: "v1.37.0+wherry.0.4.0" } } as never;
     await client.create(nodeKind, { metadata: { name: "old" }, status });
-    expect((await site.run("deploy --sync-writes")).text).toMatch(/nothing was changed.*node "old" runs 0\.4\.0/s);
+    expect((await site.run("deploy --sync-writes")).text).toMatch(
+      /nothing was changed.*node "old" runs 0\.4\.0.*old is not ready/s,
+    );
     await client.delete(nodeKind, { name: "old" });
 
     await write(site, 2);
-    expect(await site.mustRun("deploy --sync-writes")).toMatch(/does not cover.*has a cost.*no confirmed write/s);
+    expect(await site.mustRun("deploy --sync-writes")).toMatch(/does not cover.*has a cost.*response has confirmed/s);
     expect(await statusOf(site)).toContain("shop: a failover loses no confirmed write");
     expect(await statusOf(site, "shop")).toMatch(/^Failover: +a failover loses no confirmed write/m);
     expect(await site.mustRun("deploy")).not.toContain("has a cost");
@@ -69,6 +71,7 @@ test("status says when an app is unprotected, and that a failover in sync has lo
     await site.powerOn();
     await site.until("the promise", async () => (await statusOf(site, "shop")).includes("no confirmed write"));
 
+    await site.sleep(5000);
     site.mayLoseWrites = true;
     site.powerOff(holder);
     await site.untilWriting("db");
@@ -76,5 +79,5 @@ test("status says when an app is unprotected, and that a failover in sync has lo
     expect(await site.mustRun("backup now --to /mnt/backups")).not.toContain("NOT SAVED");
     await site.powerOn();
     await site.until("the promise", async () => (await statusOf(site, "shop")).includes("no confirmed write"));
-    expect(await statusOf(site)).not.toContain("--kept");
+    await site.until("the kept data", async () => /has returned with writes.*--kept/s.test(await statusOf(site)));
   }));
