@@ -81,7 +81,7 @@ export class NodeShutdown {
     } finally {
       move.cancel();
     }
-    const lastRound = abortAfter(clock, lastRoundMs);
+    const lastRound = abortAfter(clock, deadlineMs + lastRoundMs - clock.monotonicMs());
     await Promise.all([volumes.finish(lastRound.signal).finally(lastRound.cancel), this.#answerHeldRequests()]);
   }
 

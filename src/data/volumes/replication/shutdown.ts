@@ -11,7 +11,7 @@ import type { ContainerRuntime } from "../../../node/container/runtime.ts";
 import type { Fence } from "../fencing/fence.ts";
 import { needsFencing } from "../fencing/lease.ts";
 import { changeRecord } from "./change_record.ts";
-import type { GroupMember } from "./groups.ts";
+import { displayNameOf, type GroupMember } from "./groups.ts";
 import type { NodeContext } from "./node_context.ts";
 import type { NodeReplicas } from "./node_replicas.ts";
 
@@ -83,20 +83,24 @@ export class VolumeShutdown {
   async finish(signal: AbortSignal): Promise<void> {
     const { fence, replicas } = this.#parts;
     fence.admitNoMore();
-    const groups = replicas
-      .heldGroups()
-      .map((members) => this.#finishGroup(members, signal).catch(this.#warn("cannot arm a volume for the shutdown")));
-    await Promise.race([Promise.all(groups), untilAborted(signal)]);
+    const failsOver = ({ volume }: GroupMember) => replicationParameters(volume).failoverAfterMs !== undefined;
+    const finishGroup = async (members: readonly GroupMember[]) => {
+      const arming = this.#armGroup(members, signal).catch(this.#warn("cannot arm a volume for the shutdown"));
+      if (await Promise.race([arming, untilAborted(signal)])) return;
+      const volume = members.map(displayNameOf).join(", ");
+      this.#context.log.warn("a volume waits for this node, because its standby may lack the last writes", { volume });
+    };
+    const groups = replicas.heldGroups().filter((members) => members.every(failsOver));
+    await Promise.all(groups.map(finishGroup));
   }
 
-  async #finishGroup(members: readonly GroupMember[], signal: AbortSignal): Promise<void> {
+  /** Returns whether the standby has all data. */
+  async #armGroup(members: readonly GroupMember[], signal: AbortSignal): Promise<boolean> {
     const { client, clock, log, nodeName } = this.#context;
     const { fence, replicas } = this.#parts;
-    for (const { name, volume } of members) {
-      const failsOver = replicationParameters(volume).failoverAfterMs !== undefined;
-      if (!failsOver || holdOf(volume) !== undefined || (await this.#context.isInUse(name))) return;
-    }
-    if (!(await replicas.sendLastRound(members, signal))) return;
+    for (const { name, volume } of members)
+      if (holdOf(volume) !== undefined || (await this.#context.isInUse(name))) return false;
+    if (!(await replicas.sendLastRound(members, signal))) return false;
     await fence.release(members.map(({ name }) => name));
     for (const { name, record } of members) {
       const stored = await changeRecord(client, name, clock.now(), (current) =>
@@ -107,6 +111,7 @@ export class VolumeShutdown {
       if (stored !== undefined)
         log.info("armed automatic failover, because the standby has all data", { volume: name });
     }
+    return true;
   }
 
   #warn(message: string): (error: unknown) => undefined {

@@ -149,6 +149,29 @@ longTest("an app whose standby cannot take it yet is stopped, and fails over lat
   }),
 );
 
+for (const [seconds, isComplete] of [
+  [50, true],
+  [200, false],
+] as const)
+  longTest(
+    `a last copy that takes ${seconds} s ${isComplete ? "lets the app fail over" : "leaves the volume, and says so"}`,
+    () =>
+      onSite(async (site) => {
+        const { holder, standby } = await deploy(site);
+        const { pool } = standby;
+        const [receive, arrival] = [pool.receive.bind(pool), Promise.withResolvers<void>()];
+        pool.receive = (...args) => arrival.promise.then(() => receive(...args));
+        await site.until("a late copy", async () => (await recordOf(site))?.state === "Behind");
+        void site.sleep(seconds * 1000).then(arrival.resolve);
+        expect((await shutDown(site, holder)).totalMs).toBeLessThan(81_000);
+        expect(site.sim.trace.lines.join().includes("waits for this node")).toBe(!isComplete);
+        await site.sleep(60_000);
+        expect((await recordOf(site))?.holder).toBe((isComplete ? standby : holder).name);
+        if (!isComplete) await site.powerOn();
+        await site.untilWriting("db");
+      }),
+  );
+
 longTest("a service that ignores SIGTERM gets its grace period, but cannot delay the exit beyond 70 s", () =>
   onSite(async (site) => {
     const command = "sim ignore-sigterm listen 0.0.0.0:3000 200 sleep 86400000";
