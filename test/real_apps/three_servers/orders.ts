@@ -123,7 +123,7 @@ async function cutServers(lab: Lab, promise: FailoverPromise): Promise<string[]>
       const cutMs = Date.now();
       const bringBack = await cut(lab, lost, what);
       const [answerSeconds] = await Promise.all([secondsUntilAnswer(lab, other, cutMs), customers.untilServed()]);
-      missing = await customers.missing(other);
+      [missing] = await Promise.all([customers.missing(other), bringBack()]);
       const [pauseSeconds, isHolder] = [customers.longestPauseSeconds(cutMs), servers.holders.includes(lost)];
       if (!isHolder && pauseSeconds > 10) longWaits.push(count + 1);
       const confirmed = customers.attempts.filter(({ error }) => error === undefined).length;
@@ -131,7 +131,6 @@ async function cutServers(lab: Lab, promise: FailoverPromise): Promise<string[]>
       console.log(
         `   ${count + 1}. ${new Date(cutMs).toISOString().slice(11, 19)} ${what} of ${lost.name} (${[role, ...also].join(", ")}): answers after ${answerSeconds} s, ${pauseSeconds} s without an order, ${missing.length} of ${confirmed} confirmed writes lost, load ${loadavg()[0]?.toFixed(1)}`,
       );
-      await bringBack();
     }
     await untilPromised(lab, promise);
     assert.deepEqual(await customers.missing(lab.hosts[0]), missing);
@@ -165,7 +164,8 @@ async function findInKeptData(lab: Lab, missing: readonly string[]): Promise<voi
 export async function installServers(lab: Lab, needed: Readonly<Record<string, string>>): Promise<void> {
   const [first, ...others] = lab.hosts;
   await lab.create();
-  await lab.loadImages([first], buildImages(needed));
+  // On every host, because the servers would take longer to copy them.
+  await lab.loadImages(lab.hosts, buildImages(needed));
   const directory = lab.sharePackage("current");
   await lab.install(first, directory, new DocPage("tutorials/first-site").script("apt install"));
   await lab.untilStatus(first, "single server", ["backup"]);
@@ -181,8 +181,10 @@ export async function deployShop(lab: Lab): Promise<void> {
   );
   copyFileSync(await compileProgram("order_server"), join(lab.shared, "order_server"));
   await first.run("mkdir -p /srv/shop; cp /shared/order_server /srv/shop; cat >/srv/shop/Dockerfile", dockerfile);
-  const shopFlags = "--with postgres --with redis --volume uploads:/uploads --volume /data";
-  await lab.run(first, `wherry deploy shop --host ${shopDomain} --tls internal ${shopFlags} --failover`);
+  // Wherry might build on another server, which lacks the base image.
+  await lab.run(first, "docker build -q -t shop:1 shop");
+  const shopFlags = "--port 8080 --with postgres --with redis --volume uploads:/uploads --volume /data";
+  await lab.run(first, `wherry deploy --image shop:1 --name shop --host web=${shopDomain} --tls internal ${shopFlags} --failover`);
 }
 
 export const orderStages: Stages = {
