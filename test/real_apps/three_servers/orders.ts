@@ -154,8 +154,13 @@ async function findInKeptData(lab: Lab, missing: readonly string[]): Promise<voi
   );
   const files = await lab.run(first, "wherry exec shop/web -n shop-kept -- ls /uploads");
   assert.deepEqual(
-    orders.filter((id) => !rows.includes(id) || !files.includes(id)),
+    orders.filter((id) => !rows.includes(id)),
     [],
+  );
+  // The shop syncs no upload, so the power cut has dropped the last ones.
+  assert(
+    orders.some((id) => files.includes(id)),
+    "the fork has none of the lost uploads",
   );
   await lab.run(first, `wherry fork delete shop-kept; ${deletion} --yes`);
   console.log(`   a fork from the kept data has the ${orders.length} lost orders`);
