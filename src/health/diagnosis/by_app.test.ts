@@ -53,6 +53,14 @@ test("an app's standby has one finding, and a claim of no app keeps its own", ()
   expect(ids).toEqual(["AppUnprotected"]);
 });
 
+test("the notice of lost writes stands for the app's kept data, which otherwise stays as it is", () => {
+  const kept = ["db-data on n1", "web-data on n1, n2"].map((about) => finding("VolumeDataKept", about));
+  expect(reduce("True", ...kept)).toEqual(kept);
+  expect(reduce("True", ...kept, finding("LostWritesKept", "db-data"))).toMatchObject([
+    { finding: "the data of shop (db-data): LostWritesKept" },
+  ]);
+});
+
 test("a lost server gets no finding about the images that it could not fetch", () => {
   const findings = imageCopyFindings([node("n1", "True"), node("n2", "Unknown")] as never);
   expect(findings.map(({ about }) => about)).toEqual(["n1"]);

@@ -13,8 +13,9 @@ import type { StorageState } from "./storage/storage_state.ts";
 type Ids = readonly Finding["id"][];
 const lostIds: Ids = ["VolumeOnLostNode", "VolumeOnRemovedNode"];
 const standbyIds: Ids = ["AppUnprotected", "VolumeNoStandby", "VolumeBehind", "StandbyCannotRun", "FailoverNotArmed"];
+const keptIds: Ids = ["LostWritesKept", "VolumeDataKept"];
 /** An earlier one stands for a later one. */
-const volumeIds: Ids = [...lostIds, ...standbyIds, "VolumeFrozen", "LostWritesKept"];
+const volumeIds: Ids = [...lostIds, ...standbyIds, "VolumeFrozen", ...keptIds];
 const serviceIds: Ids = ["AppDown", "AppDegraded", "AppUnreachable", "RequestsFail"];
 
 type State = Pick<StorageState, "nodes" | "pods" | "claims">;
@@ -33,12 +34,14 @@ export function markCovered<T extends Finding>(findings: readonly T[], state: St
     const has = (ids: Ids) => own.some(({ finding }) => ids.includes(finding.id));
     const hasLostService = own.some(({ app }) => hasPodOnLostNode(app, state));
     const causeOf = ({ id, about }: Finding) => {
-      if (id === "LostWritesKept") return id;
+      if (keptIds.includes(id)) return "kept";
       if (has(lostIds)) return "volumes";
       if (serviceIds.includes(id)) return hasLostService ? "services" : `${id} ${about}`;
       return standbyIds.includes(id) && has(["AppUnprotected"]) ? "standby" : id;
     };
-    const all = own.map(({ finding }) => finding);
+    const all = own
+      .map(({ finding }) => finding)
+      .filter(({ id }) => id !== "VolumeDataKept" || has(["LostWritesKept"]));
     for (const group of Map.groupBy(all, causeOf).values()) {
       const [lead, ...others] = group.toSorted((a, b) => rankOf(a) - rankOf(b));
       if (lead !== undefined) changed.set(lead, { ...merged(title, lead, others), app: title });
@@ -75,7 +78,7 @@ function merged(title: string, lead: Finding, others: readonly Finding[]): Parti
 }
 
 function appOf(finding: Finding, state: State): AppRef | undefined {
-  const [namespace = "", name = ""] = finding.about?.split("/") ?? [];
+  const [namespace = "", name = ""] = finding.about?.split(/[/ ]/) ?? [];
   if (volumeIds.includes(finding.id)) return appOfClaim(state, { namespace, name });
   if (!serviceIds.includes(finding.id)) return undefined;
   const isOfService = ({ metadata }: Observed<Pod>) =>

@@ -189,7 +189,10 @@ export async function deployShop(lab: Lab): Promise<void> {
   // Wherry might build on another server, which lacks the base image.
   await lab.run(first, "docker build -q -t shop:1 shop");
   const shopFlags = "--port 8080 --with postgres --with redis --volume uploads:/uploads --volume /data";
-  await lab.run(first, `wherry deploy --image shop:1 --name shop --host web=${shopDomain} --tls internal ${shopFlags} --failover`);
+  await lab.run(
+    first,
+    `wherry deploy --image shop:1 --name shop --host web=${shopDomain} --tls internal ${shopFlags} --failover`,
+  );
 }
 
 export const orderStages: Stages = {

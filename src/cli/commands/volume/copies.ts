@@ -26,28 +26,27 @@ export function define(cli: Cli) {
         "Permanently delete all kept data of the claim and of the volumes that are used with it",
       ).conflicts(["delete", "output"]),
     )
-    .option("--app <app>", "With --delete-kept, delete the kept data of all volumes of this app")
+    .option("--app <app>", "All volumes of this app, instead of one claim")
     .option("--node <node>", "Only this node")
     .option("-y, --yes", "Do not ask for confirmation")
     .addOption(new Option("-o, --output <format>", "Output format").choices(["json"]).conflicts("delete"))
     .addHelpText("after", "\nExample:\n  wherry volume copies data-db-0 -n shop")
     .action(async (claim, { app, delete: snapshot, deleteKept, node, yes, output }) => {
       if (snapshot !== undefined && claim === undefined) throw new UsageError("--delete needs the name of a claim");
-      if (app !== undefined && (!deleteKept || claim !== undefined))
-        throw new UsageError("--app needs --delete-kept, and takes no claim");
+      if (app !== undefined && claim !== undefined) throw new UsageError("name a claim or --app, but not both");
       if (deleteKept && (claim ?? app) === undefined)
         throw new UsageError("--delete-kept needs the name of a claim, or --app");
       const cluster = await connectVolumeCluster(cli);
-      if (app !== undefined) {
-        const { id } = await findApp(cli, app);
-        const members = await replicatedVolumesOf(cluster, id.namespace, objectName(id.name));
-        return deleteKeptData(cli, cluster, members, { node, yes });
-      }
+      const id = app === undefined ? undefined : (await findApp(cli, app)).id;
+      const ofApp = id && (await replicatedVolumesOf(cluster, id.namespace, objectName(id.name)));
+      if (deleteKept && ofApp) return deleteKeptData(cli, cluster, ofApp, { node, yes });
       const volume = claim === undefined ? undefined : await volumeNameOf(cli, cluster.client, claim);
       if (deleteKept && volume !== undefined)
         return deleteKeptData(cli, cluster, await groupOf(cluster, volume), { node, yes });
       const { copies: all, unreachable } = await listCopies(cluster, volume);
-      const copies = all.filter((row) => node === undefined || row.node === node);
+      const copies = all
+        .filter((row) => node === undefined || row.node === node)
+        .filter((row) => ofApp === undefined || ofApp.some(({ name }) => name === row.volume));
       for (const [name, cause] of unreachable)
         await cli.warn(`warning: cannot read the pool of node ${name}: ${cause}`);
       for (const { volume, node, problem } of copies)

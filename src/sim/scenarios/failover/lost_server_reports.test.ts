@@ -60,6 +60,7 @@ test("an app with three volumes gets one line, one alert and one command, and a 
     expect(copy?.node.files.text(`${copy.directory}/count`)).toBe(`${lastCount}`);
     await site.mustRun("volume move rows -n shop --to n2");
     expect(await statusOf(site)).toMatch(/returned.*keys, media and rows/);
+    expect((await site.mustRun("volume copies --app shop")).match(/ n2 +kept /g)).toHaveLength(3);
     await site.mustRun(`${deletion} --yes`);
     expect(await commands()).toBeNull();
   }));
