@@ -4,10 +4,9 @@ import { expect, setDefaultTimeout, spyOn, test } from "bun:test";
 import { deployPath } from "../../../apps/deploy/route/protocol.ts";
 import { secretKind } from "../../../kinds/core/secret.ts";
 import { replicaRecordOf } from "../../../kinds/storage/replicated.ts";
-import { SimDockerVolumes } from "../../devices/docker_volumes.ts";
 import { simulationTimeoutMs } from "../../limits.test_support.ts";
 import { composeFile, projectDir, scenario, service as shopService } from "../shop.test_support.ts";
-import { onSite, runsAll, type Site, service, withVolume } from "./site.test_support.ts";
+import { deployImageWithVolume, onSite, runsAll, type Site, service, withVolume } from "./site.test_support.ts";
 
 setDefaultTimeout(simulationTimeoutMs);
 
@@ -181,17 +180,6 @@ test("an app that has had --no-failover can be forked, stays off after a rollbac
     await site.mustRun("fork shop on");
     await site.mustRun("deploy -n on");
   }));
-
-async function deployImageWithVolume(site: Site): Promise<void> {
-  for (const node of site.nodes) {
-    node.dockerVolumes = new SimDockerVolumes(node.docker, node.files, () => "/data/");
-    await node.stop();
-    await node.start();
-  }
-  await site.writeCompose({ db: service() });
-  await site.mustRun("deploy");
-  await site.untilWriting("db");
-}
 
 test("an image's VOLUME is converted with its data by one command, and stays mounted after a rollback", () =>
   onSite(async (site) => {

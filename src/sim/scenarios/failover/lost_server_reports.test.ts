@@ -36,6 +36,7 @@ test("an app with three volumes gets one line, one alert and one command, and a 
       (await site.volumes()).every((one) => replicaRecordOf(one)?.state === "Protected"),
     );
     expect((await site.run("fork shop early --kept")).text).toContain("no running server has kept data");
+    expect((await site.run("volume promote --app shop --yes")).text).toContain("no volume of shop needs a promotion");
     await site.sleep(5000);
     site.mayLoseWrites = true;
     site.powerOff(n2);

@@ -4,7 +4,7 @@ import { sleep } from "../../../env/clock.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { replicaRecordOf } from "../../../kinds/storage/replicated.ts";
 import { runWherry } from "../../command_line.ts";
-import { volumeDirectory } from "../../devices/docker_volumes.ts";
+import { SimDockerVolumes, volumeDirectory } from "../../devices/docker_volumes.ts";
 import { SimPodFiles } from "../../devices/host.ts";
 import { startThreeServers } from "../../fleet.ts";
 import { loadLazyModules } from "../../lazy_modules.test_support.ts";
@@ -160,4 +160,15 @@ export async function onSite(work: (site: Site) => Promise<void>): Promise<void>
     const site = new Site(sim, await startThreeServers(sim, { flags: ["--disable", "dns"] }));
     await sim.clock.complete(Promise.race([work(site), site.write()]), 3_600_000, "the scenario");
   });
+}
+
+export async function deployImageWithVolume(site: Site): Promise<void> {
+  for (const node of site.nodes) {
+    node.dockerVolumes = new SimDockerVolumes(node.docker, node.files, () => "/data/");
+    await node.stop();
+    await node.start();
+  }
+  await site.writeCompose({ db: service() });
+  await site.mustRun("deploy");
+  await site.untilWriting("db");
 }

@@ -1,10 +1,11 @@
 /** The setting `--sync-writes` from the command line, and what `wherry status` promises. */
 import { expect, setDefaultTimeout, test } from "bun:test";
+import { copiesOf } from "../../../data/volumes/replication/snapshot_names.ts";
 import { deploymentKind } from "../../../kinds/apps/deployment.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
 import { hasSyncWritesMark, replicaRecordOf, syncWritesAnnotation } from "../../../kinds/storage/replicated.ts";
 import { simulationTimeoutMs } from "../../limits.test_support.ts";
-import { onSite, type Site, withVolume } from "./site.test_support.ts";
+import { deployImageWithVolume, onSite, type Site, withVolume } from "./site.test_support.ts";
 
 setDefaultTimeout(simulationTimeoutMs);
 
@@ -80,4 +81,20 @@ test("status says when an app is unprotected, and that a failover in sync has lo
     await site.powerOn();
     await site.until("the promise", async () => (await statusOf(site, "shop")).includes("no confirmed write"));
     await site.until("the kept data", async () => /has returned with writes.*--kept/s.test(await statusOf(site)));
+  }));
+
+test("a write to an image's VOLUME is on the standby when it is confirmed (slow)", () =>
+  onSite(async (site) => {
+    await deployImageWithVolume(site);
+    await site.mustRun("deploy --host db=shop.example.com --tls internal --failover --sync-writes");
+    const [volume] = await site.volumes();
+    const name = volume?.metadata.name ?? "";
+    const standby = site.nodes.find((node) => volume && node.name === replicaRecordOf(volume)?.standby);
+    for (const node of site.nodes) {
+      await site.untilWriting("db");
+      const count = site.countOf("db");
+      expect(await node.proxy.confirm("shop/db", site.sim.clock.monotonicMs())).toBe(true);
+      const copy = standby && (await copiesOf(standby.pool, name)).at(-1);
+      expect(Number(copy && standby?.pool.read(name, copy.name)?.count)).toBeGreaterThanOrEqual(count);
+    }
   }));

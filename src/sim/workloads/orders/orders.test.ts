@@ -6,8 +6,11 @@ import { NodeReplicas } from "../../../data/volumes/replication/node_replicas.ts
 import { Observer } from "../../../data/volumes/replication/observer.ts";
 import { Sender } from "../../../data/volumes/replication/sender.ts";
 import { VolumeShutdown } from "../../../data/volumes/replication/shutdown.ts";
+import { deploymentKind } from "../../../kinds/apps/deployment.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
-import { firstReplicaRecord } from "../../../kinds/storage/replicated.ts";
+import { serviceKind } from "../../../kinds/core/service.ts";
+import { fencingMs, firstReplicaRecord, syncWritesAnnotation } from "../../../kinds/storage/replicated.ts";
+import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import { armedAnnotation } from "../../../wherry_api/deploy/failover.ts";
 import { runWherry } from "../../command_line.ts";
 import { loadLazyModules } from "../../lazy_modules.test_support.ts";
@@ -364,6 +367,73 @@ test("a holder that restarts again and again without a round gets no lease (slow
     await shop.untilRecords("behind", ({ state }) => state === "Behind");
     await untilOn(shop, holder);
   }));
+
+test("a person promotes an unprotected app with one command, after a warning (slow)", async () => {
+  await loadLazyModules();
+  await run(thirdLeads, async (shop, { holder, standby, third }) => {
+    shop.cut(holder, [standby]);
+    await shop.order(third);
+    shop.powerOff(holder);
+    shop.heal();
+    await shop.sleep(15_000);
+    const promote = (...flags: string[]) =>
+      runWherry(shop.sim, third, ["volume", "promote", "--app", "shop", "-n", "shop", ...flags]);
+    expect((await promote()).stdout).toContain("may lack writes that users have seen confirmed");
+    expect(await shop.records()).toMatchObject([{ epoch: 1 }, { epoch: 1 }, { epoch: 1 }]);
+    shop.mayLoseConfirmed = true;
+    const startMs = shop.sim.clock.monotonicMs();
+    expect(await promote("--yes")).toMatchObject({ code: 0 });
+    expect(shop.sim.clock.monotonicMs() - startMs).toBeLessThan(1.5 * fencingMs);
+    await untilOn(shop, standby);
+    expect((await shop.records()).filter(({ promotion }) => promotion?.wasInSync)).toEqual([]);
+  });
+});
+
+test("a former holder notes which of its kept data has no lost writes (slow)", () =>
+  run(withoutSetting, async (shop, { holder, standby, third }) => {
+    await shop.write(third);
+    await shop.sleep(15_000);
+    const [uploads = ""] = shop.volumesOf("web");
+    holder.pool.write(uploads, "late", "photo", { sync: true });
+    shop.powerOff(holder);
+    await untilOn(shop, standby);
+    await holder.start();
+    const volumes = [uploads, ...shop.volumesOf("db")];
+    await shop.until("stepped down", () => volumes.every((volume) => holder.pool.read(volume) === undefined));
+    for (const volume of shop.volumesOf("db"))
+      expect(await holder.pool.readNote(volume, "unchanged")).toMatch(/^kept-/);
+    expect(await holder.pool.readNote(uploads, "unchanged")).toBe("");
+  }));
+
+test("a volume of two apps stays in sync while one of them has the setting (slow)", () =>
+  run(thirdLeads, async (shop, { holder, standby, third }) => {
+    const { client, proxy } = third;
+    const labels = { [composeProjectLabel]: "gallery" };
+    const metadata = { namespace: "shop", name: "gallery", labels, annotations: { [syncWritesAnnotation]: "true" } };
+    const spec = {
+      containers: [{ name: "gallery", image: "nginx:1", volumeMounts: [{ name: "uploads", mountPath: "/uploads" }] }],
+      volumes: [{ name: "uploads", persistentVolumeClaim: { claimName: "uploads" } }],
+    };
+    await client.create(deploymentKind, {
+      metadata,
+      spec: { selector: { matchLabels: labels }, template: { metadata: { labels }, spec } },
+    });
+    await client.create(serviceKind, { metadata, spec: { selector: labels, ports: [{ port: 80 }] } });
+    await shop.setSyncWrites(false);
+    await shop.until("unmarked", async () => (await shop.records("db")).every(({ inSync }) => !inSync));
+    await shop.sleep(3000);
+    const [uploads = ""] = shop.volumesOf("web");
+    holder.pool.write(uploads, "photo", "confirmed");
+    expect(await proxy.confirm("shop/gallery", shop.sim.clock.monotonicMs())).toBe(true);
+    shop.powerOff(holder);
+    await untilOn(shop, standby);
+    expect(standby.pool.read(uploads)?.photo).toBe("confirmed");
+  }));
+
+test("without the setting, random faults lose confirmed writes (slow)", async () => {
+  const run = simulate(2, (sim) => runOrdersWorkload(sim, { minutes: 3, syncsWrites: false }));
+  expect(await run.catch((error: Error) => error.message)).toContain("confirmed-write-lost");
+});
 
 test("random faults lose no confirmed write (slow)", async () => {
   const { value } = await simulate(1, (sim) => runOrdersWorkload(sim, { minutes: 2 }));
