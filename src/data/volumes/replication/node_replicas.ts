@@ -435,6 +435,8 @@ export class NodeReplicas {
     try {
       const isDone = await stepDown(this.#context, member);
       this.#reportedAsStranded.delete(name);
+      // Without Docker, the data cannot be set aside, although no container may be left to write to it.
+      if (!isDone && (await this.#context.isMountedWithoutDocker(name)) === false) this.#noteNoLongerHeld(name);
       return isDone ? 0 : podStopPollMs;
     } catch (error) {
       if (!(error instanceof PoolError) || error.code !== "Nested") throw error;

@@ -368,6 +368,15 @@ test("a holder that restarts again and again without a round gets no lease (slow
     await untilOn(shop, holder);
   }));
 
+test("after a failover from a server without Docker, that server's proxy confirms writes (slow)", () =>
+  run(thirdLeads, async (shop, { holder, standby }) => {
+    holder.docker.restart();
+    holder.docker.becomeUnavailable();
+    await untilOn(shop, standby);
+    await shop.sleep(5000);
+    expect(await shop.order(holder)).toBeDefined();
+  }));
+
 test("a person promotes an unprotected app with one command, after a warning (slow)", async () => {
   await loadLazyModules();
   await run(thirdLeads, async (shop, { holder, standby, third }) => {
