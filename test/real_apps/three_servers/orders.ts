@@ -224,7 +224,7 @@ export const orderStages: Stages = {
   async "sync-writes"(lab) {
     const [first] = lab.hosts;
     for (const app of ["shop", "blog"])
-      assert.match(await lab.run(first, `wherry deploy --name ${app} --sync-writes`), /loses no confirmed write/);
+      assert.match(await lab.run(first, `wherry deploy --name ${app} --sync-writes`), /loses no write/);
     assert.match(await lab.run(first, "wherry exec shop/redis -- redis-cli config get appendfsync"), /always/);
   },
 

@@ -129,7 +129,7 @@ export const rebootStages: Stages = {
   }),
 
   async "sync-writes"(lab) {
-    assert.match(await lab.run(lab.hosts[0], "wherry deploy --name shop --sync-writes"), /loses no confirmed write/);
+    assert.match(await lab.run(lab.hosts[0], "wherry deploy --name shop --sync-writes"), /loses no write/);
   },
 
   "in-turn-synced": rebootInTurn("inSync"),
