@@ -27,7 +27,7 @@ test("the Redis of --with syncs each write exactly while the app has the mark", 
 test.each<[string, ScenarioStep[], RegExp, boolean]>([
   ["a Compose file's Redis", [{ ...redis(), ...on }], /db may answer before writing/, true],
   ["a Redis that syncs", [{ ...redis("redis-server --appendfsync always"), ...on }], /may answer/, false],
-  ["an app without a domain", [{ ...redis(), failover: true, syncWrites: true }], /it has none/, true],
+  ["an app without a domain", [{ ...redis(), failover: true, syncWrites: true }], /protects no write/, true],
   [
     "a second deploy",
     [
