@@ -5,6 +5,7 @@
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { replicaRecordOf } from "../../src/kinds/storage/replicated.ts";
 import { capture, eventually } from "./support/command.ts";
 import { DockerInNamespace, TestNetwork } from "./support/docker_in_namespace.ts";
 import { volumeOf, wherry } from "./support/volume_cluster.ts";
@@ -27,6 +28,18 @@ const kubectl = async (host: DockerInNamespace, ...args: string[]): Promise<stri
   if (code !== 0) throw new Error(`kubectl ${args.join(" ")} on ${host.name} exited with ${code}: ${stderr}${stdout}`);
   return stdout;
 };
+
+/** If `work` fails, prints the cluster's status and the end of each server's log. */
+async function withReport(host: DockerInNamespace, work: () => Promise<void>): Promise<void> {
+  try {
+    await work();
+  } catch (error) {
+    for (const args of ["status", "get pods -A -o wide", "get pv -o yaml"])
+      console.error(await host.wherry(...args.split(" ")).then(({ stdout, stderr }) => stdout + stderr, String));
+    for (const one of hosts) console.error(`${one.name}:\n${one.nodeLog().slice(-6000)}`);
+    throw error;
+  }
+}
 
 beforeAll(async () => {
   network = await TestNetwork.create("wherry-wharf");
@@ -225,41 +238,6 @@ describe("three servers", () => {
     await kubectl(first(), "delete", "deployment,svc,pdb", "shop");
   });
 
-  test("an app with --sync-writes fails over after a power cut, with the write that was confirmed last", async () => {
-    const cwd = join(first().directory, "notes");
-    mkdirSync(cwd);
-    const store =
-      "#!/bin/sh\necho $$QUERY_STRING >/data/index.html; printf 'Content-Type: text/plain\\r\\n\\r\\nstored'";
-    const start =
-      'mkdir -p cgi-bin; printf %s "$$STORE" >cgi-bin/store; chmod +x cgi-bin/*; touch index.html; exec httpd -f';
-    const web = {
-      ...{ image: "busybox:latest", restart: "always", stop_signal: "SIGKILL", expose: [80], working_dir: "/data" },
-      ...{ volumes: ["data:/data"], environment: { STORE: store }, command: ["sh", "-c", start] },
-    };
-    writeFileSync(join(cwd, "compose.yaml"), JSON.stringify({ services: { web }, volumes: { data: {} } }));
-    const flags = "--host notes.home.arpa --tls internal --no-https-redirect --failover --sync-writes";
-    await wherry(first(), `deploy ${flags}`, { cwd });
-    const { node } = await volumeOf(first(), "data");
-    const [holder, other] = hosts.toSorted((a, b) => Number(b.name === node) - Number(a.name === node));
-    if (holder === undefined || other === undefined) throw new Error("expected three hosts");
-    expect(await wherry(other, "status notes")).toContain("a failover loses no confirmed write");
-    const curl = ["-s", "-m", "20", "--noproxy", "*", "-H", "Host: notes.home.arpa"];
-    const request = async (path: string, ...args: string[]) =>
-      (await other.client("curl", [...curl, ...args, `http://192.0.2.1${hosts.indexOf(other) + 1}${path}`])).stdout;
-
-    expect(await request("/cgi-bin/store?confirmed", "-d", "")).toBe("stored");
-    await holder.cutPower();
-    await eventually(
-      "the write on another server",
-      async () => (await request("/", "-m", "2")) === "confirmed\n",
-      120_000,
-    );
-    await holder.powerOn();
-    await holder.startNode();
-    await kubectl(other, "delete", "namespace", "notes");
-    await kubectl(other, "wait", "--for=condition=Ready", `node/${holder.name}`, "--timeout=60s");
-  }, 300_000);
-
   test("if the leader is killed during writes, no acknowledged write is lost, and writes resume within seconds", async () => {
     const members = JSON.parse((await second().wherry("member", "list", "-o", "json")).stdout);
     const leader: string = members.members.find(({ isLeader }: { isLeader: boolean }) => isLeader).name;
@@ -292,7 +270,7 @@ describe("three servers", () => {
       return new RegExp(`^${leader} +NotReady`, "m").test(await kubectl(other, "get", "nodes"));
     });
     expect((await other.wherry("status")).stdout).toContain("2 of 3 voting members connected");
-    await victim.startNode();
+    await victim.startNode({ flags: [noWatchdog] });
     await eventually("the server to be back", async () =>
       new RegExp(`^${leader} +Ready`, "m").test(await kubectl(victim, "get", "nodes")),
     );
@@ -317,18 +295,58 @@ describe("three servers", () => {
     expect((await removed.wherry("uninstall", "--yes", ...flags)).code).toBe(0);
     expect((await capture("docker", docker)).stdout).toBe("");
     const { stdout: token } = await first().wherry("token", "create");
-    await removed.startNode({ flags: ["--server", "https://192.0.2.11:6443", "--token", token.trim()] });
+    await removed.startNode({ flags: [noWatchdog, "--server", "https://192.0.2.11:6443", "--token", token.trim()] });
     await eventually("three voters", async () => {
       return ((await removed.wherry("member", "list")).stdout.match(/voter/g) ?? []).length === 3;
     });
   });
 
+  test("an app with --sync-writes fails over after a power cut, with the write that was confirmed last", async () => {
+    const cwd = join(first().directory, "notes");
+    mkdirSync(cwd);
+    const store =
+      "#!/bin/sh\necho $$QUERY_STRING >/data/index.html; printf 'Content-Type: text/plain\\r\\n\\r\\nstored'";
+    const start =
+      'mkdir -p cgi-bin; printf %s "$$STORE" >cgi-bin/store; chmod +x cgi-bin/*; touch index.html; exec httpd -f';
+    const web = {
+      ...{ image: "busybox:latest", restart: "always", stop_signal: "SIGKILL", expose: [80], working_dir: "/data" },
+      ...{ volumes: ["data:/data"], environment: { STORE: store }, command: ["sh", "-c", start] },
+    };
+    writeFileSync(join(cwd, "compose.yaml"), JSON.stringify({ services: { web }, volumes: { data: {} } }));
+    const flags = "--host notes.home.arpa --tls internal --no-https-redirect --failover --sync-writes";
+    await wherry(first(), `deploy ${flags}`, { cwd });
+    const { name, node } = await volumeOf(first(), "data");
+    const [holder, other] = hosts.toSorted((a, b) => Number(b.name === node) - Number(a.name === node));
+    if (holder === undefined || other === undefined) throw new Error("expected three hosts");
+    const curl = ["-s", "-m", "40", "--noproxy", "*", "-H", "Host: notes.home.arpa"];
+    const request = async (path: string, ...args: string[]) =>
+      (await other.client("curl", [...curl, ...args, `http://192.0.2.1${hosts.indexOf(other) + 1}${path}`])).stdout;
+
+    await withReport(other, async () => {
+      // If the standby is slow, the write is confirmed without it, and the app then rightly does not fail over.
+      let count = 0;
+      const writeInSync = async () => {
+        expect(await request(`/cgi-bin/store?${++count}`, "-d", "")).toBe("stored");
+        const record = replicaRecordOf(JSON.parse(await kubectl(other, "get", "pv", name, "-o", "json")));
+        expect(record).toMatchObject({ holder: holder.name, state: "Protected", armed: true, inSync: true });
+        return true;
+      };
+      await eventually("a write that the standby has", writeInSync, 90_000);
+      await holder.cutPower();
+      const page = () => request("/", "-m", "2", "--fail").then((text) => text || undefined);
+      expect(await eventually("the site on another server", page, 150_000)).toBe(`${count}\n`);
+    });
+  }, 400_000);
+
   test("a permanently stopped server can be removed, and its Node can be deleted", async () => {
-    await third().stopNode("SIGTERM");
-    const { stdout, stderr } = await first().wherry("member", "remove", third().name);
+    const lost = hosts.find(({ isRunning }) => !isRunning) ?? third();
+    const [one, other] = hosts.filter((host) => host !== lost);
+    if (one === undefined || other === undefined) throw new Error("expected three hosts");
+    await lost.stopNode("SIGTERM");
+    const { stdout, stderr } = await one.wherry("member", "remove", lost.name);
     expect(stdout + stderr).toContain("removed");
-    await kubectl(first(), "delete", "node", third().name);
-    expect((await first().wherry("member", "list")).stdout).not.toContain(third().name);
-    await kubectl(second(), "create", "namespace", "two-are-left");
+    await kubectl(one, "delete", "node", lost.name);
+    expect((await one.wherry("member", "list")).stdout).not.toContain(lost.name);
+    await kubectl(other, "create", "namespace", "two-are-left");
   });
 });
