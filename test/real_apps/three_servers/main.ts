@@ -24,7 +24,7 @@ const scenarios = new Map<string, Stages>([
 const usage = `Usage: [FROM=EXECUTABLE] [CUTS=N] bun run three-servers [SCENARIO...] [--keep DIR [--until STAGE | --down]]
 
 Needs root, Debian, Docker and dist/wherry. FROM is the earlier release that deploys the sites (default: commit
-${previousRelease}, which is built from Git). CUTS is the number of cuts in each run of "orders" (default: 20).
+${previousRelease}, which is built from Git). CUTS is the number of cuts in "orders" (default: 20).
 
 Scenarios and their stages (default: all):
 ${[...scenarios].map(([name, stages]) => `  ${name.padEnd(10)}${Object.keys(stages).join(", ")}`).join("\n")}
