@@ -48,8 +48,15 @@ export async function promoteApp(
       `no volume of ${project} needs a promotion, because the nodes that hold them are ready. If one was just lost, try again in a minute`,
     );
   if (!(await options.confirm(promotions))) return [];
+  const reported = new Set<string>();
+  const onProgress = (message: string) => {
+    if (!reported.has(message)) options.onProgress?.(message);
+    reported.add(message);
+  };
   // In parallel, so that the groups wait for one fencing period together.
-  const results = await Promise.allSettled(promotions.map((promotion) => promote(cluster, promotion, options)));
+  const results = await Promise.allSettled(
+    promotions.map((promotion) => promote(cluster, promotion, { ...options, onProgress })),
+  );
   for (const result of results) if (result.status === "rejected") throw result.reason;
   return promotions;
 }

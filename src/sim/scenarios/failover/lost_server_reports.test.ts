@@ -66,6 +66,18 @@ test("an app with three volumes gets one line, one alert and one command, and a 
     expect(await commands()).toBeNull();
   }));
 
+test("the promotion of an app with several groups prints each step once (slow)", () =>
+  onSite(async (site) => {
+    const [, n2] = site.nodes;
+    await site.writeCompose({ db: withVolume("rows"), web: withVolume("media") }, { rows: {}, media: {} });
+    await site.only(n2, () => site.mustRun("deploy"));
+    await site.mustRun("deploy --failover");
+    site.mayLoseWrites = true;
+    site.powerOff(n2);
+    await site.until("the lost server", async () => (await statusOf(site)).includes("which is unreachable"));
+    expect((await site.mustRun("volume promote --app shop --yes")).match(/^Waiting /gm)).toHaveLength(1);
+  }));
+
 test("going back to one server leaves no warning (slow)", () =>
   onSite(async (site) => {
     const [n1, n2, n3] = site.nodes;
