@@ -39,12 +39,12 @@ export const ciSeeds: readonly Step[] = [
   sequences("deploy", "1..4"),
   fleet("light", "1..1"),
   sequences("tenant", "1..2"),
-  // Both move the volumes several times: the first in failovers, and the second in shutdowns.
-  orders("2,8"),
+  // This seed has several failovers.
+  orders("2"),
 ];
 
 export const longSeeds: Readonly<Record<(typeof longParts)[number], readonly Step[]>> = {
   "long-fleet": [fleet("light", "2..105"), fleet("light", "106..200"), fleet("heavy", "8..10")],
-  "long-volumes": [sequences("volume", "16..1000"), sequences("volume", "1001..2000"), orders("1,3..7,9..100")],
+  "long-volumes": [sequences("volume", "16..1000"), sequences("volume", "1001..2000"), orders("1,3..100")],
   "long-deploys": [sequences("deploy", "5..300"), sequences("tenant", "3..100"), failoverScenarios, shutdownScenarios],
 };
