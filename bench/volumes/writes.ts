@@ -91,6 +91,8 @@ async function megabytesWritten({ one }: Setup): Promise<number> {
 
 async function measureRequests(setup: Setup, longSeconds: number) {
   const { seconds } = setup;
+  // These are not counted, because the app has just started.
+  for (const method of ["POST", "GET"] as const) await visit(setup, { method, visitors: 4, pauseMs: 0, seconds });
   const reads = await visit(setup, { method: "GET", visitors: 4, pauseMs: 0, seconds });
   const single = await visit(setup, { method: "POST", visitors: 1, pauseMs: 500, seconds: 2 * seconds });
   const before = await megabytesWritten(setup);
