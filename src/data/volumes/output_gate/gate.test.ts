@@ -298,5 +298,9 @@ test("constant writes get ten rounds a second for over a minute, and then two", 
   const roundsIn = (second: number) => times.filter((ms) => Math.floor(ms / 1000) === second).length;
   expect([roundsIn(0), roundsIn(70), roundsIn(80), roundsIn(199)]).toEqual([10, 10, 2, 2]);
   pace.noteRound(1_000_000, 80);
-  expect(pace.nextAtMs).toBe(1_000_800);
+  expect(pace.nextAtMs).toBe(1_000_160);
+  for (let round = 0; round < 100; round++) pace.noteRound(pace.nextAtMs, 80);
+  const beganAtMs = pace.nextAtMs;
+  pace.noteRound(beganAtMs, 80);
+  expect(pace.nextAtMs - beganAtMs).toBe(800);
 });
