@@ -38,6 +38,8 @@ async function readPromise(cli: Cli, { id, workloads }: AppState): Promise<Failo
     .flatMap(({ template }) => template.volumes ?? [])
     .map((one) => one.persistentVolumeClaim?.claimName);
   if (!workloads.some(hasFailoverMark) || !names.some(Boolean)) return undefined;
+  // The claims lose their mark as a failover begins, so they say nothing about an app that is down.
+  if (workloads.some(({ status }) => status.wanted > 0 && status.ready === 0)) return undefined;
   const { api } = await cli.session();
   const claims = await readList(api, persistentVolumeClaimKind, id.namespace).catch(() => []);
   const marks = claims
