@@ -3,7 +3,7 @@ import { groupsOf } from "../../cluster/inventory/inventory.ts";
 import type { Item } from "../../cluster/inventory/item.ts";
 import { isReplicated } from "../../kinds/storage/replicated.ts";
 import { BackupError } from "../backup/backup_error.ts";
-import { listCopies } from "../volumes/replication/copy_list.ts";
+import { keptByLastFailover, listCopies } from "../volumes/replication/copy_list.ts";
 import type { ForkContext } from "./context.ts";
 
 /**
@@ -16,12 +16,12 @@ export async function findKeptItems(context: ForkContext, items: readonly Item[]
     if (volume === undefined || !isReplicated(volume)) return [];
     const listing = await listCopies(context, volume.metadata.name);
     for (const node of listing.unreachable.keys()) unreachable.add(node);
-    return listing.copies.filter(({ kind, snapshot }) => kind === "kept" && snapshot?.startsWith("kept-epoch"));
+    return listing.copies;
   };
   const found: Item[] = [];
   for (const group of groupsOf(items.filter(({ isReadOnly }) => !isReadOnly))) {
     const copies = await Promise.all(group.items.map(keptOf));
-    const [newest] = copies.flat().sort((a, b) => (a.ageMs ?? 0) - (b.ageMs ?? 0));
+    const [newest] = keptByLastFailover(copies.flat());
     if (newest === undefined) continue;
     const { node, snapshot } = newest;
     for (const [index, item] of group.items.entries()) {

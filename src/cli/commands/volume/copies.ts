@@ -1,7 +1,7 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import { objectName } from "../../../apps/compose/names.ts";
 import type { VolumeCluster } from "../../../data/volumes/cluster.ts";
-import { type CopyRow, listCopies } from "../../../data/volumes/replication/copy_list.ts";
+import { type CopyRow, keptByLastFailover, listCopies } from "../../../data/volumes/replication/copy_list.ts";
 import type { GroupMember } from "../../../data/volumes/replication/groups.ts";
 import { deleteCopyOperation } from "../../../data/volumes/replication/operations.ts";
 import { replicatedVolumesOf } from "../../../data/volumes/replication/promote_app.ts";
@@ -26,23 +26,25 @@ export function define(cli: Cli) {
         "Permanently delete all kept data of the claim and of the volumes that are used with it",
       ).conflicts(["delete", "output"]),
     )
+    .option("--newest", 'With --delete-kept, only the data of the last failover, which "wherry fork --kept" uses')
     .option("--app <app>", "All volumes of this app, instead of one claim")
     .option("--node <node>", "Only this node")
     .option("-y, --yes", "Do not ask for confirmation")
     .addOption(new Option("-o, --output <format>", "Output format").choices(["json"]).conflicts("delete"))
     .addHelpText("after", "\nExample:\n  wherry volume copies data-db-0 -n shop")
-    .action(async (claim, { app, delete: snapshot, deleteKept, node, yes, output }) => {
+    .action(async (claim, { app, delete: snapshot, deleteKept, newest, node, yes, output }) => {
       if (snapshot !== undefined && claim === undefined) throw new UsageError("--delete needs the name of a claim");
       if (app !== undefined && claim !== undefined) throw new UsageError("name a claim or --app, but not both");
       if (deleteKept && (claim ?? app) === undefined)
         throw new UsageError("--delete-kept needs the name of a claim, or --app");
+      if (newest && !deleteKept) throw new UsageError("--newest needs --delete-kept");
       const cluster = await connectVolumeCluster(cli);
       const id = app === undefined ? undefined : (await findApp(cli, app)).id;
       const ofApp = id && (await replicatedVolumesOf(cluster, id.namespace, objectName(id.name)));
-      if (deleteKept && ofApp) return deleteKeptData(cli, cluster, ofApp, { node, yes });
+      if (deleteKept && ofApp) return deleteKeptData(cli, cluster, ofApp, { node, newest, yes });
       const volume = claim === undefined ? undefined : await volumeNameOf(cli, cluster.client, claim);
       if (deleteKept && volume !== undefined)
-        return deleteKeptData(cli, cluster, await groupOf(cluster, volume), { node, yes });
+        return deleteKeptData(cli, cluster, await groupOf(cluster, volume), { node, newest, yes });
       const { copies: all, unreachable } = await listCopies(cluster, volume);
       const copies = all
         .filter((row) => node === undefined || row.node === node)
@@ -76,7 +78,7 @@ async function deleteKeptData(
   cli: Cli,
   cluster: VolumeCluster,
   members: readonly GroupMember[],
-  { node, yes }: { readonly node: string | undefined; readonly yes: boolean | undefined },
+  { node, newest, yes }: { readonly node: string | undefined } & Record<"newest" | "yes", boolean | undefined>,
 ): Promise<void> {
   const rows: CopyRow[] = [];
   const unreachableNodes = new Set<string>();
@@ -86,7 +88,8 @@ async function deleteKeptData(
       throw new Error(
         `nothing was deleted, because the kept data may be the last good copy: volume ${name} is not usable on node ${record.holder}. Recover it first, or delete one snapshot with --delete`,
       );
-    rows.push(...copies.filter((row) => row.kind === "kept" && (node ?? row.node) === row.node));
+    const kept = newest ? keptByLastFailover(copies) : copies.filter(({ kind }) => kind === "kept");
+    rows.push(...kept.filter((row) => (node ?? row.node) === row.node));
     for (const other of unreachable.keys()) unreachableNodes.add(other);
   }
   for (const other of unreachableNodes) await cli.warn(`warning: node ${other} does not respond, and keeps its data`);

@@ -57,3 +57,10 @@ export async function listCopies(
   const rows = await Promise.all(items.map(({ metadata }) => rowsOn(metadata.name)));
   return { copies: rows.flat().sort((a, b) => a.volume.localeCompare(b.volume)), unreachable };
 }
+
+/** Returns the newest data that a former holder has kept, if there is any. */
+export const keptByLastFailover = (copies: readonly CopyRow[]): CopyRow[] =>
+  copies
+    .filter(({ kind, snapshot }) => kind === "kept" && snapshot?.startsWith("kept-epoch"))
+    .sort((a, b) => (a.ageMs ?? 0) - (b.ageMs ?? 0))
+    .slice(0, 1);

@@ -64,14 +64,14 @@ export function lostWriteFindings(input: Input & { readonly nodeStorage?: readon
     const fork = app
       ? appCommand("fork", app, `${app.name}-kept`, "--kept")
       : wherryCommand(["fork", `namespace/${namespace}`, `${namespace}-kept`, "--kept"]);
-    const deletion = volumeCommand("copies", app, { namespace, name: claim }, "--delete-kept");
+    const deletion = volumeCommand("copies", app, { namespace, name: claim }, "--delete-kept", "--newest");
     return {
       id: "LostWritesKept",
       about: `${namespace}/${claim}`,
       severity: "medium",
-      finding: `${shortList(nodes)} has returned with writes that the data of the PVC ${namespace}/${claim} lacks`,
+      finding: `${shortList(nodes)} ${nodes.length === 1 ? "has" : "have"} returned with writes that the data of the PVC ${namespace}/${claim} lacks`,
       risk: `${who}. They are kept, and use space, until you delete them`,
-      command: `${fork}   # starts a copy that has them. Afterwards, run: ${deletion}`,
+      command: `${fork}   # starts a copy with those of the last failover. Afterwards, run: ${deletion}`,
       autoFixable: false,
     };
   });

@@ -95,3 +95,30 @@ test("going back to one server leaves no warning (slow)", () =>
       expect((await site.run(command)).text).not.toMatch(/standby|armed|unprotected|Warning/);
     expect(await site.mustRun("deploy --no-failover --no-sync-writes")).not.toContain("another server");
   }));
+
+test("after two failovers, each fork has one set of lost writes, and only that set is deleted (slow)", () =>
+  onSite(async (site) => {
+    await site.writeCompose({ db: withVolume("rows") }, { rows: {} });
+    await site.mustRun("deploy --failover");
+    site.mayLoseWrites = true;
+    const lastCounts: number[] = [];
+    for (const _ of [1, 2]) {
+      await site.until("arming", async () => (await statusOf(site)).includes("the last seconds of writes"));
+      await site.sleep(5000);
+      site.powerOff(site.running("db")[0]?.node ?? site.nodes[0]);
+      lastCounts.push(site.countOf("db"));
+      await site.sleep(20_000);
+      expect((await site.run("status shop")).text).not.toContain("does not fail over");
+      await site.untilWriting("db");
+      await site.powerOn();
+      await site.sleep(30_000);
+    }
+    for (const count of lastCounts.reverse()) {
+      const [, deletion = ""] = /--kept +#.*: wherry (.*)/.exec(await statusOf(site)) ?? [];
+      await site.mustRun(`fork shop kept${count} --kept`);
+      const [copy] = site.running("db", `kept${count}`);
+      expect(copy?.node.files.text(`${copy.directory}/count`)).toBe(`${count}`);
+      await site.mustRun(`${deletion} --yes`);
+    }
+    expect(await statusOf(site)).not.toContain("--kept");
+  }));
