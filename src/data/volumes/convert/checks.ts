@@ -36,7 +36,7 @@ const withMargin = (bytes: number) => bytes * 1.1 + 200e6;
 const callOptions = { timeoutMs: 10_000 };
 
 export async function checkConversion(context: CheckContext, request: ConversionRequest) {
-  const { namespace, claims, needsFailover } = request;
+  const { namespace, claims, needsFailover, needsSyncWrites } = request;
   // A server without a Node runs no pods, and stores no copies.
   const servers = (await context.client.list(nodeKind)).items
     .map(({ metadata }) => metadata.name)
@@ -52,8 +52,8 @@ export async function checkConversion(context: CheckContext, request: Conversion
     answers.filter(([node, room]) => needsFailover || holders.includes(node) || room === outdated(node)),
   );
   const problems = [
-    ...(needsFailover ? serverCountProblems(servers.length, context.toleratesServerFailure()) : []),
-    ...(request.needsSyncWrites ? await syncWritesProblems(context) : []),
+    ...(needsFailover || needsSyncWrites ? serverCountProblems(servers.length, context.toleratesServerFailure()) : []),
+    ...(needsSyncWrites ? await syncWritesProblems(context) : []),
     ...found.filter((one) => typeof one === "string"),
     ...roomProblems(members, rooms, needsFailover ? servers : undefined),
     ...(needsFailover ? holders.flatMap((node) => watchdogProblems(node, rooms.get(node))) : []),

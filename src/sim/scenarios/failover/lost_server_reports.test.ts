@@ -93,7 +93,9 @@ test("going back to one server leaves no warning (slow)", () =>
     await site.untilWriting("db", "web");
     for (const command of ["status", "status shop"])
       expect((await site.run(command)).text).not.toMatch(/standby|armed|unprotected|Warning/);
-    expect(await site.mustRun("deploy --no-failover --no-sync-writes")).not.toContain("another server");
+    await site.mustRun("deploy --no-sync-writes");
+    expect((await site.run("deploy --sync-writes")).text).toContain("this cluster has one server");
+    expect(await site.mustRun("deploy --no-failover")).not.toContain("another server");
   }));
 
 test("after two failovers, each fork has one set of lost writes, and only that set is deleted (slow)", () =>
