@@ -57,6 +57,7 @@ async function statusText(cli: Cli, state: AppState, promise: FailoverPromise | 
   const isPaused = source && (await listSourcesOrEmpty(cli)).some((one) => one.name === source && one.pausedBy);
   const pause = isPaused ? `, paused. To deploy new commits again, run: wherry source resume ${source}` : "";
   const { id, health, urls, workloads, findings, record } = state;
+  const whyUnprotected = promise === "unprotected" ? ". For the cause, run: wherry status" : "";
   const release = currentRelease(state);
   const origin = release?.restores === undefined ? "" : `, a rollback to ${release.restores}`;
   const outcome = release?.outcome === "deployed" ? "" : ` (${release?.outcome})`;
@@ -79,7 +80,7 @@ async function statusText(cli: Cli, state: AppState, promise: FailoverPromise | 
     ],
     ["Git source", source === undefined ? [] : [source + pause]],
     ["Services", serviceLines],
-    ["Failover", promise === undefined ? [] : [promiseTexts[promise]]],
+    ["Failover", promise === undefined ? [] : [promiseTexts[promise] + whyUnprotected]],
   ];
   const lines = rows.flatMap(([title, texts]) =>
     texts.map((text, at) => `${at === 0 ? `${title}:` : ""}\t${printable(text)}`),

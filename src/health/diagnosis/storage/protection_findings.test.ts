@@ -246,6 +246,15 @@ describe("replicated volumes", () => {
     expect(findingIds({ volumes, nodes: [node("n1")] })).toEqual([]);
   });
 
+  test("a holder that shuts down is not reported for having disarmed its volume", () => {
+    const leaving = {
+      ...node("n1"),
+      metadata: { name: "n1", annotations: { "wherry.io/cordoned-for-shutdown": "true" } },
+    };
+    const volumes = [replicatedVolume({}, autoFailoverParameters)];
+    expect(findingIds({ nodes: [leaving, node("n2")], volumes })).toEqual([]);
+  });
+
   test("a volume on a lost node gets no additional replication finding", () => {
     const nodes = [node("n1", "Unknown"), node("n2")];
     expect(findingIds({ nodes, volumes: [replicatedVolume({ state: "Behind", copiedAt: timeAgo(3) })] })).toEqual([]);

@@ -18,6 +18,7 @@ import {
   type ReplicaRecord,
   replicaAnnotation,
   replicationParameters,
+  shutdownAnnotation,
 } from "../../../kinds/storage/replicated.ts";
 import { humanDuration } from "../../../lib/duration.ts";
 import { isOutOfService, isRuntimeDown } from "../../../wherry_api/node/runtime_down.ts";
@@ -186,9 +187,10 @@ function standbyFindings(protection: VolumeProtection, record: ReplicaRecord, in
   const { about, namespace } = protection;
   const { holder, standby, reason } = record;
   const isLost = standby !== undefined && isNodeLost(standby, input);
+  const lag = isShuttingDown(standby, input) ? "is shutting down" : "has not caught up";
   const cause = isLost
     ? `its standby ${standby} is unreachable`
-    : `${standby ? `its standby ${standby} has not caught up` : "it has no standby"}${reasonSuffix(reason)}`;
+    : `${standby ? `its standby ${standby} ${lag}` : "it has no standby"}${reasonSuffix(reason)}`;
   const unprotected: Finding = {
     id: "AppUnprotected",
     about,
@@ -200,6 +202,9 @@ function standbyFindings(protection: VolumeProtection, record: ReplicaRecord, in
   };
   return [unprotected, ...risks];
 }
+
+const isShuttingDown = (name: string | undefined, { nodes }: ReplicaInput) =>
+  nodes.some(({ metadata }) => metadata.name === name && metadata.annotations?.[shutdownAnnotation] !== undefined);
 
 const restartCommand = (node: string) =>
   `systemctl restart wherry   # on ${node}, after you check its power and network`;
@@ -251,7 +256,8 @@ function riskFindings(protection: VolumeProtection, record: ReplicaRecord, input
       `its pods are down during a drain of ${holder}, and if it fails, a promotion is not enough`,
       `${wherryCommand(["volume", "list"], namespace)}   # shows Protected once that is fixed`,
     );
-  if (!wantsFailover || state !== "Protected" || (failoverBlocked === undefined && (armed || !isPastGrace))) return [];
+  const isArming = !isPastGrace || isShuttingDown(holder, input);
+  if (!wantsFailover || state !== "Protected" || (failoverBlocked === undefined && (armed || isArming))) return [];
   return makeFinding(
     "FailoverNotArmed",
     "medium",

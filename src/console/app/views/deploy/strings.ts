@@ -59,7 +59,7 @@ export const strings = {
     failoverChoices: {
       off: "Off",
       on: "Keep running if a server is lost",
-      sync: "Keep running, and lose no confirmed write",
+      sync: "Also lose no confirmed write",
     },
     failoverHint:
       "Replicates the volumes. Commits become slower, and a failover loses the last seconds of writes. To lose none, requests that write wait for a second server.",
