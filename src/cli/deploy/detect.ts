@@ -1,6 +1,6 @@
 /** Finds out what `wherry deploy` should deploy from a directory. */
 import { posix } from "node:path";
-import { withoutIgnored } from "../../apps/builds/context/gitignore.ts";
+import { withoutIgnored } from "../../apps/builds/context/without_ignored.ts";
 import { normalisedProjectName } from "../../apps/compose/namespace.ts";
 import { DeployError } from "../../apps/deploy/context.ts";
 import { isReadByGenerator, languageByMarker, localEnvFiles } from "../../apps/deploy/generate/source_tree.ts";

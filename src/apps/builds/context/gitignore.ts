@@ -1,6 +1,4 @@
-/** Selects the files of a project whose Dockerfile is generated. */
-import { posix } from "node:path";
-import type { LocalEntry } from "../../../env/local_files.ts";
+/** Selects the files of a project whose Dockerfile is generated. The console uses it too, so it needs no Node.js. */
 import { matchEnds, type Token, tokensOf } from "./glob.ts";
 
 interface Rule {
@@ -21,7 +19,7 @@ export class GitIgnore {
 
   /** `project` is the project's directory in the tree. */
   constructor(project = "") {
-    this.#virtualEnvironment = posix.join(project, "venv");
+    this.#virtualEnvironment = project === "" ? "venv" : `${project}/venv`;
   }
 
   /** Must be called before any path below `directory` is tested. The root is "". */
@@ -57,47 +55,12 @@ export class GitIgnore {
   }
 }
 
-interface Files {
-  kindOf(path: string): Promise<"file" | "directory" | undefined>;
-  readFile(path: string): Promise<Uint8Array>;
-}
-
-/**
- * Yields the entries of `walk`, which lists `directory`, that are not ignored. As in Git, the rules of the directories
- * above it apply too, unless they ignore all of it, as they do the output of a build.
- */
-export async function* withoutIgnored(
-  files: Files,
-  directory: string,
-  walk: (shouldEnter: (directory: string) => boolean) => AsyncIterable<LocalEntry> | Iterable<LocalEntry>,
-): AsyncGenerator<LocalEntry> {
-  const rulesIn = async (path: string) => {
-    const file = posix.join(path, ".gitignore");
-    return (await files.kindOf(file)) === "file" ? Buffer.from(await files.readFile(file)).toString() : "";
-  };
-  let top = directory;
-  while (!["", ".", "/"].includes(top) && !(await files.kindOf(posix.join(top, ".git")))) top = posix.dirname(top);
-  let prefix = posix.relative(`/${top}`, `/${directory}`);
-  let rules = new GitIgnore(prefix);
-  for (const { index } of `/${prefix}`.matchAll(/\//g)) {
-    const above = prefix.slice(0, Math.max(0, index - 1));
-    rules.add(above, await rulesIn(posix.join(top, above)));
-  }
-  if (prefix !== "" && rules.excludes(`${prefix}/any`)) [prefix, rules] = ["", new GitIgnore()];
-  const inTree = (path: string) => [prefix, path].filter(Boolean).join("/");
-  for await (const entry of walk((path) => !rules.excludes(inTree(path), true))) {
-    if (rules.excludes(inTree(entry.path), entry.type === "directory")) continue;
-    if (entry.type === "directory") rules.add(inTree(entry.path), await rulesIn(posix.join(directory, entry.path)));
-    yield entry;
-  }
-}
-
 function parseRule(line: string): Rule | [] {
   const trimmed = line.trimEnd();
   const text = trimmed.endsWith("\\") ? line.slice(0, trimmed.length + 1) : trimmed;
   if (text === "" || text.startsWith("#")) return [];
   const pattern = text.replace(/^!/, "").replace(/\/$/, "");
-  const anchored = pattern.includes("/") ? posix.join(".", pattern) : `**/${pattern}`;
+  const anchored = pattern.includes("/") ? pattern.replace(/^\//, "") : `**/${pattern}`;
   // Two stars are special only as a whole part of the path. Git skips a malformed pattern.
   const parts = anchored.split("/").map((part) => (part === "**" ? part : part.replace(/\*+/g, "*")));
   const tokens = tokensOf(parts.join("/").replaceAll("[!", "[^"));

@@ -1,7 +1,7 @@
 /** Reads a service's Dockerfile and secrets, and lists the files of its contexts. */
 import { posix } from "node:path";
-import { withoutIgnored } from "../../builds/context/gitignore.ts";
 import { type ContextFiles, findRestoreData, type PackedContext, packContext } from "../../builds/context/pack.ts";
+import { withoutIgnored } from "../../builds/context/without_ignored.ts";
 import { BuildFailed, BuildSpec, buildFailedError } from "../../builds/protocol.ts";
 import type { BuildSecret, ServiceBuild } from "../../compose/service_builds.ts";
 import { isLocalContext } from "../../compose/short_syntax.ts";

@@ -1,5 +1,6 @@
 import { describe, expect, test } from "bun:test";
-import { GitIgnore, withoutIgnored } from "../../builds/context/gitignore.ts";
+import { GitIgnore } from "../../builds/context/gitignore.ts";
+import { withoutIgnored } from "../../builds/context/without_ignored.ts";
 import { parseProcfile, processArguments } from "../../compose/source_code/procfile.ts";
 import { treeBuildFiles } from "../builds/build_files.ts";
 import { selectInput } from "../read/select.ts";
