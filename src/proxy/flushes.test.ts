@@ -61,7 +61,8 @@ test("flushes that hang slow the next ones down, but only until a later one succ
     await clock.advance(25);
   }
   expect(calls).toHaveLength(8);
-  await clock.advance(200);
+  expect(calls.at(-1)?.waitedMs).toBe(700);
+  await clock.advance(700);
   await answer(8);
   expect(verdicts).toHaveLength(40);
   calls[0]?.reject(new Error("the former holder does not respond"));

@@ -84,7 +84,8 @@ export class Flushes {
   #gapMs(): number {
     if (this.#inFlight.size >= maxInFlight) return gapsMs.unanswered;
     if (this.#failure !== undefined) return gapsMs.afterFailure;
-    return this.#hasNewWaiter ? gapsMs.new : gapsMs.unanswered;
+    // The gap grows, so that the flushes in flight last through a slow round, and the next round covers late responses.
+    return this.#hasNewWaiter ? gapsMs.new * Math.max(1, this.#inFlight.size) : gapsMs.unanswered;
   }
 
   #ask(waitedMs: number): void {
