@@ -50,7 +50,7 @@ async function deployShop(setup: Setup): Promise<void> {
 }
 
 async function turnOn({ one }: Setup, flag: string, promise: string): Promise<void> {
-  await wherry(one, `deploy --name orders --saved-files ${flag}`);
+  await wherry(one, `deploy --name orders --saved-files --wait ${flag}`);
   await until(
     `the promise ${promise}`,
     async () => JSON.parse(await wherry(one, "status orders -o json")).promise === promise,
@@ -111,10 +111,11 @@ export async function benchWrites(setup: Setup): Promise<void> {
   const longSeconds = longRunFactor * setup.seconds;
   await deployShop(setup);
   await turnOn(setup, "--failover", "lastSeconds");
-  const floorMs = await measureFloorMs(setup);
   const plain = await measureRequests(setup, 2 * setup.seconds);
   await turnOn(setup, "--sync-writes", "inSync");
   const synced = await measureRequests(setup, longSeconds);
+  await wherry(setup.one, "stop orders");
+  const floorMs = await measureFloorMs(setup);
   await wherry(setup.one, "delete namespace orders");
 
   const rows = (title: string, part: "single" | "early" | "late"): Measurement[] => {
