@@ -36,6 +36,8 @@ export const storedFormats = {
   "app-limits": "0.5.0",
   /** An older proxy would not wait for the standby, and an older leader would promote a copy that lacks writes. */
   "sync-writes": "0.5.0",
+  /** An older node would let visitors reach an app whose database is being upgraded or replaced. */
+  "closed-services": "0.5.0",
 } as const;
 
 export const formatsConfigMap = { namespace: "kube-system", name: "wherry-stored-formats" } as const;
