@@ -47,6 +47,7 @@ const changeSource = "`update` and `create` on `sources.wherry`";
 const agentCertificate = "An agent's certificate";
 const signature = "Another server's signature of this request";
 const personSession = "The console session of an invited person";
+const execInPods = "`create` on `pods/exec` in the namespace";
 const getOnUrl = "`get` on the URL";
 const nodeProxy = "`get` on `nodes/proxy`";
 
@@ -108,6 +109,13 @@ export const routes: readonly Route[] = [
     ["POST /wherry/v1/deploy/rollback", "users", callerRights, "Restores a release"],
     ["POST /wherry/v1/deploy/trial", "users", callerRights, "Judges a release, and rolls it back if it fails"],
     ["POST /wherry/v1/deploy/follow", "users", "The user who started the run", "Streams the progress of a run"],
+
+    ["POST /wherry/v1/databases/inspect", "users", execInPods, "Returns a database's name, size and settings for archiving"],
+    ["POST /wherry/v1/databases/dump", "users", execInPods, "Streams a dump of a database"],
+    ["POST /wherry/v1/databases/import", "users", execInPods, "Loads a dump beside a database"],
+    ["POST /wherry/v1/databases/swap", "users", `${execInPods}, and the rights to stop the app`, "Replaces a database with a loaded dump"],
+    ["POST /wherry/v1/databases/settle", "users", execInPods, "Creates MariaDB's views and triggers after a swap that was cut short"],
+    ["POST /wherry/v1/databases/flush", "users", execInPods, "Stores PostgreSQL's write-ahead log up to now"],
 
     ["POST /wherry/v1/builds/:namespace", "builders", "`create` on `builds.wherry` in the namespace", "Builds an image, and streams its log"],
     ["POST /wherry/v1/builds/:namespace/context", "builders", "The same, as the user who started the build", "Uploads a piece of a build's context"],

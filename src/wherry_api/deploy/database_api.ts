@@ -1,0 +1,45 @@
+/** The route that runs a database's own programs in its container. See server/databases/DESIGN.md. */
+import { z } from "zod";
+
+export const databasesPath = "/wherry/v1/databases";
+
+export type DatabaseAction = "inspect" | "dump" | "import" | "swap" | "settle" | "flush";
+
+export interface DatabaseTarget {
+  readonly namespace: string;
+  readonly app: string;
+  readonly service: string;
+  /** One of the service's databases (default: the one that its variables name). */
+  readonly database?: string | undefined;
+}
+
+/** The request for an action. `dump` takes the parameter `format`, and `swap` and `settle` take the import's `id`. */
+export function databaseRequest(
+  action: DatabaseAction,
+  { namespace, app, service, database }: DatabaseTarget,
+  parameters: Readonly<Record<string, string>> = {},
+) {
+  const query = Object.entries({ namespace, app, service, ...(database ? { database } : {}), ...parameters });
+  return { method: "POST", path: `${databasesPath}/${action}`, query } as const;
+}
+
+/** The answer to `inspect`. */
+export const DatabaseFacts = z.object({
+  engine: z.enum(["postgres", "mariadb"]),
+  version: z.string(),
+  database: z.string(),
+  bytes: z.number(),
+  /** The size of all of the service's databases. */
+  totalBytes: z.number(),
+  /** What the volume can still take. Absent if its node did not say. */
+  roomBytes: z.number().optional(),
+  hasTables: z.boolean(),
+  walLevel: z.string().optional(),
+  /** The `archive_command` or `archive_library` in PostgreSQL's configuration files, even if an argument hides it. */
+  ownArchiver: z.string().optional(),
+});
+export type DatabaseFacts = z.infer<typeof DatabaseFacts>;
+
+/** The answer to `settle`: the views, triggers, routines and events that could not be created, and where they are. */
+export const Settled = z.object({ missing: z.array(z.string()), savedIn: z.string().optional() });
+export type Settled = z.infer<typeof Settled>;
