@@ -5,7 +5,7 @@ import { readObject } from "../client/rest/object.ts";
 import { nodeKind } from "../kinds/core/node.ts";
 import type { Cli } from "./cli.ts";
 import { localNodeName } from "./compose/files.ts";
-import { acceptsHazards, type Question } from "./hazard_prompt.ts";
+import { acceptsHazards, canAskAboutHazards, type Question } from "./hazard_prompt.ts";
 
 /**
  * Builds the context for applying or removing objects. It uses the command's API connection, and prints progress to the
@@ -18,6 +18,7 @@ export async function deployContext(cli: Cli): Promise<DeployContext> {
     clock: cli.env.clock,
     report: (event) => printEvent(cli, event),
     confirm: (hazards) => acceptsHazards(cli, hazards.map(questionOf)),
+    isInteractive: canAskAboutHazards(cli),
     onInterrupt: cli.env.onInterrupt,
     hostFirewall: () => readHostFirewall(cli),
     hasFiles: async (node, path) => ((await localNodeName(cli)) === node ? hasFiles(cli, path) : undefined),

@@ -17,6 +17,7 @@ import type { Observed } from "../kinds/kind.ts";
 import { backoffDelayMs } from "../lib/backoff.ts";
 import { cidrsOverlap, parseIpv4 } from "../lib/ipv4.ts";
 import { heldPortsOf, isKubernetesService } from "../wherry_api/networking/held_ports.ts";
+import { watchClosedServices, withClosedServices } from "./closed_services.ts";
 import type { AppliedRoutes } from "./domain_checker.ts";
 import { portConflictsKey, type RoutedEndpoints, routedEndpoints, withUnavailablePorts } from "./gateway_ports.ts";
 import type { ProxyHealth } from "./health.ts";
@@ -139,6 +140,7 @@ class Controller implements ProxyController {
   readonly #nodes: Informer<Node>;
   readonly #observedServices: ObservedServices;
   readonly #syncedServices: () => readonly SyncedService[];
+  readonly #closedServices: () => readonly string[];
   readonly #dns: ObservedDns | undefined;
   readonly #routes: ObservedRoutes | undefined;
   /** ClusterIPs outside the primary Service CIDR, keyed by the Service's namespace and name. */
@@ -184,6 +186,7 @@ class Controller implements ProxyController {
     this.#services = options.informers.of(serviceKind);
     this.#slices = options.informers.of(endpointSliceKind);
     this.#syncedServices = watchSyncedServices(this.#services);
+    this.#closedServices = watchClosedServices(this.#services);
     const notifyChange = () => this.#onChange();
     const keyOf = ({ metadata }: Observed<Service>) => `${metadata.namespace}/${metadata.name}`;
     const noteClusterIp = (service: Observed<Service>) => {
@@ -398,7 +401,10 @@ class Controller implements ProxyController {
     const dnsState = this.#dns?.current(services.dnsRecords, this.#ownDnsAddresses());
     const syncedServices = this.#syncedServices();
     const http = routes && {
-      ...withSharedCas(this.#httpState(routes, services.listeners, hostPorts.listeners)),
+      ...withClosedServices(
+        withSharedCas(this.#httpState(routes, services.listeners, hostPorts.listeners)),
+        this.#closedServices(),
+      ),
       ...(this.#heldServices.length > 0 && { heldServices: this.#heldServices }),
       ...(syncedServices.length > 0 && { syncedServices }),
     };

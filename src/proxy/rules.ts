@@ -5,6 +5,7 @@ import type { Service, ServicePort } from "../kinds/core/service.ts";
 import type { EndpointSlice } from "../kinds/discovery/endpoint_slice.ts";
 import type { Observed } from "../kinds/kind.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
+import { isClosed } from "../wherry_api/networking/closed_service.ts";
 import { formatPort, heldPortEntry, heldPortsOf, isReservedForHttp } from "../wherry_api/networking/held_ports.ts";
 import { parseProxyAnnotations } from "./service_annotations.ts";
 import { candidatesFor, type NodeTopology, usableEndpoints } from "./service_endpoints.ts";
@@ -182,10 +183,11 @@ function portListeners(
   // If all endpoints are local, replies pass through this node anyway. The source IP can then be preserved as in Docker
   // (exposure "host") instead of masqueraded (exposure "outside").
   const isAllLocal = cluster.every(({ address }) => local.some((localEndpoint) => localEndpoint.address === address));
-  const externalTraffic =
+  const whileOpen =
     spec.externalTrafficPolicy === "Local" && routeEndpoints === undefined
       ? ({ exposure: "local", ...localOnly, inside: cluster } as const)
       : ({ exposure: usesAllNodeAddresses(service) && isAllLocal ? "host" : "outside", endpoints: cluster } as const);
+  const externalTraffic = isClosed(service.metadata) ? ({ exposure: "outside", endpoints: [] } as const) : whileOpen;
   const listeners: Listener[] = [
     {
       ...commonFields,

@@ -97,6 +97,15 @@ export const registeredKeys: readonly Key[] = [
   ...group("annotation", "Deployment, PersistentVolumeClaim", "editor", [
     ["wherry.io/failover", "namespace", "Marks an app with `--failover`, whose services without data leave a lost node after 30 s", "true"],
   ]),
+  ...group("annotation", "Deployment", "editor", [
+    ["wherry.io/continuous-backup", "namespace", "Marks a PostgreSQL with `--continuous-backup`, whose log goes to the backup destination", "true"],
+  ]),
+  ...group("annotation", "Deployment, PersistentVolumeClaim", "editor", [
+    ["wherry.io/database-pause", "namespace", "Holds the state of a database's upgrade or import, and marks the claim that an upgrade has created", "{}"],
+  ]),
+  ...group("annotation", "Service", "editor", [
+    ["wherry.io/closed", "object", "Makes the Service's domains answer 503, and its published ports refuse connections, during a database's upgrade or import", "{name}"],
+  ]),
   ...group("annotation", "Deployment, Service", "editor", [
     ["wherry.io/sync-writes", "namespace", "Marks an app with `--sync-writes`, whose responses wait for the standby. Wherry copies it to the app's volumes", "true"],
   ]),

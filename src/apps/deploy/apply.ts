@@ -1,4 +1,5 @@
 /** The steps that apply a bundle: approve a plan, convert volumes, and execute the plan under the lock. */
+
 import { readAnyList } from "../../client/rest/object.ts";
 import { describeError } from "../../env/log.ts";
 import { leaseKind } from "../../kinds/coordination/lease.ts";
@@ -9,6 +10,7 @@ import { isAlreadyExists, isForbidden } from "../../kinds/meta/status_error.ts";
 import { hasFailoverMark } from "../../wherry_api/deploy/failover.ts";
 import { type Bundle, implicitNamespace } from "./bundle.ts";
 import { type DeployContext, DeployError, type DeployEvent, HazardError } from "./context.ts";
+import { endPauses } from "./databases/pause.ts";
 import type { CheckedPlan } from "./dry_run.ts";
 import { type ExecuteOptions, Execution } from "./execute/execute.ts";
 import { convertVolumes, finishFailover } from "./execute/failover.ts";
@@ -194,6 +196,8 @@ function withConfirmedPlan<T>(
   if (plan.isNoOp) return work(context, { checked: plan, createdNamespaces: [] });
   return withNamespaces(context, plan.inputs.bundle, plan.preview, (createdNamespaces, keepNamespaces) =>
     withLock(context, plan.plan.record?.id, async (locked) => {
+      const id = plan.plan.record?.id;
+      if (id?.type === "compose" && createdNamespaces.length === 0) await endPauses(locked, id);
       let checked: CheckedPlan = plan;
       // Admission policies could not evaluate the objects whose namespace did not exist.
       if (createdNamespaces.length > 0) checked = await approvePlan(locked, plan.bundle, plan.options);

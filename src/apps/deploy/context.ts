@@ -21,6 +21,10 @@ export interface DeployContext {
   readonly hostFirewall?: (() => Promise<HostFirewall | undefined>) | undefined;
   /** Asks the user about hazards that nothing has confirmed, if they are the only obstacle. */
   readonly confirm?: ((hazards: readonly Hazard[]) => Promise<boolean>) | undefined;
+  /** True if `confirm` can reach a person. */
+  readonly isInteractive?: boolean | undefined;
+  /** Runs work that lasts as long as data is large. No time limit counts it, and only a stop takes the lock from it. */
+  readonly runUninterrupted?: (<T>(work: () => Promise<T>) => Promise<T>) | undefined;
   /** Shows `notes` if Ctrl-C ends the process, until the returned function is called. */
   readonly onInterrupt?: ((notes: () => readonly string[]) => () => void) | undefined;
   /** Set for an automatic update, whose `api` may not fork. `admit` lets `api` deploy into a fork of `forkApi`. */

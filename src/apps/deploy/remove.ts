@@ -1,7 +1,9 @@
 /** Removes a Compose project or individual apps, for `compose down`, `delete -f` and the web console. */
+
 import { objectName } from "../compose/names.ts";
 import { type ApplyResult, requireApproved, withErrorCollection } from "./apply.ts";
 import type { DeployContext } from "./context.ts";
+import { endPauses } from "./databases/pause.ts";
 import { type CheckedPlan, checkPlan } from "./dry_run.ts";
 import { endAccess } from "./end_access.ts";
 import { Execution } from "./execute/execute.ts";
@@ -33,6 +35,7 @@ export async function applyRemoval(
   const { context, errors } = withErrorCollection(baseContext);
   const { namespace, project: name } = request;
   return withLock(context, name === undefined ? undefined : { namespace, name }, async (lockedContext) => {
+    if (name !== undefined) await endPauses(lockedContext, { namespace, name });
     const checkedPlan = requireApproved(await checkRemoval(lockedContext, request, options), options.digest);
     for (const text of checkedPlan.preview.notes) await context.report({ type: "note", text });
     if (name !== undefined && checkedPlan.plan.record !== undefined)

@@ -1,6 +1,8 @@
 /** Stops, starts and restarts the services of a Compose project, without needing its Compose files. */
+
 import { whyCommand } from "../../health/diagnosis/command_text.ts";
 import { type DeployContext, DeployError, HazardError } from "./context.ts";
+import { endPauses } from "./databases/pause.ts";
 import { waitForDependencies } from "./execute/dependencies.ts";
 import { stopHolderIdentity, withLock } from "./execute/lock.ts";
 import { reportOutcomes } from "./execute/outcome.ts";
@@ -59,6 +61,7 @@ export function changeRunState(
   const { namespace, project: name, graceSeconds } = request;
   const isStop = request.action === "stop";
   const work = async (context: DeployContext) => {
+    await endPauses(context, { namespace, name });
     if (!isStop) await requireNoDataRollback(context, { type: "compose", name, namespace }, request.allow);
     const { groups, awaitableWorkloads, schedules, notes } = await planRunStateOrThrow(context, request);
     for (const text of notes) await context.report({ type: "note", text });

@@ -35,6 +35,7 @@ import { ApiFailover } from "./api_failover.ts";
 import { authenticationOptions } from "./authentication.ts";
 import { frontProxyCaStorePath } from "./front_proxy.ts";
 import { componentIdentity, fieldManagerOf, inProcessTransport } from "./in_process_transport.ts";
+import { pauseAdmission } from "./pause_admission.ts";
 
 export interface ApiServer {
   readonly core: RunningApiCore;
@@ -106,6 +107,7 @@ export async function openApiServer(
     createNodeAccessControl: agents.createNodeAccessControl,
     admission: [
       serviceIpv6Default(() => !config.disable.includes("proxy") && Boolean(env.localIpv6Addresses?.().length)),
+      pauseAdmission((): Client => admin),
       ...(cluster === undefined ? [rejectBackupSchedules] : []),
     ],
     cipher,
@@ -157,7 +159,7 @@ export async function openApiServer(
     encryptionKeys,
   );
   rpc.handlers.handle(adoptEncryptionKeys, (keys) => encryption.adopt(keys).then(() => ({})));
-  const admin = clientOf("system:wherry", "system:masters");
+  const admin: Client = clientOf("system:wherry", "system:masters");
   const accounts: Accounts = new Accounts({ client: admin, clock, random, log: log.with({ area: "access" }) });
   return {
     core,

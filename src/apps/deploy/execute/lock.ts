@@ -47,6 +47,9 @@ export const resumeHolderIdentity = "resume";
 export const stopHolderIdentity = "stop";
 export const gitSyncHolderIdentity = (source: string, shortCommit: string) => `source/${source}@${shortCommit}`;
 
+/** The holder during `runUninterrupted`. A deploy that took over would undo an upgrade that has kept the app down. */
+const pauseHolderIdentity = "pause";
+
 const holderOf = (lease: AnyObject | undefined) => String(fieldOf(lease, "spec", "holderIdentity"));
 
 /**
@@ -120,6 +123,7 @@ class Lock {
   #renewal: Promise<void> | undefined;
   /** The monotonic time until which the previous holder may still write. */
   #previousHolderDeadlineMs = 0;
+  #isUninterrupted = false;
 
   constructor(context: DeployContext, lockId: LockId) {
     this.#context = context;
@@ -130,7 +134,7 @@ class Lock {
 
   /** Acquires the lock. Returns false if the caller may not use Leases, or if the namespace does not exist. */
   async acquire(takesOver: boolean): Promise<boolean> {
-    const { api, clock, signal } = this.#context;
+    const { api, clock, signal, holder } = this.#context;
     const startMs = clock.monotonicMs();
     let lastObserved: { readonly version: string | undefined; readonly atMs: number } | undefined;
     while (clock.monotonicMs() - startMs < timeoutMs) {
@@ -144,7 +148,8 @@ class Lock {
         const [version, nowMs] = [currentLease.metadata?.resourceVersion, clock.monotonicMs()];
         if (lastObserved === undefined || lastObserved.version !== version) lastObserved = { version, atMs: nowMs };
         const isExpired = nowMs - lastObserved.atMs >= expiryMs;
-        if (isExpired || (takesOver && nowMs - startMs >= takeoverMs)) {
+        const mayInterrupt = holderOf(currentLease) !== pauseHolderIdentity || holder === stopHolderIdentity;
+        if (isExpired || (takesOver && mayInterrupt && nowMs - startMs >= takeoverMs)) {
           await this.#take(currentLease);
           if (!isExpired) this.#previousHolderDeadlineMs = clock.monotonicMs() + expiryMs;
           if (takesOver) await this.#reportInterruptedGitSync(currentLease);
@@ -200,8 +205,18 @@ class Lock {
       }
       return api.json(request, requestSignal);
     };
+    const runUninterrupted = async <T>(work: () => Promise<T>) => {
+      this.#isUninterrupted = true;
+      try {
+        await this.#renew();
+        return await (this.#context.runUninterrupted?.(work) ?? work());
+      } finally {
+        this.#isUninterrupted = false;
+      }
+    };
     return {
       ...this.#context,
+      runUninterrupted,
       api: { server: api.server, json, stream: (request, requestSignal) => api.stream(request, requestSignal) },
       signal: signal === undefined ? lost : AbortSignal.any([signal, lost]),
     };
@@ -250,7 +265,8 @@ class Lock {
     const { api, clock, manager = "wherry", holder = manager } = this.#context;
     const startMs = clock.monotonicMs();
     const renewTime = rfc3339Micro(clock.now());
-    const spec = { holderIdentity: holder, leaseDurationSeconds: expiryMs / 1000, leaseTransitions, renewTime };
+    const holderIdentity = this.#isUninterrupted ? pauseHolderIdentity : holder;
+    const spec = { holderIdentity, leaseDurationSeconds: expiryMs / 1000, leaseTransitions, renewTime };
     const metadata = currentLease?.metadata ?? { name: this.#leaseName };
     const body = { apiVersion: leaseKind.apiVersion, kind: leaseKind.kind, metadata, spec };
     const request: ApiRequest =

@@ -86,7 +86,8 @@ export class OldWriters {
         ? [step.target]
         : [],
     );
-    for (const old of [...oldSchedules.map((one) => one.old), ...removedSchedules]) await this.#waitForRuns(old);
+    for (const old of [...oldSchedules.map((one) => one.old), ...removedSchedules])
+      await waitForRuns(this.#context, old);
     for (const { manifest, old } of services.filter((one) => !this.#isApplied(one.manifest)))
       await this.#stop(manifest, old, workload);
     for (const pod of services.flatMap(({ old }) => podsOwnedBy(observed, old.object))) {
@@ -99,23 +100,6 @@ export class OldWriters {
       if (!isGone)
         throw new Error(
           `it was not applied, because the pod ${pod.name} has not stopped and still uses its data. Its node may be down. For details, run: wherry get pods -o wide -n ${pod.namespace}`,
-        );
-    }
-  }
-
-  async #waitForRuns({ namespace, name, object }: LiveObject): Promise<void> {
-    const context = this.#context;
-    const runs = (await readAnyList(context.api, jobKind, namespace, {})).items.filter(
-      (job) => !isFinished(job) && isOwnedBy(job, object),
-    );
-    for (const { metadata } of runs) {
-      const run = { kind: jobKind, namespace, name: metadata?.name ?? "" };
-      const end = `wherry delete job/${run.name} -n ${namespace} --cascade=foreground`;
-      const text = `waiting for the scheduled command ${name} to end, for up to ${scheduledRunMinutes} minutes. To end it now, run: ${end}`;
-      await context.report({ type: "progress", text });
-      if (!(await waitForObject(context, run, scheduledRunMinutes * 60_000, (now) => !now || isFinished(now))))
-        throw new Error(
-          `it was not applied, because the scheduled command ${name} still uses its data. Deploy again when that has ended, or end it with: ${end}`,
         );
     }
   }
@@ -160,5 +144,22 @@ export class OldWriters {
       );
       if (text !== undefined) await this.#context.report({ type: "error", text });
     }
+  }
+}
+
+/** Waits for the unfinished runs of a schedule. */
+export async function waitForRuns(context: DeployContext, { namespace, name, object }: LiveObject): Promise<void> {
+  const runs = (await readAnyList(context.api, jobKind, namespace, {})).items.filter(
+    (job) => !isFinished(job) && isOwnedBy(job, object),
+  );
+  for (const { metadata } of runs) {
+    const run = { kind: jobKind, namespace, name: metadata?.name ?? "" };
+    const end = `wherry delete job/${run.name} -n ${namespace} --cascade=foreground`;
+    const text = `waiting for the scheduled command ${name} to end, for up to ${scheduledRunMinutes} minutes. To end it now, run: ${end}`;
+    await context.report({ type: "progress", text });
+    if (!(await waitForObject(context, run, scheduledRunMinutes * 60_000, (now) => !now || isFinished(now))))
+      throw new Error(
+        `it was not applied, because the scheduled command ${name} still uses its data. Deploy again when that has ended, or end it with: ${end}`,
+      );
   }
 }

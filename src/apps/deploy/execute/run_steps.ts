@@ -64,7 +64,7 @@ export async function stopWorkload(
   }
 }
 
-async function waitUntilStopped({ api, clock, signal }: DeployContext, workload: LiveObject): Promise<void> {
+export async function waitUntilStopped({ api, clock, signal }: DeployContext, workload: LiveObject): Promise<void> {
   const { namespace, name, object } = workload;
   const deadlineMs = clock.monotonicMs() + stopTimeoutMs(object);
   while (clock.monotonicMs() < deadlineMs) {

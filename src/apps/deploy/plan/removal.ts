@@ -276,7 +276,7 @@ function reasonToKeepClaim(scope: Scope, claim: LiveObject): Omit<KeptObject, "o
  * Whether the PVC can be deleted without immediate data loss: its provisioner moves deleted volumes to a restorable
  * trash, or it is still Pending and has no data.
  */
-function goesToTrash(claim: AnyObject): boolean {
+export function goesToTrash(claim: AnyObject): boolean {
   const provisioner = claim.metadata?.annotations?.["volume.kubernetes.io/storage-provisioner"];
   return (
     provisioner === localPathProvisioner ||

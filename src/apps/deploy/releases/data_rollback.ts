@@ -6,6 +6,7 @@ import { appCommand } from "../../../health/diagnosis/command_text.ts";
 import { listAt } from "../../../lib/record.ts";
 import { type ApplyResult, requireApproved } from "../apply.ts";
 import { type DeployContext, DeployError, HazardError } from "../context.ts";
+import { endPauses } from "../databases/pause.ts";
 import { deleteAndWait } from "../execute/deletion.ts";
 import { stopHolderIdentity, withLock } from "../execute/lock.ts";
 import { pullImages } from "../execute/pull.ts";
@@ -136,6 +137,7 @@ export async function runDataRollback(
   const stopListening = context.onInterrupt?.(() => (isUnfinished ? [hint] : []));
   try {
     await withLock({ ...context, holder: stopHolderIdentity }, id, async (locked) => {
+      await endPauses(locked, id);
       await restore?.(async () => {
         if (source !== undefined) await pauseSource(locked, source);
         await updateMarks(locked.api, id, { dataRollback: { release, hasData: false } });

@@ -309,7 +309,9 @@ export class DeployService {
       const stopWith = (cause: string) => () =>
         stop.abort(new StatusError(504, "Timeout", `${cause}. Try again: applied objects are not changed twice`));
       const onServerStop = stopWith("the server is stopping");
-      const timer = clock.schedule(timeoutMs, stopWith(`the request did not finish within ${timeoutMs / 1000} s`));
+      const startTimer = () =>
+        clock.schedule(timeoutMs, stopWith(`the request did not finish within ${timeoutMs / 1000} s`));
+      let timer = startTimer();
       stopSignal.addEventListener("abort", onServerStop);
       try {
         return await work({
@@ -317,6 +319,12 @@ export class DeployService {
           clock,
           report: () => undefined,
           signal: stop.signal,
+          runUninterrupted: (slowWork) => {
+            timer.cancel();
+            return slowWork().finally(() => {
+              timer = startTimer();
+            });
+          },
         });
       } finally {
         timer.cancel();

@@ -1,0 +1,245 @@
+/** Keeps an app from writing while its database is upgraded or replaced, and ends that. See DESIGN.md. */
+import { resourcePath } from "../../../client/rest/api_connection.ts";
+import { type AnyObject, anyObject, readAnyList } from "../../../client/rest/object.ts";
+import { retryOnConflict } from "../../../client/retry_on_conflict.ts";
+import { describeError } from "../../../env/log.ts";
+import { deploymentKind } from "../../../kinds/apps/deployment.ts";
+import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
+import { serviceKind } from "../../../kinds/core/service.ts";
+import { composeProjectLabel, lastImagesAnnotation } from "../../../wherry_api/deploy/compose_label.ts";
+import { databaseRequest, Settled } from "../../../wherry_api/deploy/database_api.ts";
+import { engineOf, type Pause, pauseAnnotation, pauseOf } from "../../../wherry_api/deploy/databases.ts";
+import { closedAnnotation } from "../../../wherry_api/networking/closed_service.ts";
+import { objectName } from "../../compose/names.ts";
+import { type DeployContext, DeployError } from "../context.ts";
+import { deleteAndWait } from "../execute/deletion.ts";
+import { waitForRuns } from "../execute/one_shots.ts";
+import { patchWorkload, waitUntilStopped } from "../execute/run_steps.ts";
+import { startPatch, stopPatch } from "../execute/stopped.ts";
+import { refOf, type Target } from "../manifest.ts";
+import { deleteObject } from "../objects.ts";
+import { hasExited } from "../plan/exited.ts";
+import type { ClusterSnapshot, LiveObject } from "../plan/plan.ts";
+import { goesToTrash } from "../plan/removal.ts";
+import { referencesObject, selects } from "../plan/usage.ts";
+import { observeRemoval } from "../record/observe.ts";
+import type { DeploymentId } from "../record/record.ts";
+import { ignoreForbiddenOrNotFound, writeRecord } from "../record/store.ts";
+import { containersOf, isActive, isKind, isServiceOf, isTopLevelWorkload, projectOf } from "../record/workloads.ts";
+import { kindAndName } from "../releases/scope.ts";
+import { withAnnotation } from "../settings/failover_mark.ts";
+import { withRetries } from "../trial/loop.ts";
+import { serverCommandOf } from "./container.ts";
+
+type AppId = Pick<DeploymentId, "namespace" | "name">;
+type Without<T, Key extends string> = T extends unknown ? Omit<T, Key> : never;
+export type PauseRequest = Without<Pause, "state" | "stops">;
+type Edit = (deployment: AnyObject) => AnyObject | Promise<AnyObject>;
+
+export interface PausedApp {
+  /** The services and schedules that the pause has stopped, as they were before. */
+  readonly stopped: readonly LiveObject[];
+  /** Changes the database's Deployment in one write. Throws if somebody else has begun to end the pause. */
+  update(state: "preparing" | "committed", edit?: Edit): Promise<void>;
+}
+
+const observeApp = ({ api }: DeployContext, { namespace, name }: AppId) =>
+  observeRemoval(api, { namespace, project: name });
+const titleOf = (one: Target) => kindAndName(refOf(one));
+const isOfApp = (id: AppId, one: LiveObject) => projectOf(one) === objectName(id.name);
+
+/**
+ * Stops the app apart from its databases, runs `work`, and starts the app again, also if `work` fails. The caller must
+ * hold the deploy lock. Reports an error if a MariaDB lacks objects afterwards.
+ */
+export async function withPause<T>(
+  context: DeployContext,
+  id: AppId,
+  service: string,
+  request: PauseRequest,
+  work: (paused: PausedApp) => Promise<T>,
+): Promise<T> {
+  await endPauses(context, id);
+  const observed = await observeApp(context, id);
+  const own = observed.objects.filter((one) => isOfApp(id, one));
+  const database = own.find(
+    (one) => isKind(one, "Deployment") && containersOf(one.object).some(({ name }) => name === service),
+  );
+  if (database === undefined) throw new DeployError(`nothing was changed, because ${id.name} does not run ${service}`);
+  const stopped = own.filter((one) => one !== database && mustStop(observed, one));
+  const stops = [...(request.type === "upgrade" && isActive(database) ? [database] : []), ...stopped].map(titleOf);
+  const write = (expected: Pause["state"] | undefined, state: Pause["state"], edit?: Edit) =>
+    writePause(context, database, expected && { id: request.id, state: expected }, { ...request, stops, state }, edit);
+  const run = async () => {
+    await write(undefined, "preparing");
+    const pauseAndWork = async () => {
+      await stopWriters(context, observed, own, database, stopped);
+      return work({ stopped, update: (state, edit) => write("preparing", state, edit) });
+    };
+    const result = await pauseAndWork().catch(async (error: unknown) => {
+      // If the lock or the connection is lost, the next holder of the lock ends the pause.
+      await endPause(context, id, database.name).catch(async (cause: unknown) => {
+        const text = `${id.name} is still stopped: ${describeError(cause)}. The server keeps trying to start it`;
+        if (!context.signal?.aborted) await context.report({ type: "note", text });
+      });
+      throw error;
+    });
+    await withRetries(context, () => endPause(context, id, database.name));
+    return result;
+  };
+  return context.runUninterrupted?.(run) ?? run();
+}
+
+/** A service that has exited is left alone, because it would run again when it is started. */
+function mustStop(observed: ClusterSnapshot, one: LiveObject): boolean {
+  if (isKind(one, "CronJob")) return isActive(one);
+  const isDatabase = containersOf(one.object).every((container) => serverCommandOf(container) !== undefined);
+  const isService = isTopLevelWorkload(one) && isServiceOf(projectOf(one), one);
+  return isService && isActive(one) && !isDatabase && !hasExited(observed, one.object);
+}
+
+async function stopWriters(
+  context: DeployContext,
+  { objects }: ClusterSnapshot,
+  own: readonly LiveObject[],
+  database: LiveObject,
+  stopped: readonly LiveObject[],
+): Promise<void> {
+  // The schedules come first, so that the services keep serving while a run ends.
+  const schedules = stopped.filter((one) => isKind(one, "CronJob"));
+  for (const one of schedules) await patchWorkload(context, one, stopPatch(one.object));
+  for (const one of own) if (isKind(one, "CronJob")) await waitForRuns(context, one);
+  for (const service of objects.filter((one) => isKind(one, "Service")))
+    if (own.some(({ object }) => selects(service.object, object)))
+      await annotate(context, service, closedAnnotation, database.name);
+  await stopAll(context, stopped);
+}
+
+/** Resolves when the workloads' pods are gone. */
+export async function stopAll(context: DeployContext, workloads: readonly LiveObject[]): Promise<void> {
+  const services = workloads.filter((one) => !isKind(one, "CronJob"));
+  if (services.length > 0)
+    await context.report({ type: "progress", text: `stopping ${services.map(({ name }) => name).join(", ")}` });
+  for (const one of services) {
+    const patch = stopPatch(one.object);
+    // With the images of an earlier `stop`, this would count as a user's stop (releases/stops.ts).
+    const annotations = { ...patch?.metadata?.annotations, [lastImagesAnnotation]: null };
+    await patchWorkload(context, one, { ...patch, metadata: { annotations } });
+  }
+  for (const one of services) await waitUntilStopped(context, one);
+}
+
+const annotate = (context: DeployContext, target: Target, key: string, value: string | null) =>
+  patchWorkload(context, target, { metadata: { annotations: { [key]: value } } });
+
+/** A compare-and-swap, which a stalled caller cannot win against whoever undoes its pause. */
+function writePause(
+  { api }: DeployContext,
+  { kind, namespace, name }: Target,
+  expected: Pick<Pause, "id" | "state"> | undefined,
+  next: Pause,
+  edit: Edit = (live) => live,
+): Promise<void> {
+  const path = resourcePath(kind, namespace, name);
+  return retryOnConflict(async () => {
+    const live = anyObject(await api.json({ method: "GET", path }));
+    const current = pauseOf(live);
+    if (current?.id !== expected?.id || current?.state !== expected?.state)
+      throw new Error(`another command has started or stopped ${name} in the meantime. Try again`);
+    const object = withAnnotation(await edit(live), pauseAnnotation, JSON.stringify(next));
+    const metadata = { ...object.metadata, resourceVersion: live.metadata?.resourceVersion };
+    await api.json({ method: "PUT", path, body: { ...object, metadata } });
+  }, 20);
+}
+
+/** Ends the pauses that other commands have left. Every holder of the deploy lock calls it before it plans. */
+export async function endPauses(context: DeployContext, id: AppId, settleMs = 0): Promise<void> {
+  const labelSelector = `${composeProjectLabel}=${objectName(id.name)}`;
+  const list = await readAnyList(context.api, deploymentKind, id.namespace, { labelSelector }).catch(
+    ignoreForbiddenOrNotFound,
+  );
+  // What the other command has left undone is no fault of this one.
+  const report: DeployContext["report"] = (event) =>
+    context.report(event.type === "error" ? { ...event, type: "note" } : event);
+  for (const deployment of list?.items ?? []) {
+    const [pause, name = ""] = [pauseOf(deployment), deployment.metadata?.name];
+    if (pause === undefined) continue;
+    const text = `${pause.state === "committed" ? "completing" : "ending"} the interrupted ${pause.type} of ${name}`;
+    await context.report({ type: "progress", text });
+    await endPause({ ...context, report }, id, name, settleMs);
+  }
+}
+
+/** Can be repeated after any step. The pause's names are only looked up in its namespace, because editors write them. */
+async function endPause(context: DeployContext, id: AppId, workload: string, settleMs = 30_000): Promise<void> {
+  const observed = await observeApp(context, id);
+  const find = (kind: string, name: string | undefined) =>
+    observed.objects.find((one) => isKind(one, kind) && one.name === name);
+  const database = find("Deployment", workload);
+  const pause = pauseOf(database?.object);
+  if (database === undefined || pause === undefined) return;
+  if (pause.state === "preparing") {
+    await writePause(context, database, pause, { ...pause, state: "undoing" });
+    // Until that write, the other command could still stop and create things.
+    return endPause(context, id, workload, settleMs);
+  }
+  if (pause.type === "import") await settle(context, id, database, pause, settleMs);
+  else {
+    const job = find("Job", pause.job);
+    const [oldClaim, newClaim] = [pause.oldClaim, pause.newClaim].map((name) =>
+      find(persistentVolumeClaimKind.kind, name),
+    );
+    // A restored pause can name a claim that has long been in use. That one has lost its mark.
+    const isMarked = newClaim?.object.metadata?.annotations?.[pauseAnnotation] === pause.id;
+    if (pause.state === "undoing") {
+      if (job !== undefined) await deleteAndWait(context, job);
+      if (newClaim && isMarked) await deleteObject(context.api, newClaim);
+    } else {
+      if (newClaim && isMarked) await annotate(context, newClaim, pauseAnnotation, null);
+      // Once the app is taken down, only the record says which claim has its data.
+      const isRecorded = observed.record !== undefined && (await writeRecord(context.api, observed.record));
+      if (oldClaim !== undefined) await retire(context, observed, oldClaim, isRecorded);
+    }
+  }
+  for (const one of observed.objects.filter((other) => pause.stops.includes(titleOf(other))))
+    await patchWorkload(context, one, startPatch(one.object));
+  for (const one of observed.objects.filter((other) => other.kind === serviceKind))
+    if (one.object.metadata?.annotations?.[closedAnnotation] === workload)
+      await annotate(context, one, closedAnnotation, null);
+  await annotate(context, database, pauseAnnotation, null);
+}
+
+async function retire(context: DeployContext, { objects }: ClusterSnapshot, claim: LiveObject, isRecorded: boolean) {
+  const isUsed = objects.some((one) => isTopLevelWorkload(one) && referencesObject(one.object, claim.object));
+  const isDeleted = isRecorded && !isUsed && goesToTrash(claim.object);
+  if (isDeleted) await deleteObject(context.api, claim);
+  const text = isDeleted
+    ? `the data of the previous version, in the volume ${claim.name}, goes to the trash`
+    : `the data of the previous version stays in the volume ${claim.name}. When you no longer need it, run: wherry delete pvc ${claim.name} -n ${claim.namespace}`;
+  await context.report({ type: "note", text });
+}
+
+/** Creates the views and triggers that MariaDB's swap drops. The app starts even if that fails. */
+async function settle(
+  context: DeployContext,
+  { namespace, name: app }: AppId,
+  { object }: LiveObject,
+  { id, database }: Extract<Pause, { type: "import" }>,
+  timeoutMs: number,
+): Promise<void> {
+  const service = containersOf(object).find(({ image = "" }) => engineOf(image) === "mariadb")?.name;
+  if (service === undefined) return;
+  const request = databaseRequest("settle", { namespace, app, service, database }, { id });
+  // A database that is starting is refused with a status that `withRetries` takes for permanent.
+  const ask = () =>
+    context.api.json(request).catch((cause: unknown) => Promise.reject(new Error(describeError(cause))));
+  const problem = await withRetries(context, async () => Settled.parse(await ask()), timeoutMs).then(
+    ({ missing, savedIn }) =>
+      missing.length > 0 &&
+      `${service} lacks ${missing.join(", ")} after the import. Their definitions are in ${savedIn}`,
+    (error: unknown) =>
+      `${service} may lack its views, triggers and routines after the import: ${describeError(error)}`,
+  );
+  context.signal?.throwIfAborted();
+  if (problem) await context.report({ type: "error", text: problem });
+}
