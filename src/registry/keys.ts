@@ -194,6 +194,7 @@ export const registeredKeys: readonly Key[] = [
     ["compose.wherry.io/project-name", "namespace", "Holds the exact name of the project that the namespace was created for"],
     ["wherry.io/copy-of", "shared", "Names the namespace that a restore copied, and keeps the copy off the Compose networks of other namespaces"],
     ["wherry.io/updates", "namespace", "Holds the schedule and the results of the automatic updates of the namespace's apps"],
+    ["wherry.io/recoverable-periods", "namespace", "Records the periods to which the namespace's databases with continuous backups can be recovered"],
     ["wherry.io/drills", "namespace", "Records the results of the restore drills of the namespace's apps"],
     ["wherry.io/fork", "shared", "Records a fork's purpose, backup, expiry, domains and allowed destinations"],
     ["wherry.io/original-addresses", "shared", "Lists the ports, domains and scheduled commands that a copy leaves to its original"],

@@ -31,6 +31,7 @@ export const operations: readonly NodeOperation[] = [
     "check-node": "Checks the node's pod network, backup directory, btrfs and watchdog",
     "volume-use": "Lists the containers that use a volume",
     "volume-sizes": "Measures volumes",
+    "volume-room": "Reports how much more a volume can take",
     "directory-inspect": "Describes a directory",
     "move-copy": "Copies a volume from another node",
     "move-finish": "Completes and verifies that copy",

@@ -10,6 +10,8 @@ export interface Owner {
    * generates a new datastore ID, so a restored cluster counts as a different writer.
    */
   readonly writer: string;
+  /** True to name an extra backup, which is taken as the base of a database's log (volumes/wal/DESIGN.md). */
+  readonly isExtra?: boolean | undefined;
 }
 
 export interface BackupName {
@@ -19,6 +21,7 @@ export interface BackupName {
   readonly owner?: Owner;
   /** Set if the backup was taken for a fork or a rehearsal. It then has the data of only one app. */
   readonly fork?: ForkOwner;
+  readonly isExtra?: true;
 }
 
 export interface ForkOwner extends Pick<Owner, "cluster"> {
@@ -27,7 +30,7 @@ export interface ForkOwner extends Pick<Owner, "cluster"> {
 }
 
 const pattern =
-  /^wherry-(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z(?:-([0-9a-f]{8})-(?:([0-9a-f]{8})|for-([a-z0-9-]+)))?\.tar\.gz\.age$/;
+  /^wherry-(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z(?:-([0-9a-f]{8})-(?:([0-9a-f]{8})(-extra)?|for-([a-z0-9-]+)))?\.tar\.gz\.age$/;
 
 const shortHash = (text: string) => createHash("sha256").update(text).digest("hex").slice(0, 8);
 
@@ -45,18 +48,21 @@ export function backupOwnerOf(clusterUid: string, storeClusterId: string, schedu
  */
 export function backupName(nowMs: number, owner?: Owner | ForkOwner): string {
   const time = new Date(nowMs).toISOString().replace(/[-:]|\.\d+/g, "");
-  const writer = owner && ("fork" in owner ? `for-${owner.fork}` : owner.writer);
+  const writer = owner && ("fork" in owner ? `for-${owner.fork}` : `${owner.writer}${owner.isExtra ? "-extra" : ""}`);
   return `wherry-${time}${owner === undefined ? "" : `-${owner.cluster}-${writer}`}.tar.gz.age`;
 }
 
 /** Returns undefined if `name` is not the name of a backup. */
 export function parseBackupName(name: string): BackupName | undefined {
-  const [, year, month, day, hour, minute, second, cluster, writer, fork] = pattern.exec(name) ?? [];
+  const [, year, month, day, hour, minute, second, cluster, writer, extra, fork] = pattern.exec(name) ?? [];
   if (year === undefined) return undefined;
   const created = `${year}-${month}-${day}T${hour}:${minute}:${second}Z`;
   if (cluster !== undefined && fork !== undefined) return { created, fork: { cluster, fork } };
-  return cluster === undefined || writer === undefined ? { created } : { created, owner: { cluster, writer } };
+  if (cluster === undefined || writer === undefined) return { created };
+  return { created, owner: { cluster, writer }, ...(extra !== undefined && { isExtra: true }) };
 }
+
+export const isExtraBackup = (name: string): boolean => parseBackupName(name)?.isExtra === true;
 
 export function isWrittenBy(name: string, owner: Owner): boolean {
   const actualOwner = parseBackupName(name)?.owner;

@@ -3,6 +3,7 @@
 import { serveNodeChecks } from "../../data/volumes/health/node_checks.ts";
 import { serveNodeHealth } from "../../data/volumes/health/node_health.ts";
 import { serveVolumeUse } from "../../data/volumes/hold/volume_use.ts";
+import { roomOf, volumeRoomOperation } from "../../data/volumes/listing/volume_room.ts";
 import { serveVolumeSizes } from "../../data/volumes/listing/volume_sizes.ts";
 import { KubeletRoot } from "../../node/kubelet_root.ts";
 import { registerBackupHandlers } from "./start_backup.ts";
@@ -27,6 +28,8 @@ export async function startVolumes(context: VolumeContext) {
   serveNodeHealth(handlers, { clock: env.clock, pool: env.pool, restic: env.restic });
   serveNodeChecks(handlers, env);
   serveVolumeSizes(handlers, env.diskStats, env.pool);
+  const roomSources = { ...env, thresholds: config.node.eviction.thresholds };
+  handlers.handle(volumeRoomOperation, async (volume) => ({ roomBytes: await roomOf(roomSources, volume) }));
   const replication = startReplication(context, pool, trash);
   registerRestoreHandlers(context, trash);
 

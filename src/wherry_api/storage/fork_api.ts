@@ -1,6 +1,8 @@
 /** The route that creates a fork. It streams `ForkEvent`s, and deletes an unfinished fork if its client disconnects. */
+
 import * as z from "zod/mini";
 import { tlsModes } from "../networking/tls_annotation.ts";
+import type { Replayed } from "./continuous_backup.ts";
 import { forkRecordSchema } from "./fork.ts";
 
 export const forksPath = "/wherry/v1/forks";
@@ -44,6 +46,10 @@ export interface ForkedVolume {
   readonly path?: string | undefined;
   /** False if the data changed while it was saved. Absent unless it is data that the app writes, from the backup. */
   readonly isConsistent?: boolean | undefined;
+  /** The time that its data has, in RFC 3339. Absent unless it is from a backup. */
+  readonly time?: string | undefined;
+  /** Set for a database whose log was replayed. */
+  readonly replayed?: Replayed | undefined;
   readonly savedBytes: number;
   readonly restoredBytes: number;
   /** Its largest size in the earlier backups that were read. */

@@ -40,4 +40,9 @@ export interface RestoreSource {
   readonly lacksKeyFile?: boolean | undefined;
   /** True if the user asked to use the password stored in the archive instead of the key file. */
   readonly usesPasswordFromArchive?: boolean | undefined;
+  /**
+   * How far to replay the databases' logs: to a time in milliseconds, to their end, or not at all because the user has
+   * named the backup. The plan then names the logs that it leaves out.
+   */
+  readonly until?: number | "end" | "backup" | undefined;
 }

@@ -1,0 +1,57 @@
+/** What continuous backups can recover (`data/volumes/wal/DESIGN.md`). All times are RFC 3339. */
+import * as z from "zod/mini";
+import { tryParseJsonAs } from "../../lib/json/try_parse.ts";
+import type { DrilledNamespace } from "./drills.ts";
+
+/** On a Namespace: a JSON list of `WalStatus`. */
+export const walStatusAnnotation = "wherry.io/recoverable-periods";
+
+export const WalProblem = z.object({
+  reason: z.enum(["ContinuousBackupBehind", "ContinuousBackupHasNoBase", "ContinuousBackupDamaged"]),
+  message: z.string(),
+  since: z.string(),
+});
+export type WalProblem = z.infer<typeof WalProblem>;
+
+/** Without `to`, it runs until now. */
+export const Period = z.object({ from: z.string(), to: z.optional(z.string()) });
+export type Period = z.infer<typeof Period>;
+
+export const WalStatus = z.object({
+  /** A restored copy inherits the annotation, so each entry names its namespace. */
+  namespace: z.string(),
+  app: z.string(),
+  service: z.string(),
+  /** Oldest first. */
+  periods: z.array(Period),
+  problem: z.optional(WalProblem),
+});
+export type WalStatus = z.infer<typeof WalStatus>;
+
+export const walStatusesOf = ({ metadata }: DrilledNamespace): WalStatus[] =>
+  (tryParseJsonAs(z.array(WalStatus), metadata.annotations?.[walStatusAnnotation]) ?? []).filter(
+    ({ namespace }) => namespace === metadata.name,
+  );
+
+/** Completes "It can be recovered to ...". */
+export function periodText({ periods }: Pick<WalStatus, "periods">): string {
+  if (periods.length === 0) return "no time yet, because its log has no base backup";
+  return `any second from ${periods.map(({ from, to = "now" }) => `${from} until ${to}`).join(", and from ")}`;
+}
+
+/** Ends a restore or an upgrade that replaces the data directory. */
+export const unprotectedNote =
+  "New writes are not protected by continuous backups until the next base backup has finished. It starts by itself, and wherry status then shows the new period";
+
+export const Replayed = z.object({
+  /** The time that the database has. */
+  time: z.string(),
+  lastCommit: z.optional(z.string()),
+  logEnd: z.string(),
+  /** The damage at which a restore of a cluster has stopped. */
+  problem: z.optional(z.string()),
+});
+export type Replayed = z.infer<typeof Replayed>;
+
+export const replayedText = ({ time, lastCommit, logEnd }: Replayed): string =>
+  `the database is at ${time} (${lastCommit ? `last commit: ${lastCommit}; ` : ""}its log ends at ${logEnd})`;
