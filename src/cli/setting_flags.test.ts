@@ -52,6 +52,7 @@ const examples: { [Name in SettingName]: [args: string[], value: NonNullable<App
   startCommand: [["--start-command", "node app.js"], "node app.js"],
   procfile: [["--procfile"], true],
   syncWrites: [["--sync-writes"], true],
+  continuousBackup: [["--no-continuous-backup"], "off"],
 };
 const all = AppSettings.parse(Object.fromEntries(Object.entries(examples).map(([name, [, value]]) => [name, value])));
 const saved = SavedSettings.parse({ ...all, directories: [] });

@@ -22,6 +22,7 @@ import { readVariableFlags } from "./variable_flags.ts";
 interface SettingFlags extends DomainFlags {
   probe?: string | false;
   requestLog?: boolean;
+  continuousBackup?: boolean;
   env?: string[];
   envFile?: string[];
   buildArg?: string[];
@@ -88,6 +89,7 @@ export async function settingsChangeOf(cli: Cli, parsedFlags: object): Promise<S
     ...domainChangeOf(flags),
     probe: flags.probe === false ? "off" : flags.probe,
     requestLog: flags.requestLog === undefined ? undefined : flags.requestLog ? null : "off",
+    continuousBackup: flags.continuousBackup === undefined ? undefined : flags.continuousBackup ? "on" : "off",
     variables: (flags.env ?? flags.envFile) && (await readVariableFlags(cli, flags)),
     buildArgs: flags.buildArg && Object.fromEntries(flags.buildArg.map((text) => parseBuildArg(cli, text))),
     volumes: flags.volume && parseVolumes(flags.volume),

@@ -22,7 +22,8 @@ const databases = new Map<string, Database>([
   [
     "postgres",
     {
-      defaultVersion: "17",
+      // A tag without its distribution moves to the next Debian release, whose collations differ.
+      defaultVersion: "17-trixie",
       passwordVariable: "SERVICE_PASSWORD_POSTGRES",
       urlVariable: "DATABASE_URL",
       url: "postgresql://app:${SERVICE_PASSWORD_POSTGRES}@postgres:5432/app",
@@ -89,10 +90,14 @@ export function isAddedDatabase(service: string, variables: readonly string[] = 
   return database !== undefined && variables.includes(database.passwordVariable);
 }
 
-/** `version` is empty if the owner has chosen none. The data then keeps the version of `earlierImage`. */
+/**
+ * `version` is empty if the owner has chosen none. The data then keeps the version of `earlierImage`, as PostgreSQL's
+ * does if only its major version is named again.
+ */
 export function databaseService(name: string, database: Database, version: string, earlierImage = "") {
   const earlierVersion = earlierImage.startsWith(`${name}:`) && earlierImage.slice(name.length + 1);
-  const tag = version || earlierVersion || database.defaultVersion;
+  const isSameMajor = name === "postgres" && earlierVersion && /^\d+/.exec(earlierVersion)?.[0] === version;
+  const tag = (!isSameMajor && version) || earlierVersion || database.defaultVersion;
   return {
     image: `${name}:${tag}`,
     restart: "unless-stopped",
@@ -105,9 +110,9 @@ export function databaseService(name: string, database: Database, version: strin
 
 /**
  * Returns the image's name without its patch level, which never changes the data's format. A variant such as "-alpine"
- * stays, because it has another user and other collations. Since version 10, PostgreSQL's second number is that level.
+ * stays, because it has another user.
  */
-export const seriesOf = (image = ""): string => image.replace(/^(postgres:\d\d|\w+:\d+\.\d+)\.\d+/, "$1");
+export const seriesOf = (image = ""): string => image.replace(/^(\w+:\d+\.\d+)\.\d+/, "$1");
 
 /** Returns undefined unless `command` is that of the Redis above, in either form. */
 export function redisCommandWith(command: readonly unknown[], { syncsEachWrite }: { syncsEachWrite: boolean }) {

@@ -7,6 +7,7 @@ import type { AnyObject } from "../../client/rest/object.ts";
 import { allKinds } from "../../kinds/all.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { KindRegistry } from "../../kinds/registry.ts";
+import type { ExactImage } from "../../wherry_api/deploy/exact_images.ts";
 import type { ServiceInfo } from "../compose/mounts.ts";
 import { objectName } from "../compose/names.ts";
 import { projectNamespace, projectNamespaceObject } from "../compose/namespace.ts";
@@ -30,6 +31,10 @@ export interface Bundle {
   readonly hasNewImages?: boolean | undefined;
   /** The containers that get another image under the tag that they had. */
   readonly withMovedTag?: readonly string[] | undefined;
+  /** By service, the image of PostgreSQL that a new one replaces. */
+  readonly replacedImages?: Readonly<Record<string, ExactImage>> | undefined;
+  /** True if the files are those that an earlier deploy has saved. */
+  readonly isSaved?: boolean | undefined;
   /** The tags that the files build. Until a build has run, its services may name the tag instead of a built image. */
   readonly builtTags?: readonly string[] | undefined;
   /** The namespace of the objects that do not specify one. */

@@ -1,4 +1,5 @@
 /** The one deploy sequence. `wherry deploy`, the Compose commands, the console and Git sources all run it. */
+
 import { ComposeError } from "../compose/compose_error.ts";
 import {
   type ApplyBundleOptions,
@@ -13,6 +14,7 @@ import {
 import { ServiceBuildFailed } from "./builds/build_services.ts";
 import type { Bundle } from "./bundle.ts";
 import type { DeployContext, DeployEvent } from "./context.ts";
+import { checkUpgrades } from "./databases/checks.ts";
 import { LockExpiredError } from "./execute/lock.ts";
 import { isStopped } from "./execute/stopped.ts";
 import { type ImageOptions, resolveImages } from "./images/resolve.ts";
@@ -70,6 +72,7 @@ export async function deployApp(context: DeployContext, app: App): Promise<Deplo
   const policy = await resolvePolicy(context, app.bundle, app.policy, app.options.only);
   const reviewed = await planFiles(context, app);
   await app.review?.(reviewed.preview);
+  await checkUpgrades(context, app.bundle, reviewed.plan, app.policy?.skipRehearsal);
   const built = await build(context, app, policy);
   const resolved = await resolveImages(context, built.bundle, built.options, app.images);
   const planned = await planWithImages(context, reviewed, resolved);
@@ -134,9 +137,10 @@ async function rehearseIfOn(
 ): Promise<{ readonly plan: ApprovedPlan; readonly undoCommand?: string | undefined }> {
   const { bundle, options } = plan;
   const id = deploymentIdOf(bundle);
-  const { rehearses, notes, ...rehearsal } = bundle.withMovedTag?.length
-    ? await resolvePolicy(context, bundle, app.policy, options.only)
-    : policy;
+  const current = bundle.withMovedTag?.length ? await resolvePolicy(context, bundle, app.policy, options.only) : policy;
+  // A moved tag can be an upgrade that the first plan did not show.
+  const isRequired = await checkUpgrades(context, bundle, plan.plan, app.policy?.skipRehearsal);
+  const { rehearses, notes, ...rehearsal } = isRequired ? { ...current, rehearses: true, isOptional: false } : current;
   if (!rehearses || id === undefined) {
     if (notes.length === 0) return { plan };
     return { plan: await approvePlan(context, { ...bundle, notes: [...bundle.notes, ...notes] }, options) };
@@ -148,11 +152,11 @@ async function rehearseIfOn(
   });
   if (rehearsed === undefined)
     return { plan: rehearsal.isOptional ? await approvePlan(context, bundle, options) : plan };
-  const { backup, backupOf, undoCommand, requireCurrent } = rehearsed;
+  const { backup, backupOf, undoCommand, requireCurrent, copyTimeoutMs } = rehearsed;
   const onChecked = (checked: Preview) => requireCurrent().then(() => options.onChecked?.(checked));
   const release = options.release && { ...options.release, backup, backupOf };
   // A rehearsal takes minutes.
-  return { plan: await approvePlan(context, bundle, { ...options, onChecked, release }), undoCommand };
+  return { plan: await approvePlan(context, bundle, { ...options, onChecked, release, copyTimeoutMs }), undoCommand };
 }
 
 /** Applies the plan, and once more if the command has stalled for so long that its lock has expired. */

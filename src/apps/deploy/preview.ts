@@ -7,6 +7,7 @@ import { isDeepStrictEqual } from "node:util";
 import type { RestClient } from "../../client/rest/api_connection.ts";
 import type { Bundle } from "./bundle.ts";
 import type { DeployContext } from "./context.ts";
+import { archiverProblems } from "./databases/checks.ts";
 import { type CheckedPlan, checkPlan } from "./dry_run.ts";
 import { requestConversion } from "./execute/failover.ts";
 import { findEndedFork } from "./fork/ended.ts";
@@ -72,7 +73,8 @@ export async function checkBundle(
   const planned = planDeploy(observed, bundle, { ...options, recreatedJobs });
   const { problems = [], notes = [] } =
     (planned.failover && (await requestConversion(context, bundle.namespace, planned.failover, true))) ?? {};
-  const plan = { ...planned, problems: [...problems, ...planned.problems], notes: [...planned.notes, ...notes] };
+  const refusals = planned.problems.length > 0 ? planned.problems : await archiverProblems(context, bundle, planned);
+  const plan = { ...planned, problems: [...problems, ...refusals], notes: [...planned.notes, ...notes] };
   const { namespace, project } = bundle;
   return {
     ...(await checkPlan(context, { observed, plan, bundle, namespace, project }, options)),

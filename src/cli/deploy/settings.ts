@@ -85,6 +85,7 @@ export function describeReusedSettings(settings: SavedSettings, { change, files 
     const { flag } = settingTable[name];
     return reusedTexts(name).flatMap((text) => {
       if (name === "httpsRedirect" || name === "requestLog") return text === "off" ? `--no-${flag.slice(2)}` : [];
+      if (name === "continuousBackup") return text === "off" ? `--no-${flag.slice(2)}` : flag;
       return settings[name] === true ? flag : `${flag} ${quoted(text)}`;
     });
   };

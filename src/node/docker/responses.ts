@@ -1,6 +1,8 @@
 /** Schemas for the parts of Docker's API responses that Wherry reads, and conversions to the kubelet's types. */
+
 import { z } from "zod";
 import { contentDigestOf, ImageInspection, sourceRepositoriesOf } from "../../lib/images/inspection.ts";
+import { postgresOfImage } from "../../wherry_api/deploy/databases.ts";
 import { labels, sandboxName } from "../container/names.ts";
 import type { ObservedContainer, ObservedImage, ObservedSandbox } from "../container/runtime.ts";
 
@@ -115,6 +117,7 @@ export const InspectedImage = ImageInspection.extend({
     .looseObject({
       User: z.string().default(""),
       Healthcheck: Healthcheck.nullish(),
+      Env: z.array(z.string()).nullish(),
       Shell: z.array(z.string()).nullish(),
       ExposedPorts: z.record(z.string(), z.unknown()).nullish(),
       Volumes: z.record(z.string(), z.unknown()).nullish(),
@@ -241,6 +244,7 @@ export function observedImage(inspected: InspectedImage, reportsImageSources: bo
     .filter((port) => /^\d+(\/tcp)?$/i.test(port))
     .map((port) => Number.parseInt(port, 10))
     .sort((a, b) => a - b);
+  const postgres = postgresOfImage(inspected.Config?.Env ?? []);
   return {
     id: inspected.Id,
     tags: tagsOf(inspected.RepoTags),
@@ -253,6 +257,7 @@ export function observedImage(inspected: InspectedImage, reportsImageSources: bo
     ...(exposedPorts.length === 0 ? {} : { exposedPorts }),
     ...(inspected.Config?.Volumes ? { volumes: Object.keys(inspected.Config.Volumes) } : {}),
     ...healthCheckOf(inspected.Config),
+    ...(postgres && { postgres }),
   };
 }
 

@@ -17,7 +17,8 @@ const hasContent = (image: ObservedImage, content: string) =>
 /** Describes `found`, which the reference `image` refers to or once did. */
 export async function identifyImage(origins: ImageOrigins, image: string, found: ObservedImage): Promise<ExactImage> {
   const { digest, isPublic } = await origins.originOf(found, image);
-  return { image, content: contentOf(found), digest, isPublic, architecture: found.architecture };
+  const { architecture, postgres } = found;
+  return { image, content: contentOf(found), digest, isPublic, architecture, ...(postgres && { postgres }) };
 }
 
 export async function describeTag(origins: ImageOrigins, image: string, found: ObservedImage): Promise<PulledImage> {

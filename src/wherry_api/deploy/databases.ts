@@ -2,6 +2,7 @@
 import * as z from "zod/mini";
 import { tryParseJsonAs } from "../../lib/json/try_parse.ts";
 import { fieldOf } from "../../lib/record.ts";
+import type { ExactImage } from "./exact_images.ts";
 
 export type Engine = "postgres" | "mariadb" | "redis";
 const engines: readonly Engine[] = ["postgres", "mariadb", "redis"];
@@ -10,6 +11,23 @@ const engines: readonly Engine[] = ["postgres", "mariadb", "redis"];
 export function engineOf(image: string): Engine | undefined {
   const name = image.replace(/^[^@]*\//, "").replace(/[:@].*/, "");
   return engines.find((engine) => engine === name);
+}
+
+const debianReleases: Readonly<Record<string, string>> = {
+  10: "buster",
+  11: "bullseye",
+  12: "bookworm",
+  13: "trixie",
+  14: "forky",
+};
+
+/** Reads an image's variables, which are NAME=VALUE. On Debian, the version is a package's, such as 17.6-1.pgdg13+1. */
+export function postgresOfImage(variables: readonly string[]): ExactImage["postgres"] {
+  const variable = (name: string) => variables.findLast((one) => one.startsWith(`${name}=`))?.slice(name.length + 1);
+  const [major, version] = [Number.parseInt(variable("PG_MAJOR") ?? "", 10), variable("PG_VERSION")];
+  if (!Number.isSafeInteger(major) || version === undefined) return undefined;
+  const debian = /pgdg(\d\d)/.exec(version)?.[1];
+  return { major, distribution: debian === undefined ? "alpine" : (debianReleases[debian] ?? `debian${debian}`) };
 }
 
 /** On the Deployment of a PostgreSQL with `--continuous-backup`. Its container then has `archiveArgs`. */

@@ -20,6 +20,8 @@ export const ExactImage = z.object({
   /** True if it was pulled without credentials. */
   isPublic: z.optional(z.boolean()),
   architecture: z.optional(z.string().check(z.maxLength(20))),
+  /** From the variables of PostgreSQL's official image. The distribution is such as "trixie" or "alpine". */
+  postgres: z.optional(z.object({ major: z.int(), distribution: z.string().check(z.maxLength(20)) })),
 });
 export type ExactImage = z.infer<typeof ExactImage>;
 

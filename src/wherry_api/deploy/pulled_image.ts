@@ -12,8 +12,6 @@ export const PulledImage = z.object({
   isSettled: z.optional(z.boolean()),
   /** A GOARCH value. Nodes of an earlier release do not report it. */
   nodeArchitecture: z.optional(z.string()),
-  /** From the variables of an official image of PostgreSQL. The distribution is such as "trixie" or "alpine". */
-  postgres: z.optional(z.object({ major: z.int(), distribution: z.string() })),
 });
 export type PulledImage = z.infer<typeof PulledImage>;
 

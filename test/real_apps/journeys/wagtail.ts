@@ -34,7 +34,7 @@ export const wagtailJourney: Journey = {
   name: "wagtail-journey",
   domain: "www.example.com",
   // Debian 12 packages only PostgreSQL 15.
-  images: { "python:3.11-slim": "python:3", "postgres:17": "postgres:15" },
+  images: { "python:3.11-slim": "python:3", "postgres:17-trixie": "postgres:15" },
   steps: {
     async "deploy, the first command"(server) {
       for (const { before, text } of server.tutorial.blocks) {

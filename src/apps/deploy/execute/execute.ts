@@ -11,6 +11,7 @@ import { equalJson } from "../../../lib/json/fields.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import type { DeployContext } from "../context.ts";
+import { type UpgradeOptions, upgradeDatabase } from "../databases/upgrade.ts";
 import { waitUntilEstablished } from "../definitions.ts";
 import { type CheckedPlan, isOmittedFromOutput, keyOfStep, liveObject, targetOf } from "../dry_run.ts";
 import { failureTexts } from "../failure_text.ts";
@@ -19,7 +20,7 @@ import { type ApplyObjectResult, applyObject, createObject } from "../objects.ts
 import { exitedPodsOf } from "../plan/exited.ts";
 import { isStepRunning } from "../plan/hazards/writer_step.ts";
 import { stopsFirst } from "../plan/held_services.ts";
-import type { Step } from "../plan/plan.ts";
+import type { Step, Upgrade } from "../plan/plan.ts";
 import { isReleaseCommand, withTimeLimit } from "../plan/release_command.ts";
 import { podTemplateOf, referencesObject, selects } from "../plan/usage.ts";
 import type { PreviewOptions } from "../preview_types.ts";
@@ -38,7 +39,7 @@ import { patchWorkload, restartTemplatePatch } from "./run_steps.ts";
 import { isFinished, resumeChangeFor } from "./stopped.ts";
 import { waitForOldVolumeWriters } from "./writers.ts";
 
-export interface ExecuteOptions extends Pick<PreviewOptions, "graceSeconds"> {
+export interface ExecuteOptions extends Pick<PreviewOptions, "graceSeconds">, UpgradeOptions {
   /**
    * A custom function that writes each object, instead of client-side apply. It is also called for unchanged objects.
    */
@@ -129,6 +130,8 @@ export class Execution {
       // A "release" step detaches a PVC from its owners. Stop if it fails, because deleting the owners would delete the
       // PVC.
       if (!isOk && group[0]?.type === "release") break;
+      // The other services' new versions may need the new version of the database.
+      if (!isOk && group.some((step) => this.#upgradeOf(step) !== undefined)) break;
     }
     await this.#oldWriters.resumeUnreplaced();
     return this.#saveRecord();
@@ -153,7 +156,9 @@ export class Execution {
     try {
       context.signal?.throwIfAborted();
       if (step.type === "delete" && !(await this.#havePrerequisitesSucceeded(step))) return false;
+      const upgrade = this.#upgradeOf(step);
       if (step.type === "delete") await this.#delete(step);
+      else if (step.type === "apply" && upgrade !== undefined) await this.#upgrade(step, upgrade);
       else if (step.type === "apply") await this.#apply(step);
       else if (step.type === "close") await this.#restrictExposure(step);
       else if (step.type === "release")
@@ -219,6 +224,21 @@ export class Execution {
     );
     if (finalApply !== undefined && areWorkloadsUpToDate && (await this.#runOnce(finalApply))) return;
     await this.#write(step.manifest, { isNew: false });
+  }
+
+  #upgradeOf(step: Step): Upgrade | undefined {
+    const { kind, name } = targetOf(step);
+    const isWorkload = step.type === "apply" && kind.kind === "Deployment";
+    return isWorkload ? this.#checkedPlan.plan.upgrades?.find(({ workload }) => workload === name) : undefined;
+  }
+
+  async #upgrade(step: StepOf<"apply">, upgrade: Upgrade): Promise<void> {
+    const { manifest } = step;
+    this.#checkPrerequisites(manifest);
+    await this.#options.beforePodsGo?.(manifest);
+    const uid = await upgradeDatabase(this.#context, this.#checkedPlan, manifest, upgrade, this.#options);
+    this.#appliedUids.set(keyOfStep(step), uid);
+    await this.#context.report({ type: "object", object: refOf(manifest), action: "configured" });
   }
 
   async #apply(step: StepOf<"apply">): Promise<void> {

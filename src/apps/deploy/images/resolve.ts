@@ -97,11 +97,43 @@ export async function resolveImages<Options extends PreviewOptions>(
   const restarted = accepted.flatMap(([use, { exact }]) => (use.isDeployed && !exact ? use.manifest.name : []));
   const mustRecreate = async (one: Manifest) => (await options.mustRecreate?.(one)) || restarted.includes(one.name);
   const withMovedTag = accepted.flatMap(([use]) => (use.isDeployed || use.current ? use.container.name : []));
+  const replacedImages = request.isDryRun ? undefined : await findReplacedImages(context, accepted, objects);
   return {
-    bundle: { ...bundle, manifests, hasNewImages: accepted.length > 0, withMovedTag },
+    bundle: {
+      ...bundle,
+      manifests,
+      hasNewImages: accepted.length > 0,
+      withMovedTag,
+      ...(replacedImages && { replacedImages }),
+    },
     options: { ...options, imageVolumes, mustRecreate },
     changes,
   };
+}
+
+/** Returns the replaced images of PostgreSQL. A node is asked if an earlier release has not recorded the version. */
+async function findReplacedImages(
+  context: DeployContext,
+  accepted: readonly [TagUse, NodeImage][],
+  objects: readonly LiveObject[],
+): Promise<Bundle["replacedImages"]> {
+  let images: Bundle["replacedImages"];
+  for (const [{ manifest, container, previous }, { exact }] of accepted) {
+    if (exact?.postgres === undefined || previous === undefined) continue;
+    const ask = async () => {
+      const containers = [{ ...container, image: previous.image, imagePullPolicy: "Never" }];
+      const [result] = await pullContainerImages(
+        context,
+        { ...manifest, exactImages: [previous] },
+        containers,
+        objects,
+      );
+      return typeof result === "object" ? result.images.get(container.name)?.exact?.postgres : undefined;
+    };
+    const postgres = previous.postgres ?? (await ask().catch(() => undefined));
+    images = { ...images, [container.name]: { ...previous, postgres } };
+  }
+  return images;
 }
 
 function requireRunnable({ services }: Bundle, use: TagUse, answers: readonly NodeImage[]): void {

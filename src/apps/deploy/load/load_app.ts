@@ -145,5 +145,6 @@ async function bundleOf<Read extends ReadResult>(
   if (source.isSaved) requireEditorsScope(bundle);
   const unused = read.unusedVariables?.filter(source.isNew) ?? [];
   const name = (read.project === undefined && manifests?.name) || undefined;
-  return { ...bundle, name, owner, definition, notes: [...bundle.notes, ...unusedVariablesNotes(unused)] };
+  const notes = [...bundle.notes, ...unusedVariablesNotes(unused)];
+  return { ...bundle, name, owner, definition, notes, ...(source.isSaved && { isSaved: true }) };
 }

@@ -5,7 +5,9 @@
 
 import { dnsAliasesOf } from "../../../kinds/core/service/annotations.ts";
 import type { Bundle } from "../bundle.ts";
-import { keyOf, refOf } from "../manifest.ts";
+import { planContinuousBackup, withContinuousBackup } from "../databases/continuous_backup.ts";
+import { planVersions } from "../databases/versions.ts";
+import { keyOf, type Manifest, refOf } from "../manifest.ts";
 import { openRoutesOf } from "../record/exposure.ts";
 import { isKind, projectOf, targetKey } from "../record/workloads.ts";
 import { bindMountNotes, hiddenCodeNotes, tooLargeProblems } from "./bind_mounts.ts";
@@ -39,14 +41,21 @@ import { reuseExistingVolumes } from "./reuse_volumes.ts";
 import { updateOrderNotes, updateOrderProblems, withRollingUpdates } from "./rolling_updates.ts";
 import { scaleNotes } from "./scale_notes.ts";
 import { withStorageOfServices } from "./scheduled_commands.ts";
-import { orderedSteps } from "./steps.ts";
+import { orderedSteps, withUpgradesFirst } from "./steps.ts";
 import { withSyncWritesTurnedOff } from "./sync_writes.ts";
 import { belongsToAny } from "./usage.ts";
 
 /** Plans how to deploy a bundle (a set of manifests and settings) to the observed cluster. */
 export function planDeploy(observed: ClusterSnapshot, originalBundle: Bundle, options: PlanOptions = {}): Plan {
-  const { bundle, notes, changedClasses } = fitToCluster(observed, originalBundle, options);
-  const comparison = compare(observed, bundle, originalBundle, options);
+  // The `only` filter must see the original manifests, because the planner renames claims. A rewritten manifest keeps its
+  // `originalObject`.
+  const chosen = new Set(
+    originalBundle.manifests.filter((one) => options.only?.(one) !== false).map((one) => one.originalObject),
+  );
+  const isApplied = ({ originalObject }: Manifest) => chosen.has(originalObject);
+  const { bundle, notes, changedClasses, versions } = fitToCluster(observed, originalBundle, options, isApplied);
+  const comparison = compare(observed, bundle, options, isApplied);
+  const upgrades = versions.flatMap(({ upgrade }) => upgrade ?? []);
   // Leftovers are the app's live objects that are not in the new files. They are removed automatically, except
   // for `orphans`, which are removed only on request.
   const leftovers = leftoversOf(comparison);
@@ -65,18 +74,15 @@ export function planDeploy(observed: ClusterSnapshot, originalBundle: Bundle, op
   const pruned = prunable.filter((one) => deleteSteps.some(({ target }) => target === one));
   // A handover lists the old objects that must be deleted before new workloads can use their data or ports.
   const handovers = [planDataHandover(comparison, leftovers, pruned), planPortHandover(comparison, leftovers, pruned)];
-  const steps = orderedSteps(
-    comparison,
-    leftovers,
-    deleteSteps,
-    handovers.flatMap(({ objectsToDeleteFirst }) => objectsToDeleteFirst),
-  );
+  const blocking = handovers.flatMap(({ objectsToDeleteFirst }) => objectsToDeleteFirst);
+  const steps = withUpgradesFirst(orderedSteps(comparison, leftovers, deleteSteps, blocking), upgrades);
   const deleted = steps.flatMap((step) => (step.type === "delete" ? [step.target] : []));
 
   const hazards = [
     ...endedForkHazards(comparison),
     ...ownerHazards(comparison),
-    ...dataHazards(comparison),
+    ...versions.flatMap(({ hazard }) => hazard ?? []),
+    ...dataHazards(comparison).filter(({ id }) => !versions.some(({ replaces }) => replaces?.includes(id))),
     ...addedDatabaseHazards(comparison),
     ...volumeOnOtherNodeHazards(comparison),
     ...oneOffHazardsForDeploy(comparison),
@@ -98,7 +104,10 @@ export function planDeploy(observed: ClusterSnapshot, originalBundle: Bundle, op
       return { object, reason: whyNotPruned(comparison, one) ?? keptReason ?? "orphans are removed only on request" };
     });
   const { failover, ...forFailover } = planFailover(comparison, changedClasses);
+  const archiving = planContinuousBackup(comparison);
   const problems = [
+    ...versions.flatMap(({ problem }) => problem ?? []),
+    ...archiving.problems,
     ...forFailover.problems,
     ...tooLargeProblems(comparison),
     ...updateOrderProblems(observed, bundle),
@@ -119,6 +128,8 @@ export function planDeploy(observed: ClusterSnapshot, originalBundle: Bundle, op
     problems,
     notes: [
       ...forFailover.notes,
+      ...versions.flatMap(({ note }) => note ?? []),
+      ...archiving.notes,
       ...lasting.notes,
       ...bindMountNotes(comparison),
       ...hiddenCodeNotes(comparison),
@@ -127,13 +138,18 @@ export function planDeploy(observed: ClusterSnapshot, originalBundle: Bundle, op
       ...removedRestrictionNotes(comparison),
     ],
     failover,
+    upgrades,
+    keepsDatabase: versions.some(({ isKept }) => isKept),
+    archived: archiving.turnedOn,
     kept,
     record: record && { ...record, notes: lasting.digests },
   };
 }
 
+type IsApplied = (manifest: Manifest) => boolean;
+
 /** Rewrites the manifests so that they keep what is deployed: data, restrictions and unchanged pods. */
-function fitToCluster(observed: ClusterSnapshot, original: Bundle, options: PlanOptions) {
+function fitToCluster(observed: ClusterSnapshot, original: Bundle, options: PlanOptions, isApplied: IsApplied) {
   const withFinalTemplates = (input: Bundle) => {
     const reused = reuseExistingVolumes(observed, input);
     const { bundle, notes, changedClasses } = withExistingClaimSettings(
@@ -143,25 +159,24 @@ function fitToCluster(observed: ClusterSnapshot, original: Bundle, options: Plan
     );
     return { bundle: withRollingUpdates(observed, bundle), notes: [...reused.notes, ...notes], changedClasses };
   };
-  const fitted = withFinalTemplates(withRunningConfigMaps(observed, original, (one) => withFinalTemplates(one).bundle));
-  const { bundle, notes } = withKeptRestrictions(observed, withStorageOfServices(fitted.bundle));
+  // The arguments come first, because the next steps compare the pod template with the running one.
+  const archiving = withContinuousBackup(observed, original);
+  const fitted = withFinalTemplates(
+    withRunningConfigMaps(observed, archiving, (one) => withFinalTemplates(one).bundle),
+  );
+  const versions = planVersions(observed, fitted.bundle, options, isApplied);
+  const { bundle, notes } = withKeptRestrictions(observed, withStorageOfServices(versions.bundle));
   const final = withSyncWritesTurnedOff(observed, withoutIpv6Default(observed, bundle));
-  return { ...fitted, bundle: final, notes: [...fitted.notes, ...notes] };
+  return { ...fitted, bundle: final, notes: [...fitted.notes, ...notes], versions: versions.outcomes };
 }
 
 function compare(
   observed: ClusterSnapshot,
   bundle: Bundle,
-  originalBundle: Bundle,
   { only, ...options }: PlanOptions,
+  isApplied: IsApplied,
 ): Comparison {
-  // Select the manifests to apply. The `only` filter must see the original manifests, because `reuseExistingVolumes`
-  // may have renamed PVCs in `bundle`. A manifest has the same `originalObject` in both bundles, so that field maps the
-  // selection to `bundle`.
-  const chosen = new Set(
-    originalBundle.manifests.filter((one) => only?.(one) !== false).map((one) => one.originalObject),
-  );
-  const manifestsToApply = bundle.manifests.filter((one) => chosen.has(one.originalObject));
+  const manifestsToApply = bundle.manifests.filter(isApplied);
   const allChanges = serviceChanges(observed, bundle).map((change) => {
     const { next, before } = change;
     const known =

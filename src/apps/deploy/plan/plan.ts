@@ -108,6 +108,23 @@ export interface FailoverPlan {
   readonly turnsSyncWritesOn: boolean;
 }
 
+/** A major upgrade of PostgreSQL. It takes the place of the apply of its Deployment (../databases/DESIGN.md). */
+export interface Upgrade {
+  readonly service: string;
+  readonly workload: string;
+  readonly from: number;
+  readonly to: number;
+  /** The path of the mount that has the data, and its claim if it has one. */
+  readonly oldPath: string;
+  readonly oldClaim: string | undefined;
+  readonly deletesOldClaim: boolean;
+  /** The new version's PGDATA, and a description of the storage that the files have for it. */
+  readonly directory: string;
+  readonly storage: string;
+  /** Set if the upgrade creates a claim. */
+  readonly newClaim: string | undefined;
+}
+
 export interface Plan {
   /** The steps, in execution order. */
   readonly steps: readonly Step[];
@@ -118,6 +135,11 @@ export interface Plan {
   readonly notes: readonly string[];
   /** Undefined unless the deploy converts volumes or turns failover or `--sync-writes` on. */
   readonly failover?: FailoverPlan | undefined;
+  readonly upgrades?: readonly Upgrade[] | undefined;
+  /** Whether a database stays as it runs, although the bundle has an earlier major version. */
+  readonly keepsDatabase?: boolean | undefined;
+  /** The running databases that get continuous backups with this deploy. */
+  readonly archived?: readonly string[] | undefined;
   /** Objects that are not deleted, although they were removed from the files or their removal was requested. */
   readonly kept: readonly KeptObject[];
   /**
@@ -164,6 +186,7 @@ export interface PlanOptions {
         readonly passwords?: EntryEdits;
         readonly allowFrom?: EntryEdits;
         readonly scale?: EntryEdits;
+        readonly databases?: EntryEdits;
         readonly failover?: boolean | null | undefined;
       }
     | undefined;

@@ -97,7 +97,7 @@ export function describeBacking(backing: Backing): string {
   }
 }
 
-const withClaimName = (claim: Manifest, name: string): Manifest =>
+export const withClaimName = (claim: Manifest, name: string): Manifest =>
   name === claim.name
     ? claim
     : { ...claim, name, object: { ...claim.object, metadata: { ...claim.object.metadata, name } } };

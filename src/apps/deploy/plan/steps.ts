@@ -15,7 +15,7 @@ import {
   withoutNewPortsAndRoutes,
 } from "./external_exposure.ts";
 import type { Leftovers } from "./leftovers.ts";
-import type { LiveObject, Step } from "./plan.ts";
+import type { LiveObject, Step, Upgrade } from "./plan.ts";
 import { backendNames, selects } from "./usage.ts";
 
 export type Deletion = Extract<Step, { readonly type: "delete" }>;
@@ -62,6 +62,19 @@ export function orderedSteps(
     ...stepsWithWorkloadsBeforeExposure(comparison, withNetworkPoliciesFirst(remaining)),
     ...lateDeletions.map((step) => ({ ...step, after: [...manifestsToApply.map(refOf), ...(step.after ?? [])] })),
   ];
+}
+
+/** An upgrade is judged with the app's current release, so it precedes the other workloads. It creates its claim itself. */
+export function withUpgradesFirst(steps: readonly Step[], upgrades: readonly Upgrade[]): Step[] {
+  const applies = steps.filter((step) => step.type === "apply");
+  const stepFor = (kind: string, name: string | undefined) =>
+    applies.filter(({ manifest }) => isKind(manifest, kind) && manifest.name === name);
+  const moved: Step[] = upgrades.flatMap(({ workload, newClaim }) => [
+    ...stepFor("Deployment", workload),
+    ...stepFor("PersistentVolumeClaim", newClaim),
+  ]);
+  const first = applies.find(({ manifest }) => isTopLevelWorkload(manifest));
+  return steps.flatMap((step) => [...(step === first ? moved : []), ...(moved.includes(step) ? [] : [step])]);
 }
 
 const deleteStep = (target: LiveObject): Deletion => ({ type: "delete", target });

@@ -3,6 +3,7 @@
 import { ConnectionFailed } from "../../../client/rest/errors.ts";
 import { describeError } from "../../../env/log.ts";
 import { ingressKind } from "../../../kinds/networking/ingress.ts";
+import { humanDuration } from "../../../lib/duration.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import type { CreatedFork } from "../../../wherry_api/storage/fork_api.ts";
@@ -10,6 +11,7 @@ import { egressAdvice, egressCaveat } from "../../../wherry_api/storage/fork_egr
 import { type ApplyBundleOptions, type ApprovedPlan, applyBundle } from "../apply.ts";
 import type { Bundle } from "../bundle.ts";
 import { type DeployContext, DeployError, HazardError } from "../context.ts";
+import type { UpgradeTimes } from "../databases/upgrade.ts";
 import type { CheckedPlan } from "../dry_run.ts";
 import { ForkInterrupted } from "../fork/client.ts";
 import { type Manifest, type ObjectRef, refOf } from "../manifest.ts";
@@ -57,6 +59,8 @@ export class RehearsalError extends Error {
 export interface Rehearsed extends Pick<Release, "backup" | "backupOf"> {
   /** The command that undoes the deploy with its data, if there is one. */
   readonly undoCommand: string | undefined;
+  /** The time limit for copying the data in a major upgrade, if the deploy has one. */
+  readonly copyTimeoutMs: number | undefined;
   /** Throws if another deploy has replaced the version on which this one was tried. */
   requireCurrent(): Promise<void>;
 }
@@ -74,6 +78,8 @@ interface Subject extends RehearsalPolicy {
   readonly bundle: Bundle;
   readonly options: ApplyBundleOptions;
   readonly checked: CheckedPlan;
+  /** Gets the times of each major upgrade in the fork. */
+  readonly upgrades: UpgradeTimes[];
 }
 
 const reportProgress = (context: DeployContext, text: string) =>
@@ -98,30 +104,42 @@ export async function rehearse(
   if (observed.record === undefined || !(isDeployed || (isStateful && observed.record.services.length > 0)))
     return void (await say(`${id.name} is new, so there is nothing to rehearse on. Its next deploy is rehearsed`));
   const [current] = await readAppliedReleases(context, id);
-  const subject = { ...policy, id, bundle, options, checked };
+  const subject: Subject = { ...policy, id, bundle, options, checked, upgrades: [] };
   if (await isSameVersion(context, subject, current)) return undefined;
   const unchanged = policy.allowEgress.length === 0 ? "nothing was changed" : "nothing was deployed";
-  const fork = await tryOnFork(context, subject, isStateful).catch(async (error: unknown) => {
-    context.signal?.throwIfAborted();
-    if (error instanceof RehearsalError || (error instanceof HazardError && !policy.isOptional)) throw error;
-    const cause = `${id.name} cannot be rehearsed: ${describeError(error)}`;
-    // A lost connection does not show that the app cannot be rehearsed.
-    if (policy.isOptional && !(error instanceof ForkInterrupted || error instanceof ConnectionFailed))
-      return void (await context.report({ type: "note", text: `the new image is deployed untried, because ${cause}` }));
-    const hint = context.unattended ? "" : "\nTo deploy without a rehearsal this once, use --skip-rehearsal";
-    throw new RehearsalError(`${unchanged}, because ${cause}${hint}`);
-  });
+  const attempt = () => tryOnFork(context, subject, isStateful);
+  const isUpgrade = Boolean(checked.plan.upgrades?.length);
+  const fork = await ((isUpgrade ? context.runUninterrupted?.(attempt) : undefined) ?? attempt()).catch(
+    async (error: unknown) => {
+      context.signal?.throwIfAborted();
+      if (error instanceof RehearsalError || (error instanceof HazardError && !policy.isOptional)) throw error;
+      const cause = `${id.name} cannot be rehearsed: ${describeError(error)}`;
+      // A lost connection does not show that the app cannot be rehearsed.
+      if (policy.isOptional && !(error instanceof ForkInterrupted || error instanceof ConnectionFailed))
+        return void (await context.report({
+          type: "note",
+          text: `the new image is deployed untried, because ${cause}`,
+        }));
+      const hint = context.unattended ? "" : "\nTo deploy without a rehearsal this once, use --skip-rehearsal";
+      throw new RehearsalError(`${unchanged}, because ${cause}${hint}`);
+    },
+  );
   if (fork === undefined) return undefined;
   const { backup } = fork;
   const canUndo =
     backup !== undefined &&
+    !isUpgrade &&
     keepsPaths(observed, bundle) &&
     untriedVolumes(fork, bundle).length === 0 &&
     (await isRestorable(context, id, current, fork));
   const undoCommand = canUndo ? undoCommandOf(id) : undefined;
   const undo = canUndo ? `. To undo that with its data, run: ${undoCommand}` : "";
+  if (isUpgrade) await announceStop(context, subject);
   await say(`The rehearsal has passed. Deploying ${id.name}${undo}`);
   return {
+    copyTimeoutMs: isUpgrade
+      ? Math.max(minCopyTimeoutMs, ...subject.upgrades.map(({ copyMs }) => 3 * copyMs))
+      : undefined,
     undoCommand,
     ...(backup !== undefined && { backup, backupOf: current?.number }),
     async requireCurrent() {
@@ -129,6 +147,17 @@ export async function rehearse(
         throw new DeployError(`${unchanged}, because ${id.name} was deployed during the rehearsal. Try again`);
     },
   };
+}
+
+const minCopyTimeoutMs = 30 * 60_000;
+
+/** Throws DeployError if the owner would rather stop the app at another time. */
+async function announceStop(context: DeployContext, { id, upgrades }: Subject): Promise<void> {
+  const message = `the upgrade will stop ${id.name} for about ${humanDuration(upgrades.reduce((sum, one) => sum + one.stopMs, 0))}, as it did the copy`;
+  const remedy = "Visitors get a 503 meanwhile, so choose a quiet time";
+  if (!context.isInteractive) await context.report({ type: "note", text: message });
+  else if (!(await context.confirm?.([{ id: "in-use:upgrade", kind: "in-use", message, remedy }])))
+    throw new DeployError(`${id.name} was not upgraded. Its rehearsal has passed, so deploy it again when it may stop`);
 }
 
 /** Whether the deploy at most starts the current release again, as after `compose stop` or `compose down`. */
@@ -213,7 +242,11 @@ async function deployAndJudge(context: DeployContext, subject: Subject, fork: st
         baseline,
       }
     : { objects: running, changed: [], baseline: noBaseline };
-  const waitsForRunning = subject.isOptional || independent.length > 0 || workloads.some(hasCheckCommand);
+  const waitsForRunning =
+    subject.isOptional ||
+    independent.length > 0 ||
+    workloads.some(hasCheckCommand) ||
+    Boolean(checked.plan.upgrades?.length);
   const failedBefore = waitsForRunning ? await findFailing(context, before, timeoutMs) : [];
   const failing = failedBefore.flatMap(({ object, isFailing }) => (isFailing ? object : []));
   const isExcused = (object: ObjectRef) => includesRef(independent, object) && includesRef(failing, object);
@@ -225,6 +258,7 @@ async function deployAndJudge(context: DeployContext, subject: Subject, fork: st
   const { errors, isComplete, preview } = await applyBundle({ ...context, confirm, onInterrupt: undefined }, bundle, {
     ...{ only, prunes, refreshesServices, readyTimeoutMs: options.readyTimeoutMs },
     allow: hazards.map(({ id }) => id),
+    onUpgraded: (times) => subject.upgrades.push(times),
   });
   if (isComplete && !asksBefore) await createStandIns(context, fork, standIns);
   const applied = preview.changes.flatMap(({ object, action }) => (/^(orphan|delete)$/.test(action) ? [] : object));

@@ -13,11 +13,13 @@ import { pullImages } from "../execute/pull.ts";
 import { patchWorkload, stopWorkload } from "../execute/run_steps.ts";
 import { isFinished, isStopped, resumeChangeFor, startPatch, stopPatch } from "../execute/stopped.ts";
 import { findFork } from "../fork/find.ts";
+import { planDeploy } from "../plan/deploy.ts";
 import { type Hazard, hazardText } from "../plan/hazard.ts";
 import { isOwnedBy, podTemplateOf } from "../plan/usage.ts";
 import { checkBundle } from "../preview.ts";
 import { readMarks, updateMarks } from "../record/marks.ts";
 import { isMemberOf } from "../record/membership.ts";
+import { observe } from "../record/observe.ts";
 import type { DeploymentId } from "../record/record.ts";
 import { isKind } from "../record/workloads.ts";
 import { readReleases } from "./ledger.ts";
@@ -82,6 +84,11 @@ export async function planDataRollback(context: DeployContext, request: ManualRo
   const releases = await readReleases(context.api, id);
   const { number, backup } = chooseDataRollback(releases, id, request.number ?? unfinished?.release);
   const plan = await planManualRollback(context, { ...request, number, runsJobs: true, prunes: true });
+  const { bundle, options } = plan.rollback;
+  if (planDeploy(await observe(context.api, bundle, options), bundle, options).keepsDatabase)
+    throw new DeployError(
+      `nothing was changed, because PostgreSQL has been upgraded since release ${number}. To go back, restore the app in place with "wherry restore --at" and a time before the upgrade, and then run: ${appCommand("rollback", id, number ?? "")}`,
+    );
   const hasData = unfinished?.hasData === true && unfinished.release === number;
   const hazard = hasData ? undefined : await mountedCodeHazard(plan, request);
   if (hazard !== undefined && !request.allow?.includes(hazard.id) && !(await context.confirm?.([hazard])))

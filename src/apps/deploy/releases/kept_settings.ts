@@ -1,16 +1,18 @@
 /** The settings that a rollback leaves as they are. They protect the data, and bad code must not cost an app that. */
+
 import type { RestClient } from "../../../client/rest/api_connection.ts";
 import { secretKind } from "../../../kinds/core/secret.ts";
 import { hasFailoverMark } from "../../../wherry_api/deploy/failover.ts";
 import { startFirstOnVolumes } from "../../compose/mounts.ts";
 import { objectName } from "../../compose/names.ts";
 import type { Bundle } from "../bundle.ts";
+import { isPostgres } from "../databases/container.ts";
 import type { Manifest } from "../manifest.ts";
 import type { LiveObject } from "../plan/plan.ts";
 import { type AppContents, isSetToStopFirst } from "../plan/sql_databases.ts";
 import type { DeploymentId } from "../record/record.ts";
 import { readRecord } from "../record/store.ts";
-import { projectOf } from "../record/workloads.ts";
+import { containersOf, projectOf } from "../record/workloads.ts";
 import { isFailoverOn, withFailoverMark } from "../settings/failover_mark.ts";
 import { parseSettingsSecret, readSettings, settingsLabel, settingsSecret } from "../settings/saved.ts";
 import type { SavedSettings } from "../settings/schema.ts";
@@ -25,7 +27,8 @@ export async function withKeptSettings(
 ): Promise<Bundle> {
   if (id.type !== "compose") return bundle;
   const current = (await readRecord(api, id))?.services ?? [];
-  const kept = await withCurrentStopFirst(api, id, await withCurrentFailover(api, id, bundle, live), current);
+  const marked = await withCurrentContinuousBackup(api, id, await withCurrentFailover(api, id, bundle, live));
+  const kept = await withCurrentStopFirst(api, id, marked, current);
   return { ...kept, notes: [...kept.notes, ...startFirstNotes(kept, current)] };
 }
 
@@ -51,6 +54,14 @@ async function withCurrentFailover(api: RestClient, id: DeploymentId, bundle: Bu
   }));
   const change = { failover: isOn || undefined, syncWrites: syncs || undefined };
   return withSettings(api, id, { ...bundle, manifests }, change);
+}
+
+async function withCurrentContinuousBackup(api: RestClient, id: DeploymentId, bundle: Bundle): Promise<Bundle> {
+  if (!bundle.manifests.some(({ object }) => containersOf(object).some(isPostgres))) return bundle;
+  const { continuousBackup } = (await readSettings(api, id)) ?? {};
+  return continuousBackup === bundle.definition?.settings.continuousBackup
+    ? bundle
+    : withSettings(api, id, bundle, { continuousBackup });
 }
 
 /** A service whose versions must never run at once stops first, even for a release from before its owner said so. */
@@ -79,7 +90,7 @@ async function withSettings(
   api: RestClient,
   { name, namespace }: DeploymentId,
   bundle: Bundle,
-  change: Pick<SavedSettings, "failover" | "syncWrites" | "updateOrder">,
+  change: Pick<SavedSettings, "failover" | "syncWrites" | "updateOrder" | "continuousBackup">,
 ): Promise<Bundle> {
   const { definition } = bundle;
   const stored = bundle.manifests.find(({ object }) => object.metadata?.labels?.[settingsLabel] !== undefined);

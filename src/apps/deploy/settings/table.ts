@@ -267,6 +267,12 @@ export const settingTable = {
     help: "With --failover, lose no confirmed write: answer a request that can change data only when a second server has the data. Such requests become slower",
     offHelp: "Answer without waiting for the second server",
   }),
+  /** Without it, each database stays as it runs (../databases/continuous_backup.ts). */
+  continuousBackup: setting(z.enum(["on", "off"]), {
+    flag: "--continuous-backup",
+    help: "Send PostgreSQL's log to the backup destination, so that any second of the last week can be restored; restarts it once (default: for a new --with postgres)",
+    offHelp: "Back PostgreSQL up only on the schedule",
+  }),
 };
 
 /**

@@ -5,8 +5,10 @@ import { storagePathsOverlap } from "../../../kinds/core/pod/writable_data.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
 import { fieldOf, listAt } from "../../../lib/record.ts";
 import { scheduledForLabel } from "../../../wherry_api/deploy/compose_label.ts";
+import { exactImageOf } from "../../../wherry_api/deploy/exact_images.ts";
 import { isCandidate } from "../../../wherry_api/deploy/gate.ts";
 import { filesAnnotation } from "../../compose/context.ts";
+import { isPostgres, postgresVersionOf, serverCommandOf } from "../databases/container.ts";
 import { isFinished } from "../execute/stopped.ts";
 import { type ObjectRef, refOf } from "../manifest.ts";
 import { lastApplied } from "../patch/last_applied.ts";
@@ -167,12 +169,25 @@ export function describeNewImageWithVolume(
     const writers = podsOf(objects, workload).filter((pod) => mayReachOldDatabase(pod, workload, versions, objects));
     if (
       writers.some((pod) =>
-        startedContainerNames(pod).some((container) => hasNewImage(fallback, workload, pod, container)),
+        startedContainerNames(pod).some(
+          (container) => hasNewImage(fallback, workload, pod, container) && !isUpgraded(fallback, pod, container),
+        ),
       )
     )
       return `${name} has started with a new image on a volume`;
   }
   return undefined;
+}
+
+/** A rollback leaves an upgraded PostgreSQL as it runs, so the old image never meets the new data. */
+function isUpgraded({ images }: Release, pod: AnyObject, name: string): boolean {
+  const [before, now] = [
+    images.find(({ container }) => container === name),
+    containersOf(pod).find((one) => one.name === name),
+  ];
+  if (before === undefined || now?.image === undefined || !isPostgres(now) || !serverCommandOf(now)) return false;
+  const { major = Number.POSITIVE_INFINITY } = postgresVersionOf(before.image, before.exact);
+  return isPostgres(before) && major < (postgresVersionOf(now.image, exactImageOf(pod, now.image)).major ?? 0);
 }
 
 function mayReachOldDatabase(

@@ -1,12 +1,12 @@
 /** Finds what would keep every automatic update of an app from happening. */
-import { type RestClient, resourcePath } from "../../../client/rest/api_connection.ts";
-import { type AnyObject, findObject, readList } from "../../../client/rest/object.ts";
+
+import type { RestClient } from "../../../client/rest/api_connection.ts";
+import { type AnyObject, readList } from "../../../client/rest/object.ts";
 import { isNestedIn } from "../../../cluster/inventory/host_path_items.ts";
 import { takeInventory } from "../../../cluster/inventory/inventory.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
 import type { Pod } from "../../../kinds/core/pod.ts";
-import { secretKind } from "../../../kinds/core/secret.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import type { Bundle } from "../bundle.ts";
@@ -15,6 +15,7 @@ import type { DeploymentId } from "../record/record.ts";
 import { readRecord } from "../record/store.ts";
 import { containersOf } from "../record/workloads.ts";
 import { writablePathsOf } from "../rehearsal/plan.ts";
+import { hasBackupDestination } from "../rehearsal/requirements.ts";
 import { noUndoHazardId } from "../rehearsal/undo.ts";
 import { followersIn } from "./followed_images.ts";
 
@@ -35,7 +36,7 @@ export async function whyNeverUpdated(api: RestClient, id: DeploymentId, app: Up
   const mounts = [...app.services, ...((await readRecord(api, id))?.services ?? [])].flatMap((one) => one.mounts);
   const hasData =
     writablePathsOf(mounts).length > 0 || mounts.some(({ backing }) => ["claim", "imageVolume"].includes(backing.type));
-  if (hasData && (await findObject(api, resourcePath(secretKind, "kube-system", "wherry-backup"))) === undefined)
+  if (hasData && !(await hasBackupDestination(api)))
     return `automatic updates are rehearsed on a backup of the data of ${id.name}, and the cluster has no backup destination. Set one with: wherry backup schedule @daily --to DIRECTORY`;
   const unsaved = hasData && !app.allowsNoUndo ? await findUnsavedData(api, id, workloads, followers) : [];
   if (unsaved.length === 0) return undefined;

@@ -1,10 +1,9 @@
 /** How an app is updated: whether its deploys are rehearsed, and whether it follows its tags on a schedule. */
-import type { RestClient } from "../../../client/rest/api_connection.ts";
+
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { rfc3339 } from "../../../env/clock.ts";
 import { isEverDue, parseSchedule } from "../../../kinds/batch/cron_schedule.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
-import { fieldOf } from "../../../lib/record.ts";
 import { egressProblem } from "../../../wherry_api/storage/fork_egress.ts";
 import type { Bundle } from "../bundle.ts";
 import { type DeployContext, DeployError } from "../context.ts";
@@ -15,6 +14,7 @@ import type { DeploymentId } from "../record/record.ts";
 import { ignoreForbiddenOrNotFound, readRecord } from "../record/store.ts";
 import { containersOf } from "../record/workloads.ts";
 import type { RehearsalPolicy } from "../rehearsal/rehearse.ts";
+import { isAdministrator } from "../rehearsal/requirements.ts";
 import { noUndoHazardId } from "../rehearsal/undo.ts";
 import { readContent } from "../releases/content.ts";
 import type { PolicyChange } from "../route/protocol.ts";
@@ -158,11 +158,4 @@ export function checkPolicyValues({ autoUpdate, allowEgress }: PolicyChange): vo
     throw new DeployError(
       `--auto-update ${JSON.stringify(autoUpdate)} is not a valid schedule: ${problem}. Use a cron expression, such as "0 4 * * *" or @weekly`,
     );
-}
-
-async function isAdministrator(api: RestClient): Promise<boolean> {
-  const spec = { resourceAttributes: { verb: "create", group: "wherry", resource: "backups" } };
-  const body = { apiVersion: "authorization.k8s.io/v1", kind: "SelfSubjectAccessReview", spec };
-  const path = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews";
-  return fieldOf(await api.json({ method: "POST", path, body }), "status", "allowed") === true;
 }

@@ -10,7 +10,7 @@ const dockerfile = (level = 1) => ({
 const exitsWith = (code: number) => `["sim","exit","${code}"]`;
 
 async function prepare(cluster: SimCluster, files: Record<string, string> = dockerfile()) {
-  for (const image of ["postgres:15", "postgres:17"]) cluster.node.docker.addRegistryImage(image);
+  for (const image of ["postgres:15", "postgres:17-trixie"]) cluster.node.docker.addRegistryImage(image);
   cluster.node.docker.programs.set("pg_isready", () => ["sim", "exit", "0"]);
   await cluster.writeProjectFiles(projectDir, files);
 }
@@ -38,8 +38,9 @@ scenario("a database keeps its version and password for as long as its data exis
   expect(url).toMatch(/^postgresql:\/\/app:\w{32}@postgres:5432\/app$/);
   expect(await shop.mustRun("deploy")).toContain("up to date");
   await shop.mustRun("deploy --with postgres:15.1 --dry-run");
-  for (const version of ["17", "15.1-alpine"])
-    expect(await failureOf(shop, `deploy --with postgres:${version}`)).toContain("--allow data:postgres:version");
+  expect(await failureOf(shop, "deploy --with postgres:17")).toContain("--allow data:postgres:version");
+  expect(await failureOf(shop, "deploy --with postgres:15.1-alpine")).toContain("--allow data:postgres:collation");
+  expect(await failureOf(shop, "deploy --with postgres:14")).toContain("written by PostgreSQL 15");
   expect(await failureOf(shop, "deploy --with postgres-")).toContain("--allow data:postgres");
   await shop.mustRun("deploy --with postgres- --allow data:postgres");
   expect(await field(shop, "deployments,services,pvc", ".items[*].metadata.name")).toBe("web web postgres-data");
@@ -55,16 +56,30 @@ scenario("a database keeps its version and password for as long as its data exis
 
 scenario("a rollback asks before it changes a database's version, unless it is automatic", async (shop, cluster) => {
   await prepare(cluster);
-  await shop.mustRun("deploy --with postgres:15");
-  const upgrade = (version: number) =>
-    failureOf(shop, `deploy --with postgres:${version} --allow data:postgres:version`);
+  for (const image of ["redis:7", "redis:8"]) cluster.node.docker.addRegistryImage(image);
+  cluster.node.docker.programs.set("/bin/sh", () => ["sim", "exit", "0"]);
+  const image = () => field(shop, "deployment/redis", "..image");
+  await shop.mustRun("deploy --with redis:7");
+  const upgrade = (version: number) => failureOf(shop, `deploy --with redis:${version} --allow data:redis:version`);
   expect(await upgrade(99)).toMatch(/(?<!not )rolled back/i);
-  expect(await databaseImage(shop)).toBe("postgres:15");
+  expect(await image()).toBe("redis:7");
   await cluster.writeProjectFiles(projectDir, { Dockerfile: `${dockerfile().Dockerfile}\nCMD ${exitsWith(1)}` });
-  expect(await upgrade(17)).toContain("not rolled back");
-  expect(await failureOf(shop, "rollback shop")).toContain("--allow data:postgres:version");
-  await shop.mustRun("rollback shop --allow data:postgres:version");
-  expect(await databaseImage(shop)).toBe("postgres:15");
+  expect(await upgrade(8)).toContain("not rolled back");
+  expect(await failureOf(shop, "rollback shop")).toContain("--allow data:redis:version");
+  await shop.mustRun("rollback shop --allow data:redis:version");
+  expect(await image()).toBe("redis:7");
+});
+
+scenario("a rollback keeps the setting for continuous backups, and restarts no database", async (shop, cluster) => {
+  await prepare(cluster);
+  const args = () => field(shop, "deployment/postgres", "..args");
+  await shop.mustRun("deploy --with postgres");
+  expect(await args()).toContain("archive_mode=on");
+  expect(await shop.mustRun("deploy --no-continuous-backup")).toContain("restarts without continuous backups");
+  const pods = await field(shop, "pods -l app.kubernetes.io/name=postgres", "..uid");
+  await shop.mustRun("rollback shop");
+  expect(await shop.mustRun("deploy")).toContain("up to date");
+  expect([await args(), await field(shop, "pods -l app.kubernetes.io/name=postgres", "..uid")]).toEqual(["", pods]);
 });
 
 scenario(
@@ -87,7 +102,7 @@ scenario(
     await cluster.push("shop", { ...dockerfile(), "compose.yaml": file });
     await shop.mustRun("source set shop --path compose.yaml");
     expect((await shop.gitSource("shop")).spec.databases).toBeUndefined();
-    expect([await databaseImage(shop), await databaseUrl(cluster)]).toEqual(["postgres:17", url]);
+    expect([await databaseImage(shop), await databaseUrl(cluster)]).toEqual(["postgres:17-trixie", url]);
   },
 );
 

@@ -15,7 +15,7 @@ async function failureOf(shop: Shop, line: string): Promise<string> {
 }
 
 scenario("an image is an app with settings and releases, whatever the directory holds", async (shop, cluster) => {
-  for (const name of ["postgres:17", "other:2"]) cluster.node.docker.addRegistryImage(name);
+  for (const name of ["postgres:17-trixie", "other:2"]) cluster.node.docker.addRegistryImage(name);
   cluster.node.docker.programs.set("pg_isready", () => ["sim", "exit", "0"]);
   await cluster.writeProjectFiles(projectDir, { ...composeFile(service("stray")), ".env": "LEVEL=9" });
   const settings = `--host shop.example.com --port 80 --with postgres -v data:/data --release-command ["sim","exit","0"]`;

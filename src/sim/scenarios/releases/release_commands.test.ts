@@ -32,7 +32,7 @@ scenario("a release command that hangs is ended at its limit, and the old versio
 });
 
 scenario("with a database service, the app serves during the command, which a source logs", async (shop, cluster) => {
-  cluster.node.docker.addRegistryImage("postgres:17");
+  cluster.node.docker.addRegistryImage("postgres:17-trixie");
   cluster.node.docker.programs.set("pg_isready", () => ["sim", "exit", "0"]);
   const flags = `--with postgres -v data:/data ${runs("print migrating sleep 40000 exit 0")}`;
   const repository = await cluster.push("shop", dockerfile());

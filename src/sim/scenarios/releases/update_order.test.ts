@@ -12,7 +12,7 @@ const dockerfile = (level: number, command = answers(200), more = "") => ({
 /** `overlaps` is whether two versions of web have run at once, and `wasDown` whether none has. */
 async function deploy({ cluster }: Shop, files: Record<string, string>, flags = "") {
   const { docker } = cluster.node;
-  for (const image of ["postgres:17", "redis:8"]) docker.addRegistryImage(image);
+  for (const image of ["postgres:17-trixie", "redis:8"]) docker.addRegistryImage(image);
   for (const check of ["pg_isready", "/bin/sh"]) docker.programs.set(check, () => ["sim", "exit", "0"]);
   await cluster.writeProjectFiles(projectDir, files);
   const counts = new Set<number>();

@@ -6,6 +6,7 @@ import { releaseService } from "../../../compose/dockerfile_app.ts";
 import { objectName } from "../../../compose/names.ts";
 import { databaseVersionOf } from "../../../compose/template/database_version.ts";
 import { templateFileOf } from "../../../compose/template/header.ts";
+import { isPostgres } from "../../databases/container.ts";
 import type { RecordedService } from "../../record/record.ts";
 import { findByKindAndName } from "../../record/workloads.ts";
 import { savedSettingsSecretName } from "../../route/protocol.ts";
@@ -36,7 +37,7 @@ export function droppedWorkloads(comparison: Comparison): LiveObject[] {
 
 /** Whether the hazard is about a database of `--with`. Unlike other data hazards, it does not depend on a build. */
 export const isAddedDatabaseHazard = ({ id }: Hazard): boolean =>
-  databaseNames.some((name) => id === `data:${name}` || id === `data:${name}:version`);
+  databaseNames.some((name) => ["", ":version", ":collation"].some((end) => id === `data:${name}${end}`));
 
 export function addedDatabaseHazards(comparison: Comparison): Hazard[] {
   const hasData = (service: RecordedService) => isDatabase(service) && service.mounts.length > 0;
@@ -54,7 +55,10 @@ export function addedDatabaseHazards(comparison: Comparison): Hazard[] {
   const restored = bundle.copyOf === "release" && !options.isAutomaticRollback && bundle.definition?.settings.databases;
   const databases = changes.filter(({ next }) => bundle.isDockerfileApp || Object.hasOwn(restored || {}, next.name));
   const upgrades = databases.flatMap(({ before, next }) =>
-    before?.name === next.name && hasData(before) && seriesOf(before.image) !== seriesOf(next.image)
+    before?.name === next.name &&
+    hasData(before) &&
+    !isPostgres(before) &&
+    seriesOf(before.image) !== seriesOf(next.image)
       ? hazard(
           "data",
           [next.name, "version"],
@@ -74,6 +78,8 @@ function templateDatabaseHazards({ bundle, options, changes }: Comparison): Haza
   return changes.flatMap(({ before, next }) => {
     const version = databaseVersionOf(before?.image);
     if (!before?.mounts.length || version === undefined || equalJson(version, databaseVersionOf(next.image))) return [];
+    // ../../databases/versions.ts knows the version behind a tag such as "latest" only once it is resolved.
+    if ([before, next].every((one) => isPostgres(one) && databaseVersionOf(one.image)?.major !== "latest")) return [];
     const message = `the data of ${next.name} was written by ${before.image}, and ${next.image} may refuse it or convert it permanently`;
     return hazard("data", [next.name, "version"], message, "Keep that version, or take a backup first");
   });

@@ -124,6 +124,7 @@ const textFields: { readonly [Name in TextName]: TextField<NonNullable<FormSetti
   ],
   startCommand: trimmedText,
   procfile: [() => "on", Boolean],
+  continuousBackup: [String, (text) => (text === "off" ? "off" : "on")],
 };
 
 // Safe cast: these are the table's keys.

@@ -134,6 +134,16 @@ export function ServiceFields({ values, onChange, isDockerfileApp, isImageApp, i
           <option value="sync">{texts.failoverChoices.sync}</option>
         </select>
       </Field>
+      <Field label={texts.continuousBackup} hint={texts.continuousBackupHint}>
+        <select
+          value={values.continuousBackup}
+          onChange={({ currentTarget: { value } }) => onChange({ continuousBackup: value })}
+        >
+          <option value="">{texts.continuousBackupChoices.automatic}</option>
+          <option value="on">{texts.continuousBackupChoices.on}</option>
+          <option value="off">{texts.continuousBackupChoices.off}</option>
+        </select>
+      </Field>
       <Field label={texts.schedules} hint={texts.schedulesHint}>
         <textarea
           {...textProps("schedules")}

@@ -63,6 +63,9 @@ export const strings = {
     },
     failoverHint:
       "Replicates the volumes. Commits become slower, and a failover loses the last seconds of writes. To lose none, requests that write wait for a second server.",
+    continuousBackup: "Continuous backup",
+    continuousBackupChoices: { automatic: "As it runs; on for a new added database", on: "On", off: "Off" },
+    continuousBackupHint: "For PostgreSQL: restore any second of the last week. A change restarts the database.",
     schedules: "Scheduled commands",
     schedulesHint: "One per line, as in a crontab, in UTC. A failure raises an alert.",
     host: "Domain",

@@ -1,0 +1,86 @@
+import { expect, test } from "bun:test";
+import { archiveArgs, hasContinuousBackupMark } from "../../../wherry_api/deploy/databases.ts";
+import type { Bundle } from "../bundle.ts";
+import { type AppVersion, Cluster, service } from "../plan/cluster.test_support.ts";
+import { containersOf } from "../record/workloads.ts";
+import { AppDefinition } from "../settings/definition.ts";
+
+const volumes = "volumes: [data:/var/lib/postgresql/data]";
+const compose = (fields = "", image = "postgres:17") => ({ services: service("db", `${volumes}, ${fields}`, image) });
+/** The service of `--with postgres`. */
+const added = (fields = "") => ({
+  services: service(
+    "postgres",
+    `${volumes}, environment: {POSTGRES_PASSWORD: $SERVICE_PASSWORD_POSTGRES}, ${fields}`,
+    "postgres:17",
+  ),
+  environment: { SERVICE_PASSWORD_POSTGRES: "secret" },
+});
+
+async function plan(
+  cluster: Cluster,
+  version: AppVersion,
+  continuousBackup?: "on" | "off",
+  fields: Partial<Bundle> = {},
+) {
+  const definition = AppDefinition.parse({ files: [], settings: { continuousBackup } });
+  const result = await cluster.plan(version, { ...(await cluster.bundle(version)), definition, ...fields });
+  const [object = {}] = result.steps.flatMap((step) =>
+    step.type === "apply" && step.manifest.kind.kind === "Deployment" ? step.manifest.object : [],
+  );
+  return { ...result, isOn: hasContinuousBackupMark(object), args: containersOf(object)[0]?.args };
+}
+
+test.each([
+  ["", ["postgres"]],
+  ["command: postgres -c fsync=on", ["postgres", "-c", "fsync=on"]],
+  ["command: -c fsync=on", ["-c", "fsync=on"]],
+])("a running database with %j gets the arguments, and is told that it restarts", async (fields, own) => {
+  const cluster = new Cluster();
+  await cluster.deploy(compose(fields));
+  expect(await plan(cluster, compose(fields))).toMatchObject({ isOn: false, notes: [] });
+  expect(await plan(cluster, compose(fields), "on")).toMatchObject({
+    ...{ isOn: true, args: [...own, ...archiveArgs], archived: ["db"], problems: [] },
+    notes: [expect.stringContaining("db restarts once")],
+  });
+});
+
+test("a new database of --with has the setting, and keeps it until it is turned off", async () => {
+  const cluster = new Cluster();
+  expect((await plan(cluster, added(), "off")).isOn).toBe(false);
+  expect(await plan(cluster, added("command: -c wal_level=minimal"))).toMatchObject({ isOn: false, problems: [] });
+  await cluster.deploy(added());
+  for (const fields of [{}, { copyOf: "release" } as const])
+    expect(await plan(cluster, added(), undefined, fields)).toMatchObject({ isOn: true, archived: [], notes: [] });
+  expect(await plan(cluster, added(), "off")).toMatchObject({ isOn: false, args: undefined });
+  expect((await plan(cluster, added("command: -c wal_level=minimal"))).problems).toEqual([
+    expect.stringContaining("--no-continuous-backup"),
+  ]);
+});
+
+test("an existing database of --with does not restart for the default", async () => {
+  const cluster = new Cluster();
+  await cluster.deploy(added("command: -c archive_mode=off"));
+  expect(await plan(cluster, added())).toMatchObject({ isOn: false, args: undefined });
+});
+
+test.each([
+  [compose("command: postgres -c wal_level=minimal"), "its command sets wal_level=minimal"],
+  [compose('command: [postgres, "--archive-command=push --password x"]'), "its command sets archive-command. "],
+  [compose("command: -c archive_mode=off"), "its command sets archive_mode=off"],
+  [compose("entrypoint: /start.sh"), "no service runs the official image"],
+  [compose("", "mariadb:11"), "no service runs the official image"],
+])("the setting is refused for %j", async (version, cause) => {
+  expect((await plan(new Cluster(), version, "on")).problems).toEqual([expect.stringContaining(cause)]);
+});
+
+test("the setting is refused if backups leave the data out", async () => {
+  const cluster = new Cluster();
+  await cluster.deploy(compose());
+  const path = "/api/v1/namespaces/shop/persistentvolumeclaims/data";
+  const claim = cluster.objects.get(path);
+  cluster.put(path, { ...claim, metadata: { ...claim?.metadata, annotations: { "wherry.io/backup": "false" } } });
+  expect((await plan(cluster, compose(), "on")).problems).toEqual([
+    expect.stringContaining("backups leave out its volume"),
+  ]);
+});

@@ -1,0 +1,121 @@
+/** The mark, the arguments and the refusals of `--continuous-backup`. See DESIGN.md. Pure. */
+import { equalJson } from "../../../lib/json/fields.ts";
+import {
+  archiveArgs,
+  continuousBackupAnnotation,
+  hasContinuousBackupMark,
+} from "../../../wherry_api/deploy/databases.ts";
+import { backupAnnotation } from "../../../wherry_api/storage/volume_backup.ts";
+import { isAddedDatabase } from "../../compose/databases.ts";
+import type { Bundle } from "../bundle.ts";
+import type { Manifest } from "../manifest.ts";
+import { type Comparison, type ServiceChange, serviceChanges } from "../plan/comparison.ts";
+import type { ClusterSnapshot } from "../plan/plan.ts";
+import { type Container, containersOf, findByKindAndName, isKind } from "../record/workloads.ts";
+import { withAnnotation } from "../settings/failover_mark.ts";
+import { isPostgres, postgresDataOf, postgresVersionOf, serverCommandOf } from "./container.ts";
+
+const liveOf = ({ objects }: ClusterSnapshot, { namespace, name }: Manifest) =>
+  findByKindAndName(objects, "Deployment", namespace, name);
+
+/** The services that run PostgreSQL, or that did with the setting. */
+function databasesAmong(observed: ClusterSnapshot, changes: readonly ServiceChange[]) {
+  return changes.flatMap((change) => {
+    const { manifest, next } = change;
+    const container = containersOf(manifest.object).find((one) => one.name === next.name && isPostgres(one));
+    const live = liveOf(observed, manifest);
+    const wasOn = hasContinuousBackupMark(live?.object);
+    const isServer = container !== undefined && (wasOn || serverCommandOf(container) !== undefined);
+    return isKind(manifest, "Deployment") && isServer ? [{ ...change, container, live, wasOn }] : [];
+  });
+}
+type Database = ReturnType<typeof databasesAmong>[number];
+
+/** Without the setting, a database stays as it runs, and one of `--with` that must start anyway gets it. */
+export function withContinuousBackup(observed: ClusterSnapshot, bundle: Bundle): Bundle {
+  const hasPostgres = bundle.manifests.some(({ object }) => containersOf(object).some(isPostgres));
+  if (bundle.project === undefined || !hasPostgres) return bundle;
+  const setting = bundle.definition?.settings.continuousBackup;
+  const databases = databasesAmong(observed, serviceChanges(observed, bundle));
+  const manifests = bundle.manifests.map((manifest) => {
+    const database = databases.find((one) => one.manifest === manifest);
+    if (database === undefined) return manifest;
+    const { next, live, wasOn } = database;
+    const isWanted = setting === undefined ? wasOn : setting === "on";
+    const isDefault = setting === undefined && live === undefined && isAddedDatabase(next.name, next.interpolated);
+    const isPossible = obstacleOf(observed, database) === undefined;
+    // A rollback must work whatever the earlier release was like.
+    const isOn = isWanted ? isPossible || bundle.copyOf !== "release" : isDefault && isPossible;
+    return withArchiving(manifest, isOn);
+  });
+  return { ...bundle, manifests };
+}
+
+/** A stored release may have the arguments already. */
+const ownArgsOf = ({ args = [] }: Container) =>
+  equalJson(args.slice(-archiveArgs.length), archiveArgs) ? args.slice(0, -archiveArgs.length) : args;
+
+export function withArchiving(manifest: Manifest, isOn: boolean): Manifest {
+  if (hasContinuousBackupMark(manifest.object) === isOn) return manifest;
+  const object = withAnnotation(
+    structuredClone(manifest.object),
+    continuousBackupAnnotation,
+    isOn ? "true" : undefined,
+  );
+  const container = containersOf(object).find((one) => isPostgres(one) && serverCommandOf(one) !== undefined);
+  if (container !== undefined) {
+    const own = ownArgsOf(container);
+    const program = own.length === 0 && !container.command?.includes("postgres") ? ["postgres"] : [];
+    Object.assign(container, { args: isOn ? [...program, ...own, ...archiveArgs] : own });
+  }
+  return { ...manifest, object };
+}
+
+function obstacleOf({ objects }: ClusterSnapshot, { next, container }: Database): string | undefined {
+  const command = serverCommandOf({ ...container, args: [...ownArgsOf(container)] });
+  if (command === undefined) return "its command or entrypoint does not start postgres";
+  const conflict = command.find((word) =>
+    /^(-c|--)?(wal[_-]level=minimal$|archive[_-](mode|command|library)=)/i.test(word),
+  );
+  if (conflict !== undefined) return `its command sets ${conflict.replace(/^(-c|--)|(?<=command|library)=.*/gs, "")}`;
+  const { major = 0 } = postgresVersionOf(next.image);
+  const backing = postgresDataOf(next, container, major, objects).mount?.backing;
+  const claim =
+    backing?.type === "claim"
+      ? findByKindAndName(objects, "PersistentVolumeClaim", next.namespace, backing.name)
+      : undefined;
+  return claim?.object.metadata?.annotations?.[backupAnnotation] === "false"
+    ? `backups leave out its volume ${claim.name}`
+    : undefined;
+}
+
+export const continuousBackupRefusal = (service: string, cause: string): string =>
+  `${service} cannot have continuous backups, because ${cause}. Change that, or deploy with --no-continuous-backup`;
+
+/** `turnedOn` are the running databases that get the setting. Their configuration files are yet to be checked. */
+export function planContinuousBackup({ observed, bundle, changes, allChanges }: Comparison) {
+  const databases = bundle.project === undefined ? [] : databasesAmong(observed, changes);
+  const isOn = ({ manifest }: Database) => hasContinuousBackupMark(manifest.object);
+  const switched = databases.filter((one) => one.live !== undefined && isOn(one) !== one.wasOn);
+  const isRequested = bundle.definition?.settings.continuousBackup === "on" && bundle.copyOf === undefined;
+  const problems = databases.filter(isOn).flatMap((one) => {
+    const obstacle = obstacleOf(observed, one);
+    return obstacle === undefined ? [] : continuousBackupRefusal(one.next.name, obstacle);
+  });
+  if (isRequested && databasesAmong(observed, allChanges).length === 0)
+    problems.push(
+      continuousBackupRefusal(
+        `${bundle.project}`,
+        "no service runs the official image of PostgreSQL with its own entrypoint",
+      ),
+    );
+  return {
+    problems,
+    notes: switched.map((one) =>
+      isOn(one)
+        ? `${one.next.name} restarts once, to get continuous backups. They need a backup schedule, and begin with its next backup`
+        : `${one.next.name} restarts without continuous backups, so later writes are only in the scheduled backups`,
+    ),
+    turnedOn: bundle.copyOf === undefined ? switched.filter(isOn).map(({ next }) => next.name) : [],
+  };
+}

@@ -1,0 +1,131 @@
+/**
+ * Runs the Job's scripts with the host's PostgreSQL, on Unix sockets. OLD_POSTGRES and NEW_POSTGRES can name the
+ * directories with the programs of two other versions.
+ */
+import { afterEach, expect, test } from "bun:test";
+import {
+  chmodSync,
+  copyFileSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+} from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { newScript, oldScript, sharedPath } from "../upgrade_job.ts";
+
+const [installed] = existsSync("/usr/lib/postgresql") ? readdirSync("/usr/lib/postgresql") : [];
+const hostPrograms = `/usr/lib/postgresql/${installed}/bin`;
+const programs = { old: process.env.OLD_POSTGRES ?? hostPrograms, new: process.env.NEW_POSTGRES ?? hostPrograms };
+const entrypoint = join(import.meta.dirname, "../../../../../test/real_apps/images/postgres-entrypoint");
+const withPostgres = test.skipIf(!existsSync(`${programs.old}/initdb`));
+
+const cleanUps: (() => unknown)[] = [];
+afterEach(async () => {
+  for (const cleanUp of cleanUps.splice(0).reverse()) await cleanUp();
+});
+
+async function prepare(sql: string) {
+  const root = mkdtempSync(join(tmpdir(), "upgrade-"));
+  cleanUps.push(() => rmSync(root, { recursive: true }));
+  for (const path of [root, ...["shared", "old-socket", "new-socket"].map((name) => join(root, name))]) {
+    mkdirSync(path, { recursive: true });
+    chmodSync(path, 0o777);
+  }
+  copyFileSync(entrypoint, join(root, "docker-entrypoint.sh"));
+  const envOf = (version: "old" | "new") => ({
+    ...{ PATH: `${root}:${programs[version]}:/usr/sbin:/usr/bin:/bin`, PGDATA: join(root, version), LANG: "C.UTF-8" },
+    ...{ POSTGRES_USER: "App", POSTGRES_PASSWORD: "secret", POSTGRES_INITDB_ARGS: "--no-sync" },
+    PGHOST: join(root, `${version}-socket`),
+  });
+  const start = (version: "old" | "new", script: string, ...args: string[]) => {
+    const env = envOf(version);
+    const text = script.replaceAll(sharedPath, join(root, "shared")).replace("unset PGHOST ", "unset ");
+    const server = ["postgres", "-c", `unix_socket_directories=${env.PGHOST}`, "-c", "listen_addresses="];
+    const log = join(root, `${version}.log`);
+    const command = ["bash", "-c", `exec 2>${log}\n${text}`, "upgrade", ...args, ...server];
+    const child = Bun.spawn(command, { env, cwd: root, stdout: "ignore", detached: true });
+    const stop = async () => {
+      // A container's processes end with its first one.
+      await Bun.$`kill -INT -- -${child.pid}`.nothrow().quiet();
+      await child.exited;
+      while (existsSync(join(env.PGDATA, "postmaster.pid"))) await Bun.sleep(50);
+    };
+    cleanUps.push(stop);
+    const isUp = () =>
+      existsSync(join(env.PGDATA, "postmaster.pid")) && readFileSync(join(env.PGDATA, "postmaster.pid"), "utf8");
+    const ready = async (isDue = () => true) => {
+      while (child.exitCode === null && !(isDue() && new RegExp(`^${child.pid}\\n.*\\nready`, "s").test(isUp() || "")))
+        await Bun.sleep(100);
+      return child.exitCode === null ? "ready" : readFileSync(log, "utf8");
+    };
+    return { stop, ready };
+  };
+  const query = async (version: "old" | "new", text: string, user = "App") => {
+    const command = ["psql", "-XAtq", "-v", "ON_ERROR_STOP=1", "-U", user, "-d", "App"];
+    const child = Bun.spawn(command, { env: envOf(version), stdin: Buffer.from(text), stderr: "pipe" });
+    return `${await child.stdout.text()}${await child.stderr.text()}`.trim();
+  };
+  const first = start("old", 'exec docker-entrypoint.sh "$@"');
+  expect(await first.ready()).toBe("ready");
+  expect(await query("old", sql.replaceAll("PGDATA", envOf("old").PGDATA))).toBe("");
+  await first.stop();
+  const upgrade = (directory = join(root, "new")) => {
+    start("old", oldScript);
+    return start("new", newScript, directory).ready(() => existsSync(join(root, "shared/loaded")));
+  };
+  return { root, query, upgrade };
+}
+
+withPostgres("the copy has the databases, roles, extensions and settings (slow)", async () => {
+  const { root, query, upgrade } = await prepare(String.raw`
+    CREATE ROLE reader LOGIN; CREATE ROLE owner; CREATE DATABASE second OWNER owner; CREATE EXTENSION pg_trgm;
+    CREATE TABLE orders (id serial PRIMARY KEY, note text); GRANT SELECT ON orders TO reader;
+    INSERT INTO orders (note) SELECT 'CREATE ROLE "App";' FROM generate_series(1, 1000);
+    CREATE TABLE lines AS SELECT note FROM orders;
+    ALTER SYSTEM SET log_line_prefix = 'it''s \ %m '; ALTER DATABASE postgres SET work_mem = '7MB';
+    \! echo 'max_connections = 37' >>PGDATA/postgresql.conf; echo '# the owner' >>PGDATA/pg_hba.conf
+    \c second
+    CREATE TABLE other AS SELECT 42;`);
+  expect(await upgrade()).toBe("ready");
+  expect(await query("new", "SELECT count(*), max(note), similarity('a', 'a') FROM orders", "reader")).toBe(
+    '1000|CREATE ROLE "App";|1',
+  );
+  const facts = String.raw`SELECT count(*), nextval('orders_id_seq') FROM lines; SHOW max_connections; SHOW log_line_prefix;
+    SHOW fsync; SELECT reltuples FROM pg_class WHERE relname = 'orders';
+    \c second
+    SELECT *, (SELECT datdba::regrole FROM pg_database WHERE datname = 'second') FROM other;
+    \c postgres
+    SHOW work_mem;`;
+  expect((await query("new", facts)).split("\n")).toEqual([
+    "1000|1001",
+    "37",
+    "it's \\ %m ",
+    "on",
+    "1000",
+    "42|owner",
+    "7MB",
+  ]);
+  expect(readFileSync(join(root, "new/pg_hba.conf"), "utf8")).toEndWith("# the owner\n");
+  expect(readFileSync(join(root, "new/postgresql.conf"), "utf8")).toContain("max_connections = '37'");
+});
+
+withPostgres.each([
+  ["a database that a dump would skip", "CREATE DATABASE shut ALLOW_CONNECTIONS false", "would lack the database shut"],
+  [
+    "a statement that fails in the new version",
+    "CREATE TABLE t AS SELECT 1 AS n; ALTER TABLE t ADD CHECK (current_setting('port') <> '5999')",
+    "violates check constraint",
+  ],
+])("%s fails the copy (slow)", async (_, sql, cause) => {
+  const { root, upgrade } = await prepare(sql);
+  expect(await upgrade()).toContain(cause);
+  expect(existsSync(join(root, "shared/loaded"))).toBe(false);
+});
+
+withPostgres("an image that keeps its data outside the new volume is refused (slow)", async () => {
+  expect(await (await prepare("")).upgrade("/elsewhere")).toContain("and not in /elsewhere");
+});

@@ -1,0 +1,221 @@
+import { expect, test } from "bun:test";
+import { engineOf, postgresOfImage } from "../../../wherry_api/deploy/databases.ts";
+import type { ExactImage } from "../../../wherry_api/deploy/exact_images.ts";
+import { databaseService, databasesOf } from "../../compose/databases.ts";
+import type { Bundle } from "../bundle.ts";
+import {
+  type AppVersion,
+  Cluster,
+  composeDown,
+  planAfter,
+  type ScenarioStep,
+  service,
+} from "../plan/cluster.test_support.ts";
+import type { Plan } from "../plan/plan.ts";
+import { mountsOfWorkload } from "../record/services.ts";
+import { containersOf } from "../record/workloads.ts";
+import { upgradeJob } from "./upgrade_job.ts";
+
+const [oldPath, newPath] = ["/var/lib/postgresql/data", "/var/lib/postgresql"];
+
+function app(tag: string, volume = `data:${Number.parseInt(tag, 10) < 18 ? oldPath : newPath}`, fields = "", web = "") {
+  const image = tag.includes("postgres") ? tag : `postgres:${tag}`;
+  const services = `${service("web", web)}, ${service("db", `volumes: [${volume}], ${fields}`, image)}`;
+  return { services, volumes: "data: {}, other: {}", node: "n1" } satisfies AppVersion;
+}
+
+const applied = ({ steps }: Plan) => steps.flatMap((step) => (step.type === "apply" ? step.manifest : []));
+const named = (plan: Plan, kind: string) => applied(plan).filter((one) => one.kind.kind === kind);
+/** The database's image and storage, and the claims that the plan applies. */
+function resultOf(plan: Plan): string {
+  const [db] = named(plan, "Deployment").filter(({ name }) => name === "db");
+  const storage = db && mountsOfWorkload(db).map(({ backing }) => Object.values(backing)[1]);
+  const claims = named(plan, "PersistentVolumeClaim").map(({ name }) => name);
+  return `${containersOf(db?.object ?? {})[0]?.image} on ${storage}, claims: ${claims}`;
+}
+
+async function planWith(history: ScenarioStep[], version: AppVersion, edit: (bundle: Bundle) => Partial<Bundle>) {
+  const cluster = new Cluster();
+  await planAfter(history, cluster);
+  const bundle = await cluster.bundle(version);
+  return cluster.plan(version, { ...bundle, ...edit(bundle) });
+}
+
+test.each([
+  ["postgres", "postgres"],
+  ["localhost:5000/library/postgres:17@sha256:ab", "postgres"],
+  ["mariadb@sha256:ab", "mariadb"],
+  ["postgres/exporter:1", undefined],
+  ["bitnami/postgresql:17", undefined],
+] as const)("the engine of %s is %s", (image, engine) => expect(engineOf(image)).toBe(engine));
+
+test.each([
+  [["PG_MAJOR=17", "PG_VERSION=17.6-1.pgdg13+1"], { major: 17, distribution: "trixie" }],
+  [["PG_MAJOR=16", "PG_VERSION=16.4-1.pgdg120+2"], { major: 16, distribution: "bookworm" }],
+  [["PG_MAJOR=18", "PG_VERSION=18.0"], { major: 18, distribution: "alpine" }],
+  [["PATH=/bin"], undefined],
+])("an image with %j is %j", (variables, version) => expect(postgresOfImage([...variables])).toEqual(version));
+
+test.each([
+  ["", "", "17-trixie"],
+  ["17", "postgres:17-trixie", "17-trixie"],
+  ["", "postgres:15", "15"],
+  ["17-alpine", "postgres:17-trixie", "17-alpine"],
+  ["18", "postgres:17-trixie", "18"],
+])("--with postgres:%s after %j gets the tag %s", (version, earlier, tag) => {
+  const images = databasesOf({ postgres: "" }).map(([name, one]) => databaseService(name, one, version, earlier).image);
+  expect(images).toEqual([`postgres:${tag}`]);
+});
+
+test.each<[string, ScenarioStep[], string[], string]>([
+  ["a minor update", [app("17.1"), app("17.2")], [], "postgres:17.2 on data, claims: data"],
+  [
+    "another distribution",
+    [app("17-bookworm"), app("17-trixie")],
+    ["collation"],
+    "postgres:17-trixie on data, claims: data",
+  ],
+  ["Alpine", [app("17"), app("17-alpine")], ["collation"], "postgres:17-alpine on data, claims: data"],
+  ["a later major", [app("16"), app("17")], ["version"], "postgres:17 on data-pg17, claims: data-pg17"],
+  [
+    "18 with its new path",
+    [app("17"), app("18-alpine")],
+    ["version"],
+    "postgres:18-alpine on data-pg18, claims: data-pg18",
+  ],
+  ["the deploy after it", [app("17"), app("18"), app("18")], [], "postgres:18 on data-pg18, claims: data-pg18"],
+  [
+    "down and up after it",
+    [app("17"), app("18"), composeDown, app("18")],
+    [],
+    "postgres:18 on data-pg18, claims: data-pg18",
+  ],
+  ["a second upgrade", [app("16"), app("17"), app("18")], ["version"], "postgres:18 on data-pg18, claims: data-pg18"],
+  [
+    "another registry",
+    [app("17"), app("mirror.test/postgres:18", `data:${newPath}`)],
+    ["version"],
+    "mirror.test/postgres:18 on data-pg18, claims: data-pg18",
+  ],
+  [
+    "another directory",
+    [app("17", `./a:${oldPath}`), app("18", `./b:${newPath}`)],
+    ["version"],
+    "postgres:18 on /app/b, claims: ",
+  ],
+  [
+    "18 with a PGDATA of its own",
+    [app("17"), app("18", `data:${oldPath}`, `environment: {PGDATA: ${oldPath}}`)],
+    ["version"],
+    "postgres:18 on data-pg18, claims: data-pg18",
+  ],
+  [
+    "a client",
+    [app("17", undefined, "command: psql"), app("18", `data:${oldPath}`, "command: psql")],
+    [],
+    "postgres:18 on data, claims: data",
+  ],
+  [
+    "new storage whose loss is confirmed",
+    [app("16"), { ...app("17", `other:${oldPath}`), allow: [`data:db:${oldPath}`] }],
+    [oldPath],
+    "postgres:17 on other, claims: other",
+  ],
+])("a deploy with %s", async (_, history, hazards, result) => {
+  const plan = await planAfter(history);
+  expect([plan.problems, plan.hazards.map(({ id }) => id)]).toEqual([[], hazards.map((one) => `data:db:${one}`)]);
+  expect(resultOf(plan)).toBe(result);
+  expect(plan.upgrades).toHaveLength(hazards.includes("version") ? 1 : 0);
+});
+
+test.each<[string, ScenarioStep[], string]>([
+  ["18 at the old path", [app("17"), app("18", `data:${oldPath}`)], `change that path to ${newPath}`],
+  ["the same directory", [app("16", `./a:${oldPath}`), app("17", `./a:${oldPath}`)], "mount another directory"],
+  ["the directory above", [app("17", `./a/data:${oldPath}`), app("18", `./a:${newPath}`)], "mount another directory"],
+  [
+    "only the image's VOLUME",
+    [app("16", ""), (one) => one.addImageVolume("db", oldPath), app("17", "")],
+    "Mount a named volume",
+  ],
+  ["a shared volume", [app("16"), app("17", undefined, "", "volumes: [data:/db:ro]")], "mounted elsewhere too"],
+  ["a database that is down", [app("16"), composeDown, app("17")], "Deploy db with postgres:16 first"],
+  ["an earlier major", [app("17"), app("16")], "written by PostgreSQL 17"],
+])("a deploy with %s is refused", async (_, history, text) => {
+  expect((await planAfter(history)).problems).toEqual([expect.stringContaining(text)]);
+});
+
+test("an upgrade precedes the other workloads, and its claim follows it", async () => {
+  const plan = await planAfter([app("17"), app("18")]);
+  const names = applied(plan).flatMap(({ kind, name }) => (/Deployment|Claim/.test(kind.kind) ? name : []));
+  expect(names).toEqual(["db", "data-pg18", "web"]);
+  expect(plan.upgrades).toMatchObject([{ from: 17, to: 18, oldClaim: "data", newClaim: "data-pg18" }]);
+});
+
+test("the new claim has the class of --failover", async () => {
+  const plan = await planAfter([17, 18].map((major) => ({ ...app(`${major}`), failover: true })));
+  expect(named(plan, "PersistentVolumeClaim")).toMatchObject([
+    { name: "data-pg18", object: { spec: { storageClassName: expect.stringContaining("replicated") } } },
+  ]);
+});
+
+const oldClaimIsGone: ScenarioStep = (cluster) => cluster.remove(/persistentvolumeclaims\/data$/);
+
+test.each<[Partial<Bundle>, AppVersion]>([
+  [{ copyOf: "release" }, app("18")],
+  [{ isSaved: true }, app("18")],
+  [{ isDockerfileApp: true }, app("18")],
+  [{ copyOf: "release" }, app("18", `other:${newPath}`)],
+])("an earlier major with %j leaves the database as it runs, and creates no claim", async (fields, upgraded) => {
+  const plan = await planWith([app("17"), upgraded, oldClaimIsGone], app("17"), () => fields);
+  const claim = upgraded.services?.includes("other:") ? "other" : "data-pg18";
+  expect([plan.problems, plan.hazards]).toEqual([[], []]);
+  expect(resultOf(plan)).toBe(`postgres:18 on ${claim}, claims: ${claim === "other" ? "" : claim}`);
+  expect(plan.notes.join()).toContain("db stays on postgres:18 with its current data");
+  expect(plan.record?.services.find(({ name }) => name === "db")?.mounts).toMatchObject([{ backing: { name: claim } }]);
+});
+
+test("a rollback returns to the old claim only if it is back, and the owner says so", async () => {
+  const rollBack = (history: ScenarioStep[], options: AppVersion) =>
+    planWith([app("17"), app("18"), ...history], { ...app("17"), ...options }, () => ({ copyOf: "release" }));
+  const allow = ["data:db:version"];
+  expect((await rollBack([], {})).notes.join()).toContain(
+    "lacks every write since the upgrade, add --allow data:db:version",
+  );
+  expect(resultOf(await rollBack([], { allow }))).toBe("postgres:17 on data, claims: data");
+  for (const plan of [
+    await rollBack([oldClaimIsGone], { allow }),
+    await rollBack([], { allow, isAutomaticRollback: true }),
+  ])
+    expect(resultOf(plan)).toBe("postgres:18 on data-pg18, claims: data-pg18");
+});
+
+test.each([
+  [{ major: 17, distribution: "trixie" }, "data:db:version"],
+  [{ major: 16, distribution: "trixie" }, "data:db:collation"],
+])("a tag that has moved to %j is noticed", async (postgres, id) => {
+  const latest = app("postgres:latest", `data:${oldPath}`);
+  const exactImages: ExactImage[] = [{ image: "postgres:latest", content: "a".repeat(64), postgres }];
+  const plan = await planWith([latest], latest, ({ manifests }) => ({
+    manifests: manifests.map((one) => ({ ...one, exactImages })),
+    replacedImages: {
+      db: { image: "postgres:latest", content: "b".repeat(64), postgres: { major: 16, distribution: "bookworm" } },
+    },
+  }));
+  expect(plan.hazards.map((one) => one.id)).toEqual([id]);
+});
+
+test("the Job gives each version its own data, runs no init script, and opens no port of the host", async () => {
+  const mounts = (path: string) => `data:${path}, ./init:/docker-entrypoint-initdb.d, other:/dumps`;
+  const fields = 'ports: ["127.0.0.1:5432:5432"], command: -c max_connections=9';
+  const before = await planAfter([app("17", mounts(oldPath), fields)]);
+  const plan = await planAfter([app("17", mounts(oldPath), fields), app("18", mounts(newPath), fields)]);
+  const [live, next] = [before, plan].map((one) => named(one, "Deployment").find(({ name }) => name === "db"));
+  const job = live && next && plan.upgrades?.[0] && upgradeJob("job", next, live.object, plan.upgrades[0]);
+  if (!job) throw new Error("expected an upgrade");
+  const stored = mountsOfWorkload(job).map(({ path, backing }) => `${Object.values(backing)[1]} ${path}`);
+  expect(stored).toEqual([`data-pg18 ${newPath}`, "other /dumps", `data ${oldPath}`, "other /dumps"]);
+  expect(containersOf(job.object)).toMatchObject(
+    ["postgres:18", "postgres:17"].map((image) => ({ image, args: ["postgres", "-c", "max_connections=9"] })),
+  );
+  expect(JSON.stringify(job.object)).not.toContain("hostPort");
+});

@@ -1,0 +1,285 @@
+/** Compares the next image and mount of each PostgreSQL with what runs. See "Versions" in DESIGN.md. Pure. */
+import { anyObject } from "../../../client/rest/object.ts";
+import { hasContinuousBackupMark } from "../../../wherry_api/deploy/databases.ts";
+import { exactImageOf } from "../../../wherry_api/deploy/exact_images.ts";
+import { sharedNetworkPrefix } from "../../compose/networks.ts";
+import type { Bundle } from "../bundle.ts";
+import type { Manifest } from "../manifest.ts";
+import { lastApplied } from "../patch/last_applied.ts";
+import { hazard, type ServiceChange, serviceChanges } from "../plan/comparison.ts";
+import type { Hazard } from "../plan/hazard.ts";
+import type { ClusterSnapshot, LiveObject, PlanOptions, Upgrade } from "../plan/plan.ts";
+import { withBacking } from "../plan/pod_mounts.ts";
+import { describeBacking, withClaimName } from "../plan/reuse_volumes.ts";
+import { podTemplateOf, referencesObject } from "../plan/usage.ts";
+import type { RecordedMount } from "../record/record.ts";
+import { imageVolumeClaims, isSameBacking, mountsOfWorkload, overlapsData } from "../record/services.ts";
+import { containersOf, findByKindAndName, isKind, isTopLevelWorkload, targetKey } from "../record/workloads.ts";
+import {
+  isPostgres,
+  newVolumePath,
+  oldVolumePath,
+  type PostgresVersion,
+  postgresDataOf,
+  postgresVersionOf,
+  serverCommandOf,
+  volumePathOf,
+} from "./container.ts";
+import { withArchiving } from "./continuous_backup.ts";
+
+interface Outcome {
+  readonly bundle?: Bundle;
+  readonly problem?: string;
+  readonly note?: string;
+  readonly hazard?: Hazard;
+  readonly upgrade?: Upgrade;
+  /** True if the service stays as it runs, although the bundle has an earlier version. */
+  readonly isKept?: boolean;
+  /** The IDs of the hazards about its mounts that this outcome takes the place of. */
+  readonly replaces?: readonly string[];
+}
+
+const claimKind = "PersistentVolumeClaim";
+
+/** `given` mounts the existing data already. Only the workloads for which `isApplied` is true are compared. */
+export function planVersions(
+  observed: ClusterSnapshot,
+  given: Bundle,
+  options: PlanOptions,
+  isApplied: (manifest: Manifest) => boolean,
+) {
+  const hasPostgres = given.project !== undefined && observed.record?.services.some(isPostgres);
+  let bundle = given;
+  const outcomes = (hasPostgres ? serviceChanges(observed, given) : []).flatMap((change): Outcome[] => {
+    const database = isApplied(change.manifest) ? describe(observed, bundle, options, change) : undefined;
+    const outcome = database && compare(database);
+    bundle = outcome?.bundle ?? bundle;
+    return outcome ? [outcome] : [];
+  });
+  return { bundle, outcomes };
+}
+
+function describe(observed: ClusterSnapshot, bundle: Bundle, options: PlanOptions, change: ServiceChange) {
+  const { manifest, before, next } = change;
+  const containerOf = (workload: LiveObject | undefined) =>
+    containersOf(workload?.object ?? {}).find(({ name }) => name === next.name);
+  const container = containerOf(manifest);
+  if (before === undefined || container === undefined || !isKind(manifest, "Deployment")) return undefined;
+  if (!isPostgres(before) || !isPostgres(next) || serverCommandOf(container) === undefined) return undefined;
+  const live = findByKindAndName(observed.objects, "Deployment", before.namespace, before.workload);
+  const oldImage = exactImageOf(live?.object, before.image);
+  const newImage =
+    manifest.exactImages?.find(({ image }) => image === next.image) ?? exactImageOf(live?.object, next.image);
+  const replaced = bundle.replacedImages?.[next.name];
+  const from = postgresVersionOf(before.image, replaced?.image === before.image ? replaced : oldImage);
+  const to = postgresVersionOf(next.image, newImage);
+  const old = postgresDataOf(before, containerOf(live) ?? container, from.major ?? 0, observed.objects).mount;
+  const isSameImage = before.image === next.image && oldImage?.content === newImage?.content;
+  if (old === undefined || isSameImage) return undefined;
+  const data = postgresDataOf(next, container, to.major ?? 0, [...bundle.manifests, ...observed.objects]);
+  const { namespace, name } = next;
+  const idOf = (subject: string) => hazard("data", [name, subject], "", "").id;
+  return {
+    ...{ observed, bundle, options, manifest, before, next, live, name, from, to, old, data, idOf },
+    /** Whether the files mount the running version's data, at any path. */
+    mountsOldData: next.mounts.some((one) => overlapsData({ ...one, namespace }, { ...old, namespace })),
+    replaces: [old, ...(data.mount ? [data.mount] : [])].map(({ path }) => idOf(path)),
+  };
+}
+type Database = NonNullable<ReturnType<typeof describe>>;
+
+function compare(database: Database): Outcome | undefined {
+  const { bundle, options, name, before, next, from, to, old, mountsOldData, idOf } = database;
+  // An earlier release of Wherry did not record the version behind a tag such as "latest".
+  const isUnknownRelease = bundle.copyOf === "release" && from.major !== undefined && to.major === undefined;
+  if (isUnknownRelease || (to.major ?? Number.POSITIVE_INFINITY) < (from.major ?? 0)) return earlierMajor(database);
+  if (from.major !== undefined && to.major !== undefined && to.major > from.major) {
+    // The owner has moved the data, or does not want it.
+    const leavesData =
+      !mountsOldData && options.allow?.includes(idOf(old.path)) && !options.allow.includes(idOf("version"));
+    return leavesData ? undefined : laterMajor(database, from.major, to.major);
+  }
+  if (options.isAutomaticRollback || !changesCollations(from, to)) return undefined;
+  const kept =
+    from.distribution === "debian"
+      ? before.image
+      : before.image.replace(/(:[^/]*)?$/, `:${from.major}-${from.distribution}`);
+  const message = `${next.image} is built on ${to.distribution}, but the data of ${name} was written on ${from.distribution}. Text may sort differently there, so indexes could miss rows and admit duplicates`;
+  const remedy = `To keep the collations, use ${kept}. Otherwise run REINDEX DATABASE in each database right after the deploy`;
+  return { hazard: hazard("data", [name, "collation"], message, remedy) };
+}
+
+function changesCollations({ distribution: a }: PostgresVersion, { distribution: b }: PostgresVersion): boolean {
+  if (a === undefined || b === undefined || a === b) return false;
+  return a === "alpine" || b === "alpine" || (a !== "debian" && b !== "debian");
+}
+
+function laterMajor(database: Database, from: number, to: number): Outcome {
+  const { observed, manifest, before, next, live, name, old, data, replaces } = database;
+  const { mount } = data;
+  const obstacle = obstacleToUpgrade(database, to);
+  if (obstacle !== undefined || mount === undefined || live === undefined)
+    return { problem: `${name} cannot be upgraded from PostgreSQL ${from} to ${to}: ${obstacle}` };
+  const claimOf = ({ backing }: RecordedMount) => (backing.type === "claim" ? backing.name : undefined);
+  const exists = (claim: string) => findByKindAndName(observed.objects, claimKind, next.namespace, claim) !== undefined;
+  let newClaim = claimOf(mount);
+  const base = `${baseName(newClaim ?? "")}-pg${to}`;
+  const needsClaim = database.mountsOldData;
+  for (let count = 1; needsClaim && exists(newClaim ?? ""); count++) newClaim = count === 1 ? base : `${base}-${count}`;
+  const imageVolume = imageVolumeClaims(observed.objects, next.namespace, database.bundle.project).find(
+    (one) => one.workload === before.workload && one.path === old.path,
+  );
+  const oldClaim = old.backing.type === "imageVolume" ? imageVolume?.claim : claimOf(old);
+  const isOwn = old.backing.type === "imageVolume" || (old.backing.type === "claim" && !old.backing.isExternal);
+  const networks = Object.keys(podTemplateOf(manifest.object)?.labels ?? {}).flatMap((label) =>
+    label.startsWith(sharedNetworkPrefix) ? label.slice(sharedNetworkPrefix.length) : [],
+  );
+  const message = [
+    `${name} would be upgraded from PostgreSQL ${from} to ${to}. The app stops while its data is copied to new storage`,
+    isOwn ? "The old volume then goes to the trash" : `The old data stays in ${describeBacking(old.backing)}`,
+    ...(networks.length === 0
+      ? []
+      : [`Other apps on the network ${networks.join(", ")} are not stopped, so stop them first`]),
+  ].join(". ");
+  return {
+    bundle: needsClaim && newClaim ? withClaim(database, mount, newClaim) : database.bundle,
+    hazard: hazard("data", [name, "version"], message, `To keep the version, use ${before.image}`),
+    replaces,
+    upgrade: {
+      ...{ service: name, workload: manifest.name, from, to, directory: data.directory, oldPath: old.path },
+      ...{ oldClaim, deletesOldClaim: isOwn, storage: describeBacking(mount.backing) },
+      newClaim: newClaim === undefined || exists(newClaim) ? undefined : newClaim,
+    },
+  };
+}
+
+/** Returns what the owner must change, so that the new version gets empty storage of its own. */
+function obstacleToUpgrade(
+  { bundle, manifest, before, next, live, old, data, mountsOldData }: Database,
+  major: number,
+) {
+  const { mount, isDefault, directory } = data;
+  if (live?.name !== manifest.name || before.name !== next.name)
+    return `the upgrade needs the current version. Deploy ${next.name} with ${before.image} first`;
+  if (next.isScaled || [live, manifest].some(({ object }) => containersOf(object).length > 1))
+    return "it has several replicas, or shares its network with another service. Run one, in a network of its own";
+  if (major >= 18 && isDefault && next.mounts.some(({ path }) => path === oldVolumePath))
+    return `its image refuses a mount at ${oldVolumePath}. In the Compose file, change that path to ${newVolumePath}`;
+  const path = mount?.path ?? (isDefault ? volumePathOf(major) : directory);
+  if (mount === undefined || mount.backing.type === "imageVolume")
+    return `its data would be in no volume of the Compose file. Mount a named volume at ${path}`;
+  if (!mountsOldData) return undefined;
+  const { backing } = mount;
+  const isOwn =
+    backing.type === "claim" && findByKindAndName(bundle.manifests, claimKind, next.namespace, backing.name);
+  const uses = bundle.manifests.filter(isTopLevelWorkload).flatMap(mountsOfWorkload);
+  if (!isOwn || !isSameBacking(backing, old.backing))
+    return `the new version needs empty storage. In the Compose file, mount another directory or a named volume at ${path}, in place of the current data, which is then copied there`;
+  return uses.filter((one) => isSameBacking(one.backing, backing)).length > 1
+    ? `its volume is mounted elsewhere too. Mount a new named volume at ${path}, to which the data is then copied`
+    : undefined;
+}
+
+const baseName = (claim: string) => claim.replace(/-pg\d+(-\d+)?$/, "");
+
+/** Gives the volume another claim, with the same class and size. The record then keeps that for its identity. */
+function withClaim({ bundle, manifest, name: service }: Database, mount: RecordedMount, name: string): Bundle {
+  const backing = { type: "claim", name } as const;
+  const isCurrent = (one: Manifest) =>
+    isKind(one, claimKind) && isSameBacking({ type: "claim", name: one.name }, mount.backing);
+  return {
+    ...bundle,
+    manifests: bundle.manifests.map((one) =>
+      one === manifest
+        ? withBacking(one, service, mount.path, backing)
+        : isCurrent(one)
+          ? withClaimName(one, name)
+          : one,
+    ),
+    services: bundle.services.map((one) =>
+      one.name === service
+        ? { ...one, mounts: one.mounts.map((each) => (each.path === mount.path ? { ...each, backing } : each)) }
+        : one,
+    ),
+  };
+}
+
+function earlierMajor(database: Database): Outcome | undefined {
+  const { bundle, options, before, next, live, name, from, data, mountsOldData, replaces, idOf } = database;
+  const isRelease = bundle.copyOf === "release";
+  const isNamed = bundle.isDockerfileApp ? options.settingsChange?.databases?.[name] : !isRelease && !bundle.isSaved;
+  // With other storage, it is an ordinary change of a mount.
+  if (isNamed && !mountsOldData) return undefined;
+  const earlier = isRelease && !options.isAutomaticRollback ? earlierStorage(database) : undefined;
+  const loss = earlier && `${describeBacking(earlier)}, which lacks every write since the upgrade`;
+  if (earlier !== undefined && data.mount !== undefined && options.allow?.includes(idOf("version")))
+    return {
+      bundle: earlier.type === "claim" ? withClaim(database, data.mount, earlier.name) : bundle,
+      hazard: hazard(
+        "data",
+        [name, "version"],
+        `${name} would return to ${loss}`,
+        "To keep those writes, omit --allow",
+      ),
+      note: `${name} returns to ${loss}. Those stay in ${describeBacking(database.old.backing)}`,
+      replaces,
+    };
+  const kept = isNamed ? undefined : asItRuns(database);
+  if (kept === undefined)
+    return {
+      problem: `the data of ${name} was written by PostgreSQL ${from.major}, which ${next.image} cannot read. Use ${before.image}${live ? ", or fork a backup from before the upgrade" : ""}`,
+    };
+  const offer = loss ? `. To return to ${loss}, add --allow ${idOf("version")}` : "";
+  const advice = isRelease
+    ? offer
+    : `, because the saved ${next.image} cannot read it. To change ${name}, name its version`;
+  return { bundle: kept, isKept: true, note: `${name} stays on ${before.image} with its current data${advice}` };
+}
+
+/** The storage of the release's version, if it was left in place, or an undelete or a restore has brought it back. */
+function earlierStorage({ observed, next, to, old, data }: Database): RecordedMount["backing"] | undefined {
+  const backing = data.mount?.backing;
+  if (backing?.type !== "claim") return backing && !isSameBacking(backing, old.backing) ? backing : undefined;
+  const base = baseName(backing.name);
+  const [claim] = observed.objects
+    .filter(
+      (one) => isKind(one, claimKind) && one.namespace === next.namespace && !one.object.metadata?.deletionTimestamp,
+    )
+    .map(({ name }) => ({ type: "claim", name }) as const)
+    .filter((one) => one.name === base || `${one.name}-`.startsWith(`${base}-pg${to.major}-`))
+    .filter((one) => !isSameBacking(one, old.backing))
+    .sort((a, b) => (a.name < b.name ? 1 : -1));
+  return claim;
+}
+
+/** Replaces the service, and the claims that only it needs, with what was last applied. */
+function asItRuns({ observed, bundle, manifest, before, live, from }: Database): Bundle | undefined {
+  const appliedOf = (one: LiveObject | undefined): Manifest[] => {
+    const original = one && lastApplied(one.object);
+    if (one === undefined || original === undefined) return [];
+    return [{ ...one, source: "the cluster", object: anyObject(original), originalObject: anyObject(original) }];
+  };
+  const [running] = appliedOf(live?.name === manifest.name ? live : undefined);
+  if (running === undefined) return undefined;
+  const kept = withArchiving(
+    { ...running, originalObject: manifest.originalObject },
+    hasContinuousBackupMark(manifest.object),
+  );
+  const manifests = bundle.manifests.map((one) => (one === manifest ? kept : one));
+  const isDropped = (one: Manifest) =>
+    isKind(one, claimKind) &&
+    referencesObject(manifest.object, one.object) &&
+    !manifests.some(({ object }) => referencesObject(object, one.object));
+  const keys = manifests.map(targetKey);
+  const needed = observed.objects.filter(
+    (one) => referencesObject(kept.object, one.object) && !keys.includes(targetKey(one)),
+  );
+  const imageVolumes = before.imageVolumes ?? [volumePathOf(from.major ?? 0)];
+  return {
+    ...bundle,
+    manifests: [...needed.flatMap(appliedOf), ...manifests.filter((one) => !isDropped(one))],
+    services: bundle.services.map((one) =>
+      one.name === before.name ? { ...one, mounts: before.mounts, imageVolumes } : one,
+    ),
+  };
+}
