@@ -23,6 +23,7 @@ export const operations: readonly NodeOperation[] = [
     "backup-forget": "Deletes snapshots from the repository",
     "backup-maintenance": "Prunes and checks the repository",
     "backup-names": "Lists the archives that the repository's snapshots belong to",
+    "wal-list": "Flushes a database's log, and lists its segments in the backup destination",
     "restore-fork-space": "Removes the stages of interrupted forks, and reports the free space",
     "restore-stage-copy": "Copies a host path beside a fork's new volume",
     "restore-stage": "Writes a saved volume beside its target",
@@ -56,6 +57,7 @@ export const operations: readonly NodeOperation[] = [
     "trash-mark-restored": "Keeps a deleted claim's data, because a cluster restore has brought the claim back",
   }),
   ...operationsFor("servers", {
+    "wal-sync": "Tells the node which databases' logs to store, with the repository's password",
     "move-read": "Streams a volume's files",
     "move-summarize": "Returns the checksums of a volume's files",
     "convert-room": "Reports whether the node can have a pool, and its free space",

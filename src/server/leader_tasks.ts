@@ -14,7 +14,9 @@ import type { CertificateOptions } from "../control/ingress/certificates.ts";
 import { startScheduler } from "../control/scheduler/scheduler.ts";
 import { runBackupSchedule } from "../data/volumes/backup/scheduler/scheduler.ts";
 import { DeletionRecorder } from "../data/volumes/trash/deletion_recorder.ts";
+import { WalController } from "../data/volumes/wal/controller.ts";
 import { describeError } from "../env/log.ts";
+import { untilAborted } from "../lib/abort.ts";
 import { formatHexId } from "../store/membership/members_file.ts";
 import type { AgentHub } from "./agent_hub/agent_hub.ts";
 import { collectAlertFindings, type FindingSources } from "./alerts/alert_findings.ts";
@@ -84,14 +86,14 @@ export function startScheduledBackups(
     streamBackupArchive({ ...api, ...env, config, client, store: cluster }, hasVolumeData);
   const storeClusterId = () => formatHexId(cluster.status().clusterId);
   const options = { ...env, client, nodeRpc, createArchive, storeClusterId, nodeName: config.nodeName, log };
-  lifecycle.trackTask(
-    "scheduled backups",
-    backupsUnblocked.then(() =>
-      runWhileLeader(store, lifecycle.stopSignal, (_term, signal) =>
-        runBackupSchedule({ ...options, startDrillIfDue: (schedule) => startDrill(schedule, signal) }, signal),
-      ),
-    ),
-  );
+  const run = async (_term: number, signal: AbortSignal) => {
+    // It starts at once, because a restored cluster must not show its original's periods as its own.
+    const wal = new WalController(options);
+    const runSchedule = () =>
+      runBackupSchedule({ ...options, wal, startDrillIfDue: (schedule) => startDrill(schedule, signal) }, signal);
+    await Promise.all([wal.run(signal), Promise.race([backupsUnblocked, untilAborted(signal)]).then(runSchedule)]);
+  };
+  lifecycle.trackTask("scheduled backups", runWhileLeader(store, lifecycle.stopSignal, run));
 }
 
 /** Records the findings in the history, and sends alerts to the targets in the cluster's alert settings. */

@@ -8,6 +8,7 @@ import type { Guard } from "../data/volumes/fencing/guard.ts";
 import type { DirectoryCopier } from "../data/volumes/move/directory_copier.ts";
 import type { Pool } from "../data/volumes/pool/pool.ts";
 import type { RestoreFiles } from "../data/volumes/restore/files.ts";
+import type { ReplayContainers } from "../data/volumes/wal/replay/replay.ts";
 import type { CommandRunner } from "../env/command_runner.ts";
 import type { WebSocketClient } from "../env/http.ts";
 import type { NodeLogs } from "../health/logs/node_logs.ts";
@@ -58,6 +59,8 @@ export interface ServerEnv extends ApiAddressEnv, ApiPortEnv, EmbeddedDatastoreE
   readonly freezer?: Freezer;
   /** The file operations for restoring volumes. Absent if `restic` is absent. */
   readonly restoreFiles?: RestoreFiles;
+  /** Loads the code that runs a database's image to replay its log. */
+  readonly loadReplayContainers?: () => Promise<ReplayContainers>;
   /** Upgrades this node's executable. If absent, the node does not take part in upgrades. */
   readonly installation?: NodeUpgradeHandler;
   readonly dialer: Dialer;

@@ -41,6 +41,7 @@ import { SimPlugins } from "./devices/plugins.ts";
 import { SimPodNetwork } from "./devices/pod_network.ts";
 import { SimForkFirewall, SimPolicies } from "./devices/policies.ts";
 import { SimPool } from "./devices/pool.ts";
+import { SimPostgres } from "./devices/postgres.ts";
 import { SimulatedProxy } from "./devices/proxy.ts";
 import { connectionPair } from "./devices/raw_connection.ts";
 import { SimRestic } from "./devices/restic.ts";
@@ -134,6 +135,7 @@ export class SimulatedNode {
   readonly hostDisk: Disk;
   readonly restic: SimRestic;
   readonly restoreFiles: SimRestoreFiles;
+  readonly postgres: SimPostgres;
   /** Pauses containers during a backup. */
   readonly freezer: SimFreezer;
   /**
@@ -214,6 +216,8 @@ export class SimulatedNode {
       registry: options.registry ?? [],
       note: (text) => trace.note(text),
     });
+    this.postgres = new SimPostgres(this.files, clock);
+    this.docker.postgres = this.postgres;
     this.builder = new SimBuilderHost(clock);
     this.guard = new SimGuard(clock, this.docker, () => {
       trace.note(`the watchdog resets node ${this.name}`);
@@ -311,6 +315,7 @@ export class SimulatedNode {
         pool: lifetime.bind(this.pool),
         restic: { version: () => restic.version(), open: (...args) => lifetime.bind(restic.open(...args)) },
         restoreFiles: lifetime.bind(restoreFiles),
+        loadReplayContainers: async () => this.postgres.replayContainers,
         freezer: lifetime.bind(this.freezer),
         loadDirectoryCopier: async () => lifetime.bind(simDirectoryCopier(this.files)),
         storageDirectories: lifetime.bind(this.storageDirectories),

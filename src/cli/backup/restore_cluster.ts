@@ -12,6 +12,7 @@ import { BackupError } from "../../data/backup/backup_error.ts";
 import { objectNamesInBackup, readNamespaceFromBackup } from "../../data/backup/objects.ts";
 import { restoreBackup } from "../../data/backup/restore.ts";
 import { restoredSettingsFile } from "../../data/backup/restored_settings.ts";
+import { destinationAt } from "../../data/backup/schedule.ts";
 import { ResticError, type ResticRepository } from "../../data/volumes/backup/restic.ts";
 import {
   chooseClusterData,
@@ -35,6 +36,8 @@ import { displayName } from "../../data/volumes/restore/placement.ts";
 import { imagesOfWorkloads, markRollbackImages } from "../../data/volumes/restore/saved_images.ts";
 import { savedInventoryInput } from "../../data/volumes/restore/saved_inventory.ts";
 import { spaceNeeded } from "../../data/volumes/restore/space.ts";
+import { logOf, WalArchive } from "../../data/volumes/wal/archive.ts";
+import { readRecovery } from "../../data/volumes/wal/replay/coordinator.ts";
 import { rangeConflict } from "../../health/diagnosis/findings/preflight.ts";
 import { isReplicated } from "../../kinds/storage/replicated.ts";
 import { formatBytes } from "../../lib/byte_size.ts";
@@ -82,7 +85,8 @@ export async function restoreCluster(cli: Cli, source: RestoreSource, flags: Clu
     (await resticRepository?.snapshots().catch(rethrowWithNoVolumesHint)) ?? [],
     inventoryInput.namespaces,
   );
-  const { unsaved, earlierPaths, readOnly, ...chosen } = chooseClusterData(inventoryInput, contents);
+  const recovery = await readLogs(cli, source);
+  const { unsaved, earlierPaths, readOnly, ...chosen } = chooseClusterData(inventoryInput, contents, recovery);
   // A read-only mount that this host has already, such as a checkout or its certificates, needs no hold and no warning.
   for (const { id, node = "", path: mounted = "" } of readOnly)
     if (mappedNode(nodeMap, node) === undefined && (await hasData(cli, mounted)))
@@ -94,8 +98,8 @@ export async function restoreCluster(cli: Cli, source: RestoreSource, flags: Clu
   const forks = forksOf(inventoryInput);
   const savedObjects = objectsOutside(forks, cli, backup, revision);
   const images = markRollbackImages(contents.images(imageUsagePredicate(() => savedObjects)), savedObjects);
-  // A plan with host paths has version 2, so that an older release rejects it instead of ignoring the paths.
-  const version = paths.length === 0 ? 1 : 2;
+  // An older release rejects a later version, instead of ignoring the paths or the replays.
+  const version = [...volumes, ...paths].some(({ replay }) => replay) ? 3 : paths.length === 0 ? 1 : 2;
   // `begun` lists the volumes and paths whose restore has started. The server fills it in later.
   const plan: ClusterPlan = { version, source: path, repository, nodeMap, volumes, paths, images, begun: [] };
   if (resticRepository !== undefined) await checkSpace(cli, plan, dataDir, contents.imageBytes());
@@ -149,6 +153,12 @@ export async function restoreCluster(cli: Cli, source: RestoreSource, flags: Clu
   await cli.print(
     "Then join any other servers as new members. On a former server, first run wherry uninstall --keep-program, which keeps its volumes. For a join token, run: wherry token create --role server",
   );
+}
+
+async function readLogs({ env }: Cli, { repository, until, bases = [] }: RestoreSource) {
+  if (repository === undefined || until === undefined) return undefined;
+  const archive = new WalArchive(destinationAt(repository.to, repository.s3, env), repository.password);
+  return readRecovery(bases, until, async ({ wal }) => logOf(await archive.list(wal.series)));
 }
 
 /** False without a terminal. Ctrl-C ends the command, which has written nothing yet. */

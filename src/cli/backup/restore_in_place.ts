@@ -1,9 +1,11 @@
 /** Checks the outcome of a restore that replaces the data of a namespace's apps. */
+
 import { listRecords } from "../../apps/deploy/record/store.ts";
 import { observeBeforeRestart } from "../../apps/deploy/trial/restart.ts";
 import { defaultTrialTimeoutMs } from "../../apps/deploy/trial/run.ts";
 import { willBeWritten } from "../../data/volumes/restore/plan.ts";
 import type { NamespacePlan } from "../../data/volumes/restore/restore_namespace.ts";
+import { timeOfData } from "../../data/volumes/wal/replay/choose.ts";
 import { describeError } from "../../env/log.ts";
 import { humanDuration } from "../../lib/duration.ts";
 import type { Cli } from "../cli.ts";
@@ -16,7 +18,7 @@ export async function restoreAndCheckApps(
   restore: () => Promise<boolean>,
   timeoutMs = defaultTrialTimeoutMs,
 ): Promise<boolean> {
-  const times = (dataPlan?.groups.flat() ?? []).filter(willBeWritten).map(({ data }) => data?.time);
+  const times = (dataPlan?.groups.flat() ?? []).filter(willBeWritten).map(({ data }) => data && timeOfData(data));
   if (times.length === 0) return restore();
   const context = { api: (await cli.session()).api, clock: cli.env.clock };
   const records = timeoutMs === 0 ? [] : await listRecords(context.api, namespace);

@@ -4,7 +4,7 @@ import { type Backup, readArchive } from "../../data/backup/archive.ts";
 import { BackupError } from "../../data/backup/backup_error.ts";
 import type { Destination } from "../../data/backup/destination.ts";
 import { type Decryption, decryptBackup, WrongKeyError } from "../../data/backup/encryption.ts";
-import { parseBackupName } from "../../data/backup/names.ts";
+import { isExtraBackup, parseBackupName } from "../../data/backup/names.ts";
 import { type ArchiveReader, chooseBackup } from "../../data/volumes/restore/choose.ts";
 import type { RestoreSource } from "../../data/volumes/restore/context.ts";
 import { readSource, resticPasswordIn, tryReadManifest } from "../../data/volumes/restore/source.ts";
@@ -23,6 +23,8 @@ export interface SourceFlags extends DecryptionFlags {
   /** False for --no-volumes. */
   readonly volumes: boolean;
   readonly recoverKey?: boolean | undefined;
+  readonly inPlace?: boolean | undefined;
+  readonly dump?: string | undefined;
 }
 
 /** Parses a time, a date (meaning the end of that day) or an age. A time without a zone is UTC, as in backup names. */
@@ -58,10 +60,15 @@ export async function openSource(
   if (files === undefined && flags.at !== undefined)
     throw new UsageError(`--at chooses among the backups in a directory or bucket, and ${location} is not one`);
   const archives = await Archives.open(cli, files === undefined ? directoryOf(location) : location, flags);
-  if (files === undefined) return archives.readRestoreSource(baseName(location));
+  if (files === undefined) return { ...(await archives.readRestoreSource(baseName(location))), until: "backup" };
   const finished = clusterUid === undefined ? files : await withoutRunningBackup(cli, location, files);
+  // An extra backup has no dumps, and can have the mistake of the deploy that it follows.
+  const skips = (file: string) =>
+    isExtraBackup(file) && (flags.dump !== undefined || (flags.inPlace && flags.at === undefined));
+  const skipped = finished.filter(skips).sort().at(-1);
+  const skipsExtraBackups = skipped !== undefined;
   const { name, otherClusterArchives, undecryptableArchives } = await chooseBackup(
-    { source: location, files: finished, atMs: flags.at, clusterUid },
+    { source: location, files: finished.filter((file) => !skips(file)), atMs: flags.at, clusterUid },
     archives,
   );
   const withKeyAdvice = (error: unknown): never => {
@@ -74,9 +81,13 @@ export async function openSource(
     await cli.warn(`Ignoring newer backups of another cluster: ${otherClusterArchives.join(", ")}`);
   if (undecryptableArchives.length > 0)
     await cli.warn(`WARNING: ignoring newer backups that this key does not open: ${undecryptableArchives.join(", ")}`);
+  if (flags.inPlace && skipped !== undefined && skipped > name)
+    await cli.warn(
+      `Ignoring the extra backups that were taken for continuous backups, because they may have what you want to undo. To use the newest, name it: ${location}/${skipped}`,
+    );
   const openOther = async (other: string): Promise<OpenedSource> => {
     await cli.warn(`Using ${other}, the backup of ${parseBackupName(other)?.created}`);
-    return { ...(await archives.readRestoreSource(other)), openOther };
+    return { ...(await archives.readRestoreSource(other)), openOther, skipsExtraBackups, until: flags.at ?? "end" };
   };
   return openOther(name).catch(withKeyAdvice);
 }

@@ -1,19 +1,28 @@
 /** Prints the backup schedule, its last result, and any backups kept longer than the retention policy specifies. */
+import type { Client } from "../../client/client.ts";
 import { backupProblem } from "../../data/backup/backup_problem.ts";
 import { describeRetention } from "../../data/backup/retention.ts";
 import { type BackupSchedule, type BackupState, keptBackupsOf } from "../../data/backup/schedule.ts";
+import { deploymentKind } from "../../kinds/apps/deployment.ts";
 import { formatQuantity, quantityOf } from "../../kinds/machinery/quantity.ts";
 import { humanDuration } from "../../lib/duration.ts";
+import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
+import { hasContinuousBackupMark } from "../../wherry_api/deploy/databases.ts";
 import type { Cli } from "../cli.ts";
 import { printable } from "../output/table.ts";
 
 const sizeText = (bytes: number) =>
   formatQuantity(quantityOf(bytes, bytes % 1024 ** 2 === 0 ? "BinarySI" : "DecimalSI"));
 
-export async function printSettings(cli: Cli, schedule: BackupSchedule): Promise<void> {
+export async function printSettings(cli: Cli, client: Client, schedule: BackupSchedule): Promise<void> {
   // `volumes` is false if the user turned volume backups off, and undefined if the schedule does not specify them.
   const { volumes, encryption } = schedule;
   await cli.print(`"${schedule.schedule}" to ${schedule.to}, ${describeRetention(schedule)} are kept`);
+  const { items } = await client.listAll(deploymentKind, { labelSelector: composeProjectLabel });
+  if (volumes && items.some(hasContinuousBackupMark))
+    await cli.print(
+      "continuous backups also keep seven days of each database's log, and the backups that are its bases",
+    );
   const contents = !volumes ? "only objects" : `volume data, ${volumes.bindMounts ? "with" : "without"} bind mounts`;
   const encryptionText = "passphrase" in encryption ? "with a passphrase" : `to ${encryption.recipients.join(", ")}`;
   await cli.print(`saves ${contents}; encrypted ${encryptionText}`);

@@ -4,10 +4,13 @@ export interface Destination {
   readonly name: string;
   /** Lists the files, sorted by name. */
   list(): Promise<readonly StoredFile[]>;
+  /** Lists the paths that begin with `prefix`, which has the form DIRECTORY/START, in order. */
+  namesFrom(prefix: string): Promise<readonly string[]>;
   /** Whether a file exists. `path` may name a file in a subdirectory. */
   contains(path: string): Promise<boolean>;
   /**
    * Writes a new file, then reads it back and passes the content to `verify`. If `verify` throws, the file is removed.
+   * `file` may be in a subdirectory.
    */
   write(file: string, content: AsyncIterable<Uint8Array>, verify: VerifyContent): Promise<void>;
   /** Streams a file's content. Throws BackupError if the file does not exist. */

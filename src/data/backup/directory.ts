@@ -13,6 +13,7 @@ const partialSuffix = ".part";
  */
 export function directoryDestination(disk: Disk, path: string): Destination {
   const pathOf = (file: string) => `${path}/${file}`;
+  const directoryOf = (file: string) => pathOf(file).replace(/\/[^/]*$/, "");
   const checkExists = async () => {
     if (!(await disk.exists(path)))
       throw new BackupError(
@@ -30,6 +31,13 @@ export function directoryDestination(disk: Disk, path: string): Destination {
       return files;
     },
 
+    async namesFrom(prefix) {
+      await checkExists();
+      const names = (await disk.exists(directoryOf(prefix))) ? await disk.list(directoryOf(prefix)) : [];
+      const paths = names.map((name) => prefix.replace(/[^/]*$/, "") + name);
+      return paths.filter((file) => file.startsWith(prefix) && !file.endsWith(partialSuffix));
+    },
+
     contains: (file) =>
       disk.exists(pathOf(file)).catch((error: unknown) => {
         // The file may be inside the restic repository that holds the volume data, and only root can read that
@@ -43,6 +51,10 @@ export function directoryDestination(disk: Disk, path: string): Destination {
       if (await disk.exists(pathOf(file))) throw new BackupError(`${pathOf(file)} already exists`);
       const partialPath = pathOf(file) + partialSuffix;
       try {
+        if (file.includes("/") && !(await disk.exists(directoryOf(file)))) {
+          await disk.makeDirectory(directoryOf(file));
+          await disk.syncDirectory(path);
+        }
         await disk.remove(partialPath);
         const target = await disk.open(partialPath, { create: "new" });
         try {
@@ -57,7 +69,7 @@ export function directoryDestination(disk: Disk, path: string): Destination {
         }
         await verify(readFile(disk, partialPath));
         await disk.rename(partialPath, pathOf(file));
-        await disk.syncDirectory(path);
+        await disk.syncDirectory(directoryOf(file));
       } catch (cause) {
         await disk.remove(partialPath).catch(() => undefined);
         if (cause instanceof DiskError)
@@ -73,7 +85,7 @@ export function directoryDestination(disk: Disk, path: string): Destination {
 
     async remove(file) {
       await disk.remove(pathOf(file));
-      await disk.syncDirectory(path);
+      await disk.syncDirectory(directoryOf(file));
     },
 
     async removeIncomplete(shouldRemove) {

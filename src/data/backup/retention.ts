@@ -1,5 +1,5 @@
 /** A schedule's retention policy: keep the newest backups, plus one backup for each recent day, week and month. */
-import { parseBackupName } from "./names.ts";
+import { isExtraBackup, parseBackupName } from "./names.ts";
 import type { BackupSchedule } from "./schedule.ts";
 
 export type RetentionPolicy = NonNullable<BackupSchedule["retention"]>;
@@ -30,9 +30,10 @@ const periodKeyOf = {
 
 /**
  * Returns the backups that the policy retains. Days, weeks and months without a backup are not counted, so old backups
- * do not expire while new backups are failing.
+ * do not expire while new backups are failing. Extra backups are neither counted nor retained.
  */
-export function retainedBackups(newestFirst: readonly string[], policy: RetentionPolicy): Set<string> {
+export function retainedBackups(namesNewestFirst: readonly string[], policy: RetentionPolicy): Set<string> {
+  const newestFirst = namesNewestFirst.filter((name) => !isExtraBackup(name));
   const retained = new Set(newestFirst.slice(0, policy.last));
   for (const unit of ["daily", "weekly", "monthly"] as const) {
     const byPeriod = Map.groupBy(newestFirst, (name) => periodKeyOf[unit](parseBackupName(name)?.created ?? ""));

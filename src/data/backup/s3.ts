@@ -54,6 +54,7 @@ export function s3Destination(
   return {
     name,
     list: () => list(""),
+    namesFrom: async (start) => (await list(start)).map((file) => file.name),
     async contains(file) {
       // A file in a subdirectory was written by restic, which collapses repeated slashes in the prefix ("a//b" becomes
       // "a/b"). Collapse them in the same way to find the file.

@@ -19,6 +19,7 @@ import { childAbortController } from "../../lib/abort.ts";
 import { formatBytes } from "../../lib/byte_size.ts";
 import { fieldOf } from "../../lib/record.ts";
 import { addressInHost, urlOfHost } from "../../wherry_api/networking/apps_domain.ts";
+import { replayedText } from "../../wherry_api/storage/continuous_backup.ts";
 import { type ForkRecord, forkNamespace, forkOf, isFork } from "../../wherry_api/storage/fork.ts";
 import type { CreatedFork, ForkedVolume, ForkRequest } from "../../wherry_api/storage/fork_api.ts";
 import { egressProblem } from "../../wherry_api/storage/fork_egress.ts";
@@ -39,7 +40,14 @@ import { objectsOfApp, readLiveNamespace, savedNamespace } from "./original.ts";
 import { fillClaim } from "./restore.ts";
 import { checkDiskSpace, checkMemory, measure } from "./room.ts";
 import { checkHostsAreFree, passwordSecret, planRoutes, type Routes } from "./routes.ts";
-import { backUpForFork, chooseEarlierBackup, type ForkSource, openForkSource, requireDestination } from "./source.ts";
+import {
+  backUpForFork,
+  chooseEarlierBackup,
+  type ForkSource,
+  openForkSource,
+  requireDestination,
+  withRecovery,
+} from "./source.ts";
 import { saveSourceVariables } from "./source_variables.ts";
 import { inStartOrder } from "./start_order.ts";
 import { entryIn, itemsOf, planVolumes } from "./volumes.ts";
@@ -147,20 +155,20 @@ async function prepare(context: ForkContext, request: ForkRequest): Promise<Prep
   await checkRequest(context, request);
   let schedule = data === "none" || data === "kept" ? undefined : await requireDestination(context);
   const live = await readLiveNamespace(client, namespace);
-  const source =
+  const opened =
     schedule === undefined || data === "none" || data === "new-backup" || data === "kept"
       ? undefined
       : await openForkSource(context, schedule, await chooseEarlierBackup(context, schedule, data), {
           skipsCache: isDrill,
         });
-  const archive = source?.archive;
+  const archive = opened?.archive;
   const { objects: all, volumes } = archive ? savedNamespace(archive, namespace, random) : live;
   const [objects, liveObjects] = [objectsOfApp(all, app), objectsOfApp(live.objects, app)];
   const title =
     app === undefined ? `app or namespace named ${namespace}` : `app named ${app} in the namespace ${namespace}`;
   if (objects.length === 0)
     throw archive
-      ? new NotInBackup(`${source?.path} has no ${title}`)
+      ? new NotInBackup(`${opened?.path} has no ${title}`)
       : new BackupError(`there is no ${title}: see wherry status`);
   const hosts = (request.hosts ?? []).map(async (host) => {
     const { change } = await withAutoHost(context.api, { name: request.name }, undefined, { host });
@@ -176,6 +184,7 @@ async function prepare(context: ForkContext, request: ForkRequest): Promise<Prep
   const current = itemsOf(objects, volumes);
   const kept = data === "kept" ? await findKeptItems(context, current) : [];
   const items = current.map((item) => kept.find(({ id }) => id === item.id) ?? item);
+  const source = opened && (await withRecovery(context, opened, request, items));
   const isFresh = data === "new-backup" || data === "kept";
   const isSaved = (item: Item) => item.isReadOnly || item.coverage.action === "save" || kept.includes(item);
   const toSave = isFresh ? items.filter(isSaved) : [];
@@ -253,14 +262,22 @@ async function fill(
     const manifest =
       objects.find(isClaim)?.object ?? item.claim ?? forkClaim(claim, size, { namespace: name, project: undefined });
     const target = { namespace: name, node: nodeOf(item), repository: source?.repository, manifest: { ...manifest } };
-    const restoredBytes = data === undefined ? 0 : await fillClaim(context, { ...volume, ...target, data }, output);
+    const { restoredBytes = 0, replayed } =
+      (data && (await fillClaim(context, { ...volume, ...target, data }, output))) ?? {};
+    const time = replayed?.time ?? (typeof data === "object" ? data.time : undefined);
+    // The times differ only if a log is replayed.
+    const when = replayed
+      ? `, and ${replayedText(replayed)}`
+      : time && source?.recovery?.logs.size
+        ? `, as of ${time}`
+        : "";
     // The backup's sizes include the holes of sparse files, and `restoredBytes` does not.
     const shownBytes = restoredBytes && (typeof data === "object" ? (data.savedBytes ?? restoredBytes) : restoredBytes);
     const origin = data === "kept" ? ` from ${item.path?.match(/kept-epoch[^/]*/)?.[0]} on ${item.node}` : "";
     if (data !== undefined)
       output({
         type: "line",
-        text: `${typeof data === "object" ? "Restored" : "Copied"} ${item.title}${origin}: ${formatBytes(shownBytes)}`,
+        text: `${typeof data === "object" ? "Restored" : "Copied"} ${item.title}${origin}: ${formatBytes(shownBytes)}${when}`,
       });
     if (kept.length > 0 && data !== "kept" && !item.isReadOnly && problem === undefined)
       warnings.push(`the ${item.title} has no kept data, so the fork has ${data ? "its current data" : "it empty"}`);
@@ -275,7 +292,7 @@ async function fill(
       id: item.id,
       path: item.path,
       isConsistent: typeof data === "object" && !item.isReadOnly ? isConsistent(data.snapshot) : undefined,
-      claim,
+      ...{ claim, time, replayed },
       savedBytes: bytes,
       restoredBytes,
       earlierBytes: Math.max(0, ...earlier),

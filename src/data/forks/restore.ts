@@ -1,4 +1,5 @@
 /** Fills one claim of a fork. No pod exists yet, so a volume needs no hold, and is committed once it is staged. */
+
 import { describeError } from "../../env/log.ts";
 import { uuid } from "../../env/random.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
@@ -12,6 +13,7 @@ import type { Repository } from "../volumes/backup/repository.ts";
 import { isHostPath } from "../volumes/restore/members.ts";
 import {
   commitData,
+  discardStage,
   forkVolumePrefix,
   type RestoreProgress,
   stageCopy,
@@ -21,6 +23,7 @@ import { restoreTargetOf, type Volume, withIdentity, withLocation } from "../vol
 import { describeProgress } from "../volumes/restore/progress.ts";
 import { createOrUpdateVolume, withDirectoryOnNode } from "../volumes/restore/restore_volume.ts";
 import { createIfMissing } from "../volumes/trash/create_objects.ts";
+import { requireReplayed } from "../volumes/wal/replay/coordinator.ts";
 import { type ForkContext, type ForkOutput, NoRoomForFork } from "./context.ts";
 import { entryInClaim, type PlannedVolume } from "./volumes.ts";
 
@@ -33,8 +36,7 @@ export interface ClaimToFill extends PlannedVolume {
   readonly manifest: AnyRecord;
 }
 
-/** Returns the restored bytes. */
-export async function fillClaim(context: ForkContext, request: ClaimToFill, output: ForkOutput): Promise<number> {
+export async function fillClaim(context: ForkContext, request: ClaimToFill, output: ForkOutput) {
   const { nodeRpc, signal } = context;
   const { item, data, node, repository } = request;
   const volume = await withDirectoryOnNode(context, await createClaim(context, request), node);
@@ -51,12 +53,19 @@ export async function fillClaim(context: ForkContext, request: ClaimToFill, outp
     if (data === "node") return nodeRpc.call(node, stageCopy, { target, path, entry: entryInClaim }, { signal });
     if (repository === undefined) throw new BackupError("the destination has no volume data");
     const entry = isHostPath(item) ? entryInClaim : undefined;
-    return nodeRpc.call(
+    const { snapshot, replay } = data;
+    if (replay !== undefined)
+      output({ type: "line", text: `Restoring ${item.title}, and replaying its log to ${replay.time}` });
+    const result = await nodeRpc.call(
       node,
       stageData,
-      { repository, snapshot: data.snapshot, target, entry },
+      { repository, snapshot, target, entry, replay },
       { signal, onProgress },
     );
+    await requireReplayed(replay, result, node, () =>
+      nodeRpc.call(node, discardStage, { target, stageId: result.stageId }),
+    );
+    return result;
   };
   const staged = await stage().catch((cause: unknown) => {
     signal.throwIfAborted();
@@ -66,7 +75,7 @@ export async function fillClaim(context: ForkContext, request: ClaimToFill, outp
   // The volume comes first, because its deletion removes the directory.
   await createOrUpdateVolume(context, volume);
   await nodeRpc.call(node, commitData, { target, stageId: staged.stageId, volume });
-  return typeof data === "object" ? staged.bytes : request.bytes;
+  return { restoredBytes: typeof data === "object" ? staged.bytes : request.bytes, replayed: staged.replayed };
 }
 
 /** Returns the claim's volume. It names the claim's UID, so it is released whenever the fork is deleted. */

@@ -24,7 +24,9 @@ import type { ContentsSource, DataManifests } from "../volumes/restore/contents.
 import { readyNodes } from "../volumes/restore/group_node.ts";
 import { listSnapshots } from "../volumes/restore/operations.ts";
 import { readClusterUid } from "../volumes/restore/run_plan.ts";
-import { readEarlierManifests, tryReadManifest } from "../volumes/restore/source.ts";
+import { readManifests, tryReadManifest } from "../volumes/restore/source.ts";
+import type { Recovery } from "../volumes/wal/replay/choose.ts";
+import { listOnNode, readRecovery } from "../volumes/wal/replay/coordinator.ts";
 import { type ForkContext, type ForkOutput, NotInBackup, withAdvice } from "./context.ts";
 
 const backupTimeoutMs = 24 * 3_600_000;
@@ -39,6 +41,8 @@ export interface ForkSource extends ContentsSource {
   readonly repository: Repository | undefined;
   readonly manifests: DataManifests;
   readonly snapshots: readonly Snapshot[];
+  /** Set if the databases' logs are replayed. */
+  readonly recovery?: Recovery | undefined;
 }
 
 export async function requireDestination({ client }: ForkContext): Promise<BackupSchedule> {
@@ -154,20 +158,33 @@ export async function openForkSource(
   const read = async (destination: Destination) => {
     if (password === undefined || !(await hasRepository(destination, repositoryName(password)))) return undefined;
     const own = await readManifest(destination, name, password);
-    const manifests = new Map<string, DataManifest | BackupError>(
-      isAlone ? [] : await readEarlierManifests(destination, name, password),
-    );
-    return own === undefined ? manifests : manifests.set(name, own);
+    if (!isAlone) return readManifests(destination, name, password, own);
+    return { manifests: new Map<string, DataManifest>(own ? [[name, own]] : []), bases: [] };
   };
-  const manifests = opened?.manifests ?? (await context.withDestination(schedule, read, readTimeoutMs));
+  const { manifests, bases } =
+    (opened?.manifests ? opened : await context.withDestination(schedule, read, readTimeoutMs)) ?? {};
   const repository = password === undefined || manifests === undefined ? undefined : { to, s3, password, skipsCache };
   const snapshots = repository === undefined ? [] : await snapshotsIn(context, repository);
   return {
-    ...{ name, path: `${to}/${name}`, repository, archive: opened?.backup, lacksKeyFile: opened?.lacksKeyFile },
+    ...{ name, path: `${to}/${name}`, repository, bases, archive: opened?.backup, lacksKeyFile: opened?.lacksKeyFile },
     backup: { manifest: { created: parseBackupName(name)?.created ?? "" } },
     manifests: manifests ?? new Map(),
     snapshots: snapshots.filter(({ tags }) => !isAlone || tags.includes(`backup=${name}`)),
   };
+}
+
+/** Adds the logs of the items, unless the request is for one backup as it is. */
+export async function withRecovery(
+  context: ForkContext,
+  source: ForkSource,
+  { data, purpose }: ForkRequest,
+  items: readonly Item[],
+): Promise<ForkSource> {
+  const isNewest = data === "newest-backup" || purpose === "drill";
+  const until = typeof data === "object" && "at" in data ? Date.parse(data.at) : isNewest ? "end" : undefined;
+  if (until === undefined || source.repository === undefined) return source;
+  const bases = (source.bases ?? []).filter(({ entry }) => items.some(({ id }) => id === entry.id));
+  return { ...source, recovery: await readRecovery(bases, until, listOnNode(context, source.repository)) };
 }
 
 async function snapshotsIn(context: ForkContext, repository: Repository): Promise<Snapshot[]> {

@@ -16,6 +16,7 @@ import { BackupContents, type ChosenSnapshot } from "../volumes/restore/contents
 import { isHostPath, isRestorableItem } from "../volumes/restore/members.ts";
 import { withMappedPodSpecs } from "../volumes/restore/pod_specs.ts";
 import { inventoryInputOf } from "../volumes/restore/saved_inventory.ts";
+import { withLog } from "../volumes/wal/replay/choose.ts";
 import { NotInBackup, withAdvice } from "./context.ts";
 import type { ForkSource } from "./source.ts";
 
@@ -151,9 +152,15 @@ function chooseData({ objects, items, kept, sizes, source }: VolumeInput): Plann
       return empty(source ? "the backup does not have it" : "it is not on its node now");
     }
     if (source === undefined) return empty();
-    const data = choices.map(({ chosen }) => chosen.get(item.id)).find(Boolean);
+    const plain = choices.map(({ chosen }) => chosen.get(item.id)).find(Boolean);
+    const data = plain && contents && source.recovery ? withLog(contents, item, plain, source.recovery) : plain;
     if (data !== undefined)
-      return { item, claim, data, bytes: entryIn(source, data.backup, item)?.snapshot?.bytes ?? size };
+      return {
+        item,
+        claim,
+        data,
+        bytes: entryIn(source, data.backup, item)?.snapshot?.bytes ?? data.savedBytes ?? size,
+      };
     const missing = choices.map((choice) => choice.missing.get(item.id)).find(Boolean);
     if (isNewer(item) && expected.includes(item)) return empty("it is newer than the backup");
     if (missing?.isIntentional) return empty(missing.reason);

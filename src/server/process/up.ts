@@ -308,6 +308,10 @@ export async function up(argv: readonly string[], version: string): Promise<numb
         const { dockerBuilderHost } = await import("../../apps/builds/node/real/docker_builder.ts");
         return dockerBuilderHost({ dockerHost, dataDir: config.dataDir, clock: env.clock });
       },
+      loadReplayContainers: async () => {
+        const { dockerReplayContainers } = await import("../../data/volumes/wal/replay/real/containers.ts");
+        return dockerReplayContainers(new DockerConnection(dockerHost, env.clock), env.clock, config.dataDir);
+      },
       collectTransferGarbage: transferGarbageCollector(),
       commandRunner: realCommandRunner,
       restoreFiles: realRestoreFiles,

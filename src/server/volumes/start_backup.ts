@@ -10,9 +10,10 @@ import {
   saveOperation,
 } from "../../data/volumes/backup/operations.ts";
 import { describeError } from "../../env/log.ts";
+import type { NodeWal } from "./start_wal.ts";
 import type { VolumeContext } from "./volume_context.ts";
 
-export function registerBackupHandlers(context: VolumeContext): void {
+export function registerBackupHandlers(context: VolumeContext, { beginBase }: NodeWal): void {
   const { client, handlers, clock, config, env, runtime, imageOrigins, pods, lifecycle } = context;
   const { restic, disk, pool, podFiles: files, log } = env;
   // A backup freezes (pauses) pods. Thaw any pods that an interrupted backup left frozen.
@@ -28,7 +29,7 @@ export function registerBackupHandlers(context: VolumeContext): void {
     await Promise.all([pods.synced, freezerRecovery]);
     const { nodeName, dataDir } = config;
     return new NodeBackup({
-      ...{ nodeName, dataDir, client, clock, disk, files, runtime, imageOrigins, restic, freezer, pool },
+      ...{ nodeName, dataDir, client, clock, disk, files, runtime, imageOrigins, restic, freezer, pool, beginBase },
       pods: () => pods.list(),
     });
   };

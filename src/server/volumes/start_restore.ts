@@ -33,9 +33,10 @@ import type { Config } from "../config/config.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { Datastore } from "../members/membership.ts";
 import type { ServerEnv } from "../server_env.ts";
+import type { NodeWal } from "./start_wal.ts";
 import type { VolumeContext } from "./volume_context.ts";
 
-export function registerRestoreHandlers(context: VolumeContext, trash: Trash): void {
+export function registerRestoreHandlers(context: VolumeContext, trash: Trash, { replayLog }: NodeWal): void {
   const { client, handlers, config, env, runtime, clusterUid } = context;
   const { nodeName, dataDir, localStoragePath } = config;
   const log = env.log.with({ area: "restore" });
@@ -54,13 +55,13 @@ export function registerRestoreHandlers(context: VolumeContext, trash: Trash): v
   ];
   serveRestore(handlers, {
     ...{ restic, files, clock, random, pool, trash, runtime, docker, isInUse },
-    ...{ nodeName, log, protectedDirectories },
+    ...{ nodeName, log, protectedDirectories, replayLog },
     imageOrigins: context.imageOrigins,
     baseDirectory: localStoragePath,
     directories: env.storageDirectories,
   });
   serveHostPathRestore(handlers, {
-    ...{ nodeName, restic, files, clock, random, trash, log },
+    ...{ nodeName, restic, files, clock, random, trash, log, replayLog },
     protectedDirectories,
     findPodsUsingPath: (path) => findPathUse({ nodeName, client, runtime, files }, path),
     // A hold keeps pods from using a path while its data is being restored.

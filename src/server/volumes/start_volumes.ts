@@ -3,7 +3,6 @@
 import { serveNodeChecks } from "../../data/volumes/health/node_checks.ts";
 import { serveNodeHealth } from "../../data/volumes/health/node_health.ts";
 import { serveVolumeUse } from "../../data/volumes/hold/volume_use.ts";
-import { roomOf, volumeRoomOperation } from "../../data/volumes/listing/volume_room.ts";
 import { serveVolumeSizes } from "../../data/volumes/listing/volume_sizes.ts";
 import { KubeletRoot } from "../../node/kubelet_root.ts";
 import { registerBackupHandlers } from "./start_backup.ts";
@@ -12,6 +11,7 @@ import { startPool } from "./start_pool.ts";
 import { startReplication } from "./start_replication.ts";
 import { registerRestoreHandlers } from "./start_restore.ts";
 import { startTrash } from "./start_trash.ts";
+import { startWal } from "./start_wal.ts";
 import type { VolumeContext } from "./volume_context.ts";
 
 /**
@@ -21,17 +21,16 @@ import type { VolumeContext } from "./volume_context.ts";
 export async function startVolumes(context: VolumeContext) {
   const { handlers, config, env } = context;
   serveVolumeUse(handlers, env.podFiles, new KubeletRoot(config.dataDir).podsDir);
-  registerBackupHandlers(context);
+  const wal = startWal(context);
+  registerBackupHandlers(context, wal);
   const trash = startTrash(context);
   const pool = startPool(context, trash);
   startMoves(context, trash);
   serveNodeHealth(handlers, { clock: env.clock, pool: env.pool, restic: env.restic });
   serveNodeChecks(handlers, env);
   serveVolumeSizes(handlers, env.diskStats, env.pool);
-  const roomSources = { ...env, thresholds: config.node.eviction.thresholds };
-  handlers.handle(volumeRoomOperation, async (volume) => ({ roomBytes: await roomOf(roomSources, volume) }));
   const replication = startReplication(context, pool, trash);
-  registerRestoreHandlers(context, trash);
+  registerRestoreHandlers(context, trash, wal);
 
   return {
     storagePlugins: [pool.plugin],

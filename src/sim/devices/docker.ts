@@ -58,6 +58,7 @@ export class SimDocker implements SimDaemon {
    * Fake programs for `exec`, by name. Each function takes the container's configuration and returns the script to run.
    */
   readonly programs = new Map<string, (container: ContainerConfig) => readonly string[]>();
+  postgres: SimDaemon["postgres"];
   /** Called at the instant when a container has started. */
   onStart: (containerId: string) => void = () => undefined;
   readonly #listeners = new Set<(event: RuntimeEvent | "disconnected") => void>();

@@ -24,6 +24,7 @@ import {
 } from "../../node/container/runtime.ts";
 import { imageArchive, parseImageArchive, type SimImage } from "./built_image.ts";
 import type { SimProcess } from "./container_process.ts";
+import type { SimPostgres } from "./postgres.ts";
 
 /** The constant memory usage of every container. */
 const containerMemoryBytes = 1_000_000;
@@ -78,6 +79,7 @@ export interface SimDaemon {
   volumePathOf(image: string): string | undefined;
   /** Fake programs for `exec`, by name. Each function returns the script that the simulated process runs. */
   readonly programs: ReadonlyMap<string, (container: ContainerConfig) => readonly string[]>;
+  readonly postgres: Pick<SimPostgres, "exec"> | undefined;
   readonly runtimeHandlers: readonly RuntimeHandler[];
   readonly accounts: ImageAccounts;
   /** Starts an operation: waits for a random latency between `fromMs` and `toMs`, and throws if a fault is injected. */
@@ -430,6 +432,9 @@ export class SimRuntime implements ContainerRuntime {
       throw new RuntimeError("Unknown", `the container ${containerId} is not running`);
     if (this.#docker.frozenPods.has(this.#container(containerId).config.pod.uid))
       throw new RuntimeError("Unknown", `the container ${containerId} is frozen`);
+    const isRunning = () => this.#docker.containers.get(containerId)?.state === "running";
+    const ofPostgres = this.#docker.postgres?.exec(this.#container(containerId).config, options.command, isRunning);
+    if (ofPostgres !== undefined) return ofPostgres;
     const script = this.#docker.programs.get(options.command[0] ?? "")?.(this.#container(containerId).config);
     const process = this.#docker.startProcess(script ?? options.command, () => undefined);
     if (!options.stdin) process.endStdin();

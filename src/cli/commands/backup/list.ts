@@ -1,6 +1,6 @@
 import { Command } from "@commander-js/extra-typings";
 import { readList } from "../../../client/rest/object.ts";
-import { parseBackupName } from "../../../data/backup/names.ts";
+import { isExtraBackup, parseBackupName } from "../../../data/backup/names.ts";
 import { listBackups } from "../../../data/backup/save.ts";
 import { namespaceKind } from "../../../kinds/core/namespace.ts";
 import { formatFileSize } from "../../../lib/byte_size.ts";
@@ -42,7 +42,8 @@ export function define(cli: Cli) {
       const remarkOn = (name: string) => {
         const fork = parseBackupName(name)?.fork?.fork;
         if (fork !== undefined) return ` (not a full backup: taken for the fork ${fork})`;
-        return running.includes(name) ? " (running)" : "";
+        if (running.includes(name)) return " (running)";
+        return isExtraBackup(name) ? " (extra: taken for continuous backups, without dumps)" : "";
       };
       const lines = backups.map(
         ({ name, created, bytes }) => `${name}\t${formatFileSize(bytes)}\t${ageOf(created, now)}${remarkOn(name)}`,

@@ -46,7 +46,7 @@ export function define(cli: Cli) {
     .argument("<source>", "Backup file, or the directory or s3://BUCKET/PREFIX that contains the backups")
     .option(
       "--at <time>",
-      "Use the last backup up to this time, date or age, such as 2026-11-23T12:00:00Z or 2d (default: the newest)",
+      "Use the last backup up to this time, date or age, such as 2026-11-23T12:00:00Z or 2d. A database with continuous backups gets that very second (default: the newest)",
       (text) => parsePointInTime(text, cli.env.clock.now()),
     )
     .option(

@@ -134,7 +134,7 @@ export function define(cli: Cli) {
       const namesOnlyDrill = countOf(specified) === countOf([flags.drill, flags.allowEgress]);
       const actions = { release, acceptMissing: flags.acceptMissing, namesOnlyDrill };
       const stored = await setSchedule({ ...cli.env, client }, previous, settings, actions);
-      await printSettings(cli, stored);
+      await printSettings(cli, client, stored);
       if (previous !== undefined && JSON.stringify(previous.encryption) !== JSON.stringify(stored.encryption))
         await cli.warn("note: the key has changed. Keep the old one, because earlier backups need it");
       if (previous !== undefined && !isSameDestination(previous.to, stored.to))
@@ -233,7 +233,7 @@ async function printSchedule(cli: Cli, client: Client): Promise<void> {
   const schedule = await findSchedule(client);
   if (schedule === undefined) return cli.print("No backups are scheduled: see wherry backup schedule --help");
   const state = await findBackupState(client);
-  await printSettings(cli, schedule);
+  await printSettings(cli, client, schedule);
   await printResult(cli, state);
   const kept = keptBackupsText(state);
   if (kept !== undefined) await cli.print(`\n${kept}`);

@@ -41,7 +41,7 @@ export function define(cli: Cli) {
     .argument("<new>", "Name of the fork, which is a new namespace")
     .option(
       "--at <time>",
-      "Use the last backup up to this time, date or age, such as 2026-11-23T12:00:00Z or 2d (default: take a backup)",
+      "Use the last backup up to this time, date or age, such as 2026-11-23T12:00:00Z or 2d. A database with continuous backups gets that very second (default: take a backup)",
       (text) => parsePointInTime(text, cli.env.clock.now()),
     )
     .option("--no-data", "Start with empty volumes. This needs no backup destination")

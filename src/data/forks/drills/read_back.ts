@@ -10,6 +10,7 @@ import { fieldOf } from "../../../lib/record.ts";
 import { isWithin } from "../../../wherry_api/storage/host_paths.ts";
 import { BackupError } from "../../backup/backup_error.ts";
 import type { Destination } from "../../backup/destination.ts";
+import { isExtraBackup, parseBackupName } from "../../backup/names.ts";
 import type { BackedUpNamespace, BackedUpObject } from "../../backup/objects.ts";
 import type { Snapshot } from "../../volumes/backup/restic.ts";
 import { parseSnapshotLabels } from "../../volumes/backup/tags.ts";
@@ -93,9 +94,12 @@ function missingMounts(source: ForkSource, items: readonly Item[]): MissingPart[
 
 async function readBackDumps(context: DrillContext, source: ForkSource, objects: readonly BackedUpObject[]) {
   const missing: string[] = [];
+  // An extra backup has no dumps, so a restore takes those of the backup before it.
+  const isFull = (name: string) => parseBackupName(name)?.owner !== undefined && !isExtraBackup(name);
+  const backup = isExtraBackup(source.name) ? [...source.manifests.keys()].sort().findLast(isFull) : source.name;
   for (const item of takeInventory(inventoryInputOf(objects))) {
     if (item.kind !== "dump" || item.coverage.action === "excluded") continue;
-    const { snapshot: saved, gap } = entryIn(source, source.name, item) ?? {};
+    const { snapshot: saved, gap } = entryIn(source, backup ?? "", item) ?? {};
     if (saved === undefined) {
       missing.push(`the backup lacks the ${item.title}${gap ? `, because ${gap.reason}` : ""}`);
       continue;

@@ -17,7 +17,7 @@ import { tryParseJsonAs } from "../../../lib/json/try_parse.ts";
 import { BackupError, OverridableError } from "../../backup/backup_error.ts";
 import { whyPaused } from "../../backup/backup_problem.ts";
 import type { Destination } from "../../backup/destination.ts";
-import { backupOwnerOf, parseBackupName } from "../../backup/names.ts";
+import { backupOwnerOf, isExtraBackup, parseBackupName } from "../../backup/names.ts";
 import {
   BackupSchedule,
   BackupState,
@@ -139,8 +139,8 @@ export async function addBackupToHistory(client: Client, destination: Destinatio
   const repository = password === undefined ? undefined : repositoryName(password);
   await updateDestinationRecord(client, destination.name, {
     // Record the archive only if a schedule wrote it. Only the names of scheduled archives include an `owner`, which
-    // identifies the cluster.
-    ...(parseBackupName(backup)?.owner === undefined ? {} : { archive: backup }),
+    // identifies the cluster. An extra backup may be deleted before a later one exists.
+    ...(parseBackupName(backup)?.owner === undefined || isExtraBackup(backup) ? {} : { archive: backup }),
     ...(repository !== undefined && (await hasRepository(destination, repository)) ? { repository } : {}),
   });
 }

@@ -18,8 +18,11 @@ import { replicaRecordOf, whyNotMountable } from "../../../kinds/storage/replica
 import { describeHold, holdOf } from "../../../kinds/storage/volume_hold.ts";
 import type { ContainerRuntime } from "../../../node/container/runtime.ts";
 import { BackupError } from "../../backup/backup_error.ts";
+import { parseBackupName } from "../../backup/names.ts";
 import { type Pool, snapshotPrefixes } from "../pool/pool.ts";
 import { pathHoldOf } from "../restore/paths/path_hold.ts";
+import type { FinishBase } from "../wal/node_shipping.ts";
+import type { WalBase } from "../wal/operations.ts";
 import type { Freezer } from "./freezer.ts";
 import { checkDataExists, inspectHostPath, type PathEffects, standardExcludes } from "./host_paths.ts";
 import { canWriteToJobStorage } from "./job_pods.ts";
@@ -40,6 +43,7 @@ export interface GroupEffects extends PathEffects {
     "hasData" | "dataPath" | "snapshotPath" | "nestedSubvolumes" | "snapshot" | "deleteSnapshot"
   >;
   readonly pods: () => readonly Observed<Pod>[];
+  readonly beginBase?: (item: string, to: string) => FinishBase | undefined;
 }
 
 /**
@@ -71,6 +75,8 @@ interface Member {
   /** The restic snapshot that is kept for this member. */
   saved?: BackupSummary & { readonly consistency: Consistency };
   problem?: string;
+  finishBase?: FinishBase | undefined;
+  wal?: WalBase | undefined;
 }
 
 export class GroupBackup {
@@ -85,6 +91,8 @@ export class GroupBackup {
   readonly #createdSnapshots = new Map<string, Consistency>();
   #members: Member[] = [];
   #frozenMs: number | undefined;
+  /** When the data of running pods was captured. */
+  #capturedAtMs: number | undefined;
 
   constructor(effects: GroupEffects, context: JobContext, group: GroupJob) {
     this.#effects = effects;
@@ -99,6 +107,9 @@ export class GroupBackup {
     await resticSlot.acquire();
     for (const job of this.#group.members)
       await this.#addMember(job).catch((error: unknown) => this.#recordFailure(job, error));
+    // A fork's backup lasts only a day, so it is no base.
+    for (const member of parseBackupName(this.#context.backup)?.fork ? [] : this.#members)
+      member.finishBase = this.#effects.beginBase?.(member.job.item, this.#context.to);
     try {
       if (this.#members.length > 0) await this.#capture();
     } catch (error) {
@@ -116,15 +127,26 @@ export class GroupBackup {
     snapshotIdsToForget.push(...unneededSnapshotIds.filter((id) => !wronglyTaggedIds.includes(id)));
     if (wronglyTaggedIds.length > 0)
       await resticSlot.acquire().then(() => discardSnapshots(this.#context, wronglyTaggedIds));
-    for (const { job, saved, problem, mountPoint, excludes = [] } of this.#members)
+    await this.#finishBases();
+    for (const { job, saved, problem, mountPoint, wal, excludes = [] } of this.#members)
       this.#results.push({
         item: job.item,
-        saved: saved && { ...saved, bytes: saved.totalBytes, mountPoint },
+        saved: saved && { ...saved, bytes: saved.totalBytes, mountPoint, wal },
         problem: saved === undefined || saved.consistency === "inconsistent" ? problem : undefined,
         excludes: [...excludes],
         frozenMs: this.#frozenMs,
       });
     return this.#results;
+  }
+
+  async #finishBases(): Promise<void> {
+    for (const member of this.#members) {
+      const { finishBase, saved } = member;
+      if (!finishBase || !saved || saved.consistency === "inconsistent" || this.#capturedAtMs === undefined) continue;
+      // A flush can take two minutes, for which other jobs must not wait.
+      this.#context.resticSlot.release();
+      member.wal = await finishBase(this.#capturedAtMs);
+    }
   }
 
   #recordFailure({ item }: StorageJob, error: unknown): void {
@@ -353,7 +375,9 @@ export class GroupBackup {
     };
     try {
       await resticSlot.releaseIfSlow(runPreCommands());
-      return await work();
+      const result = await work();
+      this.#capturedAtMs = this.#effects.clock.now();
+      return result;
     } finally {
       await resticSlot.releaseIfSlow(runPostCommands());
     }

@@ -15,6 +15,10 @@ import type { BackupState, KeptBackup } from "../../backup/schedule.ts";
 import type { VolumeCluster } from "../cluster.ts";
 import { readInventoryInput } from "../groups/read_inventory.ts";
 import { listSnapshots } from "../restore/operations.ts";
+import { WalArchive } from "../wal/archive.ts";
+import { markedDatabases } from "../wal/databases.ts";
+import { type Base, basesIn } from "../wal/periods.ts";
+import { type DatabaseLog, databaseLogs, expiredSegments, keptBases } from "../wal/retention.ts";
 import { descriptionFromLabel } from "./backup_contents.ts";
 import { hasRepository } from "./destination_history.ts";
 import { backupsOfReleases, isExpiredForkBackup, removeExpiredForkBackups } from "./fork_backups.ts";
@@ -64,6 +68,8 @@ export interface MaintenanceResult {
   readonly pruned: PruneResult;
   /** The backups that are kept although the retention policy alone would delete them. */
   readonly kept: readonly KeptBackup[];
+  /** Undefined if the destination could not be read. */
+  readonly logs: readonly DatabaseLog[] | undefined;
 }
 
 /** The repository and its snapshots, with a node that can open it. */
@@ -89,6 +95,7 @@ export async function maintainDestination(
   // `unadoptedCount` is the number of backups that earlier schedules created. The current schedule may not delete them
   // until the user runs `wherry backup adopt`.
   let [unadoptedCount, kept] = [0, [] as KeptBackup[]];
+  let logs: DatabaseLog[] | undefined;
   try {
     const password = await findPassword(cluster.client);
     const repositoryExists = password !== undefined && (await hasRepository(destination, repositoryName(password)));
@@ -105,8 +112,13 @@ export async function maintainDestination(
     const intactRepository = check.checkProblem === undefined ? openedRepository : undefined;
     const cachedDestination = await withCachedListing(destination);
     const contents = await readContents(cluster, cachedDestination, password, retention);
+    const archive = repositoryExists ? new WalArchive(destination, password) : undefined;
+    const wal = {
+      ...{ bases: basesIn(contents.manifests.values()), databases: contents.databases },
+      ...{ segments: (await archive?.list()) ?? [], nowMs: cluster.clock.now() },
+    };
     kept = backupsKeptBeyondPolicy(
-      { ...contents, snapshots: repositoryExists ? intactRepository?.snapshots : [] },
+      { ...contents, bases: keptBases(wal), snapshots: repositoryExists ? intactRepository?.snapshots : [] },
       retention,
     );
     const pruned = await prune(
@@ -122,6 +134,12 @@ export async function maintainDestination(
     const remainingFiles = new Set((await destination.list()).map(({ name }) => name));
     // If the listing lacks the archive that was just written, the listing is unreliable, so expire nothing.
     if (remainingFiles.has(retention.latestBackup)) {
+      const remains = ({ backup }: Base) => remainingFiles.has(backup);
+      const remaining = { ...wal, bases: wal.bases.filter(remains) };
+      // A manifest that cannot be read may name a base.
+      const expired = new Set(contents.hasAllManifests ? expiredSegments(remaining) : []);
+      logs = databaseLogs({ ...wal, segments: wal.segments.filter((segment) => !expired.has(segment)) }, remains);
+      await archive?.remove(expired, signal).catch(recordProblem);
       await clearLastGoodBackups(cluster.client, target.to, (backup) => !remainingFiles.has(backup));
       const isExpired = (backup: string) =>
         !remainingFiles.has(backup) &&
@@ -147,7 +165,7 @@ export async function maintainDestination(
     recordProblem(error);
   }
   const [problem] = problems;
-  return { check, kept, pruned: problem === undefined ? { unadoptedCount } : { unadoptedCount, problem } };
+  return { check, kept, logs, pruned: problem === undefined ? { unadoptedCount } : { unadoptedCount, problem } };
 }
 
 /** Lists the snapshots through the first node that can open the repository, trying ready nodes first. */
@@ -214,17 +232,18 @@ async function readContents(
 ) {
   const files = (await destination.list()).map(({ name }) => name);
   const manifests = new Map<string, DataManifest>();
-  if (password === undefined) return { files, manifests, imagesInUse: [] };
-  for (const name of files.filter(
-    (file) => isManagedBySchedule(file, retention) && files.includes(manifestFileName(file)),
-  )) {
+  if (password === undefined) return { files, manifests, imagesInUse: [], databases: [], hasAllManifests: false };
+  const names = files.filter((file) => isManagedBySchedule(file, retention) && files.includes(manifestFileName(file)));
+  for (const name of names) {
     const manifest = await readManifest(destination, name, password).catch(() => undefined);
     if (manifest !== undefined) manifests.set(name, manifest);
   }
-  const imagesInUse = workloadsOf(await readInventoryInput(client))
+  const input = await readInventoryInput(client);
+  const imagesInUse = workloadsOf(input)
     .flatMap(({ spec }) => [...spec.containers, ...(spec.initContainers ?? [])])
     .flatMap(({ image }) => image ?? []);
-  return { files, manifests, imagesInUse };
+  const hasAllManifests = manifests.size === names.length;
+  return { files, manifests, imagesInUse, hasAllManifests, databases: markedDatabases(input) };
 }
 
 /** Returns the snapshots of images whose own backup is gone, but which a remaining one names, also a manual one. */

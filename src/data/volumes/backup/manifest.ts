@@ -3,12 +3,14 @@
  * and whether each item was saved. The manifest is written last, next to the archive of API objects. It is encrypted
  * with the restic repository's password, so both the cluster and anyone with the backup's key can read it.
  */
-import { createCipheriv, createDecipheriv, createHmac } from "node:crypto";
+
 import { z } from "zod";
 import { itemKinds } from "../../../cluster/inventory/item.ts";
 import { BackupError } from "../../backup/backup_error.ts";
 import type { Destination } from "../../backup/destination.ts";
 import { manifestFileName } from "../../backup/names.ts";
+import { WalBase } from "../wal/operations.ts";
+import { decrypt, encrypt } from "./cipher.ts";
 import { writeSmallFile } from "./repository.ts";
 import { Consistency } from "./tags.ts";
 
@@ -50,6 +52,8 @@ const ManifestItem = z.object({
       reason: z.string(),
     })
     .optional(),
+  /** Set if the snapshot is a base for a database's log (../wal/DESIGN.md). */
+  wal: WalBase.optional(),
 });
 export type ManifestItem = z.infer<typeof ManifestItem>;
 
@@ -67,25 +71,16 @@ export const DataManifest = z.object({
 });
 export type DataManifest = z.infer<typeof DataManifest>;
 
-/**
- * The file's first line. It is followed by a nonce, the JSON encrypted with AES-256-GCM, and the authentication tag.
- */
+/** The file's first line. It is followed by the encrypted JSON. */
 const header = Buffer.from("wherry-manifest-1\n");
-const nonceBytes = 12;
-const tagBytes = 16;
 const maxManifestBytes = 64 * 1024 * 1024;
 
-const hmac = (password: string, message: string | Uint8Array): Buffer =>
-  createHmac("sha256", password).update(message).digest();
-/** Derives the encryption key. It depends on the archive's name, so a manifest is valid only for its own backup. */
-const deriveKey = (password: string, backup: string): Buffer => hmac(password, `manifest key of ${backup}`);
+/** The key depends on the archive's name, so a manifest is valid only for its own backup. */
+const purposeOf = (backup: string): string => `manifest key of ${backup}`;
 
 export async function writeManifest(destination: Destination, manifest: DataManifest, password: string): Promise<void> {
   const plaintext = Buffer.from(JSON.stringify(manifest));
-  // The nonce is derived from the plaintext, so that it is never reused for a different plaintext.
-  const nonce = hmac(password, plaintext).subarray(0, nonceBytes);
-  const cipher = createCipheriv("aes-256-gcm", deriveKey(password, manifest.backup), nonce);
-  const file = Buffer.concat([header, nonce, cipher.update(plaintext), cipher.final(), cipher.getAuthTag()]);
+  const file = Buffer.concat([header, encrypt(password, purposeOf(manifest.backup), plaintext)]);
   await writeSmallFile(destination, manifestFileName(manifest.backup), file);
 }
 
@@ -115,10 +110,7 @@ export async function readManifest(
       `the manifest ${destination.name}/${name} has format ${version}: restore it with a newer Wherry`,
     );
   try {
-    const start = header.length + nonceBytes;
-    const decipher = createDecipheriv("aes-256-gcm", deriveKey(password, backup), file.subarray(header.length, start));
-    decipher.setAuthTag(file.subarray(-tagBytes));
-    const plaintext = Buffer.concat([decipher.update(file.subarray(start, -tagBytes)), decipher.final()]);
+    const plaintext = decrypt(password, purposeOf(backup), file.subarray(header.length));
     return DataManifest.parse(JSON.parse(plaintext.toString()));
   } catch (cause) {
     throw damagedError(cause);

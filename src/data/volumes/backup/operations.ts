@@ -4,10 +4,12 @@
  * An item is a volume, host path, database dump or image. A group is a set of volumes and paths that must be captured
  * at the same instant.
  */
+
 import { z } from "zod";
 import type { Operation } from "../../../cluster/rpc/operation.ts";
 import { ExactImage } from "../../../wherry_api/deploy/exact_images.ts";
 import { ImageDetails } from "../../../wherry_api/storage/saved_image.ts";
+import { WalBase } from "../wal/operations.ts";
 import { Repository } from "./repository.ts";
 import { Consistency } from "./tags.ts";
 
@@ -125,6 +127,7 @@ const JobResult = z.object({
       addedBytes: z.number(),
       consistency: Consistency.optional(),
       mountPoint: z.string().optional(),
+      wal: WalBase.optional(),
     })
     .optional(),
   /** Why the item failed or is inconsistent. */

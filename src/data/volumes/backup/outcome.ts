@@ -67,5 +67,6 @@ export function manifestItemOf({ item, saved, gap, excludes }: ItemOutcome): Man
     isReadOnly: item.isReadOnly,
     excludes: [...excludes],
     snapshot: saved && { id: saved.snapshotId, bytes: saved.bytes, consistency: saved.consistency },
+    wal: gap === undefined ? saved?.wal : undefined,
   };
 }

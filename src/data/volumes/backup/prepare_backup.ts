@@ -39,6 +39,8 @@ export interface VolumeBackupOptions extends PreflightOptions {
   readonly onProgress?: (progress: BackupProgress) => void;
   /** For a fork: the IDs of the only items to save. Such a backup is not recorded as any item's last one. */
   readonly only?: ReadonlySet<string> | undefined;
+  /** For an extra backup, which must not take a dump's locks. */
+  readonly skipsDumps?: boolean | undefined;
 }
 
 export interface PreparedBackup {
@@ -100,7 +102,8 @@ export async function prepareVolumeBackup(options: VolumeBackupOptions): Promise
   const hasServices = (node: string) =>
     inventoryInput.pods?.some(({ metadata, spec }) => spec.nodeName === node && !metadata.deletionTimestamp);
   const plan: BackupPlan = {
-    ...{ items, statuses, nodeProblems, hasCapableNode },
+    ...{ statuses, nodeProblems, hasCapableNode },
+    items: items.filter(({ kind }) => !(options.skipsDumps && kind === "dump")),
     // The slow key derivation comes before the archive, so that the nodes start as soon as that is visible.
     key: hasVolumeData ? { password, file: await encryptPassword(password, options.encryption) } : undefined,
     clusterUid: inventoryInput.namespaces?.find(({ metadata }) => metadata.name === "kube-system")?.metadata.uid ?? "",

@@ -27,6 +27,8 @@ export interface DestinationContents {
   readonly manifests: ReadonlyMap<string, DataManifest>;
   /** The images that the cluster's workloads use. */
   readonly imagesInUse: readonly string[];
+  /** The backups that the databases' logs need. */
+  readonly bases?: readonly KeptBackup[];
 }
 
 interface Backup {
@@ -78,7 +80,7 @@ export function backupsKeptBeyondPolicy(
   const olderNames = contents.files.filter((name) => name !== latest && isManagedBySchedule(name, retention));
   const names = [latest, ...olderNames.sort().reverse()];
   const backups = readBackups(names, contents);
-  const retainedNames = retainedBackups(names, policy);
+  const retainedNames = retainedBackups(names, policy).add(latest);
   const released = new Set(schedule.released);
   const kept = new Map<string, KeptBackup>();
   const keep = (backup: string, reason: string, namespace?: string) => {
@@ -86,6 +88,7 @@ export function backupsKeptBeyondPolicy(
     retainedNames.add(backup);
     kept.set(backup, { backup, reason, namespace });
   };
+  for (const { backup, reason, namespace } of contents.bases ?? []) keep(backup, reason, namespace);
   // If the snapshots cannot be listed, there is no way to tell which backups are good, so no series is checked. The
   // `whyContentsUnknown` loop below then keeps every backup that may have data.
   const series = contents.snapshots === undefined ? [] : seriesOf(backups);

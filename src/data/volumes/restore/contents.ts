@@ -8,11 +8,13 @@ import type { InventoryInput } from "../../../cluster/inventory/inventory.ts";
 import type { Item } from "../../../cluster/inventory/item.ts";
 import { repositoryOf } from "../../../node/images/pull_secrets.ts";
 import { BackupError } from "../../backup/backup_error.ts";
-import { keyFileName, parseBackupName } from "../../backup/names.ts";
+import { isExtraBackup, keyFileName, parseBackupName } from "../../backup/names.ts";
 import { imagesUsedBy } from "../backup/images_in_use.ts";
 import type { DataManifest, ManifestItem } from "../backup/manifest.ts";
 import type { Snapshot } from "../backup/restic.ts";
 import { isConsistent, type LabelledSnapshot, parseSnapshotLabels, snapshotsOfBackup } from "../backup/tags.ts";
+import type { Replay } from "../wal/operations.ts";
+import type { Base } from "../wal/periods.ts";
 
 /** The manifests by archive name. A manifest that cannot be read is represented by its error. */
 export type DataManifests = ReadonlyMap<string, DataManifest | BackupError>;
@@ -33,6 +35,9 @@ export interface ChosenSnapshot extends SourceBackup {
   readonly isEmpty?: boolean | undefined;
   /** The size that the backup has reported, which includes the holes of sparse files. */
   readonly savedBytes?: number | undefined;
+  /** True for a database with continuous backups. `replay` is set if the snapshot gets its log. */
+  readonly hasLog?: boolean | undefined;
+  readonly replay?: Replay | undefined;
 }
 
 /** The volumes and paths that were used together according to an earlier backup's manifest. */
@@ -86,6 +91,8 @@ export interface ContentsSource {
   readonly manifests?: DataManifests | undefined;
   readonly lacksKeyFile?: boolean | undefined;
   readonly hasLiveObjects?: boolean | undefined;
+  readonly bases?: readonly Base[] | undefined;
+  readonly skipsExtraBackups?: boolean | undefined;
 }
 
 /** A snapshot, with what its backup's manifest says about it. */
@@ -114,6 +121,8 @@ export class BackupContents {
   /** The snapshots of this backup and of earlier backups, newest first. */
   readonly #snapshots: readonly SavedSnapshot[];
   readonly #namespaces: InventoryInput["namespaces"];
+  /** Oldest first. They include those of later backups. */
+  readonly #bases: readonly (Base & SavedSnapshot)[];
 
   /**
    * `namespaces` are the namespaces in the backup. Throws if the backup's key file (its encrypted repository password)
@@ -127,12 +136,17 @@ export class BackupContents {
     const earlierBackups = [...byBackup.keys()].filter(
       (name) =>
         name !== requestedBackup &&
+        !(source.skipsExtraBackups && isExtraBackup(name)) &&
         Date.parse(parseBackupName(name)?.created ?? "") <= Date.parse(timeOf(requestedBackup)),
     );
     this.#requestedBackup = requestedBackup;
     this.#hasLiveObjects = source.hasLiveObjects === true;
     this.#manifests = source.manifests ?? new Map();
     this.#namespaces = namespaces;
+    this.#bases = (source.bases ?? []).flatMap((base) => {
+      const snapshot = byBackup.get(base.backup)?.find(({ id }) => id.startsWith(base.entry.snapshot?.id ?? "none"));
+      return snapshot === undefined ? [] : { ...base, snapshot, time: timeOf(base.backup) };
+    });
     // An unchanged image stays in the snapshot of the backup that saved it first.
     const images = [...byBackup.values()].flat().filter(({ label }) => label.kind === "image");
     this.#snapshots = [requestedBackup, ...earlierBackups.sort().reverse()].flatMap((backup) => {
@@ -175,6 +189,23 @@ export class BackupContents {
       else chosen.set(item.id, this.#toChosenSnapshot(item, saved, all));
     }
     return { chosen, missing };
+  }
+
+  /** The bases of the item's log, oldest first, each with the data that it gives. */
+  basesOf(item: Item): (Base & { readonly data: ChosenSnapshot })[] {
+    return this.#bases
+      .filter((base) => base.entry.id === item.id && this.#isUsable(item, base))
+      .map((base) => {
+        const { snapshot, backup, time, entry } = base;
+        const warnings = item.volume === undefined || isSameVolume(item, base) ? [] : [otherVolumeWarning];
+        const data = { snapshot, backup, time, warnings, excludes: entry.excludes, savedBytes: entry.snapshot?.bytes };
+        return { ...base, data };
+      });
+  }
+
+  /** The time of the item's newest good copy. */
+  lastGoodTimeOf(item: Item): string | undefined {
+    return this.#snapshots.find((saved) => this.#isUsable(item, saved) && isReliable(saved))?.time;
   }
 
   /**
@@ -373,8 +404,7 @@ export class BackupContents {
           ? `this backup does not have all volumes of its workload at one instant, so the older data of ${backup} is used`
           : olderDataWarning(backup),
       );
-    if (item.volume !== undefined && !isSameVolume(item, saved))
-      warnings.push("that data is of an earlier volume of the same name");
+    if (item.volume !== undefined && !isSameVolume(item, saved)) warnings.push(otherVolumeWarning);
     if (!isReliable(saved)) {
       const lastReliableBackup = usable.find(isReliable)?.backup;
       const alternative =
@@ -399,6 +429,7 @@ export class BackupContents {
 }
 
 const isFromBackup = (name: string) => (each: SourceBackup) => each.backup === name;
+const otherVolumeWarning = "that data is of an earlier volume of the same name";
 const olderDataWarning = (backup: string) =>
   `this backup does not have its data, so the older data of ${backup} is used`;
 

@@ -2,6 +2,8 @@ import type { Random } from "../../../env/random.ts";
 import type { Backup } from "../../backup/archive.ts";
 import type { Repository } from "../backup/repository.ts";
 import type { VolumeCluster } from "../cluster.ts";
+import type { Base } from "../wal/periods.ts";
+import type { Until } from "../wal/replay/choose.ts";
 import type { DataManifests } from "./contents.ts";
 import type { RestoreProgress } from "./operations.ts";
 
@@ -44,5 +46,9 @@ export interface RestoreSource {
    * How far to replay the databases' logs: to a time in milliseconds, to their end, or not at all because the user has
    * named the backup. The plan then names the logs that it leaves out.
    */
-  readonly until?: number | "end" | "backup" | undefined;
+  readonly until?: Until | undefined;
+  /** The bases of those logs in all backups, oldest first. */
+  readonly bases?: readonly Base[] | undefined;
+  /** True if no extra backup may stand in for this one, because it may have the mistake that is to be undone. */
+  readonly skipsExtraBackups?: boolean | undefined;
 }

@@ -28,7 +28,7 @@ import {
   type Target,
 } from "./operations.ts";
 import { longestExistingPrefix, replacePath } from "./replace_path.ts";
-import { checkFreeSpace, withProgress } from "./staging.ts";
+import { checkFreeSpace, type ReplayLog, withProgress } from "./staging.ts";
 
 export interface NodeRestoreOptions {
   readonly nodeName: string;
@@ -40,6 +40,7 @@ export interface NodeRestoreOptions {
   /** Wherry's and Docker's own directories, which are never copied into a volume. */
   readonly protectedDirectories?: () => Promise<readonly string[]>;
   readonly isInUse: (target: Target) => Promise<boolean>;
+  readonly replayLog?: ReplayLog;
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Log;
@@ -96,8 +97,8 @@ export class NodeRestore {
   }
 
   stage(request: StageRequest, context: OperationContext<RestoreProgress>) {
-    const { restic, files, directories, random, clock } = this.#options;
-    const { snapshot, path, entry, excludes = [] } = request;
+    const { restic, files, directories, random, clock, replayLog } = this.#options;
+    const { snapshot, path, entry, replay, excludes = [] } = request;
     return this.#exclusively(request.target.volume, async () => {
       const target = await this.#resolve(request.target);
       const repository = restic.open(request.repository, context.signal);
@@ -111,17 +112,26 @@ export class NodeRestore {
         const output = `${directory}/${id}`;
         const restored = `${output}/${snapshot.root}`;
         const root = entry === undefined ? restored : output;
-        await files.makeDirectory(root);
-        // Set the quota before restoring, because a project quota counts only the files that are created after it is
-        // set.
-        if (target.directory !== undefined && target.limitBytes !== undefined && path === undefined)
-          await directories.setQuota(root, target.limitBytes);
-        await withProgress(this.#options, directory, bytes, context, (onProgress) =>
-          repository.restore(snapshot, output, { path, onProgress: ({ doneBytes }) => onProgress(doneBytes) }),
-        );
-        if (entry !== undefined && entry !== snapshot.root) await files.rename(restored, `${root}/${entry}`);
-        if ((await files.kindOf(root)) !== "directory")
-          throw restoreError(`snapshot ${snapshot.id} is not a directory`);
+        const write = async () => {
+          await files.makeDirectory(root);
+          // Set the quota before restoring, because a project quota counts only the files that are created after it is
+          // set.
+          if (target.directory !== undefined && target.limitBytes !== undefined && path === undefined)
+            await directories.setQuota(root, target.limitBytes);
+          await withProgress(this.#options, directory, bytes, context, (onProgress) =>
+            repository.restore(snapshot, output, { path, onProgress: ({ doneBytes }) => onProgress(doneBytes) }),
+          );
+          if (entry !== undefined && entry !== snapshot.root) await files.rename(restored, `${root}/${entry}`);
+          if ((await files.kindOf(root)) !== "directory")
+            throw restoreError(`snapshot ${snapshot.id} is not a directory`);
+        };
+        await write();
+        const base = {
+          ...{ repository: request.repository, signal: context.signal },
+          root: entry === undefined ? root : `${root}/${entry}`,
+          restage: () => files.remove(output).then(write),
+        };
+        const replayed = replay && (await replayLog?.({ ...base, replay }));
         if (path !== undefined && (await longestExistingPrefix(files, root, path)) !== path)
           throw restoreError(`the backup does not contain ${path}`);
         // Check now that the excluded files can be carried over. A workload's volumes are all staged before any is
@@ -135,7 +145,7 @@ export class NodeRestore {
           });
         await files.sync(directory);
         this.#stages.set(target.volume, { id, target, directory, root, excludes, stagedAtMs: clock.monotonicMs() });
-        return { stageId: id, bytes, keepsExcluded: true };
+        return { stageId: id, bytes, keepsExcluded: true, replayed };
       } catch (error) {
         await this.#tryRemoveStage(target);
         throw error;

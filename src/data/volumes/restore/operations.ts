@@ -3,10 +3,13 @@
  * next to the volume, and "commit" moves it into place. Replicated volumes are stored in the node's pool, its btrfs
  * file system.
  */
+
 import { z } from "zod";
 import type { Download, Operation } from "../../../cluster/rpc/operation.ts";
+import { Replayed } from "../../../wherry_api/storage/continuous_backup.ts";
 import { Repository } from "../backup/repository.ts";
 import { TrashEntry } from "../trash/trash.ts";
+import { Replay } from "../wal/operations.ts";
 
 export const Snapshot = z.object({
   id: z.string().regex(/^[0-9a-f]+$/),
@@ -128,6 +131,8 @@ const StageRequest = z.object({
   excludes: z.array(z.string()).readonly().optional(),
   /** Restores the snapshot, which may be a single file, as this entry of the volume instead of as its root. */
   entry: EntryName.optional(),
+  /** Replays a database's log into the stage. */
+  replay: Replay.optional(),
 });
 export type StageRequest = z.infer<typeof StageRequest>;
 
@@ -135,7 +140,12 @@ export type StageRequest = z.infer<typeof StageRequest>;
  * The result of staging. `keepsExcluded` confirms that the node supports `excludes`. Older Wherry releases do not set
  * it.
  */
-const StageResult = z.object({ stageId: z.string(), bytes: z.number(), keepsExcluded: z.boolean().optional() });
+const StageResult = z.object({
+  stageId: z.string(),
+  bytes: z.number(),
+  keepsExcluded: z.boolean().optional(),
+  replayed: z.optional(Replayed),
+});
 
 /** Restores a snapshot into a directory next to the target, and syncs it. The target's pods may keep running. */
 export const stageData: Operation<StageRequest, z.infer<typeof StageResult>, RestoreProgress> = {

@@ -25,6 +25,8 @@ import { describePathHold } from "../../../wherry_api/storage/path_hold.ts";
 import { BackupError, OverridableError } from "../../backup/backup_error.ts";
 import { readInventoryInput } from "../groups/read_inventory.ts";
 import { volumeHeldError } from "../hold/hold.ts";
+import { timeOfData, withLog } from "../wal/replay/choose.ts";
+import { listOnNode, readRecovery } from "../wal/replay/coordinator.ts";
 import type { ChosenSnapshot } from "./contents.ts";
 import type { RestoreContext } from "./context.ts";
 import { type GroupNode, NodeChooser } from "./group_node.ts";
@@ -39,10 +41,12 @@ import {
   partitionIntoGroups,
   slotFor,
 } from "./members.ts";
+import { inspectTarget } from "./operations.ts";
 import { nonDataFileNames } from "./paths/host_path_restorer.ts";
 import { inspectHostPath } from "./paths/operations.ts";
 import { pathHoldOf } from "./paths/path_hold.ts";
 import { checkPathRestorable, type PathTarget, stagePath } from "./paths/restore_path.ts";
+import { restoreTargetOf } from "./placement.ts";
 import {
   type ChosenMember,
   chooseSnapshots,
@@ -55,7 +59,7 @@ import {
 import { prepareClaim } from "./restore_claim.ts";
 import { type BackupDataReader, chooseSnapshotFor, type SavedNamespace } from "./restore_data.ts";
 import type { StagedMember } from "./restore_group.ts";
-import { getIfExists, type RestoreListener, restoreHoldOf } from "./restore_volume.ts";
+import { getIfExists, type RestoreListener, restoreHoldOf, wasReplayingToEnd } from "./restore_volume.ts";
 import { formerConsumerOf } from "./unused_data.ts";
 
 export interface DataRequest extends DataRestoreOptions {
@@ -280,7 +284,8 @@ async function prepareGroup(
   }
   const preparedMembers: PreparedMember[] = [];
   let placementWarning = warning;
-  for (const member of planGroup(inspectedMembers, request, otherClusterUid)) {
+  for (const planned of planGroup(inspectedMembers, request, otherClusterUid)) {
+    const member = await withReplay(planning, planned);
     const { data, nodeName } = member;
     if (!willBeWritten(member) || data === undefined) {
       preparedMembers.push(member);
@@ -302,6 +307,33 @@ async function prepareGroup(
   const pathLengthOf = ({ claimName, saved }: PreparedMember) =>
     claimName === undefined ? (saved?.path?.length ?? 0) : 0;
   return preparedMembers.sort((a, b) => pathLengthOf(b) - pathLengthOf(a));
+}
+
+/** Gives a database the base and the log that it is restored from (../wal/replay/DESIGN.md). */
+async function withReplay<T extends PlannedMember>(planning: PlanningContext, member: T): Promise<T> {
+  const { context, backupReader, saved, request } = planning;
+  const { until } = backupReader.source;
+  const { data: plain, saved: item } = member;
+  if (until === undefined || !plain || !item || !willBeWritten(member) || request.path !== undefined) return member;
+  const bases = saved.contents.basesOf(item);
+  if (bases.length === 0) return member;
+  // The log has the mistake that a restore over live data should undo.
+  const target = until === "end" && (await replacesLiveData(planning, member)) ? "backup" : until;
+  const recovery = await readRecovery(bases, target, listOnNode(context, backupReader.repository));
+  const data = withLog(saved.contents, item, plain, recovery);
+  const others = member.warnings.filter((warning) => !plain.warnings.includes(warning));
+  return { ...member, data, warnings: [...data.warnings, ...others] };
+}
+
+/** A deleted node's data is missing, even if its PersistentVolume remains. A repeated restore decides as the first. */
+async function replacesLiveData({ context, nodeChooser }: PlanningContext, member: PlannedMember): Promise<boolean> {
+  const { node: nodeName, volume, path = "" } = member.live ?? {};
+  if (member.action !== "replace" || nodeName === undefined) return member.action === "replace";
+  if (volume === undefined) return (await pathHoldOf(context.client, { nodeName, path }))?.data?.isNew === undefined;
+  if (nodeChooser.successorOf(nodeName) !== nodeName || wasReplayingToEnd(volume) || restoreHoldOf(volume)?.isNew)
+    return false;
+  const { contains } = await context.nodeRpc.call(nodeName, inspectTarget, { target: restoreTargetOf(volume) });
+  return contains !== "nothing";
 }
 
 /**
@@ -335,6 +367,10 @@ async function withEmptinessChecked(
 function checkStillMounted({ request, live }: PlanningContext, member: PlannedMember): string[] {
   const usedBy = formerConsumerOf(member, workloadsOf(live.input));
   if (usedBy === undefined) return [];
+  if (member.data?.hasLog && usedBy.mountsOtherStorage)
+    return [
+      `${usedBy.name} now runs on other data, as after a major upgrade. To run it on this data, roll the app back afterwards to its release of that time: see wherry releases`,
+    ];
   const advice = `To run it on that data, delete ${usedBy.name} and restore the namespace again`;
   if (usedBy.mountsOtherStorage && request.inPlace && request.claim === undefined && !request.allowMixed)
     throw new OverridableError(
@@ -440,7 +476,12 @@ const prepareVolume: Prepare = async (
     slot: slotFor(saved, live),
   };
   const prepared = await prepareClaim(context, { snapshot: data.snapshot, claim, volume, ...destination });
-  const common = { repository, excludes: excludesOf(member), backupTimeMs: Date.parse(data.time) };
+  const common = {
+    repository,
+    excludes: excludesOf(member),
+    replay: data.replay,
+    backupTimeMs: Date.parse(timeOfData(data)),
+  };
   return { ...prepared, stage: (settings, listener) => prepared.stage({ ...common, ...settings }, listener) };
 };
 
@@ -471,7 +512,7 @@ function pathTarget({ live, paths, saved }: PlanningContext, member: ChosenMembe
   return { nodeName, path, namespace: live.namespace, excludes: excludesOf(member), keep };
 }
 
-const preparePath: Prepare = async (planning, member, { snapshot, time }, nodeName) => {
+const preparePath: Prepare = async (planning, member, data, nodeName) => {
   const { context, backupReader, request, paths } = planning;
   const target = pathTarget(planning, member, nodeName);
   const { namespace, path } = target;
@@ -493,8 +534,9 @@ const preparePath: Prepare = async (planning, member, { snapshot, time }, nodeNa
     ...target,
     itemId,
     repository: backupReader.repository,
-    snapshot,
-    replacement: { timeMs: Date.parse(time) },
+    snapshot: data.snapshot,
+    replay: data.replay,
+    replacement: { timeMs: Date.parse(timeOfData(data)) },
     isNew: member.action === "create",
   };
   return {

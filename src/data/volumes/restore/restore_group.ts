@@ -7,13 +7,16 @@
  * 4. Commit: move the staged data into place.
  * 5. Release the holds.
  */
+
 import { StatusError } from "../../../kinds/meta/status_error.ts";
+import type { Replayed } from "../../../wherry_api/storage/continuous_backup.ts";
 import type { CommitResult } from "./operations.ts";
 import { unsafePathReason } from "./replace_path.ts";
 
 /** A volume or host path whose restored data is ready in its staging location, but has not been committed yet. */
 export interface StagedMember {
   readonly bytes: number;
+  readonly replayed?: Replayed | undefined;
   /** Puts a hold on the member. Returns true if the hold is new, and false if an interrupted restore had left one. */
   takeHold(): Promise<boolean>;
   /** Stops the pods that use the member. */
@@ -23,9 +26,7 @@ export interface StagedMember {
   releaseHold(): Promise<void>;
 }
 
-export interface RestoredMember extends CommitResult {
-  readonly bytes: number;
-}
+export interface RestoredMember extends CommitResult, Pick<StagedMember, "bytes" | "replayed"> {}
 
 /**
  * Restores the group. Each of `stageFunctions` stages one member. If a step fails before the first commit, no data has
@@ -44,7 +45,8 @@ export async function restoreGroup(
     for (const member of staged) if (await member.takeHold()) newlyHeld.push(member);
     for (const member of staged) await member.stopPods();
     isCommitting = true;
-    for (const member of staged) restored.push({ ...(await member.commit()), bytes: member.bytes });
+    for (const member of staged)
+      restored.push({ ...(await member.commit()), bytes: member.bytes, replayed: member.replayed });
   } catch (error) {
     for (const member of staged.slice(restored.length)) await member.discard().catch(() => undefined);
     // A node rejects an unsafe path, such as a symbolic link, before it changes any data. If the very first commit is

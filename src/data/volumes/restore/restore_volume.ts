@@ -34,6 +34,8 @@ import {
   updateHold,
   volumeHeldError,
 } from "../hold/hold.ts";
+import type { Replay } from "../wal/operations.ts";
+import { requireReplayed } from "../wal/replay/coordinator.ts";
 import {
   commitData,
   describeStorage,
@@ -65,6 +67,7 @@ export interface RestoreListener {
 export interface VolumeRestoreRequest {
   readonly repository: Repository;
   readonly snapshot: Snapshot;
+  readonly replay?: Replay | undefined;
   /** The PersistentVolume as it will be after the restore. It need not exist yet. */
   readonly volume: Volume;
   readonly nodeName: string;
@@ -107,7 +110,7 @@ export async function stageVolume(
   listener: RestoreListener,
 ): Promise<StagedMember> {
   const { client, nodeRpc, clock } = cluster;
-  const { repository, snapshot, volume, nodeName, path, epoch, backupTimeMs, runId } = request;
+  const { repository, snapshot, replay, volume, nodeName, path, epoch, backupTimeMs, runId } = request;
   const { name } = volume.metadata;
   const { signal, onProgress, report } = listener;
   const target = restoreTargetOf(volume);
@@ -115,15 +118,19 @@ export async function stageVolume(
   if (existing !== undefined) await checkRestorable(client, existing, path);
   const earlierHoldData = existing && holdOf(existing)?.data;
   // After a commit, the hold's `committed` field is "SNAPSHOT@NODE", so that a repeated restore can skip the volume.
-  const isCommitted = earlierHoldData?.committed === `${snapshot.id}@${nodeName}` && earlierHoldData.path === path;
+  const isCommitted =
+    earlierHoldData?.committed === `${snapshot.id}@${nodeName}` &&
+    earlierHoldData.path === path &&
+    earlierHoldData.replay === replayTargetOf(request);
   const excludes = existing === undefined || request.excludes?.length === 0 ? undefined : request.excludes;
   const options = { ...(signal && { signal }), ...(onProgress && { onProgress }) };
   const stage = isCommitted
     ? undefined
-    : await nodeRpc.call(nodeName, stageData, { repository, snapshot, target, path, excludes }, options);
+    : await nodeRpc.call(nodeName, stageData, { repository, snapshot, target, path, excludes, replay }, options);
   const discard = async () => {
     if (stage !== undefined) await nodeRpc.call(nodeName, discardStage, { target, stageId: stage.stageId });
   };
+  if (stage !== undefined) await requireReplayed(replay, stage, nodeName, discard);
   if (stage !== undefined && excludes !== undefined && stage.keepsExcluded !== true) {
     await discard().catch(() => undefined);
     throw new StatusError(
@@ -136,6 +143,7 @@ export async function stageVolume(
   const commitMarker = { committed: `${snapshot.id}@${nodeName}`, bytes: String(bytes) };
   return {
     bytes,
+    replayed: stage?.replayed,
     discard,
     takeHold: async () => existing !== undefined && putHold(cluster, request, isCommitted ? commitMarker : undefined),
     async stopPods() {
@@ -197,16 +205,19 @@ function checkHold(name: string, existingHold: VolumeHold | undefined, path: str
     throw volumeHeldError(name, existingHold);
 }
 
-function holdRequest(
-  { path, finishCommand, runId }: VolumeRestoreRequest,
-  data: Readonly<Record<string, string>>,
-): HoldRequest {
+const replayTargetOf = ({ replay }: VolumeRestoreRequest) => replay && (replay.at ?? "end");
+
+/** Whether an interrupted restore was replaying the volume's log to its end. */
+export const wasReplayingToEnd = (volume: Volume): boolean => holdOf(volume)?.data?.replay === "end";
+
+function holdRequest(request: VolumeRestoreRequest, data: Readonly<Record<string, string>>): HoldRequest {
+  const [{ path, finishCommand, runId }, replay] = [request, replayTargetOf(request)];
   const reason = `${path ?? "its data"} is being restored from a backup`;
   return {
     operation: restoreOperationName,
     reason,
     finish: finishCommand,
-    data: { ...data, ...(path && { path }), ...(runId && { runId }) },
+    data: { ...data, ...(path && { path }), ...(runId && { runId }), ...(replay && { replay }) },
   };
 }
 
@@ -224,7 +235,7 @@ async function putHold(
   await updateHold(client, name, (existingHold) => {
     isNewHold = existingHold === undefined;
     checkHold(name, existingHold, request.path);
-    const { committed, path: _path, ...data } = existingHold?.data ?? {};
+    const { committed, path: _path, replay: _replay, ...data } = existingHold?.data ?? {};
     if (commitMarker !== undefined && committed !== commitMarker.committed)
       throw new StatusError(409, "RestoreFailed", `another restore has changed volume ${name}. Run the restore again`);
     const newHold = holdRequest(request, { ...data, ...commitMarker });

@@ -10,9 +10,12 @@ import type { Client } from "../../../client/client.ts";
 import { namespaceKind } from "../../../kinds/core/namespace.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { formatBytes } from "../../../lib/byte_size.ts";
+import { replayedText, unprotectedNote } from "../../../wherry_api/storage/continuous_backup.ts";
 import { isWithin } from "../../../wherry_api/storage/host_paths.ts";
 import type { Backup } from "../../backup/archive.ts";
+import { parentOf } from "../paths.ts";
 import { waitForReplacedVolumesOnStandbys } from "../replication/wait_for_round.ts";
+import { timeOfData } from "../wal/replay/choose.ts";
 import type { RestoreContext } from "./context.ts";
 import { memberDisplayName } from "./members.ts";
 import { pathHoldOf } from "./paths/path_hold.ts";
@@ -80,7 +83,7 @@ export function describePlan(plan: DataPlan): string[] {
     const what = request.path === undefined ? label : `${request.path} in ${label}`;
     const verb = action === "replace" ? "replaced with" : "created from";
     return [
-      `${what} will be ${verb} the data of ${data.time} (${data.backup}), on node ${write?.nodeName}`,
+      `${what} will be ${verb} the data of ${timeOfData(data)} (${data.backup}${data.replay ? " and its log" : ""}), on node ${write?.nodeName}`,
       ...warnings.map((warning) => `WARNING: ${label}: ${warning}`),
     ];
   });
@@ -110,8 +113,11 @@ function finishCommandFor(
   const canNarrowToVolume = inPlace && !allowMixed && plan.namespace === namespace;
   const named = canNarrowToVolume && group === plan.groups.findLast(hasWrites) ? group.findLast(isWritten) : undefined;
   const claim = plan.request.claim ?? named?.claimName ?? named?.saved?.path;
+  // A backup that is named gets no replay.
+  const replays = plan.groups.flat().some(({ data }) => data?.replay);
   const values = {
     namespace,
+    at: replays && typeof source.until === "number" ? new Date(source.until).toISOString() : undefined,
     volume: claim,
     "new-name": newName === namespace && claim ? undefined : newName,
     path,
@@ -128,7 +134,7 @@ function finishCommandFor(
     "recover-key": source.usesPasswordFromArchive,
   };
   return [
-    ...["wherry", "restore", source.path],
+    ...["wherry", "restore", replays ? parentOf(source.path) || "/" : source.path],
     ...Object.entries(values).flatMap(([flag, value]) => (value === undefined ? [] : [`--${flag}`, String(value)])),
     ...Object.entries(nodeMap).flatMap(([from, to]) => ["--map-node", `${from}=${to}`]),
     ...Object.entries(switches).flatMap(([flag, isSet]) => (isSet ? [`--${flag}`] : [])),
@@ -279,10 +285,12 @@ function canUndoWithOneCommand(group: readonly PreparedMember[], restored: reado
 }
 
 function describeResult({ namespace, request }: DataPlan, member: PreparedMember, restored: RestoredMember): string[] {
-  const { bytes, trashPath, keptSnapshot } = restored;
+  const { bytes, trashPath, keptSnapshot, replayed } = restored;
   const { claimName, saved, write } = member;
   const what = request.path ?? `its data (${formatBytes(bytes && (member.data?.savedBytes ?? bytes))})`;
   const lines = [`${memberDisplayName(member)} restored with ${what} on node ${write?.nodeName}`];
+  if (replayed !== undefined) lines.push(`Its log was replayed, and ${replayedText(replayed)}`);
+  if (member.data?.hasLog && request.newName === undefined) lines.push(unprotectedNote);
   if (trashPath !== undefined) {
     const subject = claimName === undefined ? `path ${shellQuote(saved?.path ?? "")}` : `pvc ${claimName}`;
     lines.push(`The replaced data is in the trash of node ${write?.nodeName} until you purge it: ${trashPath}`);

@@ -15,6 +15,7 @@ import { readNamespaceFromBackup } from "../../backup/objects.ts";
 import { type DataManifest, readManifest } from "../backup/manifest.ts";
 import { passwordSecretRef } from "../backup/password.ts";
 import { type Repository, readKeyFile, repositoryName } from "../backup/repository.ts";
+import { basesIn } from "../wal/periods.ts";
 import { type DataManifests, lostKeyFileError } from "./contents.ts";
 import type { RestoreSource } from "./context.ts";
 import { objectsOfKind } from "./saved_inventory.ts";
@@ -68,34 +69,41 @@ export async function readSource(options: SourceOptions): Promise<RestoreSource>
   if (keyFilePassword === undefined && !hasData && !(await destination.contains(`${repositoryName(password)}/config`)))
     return { path, backup, repository: undefined };
 
-  const manifests = await readEarlierManifests(destination, name, password);
-  if (dataManifest !== undefined) manifests.set(name, dataManifest);
+  const { manifests, bases } = await readManifests(destination, name, password, dataManifest);
   return {
     path,
     backup,
     repository: { to, s3, password },
     manifests,
+    bases,
     lacksKeyFile,
     usesPasswordFromArchive: recoverKey,
   };
 }
 
-export async function readEarlierManifests(source: Destination, name: string, password: string) {
+/** Returns the manifests up to the backup `name`, whose own is `own`, and the bases in those of all backups. */
+export async function readManifests(
+  source: Destination,
+  name: string,
+  password: string,
+  own: DataManifest | undefined,
+) {
   const files = await source.list();
   const destination = { ...source, list: async () => files };
   const names = new Set(files.map((file) => file.name));
-  const earlierBackups = [...names].filter(
-    (each) => each < name && parseBackupName(each) !== undefined && names.has(manifestFileName(each)),
+  const others = [...names].filter(
+    (each) => each !== name && parseBackupName(each) !== undefined && names.has(manifestFileName(each)),
   );
   const manifests = new Map<string, DataManifest | BackupError>();
-  for (let at = 0; at < earlierBackups.length; at += parallelReads)
+  for (let at = 0; at < others.length; at += parallelReads)
     await Promise.all(
-      earlierBackups.slice(at, at + parallelReads).map(async (each) => {
+      others.slice(at, at + parallelReads).map(async (each) => {
         const found = await tryReadManifest(destination, each, password);
         if (found !== undefined) manifests.set(each, found);
       }),
     );
-  return manifests;
+  if (own !== undefined) manifests.set(name, own);
+  return { manifests: new Map([...manifests].filter(([each]) => each <= name)), bases: basesIn(manifests.values()) };
 }
 
 /**

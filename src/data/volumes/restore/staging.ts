@@ -8,11 +8,15 @@ import { type Clock, sleep } from "../../../env/clock.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { childAbortController } from "../../../lib/abort.ts";
 import { formatBytes } from "../../../lib/byte_size.ts";
+import type { Replayed } from "../../../wherry_api/storage/continuous_backup.ts";
+import type { StagedBase } from "../wal/replay/replay.ts";
 import type { RestoreFiles } from "./files.ts";
 import type { RestoreProgress } from "./operations.ts";
 import { spaceNeeded } from "./space.ts";
 
 const progressEveryMs = 1000;
+
+export type ReplayLog = (base: StagedBase) => Promise<Replayed>;
 
 /** Throws a 507 error if files that total `bytes` do not fit in the directory `parent`. An empty `parent` means "/". */
 export async function checkFreeSpace(files: RestoreFiles, nodeName: string, parent: string, bytes: number) {

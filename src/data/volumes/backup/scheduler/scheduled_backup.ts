@@ -15,6 +15,7 @@ import {
   scheduleIdOf,
   type VolumeState,
 } from "../../../backup/schedule.ts";
+import type { DatabaseLog } from "../../wal/retention.ts";
 import type { BackupProgress } from "../volume_backup.ts";
 
 export interface BackupDependencies extends Pick<Env, "clock" | "log" | "disk" | "httpClient" | "random"> {
@@ -29,6 +30,8 @@ export interface BackupDependencies extends Pick<Env, "clock" | "log" | "disk" |
 export interface BackupAttempt {
   readonly schedule: BackupSchedule;
   readonly signal: AbortSignal;
+  /** True if it is taken only as a base for a database's log. */
+  readonly isExtra?: boolean | undefined;
   /** The status of the volume backups after the schedule's previous run. */
   readonly previousState?: VolumeState | undefined;
   /** Call this whenever data was transferred, so that the attempt is not treated as stalled. Users see `text`. */
@@ -43,6 +46,7 @@ export interface BackupResult {
   /** The backups that are kept beyond the retention policy. */
   readonly kept?: readonly KeptBackup[];
   readonly volumes?: VolumeState;
+  readonly logs?: readonly DatabaseLog[] | undefined;
 }
 
 /** After a power failure, a missed backup starts at once, possibly before the nodes are running. */
@@ -53,7 +57,7 @@ export async function runScheduledBackup(
   attempt: BackupAttempt,
 ): Promise<BackupResult> {
   const { client, clock } = dependencies;
-  const { schedule, signal, reportProgress } = attempt;
+  const { schedule, signal, reportProgress, isExtra } = attempt;
   const { to, s3, volumes } = schedule;
   // A server without a schedule never needs this code.
   const { takeBackup } = await import("../take_backup.ts");
@@ -72,9 +76,9 @@ export async function runScheduledBackup(
   const onProgress = (progress: BackupProgress) => "finished" in progress || reportProgress(describeProgress(progress));
   const saving = new AbortController();
   const { name, report } = await takeBackup({
-    ...{ ...dependencies, destination, owner, signal },
+    ...{ ...dependencies, destination, owner: { ...owner, isExtra }, signal },
     encryption: withLowWorkFactor(schedule.encryption),
-    volumes: volumes ? { target, settings: volumes, nodeWaitMs, onProgress } : undefined,
+    volumes: volumes ? { target, settings: volumes, nodeWaitMs, onProgress, skipsDumps: isExtra } : undefined,
     onArchiveProgress: reportProgress,
     onArchiveSaved: () => void keepAliveUntil(saving.signal),
   }).finally(() => saving.abort());
@@ -95,6 +99,6 @@ export async function runScheduledBackup(
   const maintaining = new AbortController();
   void keepAliveUntil(maintaining.signal);
   const maintenance = maintainDestination(dependencies, maintenanceOptions, signal);
-  const { check, pruned, kept } = await maintenance.finally(() => maintaining.abort());
-  return { name, pruned, kept, volumes: { volumeProblem: report && summariseProblems(report), ...check } };
+  const { check, pruned, kept, logs } = await maintenance.finally(() => maintaining.abort());
+  return { name, pruned, kept, logs, volumes: { volumeProblem: report && summariseProblems(report), ...check } };
 }

@@ -17,7 +17,14 @@ import { mutableCopy } from "../../../../kinds/kind.ts";
 import { ignoreNotFound } from "../../../../kinds/meta/status_error.ts";
 import { BackupError, OverridableError } from "../../../backup/backup_error.ts";
 import { parseBackupName } from "../../../backup/names.ts";
-import { type BackupSchedule, BackupState, publicSettingsOf, scheduleObjectRef } from "../../../backup/schedule.ts";
+import {
+  type BackupSchedule,
+  BackupState,
+  type KeptBackup,
+  publicSettingsOf,
+  scheduleObjectRef,
+} from "../../../backup/schedule.ts";
+import type { WalController } from "../../wal/controller.ts";
 import { lastArchive } from "../destination_history.ts";
 import { findSchedule } from "../schedule_objects.ts";
 import {
@@ -33,6 +40,8 @@ export interface ScheduledBackupsOptions extends BackupDependencies {
   readonly save?: (attempt: BackupAttempt) => Promise<BackupResult>;
   /** Called at each poll at which drills are scheduled and no backup is due. A drill must not delay the backups. */
   readonly startDrillIfDue?: (schedule: BackupSchedule) => void;
+  /** Asks for extra backups, and learns what each backup has done for the databases' logs. */
+  readonly wal?: Pick<WalController, "wantsExtraBackup" | "beginBackup">;
 }
 
 const pollMs = 15_000;
@@ -112,6 +121,8 @@ class Scheduler {
     const { data: previousState } = BackupState.safeParse((await findState(client))?.data);
     const due = dueAt(schedule, previousState, clock.timeZone ?? "UTC");
     if (due === undefined || clock.now() < due) {
+      if (schedule.volumes && previousState && !previousState.paused && this.#options.wal?.wantsExtraBackup())
+        return this.#takeExtraBackup(schedule, previousState);
       if (schedule.drill !== undefined && !previousState?.paused) this.#options.startDrillIfDue?.(schedule);
       return;
     }
@@ -128,6 +139,22 @@ class Scheduler {
     if (outcome === undefined || current === undefined) return;
     if ("result" in outcome) await this.#recordSuccess(current, startedAt, outcome.result);
     else await this.#recordFailure(current, startedAt, previousState, outcome.error);
+  }
+
+  /** It leaves the schedule's times and results as they are, apart from those of the maintenance that follows it. */
+  async #takeExtraBackup(schedule: BackupSchedule, previousState: BackupState): Promise<void> {
+    const { client, clock, log } = this.#options;
+    const outcome = await this.#runSupervisedAttempt(schedule, previousState, rfc3339(clock.now()), true);
+    if (outcome === undefined || (await this.#rereadSchedule(schedule)) === undefined) return;
+    const { to } = schedule;
+    let changes: Partial<BackupState> = { running: undefined, progress: undefined, active: undefined };
+    if ("result" in outcome) {
+      const { name, pruned, kept = [], volumes: { checked, checkedPart, checkProblem } = {} } = outcome.result;
+      changes = { ...changes, checked, checkedPart, checkProblem, kept: keptText(kept), pruneProblem: pruned?.problem };
+      log.info("took an extra backup for continuous backups", { to, file: name });
+    } else log.warn("cannot take an extra backup; retrying", { to, error: describeError(outcome.error) });
+    const data = Object.fromEntries(Object.entries(changes).map(([key, value]) => [key, value ?? null]));
+    await client.patch(configMapKind, scheduleObjectRef, "application/merge-patch+json", { data });
   }
 
   /** After a restore, a database may still be starting. Its dump would fail, and be retried only by the next backup. */
@@ -164,6 +191,7 @@ class Scheduler {
     schedule: BackupSchedule,
     previousState: BackupState | undefined,
     startedAt: string,
+    isExtra = false,
   ): Promise<ResultOrError | undefined> {
     const options = this.#options;
     const { clock, save = (attempt: BackupAttempt) => runScheduledBackup(options, attempt) } = options;
@@ -184,12 +212,17 @@ class Scheduler {
     };
     let outcome: ResultOrError | undefined;
     let lastHeartbeatMs = lastProgressMs;
-    void save({ schedule, previousState, signal, reportProgress, rereadSchedule: () => this.#rereadSchedule(schedule) })
+    const onEnded = options.wal?.beginBackup();
+    const rereadSchedule = () => this.#rereadSchedule(schedule);
+    void save({ schedule, previousState, signal, isExtra, reportProgress, rereadSchedule })
       .then(
         (result): ResultOrError => ({ result }),
         (error: unknown): ResultOrError => ({ error }),
       )
       .then((settled) => {
+        const result = "result" in settled ? settled.result : undefined;
+        const problem = "error" in settled ? describeError(settled.error) : result?.volumes?.volumeProblem;
+        onEnded?.({ isExtra, name: result?.name, logs: result?.logs, problem });
         outcome = settled;
         attemptAbort.abort();
       });
@@ -236,7 +269,7 @@ class Scheduler {
       // If the schedule has no next time, use a date in the far future, so that it is never reported as late.
       due: next === undefined ? "9999-12-31T23:59:59Z" : rfc3339(next),
       pruneProblem: pruned?.problem,
-      kept: kept.length === 0 ? undefined : JSON.stringify(kept.slice(-maxListedKeptBackups)),
+      kept: keptText(kept),
       // The number of old backups that this schedule may not prune, because another schedule wrote them.
       unadopted: pruned?.unadoptedCount ? String(pruned.unadoptedCount) : undefined,
     });
@@ -294,5 +327,8 @@ class Scheduler {
     return { ...object, apiVersion: "v1", kind: "ConfigMap" };
   }
 }
+
+const keptText = (kept: readonly KeptBackup[]) =>
+  kept.length === 0 ? undefined : JSON.stringify(kept.slice(-maxListedKeptBackups));
 
 const findState = (client: Client) => client.get(configMapKind, scheduleObjectRef).catch(ignoreNotFound);

@@ -10,6 +10,7 @@ import { workloadsOf } from "../../../../cluster/inventory/workloads.ts";
 import { isReplicated } from "../../../../kinds/storage/replicated.ts";
 import { formatBytes } from "../../../../lib/byte_size.ts";
 import { isSystemPath, isWithin } from "../../../../wherry_api/storage/host_paths.ts";
+import { type Recovery, withLog } from "../../wal/replay/choose.ts";
 import type { BackupContents } from "../contents.ts";
 import { displayName } from "../placement.ts";
 import type { ClusterPlan, PendingPath, PendingVolume } from "./cluster_plan.ts";
@@ -34,7 +35,7 @@ const isNodeLocalVolume = ({ volume }: Item) =>
 const isPathMeantForBackup = (item: Item) =>
   isHostPath(item) && (item.coverage.action === "save" || item.coverage.action === "invalid");
 
-export function chooseClusterData(input: InventoryInput, contents: BackupContents) {
+export function chooseClusterData(input: InventoryInput, contents: BackupContents, recovery?: Recovery) {
   const items = takeInventory(input);
   const data = items.filter((item) => isNodeLocalVolume(item) || isPathMeantForBackup(item));
   const isSaved = (item: Item) => isHostPath(item) && contents.chooseForGroup([item]).chosen.size > 0;
@@ -45,11 +46,14 @@ export function chooseClusterData(input: InventoryInput, contents: BackupContent
   const paths: PendingPath[] = [];
   for (const { id: group, items: members } of groupsOf([...data, ...readOnly])) {
     const { chosen, missing } = contents.chooseForGroup(members);
-    for (const { id, title, namespace = "", node, volume, path, excludes: defaultExcludes } of members) {
-      const { snapshot, backup, time, warnings = [], excludes = defaultExcludes } = chosen.get(id) ?? {};
+    for (const item of members) {
+      const { id, title, namespace = "", node, volume, path } = item;
+      const plain = chosen.get(id);
+      const data = plain && recovery ? withLog(contents, item, plain, recovery) : plain;
+      const { snapshot, backup, time, replay, warnings = [], excludes = item.excludes } = data ?? {};
       const oldNode = node ?? snapshot?.label.node;
       if (oldNode === undefined) continue;
-      const common = { oldNode, group, snapshot, backup, time, warnings, missing: missing.get(id)?.reason };
+      const common = { oldNode, group, snapshot, backup, time, replay, warnings, missing: missing.get(id)?.reason };
       if (volume !== undefined) volumes.push({ ...common, volume, ...(forks.has(namespace) && { isInFork: true }) });
       else if (path !== undefined) {
         const pathsOnNode = items
@@ -123,7 +127,10 @@ export const titleOf = (pending: PendingVolume | PendingPath): string =>
 export function describeSourceBackups({ volumes, paths }: Pick<ClusterPlan, "volumes" | "paths">): string[] {
   return [...volumes, ...paths]
     .filter(({ snapshot }) => snapshot !== undefined)
-    .map((each) => `  ${titleOf(each)}: ${formatBytes(each.bytes ?? 0)} from ${each.time} (${each.backup})`);
+    .map(
+      (each) =>
+        `  ${titleOf(each)}: ${formatBytes(each.bytes ?? 0)} from ${each.replay?.time ?? each.time} (${each.backup}${each.replay ? " and its log" : ""})`,
+    );
 }
 
 /**

@@ -5,6 +5,7 @@
  *
  * A node's "successor" is the node that takes its place after the restore, which may be the same node.
  */
+
 import type { Log } from "../../../../env/log.ts";
 import { nodeKind } from "../../../../kinds/core/node.ts";
 import { persistentVolumeKind } from "../../../../kinds/core/persistent_volume.ts";
@@ -12,6 +13,7 @@ import { StatusError } from "../../../../kinds/meta/status_error.ts";
 import { isReplicated, replicaRecordOf, replicaRecordPatch } from "../../../../kinds/storage/replicated.ts";
 import { holdOf, type VolumeHold } from "../../../../kinds/storage/volume_hold.ts";
 import { formatBytes } from "../../../../lib/byte_size.ts";
+import { replayedText } from "../../../../wherry_api/storage/continuous_backup.ts";
 import { imageVolumeOf } from "../../../../wherry_api/storage/image_volumes.ts";
 import type { Repository } from "../../backup/repository.ts";
 import type { Snapshot } from "../../backup/restic.ts";
@@ -20,6 +22,7 @@ import { readInventoryInput } from "../../groups/read_inventory.ts";
 import { releaseHold, stopGroupPods, takeHold, updateHold } from "../../hold/hold.ts";
 import { inspectDirectoryOperation } from "../../move/operations.ts";
 import { locateTrash, markRestoredInTrash } from "../../trash/operations.ts";
+import type { Replay } from "../../wal/operations.ts";
 import { noNodeFitsMessage } from "../group_node.ts";
 import { findMovedData, findNewerData, findTrashedData, isInPool } from "../moved_data.ts";
 import { mappedNode } from "../node_map.ts";
@@ -100,7 +103,10 @@ interface Member {
   readonly hasData: boolean;
   /** Updates the API objects to describe the data that the node already has. The member keeps its hold. */
   adopt(): Promise<void>;
-  stage(source: { repository: Repository; snapshot: Snapshot }, listener: RestoreListener): Promise<StagedMember>;
+  stage(
+    source: { repository: Repository; snapshot: Snapshot; replay: Replay | undefined },
+    listener: RestoreListener,
+  ): Promise<StagedMember>;
   /**
    * Handles a member for which neither the node nor the backup has data. If only the hold keeps its pods from starting
    * with an empty directory, the hold stays, and its reason is updated to explain the problem. Otherwise the hold is
@@ -473,7 +479,13 @@ async function restoreMembers(context: GroupContext, members: readonly Member[],
     };
     return async (): Promise<StagedMember> => {
       for (const warning of warnings) log.warn("restoring data with a caveat", { item, warning });
-      const staged = await stage({ repository, snapshot }, { signal, onProgress });
+      // A new server does not wait for a damaged segment, because the app would stay down.
+      const replay = pending.replay && { ...pending.replay, stopsAtDamage: true };
+      const staged = await stage({ repository, snapshot, replay }, { signal, onProgress });
+      const { replayed } = staged;
+      if (replayed !== undefined) log.info("replayed a database's log", { item, result: replayedText(replayed) });
+      if (replayed?.problem)
+        log.warn("a database's later writes are NOT RESTORED", { item, problem: replayed.problem });
       return {
         ...staged,
         async commit() {

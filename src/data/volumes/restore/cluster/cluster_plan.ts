@@ -3,11 +3,13 @@
  * restored after the cluster store was restored. `wherry restore` writes it into the data directory, and the server
  * that starts there carries it out. The file contains the backup repository's password, and is deleted at the end.
  */
+
 import { z } from "zod";
 import type { Disk } from "../../../../env/disk.ts";
 import { BackupError } from "../../../backup/backup_error.ts";
 import { Repository } from "../../backup/repository.ts";
 import { TrashEntry } from "../../trash/trash.ts";
+import { Replay } from "../../wal/operations.ts";
 import { mappedNode } from "../node_map.ts";
 import { Snapshot } from "../operations.ts";
 import { Rename } from "../renames.ts";
@@ -35,6 +37,7 @@ const PendingItem = z.object({
   backup: z.string().optional(),
   /** When that backup was taken. */
   time: z.string().optional(),
+  replay: Replay.optional(),
   /** The size of the item's data. */
   bytes: z.number().optional(),
   warnings: z.array(z.string()).readonly(),
@@ -72,9 +75,9 @@ const ExpectedNode = z.object({
 export const ClusterPlan = z.object({
   /**
    * A plan with host paths has version 2, so that an older Wherry release rejects the plan instead of ignoring the
-   * paths.
+   * paths. One with a replay has version 3.
    */
-  version: z.literal([1, 2]),
+  version: z.literal([1, 2, 3]),
   /** The path or URL of the archive. */
   source: z.string(),
   repository: Repository.optional(),

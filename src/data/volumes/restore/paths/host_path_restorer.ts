@@ -20,7 +20,7 @@ import type { Trash } from "../../trash/trash.ts";
 import type { RestoreFiles } from "../files.ts";
 import type { RestoreProgress } from "../operations.ts";
 import { unsafePathReason } from "../replace_path.ts";
-import { checkFreeSpace, withProgress } from "../staging.ts";
+import { checkFreeSpace, type ReplayLog, withProgress } from "../staging.ts";
 import { findExcluded } from "./kept.ts";
 import {
   type CommitPathRequest,
@@ -51,6 +51,7 @@ export interface HostPathRestorerOptions {
   readonly findPodsUsingPath: (path: string) => Promise<{ podUids: string[]; running?: string | undefined }>;
   /** Whether the path has a hold, which keeps pods that use it from starting during a restore. */
   readonly isHeld: (path: string) => Promise<boolean>;
+  readonly replayLog?: ReplayLog;
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Log;
@@ -116,17 +117,24 @@ export class HostPathRestorer {
   }
 
   async stage({ source, ...scope }: StagePathRequest, context: OperationContext<RestoreProgress>) {
-    const { files, random } = this.#options;
+    const { files, random, replayLog } = this.#options;
     const target = await this.#resolveSafeTarget(scope.path);
     return this.#exclusively(target, async () => {
       for (const [id, earlier] of this.#stages) if (earlier.target === target) this.#stages.delete(id);
       await this.#tryRemoveStage(target);
       const workDirectory = await this.#workDirectory(target);
       try {
-        const { root, bytes } = await this.#writeStage(stagePathIn(workDirectory, target), source, context);
+        const directory = stagePathIn(workDirectory, target);
+        const write = () => this.#writeStage(directory, source, context);
+        const { root, bytes } = await write();
         const kind = await files.kindOf(root);
         if (kind === undefined || kind === "symlink")
           throw nothingChangedError(`the backup of ${scope.path} has no data`);
+        const base = { root, signal: context.signal, restage: () => files.remove(directory).then(write) };
+        const replayed =
+          "trashId" in source || source.replay === undefined
+            ? undefined
+            : await replayLog?.({ ...base, repository: source.repository, replay: source.replay });
         await files.createFile(`${workDirectory}/${gitignore.name}`, gitignore.text);
         await files.sync(workDirectory);
         // Preserve the backup repository in case it is inside the target. No backup contains the repository itself, so
@@ -134,7 +142,7 @@ export class HostPathRestorer {
         const keep = [...(scope.keep ?? []), ...("repository" in source ? [source.repository.to] : [])];
         const id = Buffer.from(random.bytes(8)).toString("hex");
         this.#stages.set(id, { id, scope: { ...scope, keep }, target, workDirectory, root });
-        return { stageId: id, bytes };
+        return { stageId: id, bytes, replayed };
       } catch (error) {
         await this.#tryRemoveStage(target);
         throw error;

@@ -1,8 +1,11 @@
 /** The requests that the restore of a bind mount or host path sends to a node. `host_path_restorer.ts` handles them. */
+
 import { z } from "zod";
 import type { Operation } from "../../../../cluster/rpc/operation.ts";
+import { Replayed } from "../../../../wherry_api/storage/continuous_backup.ts";
 import { Repository } from "../../backup/repository.ts";
 import { Replacement } from "../../trash/trash.ts";
+import { Replay } from "../../wal/operations.ts";
 import { RelativePath, RestoreProgress, Snapshot } from "../operations.ts";
 
 const AbsolutePath = z
@@ -49,7 +52,7 @@ export const findHostPathUsers = operation(
 );
 
 export const PathSource = z.union([
-  z.object({ repository: Repository, snapshot: Snapshot }),
+  z.object({ repository: Repository, snapshot: Snapshot, replay: Replay.optional() }),
   /** Restore from a trash entry. The entry stays in the trash, and its files are hard-linked to the restored path. */
   z.object({ trashId: z.string() }),
 ]);
@@ -58,9 +61,11 @@ export type PathSource = z.infer<typeof PathSource>;
 const StagePathRequest = PathScope.extend({ source: PathSource });
 export type StagePathRequest = z.infer<typeof StagePathRequest>;
 
+const StagePathResult = z.object({ stageId: z.string(), bytes: z.number(), replayed: z.optional(Replayed) });
+
 /** Writes the data to a temporary directory near the path, and syncs it. The path's pods may keep running. */
-export const stageHostPath: Operation<StagePathRequest, { stageId: string; bytes: number }, RestoreProgress> = {
-  ...operation("restore-path-stage", StagePathRequest, z.object({ stageId: z.string(), bytes: z.number() })),
+export const stageHostPath: Operation<StagePathRequest, z.infer<typeof StagePathResult>, RestoreProgress> = {
+  ...operation("restore-path-stage", StagePathRequest, StagePathResult),
   progress: RestoreProgress,
 };
 

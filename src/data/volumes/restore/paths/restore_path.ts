@@ -2,9 +2,12 @@
  * Restores one bind mount or host path, as a step in restoring a workload's data. While its data is being replaced, the
  * path is locked with a "hold", which keeps pods from mounting it. See DESIGN.md.
  */
+
 import { rfc3339 } from "../../../../env/clock.ts";
+import type { Replayed } from "../../../../wherry_api/storage/continuous_backup.ts";
 import type { VolumeCluster } from "../../cluster.ts";
 import type { Replacement } from "../../trash/trash.ts";
+import { requireReplayed } from "../../wal/replay/coordinator.ts";
 import { type RestoreListener, restoreOperationName } from "../restore_volume.ts";
 import {
   commitHostPath,
@@ -42,6 +45,7 @@ export type PathRestoreRequest = PathTarget &
 /** A path whose restored data is "staged": written to a temporary directory, but not yet moved into place. */
 export interface StagedPath {
   readonly bytes: number;
+  readonly replayed?: Replayed | undefined;
   /** Puts a hold on the path. Returns true if the hold is new, or false if an interrupted restore had left one. */
   takeHold(): Promise<boolean>;
   /** Stops the pods that use the path. */
@@ -71,14 +75,18 @@ export async function stagePath(
   const { client, nodeRpc, clock } = cluster;
   const { nodeName, path, excludes, keep, finishCommand, itemId, namespace, group, replacement, force } = request;
   const isUndelete = "trashId" in request;
+  const replay = isUndelete ? undefined : request.replay;
   const source = isUndelete
     ? { trashId: request.trashId }
-    : { repository: request.repository, snapshot: request.snapshot };
+    : { repository: request.repository, snapshot: request.snapshot, replay };
   const options = { ...(signal && { signal }), ...(onProgress && { onProgress }) };
-  const { stageId, bytes } = await nodeRpc.call(nodeName, stageHostPath, { path, excludes, keep, source }, options);
+  const staged = await nodeRpc.call(nodeName, stageHostPath, { path, excludes, keep, source }, options);
+  const { stageId, bytes, replayed } = staged;
+  const discard = async () => void (await nodeRpc.call(nodeName, discardHostPath, { path, stageId }));
+  await requireReplayed(replay, staged, nodeName, discard);
   let podUids: readonly string[] | undefined;
   return {
-    bytes,
+    ...{ bytes, replayed, discard },
     async takeHold() {
       let isNewHold = false;
       const reason = `its data is being restored from ${isUndelete ? "the trash" : "a backup"}`;
@@ -109,9 +117,6 @@ export async function stagePath(
       for (const other of laterTrashPaths)
         report?.(`an earlier restore of ${path} was interrupted, so a part of the replaced data is in ${other}`);
       return { trashPath };
-    },
-    async discard() {
-      await nodeRpc.call(nodeName, discardHostPath, { path, stageId });
     },
     releaseHold: () => releasePathHold(cluster, request),
   };

@@ -1,0 +1,226 @@
+/** Runs on the leader: sends the nodes their assignments, records what they report, and asks for bases. */
+import { z } from "zod";
+import { projectRecordName, releasesKey } from "../../../apps/deploy/record/keys.ts";
+import { appliedReleases, isOnTrial, parseReleases } from "../../../apps/deploy/releases/release.ts";
+import { type InventoryInput, takeInventory } from "../../../cluster/inventory/inventory.ts";
+import { sleepUntilNextTick } from "../../../env/clock.ts";
+import { describeError, type Log } from "../../../env/log.ts";
+import { type Deployment, deploymentKind } from "../../../kinds/apps/deployment.ts";
+import { configMapKind } from "../../../kinds/core/config_map.ts";
+import { namespaceKind } from "../../../kinds/core/namespace.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { ignoreNotFound } from "../../../kinds/meta/status_error.ts";
+import { tryParseJsonAs } from "../../../lib/json/try_parse.ts";
+import { hasContinuousBackupMark, pauseOf } from "../../../wherry_api/deploy/databases.ts";
+import { type WalStatus, walStatusAnnotation } from "../../../wherry_api/storage/continuous_backup.ts";
+import { isFork } from "../../../wherry_api/storage/fork.ts";
+import { composeProjectLabel, composeServiceLabel } from "../../../wherry_api/storage/image_volumes.ts";
+import { isMarkedAsCopy } from "../../../wherry_api/storage/namespace_copy.ts";
+import { isSameDestination } from "../../backup/schedule.ts";
+import { listDestinationRecords } from "../backup/destination_history.ts";
+import { findPassword } from "../backup/password.ts";
+import { findScheduleToReplace } from "../backup/schedule_objects.ts";
+import type { VolumeCluster } from "../cluster.ts";
+import { readInventoryInput } from "../groups/read_inventory.ts";
+import { DatabaseState, type FinishedBackup, StoredState } from "./database_state.ts";
+import { containerOf, databaseIdOf, imageOf, mayHaveBuffer, mountsOf, runningPodOf } from "./databases.ts";
+import { type ShippingState, type SyncRequest, walSyncOperation } from "./operations.ts";
+
+export interface WalControllerOptions extends VolumeCluster {
+  readonly log: Log;
+  readonly storeClusterId: () => string;
+}
+
+const stateRef = { namespace: "kube-system", name: "wherry-wal" };
+const stateKey = "databases.json";
+const mergePatch = "application/merge-patch+json";
+/** The shorter interval applies for a while to a series that waits for its first base. */
+const [syncMs, hurriedSyncMs, hurryMs] = [15_000, 5000, 5 * 60_000];
+/** A backup freezes the app, so it waits for a trial, but not for one that is stuck. */
+const maxTrialWaitMs = 10 * 60_000;
+
+const labelOf = ({ spec }: Observed<Deployment>, label: string) => spec.template.metadata?.labels?.[label] ?? "";
+
+export class WalController {
+  readonly #options: WalControllerOptions;
+  #states = new Map<string, DatabaseState>();
+  /** The ConfigMap's text. Undefined until it has been read. */
+  #storedText: string | undefined;
+  /** The nodes that may have assignments. */
+  readonly #nodes = new Set<string>();
+  readonly #finishedBackups: FinishedBackup[] = [];
+  /** The databases' versions when the last sync found nothing to ship. */
+  #idleAt: string | undefined;
+
+  constructor(options: WalControllerOptions) {
+    this.#options = options;
+  }
+
+  async run(signal: AbortSignal): Promise<void> {
+    const { clock, log } = this.#options;
+    while (!signal.aborted) {
+      await this.#sync(signal).catch((error: unknown) => {
+        if (!signal.aborted) log.warn("cannot manage continuous backups; retrying", { error: describeError(error) });
+      });
+      const isNew = ({ stored }: DatabaseState) => clock.now() - Date.parse(stored.withoutBaseSince ?? "") < hurryMs;
+      await sleepUntilNextTick(clock, [...this.#states.values()].some(isNew) ? hurriedSyncMs : syncMs, signal);
+    }
+  }
+
+  wantsExtraBackup(): boolean {
+    const nowMs = this.#options.clock.now();
+    return this.#finishedBackups.length === 0 && [...this.#states.values()].some((one) => one.wantsExtraBackup(nowMs));
+  }
+
+  /** Call it before the archive is written, and call the result when the backup has ended. */
+  beginBackup(): (backup: Omit<FinishedBackup, "releases">) => void {
+    const releases = new Map([...this.#states].map(([database, { release }]) => [database, release]));
+    return (backup) => void this.#finishedBackups.push({ ...backup, releases });
+  }
+
+  async #sync(signal: AbortSignal): Promise<void> {
+    const { client, clock, storeClusterId } = this.#options;
+    this.#storedText ??= await this.#load();
+    const { items } = await client.listAll(deploymentKind, { labelSelector: composeProjectLabel });
+    const databases = items.filter((one) => mayHaveBuffer(one) || this.#states.has(databaseIdOf(one)));
+    const target = databases.length === 0 ? undefined : await this.#findTarget();
+    const versions = databases.map(({ metadata }) => metadata.resourceVersion).join();
+    const isUnchanged = versions === this.#idleAt || (versions === "" && this.#storedText === "{}");
+    if (target === undefined && isUnchanged && this.#finishedBackups.length + this.#nodes.size === 0) return;
+
+    const input = await readInventoryInput(client);
+    const inventory = takeInventory(input);
+    const copies = (input.namespaces ?? []).filter((one) => isFork(one) || isMarkedAsCopy(one));
+    const isCopy = (one: Observed<Deployment>) =>
+      copies.some(({ metadata }) => metadata.name === one.metadata.namespace);
+    const isShipped = (one: Observed<Deployment>) =>
+      target !== undefined && hasContinuousBackupMark(one) && !isCopy(one);
+    const requests = new Map<string, SyncRequest>();
+    for (const deployment of databases) {
+      const [database, pod] = [databaseIdOf(deployment), runningPodOf(deployment, input)];
+      if (pod?.spec.nodeName === undefined) continue;
+      const request = requests.get(pod.spec.nodeName) ?? { assignments: [], removals: [] };
+      requests.set(pod.spec.nodeName, request);
+      const container = { podUid: pod.metadata.uid, container: containerOf(pod)?.name ?? "" };
+      if (!isShipped(deployment)) request.removals.push(container);
+      else if (target?.repository !== undefined) {
+        const { repository, settings } = target;
+        const { series, isEnded = false } = this.#states.get(database)?.stored ?? {};
+        const mounts = mountsOf(pod, inventory, settings, `${storeClusterId()} ${repository.to}`);
+        request.assignments.push({
+          ...container,
+          ...imageOf(deployment, pod),
+          database,
+          repository,
+          series,
+          isEnded,
+          mounts,
+        });
+      }
+    }
+    const reports = await this.#syncNodes(requests, signal);
+
+    const states = new Map<string, DatabaseState>();
+    const statuses: WalStatus[] = [];
+    const finished = [...this.#finishedBackups];
+    for (const deployment of databases.filter((one) => !isCopy(one))) {
+      const [database, { namespace = "" }] = [databaseIdOf(deployment), deployment.metadata];
+      const [app, service] = [labelOf(deployment, composeProjectLabel), labelOf(deployment, composeServiceLabel)];
+      const state = this.#states.get(database) ?? new DatabaseState();
+      const isRunning = runningPodOf(deployment, input) !== undefined;
+      const isOfApp = (one: Observed<Deployment>) =>
+        one.metadata.namespace === namespace && labelOf(one, composeProjectLabel) === app;
+      const observation = {
+        ...(reports.get(database) ?? {
+          problem: isRunning ? "the destination has no volume data yet" : "it is not running",
+        }),
+        ...(await this.#readRelease(namespace, app)),
+        isExpected: isShipped(deployment) && deployment.spec.replicas !== 0,
+        needsRepository: isRunning && target?.repository === undefined,
+        isPaused: items.some((one) => isOfApp(one) && pauseOf(one) !== undefined),
+      };
+      const nowMs = clock.now();
+      for (const backup of finished) state.recordBackup(database, backup, nowMs);
+      state.observe(observation, nowMs);
+      // A database without the setting keeps its periods until they expire.
+      if (!hasContinuousBackupMark(deployment) && state.stored.periods.length === 0) continue;
+      states.set(database, state);
+      statuses.push({ namespace, app, service, periods: state.periods(nowMs), problem: state.problem(nowMs) });
+    }
+    this.#states = states;
+    this.#finishedBackups.splice(0, finished.length);
+    signal.throwIfAborted();
+    await this.#publish(statuses, input);
+    this.#idleAt = target === undefined ? versions : undefined;
+  }
+
+  /** Undefined if no log may be stored. `repository` is undefined until a backup has created it. */
+  async #findTarget() {
+    const { client } = this.#options;
+    const schedule = await findScheduleToReplace(client);
+    if (!schedule?.volumes) return undefined;
+    const records = await listDestinationRecords(client);
+    const record = records.find(({ to }) => isSameDestination(to, schedule.to));
+    // Until a backup has checked it, another name may lead to the original's destination.
+    if (record?.isPaused ?? records.some(({ isPaused }) => isPaused)) return undefined;
+    const password = record?.repository === undefined ? undefined : await findPassword(client);
+    const to = schedule.to.replace(/(?<=.)\/+$/, "");
+    return { settings: schedule.volumes, repository: password ? { to, s3: schedule.s3, password } : undefined };
+  }
+
+  async #syncNodes(requests: ReadonlyMap<string, SyncRequest>, signal: AbortSignal) {
+    const reports = new Map<string, ShippingState>();
+    const syncNode = async (node: string) => {
+      const request = requests.get(node) ?? { assignments: [], removals: [] };
+      if (request.assignments.length > 0) this.#nodes.add(node);
+      try {
+        const states = await this.#options.nodeRpc.call(node, walSyncOperation, request, { signal, timeoutMs: 10_000 });
+        for (const state of states) reports.set(state.database, state);
+        if (states.length === 0) this.#nodes.delete(node);
+      } catch (error) {
+        const problem = `node ${node} does not report on it: ${describeError(error)}`;
+        for (const { database } of request.assignments) reports.set(database, { database, problem });
+        // A node that was removed must not delay every sync.
+        if (!requests.has(node)) this.#nodes.delete(node);
+      }
+    };
+    await Promise.all([...new Set([...this.#nodes, ...requests.keys()])].map(syncNode));
+    return reports;
+  }
+
+  async #readRelease(namespace: string, app: string) {
+    const { client, clock } = this.#options;
+    const record = await client.get(configMapKind, { namespace, name: projectRecordName(app) }).catch(ignoreNotFound);
+    const newest = appliedReleases(parseReleases(record?.data?.[releasesKey])).find(
+      (one) => one.outcome !== "unfinished",
+    );
+    const isRecent = clock.now() - Date.parse(newest?.at ?? "") < maxTrialWaitMs;
+    return { release: newest && `${newest.number} ${newest.at}`, isOnTrial: !!newest && isRecent && isOnTrial(newest) };
+  }
+
+  async #load(): Promise<string> {
+    const text = (await this.#options.client.get(configMapKind, stateRef).catch(ignoreNotFound))?.data?.[stateKey];
+    const stored = tryParseJsonAs(z.record(z.string(), StoredState), text) ?? {};
+    this.#states = new Map(Object.entries(stored).map(([database, one]) => [database, new DatabaseState(one)]));
+    return text ?? "{}";
+  }
+
+  async #publish(statuses: readonly WalStatus[], { namespaces = [] }: InventoryInput): Promise<void> {
+    const { client } = this.#options;
+    for (const { name, annotations } of namespaces.map(({ metadata }) => metadata)) {
+      const own = statuses.filter(({ namespace }) => namespace === name);
+      const text = own.length === 0 ? undefined : JSON.stringify(own);
+      if (text === annotations?.[walStatusAnnotation]) continue;
+      const metadata = { annotations: { [walStatusAnnotation]: text ?? null } };
+      await client.patch(namespaceKind, { name }, mergePatch, { metadata }).catch(ignoreNotFound);
+    }
+    const text = JSON.stringify(
+      Object.fromEntries([...this.#states].map(([database, { stored }]) => [database, stored])),
+    );
+    if (text === this.#storedText) return;
+    const data = { [stateKey]: text };
+    const patched = await client.patch(configMapKind, stateRef, mergePatch, { data }).catch(ignoreNotFound);
+    if (patched === undefined) await client.create(configMapKind, { metadata: stateRef, data });
+    this.#storedText = text;
+  }
+}

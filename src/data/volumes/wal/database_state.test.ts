@@ -1,0 +1,68 @@
+import { expect, test } from "bun:test";
+import { DatabaseState, type Observation } from "./database_state.ts";
+import { startMs, timeAt } from "./history.test_support.ts";
+
+function createDatabase() {
+  const state = new DatabaseState();
+  let nowMs = startMs;
+  const observe = (minutes: number, changes: Partial<Observation> = {}, series = "a") => {
+    nowMs += minutes * 60_000;
+    const quiet = { isExpected: true, needsRepository: false, release: "1", isPaused: false, isOnTrial: false };
+    state.observe({ ...quiet, confirmed: { series, atMs: nowMs }, ...changes }, nowMs);
+    return state.wantsExtraBackup(nowMs);
+  };
+  const backUp = (result: "base" | "no base" | "no archive") => {
+    const periods = [{ series: "a", from: timeAt(0), to: timeAt(0), isLast: true }];
+    const log = { database: "db", periods, newestBase: "b", damage: undefined, conflictingSeries: [] };
+    const [name, logs] = result === "no archive" ? [] : (["b", result === "base" ? [log] : []] as const);
+    const releases = new Map([["db", state.release]]);
+    state.recordBackup("db", { name, logs, releases, isExtra: true, problem: "the freeze was too short" }, nowMs);
+  };
+  return { observe, backUp, periods: () => state.periods(nowMs), problem: () => state.problem(nowMs) };
+}
+
+test("a release gets a base after its pause and its trial, five minutes after the last", () => {
+  const { observe, backUp } = createDatabase();
+  expect(observe(0)).toBe(true);
+  backUp("base");
+  expect(observe(4, { release: "2" })).toBe(false);
+  expect(observe(2, { release: "2", isPaused: true })).toBe(false);
+  expect(observe(0, { release: "2", isOnTrial: true })).toBe(false);
+  expect(observe(0, { release: "2" })).toBe(true);
+  backUp("base");
+  expect(observe(60, { release: "2" })).toBe(false);
+  expect(observe(0, { release: "2" }, "b")).toBe(true);
+});
+
+test("the delay doubles after a backup that is no base, but not while the destination is away", () => {
+  const { observe, backUp, problem } = createDatabase();
+  observe(0);
+  for (const _ of Array(10)) {
+    backUp("no archive");
+    expect(observe(1)).toBe(true);
+  }
+  for (const minutes of [5, 10, 20, 40]) {
+    backUp("no base");
+    expect([observe(minutes - 1), observe(1)]).toEqual([false, true]);
+  }
+  expect(problem()).toMatchObject({
+    reason: "ContinuousBackupHasNoBase",
+    message: expect.stringContaining("too short"),
+  });
+});
+
+test("a silent node ends the period at its last reading, and a stopped database raises no alert", () => {
+  const { observe, backUp, periods, problem } = createDatabase();
+  observe(0);
+  backUp("base");
+  observe(60);
+  observe(4, { confirmed: undefined });
+  expect([periods(), problem()]).toEqual([[{ from: timeAt(0) }], undefined]);
+  observe(2, { confirmed: undefined, problem: "node n1 does not report" });
+  expect(periods()).toEqual([{ from: timeAt(0), to: timeAt(1) }]);
+  expect(problem()?.message).toBe(`has stopped at ${timeAt(1)}: node n1 does not report`);
+  observe(60, { confirmed: undefined, isExpected: false });
+  expect(problem()).toBeUndefined();
+  observe(1);
+  expect(periods()).toEqual([{ from: timeAt(0) }]);
+});

@@ -1,0 +1,258 @@
+/** Ships and replays the log of a real PostgreSQL. The tests share one history, so they run in order. */
+import { afterAll, beforeAll, describe, expect, test } from "bun:test";
+import {
+  chmodSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
+import { tmpdir } from "node:os";
+import { sleep } from "../../../env/clock.ts";
+import { realClock as clock } from "../../../env/real/clock.ts";
+import { realDisk as disk } from "../../../env/real/fs/disk.ts";
+import { realRandom as random } from "../../../env/real/random.ts";
+import type { ObservedContainer } from "../../../node/container/runtime.ts";
+import { repositoryName } from "../backup/repository.ts";
+import { NodeShipping, type NodeShippingEffects } from "./node_shipping.ts";
+import type { Assignment, Replay, WalBase } from "./operations.ts";
+import { asOwner, hasPostgres, run, startProcess, TestPostgres } from "./postgres.test_support.ts";
+import { type ReplayContainers, replayLog } from "./replay/replay.ts";
+
+describe.skipIf(!hasPostgres)("the log of a real database (needs PostgreSQL) (slow)", () => {
+  let root = "";
+  let server: TestPostgres;
+  let assignment: Assignment;
+  let shipping: NodeShipping;
+  let wal: WalBase;
+  let roomBytes = 2 ** 33;
+  const [stopped, warnings] = [new AbortController(), [] as string[]];
+  const times = { inBase: "", beforeTable: "", beforeDatabase: "" };
+  const log: NodeShippingEffects["log"] = {
+    ...{ debug() {}, info() {}, error() {}, with: () => log },
+    warn: (_, fields) => void warnings.push(JSON.stringify(fields)),
+  };
+  const effects = { clock, disk, random, log, httpClient: { fetch: () => Promise.reject(new Error("no network")) } };
+
+  const until = async (condition: () => unknown) => {
+    while (!(await condition())) await sleep(clock, 100);
+  };
+  const state = () => shipping.sync({ assignments: [assignment], removals: [] })[0];
+  /** Starts a new shipper, as for a new pod, and returns the series that it confirms. */
+  const reassign = async () => {
+    assignment = { ...assignment, series: state()?.confirmed?.series ?? assignment.series };
+    shipping.sync({ assignments: [], removals: [] });
+    await until(() => state()?.confirmed);
+    return state()?.confirmed?.series;
+  };
+  const flush = async (series = wal.series) => {
+    const listing = await shipping.list({ repository: assignment.repository, series }, stopped.signal);
+    expect(listing.flushProblem).toBeUndefined();
+    return listing;
+  };
+  const nextSecond = async () => {
+    await sleep(clock, 1050 - (clock.now() % 1000));
+    return new Date(clock.now() - (clock.now() % 1000)).toISOString();
+  };
+  const insert = (count: number) => server.sql(`insert into orders select generate_series(1, ${count})`);
+  const logDirectory = () => `${root}/backups/${repositoryName("secret").replace("volumes", "wal")}`;
+  const files = () =>
+    readdirSync(logDirectory())
+      .filter((name) => name.startsWith(wal.series))
+      .sort();
+
+  async function recover(options: Partial<Replay>, query: string) {
+    const copy = new TestPostgres(`${root}/stage`);
+    const restage = () => run("sh", "-c", 'rm -rf "$2" && cp -a "$1" "$2"', "sh", `${root}/base`, copy.directory);
+    const containers: ReplayContainers = {
+      async run({ command, directory }, work) {
+        const stream = startProcess([...asOwner, ...command], directory);
+        return work(stream).finally(() => [stream.close(), stream.exitCode][1]);
+      },
+    };
+    await restage();
+    const replayed = await replayLog(
+      { ...effects, containers, files: { kindOf: async () => "directory" }, findImage: async () => "postgres" },
+      {
+        ...{ repository: assignment.repository, root: copy.directory, restage, signal: stopped.signal },
+        replay: { wal, backup: "the-base", time: "", ...options },
+      },
+    );
+    expect(readdirSync(copy.directory).filter((name) => /wherry|signal/.test(name))).toEqual([]);
+    await copy.start("max_prepared_transactions=5");
+    try {
+      await run(
+        "pg_amcheck",
+        "-h",
+        copy.directory,
+        "-U",
+        "app",
+        "--install-missing",
+        "--heapallindexed",
+        "-s",
+        "public",
+        "--no-strict-names",
+        "postgres",
+      );
+      return { ...replayed, answer: await copy.sql(query) };
+    } finally {
+      await copy.stop();
+    }
+  }
+
+  beforeAll(async () => {
+    root = mkdtempSync(`${tmpdir()}/wherry-wal-`);
+    chmodSync(root, 0o777);
+    mkdirSync(`${root}/backups/${repositoryName("secret")}`, { recursive: true });
+    writeFileSync(`${root}/backups/${repositoryName("secret")}/config`, "");
+    server = new TestPostgres(`${root}/data`);
+    await server.initialize();
+    await server.start("max_connections=500", "max_prepared_transactions=5");
+    // Safe cast: only these fields are read.
+    const container = { id: "c", pod: { uid: "p" }, name: "db", state: "running" } as ObservedContainer;
+    const runtime: NodeShippingEffects["runtime"] = {
+      list: async () => ({ sandboxes: [], containers: [container] }),
+      exec: async (_, { command }) => startProcess(command, server.directory),
+    };
+    shipping = new NodeShipping({ ...effects, runtime, roomOf: async () => roomBytes }, stopped.signal);
+    assignment = {
+      ...{ database: "shop/db", podUid: "p", container: "db", image: "postgres", isEnded: false },
+      repository: { to: `${root}/backups`, password: "secret" },
+      mounts: [{ mountPath: server.directory, subPath: "", saved: { item: "data", place: "here", location: {} } }],
+    };
+  }, 600_000);
+
+  afterAll(async () => {
+    stopped.abort();
+    await server.stop();
+    rmSync(root, { recursive: true, force: true });
+  }, 600_000);
+
+  test("a frozen copy becomes a base, and the log after it is stored without holes", async () => {
+    await server.sql("create table orders (n int)", "create index on orders (n)", "create database other");
+    await server.sql("alter system set work_mem = '7MB'");
+    await until(() => state()?.confirmed);
+    await insert(10);
+    const finish = shipping.beginBase("data", `${root}/backups/`);
+    expect(shipping.beginBase("data", "/elsewhere")).toBeUndefined();
+    await server.copyFrozen(`${root}/base`);
+    const capturedAtMs = clock.now();
+    await insert(1);
+    times.inBase = await nextSecond();
+    await insert(4);
+    wal = (await finish?.(capturedAtMs)) ?? expect.unreachable(warnings.join());
+    await insert(20_000);
+    await server.sql("begin", "insert into orders values (0)", "prepare transaction 'open'");
+    // This gives the script a file that is no segment.
+    await server.sql("select pg_backup_start('x', true)", "select pg_backup_stop()").catch(() => undefined);
+    await server.sql("create table lost as select 1");
+    times.beforeTable = await nextSecond();
+    await server.sql("drop table lost");
+    await insert(35);
+    times.beforeDatabase = await nextSecond();
+    await server.sql("drop database other");
+    await insert(50);
+    expect((await flush()).runs).toHaveLength(1);
+    expect(readdirSync(`${server.directory}/wherry_wal`).sort()).toEqual(["allowance", "archive", "head"]);
+  });
+
+  const orders = "select count(*) from orders";
+
+  test("a target in the base's last segment", async () => {
+    expect(await recover({ at: times.inBase }, orders)).toMatchObject({
+      answer: "11",
+      time: times.inBase.replace(".000", ""),
+    });
+  });
+
+  test("the second before a table is dropped, with a prepared transaction and the owner's settings", async () => {
+    const query = `select (${orders}), (select count(*) from lost), (select gid from pg_prepared_xacts), current_setting('work_mem')`;
+    expect((await recover({ at: times.beforeTable }, query)).answer).toBe("20015|1|open|7MB");
+  });
+
+  test("the second before a database is dropped keeps that database, and the last order", async () => {
+    const query = `select (${orders}), (select datconnlimit from pg_database where datname = 'other')`;
+    expect((await recover({ at: times.beforeDatabase }, query)).answer).toBe("20050|-1");
+  });
+
+  test("a target after the last commit gives the end of the log", async () => {
+    const { answer, time, logEnd, lastCommit } = await recover({ at: "2999-01-01T00:00:00Z" }, orders);
+    expect([answer, time]).toEqual(["20100", logEnd]);
+    expect(Date.parse(lastCommit ?? "")).toBeGreaterThanOrEqual(Date.parse(times.beforeDatabase));
+  });
+
+  test("a missing, cut or swapped segment is named, and only a cluster's restore goes on", async () => {
+    const [file = "", next = ""] = files()
+      .filter((one) => one.slice(17, 41) > wal.segment)
+      .slice(1);
+    const [path, name] = [`${logDirectory()}/${file}`, file.slice(17, 41)];
+    const content = readFileSync(path);
+    rmSync(path);
+    await expect(recover({}, orders)).rejects.toThrow(`${name} of the series ${wal.series} is missing`);
+    writeFileSync(path, content.subarray(0, -1));
+    const { answer, problem } = await recover({ stopsAtDamage: true }, orders);
+    expect([answer, problem]).toEqual([
+      "15",
+      expect.stringContaining(`${name} of the series ${wal.series} is damaged`),
+    ]);
+    writeFileSync(path, readFileSync(`${logDirectory()}/${next}`));
+    await expect(recover({ at: times.beforeTable }, orders)).rejects.toThrow("is damaged");
+    writeFileSync(path, content);
+  });
+
+  test("a crash, and segments that are archived again, continue the series", async () => {
+    await server.stop();
+    const status = `${server.directory}/pg_wal/archive_status`;
+    for (const name of readdirSync(status)
+      .filter((one) => /^\w{24}\.done$/.test(one))
+      .sort()
+      .slice(-2))
+      renameSync(`${status}/${name}`, `${status}/${name.replace("done", "ready")}`);
+    await server.start("max_prepared_transactions=5");
+    expect(await reassign()).toBe(wal.series);
+    expect(await flush()).toMatchObject({ runs: [{}], conflict: undefined });
+  });
+
+  test("an unmounted share gets nothing, and the buffer is sent when it is back", async () => {
+    renameSync(`${root}/backups`, `${root}/away`);
+    mkdirSync(`${root}/backups`);
+    await server.sql("insert into orders values (1)", "select pg_switch_wal()");
+    await until(() => state()?.problem?.includes("mount it"));
+    expect(readdirSync(`${root}/backups`)).toEqual([]);
+    renameSync(`${root}/away`, `${root}/backups`);
+    expect(await reassign()).toBe(wal.series);
+    expect((await flush()).runs).toHaveLength(1);
+  });
+
+  test("older data in the same directory starts a new series", async () => {
+    await server.stop();
+    await run("sh", "-c", 'find "$2" -mindepth 1 -delete && cp -a "$1/." "$2"', "sh", `${root}/base`, server.directory);
+    const before = files();
+    await server.start();
+    expect(await reassign()).not.toBe(wal.series);
+    expect(files()).toEqual(before);
+  });
+
+  test("a full buffer fails no archive command, and ends the series", async () => {
+    roomBytes = 0;
+    const series = await reassign();
+    expect(readFileSync(`${server.directory}/wherry_wal/allowance`, "utf8")).toBe("65536\n");
+    shipping.sync({ assignments: [], removals: [] });
+    writeFileSync(`${server.directory}/wherry_wal/allowance`, "1\n");
+    await server.sql("insert into orders values (1)", "select pg_switch_wal()");
+    await until(() => existsSync(`${server.directory}/wherry_wal/dropped`));
+    expect(await server.sql("select failed_count from pg_stat_archiver")).toBe("0");
+    expect(await reassign()).not.toBe(series);
+    expect(warnings.at(-1)).toContain("its buffer was full");
+  });
+
+  test("a database that may not ship loses its buffer", async () => {
+    shipping.sync({ assignments: [], removals: [assignment] });
+    await until(() => !existsSync(`${server.directory}/wherry_wal`));
+    expect(await server.sql(orders)).toBe("11");
+  });
+});

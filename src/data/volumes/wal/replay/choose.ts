@@ -1,0 +1,58 @@
+/** Chooses the base and the log for a database's volume. Pure. */
+import type { Item } from "../../../../cluster/inventory/item.ts";
+import { rfc3339 } from "../../../../env/clock.ts";
+import type { BackupContents, ChosenSnapshot } from "../../restore/contents.ts";
+import { type Logs, later, periodsOf, reaches, runOf } from "../periods.ts";
+
+/** A time in milliseconds, the end of the log, or the backup as it is. */
+export type Until = number | "end" | "backup";
+
+export interface Recovery {
+  readonly until: Until;
+  readonly logs: Logs;
+}
+
+/** The time that the restored data will have. */
+export const timeOfData = ({ time, replay }: ChosenSnapshot): string => replay?.time ?? time;
+
+/** `data` is what the item would get without a log. */
+export function withLog(
+  contents: Pick<BackupContents, "basesOf" | "lastGoodTimeOf">,
+  item: Item,
+  data: ChosenSnapshot,
+  { until, logs }: Recovery,
+): ChosenSnapshot {
+  const bases = contents.basesOf(item).filter((one) => !logs.get(one.wal.series)?.conflict || runOf(one, logs));
+  if (bases.length === 0) return data;
+  const atMs = typeof until === "number" ? until : undefined;
+  // PostgreSQL cannot stop inside its base.
+  const base = bases.findLast(({ wal }) => atMs === undefined || Date.parse(wal.capturedAt) <= atMs);
+  const { runs = [], conflict, flushProblem } = logs.get(base?.wal.series ?? "") ?? {};
+  const logEnd = later(base?.wal.capturedAt ?? "", runs.at(-1)?.end);
+  const hasLog = base !== undefined && runs.some((run) => reaches(run, base));
+  // An old backup outlives its log. The newest does not, so the replay reports that loss.
+  const isUseful = base !== undefined && (hasLog || until === "end") && (contents.lastGoodTimeOf(item) ?? "") <= logEnd;
+  const at = atMs === undefined ? undefined : rfc3339(atMs);
+
+  let chosen: ChosenSnapshot = { ...data, hasLog: true };
+  const warnings: string[] = [];
+  if (isUseful && until === "backup")
+    warnings.push(
+      `its log is not replayed. It ends at ${logEnd}: to use it, restore from the destination with --at and a time up to then`,
+    );
+  else if (isUseful) {
+    const time = at !== undefined && at < logEnd ? at : logEnd;
+    const target = atMs === undefined ? undefined : new Date(atMs).toISOString();
+    chosen = { ...base.data, hasLog: true, replay: { wal: base.wal, backup: base.backup, at: target, time } };
+    if (time === logEnd && flushProblem) warnings.push(`its newest writes are not in the log: ${flushProblem}`);
+    if (time === logEnd && conflict) warnings.push(`its log ends early, because two segments are named ${conflict}`);
+  }
+  const periods = periodsOf(bases, logs);
+  if (at !== undefined && !(chosen.replay && periods.some(({ from, to }) => from <= at && at <= to))) {
+    const list = periods.map(({ from, to }) => `${from} to ${to}`).join(", ") || "none";
+    const isBroken = chosen.replay?.time === at;
+    const result = isBroken ? "and a segment before it is missing" : `so it gets the data of ${timeOfData(chosen)}`;
+    warnings.push(`${at} is outside the periods that its log can recover (${list}), ${result}`);
+  }
+  return { ...chosen, warnings: [...chosen.warnings, ...warnings] };
+}

@@ -1,0 +1,51 @@
+/** What the commands that restore data ask of the nodes about logs. */
+import { describeError } from "../../../../env/log.ts";
+import { StatusError } from "../../../../kinds/meta/status_error.ts";
+import type { Replayed } from "../../../../wherry_api/storage/continuous_backup.ts";
+import { BackupError } from "../../../backup/backup_error.ts";
+import type { Repository } from "../../backup/repository.ts";
+import type { VolumeCluster } from "../../cluster.ts";
+import { readyNodes } from "../../restore/group_node.ts";
+import { type Log, type Replay, walListOperation } from "../operations.ts";
+import type { Base } from "../periods.ts";
+import type { Recovery, Until } from "./choose.ts";
+
+/** Lists the series of the bases. If the log is not to be replayed, one that cannot be listed counts as absent. */
+export async function readRecovery(
+  bases: readonly Base[],
+  until: Until,
+  list: (base: Base) => Promise<Log>,
+): Promise<Recovery> {
+  const logs = new Map<string, Log>();
+  for (const base of new Map(bases.map((one) => [one.wal.series, one])).values())
+    try {
+      logs.set(base.wal.series, await list(base));
+    } catch (cause) {
+      if (until === "backup") continue;
+      throw new BackupError(
+        `the log of ${base.wal.database} cannot be read, so nothing was restored: ${describeError(cause)}. To restore without it, use a backup by its name`,
+        { cause },
+      );
+    }
+  return { until, logs };
+}
+
+/** Asks the series' own node if it can, because only that one can flush. */
+export const listOnNode = (cluster: VolumeCluster, repository: Repository) => async (base: Base) => {
+  const ready = await readyNodes(cluster);
+  const node = ready.find((name) => name === base.entry.node) ?? ready[0];
+  return cluster.nodeRpc.call(node, walListOperation, { repository, series: base.wal.series });
+};
+
+/** A node of an earlier release ignores `replay`, and stages the base alone. */
+export async function requireReplayed(
+  replay: Replay | undefined,
+  staged: { readonly replayed?: Replayed | undefined },
+  node: string,
+  discard: () => Promise<unknown>,
+): Promise<void> {
+  if (replay === undefined || staged.replayed !== undefined) return;
+  await discard().catch(() => undefined);
+  const advice = `Upgrade it, or use the backup ${replay.backup} by its name`;
+  throw new StatusError(501, "NotImplemented", `node ${node} runs an earlier release, which replays no log. ${advice}`);
+}

@@ -1,0 +1,89 @@
+/** Which bases and segments stay, whatever the schedule's policy is. Pure. */
+import { isExtraBackup } from "../../backup/names.ts";
+import type { KeptBackup } from "../../backup/schedule.ts";
+import { logOf, type Segment } from "./archive.ts";
+import { type Base, type Logs, periodsOf, reaches, runOf, type SeriesPeriod } from "./periods.ts";
+
+const keptMs = 7 * 86_400_000;
+const maxExtraBackups = 20;
+
+export interface WalContents {
+  /** The bases in the schedule's backups, oldest first. */
+  readonly bases: readonly Base[];
+  readonly segments: readonly Segment[];
+  /** The databases that have the setting. */
+  readonly databases: readonly string[];
+  readonly nowMs: number;
+}
+
+/** What remains of one database's log after a pruning. */
+export interface DatabaseLog {
+  readonly database: string;
+  readonly periods: readonly SeriesPeriod[];
+  readonly newestBase: string | undefined;
+  /** Describes the newest missing or conflicting segment. */
+  readonly damage: string | undefined;
+  readonly conflictingSeries: readonly string[];
+}
+
+const logsOf = (segments: readonly Segment[]): Logs =>
+  new Map([...Map.groupBy(segments, ({ series }) => series)].map(([series, all]) => [series, logOf(all)]));
+
+const firstOfEach = (bases: readonly Base[], keyOf: (base: Base) => string): Base[] =>
+  [...Map.groupBy(bases, keyOf).values()].flatMap((all) => all.slice(0, 1));
+
+function neededBases({ bases, segments, databases, nowMs }: WalContents): Base[] {
+  const logs = logsOf(segments);
+  const usable = bases.filter((base) => runOf(base, logs) !== undefined);
+  const isRecent = ({ wal }: Base) => nowMs - Date.parse(wal.capturedAt) <= keptMs;
+  const extraBackups = [...new Set(usable.map(({ backup }) => backup))].filter(isExtraBackup).slice(-maxExtraBackups);
+  const recent = [
+    ...firstOfEach(usable, (base) => `${base.wal.series} ${runOf(base, logs)?.first}`),
+    ...firstOfEach(usable, ({ wal }) => `${wal.database} ${wal.capturedAt.slice(0, 10)}`),
+    ...usable.filter(({ backup }) => extraBackups.includes(backup)),
+  ].filter(isRecent);
+  const anchors = databases.flatMap(
+    (database) => usable.findLast((base) => base.wal.database === database && !isRecent(base)) ?? [],
+  );
+  return [...recent, ...anchors];
+}
+
+export const keptBases = (contents: WalContents): KeptBackup[] =>
+  neededBases(contents).map(({ backup, entry, wal }) => ({
+    backup,
+    namespace: entry.namespace,
+    reason: `it is a base for the last seven days of the log of ${wal.database}`,
+  }));
+
+/** The oldest come first in each series. `contents` has only the bases that remain. */
+export function expiredSegments(contents: WalContents): Segment[] {
+  const { bases, segments, nowMs } = contents;
+  const needed = [...neededBases(contents), ...bases.filter(({ wal }) => nowMs - Date.parse(wal.capturedAt) <= keptMs)];
+  return [...Map.groupBy(segments, ({ series }) => series)].flatMap(([series, all]) => {
+    const [start] = needed.flatMap(({ wal }) => (wal.series === series ? wal.segment : [])).sort();
+    const kept = all.findIndex(
+      ({ name, timeMs }) => nowMs - timeMs <= keptMs || (start !== undefined && name >= start),
+    );
+    return kept === -1 ? all : all.slice(0, kept);
+  });
+}
+
+/** A base that was just deleted still shows damage, which may be why it was of no use. */
+export function databaseLogs({ bases, segments, nowMs }: WalContents, remains = (_: Base) => true): DatabaseLog[] {
+  const logs = logsOf(segments);
+  const damageOf = (base: Base) => {
+    const { runs = [], conflict } = logs.get(base.wal.series) ?? {};
+    if (conflict !== undefined) return `has two different segments named ${conflict}`;
+    const run = runOf(base, logs);
+    if (run !== undefined) return run === runs.at(-1) ? undefined : `lacks the segment after ${run.last}`;
+    const isExpired = nowMs - Date.parse(base.wal.capturedAt) > keptMs && !runs.some((one) => reaches(one, base));
+    return isExpired ? undefined : `lacks the segment after ${base.wal.segment}`;
+  };
+  return [...Map.groupBy(bases, ({ wal }) => wal.database)].map(([database, own]) => ({
+    database,
+    periods: periodsOf(own.filter(remains), logs),
+    newestBase: own.findLast((base) => runOf(base, logs))?.backup,
+    damage: own.map(damageOf).findLast(Boolean),
+    conflictingSeries: [...new Set(own.map(({ wal }) => wal.series))].filter((one) => logs.get(one)?.conflict),
+  }));
+}

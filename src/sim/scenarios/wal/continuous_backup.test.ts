@@ -1,0 +1,273 @@
+/** Tests continuous backups through the command line, with a simulated PostgreSQL. */
+import { expect, setDefaultTimeout, test } from "bun:test";
+import { rfc3339, sleep } from "../../../env/clock.ts";
+import { namespaceKind } from "../../../kinds/core/namespace.ts";
+import { continuousBackupAnnotation } from "../../../wherry_api/deploy/databases.ts";
+import { walStatusesOf } from "../../../wherry_api/storage/continuous_backup.ts";
+import { runWherry } from "../../command_line.ts";
+import { postgresMountPath } from "../../devices/postgres.ts";
+import { loadLazyModules } from "../../lazy_modules.test_support.ts";
+import { simulationTimeoutMs } from "../../limits.test_support.ts";
+import { SimulatedNode } from "../../node.ts";
+import { type Simulation, simulate } from "../../simulation.ts";
+
+setDefaultTimeout(simulationTimeoutMs);
+await loadLazyModules();
+
+const labels = { "compose.wherry.io/project": "shop", "app.kubernetes.io/name": "db" };
+
+function shopObjects(storage: object) {
+  const container = {
+    ...{ name: "db", image: "nginx:1", args: ["archive_command=wherry_wal/archive"] },
+    volumeMounts: [{ name: "data", mountPath: postgresMountPath }],
+  };
+  const podSpec = {
+    ...{ terminationGracePeriodSeconds: 1, nodeSelector: { "kubernetes.io/hostname": "n1" } },
+    ...{ containers: [container], volumes: [{ name: "data", ...storage }] },
+  };
+  const claim = {
+    ...{ apiVersion: "v1", kind: "PersistentVolumeClaim", metadata: { name: "data", namespace: "shop" } },
+    spec: { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } } },
+  };
+  const deployment = {
+    ...{ apiVersion: "apps/v1", kind: "Deployment" },
+    metadata: { name: "db", namespace: "shop", labels, annotations: { [continuousBackupAnnotation]: "true" } },
+    spec: {
+      strategy: { type: "Recreate" },
+      selector: { matchLabels: labels },
+      template: { metadata: { labels }, spec: podSpec },
+    },
+  };
+  const namespace = { apiVersion: "v1", kind: "Namespace", metadata: { name: "shop" } };
+  return JSON.stringify({
+    apiVersion: "v1",
+    kind: "List",
+    items: [namespace, ...("hostPath" in storage ? [] : [claim]), deployment],
+  });
+}
+
+function createHost(sim: Simulation, name: string, previous?: SimulatedNode) {
+  const { clock } = sim;
+  const node = new SimulatedNode(sim, {
+    name,
+    ...(previous && { backups: previous.backups, address: "198.51.100.9" }),
+  });
+  const { postgres } = node;
+  const wherry = async (line: string, code = 0, input = "") => {
+    // Without a server there may be no other timer, and the clock would jump to the time limit.
+    const done = new AbortController();
+    void (async () => {
+      while (!done.signal.aborted) await sleep(clock, 100, done.signal);
+    })();
+    const result = await clock
+      .complete(runWherry(sim, node, line.split(" "), { input }), 900_000)
+      .finally(() => done.abort());
+    expect(result.code, `${line}: ${result.stdout}${result.stderr}`).toBe(code);
+    return result.stdout + result.stderr;
+  };
+  const until = async <T>(what: string, find: () => T | Promise<T>, limitS = 180): Promise<NonNullable<T>> => {
+    for (let waited = 0; waited < limitS; waited++, await clock.advance(1000)) {
+      const found = await clock.complete(Promise.resolve(find()), 60_000);
+      if (found) return found;
+    }
+    throw new Error(`timed out waiting for ${what}: ${JSON.stringify(await clock.complete(status(), 60_000))}`);
+  };
+  const directory = (namespace = "shop") =>
+    until("the database", () => {
+      const running = [...node.docker.containers.values()].filter(({ state }) => state === "running");
+      return running.flatMap(
+        ({ config }) => (config.pod.namespace === namespace && postgres.directoryOf(config)) || [],
+      )[0];
+    });
+  const status = async () => walStatusesOf(await node.client.get(namespaceKind, { name: "shop" }))[0];
+  const list = (path: string) => clock.complete(node.backups.disk.list(`/mnt/backups${path}`), 60_000);
+  const segments = async () => {
+    const log = (await list("")).find((one) => one.startsWith("wherry-wal-"));
+    return log === undefined ? [] : (await list(`/${log}`)).map((file) => `/mnt/backups/${log}/${file}`);
+  };
+  return {
+    ...{ node, wherry, until, directory, status, list, segments },
+    start: () => clock.complete(node.start(), 60_000),
+    rows: async (namespace?: string) =>
+      postgres.read(await directory(namespace)).commits.flatMap(({ row }) => row ?? []),
+    /** Returns a second that is after this row, and before the next. */
+    async insert(row: string) {
+      postgres.commit(await directory(), row);
+      await clock.advance(2500);
+      return rfc3339(clock.now() - 1000);
+    },
+    untilPeriods: (count: number, limitS?: number) =>
+      until(
+        `${count} periods`,
+        async () => {
+          const { periods = [] } = (await status()) ?? {};
+          return periods.length === count && periods.at(-1)?.to === undefined;
+        },
+        limitS,
+      ),
+    cutPower() {
+      node.cutPower();
+      node.docker.restart();
+    },
+  };
+}
+
+/** The schedule comes first, so the destination has no volume data when the database starts. */
+async function startShop(sim: Simulation, storage: object = { persistentVolumeClaim: { claimName: "data" } }) {
+  const host = createHost(sim, "n1");
+  await host.start();
+  await host.wherry("backup schedule @yearly --to /mnt/backups --keep 1");
+  await sim.clock.advance(20_000);
+  await host.wherry("apply -f -", 0, shopObjects(storage));
+  await host.insert("first");
+  await host.untilPeriods(1);
+  return host;
+}
+
+test.each([
+  ["a volume", undefined],
+  ["a bind mount", { hostPath: { path: "/srv/shop/pgdata", type: "DirectoryOrCreate" } }],
+])("%s is forked and restored to a second, and then starts a new series", (_, storage) =>
+  simulate(1, async (sim) => {
+    const shop = await startShop(sim, storage);
+    const at = await shop.insert("order");
+    await shop.insert("mistake");
+    expect(await shop.wherry(`fork shop past --at ${at} --timeout 0`)).toContain(`the database is at ${at}`);
+    expect(await shop.rows("past")).toEqual(["first", "order"]);
+
+    const output = await shop.wherry(`restore /mnt/backups -n shop --in-place --at ${at} --timeout 0`);
+    for (const text of [`the data of ${at}`, "and its log", "New writes are not protected"])
+      expect(output).toContain(text);
+    expect(await shop.rows()).toEqual(["first", "order"]);
+    await shop.untilPeriods(2);
+    const again = await shop.insert("later");
+    await shop.wherry(`fork shop second --at ${again} --timeout 0`);
+    expect(await shop.rows("second")).toEqual(["first", "order", "later"]);
+    // The forks have written no series.
+    expect(new Set((await shop.segments()).map((path) => path.split("/").at(-1)?.slice(0, 16))).size).toBe(2);
+  }),
+);
+
+test("a restore in place without --at neither replays the log nor takes an extra backup, unless the data is missing", () =>
+  simulate(1, async (sim) => {
+    const shop = await startShop(sim);
+    await shop.wherry("backup now --to /mnt/backups --volumes");
+    await shop.insert("mistake");
+    // A new series gives an extra backup that has the mistake.
+    shop.node.postgres.change(await shop.directory(), (data) => Object.assign(data.buffer ?? {}, { isDropped: true }));
+    await shop.untilPeriods(2);
+    const output = await shop.wherry("restore /mnt/backups -n shop --in-place --timeout 0");
+    expect(output).toMatch(/Ignoring the extra backups[\s\S]*its log is not replayed/);
+    expect(await shop.rows()).toEqual(["first"]);
+
+    await shop.untilPeriods(3);
+    await shop.insert("order");
+    await sim.clock.advance(60_000);
+    const directory = await shop.directory();
+    await shop.wherry("scale deployment/db -n shop --replicas 0");
+    await sim.clock.advance(20_000);
+    await shop.node.files.removeTree(directory);
+    await shop.wherry("restore /mnt/backups -n shop --volume data --in-place");
+    await shop.wherry("scale deployment/db -n shop --replicas 1");
+    expect(await shop.rows()).toEqual(["first", "order"]);
+  }));
+
+test("a lost server comes back with its last minute, and writes no log until it adopts the backups", () =>
+  simulate(1, async (sim) => {
+    const old = await startShop(sim);
+    await old.insert("order");
+    await sim.clock.advance(55_000);
+    old.cutPower();
+    const before = await old.segments();
+    const spare = createHost(sim, "spare", old.node);
+    expect(await spare.wherry("restore /mnt/backups")).toContain("and its log");
+    await spare.start();
+    expect(await spare.rows()).toEqual(["first", "order"]);
+    await sim.clock.advance(60_000);
+    expect(await spare.segments()).toEqual(before);
+    await spare.wherry("backup adopt");
+    await spare.untilPeriods(2);
+  }));
+
+test("an idle database sends nothing, a power cut continues the series, and a lost segment fails a drill", () =>
+  simulate(1, async (sim) => {
+    const shop = await startShop(sim);
+    await sim.clock.advance(60_000);
+    const idle = await shop.segments();
+    await sim.clock.advance(120_000);
+    expect(await shop.segments()).toEqual(idle);
+
+    await shop.insert("order");
+    shop.cutPower();
+    await shop.start();
+    await shop.until(
+      "the next segment",
+      async () => (await shop.node.backups.disk.list(idle[0]?.replace(/\/[^/]*$/, "") ?? "")).length > idle.length,
+    );
+    await shop.untilPeriods(1);
+    expect(await shop.wherry("backup drill shop")).toContain("the database is at");
+    await sim.clock.complete(shop.node.backups.disk.remove(idle.at(-1) ?? ""), 1000);
+    expect(await shop.wherry("backup drill shop", 1)).toMatch(/the segment \w{24} .* is missing/);
+    await shop.wherry("backup schedule @yearly --to /mnt/backups");
+    await shop.until("the alert", async () => (await shop.status())?.problem?.reason === "ContinuousBackupDamaged");
+  }));
+
+test.each([
+  ["an unmounted share", "mount it"],
+  ["a feeder that prints nonsense", "printed no segment"],
+  ["a feeder that stalls", "did not answer"],
+])("%s ends the period and raises the alert, and a full buffer leaves a gap (slow)", (fault, cause) =>
+  simulate(1, async (sim) => {
+    const shop = await startShop(sim);
+    const { postgres, backups } = shop.node;
+    postgres.maxBuffered = 2;
+    if (fault.includes("share")) backups.state = "unmounted";
+    else postgres.feederFault = fault.includes("stalls") ? "" : "../x 1\n";
+    await shop.insert("order");
+    const { problem, periods } = await shop.until(
+      "the alert",
+      async () => (await shop.status())?.problem && shop.status(),
+      420,
+    );
+    expect(problem).toMatchObject({ reason: "ContinuousBackupBehind", message: expect.stringContaining(cause) });
+    expect(periods[0]?.to).toBeString();
+
+    for (const _ of [1, 2, 3]) postgres.closeSegment(await shop.directory());
+    const inGap = await shop.insert("in the gap");
+    [backups.state, postgres.feederFault] = ["mounted", undefined];
+    await shop.untilPeriods(2, 300);
+    expect((await shop.status())?.problem).toBeUndefined();
+    expect(await shop.wherry(`fork shop gap --at ${inGap} --timeout 0`)).toContain("is outside the periods");
+    expect(await shop.rows("gap")).toEqual(["first", "order"]);
+  }),
+);
+
+test("a finished release gets an extra backup, which leaves the schedule as it is", () =>
+  simulate(1, async (sim) => {
+    const shop = await startShop(sim);
+    const archives = async () => (await shop.list("")).filter((name) => name.endsWith(".age"));
+    const [before, schedule] = [await archives(), await shop.wherry("backup schedule")];
+    const record = (outcome: string) => {
+      const release = {
+        number: 1,
+        at: rfc3339(sim.clock.now()),
+        user: "",
+        via: "cli",
+        outcome,
+        images: [],
+        changes: [],
+      };
+      const metadata = { name: "wherry-project.shop", namespace: "shop" };
+      const data = { "releases.json": JSON.stringify([release]) };
+      return shop.wherry("apply -f -", 0, JSON.stringify({ apiVersion: "v1", kind: "ConfigMap", metadata, data }));
+    };
+    await record("unfinished");
+    await sim.clock.advance(330_000);
+    expect(await archives()).toEqual(before);
+    await record("deployed");
+    await sim.clock.advance(60_000);
+    expect((await archives()).slice(before.length)).toEqual([expect.stringContaining("-extra")]);
+    const report = await shop.wherry("backup schedule");
+    expect(report).toContain(/^last: .*/m.exec(schedule)?.[0] ?? "the last backup");
+    expect(report).toContain("it is a base for the last seven days of the log of shop/db");
+  }));
