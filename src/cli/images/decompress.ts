@@ -1,35 +1,20 @@
-/** Decompresses an archive in the formats that `docker load` accepts. */
-import { pipeline, Readable } from "node:stream";
-import zlib from "node:zlib";
+/** Decompresses a stream in the formats that `docker load` accepts. */
 import type { CommandRunner } from "../../env/command_runner.ts";
 import { describeError } from "../../env/log.ts";
+import { type Compression, decompressed, detectCompression } from "../../protocols/compression.ts";
 import { waitForSuccess } from "../ssh.ts";
 
-const magicNumbers = { gzip: "1f8b08", zstd: "28b52ffd", xz: "fd377a585a00", bzip2: "425a68" };
-
-/**
- * Yields the decompressed bytes of a file. `read` opens the file, and is called twice. xz and bzip2 use external
- * commands, because Bun does not support them.
- */
+/** Leaves the formats in `except` as they are. xz and bzip2 use external commands, because Bun does not support them. */
 export async function* decompress(
   commandRunner: CommandRunner,
-  read: () => AsyncIterable<Uint8Array>,
+  source: AsyncIterable<Uint8Array>,
+  except: readonly Compression[] = [],
 ): AsyncGenerator<Uint8Array> {
-  let head = "";
-  for await (const chunk of read()) {
-    head = Buffer.from(chunk.subarray(0, 6)).toString("hex");
-    break;
-  }
-  const format = Object.entries(magicNumbers).find(([, magic]) => head.startsWith(magic))?.[0];
-  if (format === undefined) return yield* read();
+  const { format, chunks } = await detectCompression(source);
+  if (format === undefined || except.includes(format)) return yield* chunks;
   try {
-    if (format === "gzip" || format === "zstd") {
-      const decoder = format === "gzip" ? zlib.createGunzip() : zlib.createZstdDecompress();
-      // The callback can ignore errors, because iterating over the decoder throws them.
-      yield* pipeline(Readable.from(read(), { objectMode: false }), decoder, () => {});
-      return;
-    }
-    const child = commandRunner.start(format, ["-dc"], read());
+    if (format === "gzip" || format === "zstd") return yield* decompressed(format, chunks);
+    const child = commandRunner.start(format, ["-dc"], chunks);
     yield* child.output;
     await waitForSuccess(child, `run ${format}`);
   } catch (error) {

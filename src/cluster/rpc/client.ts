@@ -5,9 +5,10 @@ import type { Clock } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { childAbortController } from "../../lib/abort.ts";
+import { downloadedData } from "../../protocols/download_frames.ts";
 import type { NodeOperationRequest } from "../../wherry_api/storage/node_operations.ts";
 import type { CallOptions, NodeRpcClient, Operation } from "./operation.ts";
-import { decodeFrames, decodeMessages, deserializeError, frameType, idleTimeoutMs } from "./wire.ts";
+import { decodeMessages, deserializeError, idleTimeoutMs } from "./wire.ts";
 
 type Call = Pick<NodeOperationRequest, "nodeName" | "operation" | "body">;
 
@@ -53,19 +54,10 @@ export function createNodeRpcClient(transport: NodeTransport, clock: Clock): Nod
     async stream(nodeName, download, body, signal) {
       const call = { nodeName, operation: download.name, body };
       const chunks = await sendRequest(transport, clock, call, signal);
-      return (async function* () {
-        const decoder = new TextDecoder();
-        let errorJson = "";
-        for await (const { type, bytes, isLast } of decodeFrames(chunks)) {
-          if (type === frameType.end) return;
-          if (type === frameType.data && bytes.length > 0) yield bytes;
-          if (type !== frameType.error) continue;
-          errorJson += decoder.decode(bytes, { stream: true });
-          if (isLast) throw deserializeError(JSON.parse(errorJson));
-        }
-        signal.throwIfAborted();
-        throw unavailableError(call, "the stream was cut before its end");
-      })();
+      return downloadedData(chunks, (error) => {
+        if (error !== undefined) return deserializeError(error);
+        return signal.aborted ? signal.reason : unavailableError(call, "the stream was cut before its end");
+      });
     },
   };
 }

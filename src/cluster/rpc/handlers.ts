@@ -2,9 +2,10 @@
 import type { Clock } from "../../env/clock.ts";
 import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
 import { childAbortController } from "../../lib/abort.ts";
+import { encodeFrame, frameType } from "../../protocols/download_frames.ts";
 import type { NodeOperationRequest } from "../../wherry_api/storage/node_operations.ts";
 import type { Download, Operation, OperationContext, OperationHandlers } from "./operation.ts";
-import { encodeFrame, encodeMessage, frameType, heartbeatMs, serializeError } from "./wire.ts";
+import { encodeMessage, heartbeatMs, serializeError } from "./wire.ts";
 
 /** The maximum number of queued progress reports. If the caller reads too slowly, the oldest reports are dropped. */
 const maxQueuedReports = 256;
@@ -157,7 +158,7 @@ async function* operationMessages(
  * Encodes a download as frames. It pulls a chunk from the handler only when the caller reads, so a slow caller applies
  * backpressure to the handler.
  */
-async function* downloadFrames(
+export async function* downloadFrames(
   clock: Clock,
   open: () => Promise<AsyncIterable<Uint8Array>>,
 ): AsyncGenerator<Uint8Array> {

@@ -2,11 +2,11 @@ import { expect, test } from "bun:test";
 import { z } from "zod";
 import { sleep } from "../../env/clock.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
+import { decodeFrames, encodeFrame, frameType } from "../../protocols/download_frames.ts";
 import { VirtualClock } from "../../sim/clock.ts";
 import { createNodeRpcClient } from "./client.ts";
 import { FakeNodes } from "./nodes.test_support.ts";
 import type { Download, Operation } from "./operation.ts";
-import { decodeFrames, encodeFrame, frameType } from "./wire.ts";
 
 const countOperation: Operation<{ to: number }, string, number> = {
   name: "count",

@@ -22,7 +22,7 @@ export function define(cli: Cli) {
       if ((await files.kindOf(path)) !== "file") throw new UsageError(`${file} does not exist or is not a file`);
       // `path` is a regular file, so this loop runs once.
       for await (const entry of files.walk(path)) {
-        const read = () => decompress(commandRunner, () => entry.read());
+        const read = () => decompress(commandRunner, entry.read());
         const contents = await scanArchive(read()).catch((error: unknown) => {
           throw new Error(`cannot import ${file}: ${describeError(error)}`);
         });
