@@ -112,7 +112,8 @@ export const routes: readonly Route[] = [
 
     ["POST /wherry/v1/databases/inspect", "users", execInPods, "Returns a database's name, size and settings for archiving"],
     ["POST /wherry/v1/databases/dump", "users", execInPods, "Streams a dump of a database"],
-    ["POST /wherry/v1/databases/import", "users", execInPods, "Loads a dump beside a database"],
+    ["POST /wherry/v1/databases/import", "users", `${execInPods}, and the rights to stop the app`, "Loads a dump beside a database"],
+    ["POST /wherry/v1/databases/upload", "users", "The user who started the import", "Takes a piece of that dump"],
     ["POST /wherry/v1/databases/swap", "users", `${execInPods}, and the rights to stop the app`, "Replaces a database with a loaded dump"],
     ["POST /wherry/v1/databases/settle", "users", execInPods, "Creates MariaDB's views and triggers after a swap that was cut short"],
     ["POST /wherry/v1/databases/flush", "users", execInPods, "Stores PostgreSQL's write-ahead log up to now"],
@@ -265,6 +266,12 @@ export const dispatchers: readonly Dispatcher[] = [
     file: "src/server/api/deploy_route.ts",
     cases: /\[\s*"(?<path>[\w-]+)",/g,
     prefix: "/wherry/v1/deploy/",
+  },
+  {
+    mount: "/wherry/v1/databases/:action",
+    file: "src/server/databases/route.ts",
+    cases: /^ {4}\["(?<path>\w+)", \w+\],$/gm,
+    prefix: "/wherry/v1/databases/",
   },
   {
     mount: "/wherry/v1/sources/:name/:action",

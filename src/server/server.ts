@@ -20,6 +20,7 @@ import { clusterChecks } from "./checks/cluster_checks.ts";
 import { survivalRoute } from "./checks/survival_route.ts";
 import type { Config } from "./config/config.ts";
 import { dataRoute } from "./console/data/data_route.ts";
+import { databaseRoute } from "./databases/lazy_route.ts";
 import { saveClusterUid } from "./datastore/cluster_uid.ts";
 import { openEmbeddedDatastore } from "./datastore/embedded_datastore.ts";
 import { serveEtcd } from "./datastore/etcd_port.ts";
@@ -153,6 +154,7 @@ async function startComponents(config: Config, env: ServerEnv, lifecycle: Lifecy
         ...imageBuildRoutes(api, datastore, rpc, agents, config, env, lifecycle),
         forkRoute(api, env, lifecycle),
         ...drills.routes,
+        databaseRoute({ core: api.core, client: api.admin, kubelets, nodeRpc: rpc.nodeRpc, env, stopSignal }),
         holdRoute({
           client: api.admin,
           authorizer: api.core.authorizer,

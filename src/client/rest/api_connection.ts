@@ -36,7 +36,7 @@ export interface ApiRequest {
   /** The Accept header. Default: JSON. */
   readonly accept?: string;
   readonly contentType?: string;
-  /** Sent as JSON. */
+  /** Sent as JSON. The CLI's connection sends a Uint8Array as it is. */
   readonly body?: unknown;
   /** Called for each message in the response's Warning header. Overrides the client's default warning handler. */
   readonly warn?: (text: string) => void;

@@ -1,9 +1,9 @@
 /** The route that runs a database's own programs in its container. See server/databases/DESIGN.md. */
-import { z } from "zod";
+import * as z from "zod/mini";
 
 export const databasesPath = "/wherry/v1/databases";
 
-export type DatabaseAction = "inspect" | "dump" | "import" | "swap" | "settle" | "flush";
+export type DatabaseAction = "inspect" | "dump" | "import" | "upload" | "swap" | "settle" | "flush";
 
 export interface DatabaseTarget {
   readonly namespace: string;
@@ -13,7 +13,7 @@ export interface DatabaseTarget {
   readonly database?: string | undefined;
 }
 
-/** The request for an action. `dump` takes the parameter `format`, and `swap` and `settle` take the import's `id`. */
+/** The request for an action. `dump` takes the parameter `format`, and the steps of an import take its `id`. */
 export function databaseRequest(
   action: DatabaseAction,
   { namespace, app, service, database }: DatabaseTarget,
@@ -22,24 +22,33 @@ export function databaseRequest(
   const query = Object.entries({ namespace, app, service, ...(database ? { database } : {}), ...parameters });
   return { method: "POST", path: `${databasesPath}/${action}`, query } as const;
 }
+export type DatabaseRequest = ReturnType<typeof databaseRequest>;
 
 /** The answer to `inspect`. */
 export const DatabaseFacts = z.object({
   engine: z.enum(["postgres", "mariadb"]),
   version: z.string(),
   database: z.string(),
+  /** The databases that exist. */
+  databases: z.array(z.string()),
   bytes: z.number(),
   /** The size of all of the service's databases. */
   totalBytes: z.number(),
   /** What the volume can still take. Absent if its node did not say. */
-  roomBytes: z.number().optional(),
+  roomBytes: z.optional(z.number()),
   hasTables: z.boolean(),
-  walLevel: z.string().optional(),
+  walLevel: z.optional(z.string()),
   /** The `archive_command` or `archive_library` in PostgreSQL's configuration files, even if an argument hides it. */
-  ownArchiver: z.string().optional(),
+  ownArchiver: z.optional(z.string()),
 });
 export type DatabaseFacts = z.infer<typeof DatabaseFacts>;
 
 /** The answer to `settle`: the views, triggers, routines and events that could not be created, and where they are. */
-export const Settled = z.object({ missing: z.array(z.string()), savedIn: z.string().optional() });
+export const Settled = z.object({ missing: z.array(z.string()), savedIn: z.optional(z.string()) });
 export type Settled = z.infer<typeof Settled>;
+
+export const pieceBytes = 2 * 2 ** 20;
+
+/** The answer to `upload`: the number of the piece to send now. Absent if the import takes no more. */
+export const PieceReceipt = z.object({ next: z.optional(z.number()) });
+export type PieceReceipt = z.infer<typeof PieceReceipt>;

@@ -1,0 +1,71 @@
+/** Runs a command in a database's container, as a stream from its input to its output. */
+import type { ContainerStream } from "../../wherry_api/node/kubelet_request_handler.ts";
+
+export type Chunks = AsyncIterable<Uint8Array>;
+type Input = Chunks | Iterable<Uint8Array>;
+
+/** Yields the command's output. Throws if its input throws, or unless it exits with 0. */
+export type Exec = (command: readonly string[], input?: Input) => Chunks;
+
+const maxErrorChars = 1500;
+/** A write to another node is one message. */
+const maxWriteBytes = 128 * 1024;
+
+export function execWith(
+  open: (command: readonly string[], hasInput: boolean) => Promise<ContainerStream>,
+  signal: AbortSignal,
+): Exec {
+  return async function* (command, input) {
+    signal.throwIfAborted();
+    const stream = await open(command, input !== undefined);
+    stream.exitCode.catch(() => undefined);
+    const close = () => stream.close();
+    let inputFailure: { readonly error: unknown } | undefined;
+    if (input !== undefined)
+      feed(stream, input).catch((error: unknown) => {
+        inputFailure = { error };
+        close();
+      });
+    signal.addEventListener("abort", close);
+    try {
+      signal.throwIfAborted();
+      const decoder = new TextDecoder();
+      let errors = "";
+      for await (const { stream: name, bytes } of stream.output)
+        if (name === "stdout") yield bytes;
+        else errors = (errors + decoder.decode(bytes, { stream: true })).slice(-maxErrorChars);
+      if (inputFailure !== undefined) throw inputFailure.error;
+      const code = await stream.exitCode;
+      signal.throwIfAborted();
+      if (code === 0) return;
+      const fallback = code === undefined ? "the connection to its container was lost" : `the exit code was ${code}`;
+      throw new Error(errors.trim() || fallback);
+    } finally {
+      signal.removeEventListener("abort", close);
+      close();
+    }
+  };
+}
+
+async function feed(stream: ContainerStream, input: Input): Promise<void> {
+  for await (const bytes of input)
+    for (let at = 0; at < bytes.length; at += maxWriteBytes)
+      try {
+        await stream.writeStdin(bytes.subarray(at, at + maxWriteBytes));
+      } catch {
+        // The command has exited, and its own output says why.
+        return stream.endStdin();
+      }
+  stream.endStdin();
+}
+
+/** Reads the output to its end, and returns the last `maxChars` characters. */
+export async function textOf(output: Chunks, maxChars = 32 * 2 ** 20): Promise<string> {
+  const decoder = new TextDecoder();
+  let text = "";
+  for await (const bytes of output) {
+    text += decoder.decode(bytes, { stream: true });
+    if (text.length > 2 * maxChars) text = text.slice(-maxChars);
+  }
+  return text.slice(-maxChars);
+}

@@ -1,0 +1,212 @@
+/** Dumps and imports with MariaDB's own programs. */
+import { describeError } from "../../env/log.ts";
+import type { Random } from "../../env/random.ts";
+import { peek } from "../../protocols/compression.ts";
+import type { DatabaseFacts, Settled } from "../../wherry_api/deploy/database_api.ts";
+import { databaseCommand } from "../../wherry_api/deploy/database_clients.ts";
+import { type Chunks, type Exec, textOf } from "./container.ts";
+import { busyError, type DatabaseEngine, loadedPattern, noTablesError, SwapUnknownError } from "./engine.ts";
+import {
+  createObjects,
+  dropSql,
+  literal,
+  mariadbIdentifier,
+  type Query,
+  readObjects,
+  type StoredObject,
+} from "./mariadb_objects.ts";
+import { definer, mariadbRules } from "./mariadb_rules.ts";
+import { SqlFilter } from "./sql_filter.ts";
+
+/** `--binary-mode` turns off the client's own commands, apart from DELIMITER. */
+const flags = "-NB --binary-mode --comments --default-character-set=utf8mb4 --max-allowed-packet=1G";
+const queryScript = `exec "$client" -u"$user" ${flags} "$@"`;
+const loadScript = `MYSQL_PWD=$2 exec "$client" -u"$1" ${flags} --database="$1"`;
+const dumpScript = `exec "$(command -v mariadb-dump || echo mysqldump)" -u"$user" --default-character-set=utf8mb4 \\
+  --single-transaction --routines --events --hex-blob --max-allowed-packet=1G -- "$database"`;
+
+/**
+ * The names of the table in the loaded database that has the definitions of both sides. The swap's RENAME includes it,
+ * and an undo renames it too, so only one of them can happen.
+ */
+const marks = { loaded: "wherry_loaded", swapped: "wherry_swapped", undone: "wherry_undone" } as const;
+const escapes: Readonly<Record<string, string>> = { n: "\n", t: "\t", 0: "\0" };
+
+export class MariaDb implements DatabaseEngine {
+  readonly #exec: Exec;
+  readonly #database: string | undefined;
+  readonly #random: Random;
+
+  constructor(exec: Exec, database: string | undefined, random: Random) {
+    this.#exec = exec;
+    this.#database = database;
+    this.#random = random;
+  }
+
+  async inspect(): Promise<DatabaseFacts> {
+    const sql = `SELECT VERSION(); SHOW DATABASES;
+      SELECT table_schema, coalesce(sum(data_length + index_length), 0) FROM information_schema.tables GROUP BY 1;`;
+    const [[database = ""] = [], [version = ""] = [], ...rows] = rowsOf(
+      await textOf(this.#run(`printf '%s\\n' "$database"; ${queryScript}`, [], [Buffer.from(sql)])),
+    );
+    const own = rows.filter(([name = ""]) => !/^(information_schema|performance_schema|mysql|sys)$/.test(name));
+    const sizes = new Map(
+      own.flatMap(([name, bytes]) => (bytes === undefined ? [] : [[name, Number(bytes)] as const])),
+    );
+    return {
+      ...{ engine: "mariadb", version, database, hasTables: sizes.has(database), bytes: sizes.get(database) ?? 0 },
+      databases: own.flatMap((row) => (row.length === 1 ? row : [])),
+      totalBytes: [...sizes.values()].reduce((sum, bytes) => sum + bytes, 0),
+    };
+  }
+
+  dump(isCustom: boolean): Chunks {
+    if (isCustom) throw new Error("only PostgreSQL has a custom format. Leave out --format");
+    return this.#run(dumpScript, []);
+  }
+
+  async load(loaded: string, { database }: DatabaseFacts, dump: Chunks): Promise<string[]> {
+    const { head, chunks } = await peek(dump, 5);
+    if (head.toString("latin1") === "PGDMP") throw new Error("the dump is from PostgreSQL, but this is MariaDB");
+    const password = this.#random.bytes(24).toHex();
+    await this.#discardEarlier();
+    const collations = await this.#query(`${await this.#createSql(loaded, database)}
+      CREATE USER ${loaded}@localhost IDENTIFIED BY '${password}'; GRANT ALL ON ${loaded}.* TO ${loaded}@localhost;
+      SELECT collation_name FROM information_schema.collations;`);
+    const rules = mariadbRules(collations.flat());
+    const filter = new SqlFilter(rules);
+    const sql = filter.apply(chunks, `DELIMITER ;\nSELECT '${loaded}', @@in_transaction;\n`);
+    const lastOutput = await textOf(this.#run(loadScript, [loaded, password], sql), 100);
+    if (lastOutput.includes(`${loaded}\t1`)) throw new Error("the dump is cut short: it ends within a transaction");
+    if (!lastOutput.includes(`${loaded}\t0`)) throw new Error("mariadb did not get the whole dump");
+    const tables = await this.#tables(loaded);
+    if (tables.length === 0) throw noTablesError();
+    await this.#query(`USE ${loaded}; ANALYZE TABLE ${tables.map(mariadbIdentifier).join()};
+      DROP USER ${loaded}@localhost;
+      CREATE TABLE ${marks.loaded} (n INT PRIMARY KEY, side TEXT, type TEXT, name TEXT, script LONGTEXT)
+        ENGINE InnoDB CHARACTER SET utf8mb4;`);
+    const replaced = [...rules.replacedCollations].join(", ");
+    return [
+      ...(filter.isCheckable ? [] : ["the dump is not mariadb-dump's, so a cut after a statement would go unnoticed"]),
+      ...(replaced === "" ? [] : [`this version lacks MySQL's collations, and uses ${replaced}`]),
+    ];
+  }
+
+  async isLoaded(loaded: string): Promise<boolean> {
+    return (await this.#tables(loaded)).includes(marks.loaded);
+  }
+
+  async discard(loaded: string): Promise<void> {
+    // After a swap has begun, only `settle` knows whether the definitions are still needed.
+    const tables = await this.#tables(loaded);
+    if (tables.includes(marks.swapped) || tables.includes(marks.undone)) return;
+    await this.#query(`KILL USER ${loaded}; DROP USER IF EXISTS ${loaded}@localhost;`, "--force").catch(
+      () => undefined,
+    );
+    await this.#settle(loaded);
+  }
+
+  async swap(loaded: string, database: string, kept: string): Promise<boolean> {
+    const failure = await this.#swap(loaded, database, kept).catch((error: unknown) => describeError(error));
+    const { isSwapped, isKept } = await this.#settle(loaded).catch(() => {
+      if (failure !== undefined) throw new SwapUnknownError(failure);
+      // The end of the pause settles again, and reports what is missing.
+      return { isSwapped: true, isKept: true };
+    });
+    if (failure !== undefined && !isSwapped) throw new Error(failure);
+    return isKept;
+  }
+
+  async settle(loaded: string): Promise<Settled> {
+    const { missing, savedIn } = await this.#settle(loaded);
+    return { missing, savedIn };
+  }
+
+  async #swap(loaded: string, database: string, kept: string): Promise<undefined> {
+    const [old, next] = [await readObjects(this.#query, database), await readObjects(this.#query, loaded)];
+    // The load's user is gone, so the new objects belong to the app's user.
+    const [[user = "", host = ""] = ["root", "localhost"]] = await this.#query(
+      `SELECT user, host FROM mysql.db WHERE ${literal(database)} LIKE db AND trigger_priv = 'Y' AND host <> '';`,
+    );
+    const withDefiner = (script: string) =>
+      script.replace(definer, () => `DEFINER=${mariadbIdentifier(user)}@${mariadbIdentifier(host)}`);
+    const rows = [
+      ["live", "DATABASE", database, ""],
+      ["kept", "DATABASE", kept, ""],
+      ...old.map(({ type, name, script }) => ["old", type, name, script]),
+      ...next.map(({ type, name, script }) => ["new", type, name, withDefiner(script)]),
+    ];
+    const moves = async (from: string, to: string) =>
+      (await this.#tables(from))
+        .filter((table) => from !== loaded || table !== marks.loaded)
+        .map((table) => [from, to].map((one) => `${mariadbIdentifier(one)}.${mariadbIdentifier(table)}`).join(" TO "));
+    const renames = [...(await moves(database, kept)), ...(await moves(loaded, database))];
+    await this.#query(`DO GET_LOCK('${loaded}', 0); SET lock_wait_timeout = 20; BEGIN;
+      ${rows.map((row, n) => `INSERT INTO ${loaded}.${marks.loaded} VALUES (${n}, ${row.map(literal)});`).join("\n")}
+      COMMIT; ${await this.#createSql(kept, database)} ${dropSql(loaded, next)} ${dropSql(database, old)}
+      RENAME TABLE ${loaded}.${marks.loaded} TO ${loaded}.${marks.swapped}, ${renames.join(",\n")};`);
+  }
+
+  /** Decides a swap that has not happened against it, and gives each database the objects of its tables. */
+  async #settle(loaded: string): Promise<Settled & { readonly isSwapped: boolean; readonly isKept: boolean }> {
+    await this.#query(`DELIMITER ;;
+      BEGIN NOT ATOMIC
+        DECLARE CONTINUE HANDLER FOR 1049, 1146 BEGIN END;
+        IF NOT GET_LOCK('${loaded}', 25) THEN SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = 'the swap is still running'; END IF;
+        RENAME TABLE ${loaded}.${marks.loaded} TO ${loaded}.${marks.undone};
+      END;;`);
+    const mark = (await this.#tables(loaded)).find((table) => table === marks.swapped || table === marks.undone);
+    const rows = mark ? await this.#query(`SELECT side, type, name, script FROM ${loaded}.${mark} ORDER BY n;`) : [];
+    const of = (wanted: string): StoredObject[] =>
+      rows.flatMap(([side, type = "", name = "", script = ""]) => (side === wanted ? [{ type, name, script }] : []));
+    const [live, kept] = [of("live")[0]?.name, of("kept")[0]?.name];
+    const isSwapped = mark === marks.swapped;
+    const missing = live === undefined ? [] : await createObjects(this.#query, live, of(isSwapped ? "new" : "old"));
+    const isKept = kept !== undefined && (await this.#tables(kept)).length > 0;
+    // An event would go on changing the kept data.
+    const disabled = ({ type, name, script }: StoredObject) => ({
+      ...{ type, name },
+      script: type === "EVENT" ? script.replace("PRESERVE ENABLE", "PRESERVE DISABLE") : script,
+    });
+    if (isKept) await createObjects(this.#query, kept, of("old").map(disabled));
+    const unneeded = [...(kept !== undefined && !isKept ? [kept] : []), ...(missing.length === 0 ? [loaded] : [])];
+    await this.#query(unneeded.map((name) => `DROP DATABASE IF EXISTS ${mariadbIdentifier(name)};`).join(""));
+    return { isSwapped, isKept, missing, savedIn: `${loaded}.${mark}` };
+  }
+
+  async #discardEarlier(): Promise<void> {
+    const [[user = ""] = [], [sessions] = [], ...earlier] = await this.#query(`SELECT CURRENT_USER();
+      SELECT count(*) FROM information_schema.processlist WHERE user RLIKE '${loadedPattern}';
+      SELECT schema_name FROM information_schema.schemata WHERE schema_name RLIKE '${loadedPattern}';`);
+    if (!user.startsWith("root@"))
+      throw new Error(
+        "an import needs MariaDB's root password, because it loads into a second database. Set MARIADB_ROOT_PASSWORD to it. A random one is in the log of the service's first start",
+      );
+    if (sessions !== "0") throw busyError();
+    for (const name of earlier.flat()) await this.discard(name);
+  }
+
+  async #createSql(name: string, like: string): Promise<string> {
+    const [[collation = ""] = []] = await this.#query(`USE ${mariadbIdentifier(like)}; SELECT @@collation_database;`);
+    return `CREATE DATABASE ${mariadbIdentifier(name)} COLLATE ${mariadbIdentifier(collation)};`;
+  }
+
+  /** Includes sequences. Empty if there is no such database. */
+  async #tables(database: string): Promise<string[]> {
+    const condition = `table_schema = ${literal(database)} AND table_type <> 'VIEW'`;
+    return (await this.#query(`SELECT table_name FROM information_schema.tables WHERE ${condition};`)).flat();
+  }
+
+  readonly #query: Query = async (sql, ...args) =>
+    rowsOf(await textOf(this.#run(queryScript, args, [Buffer.from(`SET sql_mode = '';\n${sql}\n`)])));
+
+  #run(script: string, args: string[], input?: Parameters<Exec>[1]): Chunks {
+    return this.#exec(databaseCommand("mariadb", this.#database, script, ...args), input);
+  }
+}
+
+const rowsOf = (output: string): string[][] =>
+  output
+    .split("\n")
+    .slice(0, -1)
+    .map((line) => line.split("\t").map((field) => field.replace(/\\(.)/g, (_, one: string) => escapes[one] ?? one)));

@@ -1,0 +1,234 @@
+import { afterAll, beforeAll, beforeEach, describe, expect, test } from "bun:test";
+import { execFileSync } from "node:child_process";
+import { chmodSync, existsSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { gzipSync, zstdCompressSync } from "node:zlib";
+import { valueAt } from "../../api/registry/cluster.test_support.ts";
+import { databaseCommand, shellScripts } from "../../wherry_api/deploy/database_clients.ts";
+import { execWith, textOf } from "./container.ts";
+import { startProcess, startShop } from "./databases.test_support.ts";
+import { loadedName } from "./engine.ts";
+import { Postgres } from "./postgres.ts";
+
+const debian = "/usr/lib/postgresql";
+const bin =
+  process.env.WHERRY_TEST_POSTGRES_BIN ?? `${debian}/${existsSync(debian) && readdirSync(debian).sort().at(-1)}/bin`;
+/** PostgreSQL does not run as root. */
+const asOwner = process.getuid?.() === 0 ? ["setpriv", "--reuid=65534", "--regid=65534", "--clear-groups"] : [];
+
+describe.skipIf(!existsSync(`${bin}/initdb`))("dumps and imports (needs PostgreSQL) (slow)", () => {
+  let root = "";
+  let env: NodeJS.ProcessEnv = {};
+  let shop: Awaited<ReturnType<typeof startShop>>;
+  const never = new AbortController().signal;
+  const exec = execWith(async (command) => startProcess(command, env), never);
+  const run = ([program = "", ...args]: string[], input?: string | Buffer) =>
+    execFileSync(program, args, { env, cwd: "/", input, stdio: "pipe", maxBuffer: 2 ** 27 });
+  const inContainer = (database: string, script: string, ...args: string[]) =>
+    databaseCommand("postgres", database, script, ...args);
+  const sql = (text: string, database = "app") =>
+    `${run(inContainer(database, shellScripts.postgres, "-XqAt", "-v", "ON_ERROR_STOP=1"), text)}`.trim();
+  const dumpOfSource = (...flags: string[]) => run(inContainer("source", 'exec pg_dump "$@"', ...flags));
+  const databases = () => sql("SELECT string_agg(datname, ' ' ORDER BY 1) FROM pg_database WHERE NOT datistemplate");
+  const rows = (database = "app") => sql("SELECT count(*) || ' ' || max(note) FROM orders", database);
+  const pgCtl = (...args: string[]) =>
+    run([...asOwner, "pg_ctl", "-t600", "-D", `${root}/data`, "-l", `${root}/log`, ...args]);
+  const start = () =>
+    pgCtl("start", "-o", `-p 5499 -c listen_addresses= -c unix_socket_directories=${root} -c fsync=off`);
+  const expectUnchanged = () => {
+    expect(rows()).toBe("1 old");
+    expect(databases().split(" ").sort()).toEqual(["app", "postgres", "source"]);
+  };
+
+  beforeAll(async () => {
+    root = mkdtempSync(join(tmpdir(), "wherry-import-"));
+    chmodSync(root, 0o777);
+    writeFileSync(`${root}/user`, "boss\n");
+    env = {
+      PATH: `${bin}:${process.env.PATH}`,
+      PGDATA: `${root}/data`,
+      POSTGRES_USER_FILE: `${root}/user`,
+      POSTGRES_DB: "app",
+    };
+    run([...asOwner, "initdb", "-U", "boss", "-A", "trust", "-E", "UTF8", "--locale=C", "--no-sync"]);
+    start();
+    sql("CREATE ROLE app LOGIN; CREATE ROLE reader LOGIN; CREATE ROLE elsewhere; CREATE DATABASE source;", "postgres");
+    sql(
+      `CREATE TABLE orders (id serial PRIMARY KEY, note text);
+      INSERT INTO orders (note) SELECT 'new' FROM generate_series(1, 500);
+      CREATE VIEW recent AS SELECT * FROM orders WHERE id > 400;
+      CREATE FUNCTION total() RETURNS bigint AS $$ SELECT count(*) FROM public.orders; $$ LANGUAGE sql;
+      SELECT lo_from_bytea(0, 'picture');
+      GRANT SELECT ON orders TO reader, elsewhere; ALTER VIEW recent OWNER TO elsewhere;`,
+      "source",
+    );
+    shop = await startShop("registry.example.com/library/postgres:17", (command) => startProcess(command, env));
+  });
+  afterAll(async () => {
+    await shop?.stop();
+    if (existsSync(`${root}/data/postmaster.pid`)) pgCtl("stop", "-m", "immediate");
+    rmSync(root, { recursive: true });
+  });
+  beforeEach(() => {
+    sql(
+      String.raw`SELECT format('DROP DATABASE %I (FORCE)', datname) FROM pg_database WHERE datname ~ '^app|_before_' \gexec
+      CREATE DATABASE app OWNER app; REVOKE CONNECT ON DATABASE app FROM PUBLIC; GRANT CONNECT ON DATABASE app TO reader;
+      ALTER DATABASE app SET search_path = "$user", public, "two words";
+      \connect app
+      CREATE TABLE orders (note text); INSERT INTO orders VALUES ('old'); GRANT SELECT ON orders TO reader;`,
+      "template1",
+    );
+  });
+
+  /** As from a host whose role "elsewhere" has another name. */
+  const foreign = (dump: Buffer) => Buffer.from(dump.toString("latin1").replaceAll("elsewhere", "u8f3k9d2m"), "latin1");
+
+  test("an import asks first, replaces the data while the app is stopped, and keeps the old", async () => {
+    const dump = foreign(dumpOfSource());
+    const unconfirmed = await shop.wherry(["db", "import", "shop", "-"], [dump]);
+    expect(unconfirmed).toMatchObject({ code: 1, err: expect.stringContaining("To confirm, add --yes") });
+    const result = await shop.import(dump);
+    expect(result).toMatchObject({ code: 0, out: expect.stringMatching(/stopping web\nreplaced the database app/) });
+    expect(result.err).toContain("app gets the objects of roles that do not exist here: u8f3k9d2m");
+    expect(valueAt(await shop.cluster.get("deployments", "web", { namespace: "shop" }), "spec.replicas")).toBe(1);
+    // The owner is no superuser.
+    expect(sql("SET ROLE app; INSERT INTO orders (note) VALUES ('x'); SELECT total(), count(*) FROM recent")).toBe(
+      "501|101",
+    );
+    expect(sql("SET ROLE reader; SELECT count(*) FROM orders")).toBe("501");
+    expect(sql("SHOW search_path")).toBe('"$user", public, "two words"');
+    expect(
+      sql("SELECT has_database_privilege(one, 'app', 'CONNECT') FROM unnest('{reader,elsewhere}'::name[]) one"),
+    ).toBe("t\nf");
+    expect(sql("SELECT count(*) FROM pg_roles WHERE rolname ~ 'wherry'")).toBe("0");
+
+    const kept = /kept as the database (\w+)/.exec(result.err)?.[1] ?? "";
+    const old = await shop.wherry(["db", "dump", "shop/db", "--database", kept]);
+    expect(await shop.import(old.out)).toMatchObject({ code: 0 });
+    expect(rows()).toBe("1 old");
+  });
+
+  test.each<[string, () => Buffer]>([
+    ["custom, with another owner", () => foreign(dumpOfSource("-Fc"))],
+    ["tar in zstd", () => zstdCompressSync(dumpOfSource("-Ft"))],
+    [
+      "--clean --create of the running database's name, in gzip",
+      () => gzipSync(`${dumpOfSource("-cC")}`.replaceAll("source", "app")),
+    ],
+    ["--inserts in xz", () => run(["xz", "-0"], dumpOfSource("--inserts"))],
+    ["pg_dumpall --clean", () => run(inContainer("source", "exec pg_dumpall -c --exclude-database=app"))],
+  ])("imports a dump: %s", async (_, dump) => {
+    expect(await shop.import(dump())).toMatchObject({ code: 0 });
+    expect(rows()).toBe("500 new");
+    expect(rows(/app_before\w+/.exec(databases())?.[0])).toBe("1 old");
+  });
+
+  test("a dump of several pieces goes out and comes back through a link to its file", async () => {
+    sql("INSERT INTO orders SELECT md5(n::text) FROM generate_series(1, 150000) n");
+    writeFileSync(`${root}/shop.sql`, (await shop.wherry(["db", "dump", "shop"])).out);
+    symlinkSync("shop.sql", `${root}/latest`);
+    const checksum = "SELECT count(*), md5(string_agg(note, '' ORDER BY note)) FROM orders";
+    const before = sql(`${checksum}; TRUNCATE orders`);
+    expect(await shop.wherry(["db", "import", "shop", `${root}/latest`, "-y"])).toMatchObject({ code: 0 });
+    expect(sql(checksum)).toBe(before);
+  });
+
+  test("Heroku's extensions are found, and a role that has lost its access is named", async () => {
+    const extension = "CREATE EXTENSION IF NOT EXISTS citext WITH SCHEMA heroku_ext;";
+    const result = await shop.import(`${extension} CREATE TABLE orders (note heroku_ext.citext);`);
+    expect(result).toMatchObject({ code: 0, err: expect.stringContaining("the role reader can read none") });
+    expect(sql("SET ROLE app; SELECT 'A'::citext = 'a'")).toBe("t");
+    expect(sql("SELECT extowner::regrole FROM pg_extension WHERE extname = 'citext'")).toBe("boss");
+  });
+
+  test.each<[string, () => Buffer]>([
+    ["plain", () => dumpOfSource()],
+    ["custom", () => dumpOfSource("-Fc")],
+    ["gzip", () => gzipSync(dumpOfSource())],
+    ["zstd", () => zstdCompressSync(dumpOfSource())],
+  ])("a %s dump that is cut changes nothing", async (_, whole) => {
+    const dump = whole();
+    const cuts = Number(process.env.WHERRY_TEST_CUTS ?? 3);
+    for (let cut = 1; cut <= cuts; cut++) {
+      const result = await shop.import(dump.subarray(0, Math.floor((dump.length * cut) / (cuts + 1))));
+      expect(result).toMatchObject({ code: 1, err: expect.stringContaining("error: nothing was changed") });
+    }
+    expectUnchanged();
+  });
+
+  test.each([
+    ["CREATE TABLE t ();\nSELECT missing;", ':2: ERROR:  column "missing" does not exist'],
+    ["CREATE TABLE t (); BEGIN; CREATE TABLE u ();", "inside a transaction"],
+    ["SELECT 1;", "the dump has no tables"],
+    ["PK\x03\x04", "zip archive"],
+  ])("%j changes nothing", async (dump, message) => {
+    expect(await shop.import(dump)).toMatchObject({ code: 1, err: expect.stringContaining(message) });
+    expectUnchanged();
+  });
+
+  test("an import is refused without room, without the right to exec, and while another loads", async () => {
+    shop.node.roomBytes = 1e6;
+    expect((await shop.import("CREATE TABLE t ();")).err).toContain("of room left");
+    Object.assign(shop.node, { roomBytes: 10e9, mayExec: false, commands: [] });
+    expect((await shop.wherry(["db", "dump", "shop"])).err).toContain("Forbidden");
+    expect(shop.node.commands).toEqual([]);
+    shop.node.mayExec = true;
+    let second = "";
+    async function* slowly() {
+      yield Buffer.from("CREATE TABLE t ();");
+      second = (await shop.import("CREATE TABLE u ();")).err;
+      throw new Error("the pipe has failed");
+    }
+    expect((await shop.wherry(["db", "import", "shop", "-", "-y"], slowly())).err).toContain("the pipe has failed");
+    expect(second).toContain("another import is loading");
+    while ((await shop.import("")).err.includes("another import")) await Bun.sleep(50);
+    expectUnchanged();
+  });
+
+  test("a dump fails if its program does", async () => {
+    const result = await shop.wherry(["db", "dump", "shop", "--database", "typo"]);
+    expect(result).toMatchObject({ code: 1, out: "", err: expect.stringContaining("db has no database typo") });
+  });
+
+  test("the database postgres is swapped beside a client that keeps reconnecting", async () => {
+    const loop = 'while [ ! -e "$1" ]; do psql -Xc "SELECT pg_sleep(2)" >/dev/null 2>&1; done';
+    const pool = textOf(exec(inContainer("postgres", loop, `${root}/stop`)));
+    const result = await shop.import(dumpOfSource(), "--database", "postgres");
+    writeFileSync(`${root}/stop`, "");
+    await pool.catch(() => undefined);
+    expect(result.code).toBe(0);
+    expect(rows("postgres")).toBe("500 new");
+    // It had no tables, so nothing is kept.
+    expect(databases()).not.toContain("before");
+    sql("DROP TABLE orders CASCADE; DROP FUNCTION total", "postgres");
+  });
+
+  test.each(["BEGIN", 'RENAME TO "app_before_1"', 'RENAME TO "app"', "COMMIT"])(
+    "a crash after the swap's %s leaves one complete database",
+    async (last) => {
+      const loaded = loadedName("0123456789ab");
+      const engine = new Postgres(exec, undefined);
+      await engine.load(loaded, await engine.inspect(), exec(inContainer("source", "exec pg_dump")));
+      let hasCrashed = false;
+      const crashing = new Postgres(async function* (command, input) {
+        const text = `${Buffer.concat(await Array.fromAsync(input ?? []))}`;
+        if (hasCrashed || !text.startsWith("BEGIN")) throw new Error("the server is down");
+        hasCrashed = true;
+        const crash = `\\! ${asOwner.join(" ")} pg_ctl stop -t600 -m immediate >/dev/null\n`;
+        yield* exec(command, [Buffer.from(`${text.slice(0, text.indexOf(last) + last.length)};\n${crash}`)]);
+        throw new Error("the server is down");
+      }, undefined);
+      await expect(crashing.swap(loaded, "app", "app_before_1")).rejects.toMatchObject({ name: "SwapUnknownError" });
+      start();
+      expect(rows()).toBe(last === "COMMIT" ? "500 new" : "1 old");
+      expect(rows(last === "COMMIT" ? "app_before_1" : loaded)).toBe(last === "COMMIT" ? "1 old" : "500 new");
+    },
+  );
+
+  test("the owner's archiver is found in the files", async () => {
+    sql("ALTER SYSTEM SET archive_command = 'wal-g wal-push %p'");
+    const facts = await new Postgres(exec, "missing").inspect();
+    expect(facts).toMatchObject({ ownArchiver: "wal-g wal-push %p", walLevel: "replica", hasTables: false });
+  });
+});

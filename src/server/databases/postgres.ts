@@ -1,0 +1,215 @@
+/** Dumps and imports with PostgreSQL's own programs. */
+import { z } from "zod";
+import { describeError } from "../../env/log.ts";
+import { peek } from "../../protocols/compression.ts";
+import { DatabaseFacts } from "../../wherry_api/deploy/database_api.ts";
+import { databaseCommand } from "../../wherry_api/deploy/database_clients.ts";
+import { type Chunks, type Exec, textOf } from "./container.ts";
+import { busyError, type DatabaseEngine, loadedPattern, noTablesError, SwapUnknownError } from "./engine.ts";
+import { postgresRules } from "./postgres_rules.ts";
+import { SqlFilter } from "./sql_filter.ts";
+
+export const postgresIdentifier = (name: string) => `"${name.replaceAll('"', '""')}"`;
+const literal = (text: string) => `E'${text.replace(/['\\]/g, "$&$&")}'`;
+
+/** Neither a database's own settings nor its objects change what these sessions do. */
+const options = "-c statement_timeout=0 -c default_transaction_read_only=off -c client_min_messages=error";
+const psql = "psql -XqAtw -v ON_ERROR_STOP=1";
+const queryScript = `own=$PGDATABASE; export PGDATABASE="$1" PGCLIENTENCODING=UTF8
+PGOPTIONS="${options} -c search_path=pg_catalog" exec ${psql} -v own="$own"`;
+const loadScript = `PGDATABASE="$1" PGOPTIONS="${options} $2" exec ${psql} -f -`;
+/** `cat` reads what follows the last table, so that the input's end is checked too. */
+const restoreScript = "pg_restore -f - && cat >/dev/null";
+
+const userTables = `pg_class c JOIN pg_namespace n ON n.oid = relnamespace
+  WHERE relkind IN ('r', 'p', 'm', 'f') AND relpersistence <> 't' AND nspname NOT IN ('pg_catalog', 'information_schema')`;
+const oidOf = (database: string) => `(SELECT oid FROM pg_database WHERE datname = ${literal(database)})`;
+
+const Server = z.object({
+  roles: z.record(z.string(), z.boolean()),
+  settings: z.array(z.string()),
+  owner: z.string(),
+  isBusy: z.boolean(),
+});
+
+export class Postgres implements DatabaseEngine {
+  readonly #exec: Exec;
+  readonly #database: string | undefined;
+
+  constructor(exec: Exec, database: string | undefined) {
+    this.#exec = exec;
+    this.#database = database;
+  }
+
+  async inspect(): Promise<DatabaseFacts> {
+    const json = await this.#query(`SELECT json_strip_nulls(json_build_object(
+      'engine', 'postgres', 'version', split_part(current_setting('server_version'), ' ', 1), 'database', :'own',
+      'databases', coalesce(json_agg(datname ORDER BY datname), '[]'), 'totalBytes', coalesce(sum(bytes), 0),
+      'bytes', coalesce(sum(bytes) FILTER (WHERE datname = :'own'), 0),
+      'hasTables', false, 'walLevel', current_setting('wal_level'),
+      'ownArchiver', (SELECT max(nullif(setting, '')) FROM (SELECT DISTINCT ON (lower(name)) setting FROM pg_file_settings
+        WHERE lower(name) IN ('archive_command', 'archive_library') ORDER BY lower(name), seqno DESC) last)))
+      FROM pg_database, pg_database_size(oid) bytes WHERE datallowconn AND NOT datistemplate AND datconnlimit <> -2;`);
+    const facts = DatabaseFacts.parse(JSON.parse(json));
+    return { ...facts, hasTables: facts.databases.includes(facts.database) && (await this.#hasTables(facts.database)) };
+  }
+
+  dump(isCustom: boolean): Chunks {
+    return this.#run('exec pg_dump -w --format="$1"', [isCustom ? "custom" : "plain"]);
+  }
+
+  async load(loaded: string, { database }: DatabaseFacts, dump: Chunks): Promise<string[]> {
+    const json = await this.#query(`SELECT json_build_object(
+      'roles', (SELECT json_object_agg(rolname, rolsuper) FROM pg_roles),
+      'settings', (SELECT json_agg(lower(name)) FROM pg_settings),
+      'owner', (SELECT pg_get_userbyid(datdba) FROM pg_database WHERE datname = ${literal(database)}),
+      'isBusy', EXISTS (SELECT FROM pg_stat_activity WHERE datname ~ '${loadedPattern}' AND usename IS NOT NULL));`);
+    const server = Server.parse(JSON.parse(json));
+    if (server.isBusy) throw busyError();
+    await this.#query(discardSql(loadedPattern) + createSql(loaded, database));
+    const rules = postgresRules(server);
+    const filter = new SqlFilter(rules);
+    // DISCARD ALL fails in a transaction that the dump has left open, which psql would roll back without a word.
+    const sql = filter.apply(await this.#asSql(dump), `DISCARD ALL; ANALYZE; SELECT '${loaded}';\n`);
+    // If the owner is a superuser, it needs no stand-in, and no object has to change hands.
+    const role = server.roles[server.owner] ? server.owner.replace(/[\\ ]/g, "\\$&") : loaded;
+    const lastOutput = await textOf(this.#run(loadScript, [loaded, `-c role=${role}`], sql), 100);
+    if (!lastOutput.includes(loaded)) throw new Error("psql did not get the whole dump");
+    if (!(await this.#hasTables(loaded))) throw noTablesError();
+    const [before, after] = [await this.#readers(database), await this.#readers(loaded)];
+    await this.#query(finishSql(loaded, database, server.owner), loaded);
+    const missing = [...rules.missingRoles].join(", ");
+    return [
+      ...(filter.isCheckable ? [] : ["the dump is not pg_dump's, so a cut after a statement would go unnoticed"]),
+      ...(missing === "" ? [] : [`${server.owner} gets the objects of roles that do not exist here: ${missing}`]),
+      ...before
+        .filter((one) => one !== server.owner && !after.includes(one))
+        .map(
+          (one) =>
+            `the role ${one} can read none of the new tables. Grant what it needs, such as: GRANT SELECT ON ALL TABLES IN SCHEMA public TO ${postgresIdentifier(one)}`,
+        ),
+    ];
+  }
+
+  /** The role is created before the database, and dropped last, so its absence is the mark. */
+  async isLoaded(loaded: string): Promise<boolean> {
+    const exists = `EXISTS (SELECT FROM pg_database WHERE datname = '${loaded}' AND datconnlimit <> -2)`;
+    return (await this.#query(`SELECT ${exists} AND to_regrole('${loaded}') IS NULL;`)) === "t";
+  }
+
+  async discard(loaded: string): Promise<void> {
+    await this.#query(discardSql(`^${loaded}$`));
+  }
+
+  async swap(loaded: string, database: string, kept: string): Promise<boolean> {
+    const rename = () => this.#rename(loaded, database, kept);
+    // A rename waits only 5 s for sessions to end. A second one changes nothing, because `kept` exists then.
+    await rename()
+      .catch(rename)
+      .catch(async (error: unknown) => {
+        // After that, a rename whose answer was lost has either committed, or no longer can.
+        const sql = `${discardSql(`^${loaded}$`)} SELECT 'swapped' FROM pg_database WHERE datname = ${literal(kept)};`;
+        const outcome = await this.#query(sql).catch(() => Promise.reject(new SwapUnknownError(describeError(error))));
+        if (!outcome.endsWith("swapped")) throw error;
+      });
+    const dropIfEmpty = async () => {
+      if (await this.#hasTables(kept)) return true;
+      await this.#query(`DROP DATABASE ${postgresIdentifier(kept)};`);
+      return false;
+    };
+    return dropIfEmpty().catch(() => true);
+  }
+
+  async settle() {
+    return { missing: [] };
+  }
+
+  async #rename(loaded: string, database: string, kept: string): Promise<void> {
+    let isRenaming = true;
+    const renamed = this.#query(`BEGIN; SET LOCAL lock_timeout = '20s';
+      ALTER DATABASE ${postgresIdentifier(database)} RENAME TO ${postgresIdentifier(kept)};
+      ALTER DATABASE ${loaded} RENAME TO ${postgresIdentifier(database)}; COMMIT;`).finally(() => {
+      isRenaming = false;
+    });
+    // The names are looked up again in each round, so no session of the new database is ended after the commit.
+    const round = `SELECT count(pg_terminate_backend(pid)), pg_sleep(0.1) FROM pg_stat_activity
+      WHERE datid IN (${oidOf(database)}, ${oidOf(loaded)}) AND ${oidOf(loaded)} IS NOT NULL;`;
+    const endSessions = async () => {
+      while (isRenaming) await this.#query(round.repeat(5));
+    };
+    await Promise.allSettled([renamed, endSessions()]);
+    await renamed;
+  }
+
+  async #asSql(dump: Chunks): Promise<Chunks> {
+    const { head, chunks } = await peek(dump, 16);
+    // A tar archive of pg_dump starts with the name of its first file.
+    if (!/^(PGDMP|toc\.dat\0)/.test(head.toString("latin1"))) return chunks;
+    const output = this.#run(restoreScript, [], chunks);
+    return (async function* () {
+      try {
+        yield* output;
+      } catch (error) {
+        if (!describeError(error).includes("unsupported version")) throw error;
+        throw new Error("the dump is from a later pg_dump than this database has. Import one in the plain format");
+      }
+    })();
+  }
+
+  async #hasTables(database: string): Promise<boolean> {
+    return (await this.#query(`SELECT EXISTS (SELECT FROM ${userTables});`, database)) === "t";
+  }
+
+  /** The roles that can log in and read a table by a grant or as its owner. */
+  async #readers(database: string): Promise<string[]> {
+    const sql = `SELECT coalesce(json_agg(rolname), '[]') FROM pg_roles r WHERE rolcanlogin AND NOT rolsuper
+      AND EXISTS (SELECT FROM ${userTables} AND has_table_privilege(r.oid, c.oid, 'SELECT'));`;
+    return z.array(z.string()).parse(JSON.parse(await this.#query(sql, database)));
+  }
+
+  /** template1 is the one database that is neither renamed nor dropped. */
+  async #query(sql: string, database = "template1"): Promise<string> {
+    return (await textOf(this.#run(queryScript, [database], [Buffer.from(`${sql}\n`)]))).trim();
+  }
+
+  #run(script: string, args: string[], input?: Parameters<Exec>[1]): Chunks {
+    return this.#exec(databaseCommand("postgres", this.#database, script, ...args), input);
+  }
+}
+
+const discardSql = (pattern: string) => String.raw`
+  SELECT count(pg_terminate_backend(pid)) FROM pg_stat_activity WHERE datname ~ '${pattern}';
+  SELECT format('DROP DATABASE IF EXISTS %I', datname) FROM pg_database WHERE datname ~ '${pattern}' \gexec
+  SELECT format('DROP ROLE IF EXISTS %I', rolname) FROM pg_roles WHERE rolname ~ '${pattern}' \gexec
+`;
+
+/** The row is read as JSON, because the locale's columns depend on the version. */
+const createSql = (loaded: string, database: string) => String.raw`
+  CREATE ROLE ${loaded} SUPERUSER NOLOGIN;
+  SELECT format('CREATE DATABASE ${loaded} TEMPLATE template0 OWNER %s ENCODING %L LC_COLLATE %L LC_CTYPE %L',
+      datdba::regrole, pg_encoding_to_char(encoding), datcollate, datctype)
+    || CASE j->>'datlocprovider'
+      WHEN 'c' THEN ' LOCALE_PROVIDER libc'
+      WHEN 'b' THEN format(' LOCALE_PROVIDER builtin BUILTIN_LOCALE %L', j->>'datlocale')
+      WHEN 'i' THEN format(' LOCALE_PROVIDER icu ICU_LOCALE %L', coalesce(j->>'datlocale', j->>'daticulocale'))
+      ELSE '' END
+    || coalesce(' ICU_RULES ' || quote_literal(j->>'daticurules'), '') || ' CONNECTION LIMIT ' || datconnlimit
+    FROM pg_database d, to_jsonb(d) j WHERE datname = ${literal(database)} \gexec
+`;
+
+/** The settings are copied in the catalog, because ALTER DATABASE would need each list to be quoted again. */
+const finishSql = (loaded: string, database: string, owner: string) => String.raw`
+  REASSIGN OWNED BY ${loaded} TO ${postgresIdentifier(owner)}; DROP OWNED BY ${loaded};
+  SELECT 'REVOKE ALL ON DATABASE ${loaded} FROM PUBLIC'
+    FROM pg_database WHERE datname = ${literal(database)} AND datacl IS NOT NULL \gexec
+  SELECT format('GRANT %s ON DATABASE ${loaded} TO %s %s', privilege_type,
+      CASE grantee WHEN 0 THEN 'PUBLIC' ELSE grantee::regrole::text END, CASE WHEN is_grantable THEN 'WITH GRANT OPTION' END)
+    FROM pg_database, aclexplode(datacl) WHERE datname = ${literal(database)} \gexec
+  INSERT INTO pg_db_role_setting SELECT ${oidOf(loaded)}, setrole, setconfig
+    FROM pg_db_role_setting WHERE setdatabase = ${oidOf(database)};
+  SELECT format('ALTER DATABASE ${loaded} SET search_path = %s, heroku_ext', path)
+    FROM coalesce((SELECT substr(one, 13) FROM pg_db_role_setting, unnest(setconfig) one
+      WHERE setdatabase = ${oidOf(loaded)} AND setrole = 0 AND one LIKE 'search_path=%'), '"$user", public') path
+    WHERE to_regnamespace('heroku_ext') IS NOT NULL AND path !~ 'heroku_ext' \gexec
+  DROP ROLE ${loaded};
+`;

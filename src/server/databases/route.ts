@@ -1,0 +1,219 @@
+/** Serves `/wherry/v1/databases/ACTION`. See DESIGN.md. */
+import { z } from "zod";
+import { authorize } from "../../api/authorization.ts";
+import { readBody } from "../../api/http/codec/body.ts";
+import { jsonResponse, methodNotAllowed, pathNotFound, streamResponse } from "../../api/http/respond.ts";
+import { describeIssues } from "../../api/http/wherry/json_body.ts";
+import { fieldManagerForUser } from "../../apps/deploy/change_author.ts";
+import { withEventLoopYield } from "../../apps/deploy/route/event_loop.ts";
+import type { ApplyEvent } from "../../apps/deploy/route/protocol.ts";
+import { Run, RunRegistry } from "../../apps/deploy/route/runs.ts";
+import type { Client } from "../../client/client.ts";
+import { downloadFrames } from "../../cluster/rpc/handlers.ts";
+import type { NodeRpcClient } from "../../cluster/rpc/operation.ts";
+import { flushCommand } from "../../data/volumes/wal/scripts.ts";
+import { describeError } from "../../env/log.ts";
+import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
+import { childAbortController } from "../../lib/abort.ts";
+import { pieceBytes } from "../../wherry_api/deploy/database_api.ts";
+import type { KubeletLookup } from "../../wherry_api/node/kubelet_request_handler.ts";
+import type { ApiServer } from "../api/api_server.ts";
+import type { Caller, CallerRoute } from "../api/caller_routes.ts";
+import { eventStream } from "../forks/event_stream.ts";
+import type { ServerEnv } from "../server_env.ts";
+import { textOf } from "./container.ts";
+import { busyError, loadedName } from "./engine.ts";
+import { inspectExisting, loadBeside, swapIn } from "./import.ts";
+import { type OpenDatabase, openDatabase } from "./open_database.ts";
+import { Upload } from "./upload.ts";
+
+export interface DatabaseRouteOptions {
+  readonly core: Pick<ApiServer["core"], "authorizer" | "connect">;
+  /** Has the server's own rights. */
+  readonly client: Client;
+  readonly kubelets: KubeletLookup;
+  readonly nodeRpc: NodeRpcClient;
+  readonly env: Pick<ServerEnv, "clock" | "random" | "log" | "collectTransferGarbage">;
+  readonly stopSignal: AbortSignal;
+}
+
+const Name = z.string().regex(/^[a-z0-9][a-z0-9_.-]{0,252}$/i);
+const Target = z.object({
+  namespace: Name,
+  app: Name,
+  service: Name,
+  database: z
+    .string()
+    .regex(/^[^\0\n]{1,64}$/)
+    .optional(),
+});
+const Import = z.object({ id: z.string().regex(/^[0-9a-f]{12}$/) });
+const Piece = Import.extend({ piece: z.coerce.number().int(), bytes: z.coerce.number().int() });
+const Dump = z.object({ format: z.enum(["plain", "custom"]).default("plain") });
+
+/** Below a request's time limit. */
+const answerMs = 55_000;
+const flushSeconds = 50;
+/** Each holds a few pieces in memory. */
+const maxLoads = 4;
+
+function parametersOf<T>(request: Request, schema: z.ZodType<T>): T {
+  const { data, error } = schema.safeParse(Object.fromEntries(new URL(request.url).searchParams));
+  if (data === undefined) throw badRequest(`the query is invalid: ${describeIssues(error?.issues ?? [])}`);
+  return data;
+}
+
+export function databaseHandler(options: DatabaseRouteOptions): CallerRoute["handle"] {
+  const { core, env, stopSignal } = options;
+  const { clock } = env;
+  /** By user and ID. */
+  const uploads = new Map<string, Upload>();
+  const loadingServices = new Set<string>();
+  const swaps = new RunRegistry();
+  const open = (request: Request, caller: Caller) => openDatabase(options, caller, parametersOf(request, Target));
+  const openForImport = async (request: Request, caller: Caller) => {
+    const database = await open(request, caller);
+    const stop = { verb: "update", group: "apps", resource: "deployments", namespace: database.target.namespace };
+    authorize(core.authorizer, { identity: caller.identity, ...stop });
+    return database;
+  };
+  // Collecting as often as for a build would halve the speed.
+  const countGarbage = (bytes: number) => env.collectTransferGarbage?.(bytes / 8);
+
+  const answer =
+    (work: (database: OpenDatabase, signal: AbortSignal, request: Request) => Promise<object>): CallerRoute["handle"] =>
+    async (request, caller) => {
+      const database = await open(request, caller);
+      const { service } = database.target;
+      const ended = childAbortController(stopSignal);
+      const timer = clock.schedule(answerMs, () => ended.abort(new Error("it has not answered in time")));
+      try {
+        return jsonResponse(200, await work(database, ended.signal, request));
+      } catch (error) {
+        throw error instanceof StatusError
+          ? error
+          : new StatusError(409, "Conflict", `${service}: ${describeError(error)}`);
+      } finally {
+        timer.cancel();
+        ended.abort();
+      }
+    };
+
+  const dump: CallerRoute["handle"] = async (request, caller) => {
+    const { format } = parametersOf(request, Dump);
+    const database = await open(request, caller);
+    const ended = childAbortController(stopSignal);
+    const engine = database.engine(ended.signal);
+    const frames = downloadFrames(clock, async () => {
+      await inspectExisting(engine, database.target);
+      return engine.dump(format === "custom");
+    });
+    const body = new ReadableStream<Uint8Array>({
+      async pull(controller) {
+        const next = await frames.next();
+        if (next.done) ended.abort();
+        if (next.done) return controller.close();
+        countGarbage(next.value.length);
+        controller.enqueue(next.value);
+      },
+      cancel: () => ended.abort(),
+    });
+    return streamResponse(body, [], "application/octet-stream");
+  };
+
+  const load: CallerRoute["handle"] = async (request, caller) => {
+    const { id } = parametersOf(request, Import);
+    const database = await openForImport(request, caller);
+    const { namespace, app, service } = database.target;
+    const [key, serviceKey] = [`${id} ${caller.identity.name}`, `${namespace}/${app}/${service}`];
+    if (uploads.has(key) || loadingServices.has(serviceKey))
+      throw new StatusError(409, "Conflict", busyError().message);
+    if (loadingServices.size >= maxLoads)
+      throw new StatusError(429, "TooManyRequests", "too many imports are in progress. Try again when one has ended");
+    const upload = new Upload(clock);
+    uploads.set(key, upload);
+    loadingServices.add(serviceKey);
+    return eventStream<ApplyEvent>(request, clock, stopSignal, async (send, signal) => {
+      signal.addEventListener("abort", () => upload.close());
+      try {
+        for (const text of await loadBeside(database, id, upload.chunks(), { clock, signal, stopSignal }))
+          send({ type: "note", text });
+        send({ type: "done", isOk: true });
+      } catch (error) {
+        send({ type: "error", text: `nothing was changed: ${describeError(error)}` });
+        send({ type: "done", isOk: false });
+      } finally {
+        loadingServices.delete(serviceKey);
+        // A piece that is on its way must not fail before the client has read the cause.
+        clock.schedule(60_000, () => uploads.delete(key));
+      }
+    });
+  };
+
+  const takePiece: CallerRoute["handle"] = async (request, { identity }) => {
+    const { id, piece, bytes } = parametersOf(request, Piece);
+    const upload = uploads.get(`${id} ${identity.name}`);
+    if (upload === undefined)
+      throw new StatusError(
+        410,
+        "Gone",
+        "this server has no such import. It has restarted, or another one has the import",
+      );
+    const body = await readBody(request, pieceBytes);
+    if (body.length !== bytes) throw badRequest(`the piece has ${body.length} of its ${bytes} bytes`);
+    countGarbage(bytes);
+    return jsonResponse(200, await upload.offer(piece, body));
+  };
+
+  // It goes on without its client, which can repeat the request to read the events again.
+  const swap: CallerRoute["handle"] = async (request, caller) => {
+    const { id } = parametersOf(request, Import);
+    const user = caller.identity.name;
+    const start = (database: OpenDatabase) =>
+      new Run(clock, async (send) => {
+        let isOk = true;
+        const report = (event: ApplyEvent) => {
+          isOk &&= event.type !== "error";
+          send(event);
+        };
+        const api = withEventLoopYield(caller.api, clock, stopSignal);
+        const context = { api, clock, report, signal: stopSignal, manager: fieldManagerForUser(user, "deploy") };
+        await swapIn(context, database, id).catch((error: unknown) =>
+          report({ type: "error", text: describeError(error) }),
+        );
+        env.log.info("a database import has ended", { area: "databases", user, ...database.target, isOk });
+        send({ type: "done", isOk });
+      });
+    const run =
+      swaps.find(user, id) ??
+      (await openForImport(request, caller).then((one) => swaps.findOrStart(user, id, () => start(one))));
+    return streamResponse(run.stream(), [], "application/x-ndjson");
+  };
+
+  const inspect = answer(async ({ engine, roomBytes }, signal) => ({
+    ...(await engine(signal).inspect()),
+    roomBytes: await roomBytes(),
+  }));
+  const settle = answer(({ engine }, signal, request) =>
+    engine(signal).settle(loadedName(parametersOf(request, Import).id)),
+  );
+  const flush = answer(({ exec }, signal) =>
+    textOf(exec(signal)([...flushCommand, `${flushSeconds}`]), 100).then(() => ({})),
+  );
+
+  const actions = new Map([
+    ["inspect", inspect],
+    ["dump", dump],
+    ["import", load],
+    ["upload", takePiece],
+    ["swap", swap],
+    ["settle", settle],
+    ["flush", flush],
+  ]);
+  return async (request, caller) => {
+    const handle = actions.get(/([\w-]+)\/?$/.exec(new URL(request.url).pathname)?.[1] ?? "");
+    if (handle === undefined) return pathNotFound();
+    if (request.method !== "POST") throw methodNotAllowed();
+    return handle(request, caller);
+  };
+}
