@@ -7,6 +7,8 @@ export interface Terminal {
   write(text: string | Uint8Array): Promise<void>;
   writeError(text: string | Uint8Array): Promise<void>;
   readonly outputIsTerminal: boolean;
+  /** Default: `outputIsTerminal`. */
+  readonly errorIsTerminal?: boolean;
   readonly inputIsTerminal: boolean;
   /** Yields standard input as it arrives. Unless it is a terminal, it can be read only once. */
   input(): AsyncIterable<Uint8Array>;

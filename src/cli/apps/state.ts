@@ -10,6 +10,7 @@ import type { Finding } from "../../health/diagnosis/finding.ts";
 import { inOwnerWords } from "../../health/diagnosis/owner_words.ts";
 import { isForbidden } from "../../kinds/meta/status_error.ts";
 import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
+import type { WalStatus } from "../../wherry_api/storage/continuous_backup.ts";
 import type { Cli } from "../cli.ts";
 import { appStateOf } from "../status/apps.ts";
 import { readNamespaceHealth } from "../status/own_apps.ts";
@@ -24,6 +25,7 @@ export interface AppState extends App {
   /** Newest first. */
   readonly releases: readonly Release[];
   readonly findings: readonly Finding[];
+  readonly continuousBackups: readonly WalStatus[];
 }
 
 type Report = Awaited<ReturnType<typeof readNamespaceHealth>>;
@@ -69,6 +71,9 @@ async function stateOf(cli: Cli, app: App & Partial<Selection>, reports: readonl
     health: workloads.length > 0 ? appStateOf(workloads) : wasDeployed ? "removed" : "not deployed",
     urls: urlsOfIngresses(workloads.flatMap(({ ingresses }) => ingresses)),
     findings: reports.flatMap(({ findings }) => findings).filter(({ about = "" }) => subjects.includes(about)),
+    continuousBackups: reports
+      .flatMap(({ continuousBackups }) => continuousBackups)
+      .filter((one) => keysOf(workloads).includes(`${one.namespace}/${one.service}`)),
   };
 }
 
@@ -84,7 +89,7 @@ export const readAppState = async (cli: Cli, selection: Selection, options = { i
 export const currentRelease = ({ releases }: AppState): Release | undefined => appliedReleases(releases)[0];
 
 export function stateToJson(state: AppState) {
-  const { id, health, urls, workloads, findings } = state;
+  const { id, health, urls, workloads, findings, continuousBackups } = state;
   const release = currentRelease(state);
   return {
     ...{ name: id.name, namespace: id.namespace, health, urls, source: sourceNameOf(state) },
@@ -93,5 +98,6 @@ export function stateToJson(state: AppState) {
       ...{ name, health, ready, wanted, reason },
     })),
     problems: findings,
+    ...(continuousBackups.length > 0 && { continuousBackups }),
   };
 }

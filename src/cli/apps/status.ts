@@ -7,6 +7,7 @@ import { hasSyncWritesMark } from "../../kinds/storage/replicated.ts";
 import { ageOf } from "../../lib/duration.ts";
 import { type FailoverPromise, promiseTexts } from "../../wherry_api/cluster/survival.ts";
 import { armedAnnotation, hasFailoverMark } from "../../wherry_api/deploy/failover.ts";
+import { periodText } from "../../wherry_api/storage/continuous_backup.ts";
 import type { Cli } from "../cli.ts";
 import { ExitError } from "../errors.ts";
 import { alignTabs, kubectlDescribeTabStops } from "../output/tab_writer.ts";
@@ -81,6 +82,7 @@ async function statusText(cli: Cli, state: AppState, promise: FailoverPromise | 
     ["Git source", source === undefined ? [] : [source + pause]],
     ["Services", serviceLines],
     ["Failover", promise === undefined ? [] : [promiseTexts[promise] + whyUnprotected]],
+    ["Recovery", state.continuousBackups.map((one) => `${one.service} to ${periodText(one)}`)],
   ];
   const lines = rows.flatMap(([title, texts]) =>
     texts.map((text, at) => `${at === 0 ? `${title}:` : ""}\t${printable(text)}`),

@@ -65,7 +65,7 @@ export function httpConnection({
           ...(request.body === undefined ? {} : { "content-type": request.contentType ?? "application/json" }),
         },
         tls: access.tls,
-        ...(request.body === undefined ? {} : { body: stringifyJson(request.body) }),
+        ...(request.body === undefined ? {} : { body: encodeBody(request.body) }),
         ...(signal === undefined ? {} : { signal }),
       });
     } catch (cause) {
@@ -162,6 +162,9 @@ export function httpConnection({
     },
   };
 }
+
+const encodeBody = (body: unknown) =>
+  body instanceof Uint8Array ? (body as Uint8Array<ArrayBuffer>) : stringifyJson(body);
 
 /** A login takes precedence even on a server, so its owner must learn how to get rid of it. */
 function accessEndedError(token: string): StatusError {

@@ -13,6 +13,31 @@ export const appsCommands: readonly CommandEntry[] = [
     load: () => import("../commands/apps/env.ts"),
   },
   {
+    name: "db",
+    summary: "Open, dump or import an app's database",
+    example: "wherry db shell shop",
+    subcommands: [
+      {
+        name: "shell",
+        summary: "Open the database's own client",
+        completesApps: "services",
+        load: () => import("../commands/db/shell.ts"),
+      },
+      {
+        name: "dump",
+        summary: "Write a dump to standard output",
+        completesApps: "services",
+        load: () => import("../commands/db/dump.ts"),
+      },
+      {
+        name: "import",
+        summary: "Replace the database with a dump",
+        completesApps: "services",
+        load: () => import("../commands/db/import.ts"),
+      },
+    ],
+  },
+  {
     name: "restart",
     summary: "Restart an app or one of its services",
     completesApps: "services",

@@ -7,7 +7,7 @@ const redrawIntervalMs = 200;
 export async function* withProgress(
   cli: Cli,
   label: string,
-  totalBytes: number,
+  totalBytes: number | undefined,
   bytes: AsyncIterable<Uint8Array>,
 ): AsyncGenerator<Uint8Array> {
   const { clock, terminal } = cli.env;
@@ -18,19 +18,22 @@ export async function* withProgress(
     yield chunk;
     sentBytes += chunk.length;
     const nowMs = clock.monotonicMs();
-    if (!terminal.outputIsTerminal || nowMs - drawnAtMs < redrawIntervalMs) continue;
+    if (!showsProgress(cli) || nowMs - drawnAtMs < redrawIntervalMs) continue;
     drawnAtMs = nowMs;
     await terminal.writeError(`\r${progressText(label, sentBytes, totalBytes, nowMs - startMs)}\u001b[K`);
   }
   await clearProgress(cli);
 }
 
-export async function clearProgress({ env: { terminal } }: Cli): Promise<void> {
-  if (terminal.outputIsTerminal) await terminal.writeError("\r\u001b[K");
+const showsProgress = ({ env: { terminal } }: Cli) => terminal.errorIsTerminal ?? terminal.outputIsTerminal;
+
+export async function clearProgress(cli: Cli): Promise<void> {
+  if (showsProgress(cli)) await cli.env.terminal.writeError("\r\u001b[K");
 }
 
 /** Formats progress, such as "n1: 45.0 of 120.0 MB, 11.2 MB/s, 7 s left". */
-export function progressText(label: string, sentBytes: number, total: number, elapsedMs: number): string {
+export function progressText(label: string, sentBytes: number, total: number | undefined, elapsedMs: number): string {
+  if (total === undefined) return `${label}: ${formatMegabytes(sentBytes)} MB`;
   const expected = Math.max(sentBytes, total);
   const rate = elapsedMs <= 0 ? 0 : (sentBytes / elapsedMs) * 1000;
   // Omit the rate in the first second, when connection setup distorts it.

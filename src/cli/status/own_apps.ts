@@ -3,19 +3,21 @@
 import { recordLabel } from "../../apps/deploy/record/keys.ts";
 import { releaseFindings } from "../../apps/deploy/trial/findings.ts";
 import { updateReports } from "../../apps/deploy/updates/report.ts";
-import { resourcePath } from "../../client/rest/api_connection.ts";
-import { findObject, readList } from "../../client/rest/object.ts";
+import { readList, readObject } from "../../client/rest/object.ts";
 import { sourceFindings } from "../../health/diagnosis/findings/source_findings.ts";
+import { walFindings } from "../../health/diagnosis/storage/wal_findings.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import { serviceKind } from "../../kinds/core/service.ts";
 import { isForbidden, StatusError } from "../../kinds/meta/status_error.ts";
+import { walStatusesOf } from "../../wherry_api/storage/continuous_backup.ts";
 import { invitedApps } from "../access/own_role.ts";
 import type { Cli } from "../cli.ts";
 import { readClosedRoutes } from "../doctor/closed_routes.ts";
 import { listSourcesOrEmpty } from "../sources/source_api.ts";
 import { appToJson, findingLines, formatApps, readApps } from "./apps.ts";
+import { recoveryLines } from "./recovery.ts";
 import { updateLines } from "./updates.ts";
 
 /** Calls `read` for all namespaces. If that is forbidden, calls it for those of the user's apps, or the session's. */
@@ -60,13 +62,29 @@ export async function readNamespaceHealth(
   if (health instanceof StatusError) throw health;
   const records = await readList(api, configMapKind, namespace, { labelSelector: recordLabel }).catch(() => []);
   const releaseProblems = releaseFindings(records, namespaces, cli.env.clock.now());
-  const own =
-    namespace && (await findObject(api, resourcePath(namespaceKind, undefined, namespace)).catch(() => undefined));
-  const updates = updateReports(own ? [own] : namespaces, records, cli.env.clock.now());
+  const own = namespace && (await readObject(api, namespaceKind, undefined, namespace).catch(() => undefined));
+  const shown = own ? [own] : namespaces;
+  const [continuousBackups, continuousBackupProblems] = [shown.flatMap(walStatusesOf), walFindings(shown)];
+  const updates = updateReports(shown, records, cli.env.clock.now());
   const updateProblems = updates.flatMap(({ problems }) => problems);
   const sourceProblems = sourceFindings(await listSourcesOrEmpty(cli));
-  const findings = [...health.findings, ...releaseProblems, ...updateProblems, ...sourceProblems];
-  return { health, findings, releaseProblems, updates, updateProblems, sourceProblems };
+  const findings = [
+    ...health.findings,
+    ...releaseProblems,
+    ...updateProblems,
+    ...sourceProblems,
+    ...continuousBackupProblems,
+  ];
+  return {
+    health,
+    findings,
+    releaseProblems,
+    updates,
+    updateProblems,
+    sourceProblems,
+    continuousBackups,
+    continuousBackupProblems,
+  };
 }
 
 function reportOf(parts: readonly Awaited<ReturnType<typeof readNamespaceHealth>>[], namespace: string | undefined) {
@@ -77,10 +95,14 @@ function reportOf(parts: readonly Awaited<ReturnType<typeof readNamespaceHealth>
   const releaseProblems = parts.flatMap((one) => one.releaseProblems);
   const updates = parts.flatMap((one) => one.updates);
   const updateProblems = parts.flatMap((one) => one.updateProblems);
+  const continuousBackups = parts.flatMap((one) => one.continuousBackups);
+  const continuousBackupProblems = parts.flatMap((one) => one.continuousBackupProblems);
   // Each part has those of all sources.
   const sourceProblems = parts[0]?.sourceProblems ?? [];
   return {
-    areAppsUp: ![...health.findings, ...releaseProblems, ...updateProblems].some(({ severity }) => severity === "high"),
+    areAppsUp: ![...health.findings, ...releaseProblems, ...updateProblems, ...continuousBackupProblems].some(
+      ({ severity }) => severity === "high",
+    ),
     report: {
       namespace,
       apps: health.apps.map(appToJson),
@@ -88,6 +110,7 @@ function reportOf(parts: readonly Awaited<ReturnType<typeof readNamespaceHealth>
       releaseProblems,
       sourceProblems,
       ...(updates.length > 0 && { updates }),
+      ...(continuousBackups.length > 0 && { continuousBackups, continuousBackupProblems }),
     },
     lines: [
       "Nodes and data:\tnot checked, because that needs rights in the whole cluster",
@@ -96,6 +119,8 @@ function reportOf(parts: readonly Awaited<ReturnType<typeof readNamespaceHealth>
       ...findingLines([...health.findings, ...releaseProblems, ...sourceProblems]),
       ...updateLines(updates),
       ...findingLines(updateProblems),
+      ...recoveryLines(continuousBackups),
+      ...findingLines(continuousBackupProblems),
     ],
   };
 }

@@ -22,6 +22,7 @@ export function realTerminal(): Terminal {
     write: (text) => write(process.stdout, text),
     writeError: (text) => write(process.stderr, text),
     outputIsTerminal: process.stdout.isTTY === true,
+    errorIsTerminal: process.stderr.isTTY === true,
     inputIsTerminal: process.stdin.isTTY === true,
     async *input() {
       for await (const chunk of process.stdin.iterator({ destroyOnReturn: process.stdin.isTTY !== true }))

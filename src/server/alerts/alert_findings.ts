@@ -30,6 +30,7 @@ import { sourceFindings } from "../../health/diagnosis/findings/source_findings.
 import { type Namespaces, originOfFork, outsideForks } from "../../health/diagnosis/outside_forks.ts";
 import { drillFindings } from "../../health/diagnosis/storage/drill_findings.ts";
 import { failoverFindings } from "../../health/diagnosis/storage/failovers.ts";
+import { walFindings } from "../../health/diagnosis/storage/wal_findings.ts";
 import { daemonSetKind } from "../../kinds/apps/daemon_set.ts";
 import { deploymentKind } from "../../kinds/apps/deployment.ts";
 import { statefulSetKind } from "../../kinds/apps/stateful_set.ts";
@@ -129,6 +130,7 @@ export async function collectAlertFindings(sources: FindingSources): Promise<Fin
     ...failoverFindings(snapshot, snapshot.nowMs).map((one) => ({ ...one, isOutage: true })),
     ...(await manifestsDirectoryFindings(client, snapshot)),
     ...drillFindings(snapshot.backupObjects?.namespaces, pods.items),
+    ...walFindings(snapshot.backupObjects?.namespaces),
     ...(await gitSourceFindings(client)),
     ...(await updateFindings(client, namespaces, clock.now())),
     ...(await readReleaseFindings(client, namespaces, clock.now())),

@@ -26,6 +26,7 @@ import { firewallFindings, preflightFindings, rangeFindings } from "../../../hea
 import { sourceFindings } from "../../../health/diagnosis/findings/source_findings.ts";
 import { outsideForks } from "../../../health/diagnosis/outside_forks.ts";
 import { drillFindings } from "../../../health/diagnosis/storage/drill_findings.ts";
+import { walFindings } from "../../../health/diagnosis/storage/wal_findings.ts";
 import { configMapKind } from "../../../kinds/core/config_map.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { invitedApps } from "../../access/own_role.ts";
@@ -253,6 +254,7 @@ function clusterAndHostFindings(
       ? []
       : [
           ...drillFindings(clusterOrError.backupObjects?.namespaces, clusterOrError.pods),
+          ...walFindings(clusterOrError.backupObjects?.namespaces),
           ...clusterOrError.nodes.flatMap((node) => ipv6Findings(node, clusterOrError.services)),
         ]),
     ...(hostInfo === undefined

@@ -12,6 +12,7 @@ import { sourceFindings } from "../../../health/diagnosis/findings/source_findin
 import { outsideForks } from "../../../health/diagnosis/outside_forks.ts";
 import { drillFindings } from "../../../health/diagnosis/storage/drill_findings.ts";
 import { isSingleServer } from "../../../health/diagnosis/storage/replica_problems.ts";
+import { walFindings } from "../../../health/diagnosis/storage/wal_findings.ts";
 import { deploymentKind } from "../../../kinds/apps/deployment.ts";
 import { configMapKind } from "../../../kinds/core/config_map.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
@@ -25,6 +26,7 @@ import { ageOf } from "../../../lib/duration.ts";
 import { hostLocalNodeIp } from "../../../lib/node_ipv6.ts";
 import { isRecord } from "../../../lib/record.ts";
 import { wherryVersionFromKubeletVersion } from "../../../lib/version.ts";
+import { walStatusesOf } from "../../../wherry_api/storage/continuous_backup.ts";
 import { isFork } from "../../../wherry_api/storage/fork.ts";
 import { printAppStatus } from "../../apps/status.ts";
 import { drillStatus } from "../../backup/drill_report.ts";
@@ -44,6 +46,7 @@ import { manifestCounts, readManifestsReports } from "../../status/manifests.ts"
 import { faultToleranceText, fullDisksText, readMembers, unreachableMembersText } from "../../status/members.ts";
 import { backupNoteLines, otherDataLines, otherDataReport } from "../../status/other_data.ts";
 import { readOwnApps } from "../../status/own_apps.ts";
+import { recoveryLines } from "../../status/recovery.ts";
 import { withSharedReads } from "../../status/shared_reads.ts";
 import { readSurvivalSection } from "../../status/survival.ts";
 import { updateLines } from "../../status/updates.ts";
@@ -323,6 +326,11 @@ function statusCommand(baseCli: Cli, checkOptions: { readonly isFresh: boolean }
           `Backups:\t${backupsProblem ?? `${backups.last === undefined ? (backups.running ? "the first is running" : "none taken yet by the schedule") : `last taken ${backups.last} by the schedule`}, destination ${backups.to}`}`,
         );
       }
+      const continuousBackups = (backupObjects.namespaces ?? []).flatMap(walStatusesOf);
+      const continuousBackupProblems = walFindings(backupObjects.namespaces);
+      lines.push(...recoveryLines(continuousBackups), ...findingLines(continuousBackupProblems));
+      if (continuousBackups.length > 0) Object.assign(report, { continuousBackups, continuousBackupProblems });
+      isClusterHealthy = isClusterHealthy && !continuousBackupProblems.some(({ severity }) => severity === "high");
       const drills = drillStatus(backupObjects.namespaces ?? [], backups?.drill, now);
       const drillProblems = drillFindings(backupObjects.namespaces, pods);
       lines.push(...drills.lines, ...findingLines(drillProblems));

@@ -1,0 +1,99 @@
+import { Command } from "@commander-js/extra-typings";
+import { readSettings } from "../../../apps/deploy/settings/saved.ts";
+import { appCommand } from "../../../health/diagnosis/command_text.ts";
+import { DatabaseFacts, databaseRequest } from "../../../wherry_api/deploy/database_api.ts";
+import {
+  type ImportConnection,
+  importIdOf,
+  importWarning,
+  loadDump,
+  readRun,
+} from "../../../wherry_api/deploy/database_import.ts";
+import { selectionHelp } from "../../apps/selection.ts";
+import type { Cli } from "../../cli.ts";
+import { databaseOption, rethrowPlainly, selectDatabase } from "../../databases/select.ts";
+import { ExitError, UsageError } from "../../errors.ts";
+import { ask } from "../../hazard_prompt.ts";
+import { decompress } from "../../images/decompress.ts";
+import { clearProgress, withProgress } from "../../images/progress.ts";
+import { absolutePath, directoryOf } from "../../path.ts";
+import { printableLines } from "../../sources/source_details.ts";
+
+export function define(cli: Cli) {
+  return new Command()
+    .description(
+      "Replace an app's PostgreSQL or MariaDB database with a dump. The dump is loaded beside it first, so a failed import changes nothing, and the replaced data is kept",
+    )
+    .argument("<app>", selectionHelp)
+    .argument("<file>", "Dump in plain, custom or tar format, which may be compressed; - for standard input")
+    .option("-y, --yes", "Replace existing tables without asking")
+    .addOption(databaseOption)
+    .addHelpText(
+      "after",
+      "\nExamples:\n  wherry db import shop latest.dump\n  ssh old-host pg_dump shop | wherry db import shop - --yes",
+    )
+    .action(async (argument, file, { yes, database }) => {
+      const { terminal, random, commandRunner } = cli.env;
+      const source = file === "-" ? { size: undefined, read: () => terminal.input() } : await openFile(cli, file);
+      const { id: app, target } = await selectDatabase(cli, argument, database);
+      const { api } = await cli.session();
+      const facts = DatabaseFacts.parse(await api.json(databaseRequest("inspect", target)).catch(rethrowPlainly));
+      const warning = importWarning(app.name, facts);
+      if (warning !== undefined && !yes) {
+        if (file === "-" || !terminal.inputIsTerminal)
+          throw new Error(printableLines(`nothing was changed: ${warning}. To confirm, add --yes`));
+        if (!/^y(es)?$/i.test(await ask(terminal, `warning: ${warning}\nGo ahead? [y/N] `)))
+          throw new Error("nothing was changed");
+      }
+      const connection: ImportConnection = {
+        lines: async (request, signal) => linesOf(await api.stream(request, signal)),
+        send: (request, body, signal) =>
+          api.json({ ...request, body, contentType: "application/octet-stream" }, signal),
+      };
+      const show = async (type: string, text: string) => {
+        await clearProgress(cli);
+        await (type === "progress" ? cli.print : cli.warn)(
+          printableLines(type === "progress" ? text : `${type}: ${text}`),
+        );
+      };
+      const id = importIdOf(random.bytes(6));
+      async function* dump() {
+        // The server takes the common formats as they are, which keeps the upload small.
+        yield* decompress(commandRunner, withProgress(cli, "Loading", source.size, source.read()), ["gzip", "zstd"]);
+        await cli.print(`sent the dump; waiting for ${target.service} to finish loading it`);
+      }
+      if (!(await loadDump(connection, target, id, dump(), show).catch(rethrowPlainly))) throw new ExitError(1);
+      const goesOn = `The swap goes on, and ${app.name} starts again by itself. See: ${appCommand("status", app)}`;
+      const forget = cli.env.onInterrupt?.(() => [goesOn]);
+      const swap = await api.stream(databaseRequest("swap", target, { id })).catch(rethrowPlainly);
+      if (!(await readRun(linesOf(swap), show, `the connection was lost. ${goesOn}`).finally(forget)))
+        throw new ExitError(1);
+      const { releaseCommand } = (await readSettings(api, app).catch(() => undefined)) ?? {};
+      if (releaseCommand)
+        await show(
+          "note",
+          `the release command has not run on the dump. If it must, use "${appCommand("run", app)}": ${releaseCommand}`,
+        );
+    });
+}
+
+async function openFile({ env: { files, workingDirectory } }: Cli, file: string) {
+  let path = absolutePath(workingDirectory, file);
+  if ((await files.kindOf(path)) !== "file") throw new UsageError(`${file} does not exist or is not a file`);
+  for (let links = 0; links < 40; links++)
+    for await (const entry of files.walk(path)) {
+      if (entry.type === "file") return entry;
+      path = absolutePath(directoryOf(path), entry.target ?? "");
+    }
+  throw new UsageError(`${file} is not a regular file. To import from a pipe, name the file -`);
+}
+
+async function* linesOf(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<string> {
+  const decoder = new TextDecoder();
+  let partial = "";
+  for await (const chunk of chunks) {
+    const lines = (partial + decoder.decode(chunk, { stream: true })).split("\n");
+    partial = lines.pop() ?? "";
+    yield* lines;
+  }
+}

@@ -1,0 +1,52 @@
+/** Finds the database that APP or APP/SERVICE stands for. */
+import { Option } from "@commander-js/extra-typings";
+import { serverCommandOf } from "../../apps/deploy/databases/container.ts";
+import { readList } from "../../client/rest/object.ts";
+import { appCommand, quoted, serviceCommand } from "../../health/diagnosis/command_text.ts";
+import { podKind } from "../../kinds/core/pod.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
+import type { DatabaseTarget } from "../../wherry_api/deploy/database_api.ts";
+import { type RunningDatabase, runningDatabases } from "../../wherry_api/deploy/database_clients.ts";
+import { selectForChange } from "../apps/selection.ts";
+import type { Cli } from "../cli.ts";
+import { projectSelector } from "../compose/target.ts";
+import { UsageError } from "../errors.ts";
+import { printable } from "../output/table.ts";
+
+export const databaseOption = new Option(
+  "--database <name>",
+  "One of the service's databases (default: the one that its variables name)",
+);
+
+/** Without a service, an SQL server is preferred to a container that only uses its image, and that to Redis. */
+export async function selectDatabase(cli: Cli, argument: string, database: string | undefined) {
+  if (database === "") throw new UsageError("--database needs a name");
+  const { id, service } = await selectForChange(cli, argument);
+  const { api } = await cli.session();
+  const labelSelector = projectSelector(id.name);
+  const running = runningDatabases(await readList(api, podKind, id.namespace, { labelSelector }));
+  const named = running.filter((one) => one.service === (service?.name ?? one.service));
+  const servers = named.filter(({ pod, service: name }) =>
+    pod.spec.containers.some((one) => one.name === name && serverCommandOf(one) !== undefined),
+  );
+  const isSql = ({ engine }: RunningDatabase) => engine !== "redis";
+  const candidates = [servers.filter(isSql), named.filter(isSql)].find(({ length }) => length > 0) ?? named;
+  const [first, second] = candidates;
+  if (first === undefined) {
+    const status = service ? serviceCommand("status", id, service.name) : appCommand("status", id);
+    const problem = `${argument} runs no container of the images postgres, mariadb or redis`;
+    throw new Error(printable(`${problem}. To see what it runs: ${status}`));
+  }
+  if (second !== undefined) {
+    const [names, example] = [candidates.map((one) => one.service).join(", "), quoted(`${id.name}/${first.service}`)];
+    throw new UsageError(printable(`${id.name} has several databases. Name one of ${names}, as in ${example}`));
+  }
+  const target: DatabaseTarget = { namespace: id.namespace, app: id.name, service: first.service, database };
+  return { ...first, id, target };
+}
+
+/** The route's own messages need no status. It has no 404, so that comes from a release without the route. */
+export function rethrowPlainly(error: unknown): never {
+  if (!(error instanceof StatusError) || error.code === 401 || error.code === 403) throw error;
+  throw new Error(error.code === 404 ? "this server cannot dump or import. Upgrade it: wherry upgrade" : error.message);
+}
