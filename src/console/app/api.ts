@@ -30,7 +30,7 @@ export class ApiFailure extends Error {
 export interface RequestOptions {
   readonly method?: string;
   readonly accept?: string;
-  readonly body?: string;
+  readonly body?: string | Uint8Array<ArrayBuffer>;
   readonly contentType?: string;
   readonly signal?: AbortSignal;
   /** True if the request changes nothing, so that it can be retried after a network error (default: true for GET). */

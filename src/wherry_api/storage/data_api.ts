@@ -138,6 +138,8 @@ export interface BackupsOverview {
     readonly isScheduled: boolean;
     /** The fork or rehearsal that the backup was taken for. It then has the data of only one app. */
     readonly fork?: string | undefined;
+    /** True if it was taken for continuous backups, as after a deploy. */
+    readonly isExtra?: boolean | undefined;
     readonly hasVolumeData: boolean;
     /** Why the backup is kept although the retention policy alone would delete it. */
     readonly keptBecause?: string | undefined;

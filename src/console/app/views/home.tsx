@@ -174,12 +174,15 @@ export function Home({ cluster, members, nowMs }: ViewProps) {
   );
 }
 
-/** Loads the code only if an app was ever drilled. Returns undefined until it has loaded. */
+/** Loads the code only if an app was ever drilled, or has continuous backups. Returns undefined until it has loaded. */
 function useDrillFindings(namespaces: readonly Observed<Namespace>[], pods: ClusterSnapshot["pods"]) {
-  const [code, setCode] = useState<Pick<typeof import("./pages.ts"), "drillFindings">>();
-  const isNeeded = namespaces.some(({ metadata }) => metadata.annotations?.["wherry.io/drills"]);
+  const [code, setCode] = useState<Pick<typeof import("./pages.ts"), "drillFindings" | "walFindings">>();
+  const isNeeded = namespaces.some(
+    ({ metadata: { annotations } }) =>
+      annotations?.["wherry.io/drills"] ?? annotations?.["wherry.io/recoverable-periods"],
+  );
   useEffect(() => void (isNeeded && import("./pages.ts").then(setCode)), [isNeeded]);
-  return isNeeded ? code?.drillFindings(namespaces, pods) : [];
+  return isNeeded ? code?.drillFindings(namespaces, pods).concat(code.walFindings(namespaces)) : [];
 }
 
 function Forbidden() {

@@ -3,6 +3,7 @@
  * small files, and later navigation needs no further download.
  */
 export { drillFindings } from "../../../health/diagnosis/storage/drill_findings.ts";
+export { walFindings } from "../../../health/diagnosis/storage/wal_findings.ts";
 export { AlertsPage } from "./alerts.tsx";
 export { AppPage } from "./app/app_page.tsx";
 export { Browse } from "./browse.tsx";

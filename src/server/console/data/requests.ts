@@ -77,6 +77,8 @@ export const RestoreRequest = BackupReference.extend({
   path: RelativePath.optional(),
   /** The name to restore under: a PVC name if `claim` is set, and otherwise a namespace name. */
   newName: ObjectName.optional(),
+  /** Databases with continuous backups are recovered to this time. Everything else comes from `backup`. */
+  at: z.iso.datetime().optional(),
   // Replace existing data.
   inPlace: z.boolean().default(false),
   // Continue even if a workload's volumes would be from different points in time.
@@ -88,6 +90,10 @@ export const RestoreRequest = BackupReference.extend({
   // Allow another cluster's backup to replace existing data.
   fromOtherCluster: z.boolean().default(false),
 })
+  .refine(
+    ({ backup, at }) => at === undefined || Date.parse(at) >= Date.parse(parseBackupName(backup)?.created ?? ""),
+    "the time must not be before the backup",
+  )
   .refine(({ claim, path }) => path === undefined || claim !== undefined, "a path requires a claim")
   .refine(
     ({ claim, newName }) => claim !== undefined || newName === undefined || NamespaceName.safeParse(newName).success,

@@ -28,9 +28,14 @@ const originFieldsOf = ({ text, otherClusterUid }: Awaited<ReturnType<typeof rea
   isOfThisCluster: otherClusterUid === undefined,
 });
 
+const openSource = async (context: BackupContext, request: RestoreRequest): Promise<RestoreSource> => ({
+  ...(await openBackup(context, request)),
+  until: request.at === undefined ? "backup" : Date.parse(request.at),
+});
+
 export async function previewRestore(context: BackupContext, request: RestoreRequest): Promise<RestorePreview> {
   const { client } = context;
-  const source = await openBackup(context, request);
+  const source = await openSource(context, request);
   const dataReader = await openVolumeData(context, source);
   const describeMembers = (plan: DataPlan) =>
     Promise.all(shownMembers(plan).map((each) => describeMember(client, each)));
@@ -64,7 +69,7 @@ export async function prepareRestore(
   request: RestoreRequest,
 ): Promise<{ subject: string; work: JobWork }> {
   const { namespace, claim: claimName, newName, path } = request;
-  const source = await openBackup(context, request);
+  const source = await openSource(context, request);
   const work: JobWork = async (output) => {
     output.showProgress({ text: "Reading the backup" });
     const dataReader = await openVolumeData(context, source, output);
@@ -104,7 +109,7 @@ async function describeMember(client: Client, member: PreparedMember): Promise<R
     pods: [],
     warnings: missing === undefined ? member.warnings : [missing.reason],
     ...(claimName === undefined && { isPath: true }),
-    ...(write && data && { time: data.time, backup: data.backup }),
+    ...(write && data && { time: data.replay?.time ?? data.time, backup: data.backup }),
   };
   if (action !== "replace") return description;
   const volume = live?.volume;

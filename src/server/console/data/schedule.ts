@@ -94,7 +94,7 @@ export async function backupsOverview(context: BackupContext): Promise<BackupsOv
   const names = new Set(files.map(({ name }) => name));
   const unfinished = await findRunningBackups(context, [...names]);
   const backups = files.toReversed().flatMap(({ name, bytes }) => {
-    const { created, owner, fork } = parseBackupName(name) ?? {};
+    const { created, owner, fork, isExtra } = parseBackupName(name) ?? {};
     if (created === undefined || unfinished.includes(name)) return [];
     const hasVolumeData = names.has(keyFileName(name));
     return [
@@ -108,6 +108,7 @@ export async function backupsOverview(context: BackupContext): Promise<BackupsOv
         hasVolumeData,
         keptBecause: keepReasons.get(name),
         fork: fork?.fork,
+        isExtra,
       },
     ];
   });

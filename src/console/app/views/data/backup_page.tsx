@@ -20,9 +20,11 @@ interface BackupPageProps {
   readonly backup: string;
   /** The app from whose page the user came. */
   readonly app: { readonly namespace: string; readonly name: string } | undefined;
+  /** The time to recover a database to, by its log. The backup is the last one before it. */
+  readonly at: string | undefined;
 }
 
-export function BackupPage({ backup, app }: BackupPageProps) {
+export function BackupPage({ backup, app, at }: BackupPageProps) {
   const [key, setKey] = useState<string>();
   const [namespace, setNamespace] = useState(app?.namespace ?? "");
   const access = { backup, key };
@@ -31,7 +33,7 @@ export function BackupPage({ backup, app }: BackupPageProps) {
   return (
     <>
       <PageHeader
-        title={text.title(time === undefined ? backup : localTime(time))}
+        title={at ? text.recoverTitle(localTime(at)) : text.title(time === undefined ? backup : localTime(time))}
         subtitle={backup}
         back={
           app
@@ -59,7 +61,7 @@ export function BackupPage({ backup, app }: BackupPageProps) {
         </Field>
       )}
       {value?.namespaces.includes(namespace) && (
-        <NamespaceContents key={namespace} access={access} namespace={namespace} appName={app?.name} />
+        <NamespaceContents key={namespace} access={access} namespace={namespace} appName={app?.name} at={at} />
       )}
     </>
   );
@@ -72,20 +74,21 @@ interface NamespaceContentsProps {
   readonly namespace: string;
   /** The app from whose page the user came. */
   readonly appName: string | undefined;
+  readonly at: string | undefined;
 }
 
-function NamespaceContents({ access, namespace, appName }: NamespaceContentsProps) {
+function NamespaceContents({ access, namespace, appName, at }: NamespaceContentsProps) {
   const isApp = appName === namespace;
   const { value, failure } = usePostQuery<BackupContentsSummary>("backups/contents", { ...access, namespace });
   const [browsedClaim, setBrowsedClaim] = useState<SavedClaim>();
-  const [restoreScope, setRestoreScope] = useState<RestoreScope>();
+  const [restoreScope, setRestoreScope] = useState<RestoreScope | undefined>(at && isApp ? { namespace } : undefined);
   if (value === undefined)
     return failure === undefined ? <p class="loading">{strings.loading}</p> : <Failure failure={failure} />;
   if (restoreScope !== undefined)
     return (
       <RestoreForm
         access={access}
-        scope={restoreScope}
+        scope={{ ...restoreScope, at }}
         isForApp={isApp || (appName !== undefined && restoreScope.claim !== undefined)}
         cancel={() => setRestoreScope(undefined)}
       />

@@ -12,7 +12,7 @@ const pages = { volumes: Volumes, backups: Backups, trash: Trash } as const;
 const tabNames = ["volumes", "backups", "trash"] as const;
 
 export function DataPage(props: ViewProps) {
-  const [tab, subpage, namespace, name] = props.routeParams;
+  const [tab, subpage, namespace, name, at] = props.routeParams;
   const current = tabNames.find((name) => name === tab) ?? "volumes";
   if (current === "backups" && subpage)
     return subpage === "schedule" ? (
@@ -22,6 +22,7 @@ export function DataPage(props: ViewProps) {
         key={props.routeParams.join("/")}
         backup={subpage}
         app={namespace && name ? { namespace, name } : undefined}
+        at={at}
       />
     );
   const Page = pages[current];

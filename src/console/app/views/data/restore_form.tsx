@@ -14,6 +14,7 @@ export interface RestoreScope {
   readonly namespace: string;
   readonly claim?: string;
   readonly path?: string;
+  readonly at?: string | undefined;
 }
 
 interface RestoreFormProps {

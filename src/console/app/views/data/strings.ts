@@ -158,6 +158,7 @@ export const strings = {
     tooLarge: "This file is too large to be a key.",
   },
   browse: {
+    recoverTitle: (time: string) => `Recover to ${time}`,
     title: (time: string) => `Backup of ${time}`,
     namespace: "App",
     chooseNamespace: "Choose an app",

@@ -58,8 +58,8 @@ export function NoBackupNotice({
 }
 
 export function BackupsCard({ project: { namespace, name }, overview: { value, failure } }: BackupProps) {
-  // A backup for a fork may have another app's data.
-  const fullBackups = (value?.backups ?? []).filter(({ fork }) => fork === undefined);
+  // A backup for a fork may have another app's data, and an extra one the mistake that a restore should undo.
+  const fullBackups = (value?.backups ?? []).filter(({ fork, isExtra }) => fork === undefined && !isExtra);
   const [backups, showMoreButton] = useShowMore(fullBackups, 3);
   const drills = (value?.failedDrills ?? []).filter((one) => one.namespace === namespace && (one.app ?? name) === name);
   return (

@@ -2,6 +2,7 @@ import type { PersistentVolumeClaim } from "../../../../kinds/core/persistent_vo
 import type { Observed } from "../../../../kinds/kind.ts";
 import { formatBytes } from "../../../../lib/byte_size.ts";
 import { composeProjectLabel } from "../../../../wherry_api/deploy/compose_label.ts";
+import { engineOf } from "../../../../wherry_api/deploy/databases.ts";
 import { Card, TableHead } from "../../components.tsx";
 import { useLiveObjects } from "../../hooks.ts";
 import { pathOf } from "../../model/paths.ts";
@@ -12,6 +13,7 @@ import { ListingNotices, RatingBadge, useVolumes } from "../data/volumes.tsx";
 import { DrillsCard } from "../forks/fork_cards.tsx";
 import { SurvivalNotice } from "../survival.tsx";
 import { BackupsCard, NoBackupNotice } from "./backups.tsx";
+import { DatabaseCard } from "./database_card.tsx";
 import { strings } from "./strings.ts";
 import type { ProjectTabProps } from "./use_project.ts";
 
@@ -35,6 +37,9 @@ export function useProjectData({ namespace, name, apps }: Project) {
 export function DataTab({ project, nowMs }: ProjectTabProps) {
   const { listing, volumes, backups } = useProjectData(project);
   const { volume, service, size, backup } = strings.volumeColumns;
+  const databases = project.apps
+    .flatMap(({ kind, template }) => (project.origin === "compose" && kind === "Deployment" ? template.containers : []))
+    .filter(({ image = "" }) => (engineOf(image) ?? "redis") !== "redis");
   return (
     <>
       {!project.isFork && <NoBackupNotice project={project} overview={backups} volumes={volumes ?? []} />}
@@ -63,6 +68,14 @@ export function DataTab({ project, nowMs }: ProjectTabProps) {
           </table>
         )}
       </Card>
+      {databases.map(({ name }) => (
+        <DatabaseCard
+          key={name}
+          target={{ namespace: project.namespace, app: project.id?.name ?? project.name, service: name }}
+          mayTransfer={project.may.openShell === true}
+          backups={backups.value?.backups}
+        />
+      ))}
       {!project.isFork && (
         <>
           <BackupsCard project={project} overview={backups} />

@@ -123,6 +123,26 @@ export const strings = {
   },
   volumes: "Volumes",
   volumeColumns: { volume: "Volume", service: "Service", size: "Size", backup: "Last backup" },
+  database: {
+    title: (service: string) => `Database ${service}`,
+    download: "Download a dump",
+    importLabel: "Import a dump",
+    importHint: "SQL or pg_dump's custom format, also with gzip or zstd. Keep this page open until it has ended.",
+    confirm: (file: string) => `Import ${file}?`,
+    import: "Import",
+    sent: (part: string, total: string) => `Sent ${part} of ${total}`,
+    loading: "Loading the dump",
+    cut: "The connection was lost.",
+    problem: (message: string) => `Its continuous backup ${message}.`,
+    period: (from: string, to = "now") => `from ${from} until ${to}`,
+    periods: (periods: readonly string[]) =>
+      periods.length > 0
+        ? `It can be recovered to any second ${periods.join(", and ")}.`
+        : "It can be recovered to any second after its next backup.",
+    time: "Time to recover, in your time zone",
+    tooEarly: "There is no backup from before that time.",
+    recover: "Recover…",
+  },
   backups: {
     title: "Backups",
     missing: (name: string) => `${name} has data and no backup.`,
