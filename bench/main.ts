@@ -23,6 +23,7 @@ const scripts: Readonly<Record<string, string>> = {
   deploy: join(import.meta.dirname, "deploy", "main.ts"),
   logs: join(import.meta.dirname, "logs.ts"),
   fork: join(import.meta.dirname, "fork.ts"),
+  database: join(import.meta.dirname, "database.ts"),
 };
 const known = ["start", "idle", "apps", "pods", "churn", ...Object.keys(scripts)];
 const usage = `Usage: bun run bench [NAME...] [OPTIONS]
@@ -40,7 +41,8 @@ Options:
   --installed-docker  With apps, pods, churn or "--against kubernetes", use the installed Docker whatever its version
   --json          Print JSON
 
-The store, api, scale, volumes, deploy and fork benchmarks have other options: see "bun run bench NAME --help".`;
+The store, api, scale, volumes, deploy, fork and database benchmarks have other options: see
+"bun run bench NAME --help".`;
 
 function usageError(text: string): never {
   console.error(`error: ${text}\n\n${usage}`);
@@ -50,7 +52,7 @@ function usageError(text: string): never {
 const args = process.argv.slice(2);
 // "watch" is an alias for one load of the API benchmark.
 if (args[0] === "watch") args.splice(0, 1, "api", "--no-in-process", "--operations", "event to 1000 watchers");
-if (args[0] !== undefined && ["store", "api", "scale", "volumes", "deploy", "fork"].includes(args[0])) {
+if (args[0] !== undefined && ["store", "api", "scale", "volumes", "deploy", "fork", "database"].includes(args[0])) {
   const script = scripts[args[0]] ?? "";
   process.exit(spawnSync(process.execPath, [script, ...args.slice(1)], { stdio: "inherit" }).status ?? 1);
 }

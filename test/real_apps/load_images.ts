@@ -8,7 +8,12 @@ const imagePrefix = "localhost:5000";
 
 /** Builds the images that this machine lacks. Returns their names here, by their usual names. */
 export function buildImages(images: RealApp["images"]): Record<string, string> {
-  const recipes = Object.values(images).map((image) => image.replace(/:.*/, "").replace("debian", "languages"));
+  const recipes = Object.values(images).map((image) =>
+    image
+      .replace(/^postgres:1[78]$/, "postgres-majors")
+      .replace(/:.*/, "")
+      .replace("debian", "languages"),
+  );
   const tags = Object.values(images).flatMap((image) => /^languages:(.+)/.exec(image)?.[1] ?? []);
   const env = { ...process.env, PREFIX: imagePrefix, LANGUAGE_TAGS: tags.join(" ") };
   execFileSync(join(import.meta.dirname, "images/build.sh"), recipes, { env, stdio: "inherit" });

@@ -4,8 +4,10 @@
  * and is run by hand: `bun run real-apps [NAME...]`.
  */
 
+import { spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { mkdir } from "node:fs/promises";
+import { join } from "node:path";
 import { pathForBuilds } from "../../scripts/docker_releases.ts";
 import { describeError } from "../../src/env/log.ts";
 import { DockerInNamespace } from "../e2e/support/docker_in_namespace.ts";
@@ -50,7 +52,7 @@ const groups = {
 const all = [...groups.apps, ...groups.load, ...groups.journeys, ...groups.frameworks];
 
 function exitWithUsage(problem: string): never {
-  const names = [...Object.keys(groups), ...all.map(({ name }) => name)];
+  const names = [...Object.keys(groups), "database", ...all.map(({ name }) => name)];
   console.error(`${problem}\nUsage: bun run real-apps [${names.join("|")}]...`);
   process.exit(2);
 }
@@ -116,8 +118,14 @@ function named(name: string): Readonly<typeof all> {
   return group ?? [all.find((one) => one.name === name) ?? exitWithUsage(`Unknown application "${name}"`)];
 }
 
-const chosen = process.argv.length > 2 ? process.argv.slice(2).flatMap(named) : all;
+const names = process.argv.slice(2);
+const chosen = names.length > 0 ? names.filter((name) => name !== "database").flatMap(named) : all;
 if (!existsSync(executable)) exitWithUsage(`Cannot find ${executable}: run ./scripts/build.sh first`);
 for (const one of chosen) if (!("make" in one || (await check(one)))) process.exitCode = 1;
 const projects = chosen.filter((one) => "make" in one);
 if (projects.length > 0 && !(await onNewServer(frameworksCheck(projects)))) process.exitCode = 1;
+// It takes hours, so it runs only by its name. The release check runs it with the other scenarios of three servers.
+if (names.includes("database")) {
+  const args = [join(import.meta.dirname, "three_servers/main.ts"), "db", "db-s3", "db3", "db3-s3"];
+  if (spawnSync(process.execPath, args, { stdio: "inherit" }).status !== 0) process.exitCode = 1;
+}

@@ -7,6 +7,7 @@ import { parseArgs } from "node:util";
 import { previousRelease } from "../../../scripts/earlier_releases.ts";
 import { executable } from "../../e2e/support/node_under_test.ts";
 import { cleanUpOnInterrupt } from "../interrupt.ts";
+import { databaseClusterStages, databaseStages } from "./database.ts";
 import { historyStages } from "./history.ts";
 import { Lab, type Stages } from "./lab.ts";
 import { orderStages } from "./orders.ts";
@@ -17,6 +18,10 @@ import { visitorStages } from "./visitors.ts";
 const scenarios = new Map<string, Stages>([
   ["three", { ...tutorialStages("server"), ...visitorStages }],
   ["witness", tutorialStages("witness")],
+  ["db", databaseStages("directory")],
+  ["db-s3", databaseStages("s3")],
+  ["db3", databaseClusterStages("directory")],
+  ["db3-s3", databaseClusterStages("s3")],
   ["history", historyStages],
   ["orders", orderStages],
   ["reboots", rebootStages],
