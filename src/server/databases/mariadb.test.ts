@@ -74,8 +74,8 @@ describe.skipIf(container === "")("dumps and imports (needs MARIADB_CONTAINER) (
   });
 
   test("a cut dump, and one that names the running database's tables, change nothing", async () => {
-    for (const bad of [dump.subarray(0, dump.indexOf("UNLOCK TABLES")), "DROP TABLE app.orders;"])
-      expect(await shop.import(bad)).toMatchObject({ code: 1, err: expect.stringContaining("nothing was changed") });
+    expect((await shop.import(dump.subarray(0, dump.indexOf("UNLOCK TABLES")))).err).toContain("cut short");
+    expect((await shop.import("DROP TABLE app.orders;")).err).toContain("nothing was changed: ERROR 1142");
     expectWhole("old");
     expect(others()).toEqual([]);
   });

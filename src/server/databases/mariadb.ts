@@ -21,7 +21,7 @@ import { SqlFilter } from "./sql_filter.ts";
 /** `--binary-mode` turns off the client's own commands, apart from DELIMITER. */
 const flags = "-NB --binary-mode --comments --default-character-set=utf8mb4 --max-allowed-packet=1G";
 const queryScript = `exec "$client" -u"$user" ${flags} "$@"`;
-const loadScript = `MYSQL_PWD=$2 exec "$client" -u"$1" ${flags} --database="$1"`;
+const loadScript = `MYSQL_PWD=$2 exec "$client" -u"$1" ${flags} --loose-skip-print-query-on-error --database="$1"`;
 const dumpScript = `exec "$(command -v mariadb-dump || echo mysqldump)" -u"$user" --default-character-set=utf8mb4 \\
   --single-transaction --routines --events --hex-blob --max-allowed-packet=1G -- "$database"`;
 

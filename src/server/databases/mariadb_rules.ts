@@ -17,6 +17,8 @@ const ofOtherHost = sqlPattern(
   `^(?:${[
     String.raw`(?:CREATE|ALTER|DROP)(?: OR REPLACE)? (?:DATABASE|SCHEMA|USER|ROLE)\b`,
     String.raw`(?:GRANT|REVOKE|FLUSH|CHANGE)\b`,
+    // Nothing else uses the new database, and a table whose default names a sequence cannot be written under a lock.
+    String.raw`LOCK TABLES?\b`,
     String.raw`SET (?:@@GLOBAL\.|GLOBAL |PASSWORD\b|(?:@@SESSION\.)?SQL_LOG_BIN\b)`,
   ].join("|")})`,
 );
