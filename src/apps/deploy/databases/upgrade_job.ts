@@ -71,10 +71,10 @@ copy() {
   vacuumdb -q -p 5999 --all --analyze-only
   known=$(new -c 'SELECT lower(name) FROM pg_settings')
   old -F ' ' -c "SELECT CASE WHEN sourcefile LIKE '%.auto.conf' THEN 'postgresql.auto.conf' ELSE 'postgresql.conf' END,
-    lower(name), replace(replace(setting, chr(92), repeat(chr(92), 2)), '''', '''''') FROM pg_file_settings
+    lower(name), ltrim(quote_literal(setting), 'E') FROM pg_file_settings
     WHERE name <> 'data_directory' AND strpos(sourcefile, current_setting('data_directory')) = 1 ORDER BY seqno" |
     while read -r file name value; do
-      if [[ $name == *.* ]] || grep -qxF "$name" <<<"$known"; then echo "$name = '$value'" >>"$PGDATA/$file"
+      if [[ $name == *.* ]] || grep -qxF "$name" <<<"$known"; then echo "$name = $value" >>"$PGDATA/$file"
       else echo "the new version has no setting $name" >&2; fi
     done
   cp -p ${sharedPath}/files/* "$PGDATA"
