@@ -1,5 +1,7 @@
 /** The steps of a major upgrade of PostgreSQL. See DESIGN.md. */
 
+import { sleep } from "../../../env/clock.ts";
+import { hasFailoverMark } from "../../../wherry_api/deploy/failover.ts";
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { describeError } from "../../../env/log.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
@@ -49,6 +51,9 @@ export interface UpgradeOptions {
   readonly copyTimeoutMs?: number | undefined;
   readonly onUpgraded?: ((times: UpgradeTimes) => void) | undefined;
 }
+
+/** A failover goes back this far at most, so an earlier commit could end on a standby with a part of the data. */
+export const standbyLagMs = 75_000;
 
 /** Returns the Deployment's UID once it has `manifest`. If it throws before the commit, the old version runs again. */
 export async function upgradeDatabase(
@@ -100,6 +105,10 @@ export async function upgradeDatabase(
     await waitForCopy(context, created, readyTimeoutMs, copyTimeoutMs);
     const copyMs = clock.monotonicMs() - copyStartMs;
     await judge(paused.stopped);
+    if (hasFailoverMark(manifest.object)) {
+      await say("waiting until a failover can no longer undo the copy");
+      await sleep(clock, Math.max(0, copyStartMs + copyMs + standbyLagMs - clock.monotonicMs()), context.signal);
+    }
     await requireServing(context, created);
     await deleteAndWait(context, created);
     stage = "committing";

@@ -1,5 +1,6 @@
 /** Tries a deploy on a fork of the app. See DESIGN.md. */
 
+import { isFailoverOn } from "../settings/failover_mark.ts";
 import { ConnectionFailed } from "../../../client/rest/errors.ts";
 import { describeError } from "../../../env/log.ts";
 import { ingressKind } from "../../../kinds/networking/ingress.ts";
@@ -11,7 +12,7 @@ import { egressAdvice, egressCaveat } from "../../../wherry_api/storage/fork_egr
 import { type ApplyBundleOptions, type ApprovedPlan, applyBundle } from "../apply.ts";
 import type { Bundle } from "../bundle.ts";
 import { type DeployContext, DeployError, HazardError } from "../context.ts";
-import type { UpgradeTimes } from "../databases/upgrade.ts";
+import { standbyLagMs, type UpgradeTimes } from "../databases/upgrade.ts";
 import type { CheckedPlan } from "../dry_run.ts";
 import { ForkInterrupted } from "../fork/client.ts";
 import { type Manifest, type ObjectRef, refOf } from "../manifest.ts";
@@ -152,8 +153,11 @@ export async function rehearse(
 const minCopyTimeoutMs = 30 * 60_000;
 
 /** Throws DeployError if the owner would rather stop the app at another time. */
-async function announceStop(context: DeployContext, { id, upgrades }: Subject): Promise<void> {
-  const message = `the upgrade will stop ${id.name} for about ${humanDuration(upgrades.reduce((sum, one) => sum + one.stopMs, 0))}, as it did the copy`;
+async function announceStop(context: DeployContext, { id, bundle, upgrades }: Subject): Promise<void> {
+  // A fork has no failover.
+  const waitMs = isFailoverOn(bundle.manifests) ? standbyLagMs : 0;
+  const stopMs = upgrades.reduce((sum, one) => sum + one.stopMs + waitMs, 0);
+  const message = `going by the rehearsal, the upgrade will stop ${id.name} for about ${humanDuration(stopMs)}`;
   const remedy = "Visitors get a 503 meanwhile, so choose a quiet time";
   if (!context.isInteractive) await context.report({ type: "note", text: message });
   else if (!(await context.confirm?.([{ id: "in-use:upgrade", kind: "in-use", message, remedy }])))

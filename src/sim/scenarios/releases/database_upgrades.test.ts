@@ -168,7 +168,7 @@ withOrders("an upgrade is rehearsed, loses no order, and outlives a rollback", a
   expect([...orders.moments]).toEqual(["stopping", "copying", "judging", "committed"]);
   await orders.expectServing(18, "data-pg18");
   expect(await shop.mustRun("deploy")).toContain("up to date");
-  expect(await failureOf(shop, "rollback shop --with-data --yes")).toContain("restore --at");
+  expect(await failureOf(shop, "rollback shop --with-data")).toContain("restore --at");
   expect(await shop.mustRun("rollback shop")).toContain("db stays on postgres:18");
   await shop.mustRun("env shop WORD=other");
   await orders.expectServing(18, "data-pg18");

@@ -67,7 +67,7 @@ async function prepare(sql: string) {
   const query = async (version: "old" | "new", text: string, user = "App") => {
     const command = ["psql", "-XAtq", "-v", "ON_ERROR_STOP=1", "-U", user, "-d", "App"];
     const child = Bun.spawn(command, { env: envOf(version), stdin: Buffer.from(text), stderr: "pipe" });
-    return `${await child.stdout.text()}${await child.stderr.text()}`.trim();
+    return `${await new Response(child.stdout).text()}${await new Response(child.stderr).text()}`.trim();
   };
   const first = start("old", 'exec docker-entrypoint.sh "$@"');
   expect(await first.ready()).toBe("ready");
