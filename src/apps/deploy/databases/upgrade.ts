@@ -1,8 +1,7 @@
 /** The steps of a major upgrade of PostgreSQL. See DESIGN.md. */
 
-import { sleep } from "../../../env/clock.ts";
-import { hasFailoverMark } from "../../../wherry_api/deploy/failover.ts";
 import type { AnyObject } from "../../../client/rest/object.ts";
+import { sleep } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
 import { humanDuration } from "../../../lib/duration.ts";
@@ -10,6 +9,7 @@ import { fieldOf, listAt } from "../../../lib/record.ts";
 import { stoppedKey } from "../../../wherry_api/deploy/compose_label.ts";
 import { databaseRequest } from "../../../wherry_api/deploy/database_api.ts";
 import { hasContinuousBackupMark, pauseAnnotation } from "../../../wherry_api/deploy/databases.ts";
+import { hasFailoverMark } from "../../../wherry_api/deploy/failover.ts";
 import { unprotectedNote } from "../../../wherry_api/storage/continuous_backup.ts";
 import type { DeployContext } from "../context.ts";
 import { type CheckedPlan, liveObject } from "../dry_run.ts";

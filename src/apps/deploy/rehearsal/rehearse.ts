@@ -1,6 +1,5 @@
 /** Tries a deploy on a fork of the app. See DESIGN.md. */
 
-import { isFailoverOn } from "../settings/failover_mark.ts";
 import { ConnectionFailed } from "../../../client/rest/errors.ts";
 import { describeError } from "../../../env/log.ts";
 import { ingressKind } from "../../../kinds/networking/ingress.ts";
@@ -23,6 +22,7 @@ import { type ReleaseContent, readContent } from "../releases/content.ts";
 import type { Release } from "../releases/release.ts";
 import { kindAndName } from "../releases/scope.ts";
 import { snapshotOf } from "../releases/snapshot.ts";
+import { isFailoverOn } from "../settings/failover_mark.ts";
 import { settingsLabel } from "../settings/saved.ts";
 import { failureDetails } from "../trial/conclusion.ts";
 import { judgeCopy } from "../trial/copy.ts";

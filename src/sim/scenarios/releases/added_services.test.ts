@@ -70,19 +70,27 @@ scenario("a rollback asks before it changes a database's version, unless it is a
   expect(await image()).toBe("redis:7");
 });
 
-scenario("--with upgrades PostgreSQL, and a failed release command does not undo that (slow)", async (shop, cluster) => {
-  await prepare(cluster);
-  cluster.node.docker.addRegistryImage("postgres:18");
-  cluster.node.docker.programs.set("bash", () => ["sim", "exit", "0"]);
-  await shop.mustRun("deploy --with postgres:15");
-  const upgrade = "deploy --with postgres:18 --allow data:postgres:version --skip-rehearsal";
-  expect(await failureOf(shop, `${upgrade} --release-command ${exitsWith(1)}`)).toContain("not protected by continuous");
-  await shop.mustRun("rollback shop 1");
-  expect(await shop.mustRun("env shop WORD=other")).toContain("postgres stays on postgres:18");
-  await shop.mustRun("deploy --with postgres:18");
-  expect(await field(shop, "deployment/postgres", "..args")).toContain("archive_mode=on");
-  expect([await databaseImage(shop), await field(shop, "pvc", "..metadata.name")]).toEqual(["postgres:18", "postgres-data-pg18"]);
-});
+scenario(
+  "--with upgrades PostgreSQL, and a failed release command does not undo that (slow)",
+  async (shop, cluster) => {
+    await prepare(cluster);
+    cluster.node.docker.addRegistryImage("postgres:18");
+    cluster.node.docker.programs.set("bash", () => ["sim", "exit", "0"]);
+    await shop.mustRun("deploy --with postgres:15");
+    const upgrade = "deploy --with postgres:18 --allow data:postgres:version --skip-rehearsal";
+    expect(await failureOf(shop, `${upgrade} --release-command ${exitsWith(1)}`)).toContain(
+      "not protected by continuous",
+    );
+    await shop.mustRun("rollback shop 1");
+    expect(await shop.mustRun("env shop WORD=other")).toContain("postgres stays on postgres:18");
+    await shop.mustRun("deploy --with postgres:18");
+    expect(await field(shop, "deployment/postgres", "..args")).toContain("archive_mode=on");
+    expect([await databaseImage(shop), await field(shop, "pvc", "..metadata.name")]).toEqual([
+      "postgres:18",
+      "postgres-data-pg18",
+    ]);
+  },
+);
 
 scenario("a rollback keeps the setting for continuous backups, and restarts no database", async (shop, cluster) => {
   await prepare(cluster);
