@@ -63,8 +63,7 @@ describe.skipIf(container === "")("dumps and imports (needs MARIADB_CONTAINER) (
 
   test("an import moves tables, sequences, views, routines, triggers and events, and keeps the old ones", async () => {
     const result = await shop.import(dump);
-    console.log(result.out, result.err);
-    expect(result.code).toBe(0);
+    expect(result).toMatchObject({ code: 0 });
     expectWhole("new");
     const [kept = "", ...leftovers] = others();
     expectWhole("old", kept);

@@ -19,9 +19,10 @@ import { definer, mariadbRules } from "./mariadb_rules.ts";
 import { SqlFilter } from "./sql_filter.ts";
 
 /** `--binary-mode` turns off the client's own commands, apart from DELIMITER. */
-const flags = "-NB --binary-mode --comments --default-character-set=utf8mb4 --max-allowed-packet=1G";
+const flags =
+  "-NB --binary-mode --comments --default-character-set=utf8mb4 --max-allowed-packet=1G --loose-skip-print-query-on-error";
 const queryScript = `exec "$client" -u"$user" ${flags} "$@"`;
-const loadScript = `MYSQL_PWD=$2 exec "$client" -u"$1" ${flags} --loose-skip-print-query-on-error --database="$1"`;
+const loadScript = `MYSQL_PWD=$2 exec "$client" -u"$1" ${flags} --database="$1"`;
 const dumpScript = `exec "$(command -v mariadb-dump || echo mysqldump)" -u"$user" --default-character-set=utf8mb4 \\
   --single-transaction --routines --events --hex-blob --max-allowed-packet=1G -- "$database"`;
 
@@ -82,7 +83,6 @@ export class MariaDb implements DatabaseEngine {
     const tables = await this.#tables(loaded);
     if (tables.length === 0) throw noTablesError();
     await this.#query(`USE ${loaded}; ANALYZE TABLE ${tables.map(mariadbIdentifier).join()};
-      DROP USER ${loaded}@localhost;
       CREATE TABLE ${marks.loaded} (n INT PRIMARY KEY, side TEXT, type TEXT, name TEXT, script LONGTEXT)
         ENGINE InnoDB CHARACTER SET utf8mb4;`);
     const replaced = [...rules.replacedCollations].join(", ");
@@ -100,7 +100,7 @@ export class MariaDb implements DatabaseEngine {
     // After a swap has begun, only `settle` knows whether the definitions are still needed.
     const tables = await this.#tables(loaded);
     if (tables.includes(marks.swapped) || tables.includes(marks.undone)) return;
-    await this.#query(`KILL USER ${loaded}; DROP USER IF EXISTS ${loaded}@localhost;`, "--force").catch(
+    await this.#query(`KILL USER ${loaded};`).catch(
       () => undefined,
     );
     await this.#settle(loaded);
@@ -124,7 +124,7 @@ export class MariaDb implements DatabaseEngine {
 
   async #swap(loaded: string, database: string, kept: string): Promise<undefined> {
     const [old, next] = [await readObjects(this.#query, database), await readObjects(this.#query, loaded)];
-    // The load's user is gone, so the new objects belong to the app's user.
+    // The load's user is temporary, so the new objects belong to the app's user.
     const [[user = "", host = ""] = ["root", "localhost"]] = await this.#query(
       `SELECT user, host FROM mysql.db WHERE ${literal(database)} LIKE db AND trigger_priv = 'Y' AND host <> '';`,
     );
@@ -170,7 +170,9 @@ export class MariaDb implements DatabaseEngine {
     });
     if (isKept) await createObjects(this.#query, kept, of("old").map(disabled));
     const unneeded = [...(kept !== undefined && !isKept ? [kept] : []), ...(missing.length === 0 ? [loaded] : [])];
-    await this.#query(unneeded.map((name) => `DROP DATABASE IF EXISTS ${mariadbIdentifier(name)};`).join(""));
+    const drops = unneeded.map((name) => `DROP DATABASE IF EXISTS ${mariadbIdentifier(name)};`);
+    // The user has stayed until now, because a view cannot be read if a function's definer is missing.
+    await this.#query(`DROP USER IF EXISTS ${loaded}@localhost; ${drops.join("")}`);
     return { isSwapped, isKept, missing, savedIn: `${loaded}.${mark}` };
   }
 
