@@ -4,7 +4,7 @@ import { describeError } from "../../env/log.ts";
 import { type Compression, decompressed, detectCompression } from "../../protocols/compression.ts";
 import { waitForSuccess } from "../ssh.ts";
 
-/** Leaves the formats in `except` as they are. xz and bzip2 use external commands, because Bun does not support them. */
+/** Leaves the formats in `except` as they are. xz and bzip2 use external commands, because Bun lacks them. */
 export async function* decompress(
   commandRunner: CommandRunner,
   source: AsyncIterable<Uint8Array>,

@@ -8,6 +8,7 @@ type Input = Chunks | Iterable<Uint8Array>;
 export type Exec = (command: readonly string[], input?: Input) => Chunks;
 
 const maxErrorChars = 1500;
+const maxAnswerChars = 16_000_000;
 /** A write to another node is one message. */
 const maxWriteBytes = 128 * 1024;
 
@@ -59,13 +60,20 @@ async function feed(stream: ContainerStream, input: Input): Promise<void> {
   stream.endStdin();
 }
 
-/** Reads the output to its end, and returns the last `maxChars` characters. */
-export async function textOf(output: Chunks, maxChars = 32 * 2 ** 20): Promise<string> {
+/** The container is its owner's, so its answers need a limit. */
+export async function textOf(output: Chunks): Promise<string> {
   const decoder = new TextDecoder();
   let text = "";
   for await (const bytes of output) {
     text += decoder.decode(bytes, { stream: true });
-    if (text.length > 2 * maxChars) text = text.slice(-maxChars);
+    if (text.length > maxAnswerChars) throw new Error(`its answer is longer than ${maxAnswerChars} characters`);
   }
-  return text.slice(-maxChars);
+  return text;
+}
+
+/** Reads the output to its end, and returns only its last hundred bytes. */
+export async function endOf(output: Chunks): Promise<string> {
+  let end = "";
+  for await (const bytes of output) end = (end + Buffer.from(bytes.subarray(-100)).toString("latin1")).slice(-100);
+  return end;
 }

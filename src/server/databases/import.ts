@@ -19,6 +19,8 @@ import type { OpenDatabase } from "./open_database.ts";
 /** The running database shares the volume. */
 const minRoomBytes = 512 * 2 ** 20;
 const roomCheckMs = 2000;
+/** The app is stopped meanwhile. */
+const swapMinutes = 5;
 
 export async function inspectExisting(engine: DatabaseEngine, { service }: DatabaseTarget): Promise<DatabaseFacts> {
   const facts = await engine.inspect();
@@ -111,7 +113,15 @@ export async function swapIn(
   let isSwapped = false;
   const swap = async (locked: DeployContext) => {
     locked.signal?.throwIfAborted();
-    const isKept = await engine.swap(loaded, facts.database, kept);
+    const limit = childAbortController(signal);
+    const timer = clock.schedule(swapMinutes * 60_000, () =>
+      limit.abort(new Error(`no answer for ${swapMinutes} minutes`)),
+    );
+    const swapping = database.engine(limit.signal).swap(loaded, facts.database, kept);
+    const isKept = await swapping.finally(() => {
+      timer.cancel();
+      limit.abort();
+    });
     isSwapped = true;
     await report({ type: "progress", text: `replaced the database ${facts.database} with the dump` });
     if (isKept) await report({ type: "note", text: keptText(target, kept) });

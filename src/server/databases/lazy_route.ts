@@ -1,7 +1,7 @@
 /** Connects the route for dumps and imports to a server. Its code is loaded on first use. */
 import { databasesPath } from "../../wherry_api/deploy/database_api.ts";
 import type { CallerRoute } from "../api/caller_routes.ts";
-import type { DatabaseRouteOptions } from "./route.ts";
+import type { DatabaseRouteOptions } from "./open_database.ts";
 
 export function databaseRoute(options: DatabaseRouteOptions): CallerRoute {
   let handler: Promise<CallerRoute["handle"]> | undefined;

@@ -1,4 +1,4 @@
-/** MARIADB_CONTAINER names a container of the image mariadb, with MARIADB_ROOT_PASSWORD, and the database and user app. */
+/** MARIADB_CONTAINER names a mariadb container with MARIADB_ROOT_PASSWORD, and the database and user app. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from "bun:test";
 import { execFileSync } from "node:child_process";
 import { realRandom } from "../../env/real/random.ts";

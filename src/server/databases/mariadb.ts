@@ -4,7 +4,7 @@ import type { Random } from "../../env/random.ts";
 import { peek } from "../../protocols/compression.ts";
 import type { DatabaseFacts, Settled } from "../../wherry_api/deploy/database_api.ts";
 import { databaseCommand } from "../../wherry_api/deploy/database_clients.ts";
-import { type Chunks, type Exec, textOf } from "./container.ts";
+import { type Chunks, type Exec, endOf, textOf } from "./container.ts";
 import { busyError, type DatabaseEngine, loadedPattern, noTablesError, SwapUnknownError } from "./engine.ts";
 import {
   createObjects,
@@ -77,7 +77,7 @@ export class MariaDb implements DatabaseEngine {
     const rules = mariadbRules(collations.flat());
     const filter = new SqlFilter(rules);
     const sql = filter.apply(chunks, `DELIMITER ;\nSELECT '${loaded}', @@in_transaction;\n`);
-    const lastOutput = await textOf(this.#run(loadScript, [loaded, password], sql), 100);
+    const lastOutput = await endOf(this.#run(loadScript, [loaded, password], sql));
     if (lastOutput.includes(`${loaded}\t1`)) throw new Error("the dump is cut short: it ends within a transaction");
     if (!lastOutput.includes(`${loaded}\t0`)) throw new Error("mariadb did not get the whole dump");
     const tables = await this.#tables(loaded);
@@ -100,9 +100,7 @@ export class MariaDb implements DatabaseEngine {
     // After a swap has begun, only `settle` knows whether the definitions are still needed.
     const tables = await this.#tables(loaded);
     if (tables.includes(marks.swapped) || tables.includes(marks.undone)) return;
-    await this.#query(`KILL USER ${loaded};`).catch(
-      () => undefined,
-    );
+    await this.#query(`KILL USER ${loaded};`).catch(() => undefined);
     await this.#settle(loaded);
   }
 

@@ -1,5 +1,5 @@
 /** Removes from a dump of MariaDB or MySQL what belongs to the host that it came from. */
-import { DumpedDatabases, type Rules, sqlPattern } from "./sql_filter.ts";
+import { DumpedDatabases, type Rules, startsWithOneOf, withSingleSpaces } from "./sql_filter.ts";
 
 const name = String.raw`(?:\x60(?:[^\x60]|\x60\x60)*\x60|'[^']*'|"[^"]*"|[\w$%]+)`;
 export const definer = new RegExp(String.raw`\bDEFINER\s*=\s*${name}(?:@${name}|\(\))?`, "i");
@@ -9,18 +9,16 @@ export const sequenceDatabase = /\b((?:next|last|set)val\()`(?:[^`]|``)*`\./gi;
 const namePart = /(`(?:[^`]|``)*`|"[^"]*"|[\w$]+)(\s*\.\s*)?/g;
 /** A trigger keeps the text that created it. If that names a database, it would be created there. */
 export const inCurrentDatabase = (trigger: string): string =>
-  trigger.replace(/\sTRIGGER\s.*?\sFOR\s+EACH\s+ROW\b/is, (head) =>
+  trigger.replace(/\sTRIGGER\s.{0,400}?\sFOR\s+EACH\s+ROW\b/is, (head) =>
     head.replace(namePart, (whole, _, dot?: string) => (dot ? "" : whole)),
   );
 
-const ofOtherHost = sqlPattern(
-  `^(?:${[
-    String.raw`(?:CREATE|ALTER|DROP)(?: OR REPLACE)? (?:DATABASE|SCHEMA|USER|ROLE)\b`,
-    String.raw`(?:GRANT|REVOKE|FLUSH|CHANGE)\b`,
-    // Nothing else uses the new database, and a table whose default names a sequence cannot be written under a lock.
-    String.raw`LOCK TABLES?\b`,
-    String.raw`SET (?:@@GLOBAL\.|GLOBAL |PASSWORD\b|(?:@@SESSION\.)?SQL_LOG_BIN\b)`,
-  ].join("|")})`,
+const ofOtherHost = startsWithOneOf(
+  String.raw`(?:CREATE|ALTER|DROP)(?: OR REPLACE)? (?:DATABASE|SCHEMA|USER|ROLE)\b`,
+  String.raw`(?:GRANT|REVOKE|FLUSH|CHANGE)\b`,
+  // Nothing else uses the new database, and a table whose default names a sequence cannot be written under a lock.
+  String.raw`LOCK TABLES?\b`,
+  String.raw`SET (?:@@GLOBAL\.|GLOBAL |PASSWORD\b|(?:@@SESSION\.)?SQL_LOG_BIN\b)`,
 );
 
 /** `replacedCollations` fills while the dump is read. */
@@ -37,10 +35,7 @@ export function mariadbRules(collations: readonly string[]): Rules & { readonly 
     engine: "mariadb",
     replacedCollations,
     rewrite(statement) {
-      const start = statement
-        .slice(0, 300)
-        .replace(/\/\*M?!\d*|\*\//g, " ")
-        .trim();
+      const start = withSingleSpaces(statement.slice(0, 300).replace(/\/\*M?!\d*|\*\//g, " ")).trim();
       const chosen = /^USE\s+`?([^`;]*)/i.exec(start)?.[1];
       if (chosen !== undefined) databases.current = chosen;
       if (chosen !== undefined || ofOtherHost.test(start)) return "";

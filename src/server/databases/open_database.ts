@@ -1,8 +1,10 @@
 /** Finds a database's container, and runs commands in it with the checks of the caller's own exec. */
 import { authorize } from "../../api/authorization.ts";
 import { objectName } from "../../apps/compose/names.ts";
+import type { Client } from "../../client/client.ts";
 import { readList } from "../../client/rest/object.ts";
 import { takeInventory } from "../../cluster/inventory/inventory.ts";
+import type { NodeRpcClient } from "../../cluster/rpc/operation.ts";
 import { volumeRoomOperation } from "../../data/volumes/listing/volume_room.ts";
 import { serviceCommand } from "../../health/diagnosis/command_text.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
@@ -13,12 +15,24 @@ import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
 import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
 import type { DatabaseTarget } from "../../wherry_api/deploy/database_api.ts";
 import { runningDatabases } from "../../wherry_api/deploy/database_clients.ts";
+import type { KubeletLookup } from "../../wherry_api/node/kubelet_request_handler.ts";
+import type { ApiServer } from "../api/api_server.ts";
 import type { Caller } from "../api/caller_routes.ts";
+import type { ServerEnv } from "../server_env.ts";
 import { type Exec, execWith } from "./container.ts";
 import type { DatabaseEngine } from "./engine.ts";
 import { MariaDb } from "./mariadb.ts";
 import { Postgres } from "./postgres.ts";
-import type { DatabaseRouteOptions } from "./route.ts";
+
+export interface DatabaseRouteOptions {
+  readonly core: Pick<ApiServer["core"], "authorizer" | "connect">;
+  /** Has the server's own rights. */
+  readonly client: Client;
+  readonly kubelets: KubeletLookup;
+  readonly nodeRpc: NodeRpcClient;
+  readonly env: Pick<ServerEnv, "clock" | "random" | "log" | "collectTransferGarbage">;
+  readonly stopSignal: AbortSignal;
+}
 
 export interface OpenDatabase {
   readonly target: DatabaseTarget;

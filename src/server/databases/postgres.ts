@@ -4,7 +4,7 @@ import { describeError } from "../../env/log.ts";
 import { peek } from "../../protocols/compression.ts";
 import { DatabaseFacts } from "../../wherry_api/deploy/database_api.ts";
 import { databaseCommand } from "../../wherry_api/deploy/database_clients.ts";
-import { type Chunks, type Exec, textOf } from "./container.ts";
+import { type Chunks, type Exec, endOf, textOf } from "./container.ts";
 import { busyError, type DatabaseEngine, loadedPattern, noTablesError, SwapUnknownError } from "./engine.ts";
 import { postgresRules } from "./postgres_rules.ts";
 import { SqlFilter } from "./sql_filter.ts";
@@ -73,7 +73,7 @@ export class Postgres implements DatabaseEngine {
     const sql = filter.apply(await this.#asSql(dump), `DISCARD ALL; ANALYZE; SELECT '${loaded}';\n`);
     // If the owner is a superuser, it needs no stand-in, and no object has to change hands.
     const role = server.roles[server.owner] ? server.owner.replace(/[\\ ]/g, "\\$&") : loaded;
-    const lastOutput = await textOf(this.#run(loadScript, [loaded, `-c role=${role}`], sql), 100);
+    const lastOutput = await endOf(this.#run(loadScript, [loaded, `-c role=${role}`], sql));
     if (!lastOutput.includes(loaded)) throw new Error("psql did not get the whole dump");
     if (!(await this.#hasTables(loaded))) throw noTablesError();
     const [before, after] = [await this.#readers(database), await this.#readers(loaded)];

@@ -1,5 +1,13 @@
 /** Removes from a PostgreSQL dump what belongs to the host that it came from. */
-import { DumpedDatabases, fromBytes, type Rules, refusedCommandError, sqlPattern, toBytes } from "./sql_filter.ts";
+import {
+  DumpedDatabases,
+  fromBytes,
+  type Rules,
+  refusedCommandError,
+  startsWithOneOf,
+  toBytes,
+  withSingleSpaces,
+} from "./sql_filter.ts";
 
 export interface PostgresServer {
   /** Whether each role is a superuser. */
@@ -7,28 +15,22 @@ export interface PostgresServer {
   readonly settings: readonly string[];
 }
 
-const name = String.raw`(?:"(?:[^"]|"")+"|[^\t-\r\x20;,"]+)`;
-const names = String.raw`${name}(?:,\s*${name})*`;
+// These match a statement in which each run of whitespace is one space. None takes more than linear time on a long one.
+const name = '(?:"(?:[^"]|"")+"|[^ ;,"]+)';
 const sharedObjects = "DATABASE|ROLE|USER(?! MAPPING)|GROUP|TABLESPACE|SUBSCRIPTION";
-const ofOtherHost = sqlPattern(
-  `^(?:${[
-    String.raw`(?:CREATE|ALTER|DROP|COMMENT ON|SECURITY LABEL FOR \S+ ON) (?:${sharedObjects})\b`,
-    String.raw`(?:RE)?SET (?:SESSION AUTHORIZATION|ROLE|default_tablespace)\b`,
-    String.raw`UPDATE pg_catalog\.pg_database\b`,
-    `(?:GRANT|REVOKE) (?:(?!.* ON )|[^"]*? ON (?:DATABASE|TABLESPACE|PARAMETER) )`,
-    String.raw`CREATE EVENT TRIGGER .* "?_heroku"?\.`,
-  ].join("|")})`,
+const ofOtherHost = startsWithOneOf(
+  `(?:CREATE|ALTER|DROP|COMMENT ON|SECURITY LABEL FOR [^ ]+ ON) (?:${sharedObjects}) `,
+  String.raw`(?:RE)?SET (?:SESSION AUTHORIZATION|ROLE|default_tablespace)\b`,
+  String.raw`UPDATE pg_catalog\.pg_database `,
+  `(?:GRANT|REVOKE) (?:(?!.* ON )|[^"]*? ON (?:DATABASE|TABLESPACE|PARAMETER) )`,
+  String.raw`CREATE EVENT TRIGGER .* "?_heroku"?\.`,
 );
 /** What `--clean` puts before the first object. There is nothing to drop, so it would fail. */
-const cleaning = sqlPattern(String.raw`^(?:DROP |ALTER .* DROP |CREATE OR REPLACE VIEW |SELECT pg_catalog\.lo_unlink)`);
-const owner = sqlPattern(String.raw`^ALTER .* OWNER TO (${name})\s*;$`);
-const grant = sqlPattern(
-  String.raw`^(?:ALTER DEFAULT PRIVILEGES (?:FOR ROLE (${name}) )?.*?)?(?:GRANT|REVOKE) .* (?:TO|FROM) (${names})(?: WITH GRANT OPTION)?\s*;$`,
-);
-const setting = sqlPattern(String.raw`^SET (\w+)(?:\s*=| TO )`);
-const table = sqlPattern("^CREATE (?:UNLOGGED |FOREIGN )?TABLE ");
-const schema = sqlPattern("^CREATE SCHEMA (?!IF NOT EXISTS )");
-const needsSuperuser = sqlPattern("^CREATE (?:EXTENSION|EVENT TRIGGER|FOREIGN DATA WRAPPER) .*;$");
+const cleaning = /^(?:DROP |ALTER .* DROP |CREATE OR REPLACE VIEW |SELECT pg_catalog\.lo_unlink)/i;
+const grant = new RegExp(`^(?:GRANT|REVOKE|ALTER DEFAULT PRIVILEGES(?: FOR ROLE (${name}))?) `, "i");
+const ownerAtEnd = new RegExp(` OWNER TO (${name}) ?;$`, "i");
+const granteesAtEnd = new RegExp(`^.* (?:TO|FROM) (${name}(?:, ?${name})*)(?: WITH GRANT OPTION)? ?;$`, "i");
+const needsSuperuser = /^CREATE (?:EXTENSION|EVENT TRIGGER|FOREIGN DATA WRAPPER) .*;$/i;
 
 /** `missingRoles` fills while the dump is read. */
 export function postgresRules({ roles, settings }: PostgresServer): Rules & { readonly missingRoles: Set<string> } {
@@ -57,19 +59,22 @@ export function postgresRules({ roles, settings }: PostgresServer): Rules & { re
     },
     rewrite(statement) {
       if (statement.startsWith("INSERT ")) return statement;
-      if (ofOtherHost.test(statement) || (isBeforeObjects && cleaning.test(statement))) return "";
-      const newOwner = owner.exec(statement)?.[1];
-      if (newOwner !== undefined) {
-        const role = roleOf(newOwner);
-        return exists(role) && isSuperuser.get(role) === false ? statement : "";
+      const words = withSingleSpaces(statement);
+      if (ofOtherHost.test(words) || (isBeforeObjects && cleaning.test(words))) return "";
+      const end = words.slice(-300);
+      const owner = /^ALTER /i.test(words) ? ownerAtEnd.exec(end)?.[1] : undefined;
+      if (owner !== undefined)
+        return exists(roleOf(owner)) && isSuperuser.get(roleOf(owner)) === false ? statement : "";
+      const [isGrant, grantor = ""] = grant.exec(words) ?? [];
+      if (isGrant) {
+        const named = `${grantor},${granteesAtEnd.exec(end)?.[1] ?? ""}`.match(new RegExp(name, "g")) ?? [];
+        return named.map(roleOf).every(exists) ? statement : "";
       }
-      const grantees = grant.exec(statement)?.slice(1).join(",");
-      if (grantees !== undefined)
-        return (grantees.match(new RegExp(name, "g")) ?? []).map(roleOf).every(exists) ? statement : "";
-      const settingName = setting.exec(statement)?.[1]?.toLowerCase();
-      if (settingName !== undefined) return settings.includes(settingName) ? statement : "";
-      if (table.test(statement)) databases.addTable();
-      if (!needsSuperuser.test(statement)) return statement.replace(schema, "$&IF NOT EXISTS ");
+      const setting = /^SET (\w+)(?: ?=| TO )/i.exec(words)?.[1]?.toLowerCase();
+      if (setting !== undefined) return settings.includes(setting) ? statement : "";
+      if (/^CREATE (?:UNLOGGED |FOREIGN )?TABLE /i.test(words)) databases.addTable();
+      if (/^CREATE SCHEMA (?!IF NOT EXISTS )/i.test(words)) return statement.replace(/SCHEMA/i, "$& IF NOT EXISTS");
+      if (!needsSuperuser.test(words)) return statement;
       // The load's own role hands its objects to the database's owner, who must not own these.
       const herokuSchema = /\bheroku_ext\b/.test(statement) ? "CREATE SCHEMA IF NOT EXISTS heroku_ext; " : "";
       return `${herokuSchema}SET ROLE NONE; ${statement} RESET ROLE;`;

@@ -8,34 +8,19 @@ import { fieldManagerForUser } from "../../apps/deploy/change_author.ts";
 import { withEventLoopYield } from "../../apps/deploy/route/event_loop.ts";
 import type { ApplyEvent } from "../../apps/deploy/route/protocol.ts";
 import { Run, RunRegistry } from "../../apps/deploy/route/runs.ts";
-import type { Client } from "../../client/client.ts";
 import { downloadFrames } from "../../cluster/rpc/handlers.ts";
-import type { NodeRpcClient } from "../../cluster/rpc/operation.ts";
 import { flushCommand } from "../../data/volumes/wal/scripts.ts";
 import { describeError } from "../../env/log.ts";
 import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
 import { childAbortController } from "../../lib/abort.ts";
 import { pieceBytes } from "../../wherry_api/deploy/database_api.ts";
-import type { KubeletLookup } from "../../wherry_api/node/kubelet_request_handler.ts";
-import type { ApiServer } from "../api/api_server.ts";
 import type { Caller, CallerRoute } from "../api/caller_routes.ts";
 import { eventStream } from "../forks/event_stream.ts";
-import type { ServerEnv } from "../server_env.ts";
-import { textOf } from "./container.ts";
+import { endOf } from "./container.ts";
 import { busyError, loadedName } from "./engine.ts";
 import { inspectExisting, loadBeside, swapIn } from "./import.ts";
-import { type OpenDatabase, openDatabase } from "./open_database.ts";
+import { type DatabaseRouteOptions, type OpenDatabase, openDatabase } from "./open_database.ts";
 import { Upload } from "./upload.ts";
-
-export interface DatabaseRouteOptions {
-  readonly core: Pick<ApiServer["core"], "authorizer" | "connect">;
-  /** Has the server's own rights. */
-  readonly client: Client;
-  readonly kubelets: KubeletLookup;
-  readonly nodeRpc: NodeRpcClient;
-  readonly env: Pick<ServerEnv, "clock" | "random" | "log" | "collectTransferGarbage">;
-  readonly stopSignal: AbortSignal;
-}
 
 const Name = z.string().regex(/^[a-z0-9][a-z0-9_.-]{0,252}$/i);
 const Target = z.object({
@@ -198,7 +183,7 @@ export function databaseHandler(options: DatabaseRouteOptions): CallerRoute["han
     engine(signal).settle(loadedName(parametersOf(request, Import).id)),
   );
   const flush = answer(({ exec }, signal) =>
-    textOf(exec(signal)([...flushCommand, `${flushSeconds}`]), 100).then(() => ({})),
+    endOf(exec(signal)([...flushCommand, `${flushSeconds}`])).then(() => ({})),
   );
 
   const actions = new Map([

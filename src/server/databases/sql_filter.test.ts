@@ -130,6 +130,13 @@ describe("PostgreSQL's rules", () => {
   });
 });
 
+test("long runs of spaces and of keywords pass without stalling the server", async () => {
+  const filler = [" ".repeat(60_000), " TO a, GRANT TRIGGER ".repeat(3000)];
+  for (const start of ["ALTER", "ALTER DEFAULT PRIVILEGES", "CREATE"])
+    for (const rules of [postgres, mariadb])
+      for (const dump of filler.map((one) => `${start}${one}();`)) expect(await text(rules(), dump)).toBe(dump);
+});
+
 describe("MariaDB's rules", () => {
   test.each([
     ["/*M!999999\\- enable the sandbox mode */ ", ""],

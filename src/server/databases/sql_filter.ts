@@ -17,6 +17,7 @@ export interface Rules {
 /** No token or command is longer, so the end of a chunk never splits one. */
 const lookahead = 1024;
 const maxHeldChars = 64 * 1024;
+const maxNesting = 100;
 const sliceBytes = 256 * 1024;
 
 const notAfterWord = String.raw`(?<![\w$\x80-\xff])`;
@@ -107,6 +108,7 @@ export class SqlFilter {
     if (match === undefined) return limit;
     if (match[1] === undefined) this.#open.pop();
     else if (match[1] === "/*") this.#open.push(closer);
+    if (this.#open.length > maxNesting) throw new Error(`the dump has more than ${maxNesting} nested comments`);
     return match.index + match[0].length;
   }
 
@@ -195,8 +197,8 @@ const lineBreaksOf = (text: string) => text.replace(/[^\n]+/g, "");
 export const refusedCommandError = (text: string) =>
   new Error(`the dump has psql's command ${/^\S*/.exec(text)?.[0]}, but only SQL can be imported. Remove that line`);
 
-/** Builds a rule's pattern, in which a space stands for any whitespace. */
-export const sqlPattern = (source: string) => new RegExp(source.replaceAll(" ", String.raw`[\t-\r\x20]+`), "is");
+export const withSingleSpaces = (text: string) => text.replace(/[\t-\r ]+/g, " ");
+export const startsWithOneOf = (...sources: string[]) => new RegExp(`^(?:${sources.join("|")})`, "i");
 
 /** Follows the databases that a dump chooses, and refuses tables in a second one. */
 export class DumpedDatabases {
