@@ -1,9 +1,9 @@
 import type { ComponentType } from "preact";
 import { linkTo } from "../../hooks.ts";
-import { lazyView } from "../../lazy.tsx";
 import { PageHeader, Tabs } from "../../ui/index.ts";
 import type { ViewProps } from "../../view_props.ts";
 import { AddSource } from "../sources/add_source.tsx";
+import { Templates } from "../templates/templates.tsx";
 import { DeployFile } from "./deploy_file.tsx";
 import { DeployImage } from "./deploy_image.tsx";
 import { strings } from "./strings.ts";
@@ -16,7 +16,7 @@ interface DeployMethod {
 const fromFile: DeployMethod = { name: "file", View: DeployFile };
 const methods: readonly DeployMethod[] = [
   fromFile,
-  { name: "template", View: lazyView<ViewProps>(async () => (await import("../templates/templates.tsx")).Templates) },
+  { name: "template", View: Templates },
   { name: "image", View: DeployImage },
   { name: "git", View: AddSource },
 ];

@@ -3,6 +3,7 @@ import { useRef } from "preact/hooks";
 import { type Inspection, maxRequestBytes, type RequestFile } from "../../../../apps/deploy/route/protocol.ts";
 import { Card, Failure } from "../../components.tsx";
 import { baseName, emptyFileForm, fileName, toRequestFile, withFiles } from "../../model/deploy/file_form.ts";
+import { filesToUpload } from "../../model/deploy/upload.ts";
 import { Field, Icon, Notice, useAction } from "../../ui/index.ts";
 import { tooLargeError } from "./deploy_api.ts";
 import { plainTextInputProps } from "./preview_button.tsx";
@@ -41,7 +42,6 @@ export function FileEditor({ files, selectedIndex, inspection, textarea, onChang
   const upload = (chosenFiles: readonly File[]) =>
     uploadAction.run(async () => {
       const pathOf = (one: File) => one.webkitRelativePath.replace(/^[^/]*\//, "") || one.name;
-      const { filesToUpload } = await import("../../model/deploy/upload.ts");
       const kept = await filesToUpload(new Map(chosenFiles.map((one) => [pathOf(one), one])));
       if (kept.reduce((sum, [, { size }]) => sum + size, 0) > maxRequestBytes) throw tooLargeError();
       const read = kept.map(async ([path, one]) => toRequestFile(path, new Uint8Array(await one.arrayBuffer())));
