@@ -34,7 +34,7 @@ test("a release gets a base after its pause and its trial, five minutes after th
   expect(observe(0, { release: "2" }, "b")).toBe(true);
 });
 
-test("the delay doubles after a backup that is no base, but not while the destination is away", () => {
+test("the delay doubles after a backup that is no base, but not while the destination is unreachable", () => {
   const { observe, backUp, problem } = createDatabase();
   observe(0);
   for (const _ of Array(10)) {

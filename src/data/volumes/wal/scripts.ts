@@ -41,7 +41,7 @@ sql() {
 }
 `;
 
-/** Closes the segment, and gives its name. The position is one byte back, because versions name a boundary differently. */
+/** Closes the segment, and names it by its last byte, because versions differ on the name of a boundary. */
 const closeSegment = `(select pg_walfile_name((to_hex(n >> 32) || '/' || to_hex(n & 4294967295))::pg_lsn)
   from (select (pg_switch_wal() - '0/0')::bigint - 1 as n) s)`;
 

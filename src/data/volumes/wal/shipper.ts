@@ -137,7 +137,7 @@ export class Shipper {
       .slice(0, 16);
     const allow = async () =>
       feeder.ask(`allow ${await allowanceKib(location, Number(await feeder.ask("used")) || 0)}`);
-    // This comes first, because the buffer grows while the destination is away.
+    // This comes first, because the buffer grows while the destination is unreachable.
     await allow();
     this.#data = { item, dataPath, user };
 

@@ -125,7 +125,7 @@ async function runPostgres(
     if (/^(FATAL|PANIC):/.test(line)) run.errors ||= line;
   };
   let fetched = new Map<Segment, Promise<Buffer | undefined>>();
-  const fetch = (name: string) => {
+  const contentOf = (name: string) => {
     const index = segments.findIndex((segment) => segment.name === name);
     const wanted = index === -1 ? [] : segments.slice(index, index + prefetchedSegments);
     const start = (segment: Segment) => withArchive(effects, repository, signal, (archive) => archive.read(segment));
@@ -143,7 +143,7 @@ async function runPostgres(
       const name = /^need ([0-9A-F]{24})$/.exec(line)?.[1];
       if (name === undefined) continue;
       if (name.startsWith(wal.segment.slice(0, 8))) run.lastAsked = later(run.lastAsked, name);
-      const content = await fetch(name);
+      const content = await contentOf(name);
       await script.send(content === undefined ? "none" : `${content[0] === 0x1f ? "gzip" : "zstd"} ${content.length}`);
       // A script that has failed cannot take it, and its own error says more.
       if (content !== undefined) await script.send(content, stallLimitMs).catch(() => undefined);
