@@ -9,7 +9,10 @@ test("a bucket gets encrypted segments only beside the repository, and none pass
   const bucket = new TestBucket();
   const archive = new WalArchive(s3Destination(bucket.httpClient, "s3://harbour/a", testAccess), "secret");
   const content = Buffer.from("an order");
-  const segmentOf = (hour: number, series: string) => ({ ...segmentAt(hour, series.repeat(16)), digest: archive.digestOf(content) });
+  const segmentOf = (hour: number, series: string) => ({
+    ...segmentAt(hour, series.repeat(16)),
+    digest: archive.digestOf(content),
+  });
   const [first, second, foreign] = [segmentOf(1, "a"), segmentOf(2, "a"), segmentOf(1, "b")];
   await expect(archive.write(first, content)).rejects.toThrow("lacks the cluster's backups");
 

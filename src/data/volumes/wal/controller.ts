@@ -23,7 +23,7 @@ import { findScheduleToReplace } from "../backup/schedule_objects.ts";
 import type { VolumeCluster } from "../cluster.ts";
 import { readInventoryInput } from "../groups/read_inventory.ts";
 import { DatabaseState, type FinishedBackup, StoredState } from "./database_state.ts";
-import { containerOf, databaseIdOf, imageOf, mayHaveBuffer, mountsOf, runningPodOf } from "./databases.ts";
+import { containerOf, databaseIdOf, imageOf, mountsOf, runningPodOf } from "./databases.ts";
 import { type ShippingState, type SyncRequest, walSyncOperation } from "./operations.ts";
 
 export interface WalControllerOptions extends VolumeCluster {
@@ -82,7 +82,7 @@ export class WalController {
     const { client, clock, storeClusterId } = this.#options;
     this.#storedText ??= await this.#load();
     const { items } = await client.listAll(deploymentKind, { labelSelector: composeProjectLabel });
-    const databases = items.filter((one) => mayHaveBuffer(one) || this.#states.has(databaseIdOf(one)));
+    const databases = items.filter((one) => hasContinuousBackupMark(one) || this.#states.has(databaseIdOf(one)));
     const target = databases.length === 0 ? undefined : await this.#findTarget();
     const versions = databases.map(({ metadata }) => metadata.resourceVersion).join();
     const isUnchanged = versions === this.#idleAt || (versions === "" && this.#storedText === "{}");

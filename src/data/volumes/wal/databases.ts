@@ -17,13 +17,6 @@ export const databaseIdOf = ({ metadata }: Observed<Deployment>): string => `${m
 export const markedDatabases = ({ deployments = [] }: InventoryInput): string[] =>
   deployments.filter(hasContinuousBackupMark).map(databaseIdOf);
 
-/** A fork has the arguments without the mark, and may have the original's buffer. */
-export const mayHaveBuffer = (deployment: Observed<Deployment>): boolean =>
-  hasContinuousBackupMark(deployment) ||
-  (deployment.spec.template.spec?.containers ?? []).some(({ command = [], args = [] }) =>
-    [...command, ...args].some((word) => word.includes("wherry_wal/")),
-  );
-
 export function runningPodOf({ metadata }: Observed<Deployment>, { pods = [] }: InventoryInput) {
   return pods.find(
     (pod) =>

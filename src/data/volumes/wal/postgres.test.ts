@@ -44,10 +44,10 @@ describe.skipIf(!hasPostgres)("the log of a real database (needs PostgreSQL) (sl
   const state = () => shipping.sync({ assignments: [assignment], removals: [] })[0];
   /** Starts a new shipper, as for a new pod, and returns the series that it confirms. */
   const reassign = async () => {
-    assignment = { ...assignment, series: state()?.confirmed?.series ?? assignment.series };
     shipping.sync({ assignments: [], removals: [] });
     await until(() => state()?.confirmed);
-    return state()?.confirmed?.series;
+    assignment = { ...assignment, series: state()?.confirmed?.series };
+    return assignment.series;
   };
   const flush = async (series = wal.series) => {
     const listing = await shipping.list({ repository: assignment.repository, series }, stopped.signal);
@@ -135,7 +135,7 @@ describe.skipIf(!hasPostgres)("the log of a real database (needs PostgreSQL) (sl
   test("a frozen copy becomes a base, and the log after it is stored without holes", async () => {
     await server.sql("create table orders (n int)", "create index on orders (n)", "create database other");
     await server.sql("alter system set work_mem = '7MB'");
-    await until(() => state()?.confirmed);
+    await reassign();
     await insert(10);
     const finish = shipping.beginBase("data", `${root}/backups/`);
     expect(shipping.beginBase("data", "/elsewhere")).toBeUndefined();
@@ -246,6 +246,14 @@ describe.skipIf(!hasPostgres)("the log of a real database (needs PostgreSQL) (sl
     await server.sql("insert into orders values (1)", "select pg_switch_wal()");
     await until(() => existsSync(`${server.directory}/wherry_wal/dropped`));
     expect(await server.sql("select failed_count from pg_stat_archiver")).toBe("0");
+    expect(await reassign()).not.toBe(series);
+    expect(warnings.at(-1)).toContain("its buffer was full");
+  });
+
+  test("a buffer that exceeds a smaller allowance loses its newest segments", async () => {
+    const series = await reassign();
+    shipping.sync({ assignments: [], removals: [] });
+    await run("fallocate", "-l", "65M", `${server.directory}/wherry_wal/${"1".repeat(24)}-1`);
     expect(await reassign()).not.toBe(series);
     expect(warnings.at(-1)).toContain("its buffer was full");
   });

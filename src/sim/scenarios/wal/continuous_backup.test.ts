@@ -18,7 +18,8 @@ const labels = { "compose.wherry.io/project": "shop", "app.kubernetes.io/name": 
 
 function shopObjects(storage: object) {
   const container = {
-    ...{ name: "db", image: "nginx:1", args: ["archive_command=wherry_wal/archive"] },
+    name: "db",
+    image: "nginx:1",
     volumeMounts: [{ name: "data", mountPath: postgresMountPath }],
   };
   const podSpec = {

@@ -51,7 +51,7 @@ test("a failover and a rollback to a snapshot each start a series, and every per
     site.powerOff(n1);
     await untilPeriods(2);
     const claim = (await site.volumes())[0]?.spec.claimRef?.name;
-    await site.mustRun(`volume snapshot ${claim} before -n shop`);
+    await site.mustRun(`volume snapshot create ${claim} before -n shop`);
     const undone = await insert("undone");
     await site.mustRun(`volume rollback ${claim} before -n shop`);
     await untilPeriods(3);
@@ -61,6 +61,11 @@ test("a failover and a rollback to a snapshot each start a series, and every per
     for (const [fork, [at, rows]] of Object.entries(histories)) {
       await site.mustRun(`fork shop ${fork} --at ${at} --timeout 0 --ignore-memory`);
       const { postgres, directory } = await database(fork);
-      expect(postgres.read(directory).commits.flatMap(({ row }) => row ?? []).join()).toBe(rows ?? "");
+      expect(
+        postgres
+          .read(directory)
+          .commits.flatMap(({ row }) => row ?? [])
+          .join(),
+      ).toBe(rows ?? "");
     }
   }));
