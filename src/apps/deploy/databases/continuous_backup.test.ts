@@ -26,7 +26,7 @@ async function plan(
   const definition = AppDefinition.parse({ files: [], settings: { continuousBackup } });
   const result = await cluster.plan(version, { ...(await cluster.bundle(version)), definition, ...fields });
   const [object = {}] = result.steps.flatMap((step) =>
-    step.type === "apply" && step.manifest.kind.kind === "Deployment" ? step.manifest.object : [],
+    step.type === "apply" && step.manifest.kind.kind === "Deployment" ? [step.manifest.object] : [],
   );
   return { ...result, isOn: hasContinuousBackupMark(object), args: containersOf(object)[0]?.args };
 }

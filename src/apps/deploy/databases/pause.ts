@@ -39,7 +39,7 @@ type Edit = (deployment: AnyObject) => AnyObject | Promise<AnyObject>;
 export interface PausedApp {
   /** The services and schedules that the pause has stopped, as they were before. */
   readonly stopped: readonly LiveObject[];
-  /** Changes the database's Deployment in one write. Throws if somebody else has begun to end the pause. */
+  /** Changes the database's Deployment in one write. Throws if another command has begun to end the pause. */
   update(state: "preparing" | "committed", edit?: Edit): Promise<void>;
 }
 
@@ -132,7 +132,7 @@ export async function stopAll(context: DeployContext, workloads: readonly LiveOb
 const annotate = (context: DeployContext, target: Target, key: string, value: string | null) =>
   patchWorkload(context, target, { metadata: { annotations: { [key]: value } } });
 
-/** A compare-and-swap, which a stalled caller cannot win against whoever undoes its pause. */
+/** A compare-and-swap, which a stalled caller cannot win against the command that undoes its pause. */
 function writePause(
   { api }: DeployContext,
   { kind, namespace, name }: Target,
@@ -170,7 +170,7 @@ export async function endPauses(context: DeployContext, id: AppId, settleMs = 0)
   }
 }
 
-/** Can be repeated after any step. The pause's names are only looked up in its namespace, because editors write them. */
+/** Can be repeated after any step. Editors can write a pause, so its names are looked up only in its namespace. */
 async function endPause(context: DeployContext, id: AppId, workload: string, settleMs = 30_000): Promise<void> {
   const observed = await observeApp(context, id);
   const find = (kind: string, name: string | undefined) =>

@@ -96,7 +96,7 @@ export async function upgradeDatabase(
       await createObject(api, claim, { ...writing, annotations: { [pauseAnnotation]: pauseId } });
     const created = { ...job, object: await createObject(api, job, writing) };
     await waitForOldVolumeWriters(context, created, undefined);
-    // Whoever undoes the pause from now on finds the Job, and a deleted Job cannot be resumed.
+    // An undo from now on finds the Job, and a deleted Job cannot be resumed.
     await paused.update("preparing");
     stage = "copying";
     await say(`copying the data of ${service} from PostgreSQL ${from} to ${to}`);

@@ -47,8 +47,8 @@ import { belongsToAny } from "./usage.ts";
 
 /** Plans how to deploy a bundle (a set of manifests and settings) to the observed cluster. */
 export function planDeploy(observed: ClusterSnapshot, originalBundle: Bundle, options: PlanOptions = {}): Plan {
-  // The `only` filter must see the original manifests, because the planner renames claims. A rewritten manifest keeps its
-  // `originalObject`.
+  // The `only` filter must see the original manifests, because the planner renames claims. A rewritten manifest keeps
+  // its `originalObject`.
   const chosen = new Set(
     originalBundle.manifests.filter((one) => options.only?.(one) !== false).map((one) => one.originalObject),
   );

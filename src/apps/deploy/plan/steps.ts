@@ -64,7 +64,7 @@ export function orderedSteps(
   ];
 }
 
-/** An upgrade is judged with the app's current release, so it precedes the other workloads. It creates its claim itself. */
+/** An upgrade is judged with the current release, so it precedes the other workloads. It creates its own claim. */
 export function withUpgradesFirst(steps: readonly Step[], upgrades: readonly Upgrade[]): Step[] {
   const applies = steps.filter((step) => step.type === "apply");
   const stepFor = (kind: string, name: string | undefined) =>
