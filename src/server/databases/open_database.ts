@@ -50,6 +50,8 @@ export async function openDatabase(
 ): Promise<OpenDatabase> {
   const { core, kubelets, nodeRpc, env } = options;
   const { namespace, app, service: container, database } = target;
+  const connection = { identity, namespace, subresource: "exec" };
+  authorize(core.authorizer, { ...connection, verb: "create", group: "", resource: "pods" });
   const pods = await readList(api, podKind, namespace, { labelSelector: `${composeProjectLabel}=${objectName(app)}` });
   const { pod, engine } = runningDatabases(pods).find(({ service }) => service === container) ?? {};
   if (pod === undefined) {
@@ -57,13 +59,11 @@ export async function openDatabase(
     throw new StatusError(409, "Conflict", `${app} runs no database named ${container}. To see why, run: ${why}`);
   }
   const [{ name, uid }, node = ""] = [pod.metadata, pod.spec.nodeName];
-  const connection = { identity, namespace, name, subresource: "exec" };
-  authorize(core.authorizer, { ...connection, verb: "create", group: "", resource: "pods" });
   if (engine === "redis") throw badRequest(`${container} is Redis, which has only "wherry db shell"`);
   const open = async (command: readonly string[], stdin: boolean) => {
     const streams = { container, command, stdin, stdout: true, stderr: true, tty: false };
     const resource = { group: "", version: "v1", plural: "pods" };
-    await core.connect({ ...connection, resource, options: { kind: "PodExecOptions", ...streams } });
+    await core.connect({ ...connection, name, resource, options: { kind: "PodExecOptions", ...streams } });
     const kubelet = kubelets(node);
     if (kubelet === undefined) throw new StatusError(503, "ServiceUnavailable", `cannot reach the node ${node}`);
     return kubelet.exec({ pod: { namespace, name, uid }, ...streams });

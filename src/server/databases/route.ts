@@ -169,10 +169,11 @@ export function databaseHandler(options: DatabaseRouteOptions): CallerRoute["han
         env.log.info("a database import has ended", { area: "databases", user, ...database.target, isOk });
         send({ type: "done", isOk });
       });
-    const run =
-      swaps.find(user, id) ??
-      (await openForImport(request, caller).then((one) => swaps.findOrStart(user, id, () => start(one))));
-    return streamResponse(run.stream(), [], "application/x-ndjson");
+    const respond = (run: Run) => streamResponse(run.stream(), [], "application/x-ndjson");
+    const earlier = swaps.find(user, id);
+    if (earlier !== undefined) return respond(earlier);
+    const database = await openForImport(request, caller);
+    return respond(swaps.findOrStart(user, id, () => start(database)));
   };
 
   const inspect = answer(async ({ engine, roomBytes }, signal) => ({

@@ -146,6 +146,13 @@ function variantsOf({ server }: AccessCluster, { method, path, listener }: Route
         setup: projectSetupRequests(namespace, true),
         body: { namespace, deployment: "project", services: [] },
       }));
+    case "databases/inspect":
+    case "databases/dump":
+    case "databases/import":
+    case "databases/swap":
+    case "databases/settle":
+    case "databases/flush":
+      return perNamespace((namespace) => ({ query: `namespace=${namespace}&app=absent&service=db&id=0123456789ab` }));
     case "deploy/saved":
       return perNamespace((namespace) => ({
         setup: [{ method: "POST", path: "/wherry/v1/deploy/apply", body: { files, namespace, name: "released" } }],
