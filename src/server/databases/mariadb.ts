@@ -197,8 +197,13 @@ export class MariaDb implements DatabaseEngine {
     return (await this.#query(`SELECT table_name FROM information_schema.tables WHERE ${condition};`)).flat();
   }
 
-  readonly #query: Query = async (sql, ...args) =>
-    rowsOf(await textOf(this.#run(queryScript, args, [Buffer.from(`SET sql_mode = '';\n${sql}\n`)])));
+  /** An empty answer can lead to a DROP DATABASE, so a last row proves that none was lost. */
+  readonly #query: Query = async (sql, ...args) => {
+    const input = Buffer.from(`SET sql_mode = '';\n${sql}\nDELIMITER ;\nSELECT 'end';\n`);
+    const rows = rowsOf(await textOf(this.#run(queryScript, args, [input])));
+    if (rows.pop()?.[0] !== "end") throw new Error("the answer of mariadb was cut short");
+    return rows;
+  };
 
   #run(script: string, args: string[], input?: Parameters<Exec>[1]): Chunks {
     return this.#exec(databaseCommand("mariadb", this.#database, script, ...args), input);

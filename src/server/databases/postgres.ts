@@ -157,7 +157,7 @@ export class Postgres implements DatabaseEngine {
   }
 
   async #hasTables(database: string): Promise<boolean> {
-    return (await this.#query(`SELECT EXISTS (SELECT FROM ${userTables});`, database)) === "t";
+    return (await this.#query(`SELECT EXISTS (SELECT FROM ${userTables});`, database)) !== "f";
   }
 
   /** The roles that can log in and read a table by a grant or as its owner. */
