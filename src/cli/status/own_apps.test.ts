@@ -33,3 +33,15 @@ test("status says how to name the namespace if the user may not read the current
   const { code, err } = await wherry(["status"], { respond: respondWith(0) });
   expect([code, err]).toEqual([1, expect.stringContaining("add -n NAMESPACE")]);
 });
+
+test("status shows the periods that a database can be recovered to, and fails if its log is behind", async () => {
+  const problem = { reason: "ContinuousBackupBehind", message: "is behind", since: "2026-11-23T11:00:00Z" };
+  const periods = [{ from: "2026-11-20T03:00:00Z", to: problem.since }];
+  const statuses = [{ namespace: "shop", app: "shop", service: "db", periods, problem }];
+  const metadata = { name: "shop", annotations: { "wherry.io/recoverable-periods": JSON.stringify(statuses) } };
+  const respond: Responder = (request) =>
+    request.path === "/api/v1/namespaces/shop" ? { metadata } : respondWith(0)(request);
+  const { code, out } = await wherry(["status", "-n", "shop"], { respond });
+  expect(out).toMatch(/Recovery: +shop\/db to any second from 2026-11-20T03:00:00Z until 2026-11-23T11:00:00Z/);
+  expect([code, out]).toEqual([1, expect.stringContaining("the continuous backup of shop/db is behind")]);
+});
