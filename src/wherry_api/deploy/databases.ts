@@ -8,7 +8,9 @@ export type Engine = "postgres" | "mariadb" | "redis";
 const engines: readonly Engine[] = ["postgres", "mariadb", "redis"];
 
 /** Recognizes an official image by its name, in any registry. */
-export function engineOf(image: string): Engine | undefined {
+export function engineOf(image: unknown): Engine | undefined {
+  // The planner reads manifests before the API server has validated them.
+  if (typeof image !== "string") return undefined;
   const name = image.replace(/^[^@]*\//, "").replace(/[:@].*/, "");
   return engines.find((engine) => engine === name);
 }
