@@ -157,7 +157,7 @@ describe.skipIf(!hasPostgres)("the log of a real database (needs PostgreSQL) (sl
     await server.sql("drop database other");
     await insert(50);
     expect((await flush()).runs).toHaveLength(1);
-    expect(readdirSync(`${server.directory}/wherry_wal`).sort()).toEqual(["allowance", "archive", "head"]);
+    await until(() => readdirSync(`${server.directory}/wherry_wal`).sort().join() === "allowance,archive,head");
   });
 
   const orders = "select count(*) from orders";
