@@ -33,7 +33,9 @@ const upArguments = (host: number, apiAddress = address) => [
 ];
 
 async function start(host: number): Promise<void> {
-  const server = { child: spawn("nsenter", [enter(host), executable, ...upArguments(host)]), output: "" };
+  // A service has no SHLVL, which can make bash read the .bashrc in HOME.
+  const env = { PATH: process.env.PATH, HOME: directory };
+  const server = { child: spawn("nsenter", [enter(host), executable, ...upArguments(host)], { env }), output: "" };
   running.set(host, server);
   for (const stream of [server.child.stdout, server.child.stderr])
     stream.on("data", (chunk) => {
@@ -88,6 +90,7 @@ async function failOver(name: string, fault: (host: number) => unknown): Promise
 describe.skipIf(process.getuid?.() !== 0)("--api-address (needs root)", () => {
   beforeAll(async () => {
     directory = await mkdtemp(join(tmpdir(), prefix));
+    await writeFile(join(directory, ".bashrc"), "exit\n");
     network = await TestNetwork.create(`${prefix}sw`);
     for (const host of [...servers, client]) {
       await must("ip", ["netns", "add", prefix + host]);

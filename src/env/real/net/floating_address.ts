@@ -104,7 +104,8 @@ export class FloatingAddress {
   }
 
   #startGuard(cidr: string, device: string): ChildProcess {
-    const guard = spawn("bash", ["-c", guardScript, "wherry-api-address", cidr, device], {
+    // Its input is a socket, so bash would take the guard for a remote shell, and run root's .bashrc first.
+    const guard = spawn("bash", ["--norc", "-c", guardScript, "wherry-api-address", cidr, device], {
       stdio: ["pipe", "ignore", "ignore"],
       detached: true,
     });
