@@ -3,6 +3,7 @@
  * Compose file, for example with `--host`.
  */
 
+import { engineOf } from "../../wherry_api/deploy/databases.ts";
 import { mayServeHttp } from "../../wherry_api/deploy/image_ports.ts";
 import { addressInHost } from "../../wherry_api/networking/apps_domain.ts";
 import type { TlsMode } from "../../wherry_api/networking/tls_annotation.ts";
@@ -73,9 +74,12 @@ function guessHttpService(specs: DomainContext["specs"], host: string): string {
     // A built service may declare its port only in its Dockerfile.
     return ports.length === 0 ? spec.build !== undefined : ports.some((port) => !databasePorts.includes(port));
   };
-  const longRunningServices = [...specs].filter(([service]) => !isRunToCompletionDependency(specs, service));
-  const httpServices = longRunningServices.flatMap(([service, spec]) => (mayServeHttp(spec) ? service : []));
-  const candidates = httpServices.length > 0 ? httpServices : longRunningServices.map(([service]) => service);
+  const longRunning = [...specs].filter(([service]) => !isRunToCompletionDependency(specs, service));
+  const likeliestFirst = [
+    longRunning.filter(([, spec]) => mayServeHttp(spec)),
+    longRunning.filter(([, spec]) => engineOf(spec.image) === undefined),
+  ];
+  const candidates = (likeliestFirst.find((group) => group.length > 0) ?? longRunning).map(([service]) => service);
   const [first] = candidates;
   if (first !== undefined && candidates.length === 1) return first;
   throw new ComposeError(

@@ -137,6 +137,11 @@ describe("the hostname given to a deploy", () => {
     expect((await read(projectFiles({ db, migrate: { build: "." }, web }), { host })).domain?.service).toBe("web");
   });
 
+  test.each(["postgres:17", "example.com/mariadb", "redis"])("is not routed to the database %s", async (image) => {
+    const files = projectFiles({ db: { image }, web: { image: "shop:1" } });
+    expect((await read(files, { host, port: 8080 })).domain?.service).toBe("web");
+  });
+
   test("must be written as SERVICE=HOST if several services could receive its traffic", async () => {
     const files = projectFiles({ admin: { image: "adminer", ports: ["8080:8080"] }, web: { build: "." } });
     expect((await read(files, { host })).problem).toContain("any of the services admin, web");
