@@ -124,7 +124,7 @@ if (!existsSync(executable)) exitWithUsage(`Cannot find ${executable}: run ./scr
 for (const one of chosen) if (!("make" in one || (await check(one)))) process.exitCode = 1;
 const projects = chosen.filter((one) => "make" in one);
 if (projects.length > 0 && !(await onNewServer(frameworksCheck(projects)))) process.exitCode = 1;
-// It takes hours, so it runs only by its name. The release check runs it with the other scenarios of three servers.
+// It takes hours, so it runs only by its name.
 if (names.includes("database")) {
   const args = [join(import.meta.dirname, "three_servers/main.ts"), "db", "db-s3", "db3", "db3-s3"];
   if (spawnSync(process.execPath, args, { stdio: "inherit" }).status !== 0) process.exitCode = 1;

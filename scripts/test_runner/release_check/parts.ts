@@ -66,5 +66,6 @@ export const releaseParts: readonly ReleasePart[] = [
   script("real-apps-load", imageTools, ["real-apps", "load"]),
   script("real-apps-journeys", ["chromium", ...imageTools], ["real-apps", "journeys"]),
   script("real-apps-frameworks", [...imageTools, "go"], ["real-apps", "frameworks"]),
+  script("real-apps-database", imageTools, ["real-apps", "database"]),
   ...longParts.map((name) => runner(name)),
 ];

@@ -36,9 +36,12 @@ export class S3Server {
     this.#process = process;
   }
 
-  /** Listens on loopback, or on an address in a network namespace. It does not wait until the server is ready. */
-  static async start(network?: { readonly namespace: string; readonly address: string }): Promise<S3Server> {
-    const directory = await mkdtemp(join(tmpdir(), "wherry-bucket-"));
+  /**
+   * Listens on loopback, or on an address in a network namespace. It does not wait until the server is ready. With
+   * `keptIn`, it has its files there, and outlives this process.
+   */
+  static async start(network?: { namespace: string; address: string; keptIn?: string }): Promise<S3Server> {
+    const directory = await mkdtemp(join(network?.keptIn ?? tmpdir(), "wherry-bucket-"));
     const credentials = [{ accessKey: keys.accessKeyId, secretKey: keys.secretAccessKey }];
     const identities = [{ name: "test", credentials, actions: ["Admin", "Read", "Write", "List"] }];
     await writeFile(join(directory, "s3.json"), JSON.stringify({ identities }));
@@ -50,6 +53,7 @@ export class S3Server {
       flags.push(`-${name}.port=${name === "s3" ? port : await freePort()}`, `-${name}.port.grpc=${await freePort()}`);
     const prefix = network === undefined ? [] : ["nsenter", `--net=/var/run/netns/${network.namespace}`];
     const process = Bun.spawn([...prefix, weed ?? "", "server", ...flags], { stdout: "ignore", stderr: "ignore" });
+    if (network?.keptIn !== undefined) process.unref();
     return new S3Server(`http://${address}:${port}`, directory, prefix, process);
   }
 

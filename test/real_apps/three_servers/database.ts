@@ -15,7 +15,12 @@ import type { Lab, Stages } from "./lab.ts";
 
 type Destination = "directory" | "s3";
 
-const outageMinutes = z.coerce.number().positive().default(60).parse(process.env.OUTAGE_MINUTES);
+/** The shorter outage is just long enough for the alert. */
+const outageMinutesOf = (destination: Destination) =>
+  z.coerce
+    .number()
+    .positive()
+    .parse(process.env.OUTAGE_MINUTES ?? (destination === "s3" ? 60 : 7));
 const images = { "postgres:17-trixie": "postgres:17", "postgres:18": "postgres:18", "redis:8": "redis:7" };
 const dockerfile = 'FROM redis:8\nCOPY order_server /\nEXPOSE 8080\nENTRYPOINT ["/order_server"]\nCMD []\n';
 const Status = z.object({ continuousBackups: z.array(WalStatus) });
@@ -135,7 +140,7 @@ async function install(lab: Lab, destination: Destination, serverCount: 1 | 3): 
   if (destination === "s3") {
     const { S3Server } = await import("../../e2e/support/s3_server.ts");
     // It ends with the lab's network.
-    const server = await S3Server.start({ namespace: lab.network.name, address: "192.0.2.1" });
+    const server = await S3Server.start({ namespace: lab.network.name, address: "192.0.2.1", keptIn: lab.shared });
     await server.createBucket("backups");
     variables = { ...server.variables, TO: "s3://backups/shop" };
   }
@@ -162,6 +167,16 @@ export const databaseStages = (destination: Destination): Stages => ({
   install: (lab) => install(lab, destination, 1),
   deploy,
   drop: (lab) => dropAndRecover(lab, lab.hosts[0]),
+
+  async idle(lab) {
+    const [first] = lab.hosts;
+    const archived = () => sql(first, "SELECT archived_count FROM pg_stat_archiver");
+    // Autovacuum may still commit after the last orders.
+    const staysIdle = async () => (await archived()) === (await Bun.sleep(130_000).then(archived));
+    await eventually("two minutes without a segment", staysIdle, 600_000);
+    assert.equal((await readStatus(first)).continuousBackups[0]?.periods.at(-1)?.to, undefined);
+    assert.match(await run(lab, first, "wherry backup drill shop"), /the database is at/);
+  },
 
   async "in-place"(lab) {
     const [first] = lab.hosts;
@@ -197,6 +212,7 @@ export const databaseStages = (destination: Destination): Stages => ({
 
   async outage(lab) {
     const [first] = lab.hosts;
+    const outageMinutes = outageMinutesOf(destination);
     // The customers come from the bucket's address, so only its port is closed.
     const rule = (verb: string) => `iptables ${verb} OUTPUT -p tcp --dport "\${AWS_ENDPOINT_URL##*:}" -j DROP`;
     const [start, end] =
@@ -259,7 +275,10 @@ export const databaseStages = (destination: Destination): Stages => ({
       await run(lab, second, 'wherry restore "$TO"; systemctl enable --now wherry');
       await orders.untilServed();
       await expectLastMinute(orders, cutMs);
+      await run(lab, second, "wherry backup adopt");
+      await untilRecoverable(second, cutMs);
     });
+    await dropAndRecover(lab, second);
   },
 });
 

@@ -26,12 +26,15 @@ const scenarios = new Map<string, Stages>([
   ["orders", orderStages],
   ["reboots", rebootStages],
 ]);
+/** `bun run real-apps database` runs the others. */
+const usual = [...scenarios.keys()].filter((name) => !name.startsWith("db"));
 const usage = `Usage: [FROM=EXECUTABLE] [CUTS=N] bun run three-servers [SCENARIO...] [--keep DIR [--until STAGE | --down]]
 
 Needs root, Debian, Docker and dist/wherry. FROM is the earlier release that deploys the sites (default: commit
 ${previousRelease}, which is built from Git). CUTS is the number of cuts in "orders" (default: 20).
+OUTAGE_MINUTES is how long the destination is down in "db" (default: 7) and "db-s3" (default: 60).
 
-Scenarios and their stages (default: all):
+Scenarios and their stages (default: all but the db ones):
 ${[...scenarios].map(([name, stages]) => `  ${name.padEnd(10)}${Object.keys(stages).join(", ")}`).join("\n")}
 
 Options:
@@ -76,7 +79,7 @@ async function runStages(name: string, stages: Stages, lab: Lab, lastStage: stri
 
 const { values, positionals } = parse();
 const { keep, until, down } = values;
-const chosen = (positionals.length > 0 ? positionals : [...scenarios.keys()]).map((name) => {
+const chosen = (positionals.length > 0 ? positionals : usual).map((name) => {
   const stages = scenarios.get(name) ?? usageError(`unknown scenario "${name}"`);
   if (until !== undefined && !(until in stages)) usageError(`the scenario ${name} has no stage "${until}"`);
   return { name, stages };
