@@ -68,6 +68,7 @@ test.each([
   [compose("command: postgres -c wal_level=minimal"), "its command sets wal_level=minimal"],
   [compose('command: [postgres, "--archive-command=push --password x"]'), "its command sets archive-command. "],
   [compose("command: -c archive_mode=off"), "its command sets archive_mode=off"],
+  [compose("", "postgres:11"), "it runs PostgreSQL 11, and they need 12"],
   [compose("entrypoint: /start.sh"), "no service runs the official image"],
   [compose("", "mariadb:11"), "no service runs the official image"],
 ])("the setting is refused for %j", async (version, cause) => {

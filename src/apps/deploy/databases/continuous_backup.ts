@@ -79,6 +79,7 @@ function obstacleOf({ objects }: ClusterSnapshot, { next, container }: Database)
   );
   if (conflict !== undefined) return `its command sets ${conflict.replace(/^(-c|--)|(?<=command|library)=.*/gs, "")}`;
   const { major = 0 } = postgresVersionOf(next.image);
+  if (major >= 9 && major < 12) return `it runs PostgreSQL ${major}, and they need 12 or later`;
   const backing = postgresDataOf(next, container, major, objects).mount?.backing;
   const claim =
     backing?.type === "claim"

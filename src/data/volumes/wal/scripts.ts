@@ -54,6 +54,7 @@ put() { printf '%s\\n' "$2" > wherry_wal/.new && sync wherry_wal/.new && mv wher
 size() { du -sk "$1" 2>/dev/null | cut -f1; }
 system=$(sql "select system_identifier from pg_control_system() where current_setting('archive_command') ~ 'wherry_wal'") || exit 1
 [ -n "$system" ] || fail "PostgreSQL runs without the archive_command of --continuous-backup"
+(($(cut -d. -f1 PG_VERSION) >= 12)) || fail "continuous backups need PostgreSQL 12 or later"
 [ ! -L pg_wal ] && [ -z "$(ls pg_tblspc)" ] || fail "the log or a tablespace is outside the data directory"
 printf '%s\\n' "$(stat -c %i .)-$system" "$PWD" "$PGUSER" "$(cat wherry_wal/head 2>/dev/null)"
 while read -r command a b; do
