@@ -82,7 +82,7 @@ async function statusText(cli: Cli, state: AppState, promise: FailoverPromise | 
     ["Git source", source === undefined ? [] : [source + pause]],
     ["Services", serviceLines],
     ["Failover", promise === undefined ? [] : [promiseTexts[promise] + whyUnprotected]],
-    ["Recovery", state.continuousBackups.map((one) => `${one.service} to ${periodText(one)}`)],
+    ["Recovery", state.continuousBackups.map((one) => `${one.service} ${periodText(one)}`)],
   ];
   const lines = rows.flatMap(([title, texts]) =>
     texts.map((text, at) => `${at === 0 ? `${title}:` : ""}\t${printable(text)}`),

@@ -38,6 +38,7 @@ import { savedInventoryInput } from "../../data/volumes/restore/saved_inventory.
 import { spaceNeeded } from "../../data/volumes/restore/space.ts";
 import { logOf, WalArchive } from "../../data/volumes/wal/archive.ts";
 import { readRecovery } from "../../data/volumes/wal/replay/coordinator.ts";
+import { rfc3339 } from "../../env/clock.ts";
 import { rangeConflict } from "../../health/diagnosis/findings/preflight.ts";
 import { isReplicated } from "../../kinds/storage/replicated.ts";
 import { formatBytes } from "../../lib/byte_size.ts";
@@ -99,9 +100,11 @@ export async function restoreCluster(cli: Cli, source: RestoreSource, flags: Clu
   const savedObjects = objectsOutside(forks, cli, backup, revision);
   const images = markRollbackImages(contents.images(imageUsagePredicate(() => savedObjects)), savedObjects);
   // An older release rejects a later version, instead of ignoring the paths or the replays.
-  const version = [...volumes, ...paths].some(({ replay }) => replay) ? 3 : paths.length === 0 ? 1 : 2;
+  const replays = [...volumes, ...paths].some(({ replay }) => replay);
+  const version = replays ? 3 : paths.length === 0 ? 1 : 2;
+  const at = replays ? rfc3339(typeof source.until === "number" ? source.until : env.clock.now()) : undefined;
   // `begun` lists the volumes and paths whose restore has started. The server fills it in later.
-  const plan: ClusterPlan = { version, source: path, repository, nodeMap, volumes, paths, images, begun: [] };
+  const plan: ClusterPlan = { version, source: path, at, repository, nodeMap, volumes, paths, images, begun: [] };
   if (resticRepository !== undefined) await checkSpace(cli, plan, dataDir, contents.imageBytes());
   await cli.print(`Restoring cluster ${manifest.clusterUid} with its objects of ${manifest.created}`);
   for (const line of describeSourceBackups(plan)) await cli.print(line);

@@ -83,7 +83,7 @@ export async function openSource(
     await cli.warn(`WARNING: ignoring newer backups that this key does not open: ${undecryptableArchives.join(", ")}`);
   if (flags.inPlace && skipped !== undefined && skipped > name)
     await cli.warn(
-      `Ignoring the extra backups that were taken for continuous backups, because they may have what you want to undo. To use the newest, name it: ${location}/${skipped}`,
+      `Ignoring the extra backups that were taken for continuous backups, because they may have what you want to undo. To use them, add --at and a time`,
     );
   const openOther = async (other: string): Promise<OpenedSource> => {
     await cli.warn(`Using ${other}, the backup of ${parseBackupName(other)?.created}`);

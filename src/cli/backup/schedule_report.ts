@@ -72,7 +72,8 @@ export async function printResult(cli: Cli, state: BackupState | undefined): Pro
 
 /** Lists the backups that are kept beyond the retention policy. Undefined if there are none. */
 export function keptBackupsText(state: BackupState | undefined): string | undefined {
-  const kept = keptBackupsOf(state);
+  // A database has dozens of bases, which the settings mention.
+  const kept = keptBackupsOf(state).filter(({ reason }) => !/^it is a base for [^;]*$/.test(reason));
   if (state === undefined || kept.length === 0) return undefined;
   const namespaces = [...new Set(kept.flatMap(({ namespace }) => namespace ?? []))];
   const namespace = namespaces.length === 1 ? namespaces[0] : "NAMESPACE";

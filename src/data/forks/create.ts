@@ -158,7 +158,7 @@ async function prepare(context: ForkContext, request: ForkRequest): Promise<Prep
   const opened =
     schedule === undefined || data === "none" || data === "new-backup" || data === "kept"
       ? undefined
-      : await openForkSource(context, schedule, await chooseEarlierBackup(context, schedule, data), {
+      : await openForkSource(context, schedule, await chooseEarlierBackup(context, schedule, data, namespace), {
           skipsCache: isDrill,
         });
   const archive = opened?.archive;

@@ -99,11 +99,12 @@ export async function backUpForFork(
   });
 }
 
-/** Returns this cluster's newest complete backup of everything, up to the requested time. */
+/** Returns this cluster's newest complete backup that has all of the namespace, up to the requested time. */
 export async function chooseEarlierBackup(
   context: ForkContext,
   schedule: BackupSchedule,
   data: Exclude<ForkRequest["data"], "none" | "new-backup" | "kept">,
+  namespace: string,
 ): Promise<string> {
   const { client } = context;
   const [cluster, password, state] = [
@@ -121,15 +122,17 @@ export async function chooseEarlierBackup(
     }
     let oldest: string | undefined;
     for (const name of files.toSorted().reverse()) {
-      const { created, owner, fork } = parseBackupName(name) ?? {};
+      const { created, owner, fork, isExtra } = parseBackupName(name) ?? {};
       const isInterrupted = files.includes(keyFileName(name)) && !files.includes(manifestFileName(name));
       if (created === undefined || fork !== undefined || isInterrupted || isRunningBackup(name, state)) continue;
       // A manual backup's name has no cluster. Only this cluster's password opens its manifest.
       const manifest =
-        owner || !password
+        (owner && !isExtra) || !password
           ? undefined
           : await tryReadManifest({ ...destination, list: async () => listing }, name, password);
       if (owner ? owner.cluster !== cluster : manifest === undefined || manifest instanceof BackupError) continue;
+      const entries = manifest instanceof BackupError ? [] : (manifest?.items ?? []);
+      if (isExtra && !entries.some((entry) => entry.namespace === namespace && entry.snapshot)) continue;
       if (at === undefined || Date.parse(created) <= Date.parse(at)) return name;
       oldest = created;
     }

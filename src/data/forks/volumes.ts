@@ -127,6 +127,14 @@ export function planVolumes(input: VolumeInput): { volumes: PlannedVolume[]; mou
   return { volumes: all.filter(isOwnClaim), mounts };
 }
 
+const hadOtherVolume = ({ name, bases = [] }: ForkSource, { id, workloads }: Item) =>
+  bases.some(
+    ({ backup, entry, wal }) =>
+      backup <= name &&
+      entry.id !== id &&
+      workloads.some((one) => `${one.namespace}/${one.name.replace("deployment/", "")}` === wal.database),
+  );
+
 function chooseData({ objects, items, kept, sizes, source }: VolumeInput): PlannedVolume[] {
   const written = items.filter((item) => !item.isReadOnly && !kept.includes(item));
   const contents = source && new BackupContents(source, source.snapshots, inventoryInputOf(objects).namespaces);
@@ -134,6 +142,11 @@ function chooseData({ objects, items, kept, sizes, source }: VolumeInput): Plann
   const expected = written.filter(({ coverage }) => coverage.action === "save");
   // Objects that are newer than the backup can have volumes that it never saw.
   const isNewer = (item: Item) => source !== undefined && !source.archive && !entryIn(source, source.name, item);
+  const upgraded = expected.filter(isNewer).find((item) => source && hadOtherVolume(source, item));
+  if (upgraded !== undefined)
+    throw new NotInBackup(
+      `${source?.path} has the database on an earlier volume than the ${upgraded.title}, as before a major upgrade, and the server has no key for the app's objects of that time. With your key, "wherry restore" with --new-name and --at makes such a copy`,
+    );
   if (expected.length > 0 && expected.every(isNewer)) throw new NotInBackup(`${source?.path} has none of its data`);
   return items.map((item): PlannedVolume => {
     const claim = item.claim?.metadata.name ?? claimNameFor(projectOf(item), item.path ?? "");

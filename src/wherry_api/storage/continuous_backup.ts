@@ -33,10 +33,10 @@ export const walStatusesOf = ({ metadata }: DrilledNamespace): WalStatus[] =>
     ({ namespace }) => namespace === metadata.name,
   );
 
-/** Completes "It can be recovered to ...". */
+/** Follows the name of a database, under the heading "Recovery". */
 export function periodText({ periods }: Pick<WalStatus, "periods">): string {
-  if (periods.length === 0) return "no time yet, because its log has no base backup";
-  return `any second from ${periods.map(({ from, to = "now" }) => `${from} until ${to}`).join(", and from ")}`;
+  if (periods.length === 0) return "not yet, because its log has no base backup";
+  return `to any second from ${periods.map(({ from, to = "now" }) => `${from} until ${to}`).join(", and from ")}`;
 }
 
 /** Ends a restore or an upgrade that replaces the data directory. */

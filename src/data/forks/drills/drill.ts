@@ -82,7 +82,7 @@ async function forkAndJudge(context: DrillContext, { namespace, app }: DrillTarg
     const host = `${name}.invalid`;
     const schedule = await requireDestination(guarded);
     const { allowEgress = schedule.drillEgress } = context;
-    const backup = await chooseEarlierBackup(guarded, schedule, "newest-backup");
+    const backup = await chooseEarlierBackup(guarded, schedule, "newest-backup", namespace);
     const missing = await findMissingParts(guarded, { namespace, app }, backup, live);
     const paths = await routedPaths(context, namespace, objects, backup);
     fork = await createFork(

@@ -19,6 +19,7 @@ import { normalizedTag } from "../../../node/images/exchange.ts";
 import { isMarkedAsCopy } from "../../../wherry_api/storage/namespace_copy.ts";
 import type { Encryption } from "../../backup/encryption.ts";
 import { readInventoryInput } from "../groups/read_inventory.ts";
+import { groupsOfExtraBackup } from "../wal/extra_backup.ts";
 import { hasRepository, lastIntegrityCheck } from "./destination_history.ts";
 import { readImagesInUse, type UsedImage } from "./images_in_use.ts";
 import type { LocalImage } from "./operations.ts";
@@ -39,8 +40,8 @@ export interface VolumeBackupOptions extends PreflightOptions {
   readonly onProgress?: (progress: BackupProgress) => void;
   /** For a fork: the IDs of the only items to save. Such a backup is not recorded as any item's last one. */
   readonly only?: ReadonlySet<string> | undefined;
-  /** For an extra backup, which must not take a dump's locks. */
-  readonly skipsDumps?: boolean | undefined;
+  /** For an extra backup: the namespaces whose databases have asked for it. */
+  readonly extraFor?: readonly string[] | undefined;
 }
 
 export interface PreparedBackup {
@@ -64,7 +65,7 @@ const newCopyMs = 7 * 86_400_000;
  * repository's password.
  */
 export async function prepareVolumeBackup(options: VolumeBackupOptions): Promise<PreparedBackup> {
-  const { client, random, destination, settings, only } = options;
+  const { client, random, destination, settings, only, extraFor } = options;
   const inventoryInput = await readInventoryInput(client);
   const statuses = await readItemStatuses(client);
   const itemsToSave = (items: readonly Item[]) =>
@@ -75,7 +76,14 @@ export async function prepareVolumeBackup(options: VolumeBackupOptions): Promise
     : await withSizeLimit(options, readOnlyItems(inventoryInput, takeInventory(inventoryInput)));
   const itemsOf = (input: InventoryInput) =>
     [...takeInventory(input), ...readOnly].filter(({ id }) => only?.has(id) ?? true);
-  const nodes = await checkNodes(options, itemsToSave(itemsOf(inventoryInput)), images);
+  const wanted = itemsToSave(itemsOf(inventoryInput));
+  // A dump's locks would block the next migration.
+  const data = wanted.filter(({ kind }) => kind !== "dump");
+  const extraGroups =
+    extraFor && (await groupsOfExtraBackup(client, { namespaces: extraFor, to: options.target.to, statuses }, data));
+  const isPlanned = ({ id, kind, group }: Item) =>
+    extraGroups === undefined || (kind !== "dump" && (extraGroups.has(group) || !data.some((one) => one.id === id)));
+  const nodes = await checkNodes(options, wanted.filter(isPlanned), images);
   const items = itemsOf({ ...inventoryInput, localImages: localImagesOf(nodes, images, statuses) });
   const nodeProblems = new Map(nodes.flatMap(({ name, nodeProblem }) => (nodeProblem ? [[name, nodeProblem]] : [])));
   const canSaveAnyItem = itemsToSave(items).some(({ node = "" }) => !nodeProblems.has(node));
@@ -103,7 +111,7 @@ export async function prepareVolumeBackup(options: VolumeBackupOptions): Promise
     inventoryInput.pods?.some(({ metadata, spec }) => spec.nodeName === node && !metadata.deletionTimestamp);
   const plan: BackupPlan = {
     ...{ statuses, nodeProblems, hasCapableNode },
-    items: items.filter(({ kind }) => !(options.skipsDumps && kind === "dump")),
+    items: items.filter(isPlanned),
     // The slow key derivation comes before the archive, so that the nodes start as soon as that is visible.
     key: hasVolumeData ? { password, file: await encryptPassword(password, options.encryption) } : undefined,
     clusterUid: inventoryInput.namespaces?.find(({ metadata }) => metadata.name === "kube-system")?.metadata.uid ?? "",

@@ -9,7 +9,7 @@ import { addBackupToHistory, checkDestination } from "./destination_history.ts";
 import { prepareVolumeBackup, type VolumeBackupOptions } from "./prepare_backup.ts";
 import type { VolumeBackupReport } from "./report.ts";
 
-type VolumeOptionName = "target" | "settings" | "only" | "skipsDumps" | "nodeWaitMs" | "onProgress";
+type VolumeOptionName = "target" | "settings" | "only" | "extraFor" | "nodeWaitMs" | "onProgress";
 
 export interface TakeBackupOptions extends Omit<VolumeBackupOptions, VolumeOptionName> {
   /** Undefined to save only the cluster's objects. */

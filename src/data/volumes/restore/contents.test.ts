@@ -160,3 +160,10 @@ test("a restore names each image that the backup lacks, with the way to get it",
     [digest, "deploy the app again", "by its tag"].map((text) => expect.stringContaining(text)),
   );
 });
+
+test("an extra backup's inconsistent copy gives way to an earlier one", () => {
+  const backup = "wherry-20261103T120000Z-0123abcd-0123abcd-extra.tar.gz.age";
+  const noon = volumeSnapshot("data", 3, "inconsistent", { backup });
+  const chosenOf = (...snapshots: Snapshot[]) => chosenSnapshotIds(contentsOf(4, snapshots), oneVolume);
+  expect([chosenOf(volumeSnapshot("data", 3), noon), chosenOf(noon)]).toEqual([["data3f"], ["data3i"]]);
+});

@@ -171,7 +171,13 @@ export class BackupContents {
    * Throws if that backup's manifest is damaged.
    */
   chooseForGroup(items: readonly Item[]): GroupChoice {
-    const copies = new Map(items.map((item) => [item, this.#snapshots.filter((saved) => this.#isUsable(item, saved))]));
+    const copiesOf = (item: Item) => {
+      const all = this.#snapshots.filter((saved) => this.#isUsable(item, saved));
+      // The owner has not chosen the time of an extra backup, so its bad copies must not hide the others.
+      const preferred = all.filter((saved) => isReliable(saved) || !isExtraBackup(saved.backup));
+      return preferred.length > 0 ? preferred : all;
+    };
+    const copies = new Map(items.map((item) => [item, copiesOf(item)]));
     const copiesInBackup = (backup: string) =>
       [...copies.values()].flatMap((all) => all.find(isFromBackup(backup)) ?? []);
     // Prefer the backup that has the most items. Break a tie by preferring a consistent backup, and then the newest. A
@@ -398,7 +404,10 @@ export class BackupContents {
     const { snapshot, backup, time, entry } = saved;
     this.#throwIfManifestDamaged(backup);
     const warnings: string[] = [];
-    if (backup !== this.#requestedBackup)
+    // An extra backup has only the data of some apps.
+    const isExpected =
+      isExtraBackup(this.#requestedBackup) && !this.#entriesOf(this.#requestedBackup)?.some(({ id }) => id === item.id);
+    if (backup !== this.#requestedBackup && !isExpected)
       warnings.push(
         usable.some(isFromBackup(this.#requestedBackup))
           ? `this backup does not have all volumes of its workload at one instant, so the older data of ${backup} is used`

@@ -127,7 +127,7 @@ export class NodeRestore {
         };
         await write();
         const base = {
-          ...{ repository: request.repository, signal: context.signal },
+          ...{ repository: request.repository, signal: context.signal, report: context.report },
           root: entry === undefined ? root : `${root}/${entry}`,
           restage: () => files.remove(output).then(write),
         };

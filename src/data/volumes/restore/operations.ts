@@ -45,7 +45,13 @@ export const Target = z.object({
 });
 export type Target = z.infer<typeof Target>;
 
-export const RestoreProgress = z.object({ doneBytes: z.number(), totalBytes: z.number(), elapsedMs: z.number() });
+export const RestoreProgress = z.object({
+  doneBytes: z.number(),
+  totalBytes: z.number(),
+  elapsedMs: z.number(),
+  /** The time that the replay of a database's log has reached. The amounts then count its segments. */
+  logTime: z.string().optional(),
+});
 export type RestoreProgress = z.infer<typeof RestoreProgress>;
 
 function operation<Request, Result>(

@@ -367,9 +367,10 @@ async function withEmptinessChecked(
 function checkStillMounted({ request, live }: PlanningContext, member: PlannedMember): string[] {
   const usedBy = formerConsumerOf(member, workloadsOf(live.input));
   if (usedBy === undefined) return [];
-  if (member.data?.hasLog && usedBy.mountsOtherStorage)
+  const { project, service } = member.saved?.workloads[0]?.composeService ?? {};
+  if (member.data?.hasLog && project !== undefined)
     return [
-      `${usedBy.name} now runs on other data, as after a major upgrade. To run it on this data, roll the app back afterwards to its release of that time: see wherry releases`,
+      `${service} now runs on other data, as after a major upgrade, and keeps it. To run it on this data, run this afterwards, with a release from before the upgrade: wherry rollback ${project} RELEASE -n ${request.namespace} --allow data:${service}:version`,
     ];
   const advice = `To run it on that data, delete ${usedBy.name} and restore the namespace again`;
   if (usedBy.mountsOtherStorage && request.inPlace && request.claim === undefined && !request.allowMixed)

@@ -4,6 +4,7 @@
  * - decides which of the backup's nodes this server replaces (the "takeover");
  * - marks the remaining nodes as unreachable until they rejoin.
  */
+
 import type { Client } from "../../../client/client.ts";
 import { pinnedNodeOf, type WorkloadObjects } from "../../../cluster/inventory/workloads.ts";
 import { type Clock, rfc3339 } from "../../../env/clock.ts";
@@ -22,6 +23,7 @@ import { imageVolumeOf } from "../../../wherry_api/storage/image_volumes.ts";
 import { readInventoryInput } from "../groups/read_inventory.ts";
 import { updateHold } from "../hold/hold.ts";
 import { manifestForRecreating, needsRecreating } from "../hold/volume_pods.ts";
+import { parentOf } from "../paths.ts";
 import { findConflictingPaths } from "./cluster/cluster_choice.ts";
 import {
   type ClusterPlan,
@@ -184,25 +186,32 @@ export const clusterHoldData = { scope: "cluster" };
 export const needsHold = ({ snapshot, volume, oldNode }: PendingVolume, { isSameHost, nodeName }: Takeover): boolean =>
   snapshot !== undefined || isSameHost || oldNode === nodeName || imageVolumeOf(volume) !== undefined;
 
+type PlanSource = Pick<ClusterPlan, "source" | "at">;
+
+/** A backup that is named gets no replay. */
+const sourceArguments = ({ source, at }: PlanSource) => (at ? `${parentOf(source) || "/"} --at ${at}` : source);
+
 /**
  * Returns the command that restores the host path in a running cluster. The command also restores the other volumes and
  * paths of the pods that use this path.
  */
-export const restorePathCommand = (source: string, { namespace, path }: PendingPath): string =>
-  `wherry restore ${source} --namespace ${namespace} --volume ${path} --in-place`;
+export const restorePathCommand = (plan: PlanSource, { namespace, path }: PendingPath): string =>
+  `wherry restore ${sourceArguments(plan)} --namespace ${namespace} --volume ${path} --in-place`;
 
 /**
  * Returns the command that restores the volume in a running cluster. The command also restores the other volumes and
  * paths of the pods that use this volume.
  */
-export function restoreVolumeCommand(source: string, volume: PendingVolume["volume"] | undefined): string {
+export function restoreVolumeCommand(plan: PlanSource, volume: PendingVolume["volume"] | undefined): string {
   const { namespace, name: claim } = volume?.spec.claimRef ?? {};
-  return claim ? `wherry restore ${source} --namespace ${namespace} --volume ${claim} --in-place` : "wherry up";
+  return claim
+    ? `wherry restore ${sourceArguments(plan)} --namespace ${namespace} --volume ${claim} --in-place`
+    : "wherry up";
 }
 
 export function holdPath(
   { client, clock }: Pick<TakeoverOptions, "client" | "clock">,
-  source: string,
+  plan: PlanSource,
   pending: PendingPath,
   nodeName: string,
 ): Promise<void> {
@@ -212,7 +221,7 @@ export function holdPath(
     operation: restoreOperationName,
     path: pending.path,
     reason: "the cluster was restored, and its data is not back yet",
-    finish: restorePathCommand(source, pending),
+    finish: restorePathCommand(plan, pending),
     cancel: releaseCommand(target),
     since: rfc3339(clock.now()),
     data: { ...clusterHoldData, from: pending.oldNode },
@@ -231,7 +240,7 @@ export async function applyTakeover(options: TakeoverOptions, plan: ClusterPlan,
     // On the original host, keep an existing hold. It belongs to a restore that was interrupted before the backup.
     const isInterrupted =
       takeover.isSameHost && (await pathHoldOf(client, { nodeName, path: pending.path })) !== undefined;
-    if (!isInterrupted) await holdPath(options, plan.source, pending, nodeName);
+    if (!isInterrupted) await holdPath(options, plan, pending, nodeName);
   }
   await recordRestoredBackup(client, plan);
   await applyRepins(options, takeover.repins);
@@ -340,7 +349,7 @@ async function deletePod(client: Client, { metadata }: Observed<Pod>, gracePerio
 
 async function holdUntilRestored(
   { client, clock }: TakeoverOptions,
-  { source }: ClusterPlan,
+  plan: ClusterPlan,
   takeover: Takeover,
   pending: PendingVolume,
 ): Promise<void> {
@@ -361,7 +370,7 @@ async function holdUntilRestored(
     version: 1,
     operation: restoreOperationName,
     reason: "the cluster was restored, and its data is not back yet",
-    finish: restoreVolumeCommand(source, volume),
+    finish: restoreVolumeCommand(plan, volume),
     since: rfc3339(clock.now()),
     data: clusterHoldData,
     pods: existingHold?.pods,

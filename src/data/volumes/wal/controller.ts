@@ -1,5 +1,4 @@
 /** Runs on the leader: sends the nodes their assignments, records what they report, and asks for bases. */
-import { z } from "zod";
 import { projectRecordName, releasesKey } from "../../../apps/deploy/record/keys.ts";
 import { appliedReleases, isOnTrial, parseReleases } from "../../../apps/deploy/releases/release.ts";
 import { type InventoryInput, takeInventory } from "../../../cluster/inventory/inventory.ts";
@@ -10,7 +9,6 @@ import { configMapKind } from "../../../kinds/core/config_map.ts";
 import { namespaceKind } from "../../../kinds/core/namespace.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { ignoreNotFound } from "../../../kinds/meta/status_error.ts";
-import { tryParseJsonAs } from "../../../lib/json/try_parse.ts";
 import { hasContinuousBackupMark, pauseOf } from "../../../wherry_api/deploy/databases.ts";
 import { type WalStatus, walStatusAnnotation } from "../../../wherry_api/storage/continuous_backup.ts";
 import { isFork } from "../../../wherry_api/storage/fork.ts";
@@ -22,23 +20,22 @@ import { findPassword } from "../backup/password.ts";
 import { findScheduleToReplace } from "../backup/schedule_objects.ts";
 import type { VolumeCluster } from "../cluster.ts";
 import { readInventoryInput } from "../groups/read_inventory.ts";
-import { DatabaseState, type FinishedBackup, StoredState } from "./database_state.ts";
+import { DatabaseState, type FinishedBackup } from "./database_state.ts";
 import { containerOf, databaseIdOf, imageOf, mountsOf, runningPodOf } from "./databases.ts";
 import { type ShippingState, type SyncRequest, walSyncOperation } from "./operations.ts";
+import { readStateObject, writeStates } from "./state_object.ts";
 
 export interface WalControllerOptions extends VolumeCluster {
   readonly log: Log;
   readonly storeClusterId: () => string;
 }
 
-const stateRef = { namespace: "kube-system", name: "wherry-wal" };
-const stateKey = "databases.json";
-const mergePatch = "application/merge-patch+json";
 /** The shorter interval applies for a while to a series that waits for its first base. */
 const [syncMs, hurriedSyncMs, hurryMs] = [15_000, 5000, 5 * 60_000];
 /** A backup freezes the app, so it waits for a trial, but not for one that is stuck. */
 const maxTrialWaitMs = 10 * 60_000;
 
+const namespaceOf = (database: string) => database.slice(0, database.indexOf("/"));
 const labelOf = ({ spec }: Observed<Deployment>, label: string) => spec.template.metadata?.labels?.[label] ?? "";
 
 export class WalController {
@@ -51,6 +48,8 @@ export class WalController {
   readonly #finishedBackups: FinishedBackup[] = [];
   /** The databases' versions when the last sync found nothing to ship. */
   #idleAt: string | undefined;
+  /** True until a restored cluster adopts the destination. Its periods are those of its archive, and out of date. */
+  #isPaused = false;
 
   constructor(options: WalControllerOptions) {
     this.#options = options;
@@ -67,14 +66,17 @@ export class WalController {
     }
   }
 
-  wantsExtraBackup(): boolean {
+  /** The namespaces that want an extra backup now. */
+  namespacesToBackUp(): string[] {
     const nowMs = this.#options.clock.now();
-    return this.#finishedBackups.length === 0 && [...this.#states.values()].some((one) => one.wantsExtraBackup(nowMs));
+    const states = this.#finishedBackups.length === 0 ? [...this.#states] : [];
+    return states.filter(([, one]) => one.wantsExtraBackup(nowMs)).map(([database]) => namespaceOf(database));
   }
 
   /** Call it before the archive is written, and call the result when the backup has ended. */
-  beginBackup(): (backup: Omit<FinishedBackup, "releases">) => void {
-    const releases = new Map([...this.#states].map(([database, { release }]) => [database, release]));
+  beginBackup(extraFor?: readonly string[]): (backup: Omit<FinishedBackup, "releases">) => void {
+    const saved = [...this.#states].filter(([database]) => extraFor?.includes(namespaceOf(database)) ?? true);
+    const releases = new Map(saved.map(([database, { release }]) => [database, release]));
     return (backup) => void this.#finishedBackups.push({ ...backup, releases });
   }
 
@@ -84,7 +86,8 @@ export class WalController {
     const { items } = await client.listAll(deploymentKind, { labelSelector: composeProjectLabel });
     const databases = items.filter((one) => hasContinuousBackupMark(one) || this.#states.has(databaseIdOf(one)));
     const target = databases.length === 0 ? undefined : await this.#findTarget();
-    const versions = databases.map(({ metadata }) => metadata.resourceVersion).join();
+    const object = databases.length === 0 ? undefined : await readStateObject(client);
+    const versions = [object?.version, ...databases.map(({ metadata }) => metadata.resourceVersion)].join();
     const isUnchanged = versions === this.#idleAt || (versions === "" && this.#storedText === "{}");
     if (target === undefined && isUnchanged && this.#finishedBackups.length + this.#nodes.size === 0) return;
 
@@ -130,14 +133,16 @@ export class WalController {
       const isRunning = runningPodOf(deployment, input) !== undefined;
       const isOfApp = (one: Observed<Deployment>) =>
         one.metadata.namespace === namespace && labelOf(one, composeProjectLabel) === app;
+      const { release, isOnTrial } = await this.#readRelease(namespace, app);
       const observation = {
         ...(reports.get(database) ?? {
           problem: isRunning ? "the destination has no volume data yet" : "it is not running",
         }),
-        ...(await this.#readRelease(namespace, app)),
+        release,
+        restoreDamage: object?.damageOf(database),
         isExpected: isShipped(deployment) && deployment.spec.replicas !== 0,
         needsRepository: isRunning && target?.repository === undefined,
-        isPaused: items.some((one) => isOfApp(one) && pauseOf(one) !== undefined),
+        isPaused: isOnTrial || items.some((one) => isOfApp(one) && pauseOf(one) !== undefined),
       };
       const nowMs = clock.now();
       for (const backup of finished) state.recordBackup(database, backup, nowMs);
@@ -145,7 +150,13 @@ export class WalController {
       // A database without the setting keeps its periods until they expire.
       if (!hasContinuousBackupMark(deployment) && state.stored.periods.length === 0) continue;
       states.set(database, state);
-      statuses.push({ namespace, app, service, periods: state.periods(nowMs), problem: state.problem(nowMs) });
+      statuses.push({
+        namespace,
+        app,
+        service,
+        periods: this.#isPaused ? [] : state.periods(nowMs),
+        problem: state.problem(nowMs),
+      });
     }
     this.#states = states;
     this.#finishedBackups.splice(0, finished.length);
@@ -162,7 +173,8 @@ export class WalController {
     const records = await listDestinationRecords(client);
     const record = records.find(({ to }) => isSameDestination(to, schedule.to));
     // Until a backup has checked it, another name may lead to the original's destination.
-    if (record?.isPaused ?? records.some(({ isPaused }) => isPaused)) return undefined;
+    this.#isPaused = record?.isPaused ?? records.some(({ isPaused }) => isPaused);
+    if (this.#isPaused) return undefined;
     const password = record?.repository === undefined ? undefined : await findPassword(client);
     const to = schedule.to.replace(/(?<=.)\/+$/, "");
     return { settings: schedule.volumes, repository: password ? { to, s3: schedule.s3, password } : undefined };
@@ -199,10 +211,9 @@ export class WalController {
   }
 
   async #load(): Promise<string> {
-    const text = (await this.#options.client.get(configMapKind, stateRef).catch(ignoreNotFound))?.data?.[stateKey];
-    const stored = tryParseJsonAs(z.record(z.string(), StoredState), text) ?? {};
-    this.#states = new Map(Object.entries(stored).map(([database, one]) => [database, new DatabaseState(one)]));
-    return text ?? "{}";
+    const { text, states } = await readStateObject(this.#options.client);
+    this.#states = new Map(Object.entries(states).map(([database, one]) => [database, new DatabaseState(one)]));
+    return text;
   }
 
   async #publish(statuses: readonly WalStatus[], { namespaces = [] }: InventoryInput): Promise<void> {
@@ -212,15 +223,13 @@ export class WalController {
       const text = own.length === 0 ? undefined : JSON.stringify(own);
       if (text === annotations?.[walStatusAnnotation]) continue;
       const metadata = { annotations: { [walStatusAnnotation]: text ?? null } };
-      await client.patch(namespaceKind, { name }, mergePatch, { metadata }).catch(ignoreNotFound);
+      await client.patch(namespaceKind, { name }, "application/merge-patch+json", { metadata }).catch(ignoreNotFound);
     }
     const text = JSON.stringify(
       Object.fromEntries([...this.#states].map(([database, { stored }]) => [database, stored])),
     );
     if (text === this.#storedText) return;
-    const data = { [stateKey]: text };
-    const patched = await client.patch(configMapKind, stateRef, mergePatch, { data }).catch(ignoreNotFound);
-    if (patched === undefined) await client.create(configMapKind, { metadata: stateRef, data });
+    await writeStates(client, text);
     this.#storedText = text;
   }
 }

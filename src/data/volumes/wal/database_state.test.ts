@@ -7,41 +7,41 @@ function createDatabase() {
   let nowMs = startMs;
   const observe = (minutes: number, changes: Partial<Observation> = {}, series = "a") => {
     nowMs += minutes * 60_000;
-    const quiet = { isExpected: true, needsRepository: false, release: "1", isPaused: false, isOnTrial: false };
+    const quiet = { isExpected: true, needsRepository: false, release: "1", isPaused: false };
     state.observe({ ...quiet, confirmed: { series, atMs: nowMs }, ...changes }, nowMs);
     return state.wantsExtraBackup(nowMs);
   };
   const backUp = (result: "base" | "no base" | "no archive") => {
     const periods = [{ series: "a", from: timeAt(0), to: timeAt(0), isLast: true }];
     const log = { database: "db", periods, newestBase: "b", damage: undefined, conflictingSeries: [] };
-    const [name, logs] = result === "no archive" ? [] : (["b", result === "base" ? [log] : []] as const);
+    const earlier = state.stored.periods.length === 0 ? [] : [{ ...log, newestBase: "a" }];
+    const [name, logs] = result === "no archive" ? [] : (["b", result === "base" ? [log] : earlier] as const);
     const releases = new Map([["db", state.release]]);
-    state.recordBackup("db", { name, logs, releases, isExtra: true, problem: "the freeze was too short" }, nowMs);
+    state.recordBackup("db", { name, logs, releases, problem: "the freeze was too short" }, nowMs);
   };
   return { observe, backUp, periods: () => state.periods(nowMs), problem: () => state.problem(nowMs) };
 }
 
-test("a release gets a base after its pause and its trial, five minutes after the last", () => {
+test("a release gets one backup after its pause, even if that is no base", () => {
   const { observe, backUp } = createDatabase();
-  expect(observe(0)).toBe(true);
+  expect([observe(0, { isPaused: true }), observe(0)]).toEqual([false, true]);
   backUp("base");
-  expect(observe(4, { release: "2" })).toBe(false);
+  expect(observe(0.5, { release: "2" })).toBe(false);
   expect(observe(2, { release: "2", isPaused: true })).toBe(false);
-  expect(observe(0, { release: "2", isOnTrial: true })).toBe(false);
   expect(observe(0, { release: "2" })).toBe(true);
-  backUp("base");
+  backUp("no base");
   expect(observe(60, { release: "2" })).toBe(false);
   expect(observe(0, { release: "2" }, "b")).toBe(true);
 });
 
-test("the delay doubles after a backup that is no base, but not while the destination is unreachable", () => {
+test("the delay grows to a day after backups that are no base, but not while the destination is unreachable", () => {
   const { observe, backUp, problem } = createDatabase();
   observe(0);
   for (const _ of Array(10)) {
     backUp("no archive");
     expect(observe(1)).toBe(true);
   }
-  for (const minutes of [5, 10, 20, 40]) {
+  for (const minutes of [5, 60, 1440, 1440]) {
     backUp("no base");
     expect([observe(minutes - 1), observe(1)]).toEqual([false, true]);
   }

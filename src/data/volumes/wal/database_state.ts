@@ -6,17 +6,20 @@ import type { ShippingState } from "./operations.ts";
 import { later } from "./periods.ts";
 import type { DatabaseLog } from "./retention.ts";
 
+export const Damage = z.object({ message: z.string(), since: z.string() });
+export type Damage = z.infer<typeof Damage>;
+
 /** It changes only with a series, a base, a problem or a pruning. */
 export const StoredState = z.object({
   series: z.string().optional(),
   /** True if the series has a conflict. */
   isEnded: z.boolean().optional(),
   periods: z.array(z.object({ series: z.string(), from: z.string(), to: z.string(), isLast: z.boolean() })),
-  /** The app's newest finished release when the newest base was taken. */
+  /** The app's newest finished release when its newest backup was taken. */
   release: z.string().optional(),
   behindSince: z.string().optional(),
   withoutBaseSince: z.string().optional(),
-  damage: z.object({ message: z.string(), since: z.string() }).optional(),
+  damage: Damage.optional(),
 });
 export type StoredState = z.infer<typeof StoredState>;
 
@@ -28,30 +31,31 @@ export interface Observation extends Omit<ShippingState, "database"> {
   readonly release: string | undefined;
   /** True while the app is paused, or a new release is on trial. */
   readonly isPaused: boolean;
-  readonly isOnTrial: boolean;
+  readonly restoreDamage?: Damage | undefined;
 }
 
 export interface FinishedBackup {
   /** Undefined if no archive was written. */
   readonly name: string | undefined;
-  readonly isExtra: boolean;
   /** Undefined if the destination could not be read. */
   readonly logs: readonly DatabaseLog[] | undefined;
   readonly problem: string | undefined;
-  /** The releases before it began, by database. */
+  /** The releases before it began, of the databases that it was to save. */
   readonly releases: ReadonlyMap<string, string | undefined>;
 }
 
 const minuteMs = 60_000;
-const [behindMs, extraDelayMs, noBaseMs, damageMs] = [5 * minuteMs, 5 * minuteMs, 60 * minuteMs, 1440 * minuteMs];
+const [behindMs, noBaseMs, dayMs] = [5 * minuteMs, 60 * minuteMs, 1440 * minuteMs];
+/** The time from a backup to the next extra one, by the number of misses. Each may freeze the database in vain. */
+const extraDelaysMs = [minuteMs, 5 * minuteMs, 60 * minuteMs];
 
 export class DatabaseState {
   readonly stored: StoredState;
   #seen: Observation | undefined;
   #confirmedAtMs = Number.NEGATIVE_INFINITY;
   #expectedSinceMs: number | undefined;
-  #lastExtra: { readonly atMs: number; readonly series: string | undefined; readonly hasArchive: boolean } | undefined;
-  /** The extra backups in a row that have written an archive, and given no base. */
+  #lastBackupAtMs = Number.NEGATIVE_INFINITY;
+  /** The backups that have written an archive, and left the series without a base. */
   #misses = 0;
   #backupProblem: string | undefined;
 
@@ -83,8 +87,8 @@ export class DatabaseState {
     if (confirmed !== undefined && confirmed.series !== stored.series) {
       this.#endPeriod();
       // The backup that has created the repository could not be a base.
-      if (stored.series === undefined) [this.#misses, this.#lastExtra] = [0, undefined];
-      [stored.series, stored.isEnded] = [confirmed.series, undefined];
+      if (stored.series === undefined) this.#lastBackupAtMs = Number.NEGATIVE_INFINITY;
+      [stored.series, stored.isEnded, this.#misses] = [confirmed.series, undefined, 0];
     }
     if (confirmed !== undefined) this.#confirmedAtMs = Math.min(confirmed.atMs, nowMs);
     this.#expectedSinceMs = isExpected ? (this.#expectedSinceMs ?? nowMs) : undefined;
@@ -96,15 +100,15 @@ export class DatabaseState {
     else stored.withoutBaseSince ??= rfc3339(nowMs);
   }
 
-  recordBackup(database: string, { name, isExtra, logs, problem, releases }: FinishedBackup, nowMs: number): void {
+  recordBackup(database: string, { name, logs, problem, releases }: FinishedBackup, nowMs: number): void {
     const { stored } = this;
     const log = logs?.find((one) => one.database === database);
-    const isBase = name !== undefined && log?.newestBase === name;
-    if (isBase) stored.release = releases.get(database);
-    if (isBase || !isExtra) this.#misses = 0;
-    else if (name !== undefined && this.#needsBackup(nowMs)) this.#misses++;
-    if (isExtra) this.#lastExtra = { atMs: nowMs, series: stored.series, hasArchive: name !== undefined };
-    this.#backupProblem = problem;
+    if (releases.has(database)) [this.#lastBackupAtMs, this.#backupProblem] = [nowMs, problem];
+    if (releases.has(database) && name !== undefined) {
+      // A release needs only the archive, because an earlier base and the log give the data.
+      stored.release = releases.get(database);
+      this.#misses = log?.newestBase === name ? 0 : this.#misses + Number(this.#needsBase(nowMs));
+    }
     if (logs === undefined) return;
     stored.periods = (log?.periods ?? []).map((period) => ({ ...period }));
     stored.isEnded = log?.conflictingSeries.includes(stored.series ?? "") || undefined;
@@ -112,21 +116,20 @@ export class DatabaseState {
       stored.damage = { message: log.damage, since: rfc3339(nowMs) };
   }
 
-  #needsBackup(nowMs: number): boolean {
-    const [seen, { release, isEnded }] = [this.#seen, this.stored];
-    if (!seen?.isExpected || seen.isPaused) return false;
-    if (seen.needsRepository) return true;
+  #needsBase(nowMs: number): boolean {
+    const seen = this.#seen;
+    if (seen?.needsRepository) return true;
     // A copy is a base only while its log is being stored.
-    if (seen.confirmed === undefined || seen.problem !== undefined || isEnded || !this.#isFresh(nowMs)) return false;
-    return this.#currentPeriod === undefined || (seen.release !== release && !seen.isOnTrial);
+    const isStoring = seen?.confirmed !== undefined && seen.problem === undefined && this.#isFresh(nowMs);
+    return isStoring && !this.stored.isEnded && this.#currentPeriod === undefined;
   }
 
   wantsExtraBackup(nowMs: number): boolean {
-    if (!this.#needsBackup(nowMs)) return false;
-    if (this.#lastExtra === undefined) return true;
-    const { atMs, series, hasArchive } = this.#lastExtra;
-    const isUrgent = !hasArchive || (series !== this.stored.series && this.#misses === 0);
-    return nowMs - atMs >= (isUrgent ? minuteMs : extraDelayMs * 2 ** Math.max(0, this.#misses - 1));
+    const seen = this.#seen;
+    if (!seen?.isExpected || seen.isPaused) return false;
+    const hasNewRelease = this.#currentPeriod !== undefined && seen.release !== this.stored.release;
+    if (!this.#needsBase(nowMs) && !(hasNewRelease && this.#isFresh(nowMs))) return false;
+    return nowMs - this.#lastBackupAtMs >= (extraDelaysMs[this.#misses] ?? dayMs);
   }
 
   periods(nowMs: number): Period[] {
@@ -136,7 +139,7 @@ export class DatabaseState {
 
   /** The message completes "The continuous backup of DATABASE ...". */
   problem(nowMs: number): WalProblem | undefined {
-    const { behindSince, withoutBaseSince, damage } = this.stored;
+    const { behindSince, withoutBaseSince } = this.stored;
     const because = (cause: string | undefined) => (cause === undefined ? "" : `: ${cause.slice(0, 500)}`);
     if (behindSince !== undefined) {
       const end = this.#currentPeriod?.to;
@@ -147,7 +150,9 @@ export class DatabaseState {
       const message = `has had no base backup since ${withoutBaseSince}${because(this.#backupProblem)}`;
       return { reason: "ContinuousBackupHasNoBase", message, since: withoutBaseSince };
     }
-    const isNews = damage !== undefined && nowMs - Date.parse(damage.since) < damageMs;
-    return isNews ? { reason: "ContinuousBackupDamaged", ...damage } : undefined;
+    const damage = [this.#seen?.restoreDamage, this.stored.damage].find(
+      (one) => one !== undefined && nowMs - Date.parse(one.since) < dayMs,
+    );
+    return damage && { reason: "ContinuousBackupDamaged", ...damage };
   }
 }

@@ -25,6 +25,7 @@ export type FinishBase = (capturedAtMs: number) => Promise<WalBase | undefined>;
 
 /** The allowance changes in steps, because each change is a write to the volume. */
 const [allowanceStepKib, maxAllowanceKib] = [64 * 1024, 2 * 1024 * 1024];
+const minRoomBytes = 2 ** 29;
 
 export class NodeShipping {
   readonly #effects: NodeShippingEffects;
@@ -79,14 +80,22 @@ export class NodeShipping {
 
   #start(assignment: Assignment): void {
     const running = childAbortController(this.#signal);
+    // An unknown room must not drop what is buffered.
+    const roomOf = async (location: VolumeLocation) =>
+      (await this.#effects.roomOf(location).catch(() => undefined)) ?? Number.POSITIVE_INFINITY;
+    // A directory may be on the database's own disk. If the database has room, it is not.
+    const checkRoom = async (location: VolumeLocation) => {
+      const { to } = assignment.repository;
+      if (to.startsWith("/") && (await roomOf({ path: to })) < minRoomBytes && (await roomOf(location)) < minRoomBytes)
+        throw new BackupError(`the disks of ${to} and of the database are nearly full. Free some space`);
+    };
     const allowanceKib = async (location: VolumeLocation, usedKib: number) => {
-      // An unknown room must not drop what is buffered.
-      const roomBytes = (await this.#effects.roomOf(location).catch(() => undefined)) ?? Number.POSITIVE_INFINITY;
+      const roomBytes = await roomOf(location);
       const steps = Math.floor((roomBytes / 1024 + usedKib) / 2 / this.#shippers.size / allowanceStepKib);
       return Math.min(Math.max(steps, 1) * allowanceStepKib, maxAllowanceKib);
     };
     const openFeeder = () => this.#open(assignment, feederCommand, running.signal);
-    const effects = { ...this.#effects, turns: this.#turns, allowanceKib, openFeeder };
+    const effects = { ...this.#effects, turns: this.#turns, allowanceKib, checkRoom, openFeeder };
     const shipper = new Shipper(effects, assignment, running.signal);
     this.#shippers.set(shipper, running);
     void shipper.run();

@@ -18,6 +18,7 @@ import { realDisk as disk } from "../../../env/real/fs/disk.ts";
 import { realRandom as random } from "../../../env/real/random.ts";
 import type { ObservedContainer } from "../../../node/container/runtime.ts";
 import { repositoryName } from "../backup/repository.ts";
+import { describeProgress } from "../restore/progress.ts";
 import { NodeShipping, type NodeShippingEffects } from "./node_shipping.ts";
 import type { Assignment, Replay, WalBase } from "./operations.ts";
 import { asOwner, hasPostgres, run, startProcess, TestPostgres } from "./postgres.test_support.ts";
@@ -29,7 +30,8 @@ describe.skipIf(!hasPostgres)("the log of a real database (needs PostgreSQL) (sl
   let assignment: Assignment;
   let shipping: NodeShipping;
   let wal: WalBase;
-  let roomBytes = 2 ** 33;
+  let [roomBytes, destinationRoomBytes] = [2 ** 33, 2 ** 33];
+  const progress: string[] = [];
   const [stopped, warnings] = [new AbortController(), [] as string[]];
   const times = { inBase: "", beforeTable: "", beforeDatabase: "" };
   const log: NodeShippingEffects["log"] = {
@@ -79,6 +81,7 @@ describe.skipIf(!hasPostgres)("the log of a real database (needs PostgreSQL) (sl
       { ...effects, containers, files: { kindOf: async () => "directory" }, findImage: async () => "postgres" },
       {
         ...{ repository: assignment.repository, root: copy.directory, restage, signal: stopped.signal },
+        report: (one) => void progress.push(describeProgress(one)),
         replay: { wal, backup: "the-base", time: "", ...options },
       },
     );
@@ -118,7 +121,8 @@ describe.skipIf(!hasPostgres)("the log of a real database (needs PostgreSQL) (sl
       list: async () => ({ sandboxes: [], containers: [container] }),
       exec: async (_, { command }) => startProcess(command, server.directory),
     };
-    shipping = new NodeShipping({ ...effects, runtime, roomOf: async () => roomBytes }, stopped.signal);
+    const roomOf: NodeShippingEffects["roomOf"] = async ({ path }) => (path ? destinationRoomBytes : roomBytes);
+    shipping = new NodeShipping({ ...effects, runtime, roomOf }, stopped.signal);
     assignment = {
       ...{ database: "shop/db", podUid: "p", container: "db", image: "postgres", isEnded: false },
       repository: { to: `${root}/backups`, password: "secret" },
@@ -182,6 +186,7 @@ describe.skipIf(!hasPostgres)("the log of a real database (needs PostgreSQL) (sl
   test("a target after the last commit gives the end of the log", async () => {
     const { answer, time, logEnd, lastCommit } = await recover({ at: "2999-01-01T00:00:00Z" }, orders);
     expect([answer, time]).toEqual(["20100", logEnd]);
+    expect(progress.at(-1)).toMatch(/^replaying the log, now at \S+Z \(\d+%\)$/);
     expect(Date.parse(lastCommit ?? "")).toBeGreaterThanOrEqual(Date.parse(times.beforeDatabase));
   });
 
@@ -226,6 +231,16 @@ describe.skipIf(!hasPostgres)("the log of a real database (needs PostgreSQL) (sl
     renameSync(`${root}/away`, `${root}/backups`);
     expect(await reassign()).toBe(wal.series);
     expect((await flush()).runs).toHaveLength(1);
+  });
+
+  test("the log does not fill a disk that the database may be on", async () => {
+    [roomBytes, destinationRoomBytes] = [2 ** 28, 2 ** 28];
+    const before = files();
+    await server.sql("insert into orders values (1)", "select pg_switch_wal()");
+    await until(() => state()?.problem?.includes("nearly full"));
+    expect(files()).toEqual(before);
+    destinationRoomBytes = 2 ** 33;
+    expect(await reassign()).toBe(wal.series);
   });
 
   test("older data in the same directory starts a new series", async () => {

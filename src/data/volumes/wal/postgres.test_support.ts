@@ -23,9 +23,12 @@ export async function run(...command: string[]): Promise<string> {
 export function startProcess([program = "", ...args]: readonly string[], directory: string): RuntimeStream {
   const child = spawn(program, args, { cwd: directory, env: { ...environment, PGDATA: directory } });
   const output = new PassThrough({ objectMode: true });
-  for (const stream of ["stdout", "stderr"] as const) child[stream].on("data", (bytes) => output.write({ stream, bytes }));
+  for (const stream of ["stdout", "stderr"] as const)
+    child[stream].on("data", (bytes) => output.write({ stream, bytes }));
   child.stdin.on("error", () => undefined);
-  const exitCode = new Promise<number | undefined>((resolve) => child.on("close", (code) => resolve(code ?? undefined)));
+  const exitCode = new Promise<number | undefined>((resolve) =>
+    child.on("close", (code) => resolve(code ?? undefined)),
+  );
   void exitCode.then(() => output.end());
   const endStdin = () => void child.stdin.end();
   const writeStdin = (bytes: Uint8Array) => new Promise<void>((resolve) => child.stdin.write(bytes, () => resolve()));
@@ -47,7 +50,18 @@ export class TestPostgres {
   async start(...settings: string[]): Promise<void> {
     const own = ["listen_addresses=", `unix_socket_directories=${this.directory}`, "fsync=off", ...settings];
     const options = [...archiveArgs, ...own.flatMap((one) => ["-c", one])].map((one) => `'${one}'`).join(" ");
-    await run(...asOwner, "pg_ctl", "start", "-t600", "-D", this.directory, "-l", `${this.directory}.log`, "-o", options);
+    await run(
+      ...asOwner,
+      "pg_ctl",
+      "start",
+      "-t600",
+      "-D",
+      this.directory,
+      "-l",
+      `${this.directory}.log`,
+      "-o",
+      options,
+    );
   }
 
   async stop(mode = "immediate"): Promise<void> {
@@ -68,7 +82,20 @@ export class TestPostgres {
     try {
       await run("kill", "-STOP", ...pids).catch(() => undefined);
       await run("cp", "-a", this.directory, to);
-      await run("find", to, "-maxdepth", "1", "(", "-name", ".s.PGSQL*", "-o", "-name", "postmaster.pid", ")", "-delete");
+      await run(
+        "find",
+        to,
+        "-maxdepth",
+        "1",
+        "(",
+        "-name",
+        ".s.PGSQL*",
+        "-o",
+        "-name",
+        "postmaster.pid",
+        ")",
+        "-delete",
+      );
     } finally {
       await run("kill", "-CONT", ...pids).catch(() => undefined);
     }

@@ -36,11 +36,14 @@ function neededBases({ bases, segments, databases, nowMs }: WalContents): Base[]
   const logs = logsOf(segments);
   const usable = bases.filter((base) => runOf(base, logs) !== undefined);
   const isRecent = ({ wal }: Base) => nowMs - Date.parse(wal.capturedAt) <= keptMs;
-  const extraBackups = [...new Set(usable.map(({ backup }) => backup))].filter(isExtraBackup).slice(-maxExtraBackups);
+  const extras = Map.groupBy(
+    usable.filter(({ backup }) => isExtraBackup(backup)),
+    ({ wal }) => wal.database,
+  );
   const recent = [
     ...firstOfEach(usable, (base) => `${base.wal.series} ${runOf(base, logs)?.first}`),
     ...firstOfEach(usable, ({ wal }) => `${wal.database} ${wal.capturedAt.slice(0, 10)}`),
-    ...usable.filter(({ backup }) => extraBackups.includes(backup)),
+    ...[...extras.values()].flatMap((own) => own.slice(-maxExtraBackups)),
   ].filter(isRecent);
   const anchors = databases.flatMap(
     (database) => usable.findLast((base) => base.wal.database === database && !isRecent(base)) ?? [],

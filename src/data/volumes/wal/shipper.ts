@@ -23,6 +23,8 @@ export interface ShipperEffects extends ArchiveEffects, Pick<Env, "random" | "lo
   openFeeder(): Promise<Conversation>;
   /** The buffer's limit in KiB, given what it uses. */
   allowanceKib(location: VolumeLocation, usedKib: number): Promise<number>;
+  /** Throws if a further segment would take the room that the database needs. */
+  checkRoom(location: VolumeLocation): Promise<void>;
   /** Held while a segment is in memory. */
   readonly turns: Mutex;
 }
@@ -87,7 +89,7 @@ export class Shipper {
 
   async #ship(feeder: Conversation): Promise<never> {
     const { clock } = this.#effects;
-    const { series, place, allow, isContinued } = await this.#attach(feeder);
+    const { series, place, location, allow, isContinued } = await this.#attach(feeder);
     await feeder.ask("install");
     /** The readings whose segments are not stored yet, oldest first. */
     const readings: { readonly atMs: number; readonly closed: string }[] = [];
@@ -96,7 +98,7 @@ export class Shipper {
       const waitS = Math.max(0, Math.ceil((dueMs - clock.monotonicMs()) / 1000));
       const offer = await feeder.ask(`next ${waitS}`, waitS * 1000 + 60_000);
       if (offer === "dropped") throw new SeriesEnded("its buffer was full");
-      if (offer !== "") isProven = await this.#take(feeder, offer, { series, place, isProven });
+      if (offer !== "") isProven = await this.#take(feeder, offer, { series, place, location, isProven });
       else if (!isProven) throw new SeriesEnded("its data is older than its log");
       else if (clock.now() - (readings[0]?.atMs ?? Infinity) > archiveLimitMs)
         throw new BackupError(`PostgreSQL has not archived the segment ${readings[0]?.closed}: see its logs`);
@@ -147,18 +149,22 @@ export class Shipper {
       const last = segments.at(-1);
       this.#last = last;
       const isContinued = last?.name === headName && last?.digest === headDigest;
-      if (last !== undefined && conflict === undefined) return { series: known, place, allow, isContinued };
+      if (last !== undefined && conflict === undefined) return { series: known, place, location, allow, isContinued };
     }
     const series = Buffer.from(random.bytes(8)).toString("hex");
     [this.#series, this.#last, this.#confirmed] = [series, undefined, undefined];
     await feeder.ask(`reset ${series}:${place}`);
-    return { series, place, allow, isContinued: true };
+    return { series, place, location, allow, isContinued: true };
   }
 
   /** Stores and acknowledges the segment on offer. Returns whether the data is known to continue the series. */
-  async #take(feeder: Conversation, offer: string, session: { series: string; place: string; isProven: boolean }) {
-    const { series, place, isProven } = session;
-    const { clock, turns } = this.#effects;
+  async #take(
+    feeder: Conversation,
+    offer: string,
+    session: { series: string; place: string; location: VolumeLocation; isProven: boolean },
+  ) {
+    const { series, place, location, isProven } = session;
+    const { clock, turns, checkRoom } = this.#effects;
     const [, file, name, seconds, size] = /^(([0-9A-F]{24})-(\d{1,10})) (\d{1,9})$/.exec(offer) ?? [];
     if (name === undefined || Number(size) > maxSegmentBytes) throw new BackupError("its feeder printed no segment");
     const last = this.#last;
@@ -166,6 +172,7 @@ export class Shipper {
     if (isNew && !isProven) throw new SeriesEnded("its data has another history than its log");
     if (isNew && last !== undefined && !follows(last.name, name))
       throw new SeriesEnded(`the segment after ${last.name} was not archived`);
+    await checkRoom(location);
     const timeMs = Math.min(Number(seconds), Math.floor(clock.now() / 1000)) * 1000;
     const segment = await turns.run(this.#signal, async () => {
       const content = await feeder.bytes(Number(size));

@@ -1,9 +1,13 @@
 /** Tests continuous backups through the command line, with a simulated PostgreSQL. */
-import { expect, setDefaultTimeout, test } from "bun:test";
+import { expect, setDefaultTimeout, spyOn, test } from "bun:test";
+import { recordLabel } from "../../../apps/deploy/record/keys.ts";
+import { NodeRpcServer } from "../../../cluster/rpc/handlers.ts";
 import { rfc3339, sleep } from "../../../env/clock.ts";
 import { namespaceKind } from "../../../kinds/core/namespace.ts";
+import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { continuousBackupAnnotation } from "../../../wherry_api/deploy/databases.ts";
 import { walStatusesOf } from "../../../wherry_api/storage/continuous_backup.ts";
+import { backupStatusOf } from "../../../wherry_api/storage/volume_backup.ts";
 import { runWherry } from "../../command_line.ts";
 import { postgresMountPath } from "../../devices/postgres.ts";
 import { loadLazyModules } from "../../lazy_modules.test_support.ts";
@@ -16,7 +20,9 @@ await loadLazyModules();
 
 const labels = { "compose.wherry.io/project": "shop", "app.kubernetes.io/name": "db" };
 
-function shopObjects(storage: object) {
+const onClaim = (claimName: string) => ({ persistentVolumeClaim: { claimName } });
+
+function shopObjects(storage: object, claimName = "data") {
   const container = {
     name: "db",
     image: "nginx:1",
@@ -27,7 +33,7 @@ function shopObjects(storage: object) {
     ...{ containers: [container], volumes: [{ name: "data", ...storage }] },
   };
   const claim = {
-    ...{ apiVersion: "v1", kind: "PersistentVolumeClaim", metadata: { name: "data", namespace: "shop" } },
+    ...{ apiVersion: "v1", kind: "PersistentVolumeClaim", metadata: { name: claimName, namespace: "shop" } },
     spec: { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } } },
   };
   const deployment = {
@@ -106,6 +112,12 @@ function createHost(sim: Simulation, name: string, previous?: SimulatedNode) {
         },
         limitS,
       ),
+    recordRelease(app: string, outcome = "deployed") {
+      const release = { number: 1, at: rfc3339(clock.now()), user: "", via: "cli", outcome, images: [], changes: [] };
+      const metadata = { name: `wherry-project.${app}`, namespace: app, labels: { [recordLabel]: "compose" } };
+      const data = { "releases.json": JSON.stringify([release]) };
+      return wherry("apply -f -", 0, JSON.stringify({ apiVersion: "v1", kind: "ConfigMap", metadata, data }));
+    },
     cutPower() {
       node.cutPower();
       node.docker.restart();
@@ -114,10 +126,10 @@ function createHost(sim: Simulation, name: string, previous?: SimulatedNode) {
 }
 
 /** The schedule comes first, so the destination has no volume data when the database starts. */
-async function startShop(sim: Simulation, storage: object = { persistentVolumeClaim: { claimName: "data" } }) {
+async function startShop(sim: Simulation, storage: object = onClaim("data"), flags = "") {
   const host = createHost(sim, "n1");
   await host.start();
-  await host.wherry("backup schedule @yearly --to /mnt/backups --keep 1");
+  await host.wherry(`backup schedule @yearly --to /mnt/backups --keep 1${flags}`);
   await sim.clock.advance(20_000);
   await host.wherry("apply -f -", 0, shopObjects(storage));
   await host.insert("first");
@@ -183,9 +195,12 @@ test("a lost server comes back with its last minute, and writes no log until it 
     const spare = createHost(sim, "spare", old.node);
     expect(await spare.wherry("restore /mnt/backups")).toContain("and its log");
     await spare.start();
+    // The advice for a restore that is stuck must not leave out the log.
+    expect(await spare.wherry("get pv -o yaml")).toMatch(/restore \/mnt\/backups --at\s/);
     expect(await spare.rows()).toEqual(["first", "order"]);
     await sim.clock.advance(60_000);
     expect(await spare.segments()).toEqual(before);
+    expect((await spare.status())?.periods).toEqual([]);
     await spare.wherry("backup adopt");
     await spare.untilPeriods(2);
   }));
@@ -248,27 +263,142 @@ test("a finished release gets an extra backup, which leaves the schedule as it i
     const shop = await startShop(sim);
     const archives = async () => (await shop.list("")).filter((name) => name.endsWith(".age"));
     const [before, schedule] = [await archives(), await shop.wherry("backup schedule")];
-    const record = (outcome: string) => {
-      const release = {
-        number: 1,
-        at: rfc3339(sim.clock.now()),
-        user: "",
-        via: "cli",
-        outcome,
-        images: [],
-        changes: [],
-      };
-      const metadata = { name: "wherry-project.shop", namespace: "shop" };
-      const data = { "releases.json": JSON.stringify([release]) };
-      return shop.wherry("apply -f -", 0, JSON.stringify({ apiVersion: "v1", kind: "ConfigMap", metadata, data }));
-    };
-    await record("unfinished");
+    await shop.recordRelease("shop", "unfinished");
     await sim.clock.advance(330_000);
     expect(await archives()).toEqual(before);
-    await record("deployed");
+    await shop.recordRelease("shop");
     await sim.clock.advance(60_000);
     expect((await archives()).slice(before.length)).toEqual([expect.stringContaining("-extra")]);
     const report = await shop.wherry("backup schedule");
     expect(report).toContain(/^last: .*/m.exec(schedule)?.[0] ?? "the last backup");
-    expect(report).toContain("it is a base for the last seven days of the log of shop/db");
+    expect(report).toContain("also keep seven days");
+    expect(report).not.toContain("Kept beyond the policy");
+  }));
+
+test("an undelete starts a new series, and a time before the deletion can still be reached (slow)", () =>
+  simulate(1, async (sim) => {
+    const shop = await startShop(sim);
+    const before = await shop.insert("order");
+    await shop.insert("last");
+    await sim.clock.advance(55_000);
+    await shop.wherry("delete namespace shop");
+    await sim.clock.advance(30_000);
+    await shop.wherry("undelete namespace shop");
+    expect(await shop.rows()).toEqual(["first", "order", "last"]);
+    await shop.untilPeriods(2);
+    const after = await shop.insert("undeleted");
+    await shop.wherry(`fork shop before --at ${before} --timeout 0`);
+    await shop.wherry(`fork shop after --at ${after} --timeout 0`);
+    expect(await shop.rows("before")).toEqual(["first", "order"]);
+    expect(await shop.rows("after")).toEqual(["first", "order", "last", "undeleted"]);
+  }));
+
+/** Moves the database to a new claim, as a major upgrade does. Returns a second before that. */
+async function upgrade(sim: Simulation, shop: Awaited<ReturnType<typeof startShop>>) {
+  const at = await shop.insert("order");
+  await shop.insert("last");
+  await sim.clock.advance(55_000);
+  await shop.wherry("apply -f -", 0, shopObjects(onClaim("data-pg18"), "data-pg18"));
+  await shop.wherry("delete pvc data -n shop");
+  await shop.untilPeriods(2);
+  await shop.insert("upgraded");
+  return at;
+}
+
+test("a time before an upgrade is forked, and restored in place beside the new volume (slow)", () =>
+  simulate(1, async (sim) => {
+    const shop = await startShop(sim);
+    const at = await upgrade(sim, shop);
+    await shop.wherry(`fork shop past --at ${at} --timeout 0`);
+    expect(await shop.rows("past")).toEqual(["first", "order"]);
+
+    const output = await shop.wherry(`restore /mnt/backups -n shop --in-place --at ${at} --timeout 0`);
+    expect(output).toContain("wherry rollback shop RELEASE -n shop --allow data:db:version");
+    expect(await shop.rows()).toEqual(["upgraded"]);
+    await shop.wherry("apply -f -", 0, shopObjects(onClaim("data")));
+    await shop.untilPeriods(3);
+    expect(await shop.rows()).toEqual(["first", "order"]);
+  }));
+
+test("a server without the archives' key forks to a second, but not to one before an upgrade (slow)", () =>
+  simulate(1, async (sim) => {
+    const recipient = "age1g0yku2dkmfttkpazf2ygq7pu9dmsjar64gm3secctfdkth380sfq74u8v0";
+    const shop = await startShop(sim, undefined, ` --recipient ${recipient}`);
+    await shop.wherry(`fork shop past --at ${await shop.insert("early")} --timeout 0`);
+    expect(await shop.rows("past")).toEqual(["first", "early"]);
+    const at = await upgrade(sim, shop);
+    expect(await shop.wherry(`fork shop older --at ${at} --timeout 0`, 2)).toContain("as before a major upgrade");
+  }));
+
+test("a node of an earlier release raises the alert, and stores the log once it is upgraded (slow)", () =>
+  simulate(1, async (sim) => {
+    const { handle } = NodeRpcServer.prototype;
+    const earlier = spyOn(NodeRpcServer.prototype, "handle").mockImplementation(function (
+      this: NodeRpcServer,
+      operation,
+      handler,
+    ) {
+      if (!operation.name.startsWith("wal-")) handle.bind(this)(operation, handler);
+    });
+    const shop = createHost(sim, "n1");
+    await shop.start().finally(() => earlier.mockRestore());
+    await shop.wherry("backup schedule @yearly --to /mnt/backups");
+    await shop.wherry("apply -f -", 0, shopObjects(onClaim("data")));
+    const { problem } = await shop.until("the alert", async () => (await shop.status())?.problem && shop.status(), 420);
+    expect(problem?.message).toContain("upgrade Wherry");
+
+    await sim.clock.complete(shop.node.stop(), 60_000);
+    await shop.start();
+    await shop.untilPeriods(1);
+    await shop.wherry(`fork shop past --at ${await shop.insert("order")} --timeout 0`);
+    expect(await shop.rows("past")).toEqual(["order"]);
+  }));
+
+test("an extra backup saves another app only if that was deployed since its last copy (slow)", () =>
+  simulate(1, async (sim) => {
+    const shop = await startShop(sim);
+    const blog = shopObjects(onClaim("data")).replaceAll("shop", "blog").replace(continuousBackupAnnotation, "other");
+    await shop.wherry("apply -f -", 0, blog);
+    shop.node.postgres.commit(await shop.directory("blog"), "post");
+    const lastCopyAfterDeploy = async () => {
+      await shop.recordRelease("shop");
+      await sim.clock.advance(100_000);
+      const { items } = await sim.clock.complete(shop.node.client.list(persistentVolumeKind), 60_000);
+      return items.filter(({ spec }) => spec.claimRef?.namespace === "blog").map(backupStatusOf)[0]?.lastGood?.backup;
+    };
+    const first = await lastCopyAfterDeploy();
+    expect(first).toContain("-extra");
+    expect(await lastCopyAfterDeploy()).toBe(first);
+    await shop.recordRelease("blog");
+    const second = await lastCopyAfterDeploy();
+    expect(second).not.toBe(first);
+    expect(await lastCopyAfterDeploy()).toBe(second);
+
+    expect(await shop.wherry("fork blog copy --at 0s --timeout 0")).toContain(`Restoring ${second}`);
+    shop.cutPower();
+    const spare = createHost(sim, "spare", shop.node);
+    expect(await spare.wherry("restore /mnt/backups")).not.toContain("WARNING");
+    await spare.start();
+    expect([await spare.rows(), await spare.rows("blog")]).toEqual([["first"], ["post"]]);
+  }));
+
+test("a new server starts on the data before a damaged segment, and status says so (slow)", () =>
+  simulate(1, async (sim) => {
+    const old = await startShop(sim);
+    for (const row of ["kept", "lost"]) {
+      await old.insert(row);
+      await sim.clock.advance(55_000);
+    }
+    old.cutPower();
+    const damage = async (path = "") => {
+      const file = await old.node.backups.disk.open(path, {});
+      await file.write(30, Buffer.from("damage")).finally(() => file.close());
+    };
+    await sim.clock.complete(damage((await old.segments()).at(-1)), 1000);
+    const spare = createHost(sim, "spare", old.node);
+    await spare.wherry("restore /mnt/backups");
+    await spare.start();
+    expect(await spare.rows()).toEqual(["first", "kept"]);
+    await sim.clock.advance(20_000);
+    expect(await spare.wherry("status", 1)).toMatch(/restored without its later writes: the segment \w+ .* is damaged/);
   }));

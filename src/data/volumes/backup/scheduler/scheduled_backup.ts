@@ -30,8 +30,8 @@ export interface BackupDependencies extends Pick<Env, "clock" | "log" | "disk" |
 export interface BackupAttempt {
   readonly schedule: BackupSchedule;
   readonly signal: AbortSignal;
-  /** True if it is taken only as a base for a database's log. */
-  readonly isExtra?: boolean | undefined;
+  /** For an extra backup: the namespaces whose databases have asked for it. */
+  readonly extraFor?: readonly string[] | undefined;
   /** The status of the volume backups after the schedule's previous run. */
   readonly previousState?: VolumeState | undefined;
   /** Call this whenever data was transferred, so that the attempt is not treated as stalled. Users see `text`. */
@@ -57,7 +57,7 @@ export async function runScheduledBackup(
   attempt: BackupAttempt,
 ): Promise<BackupResult> {
   const { client, clock } = dependencies;
-  const { schedule, signal, reportProgress, isExtra } = attempt;
+  const { schedule, signal, reportProgress, extraFor } = attempt;
   const { to, s3, volumes } = schedule;
   // A server without a schedule never needs this code.
   const { takeBackup } = await import("../take_backup.ts");
@@ -76,9 +76,9 @@ export async function runScheduledBackup(
   const onProgress = (progress: BackupProgress) => "finished" in progress || reportProgress(describeProgress(progress));
   const saving = new AbortController();
   const { name, report } = await takeBackup({
-    ...{ ...dependencies, destination, owner: { ...owner, isExtra }, signal },
+    ...{ ...dependencies, destination, owner: { ...owner, isExtra: extraFor !== undefined }, signal },
     encryption: withLowWorkFactor(schedule.encryption),
-    volumes: volumes ? { target, settings: volumes, nodeWaitMs, onProgress, skipsDumps: isExtra } : undefined,
+    volumes: volumes ? { target, settings: volumes, nodeWaitMs, onProgress, extraFor } : undefined,
     onArchiveProgress: reportProgress,
     onArchiveSaved: () => void keepAliveUntil(saving.signal),
   }).finally(() => saving.abort());

@@ -41,7 +41,7 @@ export interface ScheduledBackupsOptions extends BackupDependencies {
   /** Called at each poll at which drills are scheduled and no backup is due. A drill must not delay the backups. */
   readonly startDrillIfDue?: (schedule: BackupSchedule) => void;
   /** Asks for extra backups, and learns what each backup has done for the databases' logs. */
-  readonly wal?: Pick<WalController, "wantsExtraBackup" | "beginBackup">;
+  readonly wal?: Pick<WalController, "namespacesToBackUp" | "beginBackup">;
 }
 
 const pollMs = 15_000;
@@ -121,8 +121,9 @@ class Scheduler {
     const { data: previousState } = BackupState.safeParse((await findState(client))?.data);
     const due = dueAt(schedule, previousState, clock.timeZone ?? "UTC");
     if (due === undefined || clock.now() < due) {
-      if (schedule.volumes && previousState && !previousState.paused && this.#options.wal?.wantsExtraBackup())
-        return this.#takeExtraBackup(schedule, previousState);
+      const extraFor = this.#options.wal?.namespacesToBackUp() ?? [];
+      if (schedule.volumes && previousState && !previousState.paused && extraFor.length > 0)
+        return this.#takeExtraBackup(schedule, previousState, extraFor);
       if (schedule.drill !== undefined && !previousState?.paused) this.#options.startDrillIfDue?.(schedule);
       return;
     }
@@ -142,9 +143,9 @@ class Scheduler {
   }
 
   /** It leaves the schedule's times and results as they are, apart from those of the maintenance that follows it. */
-  async #takeExtraBackup(schedule: BackupSchedule, previousState: BackupState): Promise<void> {
+  async #takeExtraBackup(schedule: BackupSchedule, previousState: BackupState, extraFor: readonly string[]) {
     const { client, clock, log } = this.#options;
-    const outcome = await this.#runSupervisedAttempt(schedule, previousState, rfc3339(clock.now()), true);
+    const outcome = await this.#runSupervisedAttempt(schedule, previousState, rfc3339(clock.now()), extraFor);
     if (outcome === undefined || (await this.#rereadSchedule(schedule)) === undefined) return;
     const { to } = schedule;
     let changes: Partial<BackupState> = { running: undefined, progress: undefined, active: undefined };
@@ -191,7 +192,7 @@ class Scheduler {
     schedule: BackupSchedule,
     previousState: BackupState | undefined,
     startedAt: string,
-    isExtra = false,
+    extraFor?: readonly string[],
   ): Promise<ResultOrError | undefined> {
     const options = this.#options;
     const { clock, save = (attempt: BackupAttempt) => runScheduledBackup(options, attempt) } = options;
@@ -212,9 +213,9 @@ class Scheduler {
     };
     let outcome: ResultOrError | undefined;
     let lastHeartbeatMs = lastProgressMs;
-    const onEnded = options.wal?.beginBackup();
+    const onEnded = options.wal?.beginBackup(extraFor);
     const rereadSchedule = () => this.#rereadSchedule(schedule);
-    void save({ schedule, previousState, signal, isExtra, reportProgress, rereadSchedule })
+    void save({ schedule, previousState, signal, extraFor, reportProgress, rereadSchedule })
       .then(
         (result): ResultOrError => ({ result }),
         (error: unknown): ResultOrError => ({ error }),
@@ -222,7 +223,7 @@ class Scheduler {
       .then((settled) => {
         const result = "result" in settled ? settled.result : undefined;
         const problem = "error" in settled ? describeError(settled.error) : result?.volumes?.volumeProblem;
-        onEnded?.({ isExtra, name: result?.name, logs: result?.logs, problem });
+        onEnded?.({ name: result?.name, logs: result?.logs, problem });
         outcome = settled;
         attemptAbort.abort();
       });

@@ -6,6 +6,7 @@
  * A node's "successor" is the node that takes its place after the restore, which may be the same node.
  */
 
+import { rfc3339 } from "../../../../env/clock.ts";
 import type { Log } from "../../../../env/log.ts";
 import { nodeKind } from "../../../../kinds/core/node.ts";
 import { persistentVolumeKind } from "../../../../kinds/core/persistent_volume.ts";
@@ -23,6 +24,7 @@ import { releaseHold, stopGroupPods, takeHold, updateHold } from "../../hold/hol
 import { inspectDirectoryOperation } from "../../move/operations.ts";
 import { locateTrash, markRestoredInTrash } from "../../trash/operations.ts";
 import type { Replay } from "../../wal/operations.ts";
+import { recordDamage } from "../../wal/state_object.ts";
 import { noNodeFitsMessage } from "../group_node.ts";
 import { findMovedData, findNewerData, findTrashedData, isInPool } from "../moved_data.ts";
 import { mappedNode } from "../node_map.ts";
@@ -64,7 +66,7 @@ export interface PendingGroup {
 
 export interface GroupContext extends VolumeCluster {
   readonly log: Log;
-  readonly plan: Pick<ClusterPlan, "source" | "repository" | "nodeMap">;
+  readonly plan: Pick<ClusterPlan, "source" | "at" | "repository" | "nodeMap">;
   /** Which nodes of the backup this server replaces. */
   readonly takeover: Takeover;
   readonly signal: AbortSignal;
@@ -254,7 +256,7 @@ async function chooseNode(context: GroupContext, group: PendingGroup, members: r
   }
   const oldNode = oldNodeOf(group);
   if (oldNode !== defaultNode && mappedNode(plan.nodeMap, oldNode) === defaultNode) {
-    const command = restoreVolumeCommand(plan.source, members[0]?.volume);
+    const command = restoreVolumeCommand(plan, members[0]?.volume);
     throw new NeedsDecisionError(
       `${reason}. Fix that, or use a node that fits: ${command} --map-node ${oldNode}=${alternativeNode}`,
     );
@@ -282,7 +284,7 @@ async function checkNewerData(context: GroupContext, members: readonly Member[],
       context.log.warn("another directory of this claim may be newer, and is not used", { item, directories });
     else if (hasManagedDirectory)
       problems.push(
-        `${item} may have been re-created or converted after the backup, with newer data in ${directories}. To use the backup, run: ${restoreVolumeCommand(context.plan.source, volume)}. To use that data, scale the workload to zero, run the same command, and replace the volume's files with it`,
+        `${item} may have been re-created or converted after the backup, with newer data in ${directories}. To use the backup, run: ${restoreVolumeCommand(context.plan, volume)}. To use that data, scale the workload to zero, run the same command, and replace the volume's files with it`,
       );
     else
       problems.push(
@@ -429,7 +431,7 @@ async function takeOverPaths(
         ? (await nodeRpc.call(nodeName, inspectHostPath, { path }, { signal })).contains === "data"
         : hold.data?.from !== oldNode;
     if (!takeover.collisions.includes(id) && !(isMoved && (await isUsedForOtherData()))) continue;
-    const command = `${restorePathCommand(plan.source, pending)} --map-node ${oldNode}=NODE`;
+    const command = `${restorePathCommand(plan, pending)} --map-node ${oldNode}=NODE`;
     const problem = `${path} on node ${nodeName} is in use for other data than that of node ${oldNode}. Add a node, and run: ${command}`;
     log.error("a workload is NOT RESTORED, because two nodes had the same path", { item: pending.title, problem });
     await recordProblemInHolds(context, { ...group, paths: [] }, problem);
@@ -437,7 +439,7 @@ async function takeOverPaths(
   }
   if (!isMoved) return true;
   for (const pending of paths) {
-    await holdPath(context, plan.source, pending, nodeName);
+    await holdPath(context, plan, pending, nodeName);
     const objects = await readInventoryInput(client, pending.namespace);
     const repins = planRepins(objects, (spec) => (mountsPath(spec, pending) ? { [successor]: nodeName } : {}));
     for (const repin of repins) await applyRepin(client, repin);
@@ -484,8 +486,11 @@ async function restoreMembers(context: GroupContext, members: readonly Member[],
       const staged = await stage({ repository, snapshot, replay }, { signal, onProgress });
       const { replayed } = staged;
       if (replayed !== undefined) log.info("replayed a database's log", { item, result: replayedText(replayed) });
-      if (replayed?.problem)
+      if (replay !== undefined && replayed?.problem) {
         log.warn("a database's later writes are NOT RESTORED", { item, problem: replayed.problem });
+        const message = `was restored without its later writes: ${replayed.problem}`;
+        await recordDamage(context.client, replay.wal.database, { message, since: rfc3339(clock.now()) });
+      }
       return {
         ...staged,
         async commit() {
@@ -523,7 +528,7 @@ async function pathMember(context: GroupContext, pending: PendingPath, nodeName:
     hasData: contains === "data" || (isOriginalWithoutBackup && exists),
     adopt: async () => undefined,
     async stage(source, listener) {
-      const finishCommand = restorePathCommand(plan.source, pending);
+      const finishCommand = restorePathCommand(plan, pending);
       const request = { ...target, ...scope, ...source, namespace, itemId, finishCommand, force: true };
       const staged = await stagePath(context, request, listener);
       return {

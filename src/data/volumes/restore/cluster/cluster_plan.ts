@@ -80,6 +80,8 @@ export const ClusterPlan = z.object({
   version: z.literal([1, 2, 3]),
   /** The path or URL of the archive. */
   source: z.string(),
+  /** With a replay: the `--at` that chooses the same data. */
+  at: z.string().optional(),
   repository: Repository.optional(),
   /** True if the owner has said that this cluster replaces the original. Otherwise its backups are paused. */
   replacesOriginal: z.boolean().optional(),

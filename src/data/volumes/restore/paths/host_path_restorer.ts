@@ -130,7 +130,8 @@ export class HostPathRestorer {
         const kind = await files.kindOf(root);
         if (kind === undefined || kind === "symlink")
           throw nothingChangedError(`the backup of ${scope.path} has no data`);
-        const base = { root, signal: context.signal, restage: () => files.remove(directory).then(write) };
+        const { signal, report } = context;
+        const base = { root, signal, report, restage: () => files.remove(directory).then(write) };
         const replayed =
           "trashId" in source || source.replay === undefined
             ? undefined

@@ -48,3 +48,11 @@ test.each<[string, Until, number, number, number, string | undefined]>([
   expect([data.backup, timeOfData(data)]).toEqual([`copy of ${backupHour}`, timeAt(dataHour)]);
   expect(data.warnings).toEqual(warning === undefined ? [] : [expect.stringContaining(warning)]);
 });
+
+test("the end of a log that lacks a segment is the hole, with a warning", () => {
+  const broken = new Map([["b", logOf([19, 20, 21, 24, 25].map((hour) => segmentAt(hour, "b")))]]);
+  const contents = { basesOf: () => bases, lastGoodTimeOf: () => timeAt(20) };
+  const data = withLog(contents, item, copyOf(20), { until: "end", logs: broken });
+  expect(timeOfData(data)).toBe(timeAt(21));
+  expect(data.warnings).toEqual([expect.stringContaining(`the writes after ${timeAt(21)} cannot be restored`)]);
+});

@@ -41,7 +41,13 @@ export function withLog(
       `its log is not replayed. It ends at ${logEnd}: to use it, restore from the destination with --at and a time up to then`,
     );
   else if (isUseful) {
-    const time = at !== undefined && at < logEnd ? at : logEnd;
+    const run = runOf(base, logs);
+    const isBroken = until === "end" && (run === undefined || run !== runs.at(-1));
+    const time = isBroken ? later(base.wal.capturedAt, run?.end) : at !== undefined && at < logEnd ? at : logEnd;
+    if (isBroken)
+      warnings.push(
+        `its log lacks the segment after ${run?.last ?? base.wal.segment}, so the writes after ${time} cannot be restored`,
+      );
     const target = atMs === undefined ? undefined : new Date(atMs).toISOString();
     chosen = { ...base.data, hasLog: true, replay: { wal: base.wal, backup: base.backup, at: target, time } };
     if (time === logEnd && flushProblem) warnings.push(`its newest writes are not in the log: ${flushProblem}`);
@@ -50,8 +56,10 @@ export function withLog(
   const periods = periodsOf(bases, logs);
   if (at !== undefined && !(chosen.replay && periods.some(({ from, to }) => from <= at && at <= to))) {
     const list = periods.map(({ from, to }) => `${from} to ${to}`).join(", ") || "none";
-    const isBroken = chosen.replay?.time === at;
-    const result = isBroken ? "and a segment before it is missing" : `so it gets the data of ${timeOfData(chosen)}`;
+    const result =
+      chosen.replay?.time === at
+        ? "and a segment before it is missing"
+        : `so it gets the data of ${timeOfData(chosen)}`;
     warnings.push(`${at} is outside the periods that its log can recover (${list}), ${result}`);
   }
   return { ...chosen, warnings: [...chosen.warnings, ...warnings] };

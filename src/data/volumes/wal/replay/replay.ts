@@ -6,6 +6,7 @@ import type { RuntimeStream } from "../../../../node/container/runtime.ts";
 import type { Replayed } from "../../../../wherry_api/storage/continuous_backup.ts";
 import type { Repository } from "../../backup/repository.ts";
 import type { RestoreFiles } from "../../restore/files.ts";
+import type { RestoreProgress } from "../../restore/operations.ts";
 import { type ArchiveEffects, type Segment, withArchive, withoutConflicts } from "../archive.ts";
 import { Conversation } from "../conversation.ts";
 import type { Replay, WalBase } from "../operations.ts";
@@ -34,11 +35,12 @@ export interface StagedBase {
   readonly root: string;
   /** Restores the base again. */
   restage(): Promise<unknown>;
+  report(progress: RestoreProgress): void;
   readonly signal: AbortSignal;
 }
 
 const prefetchedSegments = 4;
-const stallLimitMs = 3_600_000;
+const [progressEveryMs, stallLimitMs] = [1000, 3_600_000];
 
 const secondBefore = (time: string) => rfc3339(Date.parse(time) - 1000);
 /** PostgreSQL knows no names of time zones when it reads its settings. */
@@ -57,7 +59,8 @@ async function replay(effects: ReplayEffects, base: StagedBase): Promise<Replaye
   const { wal, at, stopsAtDamage } = base.replay;
   const image = await effects.findImage(wal, repository, signal);
   const { segments } = withoutConflicts(await withArchive(effects, repository, signal, (one) => one.list(wal.series)));
-  const run = (...target: string[]) => runPostgres(effects, base, image, segments, target);
+  const onSegment = progressReporter(effects, base, segments);
+  const run = (...target: string[]) => runPostgres(effects, base, { image, segments, onSegment }, target);
 
   let result = await (at === undefined ? run() : run(timeTarget(at)));
   if (result.lacksTarget) {
@@ -95,6 +98,28 @@ async function replay(effects: ReplayEffects, base: StagedBase): Promise<Replaye
   throw new Error(`${problem}. To recover what precedes it, use --at ${later(wal.capturedAt, secondBefore(reached))}`);
 }
 
+function progressReporter(
+  { clock }: ReplayEffects,
+  { replay: { wal, at }, report }: StagedBase,
+  all: readonly Segment[],
+) {
+  const endMs = at === undefined ? Number.POSITIVE_INFINITY : Date.parse(at);
+  const segments = all.filter(({ name, timeMs }) => name >= wal.segment && timeMs <= endMs);
+  const startMs = clock.monotonicMs();
+  let reportedMs = -progressEveryMs;
+  return (segment: Segment) => {
+    const elapsedMs = clock.monotonicMs() - startMs;
+    if (elapsedMs - reportedMs < progressEveryMs || !segments.includes(segment)) return;
+    reportedMs = elapsedMs;
+    report({
+      doneBytes: segments.indexOf(segment),
+      totalBytes: segments.length,
+      elapsedMs,
+      logTime: rfc3339(segment.timeMs),
+    });
+  };
+}
+
 interface Run {
   isPromoted: boolean;
   /** True if the log has no commit after the target. */
@@ -112,8 +137,7 @@ interface Run {
 async function runPostgres(
   effects: ReplayEffects,
   { replay: { wal }, repository, root, signal }: StagedBase,
-  image: string,
-  segments: readonly Segment[],
+  { image, segments, onSegment }: { image: string; segments: readonly Segment[]; onSegment(segment: Segment): void },
   target: readonly string[],
 ): Promise<Run> {
   const run: Run = { isPromoted: false, lacksTarget: false, lastAsked: "", errors: "" };
@@ -132,6 +156,7 @@ async function runPostgres(
     fetched = new Map(wanted.map((segment) => [segment, fetched.get(segment) ?? start(segment)]));
     // An error counts only when PostgreSQL needs that segment.
     for (const content of fetched.values()) content.catch(() => undefined);
+    if (wanted[0] !== undefined) onSegment(wanted[0]);
     return wanted[0] && fetched.get(wanted[0]);
   };
   const directory = await dataDirectoryIn(effects, root, wal.dataPath);
