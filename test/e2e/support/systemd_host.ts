@@ -248,7 +248,8 @@ export class SystemdHost {
   }
 
   async #stopWith(signal: string): Promise<void> {
-    if (this.#isRunning) await must("bash", ["-c", `kill -${signal} ${this.#init}`]);
+    // With a socket as its input, bash would first run .bashrc, which can take seconds.
+    if (this.#isRunning) await must("bash", ["--norc", "-c", `kill -${signal} ${this.#init}`]);
     const hasStopped = () => {
       if (signal === "KILL") for (const cgroup of this.#cgroups) thaw(cgroup);
       return !this.#isRunning;
