@@ -6,7 +6,10 @@ export interface CheckQuery {
   readonly isFresh: boolean;
   /** If true, the apps get no request. */
   readonly skipsApps: boolean;
-  /** A pod of `namespace` that gets the requests for its Services' domains, even if it is not ready. */
+  /**
+   * A pod of `namespace` that gets the requests for its Services' domains, even if it is not ready. The check of ports
+   * has only its port 0, which is closed and so lists all that the pod listens on.
+   */
   readonly pod?: string | undefined;
   /** If true, the checks of ports include a "nodeLost" for each pod whose node does not respond. */
   readonly namesLostPods?: boolean;

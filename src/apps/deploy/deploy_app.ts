@@ -152,11 +152,11 @@ async function rehearseIfOn(
   });
   if (rehearsed === undefined)
     return { plan: rehearsal.isOptional ? await approvePlan(context, bundle, options) : plan };
-  const { backup, backupOf, undoCommand, requireCurrent, copyTimeoutMs } = rehearsed;
+  const { backup, backupOf, undoCommand, requireCurrent } = rehearsed;
   const onChecked = (checked: Preview) => requireCurrent().then(() => options.onChecked?.(checked));
   const release = options.release && { ...options.release, backup, backupOf };
   // A rehearsal takes minutes.
-  return { plan: await approvePlan(context, bundle, { ...options, onChecked, release, copyTimeoutMs }), undoCommand };
+  return { plan: await approvePlan(context, bundle, { ...options, onChecked, release }), undoCommand };
 }
 
 /** Applies the plan, and once more if the command has stalled for so long that its lock has expired. */

@@ -56,7 +56,7 @@ export function clusterChecks({ client, nodeRpc, nodeName, clock }: ClusterCheck
       return pod || given.skipsApps ? checks : visitorErrors.addTo(checks, readyNodes, given.namespace);
     },
 
-    async ports({ namespace, isFresh, namesLostPods }) {
+    async ports({ namespace, isFresh, namesLostPods, pod: only }) {
       const selection = { ...cachedRead, ...(namespace === undefined ? {} : { namespace }) };
       const [nodes, pods, services] = await Promise.all([
         client.list(nodeKind, cachedRead),
@@ -65,7 +65,8 @@ export function clusterChecks({ client, nodeRpc, nodeName, clock }: ClusterCheck
       ]);
       const servicesByNamespace = Map.groupBy(services.items, ({ metadata }) => metadata.namespace);
       const running = pods.items.filter(
-        ({ status, metadata }) => status.phase === "Running" && !metadata.deletionTimestamp,
+        ({ status, metadata }) =>
+          status.phase === "Running" && !metadata.deletionTimestamp && (only ?? metadata.name) === metadata.name,
       );
       const podsByNode = Map.groupBy(running, ({ spec }) => spec.nodeName);
       const lostNodes = nodes.items.flatMap((node) => (isNodeReady(node) ? [] : node.metadata.name));
@@ -73,7 +74,7 @@ export function clusterChecks({ client, nodeRpc, nodeName, clock }: ClusterCheck
         const wanted = (podsByNode.get(node) ?? [])
           .map((pod) => ({
             uid: pod.metadata.uid,
-            ports: portsOf(pod, servicesByNamespace.get(pod.metadata.namespace) ?? []),
+            ports: only ? [0] : portsOf(pod, servicesByNamespace.get(pod.metadata.namespace) ?? []),
           }))
           .filter(({ ports }) => ports.length > 0);
         // A node is marked as not ready only some time after its last heartbeat, so it is asked even without a port.

@@ -97,13 +97,15 @@ export class SimDocker implements SimDaemon {
     const repository = tag.replace(/@.*|:[^:/]*$/, "");
     const origin = isPulled ? { sources: [repository], digests: [`${repository}@${id}`] } : { sources: [] };
     const tags = this.image(id)?.tags.filter(isExactName) ?? [];
-    this.#setTags({ id, tags, sizeBytes: 1_000_000, ...origin, user, ...(architecture && { architecture }) }, [
-      ...new Set([tag, ...tags]),
-    ]);
+    const postgres = this.postgresImages.get(id);
+    const facts = { user, ...(architecture && { architecture }), ...(postgres && { postgres }) };
+    this.#setTags({ id, tags, sizeBytes: 1_000_000, ...origin, ...facts }, [...new Set([tag, ...tags])]);
   }
 
   /** The image IDs that tags of the registry have been moved to. */
   readonly movedTags = new Map<string, string>();
+  /** The versions of PostgreSQL's images, by ID. */
+  readonly postgresImages = new Map<string, ObservedImage["postgres"]>();
   /** The tags of the registry that have only an image for one architecture. */
   readonly registryPlatforms = new Map<string, { readonly architecture: string }>();
   /** Returns the path that an image declares as a VOLUME. */

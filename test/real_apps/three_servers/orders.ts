@@ -16,7 +16,7 @@ import { wordpressDomain } from "./sites.ts";
 
 const cuts = z.coerce.number().int().positive().default(20).parse(process.env.CUTS);
 const roles = ["holder", "standby", "leader"] as const;
-export const shopImages = { "postgres:17": "postgres:15", "redis:8": "redis:7" };
+export const shopImages = { "postgres:17-trixie": "postgres:15", "redis:8": "redis:7" };
 const images = { ...shopImages, "wordpress:6": "wordpress:6", "mariadb:10": "mariadb:10" };
 const dockerfile = 'FROM redis:8\nCOPY order_server /\nEXPOSE 8080\nENTRYPOINT ["/order_server"]\nCMD []\n';
 /** WordPress's files are in its image's VOLUME, which no manifest names. */

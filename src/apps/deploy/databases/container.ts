@@ -1,12 +1,15 @@
 /** Reads the container of a database: its command, and PostgreSQL's version and data. Pure. */
+import type { AnyObject } from "../../../client/rest/object.ts";
 import { engineOf } from "../../../wherry_api/deploy/databases.ts";
 import type { ExactImage } from "../../../wherry_api/deploy/exact_images.ts";
 import { isWithin } from "../../../wherry_api/storage/host_paths.ts";
+import { sharedNetworkPrefix } from "../../compose/networks.ts";
 import type { LiveObject } from "../plan/plan.ts";
+import { podTemplateOf } from "../plan/usage.ts";
 import type { RecordedMount, RecordedService } from "../record/record.ts";
 import { withoutTrailingSlash } from "../record/services.ts";
 import { variablesOf } from "../record/variables.ts";
-import type { Container } from "../record/workloads.ts";
+import { type Container, containersOf } from "../record/workloads.ts";
 
 const servers = { postgres: ["postgres"], mariadb: ["mariadbd", "mysqld"], redis: ["redis-server"] };
 
@@ -17,11 +20,22 @@ const servers = { postgres: ["postgres"], mariadb: ["mariadbd", "mysqld"], redis
 export function serverCommandOf({ image = "", command = [], args = [] }: Container): string[] | undefined {
   const engine = engineOf(image);
   if (engine === undefined) return undefined;
-  const words = [...command, ...args].filter((word, at) => at > 0 || !word.endsWith("docker-entrypoint.sh"));
+  // The planner reads manifests before the API server has validated them.
+  const given = [command, args].flat().map(String);
+  const words = given.filter((word, at) => at > 0 || !word.endsWith("docker-entrypoint.sh"));
   const [first = "-"] = words;
   if (first.startsWith("-")) return [...servers[engine].slice(0, 1), ...words];
   return servers[engine].includes(first) ? words : undefined;
 }
+
+export const isDatabase = (workload: AnyObject): boolean =>
+  containersOf(workload).every((container) => serverCommandOf(container) !== undefined);
+
+/** The networks on which other apps reach the workload. */
+export const sharedNetworksOf = (workload: AnyObject): string[] =>
+  Object.keys(podTemplateOf(workload)?.labels ?? {}).flatMap((label) =>
+    label.startsWith(sharedNetworkPrefix) ? label.slice(sharedNetworkPrefix.length) : [],
+  );
 
 export const isPostgres = ({ image = "" }: Pick<Container, "image">): boolean => engineOf(image) === "postgres";
 

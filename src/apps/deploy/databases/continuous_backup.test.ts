@@ -45,6 +45,11 @@ test.each([
   });
 });
 
+test.each(["postgres", "mirror.test:5000/team/postgres:17.6-alpine3.22", "postgres:trixie@sha256:ab"])(
+  "%s needs no command for the setting",
+  async (image) => expect((await plan(new Cluster(), compose("", image), "on")).problems).toEqual([]),
+);
+
 test("a new database of --with has the setting, and keeps it until it is turned off", async () => {
   const cluster = new Cluster();
   expect((await plan(cluster, added(), "off")).isOn).toBe(false);
@@ -70,6 +75,8 @@ test.each([
   [compose("command: -c archive_mode=off"), "its command sets archive_mode=off"],
   [compose("", "postgres:11"), "it runs PostgreSQL 11, and they need 12"],
   [compose("entrypoint: /start.sh"), "no service runs the official image"],
+  [compose("", "ghcr.io/immich-app/postgres:14-vectorchord0.4.3"), "may have a command of its own"],
+  [compose("", "supabase/postgres:15.8.1.060"), "may have a command of its own"],
   [compose("", "mariadb:11"), "no service runs the official image"],
 ])("the setting is refused for %j", async (version, cause) => {
   expect((await plan(new Cluster(), version, "on")).problems).toEqual([expect.stringContaining(cause)]);

@@ -71,9 +71,15 @@ export function withArchiving(manifest: Manifest, isOn: boolean): Manifest {
   return { ...manifest, object };
 }
 
-function obstacleOf({ objects }: ClusterSnapshot, { next, container }: Database): string | undefined {
+const officialTag = /postgres(:(latest|\d+(\.\d+|beta\d|rc\d)?)?-?(alpine[\d.]*|[a-z]+)?)?(@|$)/;
+
+function obstacleOf({ objects }: ClusterSnapshot, { manifest, next, container }: Database): string | undefined {
   const command = serverCommandOf({ ...container, args: [...ownArgsOf(container)] });
   if (command === undefined) return "its command or entrypoint does not start postgres";
+  // The arguments take the place of the image's CMD, which only the official image is known not to need.
+  const given = containersOf(manifest.originalObject).find(({ name }) => name === next.name);
+  if ((given?.args ?? given?.command) === undefined && !officialTag.test(next.image))
+    return `${next.image} may have a command of its own, which the service must then repeat as "command"`;
   const conflict = command.find((word) =>
     /^(-c|--)?(wal[_-]level=minimal$|archive[_-](mode|command|library)=)/i.test(word),
   );

@@ -1,11 +1,16 @@
 /** Keeps an app from writing while its database is upgraded or replaced, and ends that. See DESIGN.md. */
 import { resourcePath } from "../../../client/rest/api_connection.ts";
+import { readPortChecks } from "../../../client/rest/checks.ts";
 import { type AnyObject, anyObject, readAnyList } from "../../../client/rest/object.ts";
 import { retryOnConflict } from "../../../client/retry_on_conflict.ts";
 import { describeError } from "../../../env/log.ts";
+import { isReady } from "../../../health/diagnosis/pod_view.ts";
 import { deploymentKind } from "../../../kinds/apps/deployment.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
+import type { Pod } from "../../../kinds/core/pod.ts";
 import { serviceKind } from "../../../kinds/core/service.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { listAt } from "../../../lib/record.ts";
 import { composeProjectLabel, lastImagesAnnotation } from "../../../wherry_api/deploy/compose_label.ts";
 import { databaseRequest, Settled } from "../../../wherry_api/deploy/database_api.ts";
 import { engineOf, type Pause, pauseAnnotation, pauseOf } from "../../../wherry_api/deploy/databases.ts";
@@ -14,6 +19,7 @@ import { objectName } from "../../compose/names.ts";
 import { type DeployContext, DeployError } from "../context.ts";
 import { deleteAndWait } from "../execute/deletion.ts";
 import { waitForRuns } from "../execute/one_shots.ts";
+import { awaitOutcome } from "../execute/outcome.ts";
 import { patchWorkload, waitUntilStopped } from "../execute/run_steps.ts";
 import { startPatch, stopPatch } from "../execute/stopped.ts";
 import { refOf, type Target } from "../manifest.ts";
@@ -22,6 +28,8 @@ import { hasExited } from "../plan/exited.ts";
 import type { ClusterSnapshot, LiveObject } from "../plan/plan.ts";
 import { goesToTrash } from "../plan/removal.ts";
 import { referencesObject, selects } from "../plan/usage.ts";
+import { readinessOf } from "../readiness/judge.ts";
+import { type LiveWorkload, readWorkloads } from "../readiness/workloads.ts";
 import { observeRemoval } from "../record/observe.ts";
 import type { DeploymentId } from "../record/record.ts";
 import { ignoreForbiddenOrNotFound, writeRecord } from "../record/store.ts";
@@ -29,7 +37,7 @@ import { containersOf, isActive, isKind, isServiceOf, isTopLevelWorkload, projec
 import { kindAndName } from "../releases/scope.ts";
 import { withAnnotation } from "../settings/failover_mark.ts";
 import { withRetries } from "../trial/loop.ts";
-import { serverCommandOf } from "./container.ts";
+import { isDatabase } from "./container.ts";
 
 type AppId = Pick<DeploymentId, "namespace" | "name">;
 type Without<T, Key extends string> = T extends unknown ? Omit<T, Key> : never;
@@ -37,11 +45,11 @@ export type PauseRequest = Without<Pause, "state" | "stops">;
 type Edit = (deployment: AnyObject) => AnyObject | Promise<AnyObject>;
 
 export interface PausedApp {
-  /** The services and schedules that the pause has stopped, as they were before. */
-  readonly stopped: readonly LiveObject[];
   /** Changes the database's Deployment in one write. Throws if another command has begun to end the pause. */
   update(state: "preparing" | "committed", edit?: Edit): Promise<void>;
 }
+
+const startTimeoutMs = 60_000;
 
 const observeApp = ({ api }: DeployContext, { namespace, name }: AppId) =>
   observeRemoval(api, { namespace, project: name });
@@ -74,7 +82,7 @@ export async function withPause<T>(
     await write(undefined, "preparing");
     const pauseAndWork = async () => {
       await stopWriters(context, observed, own, database, stopped);
-      return work({ stopped, update: (state, edit) => write("preparing", state, edit) });
+      return work({ update: (state, edit) => write("preparing", state, edit) });
     };
     const result = await pauseAndWork().catch(async (error: unknown) => {
       // If the lock or the connection is lost, the next holder of the lock ends the pause.
@@ -93,9 +101,8 @@ export async function withPause<T>(
 /** A service that has exited is left alone, because it would run again when it is started. */
 function mustStop(observed: ClusterSnapshot, one: LiveObject): boolean {
   if (isKind(one, "CronJob")) return isActive(one);
-  const isDatabase = containersOf(one.object).every((container) => serverCommandOf(container) !== undefined);
   const isService = isTopLevelWorkload(one) && isServiceOf(projectOf(one), one);
-  return isService && isActive(one) && !isDatabase && !hasExited(observed, one.object);
+  return isService && isActive(one) && !isDatabase(one.object) && !hasExited(observed, one.object);
 }
 
 async function stopWriters(
@@ -171,7 +178,7 @@ export async function endPauses(context: DeployContext, id: AppId, settleMs = 0)
 }
 
 /** Can be repeated after any step. Editors can write a pause, so its names are looked up only in its namespace. */
-async function endPause(context: DeployContext, id: AppId, workload: string, settleMs = 30_000): Promise<void> {
+async function endPause(context: DeployContext, id: AppId, workload: string, settleMs = startTimeoutMs): Promise<void> {
   const observed = await observeApp(context, id);
   const find = (kind: string, name: string | undefined) =>
     observed.objects.find((one) => isKind(one, kind) && one.name === name);
@@ -201,12 +208,42 @@ async function endPause(context: DeployContext, id: AppId, workload: string, set
       if (oldClaim !== undefined) await retire(context, observed, oldClaim, isRecorded);
     }
   }
-  for (const one of observed.objects.filter((other) => pause.stops.includes(titleOf(other))))
-    await patchWorkload(context, one, startPatch(one.object));
+  // Services that start before their database crash, and visitors who come before the services get errors.
+  const stopped = observed.objects.filter((one) => pause.stops.includes(titleOf(one)));
+  const start = (one: LiveObject) => patchWorkload(context, one, startPatch(one.object));
+  if (stopped.includes(database)) await start(database);
+  await waitUntilListening(context, id, [database], settleMs);
+  const others = stopped.filter((one) => one !== database);
+  for (const one of others) await start(one);
+  const servers = others.filter((one) => hasServicePort(observed.objects, one));
+  await waitUntilListening(context, id, servers, settleMs);
   for (const one of observed.objects.filter((other) => other.kind === serviceKind))
     if (one.object.metadata?.annotations?.[closedAnnotation] === workload)
       await annotate(context, one, closedAnnotation, null);
   await annotate(context, database, pauseAnnotation, null);
+}
+
+export const hasServicePort = (objects: readonly LiveObject[], workload: LiveObject): boolean =>
+  objects.some(
+    (one) =>
+      isKind(one, "Service") && listAt(one.object, "spec", "ports").length > 0 && selects(one.object, workload.object),
+  );
+
+/** Gives up silently, because a pause must end even if the app is broken. */
+async function waitUntilListening(context: DeployContext, id: AppId, services: LiveObject[], timeoutMs: number) {
+  const { api, clock } = context;
+  const check = async () => {
+    const workloads = await readWorkloads(api, services.map(refOf), clock.now());
+    const checks = await readPortChecks(api, id.namespace, { isFresh: true });
+    const listens = (pod: Observed<Pod>) => {
+      const own = checks.filter((one) => one.pod === pod.metadata.name);
+      return isReady(pod) && (own.length === 0 || own.some(({ result }) => result === "open"));
+    };
+    const isUp = (one: LiveWorkload) =>
+      readinessOf(one, clock.now()).stage === "idle" || one.currentPods?.some(listens);
+    return workloads.every(isUp) ? "ok" : "pending";
+  };
+  await awaitOutcome(context, check, clock.monotonicMs() + Math.min(timeoutMs, startTimeoutMs));
 }
 
 async function retire(context: DeployContext, { objects }: ClusterSnapshot, claim: LiveObject, isRecorded: boolean) {

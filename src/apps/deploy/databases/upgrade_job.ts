@@ -17,10 +17,12 @@ import { serverCommandOf, volumePathOf } from "./container.ts";
 export const sharedPath = "/wherry-upgrade";
 const initScriptsPath = "/docker-entrypoint-initdb.d";
 export const oldContainerName = "previous-version";
+export const notEmptyText = "has data already. The new version needs empty storage";
+export const droppedSettingText = "the new version no longer has the setting";
 
 /** Serves the old data on a socket that only the pod can reach. The arguments are the server's command. */
 export const oldScript = String.raw`set -e
-[ -s "$PGDATA/PG_VERSION" ] || { echo "$PGDATA has no database" >&2; exit 1; }
+[ -s "$PGDATA/PG_VERSION" ] || { echo "error: $PGDATA has no database" >&2; exit 1; }
 mkdir ${sharedPath}/files
 for file in pg_hba.conf pg_ident.conf server.crt server.key; do
   [ ! -e "$PGDATA/$file" ] || cp -p "$PGDATA/$file" ${sharedPath}/files/
@@ -36,13 +38,13 @@ exec docker-entrypoint.sh "$@" -c listen_addresses= -c port=5998 -c unix_socket_
  */
 export const newScript = String.raw`set -eo pipefail
 trap 'exit 1' INT TERM
-fail() { echo "$*" >&2; exit 1; }
+fail() { echo "error: $*" >&2; exit 1; }
 [[ $PGDATA == "$1" || $PGDATA == "$1/" ]] || fail "the image keeps its data in $PGDATA, and not in $1. Set PGDATA for the service"
 shift
-[ -z "$(ls -A "$PGDATA" 2>/dev/null)" ] || fail "$PGDATA is not empty"
+[ -z "$(ls -A "$PGDATA" 2>/dev/null)" ] || fail "$PGDATA ${notEmptyText}"
 echo 'local all all trust' >${sharedPath}/new_hba
 docker-entrypoint.sh "$@" -c listen_addresses= -c port=5999 -c hba_file=${sharedPath}/new_hba \
-  -c fsync=off -c full_page_writes=off -c archive_mode=off -c autovacuum=off -c log_statement=none &
+  -c fsync=off -c full_page_writes=off -c archive_mode=off -c autovacuum=off -c log_min_messages=fatal &
 server=$!
 
 copy() {
@@ -75,14 +77,15 @@ copy() {
     WHERE name <> 'data_directory' AND strpos(sourcefile, current_setting('data_directory')) = 1 ORDER BY seqno" |
     while read -r file name value; do
       if [[ $name == *.* ]] || grep -qxF "$name" <<<"$known"; then echo "$name = $value" >>"$PGDATA/$file"
-      else echo "the new version has no setting $name" >&2; fi
+      else echo "${droppedSettingText} $name" >&2; fi
     done
   cp -p ${sharedPath}/files/* "$PGDATA"
+  # The server signals itself, because the service may lack CAP_KILL. That can end this connection.
+  new -c "COPY (SELECT WHERE false) TO PROGRAM 'kill -INT $server'" 2>/dev/null || true
 }
 # A trap does not interrupt a command in the foreground.
 copy &
 wait $!
-kill -INT $server
 wait $server
 sync -f "$PGDATA"
 touch ${sharedPath}/loaded

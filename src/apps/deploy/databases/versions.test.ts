@@ -116,11 +116,19 @@ test.each<[string, ScenarioStep[], string[], string]>([
     "postgres:18 on data, claims: data",
   ],
   [
-    "new storage whose loss is confirmed",
+    "new storage, whose own hazard is confirmed",
     [app("16"), { ...app("17", `other:${oldPath}`), allow: [`data:db:${oldPath}`] }],
-    [oldPath],
+    ["version"],
     "postgres:17 on other, claims: other",
   ],
+  [
+    "data that the owner has converted",
+    [app("16", `./a:${oldPath}`), composeDown, { ...app("17", `./a:${oldPath}`), allow: ["data:db:as-is"] }],
+    ["as-is"],
+    "postgres:17 on /app/a, claims: ",
+  ],
+  ["an earlier major", [app("17"), app("16")], ["as-is"], "postgres:16 on data, claims: data"],
+  ["17 at the path of 18", [app("17"), app("17", `data:${newPath}`)], [oldPath], "postgres:17 on data, claims: data"],
 ])("a deploy with %s", async (_, history, hazards, result) => {
   const plan = await planAfter(history);
   expect([plan.problems, plan.hazards.map(({ id }) => id)]).toEqual([[], hazards.map((one) => `data:db:${one}`)]);
@@ -139,7 +147,6 @@ test.each<[string, ScenarioStep[], string]>([
   ],
   ["a shared volume", [app("16"), app("17", undefined, "", "volumes: [data:/db:ro]")], "mounted elsewhere too"],
   ["a database that is down", [app("16"), composeDown, app("17")], "Deploy db with postgres:16 first"],
-  ["an earlier major", [app("17"), app("16")], "written by PostgreSQL 17"],
 ])("a deploy with %s is refused", async (_, history, text) => {
   expect((await planAfter(history)).problems).toEqual([expect.stringContaining(text)]);
 });
@@ -172,6 +179,12 @@ test.each<[Partial<Bundle>, AppVersion]>([
   expect(resultOf(plan)).toBe(`postgres:18 on ${claim}, claims: ${claim === "other" ? "" : claim}`);
   expect(plan.notes.join()).toContain("db stays on postgres:18 with its current data");
   expect(plan.record?.services.find(({ name }) => name === "db")?.mounts).toMatchObject([{ backing: { name: claim } }]);
+});
+
+test("a rollback returns from a later version that has never started on the same data", async () => {
+  const history = [app("16"), { ...app("17"), allow: ["data:db:as-is"] }];
+  const plan = await planWith(history, { ...app("16"), isAutomaticRollback: true }, () => ({ copyOf: "release" }));
+  expect([plan.problems, plan.hazards, resultOf(plan)]).toEqual([[], [], "postgres:16 on data, claims: data"]);
 });
 
 test("a rollback returns to the old claim only if it is back, and the owner says so", async () => {

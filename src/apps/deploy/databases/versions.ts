@@ -2,7 +2,6 @@
 import { anyObject } from "../../../client/rest/object.ts";
 import { hasContinuousBackupMark } from "../../../wherry_api/deploy/databases.ts";
 import { exactImageOf } from "../../../wherry_api/deploy/exact_images.ts";
-import { sharedNetworkPrefix } from "../../compose/networks.ts";
 import type { Bundle } from "../bundle.ts";
 import type { Manifest } from "../manifest.ts";
 import { lastApplied } from "../patch/last_applied.ts";
@@ -11,10 +10,11 @@ import type { Hazard } from "../plan/hazard.ts";
 import type { ClusterSnapshot, LiveObject, PlanOptions, Upgrade } from "../plan/plan.ts";
 import { withBacking } from "../plan/pod_mounts.ts";
 import { describeBacking, withClaimName } from "../plan/reuse_volumes.ts";
-import { podTemplateOf, referencesObject } from "../plan/usage.ts";
+import { referencesObject } from "../plan/usage.ts";
 import type { RecordedMount } from "../record/record.ts";
 import { imageVolumeClaims, isSameBacking, mountsOfWorkload, overlapsData } from "../record/services.ts";
 import { containersOf, findByKindAndName, isKind, isTopLevelWorkload, targetKey } from "../record/workloads.ts";
+import { replicaCountsOf } from "../workload_status.ts";
 import {
   isPostgres,
   newVolumePath,
@@ -23,6 +23,7 @@ import {
   postgresDataOf,
   postgresVersionOf,
   serverCommandOf,
+  sharedNetworksOf,
   volumePathOf,
 } from "./container.ts";
 import { withArchiving } from "./continuous_backup.ts";
@@ -74,13 +75,13 @@ function describe(observed: ClusterSnapshot, bundle: Bundle, options: PlanOption
   const from = postgresVersionOf(before.image, replaced?.image === before.image ? replaced : oldImage);
   const to = postgresVersionOf(next.image, newImage);
   const old = postgresDataOf(before, containerOf(live) ?? container, from.major ?? 0, observed.objects).mount;
-  const isSameImage = before.image === next.image && oldImage?.content === newImage?.content;
-  if (old === undefined || isSameImage) return undefined;
+  if (old === undefined) return undefined;
   const data = postgresDataOf(next, container, to.major ?? 0, [...bundle.manifests, ...observed.objects]);
   const { namespace, name } = next;
   const idOf = (subject: string) => hazard("data", [name, subject], "", "").id;
   return {
     ...{ observed, bundle, options, manifest, before, next, live, name, from, to, old, data, idOf },
+    isSameImage: before.image === next.image && oldImage?.content === newImage?.content,
     /** Whether the files mount the running version's data, at any path. */
     mountsOldData: next.mounts.some((one) => overlapsData({ ...one, namespace }, { ...old, namespace })),
     replaces: [old, ...(data.mount ? [data.mount] : [])].map(({ path }) => idOf(path)),
@@ -89,16 +90,21 @@ function describe(observed: ClusterSnapshot, bundle: Bundle, options: PlanOption
 type Database = NonNullable<ReturnType<typeof describe>>;
 
 function compare(database: Database): Outcome | undefined {
-  const { bundle, options, name, before, next, from, to, old, mountsOldData, idOf } = database;
+  const { bundle, options, name, before, next, from, to, old, data, mountsOldData, replaces, idOf } = database;
+  // Such as version 17 with the mount that 18 needs.
+  const hasLeftMount = data.mount?.path !== old.path && (data.mount?.backing.type ?? "imageVolume") === "imageVolume";
+  if (from.major !== undefined && from.major === to.major && mountsOldData && hasLeftMount) {
+    const message = `${name} would start an empty database: ${next.image} keeps its data in ${data.directory}`;
+    return { hazard: hazard("data", [name, old.path], message, `Mount its volume at ${old.path} again`), replaces };
+  }
+  if (database.isSameImage) return undefined;
   // An earlier release of Wherry did not record the version behind a tag such as "latest".
   const isUnknownRelease = bundle.copyOf === "release" && from.major !== undefined && to.major === undefined;
-  if (isUnknownRelease || (to.major ?? Number.POSITIVE_INFINITY) < (from.major ?? 0)) return earlierMajor(database);
-  if (from.major !== undefined && to.major !== undefined && to.major > from.major) {
-    // The owner has moved the data, or does not want it.
-    const leavesData =
-      !mountsOldData && options.allow?.includes(idOf(old.path)) && !options.allow.includes(idOf("version"));
-    return leavesData ? undefined : laterMajor(database, from.major, to.major);
-  }
+  const isEarlier = isUnknownRelease || (to.major ?? Number.POSITIVE_INFINITY) < (from.major ?? 0);
+  const isLater = (to.major ?? 0) > (from.major ?? Number.POSITIVE_INFINITY);
+  if ((isEarlier || isLater) && options.allow?.includes(idOf("as-is"))) return asItIs(database);
+  if (isEarlier) return earlierMajor(database);
+  if (isLater) return laterMajor(database, from.major ?? 0, to.major ?? 0);
   if (options.isAutomaticRollback || !changesCollations(from, to)) return undefined;
   const kept =
     from.distribution === "debian"
@@ -109,17 +115,34 @@ function compare(database: Database): Outcome | undefined {
   return { hazard: hazard("data", [name, "collation"], message, remedy) };
 }
 
+const currentText = ({ bundle, before, old, data }: Database) =>
+  `${before.image}${bundle.isDockerfileApp || data.mount?.path === old.path ? "" : ` with its volume at ${old.path}`}`;
+
+/** Only the owner knows if the data has another version than the image that ran, or was converted by hand. */
+function asItIs(database: Database): Outcome {
+  const { name, next, from, mountsOldData, replaces } = database;
+  const message = mountsOldData
+    ? `${next.image} cannot read the data of ${name}, if PostgreSQL ${from.major} has written it`
+    : `${name} would start ${next.image} on other storage, without a copy of its data`;
+  return {
+    hazard: hazard("data", [name, "as-is"], message, `To keep the version, use ${currentText(database)}`),
+    replaces,
+  };
+}
+
 function changesCollations({ distribution: a }: PostgresVersion, { distribution: b }: PostgresVersion): boolean {
   if (a === undefined || b === undefined || a === b) return false;
   return a === "alpine" || b === "alpine" || (a !== "debian" && b !== "debian");
 }
 
 function laterMajor(database: Database, from: number, to: number): Outcome {
-  const { observed, manifest, before, next, live, name, old, data, replaces } = database;
+  const { observed, manifest, before, next, live, name, old, data, replaces, idOf } = database;
   const { mount } = data;
   const obstacle = obstacleToUpgrade(database, to);
   if (obstacle !== undefined || mount === undefined || live === undefined)
-    return { problem: `${name} cannot be upgraded from PostgreSQL ${from} to ${to}: ${obstacle}` };
+    return {
+      problem: `${name} cannot be upgraded from PostgreSQL ${from} to ${to}: ${obstacle}. If you have converted the data yourself, add --allow ${idOf("as-is")}`,
+    };
   const claimOf = ({ backing }: RecordedMount) => (backing.type === "claim" ? backing.name : undefined);
   const exists = (claim: string) => findByKindAndName(observed.objects, claimKind, next.namespace, claim) !== undefined;
   let newClaim = claimOf(mount);
@@ -131,9 +154,7 @@ function laterMajor(database: Database, from: number, to: number): Outcome {
   );
   const oldClaim = old.backing.type === "imageVolume" ? imageVolume?.claim : claimOf(old);
   const isOwn = old.backing.type === "imageVolume" || (old.backing.type === "claim" && !old.backing.isExternal);
-  const networks = Object.keys(podTemplateOf(manifest.object)?.labels ?? {}).flatMap((label) =>
-    label.startsWith(sharedNetworkPrefix) ? label.slice(sharedNetworkPrefix.length) : [],
-  );
+  const networks = sharedNetworksOf(manifest.object);
   const message = [
     `${name} would be upgraded from PostgreSQL ${from} to ${to}. The app stops while its data is copied to new storage`,
     isOwn ? "The old volume then goes to the trash" : `The old data stays in ${describeBacking(old.backing)}`,
@@ -143,7 +164,7 @@ function laterMajor(database: Database, from: number, to: number): Outcome {
   ].join(". ");
   return {
     bundle: needsClaim && newClaim ? withClaim(database, mount, newClaim) : database.bundle,
-    hazard: hazard("data", [name, "version"], message, `To keep the version, use ${before.image}`),
+    hazard: hazard("data", [name, "version"], message, `To keep the version, use ${currentText(database)}`),
     replaces,
     upgrade: {
       ...{ service: name, workload: manifest.name, from, to, directory: data.directory, oldPath: old.path },
@@ -205,11 +226,14 @@ function withClaim({ bundle, manifest, name: service }: Database, mount: Recorde
 }
 
 function earlierMajor(database: Database): Outcome | undefined {
-  const { bundle, options, before, next, live, name, from, data, mountsOldData, replaces, idOf } = database;
+  const { bundle, options, before, next, live, name, from, old, data, mountsOldData, replaces, idOf } = database;
   const isRelease = bundle.copyOf === "release";
   const isNamed = bundle.isDockerfileApp ? options.settingsChange?.databases?.[name] : !isRelease && !bundle.isSaved;
   // With other storage, it is an ordinary change of a mount.
   if (isNamed && !mountsOldData) return undefined;
+  // An upgrade would have moved the data. So the later version was only tried on it, and has refused it.
+  const isMoved = !mountsOldData || (old.backing.type === "claim" && old.backing.name.includes(`-pg${from.major}`));
+  if (isRelease && !isMoved && replicaCountsOf(live?.object ?? {}).available === 0) return { replaces };
   const earlier = isRelease && !options.isAutomaticRollback ? earlierStorage(database) : undefined;
   const loss = earlier && `${describeBacking(earlier)}, which lacks every write since the upgrade`;
   if (earlier !== undefined && data.mount !== undefined && options.allow?.includes(idOf("version")))
@@ -221,14 +245,11 @@ function earlierMajor(database: Database): Outcome | undefined {
         `${name} would return to ${loss}`,
         "To keep those writes, omit --allow",
       ),
-      note: `${name} returns to ${loss}. Those stay in ${describeBacking(database.old.backing)}`,
+      note: `${name} returns to ${loss}. Those stay in ${describeBacking(old.backing)}`,
       replaces,
     };
   const kept = isNamed ? undefined : asItRuns(database);
-  if (kept === undefined)
-    return {
-      problem: `the data of ${name} was written by PostgreSQL ${from.major}, which ${next.image} cannot read. Use ${before.image}${live ? ", or fork a backup from before the upgrade" : ""}`,
-    };
+  if (kept === undefined) return asItIs(database);
   const offer = loss ? `. To return to ${loss}, add --allow ${idOf("version")}` : "";
   const advice = isRelease
     ? offer

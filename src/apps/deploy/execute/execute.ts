@@ -11,7 +11,7 @@ import { equalJson } from "../../../lib/json/fields.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import type { DeployContext } from "../context.ts";
-import { type UpgradeOptions, upgradeDatabase } from "../databases/upgrade.ts";
+import { interruptedUpgradeNote, type UpgradeOptions, upgradeDatabase } from "../databases/upgrade.ts";
 import { waitUntilEstablished } from "../definitions.ts";
 import { type CheckedPlan, isOmittedFromOutput, keyOfStep, liveObject, targetOf } from "../dry_run.ts";
 import { failureTexts } from "../failure_text.ts";
@@ -74,6 +74,7 @@ export class Execution {
   readonly #manifests: readonly Manifest[];
   /** For each step that has started, a promise of whether it succeeded. */
   readonly #results = new Map<Step, Promise<boolean>>();
+  #isUpgrading = false;
   readonly #succeeded = new Set<Step>();
   readonly #appliedUids = new Map<string, string | undefined>();
   readonly #deletedKeys = new Set<string>();
@@ -120,7 +121,10 @@ export class Execution {
   /** Executes the other steps, unless a pull has failed. Returns the deployment record. */
   async run(): Promise<DeploymentRecord | undefined> {
     if (this.#failedPull !== undefined) return this.#failedPull.record;
-    const stopListening = this.#context.onInterrupt?.(() => this.#oldWriters.interruptionNotes());
+    const stopListening = this.#context.onInterrupt?.(() => [
+      ...this.#oldWriters.interruptionNotes(),
+      ...(this.#isUpgrading ? [interruptedUpgradeNote] : []),
+    ]);
     return this.#runSteps().finally(stopListening);
   }
 
@@ -236,7 +240,12 @@ export class Execution {
     const { manifest } = step;
     this.#checkPrerequisites(manifest);
     await this.#options.beforePodsGo?.(manifest);
-    const uid = await upgradeDatabase(this.#context, this.#checkedPlan, manifest, upgrade, this.#options);
+    this.#isUpgrading = true;
+    const uid = await upgradeDatabase(this.#context, this.#checkedPlan, manifest, upgrade, this.#options).finally(
+      () => {
+        this.#isUpgrading = false;
+      },
+    );
     this.#appliedUids.set(keyOfStep(step), uid);
     await this.#context.report({ type: "object", object: refOf(manifest), action: "configured" });
   }

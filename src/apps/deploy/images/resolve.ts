@@ -75,11 +75,15 @@ export async function resolveImages<Options extends PreviewOptions>(
     ({ container, image }: TagUse) =>
     (change: ImageChange) =>
       change.service === container.name && change.image === image;
+  const replacedImages = request.isDryRun ? undefined : await findReplacedImages(context, [...found], objects);
   const proposed: ImageChange[] = [];
   // A scheduled command has the container of its service.
   for (const [use, { exact: next }] of found)
-    if (next && !proposed.some(isOf(use)))
-      proposed.push({ service: use.container.name, image: use.image, current: use.current, next });
+    if (next && !proposed.some(isOf(use))) {
+      const { image, current, container } = use;
+      const { postgres = current?.postgres } = replacedImages?.[container.name] ?? {};
+      proposed.push({ service: container.name, image, current: current && { ...current, postgres }, next });
+    }
   const changes = (await request.review?.(proposed)) ?? proposed;
   const accepted = [...found].filter(([use, { exact }]) => exact === undefined || changes.some(isOf(use)));
   const manifests = bundle.manifests.map((manifest): Manifest => {
@@ -97,7 +101,6 @@ export async function resolveImages<Options extends PreviewOptions>(
   const restarted = accepted.flatMap(([use, { exact }]) => (use.isDeployed && !exact ? use.manifest.name : []));
   const mustRecreate = async (one: Manifest) => (await options.mustRecreate?.(one)) || restarted.includes(one.name);
   const withMovedTag = accepted.flatMap(([use]) => (use.isDeployed || use.current ? use.container.name : []));
-  const replacedImages = request.isDryRun ? undefined : await findReplacedImages(context, accepted, objects);
   return {
     bundle: {
       ...bundle,
@@ -114,11 +117,11 @@ export async function resolveImages<Options extends PreviewOptions>(
 /** Returns the replaced images of PostgreSQL. A node is asked if an earlier release has not recorded the version. */
 async function findReplacedImages(
   context: DeployContext,
-  accepted: readonly [TagUse, NodeImage][],
+  found: readonly [TagUse, NodeImage][],
   objects: readonly LiveObject[],
 ): Promise<Bundle["replacedImages"]> {
   let images: Bundle["replacedImages"];
-  for (const [{ manifest, container, previous }, { exact }] of accepted) {
+  for (const [{ manifest, container, previous }, { exact }] of found) {
     if (exact?.postgres === undefined || previous === undefined) continue;
     const ask = async () => {
       const containers = [{ ...container, image: previous.image, imagePullPolicy: "Never" }];

@@ -11,7 +11,7 @@ import { egressAdvice, egressCaveat } from "../../../wherry_api/storage/fork_egr
 import { type ApplyBundleOptions, type ApprovedPlan, applyBundle } from "../apply.ts";
 import type { Bundle } from "../bundle.ts";
 import { type DeployContext, DeployError, HazardError } from "../context.ts";
-import { standbyLagMs, type UpgradeTimes } from "../databases/upgrade.ts";
+import { standbyLagMs } from "../databases/upgrade.ts";
 import type { CheckedPlan } from "../dry_run.ts";
 import { ForkInterrupted } from "../fork/client.ts";
 import { type Manifest, type ObjectRef, refOf } from "../manifest.ts";
@@ -60,8 +60,6 @@ export class RehearsalError extends Error {
 export interface Rehearsed extends Pick<Release, "backup" | "backupOf"> {
   /** The command that undoes the deploy with its data, if there is one. */
   readonly undoCommand: string | undefined;
-  /** The time limit for copying the data in a major upgrade, if the deploy has one. */
-  readonly copyTimeoutMs: number | undefined;
   /** Throws if another deploy has replaced the version on which this one was tried. */
   requireCurrent(): Promise<void>;
 }
@@ -79,8 +77,8 @@ interface Subject extends RehearsalPolicy {
   readonly bundle: Bundle;
   readonly options: ApplyBundleOptions;
   readonly checked: CheckedPlan;
-  /** Gets the times of each major upgrade in the fork. */
-  readonly upgrades: UpgradeTimes[];
+  /** Gets how long each major upgrade has stopped the fork. */
+  readonly stopsMs: number[];
 }
 
 const reportProgress = (context: DeployContext, text: string) =>
@@ -105,7 +103,7 @@ export async function rehearse(
   if (observed.record === undefined || !(isDeployed || (isStateful && observed.record.services.length > 0)))
     return void (await say(`${id.name} is new, so there is nothing to rehearse on. Its next deploy is rehearsed`));
   const [current] = await readAppliedReleases(context, id);
-  const subject: Subject = { ...policy, id, bundle, options, checked, upgrades: [] };
+  const subject: Subject = { ...policy, id, bundle, options, checked, stopsMs: [] };
   if (await isSameVersion(context, subject, current)) return undefined;
   const unchanged = policy.allowEgress.length === 0 ? "nothing was changed" : "nothing was deployed";
   const attempt = () => tryOnFork(context, subject, isStateful);
@@ -138,9 +136,6 @@ export async function rehearse(
   if (isUpgrade) await announceStop(context, subject);
   await say(`The rehearsal has passed. Deploying ${id.name}${undo}`);
   return {
-    copyTimeoutMs: isUpgrade
-      ? Math.max(minCopyTimeoutMs, ...subject.upgrades.map(({ copyMs }) => 3 * copyMs))
-      : undefined,
     undoCommand,
     ...(backup !== undefined && { backup, backupOf: current?.number }),
     async requireCurrent() {
@@ -150,13 +145,11 @@ export async function rehearse(
   };
 }
 
-const minCopyTimeoutMs = 30 * 60_000;
-
 /** Throws DeployError if the owner would rather stop the app at another time. */
-async function announceStop(context: DeployContext, { id, bundle, upgrades }: Subject): Promise<void> {
+async function announceStop(context: DeployContext, { id, bundle, stopsMs }: Subject): Promise<void> {
   // A fork has no failover.
   const waitMs = isFailoverOn(bundle.manifests) ? standbyLagMs : 0;
-  const stopMs = upgrades.reduce((sum, one) => sum + one.stopMs + waitMs, 0);
+  const stopMs = stopsMs.reduce((sum, one) => sum + one + waitMs, 0);
   const message = `going by the rehearsal, the upgrade will stop ${id.name} for about ${humanDuration(stopMs)}`;
   const remedy = "Visitors get a 503 meanwhile, so choose a quiet time";
   if (!context.isInteractive) await context.report({ type: "note", text: message });
@@ -262,7 +255,7 @@ async function deployAndJudge(context: DeployContext, subject: Subject, fork: st
   const { errors, isComplete, preview } = await applyBundle({ ...context, confirm, onInterrupt: undefined }, bundle, {
     ...{ only, prunes, refreshesServices, readyTimeoutMs: options.readyTimeoutMs },
     allow: hazards.map(({ id }) => id),
-    onUpgraded: (times) => subject.upgrades.push(times),
+    onUpgraded: (stopMs) => subject.stopsMs.push(stopMs),
   });
   if (isComplete && !asksBefore) await createStandIns(context, fork, standIns);
   const applied = preview.changes.flatMap(({ object, action }) => (/^(orphan|delete)$/.test(action) ? [] : object));

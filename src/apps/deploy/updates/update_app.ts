@@ -67,6 +67,13 @@ async function saveLog(api: RestClient, id: DeploymentId, lines: readonly string
 /** The whole digest would let a reader of the Namespace run a private image. */
 const newImageOf = ({ image, next }: ImageChange): NewImage => ({ tag: image, id: next.content.slice(0, 24) });
 
+/** The plan would refuse such an image, and with it the updates of the other services. */
+function whyHeldBack({ service, image, current, next }: ImageChange): string | undefined {
+  const [from, to] = [current?.postgres, next.postgres];
+  if (!from || !to || (from.major === to.major && from.distribution === to.distribution)) return undefined;
+  return `${image} is now PostgreSQL ${to.major} on ${to.distribution}, which ${service} gets only from a deploy with --pull. To get the fixes of its current version, use the tag ${from.major}-${from.distribution}`;
+}
+
 /** Ends a deploy before it backs up or changes anything. */
 class NothingNew extends Error {}
 
@@ -134,8 +141,10 @@ class Update {
       );
     const review = async (changes: readonly ImageChange[]) => {
       this.offered = changes.map(newImageOf);
-      const accepted = changes.filter(isUntried);
-      if (accepted.length === 0) throw new NothingNew();
+      const accepted = changes.filter((one) => isUntried(one) && !whyHeldBack(one));
+      const heldBack = changes.flatMap((one) => whyHeldBack(one) ?? []);
+      if (accepted.length === 0) throw heldBack.length > 0 ? new DeployError(heldBack.join(". ")) : new NothingNew();
+      this.#notes.push(...heldBack);
       await requireUntouched();
       await this.#store({
         base: current.number,

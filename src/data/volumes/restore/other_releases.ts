@@ -1,7 +1,8 @@
 /** Finds the apps whose saved data belongs to another release than the one that runs, and so may not fit it. */
 
+import { isPostgres, postgresVersionOf } from "../../../apps/deploy/databases/container.ts";
 import { recordLabel, releasesKey } from "../../../apps/deploy/record/keys.ts";
-import type { DeploymentRecord } from "../../../apps/deploy/record/record.ts";
+import type { DeploymentRecord, RecordedService } from "../../../apps/deploy/record/record.ts";
 import { parseRecord } from "../../../apps/deploy/record/store.ts";
 import { parseReleases, type Release, rollbackCommand } from "../../../apps/deploy/releases/release.ts";
 import type { Client } from "../../../client/client.ts";
@@ -41,8 +42,16 @@ export async function findOtherReleases(
     if (record === undefined || now === undefined || before === undefined) return [];
     // An app that was installed again reuses the numbers.
     const listed = releases.find(({ number, at }) => number === before.number && at === before.at);
-    if (listed !== undefined && originalOf(listed) === originalOf(now)) return [];
     const name = plain(record.id.name);
+    const upgraded = upgradedService(earlier && parseRecord(anyObject(earlier.object)), record);
+    if (upgraded !== undefined && listed?.isSaved)
+      return {
+        warning: `${upgraded} has been upgraded since the backup, so its data is restored into its earlier volume, which ${name} does not use`,
+        advice: [
+          `${name} STILL RUNS ON ITS NEWER DATABASE. To switch to the restored one, run: ${rollbackCommand({ name, namespace }, listed.number)} --allow data:${upgraded}:version`,
+        ],
+      };
+    if (listed !== undefined && originalOf(listed) === originalOf(now)) return [];
     const deploy = commandThatMigrates(record, now);
     return {
       warning: `the backup's data is from release ${before.number} of ${name}, but release ${now.number} stays deployed. If a migration lies between them, the app may fail on this data`,
@@ -54,6 +63,14 @@ export async function findOtherReleases(
       ],
     };
   });
+}
+
+function upgradedService(saved: DeploymentRecord | undefined, { services }: DeploymentRecord): string | undefined {
+  const majorOf = (one: RecordedService) => (isPostgres(one) && postgresVersionOf(one.image).major) || Number.NaN;
+  const found = services.find((one) =>
+    saved?.services.some((old) => old.name === one.name && majorOf(old) < majorOf(one)),
+  );
+  return found && plain(found.name);
 }
 
 /** Undefined if the app has no one-shot step that a deploy runs again. */

@@ -40,7 +40,7 @@ scenario("a database keeps its version and password for as long as its data exis
   await shop.mustRun("deploy --with postgres:15.1 --dry-run");
   expect(await failureOf(shop, "deploy --with postgres:17")).toContain("--allow data:postgres:version");
   expect(await failureOf(shop, "deploy --with postgres:15.1-alpine")).toContain("--allow data:postgres:collation");
-  expect(await failureOf(shop, "deploy --with postgres:14")).toContain("written by PostgreSQL 15");
+  expect(await failureOf(shop, "deploy --with postgres:14")).toContain("if PostgreSQL 15 has written it");
   expect(await failureOf(shop, "deploy --with postgres-")).toContain("--allow data:postgres");
   await shop.mustRun("deploy --with postgres- --allow data:postgres");
   expect(await field(shop, "deployments,services,pvc", ".items[*].metadata.name")).toBe("web web postgres-data");

@@ -8,7 +8,7 @@ const host = "shop.example.com";
 const upgrade = "deploy --allow data:db:version";
 const untried = `${upgrade} --skip-rehearsal`;
 
-function files(major: number, { level = "1", status = 200 } = {}) {
+function files(major: number, { level = "1", status = 200, port = "8080:3000" } = {}) {
   const environment = (SERVICE: string) => ({ PROJECT: "shop", SERVICE, LEVEL: level, WORD: "$WORD" });
   const labels = {
     "traefik.http.routers.web.rule": `Host(\`${host}\`)`,
@@ -18,7 +18,8 @@ function files(major: number, { level = "1", status = 200 } = {}) {
     ...service("web", {
       command: `sim listen 0.0.0.0:3000 ${status}`,
       labels,
-      ports: ["8080:3000"],
+      ports: [port],
+      depends_on: ["worker"],
       environment: environment("web"),
     }),
     ...service("worker", { environment: environment("worker") }),
@@ -84,6 +85,7 @@ class Orders {
       const directories = servers.map((one) => dataOf(one)[1]);
       if (new Set(directories).size < directories.length) this.moments.add("two servers on one directory");
       this.#hasJob = servers.some(isInJob);
+      if (has("worker") && this.#hasJob) this.moments.add("a worker before the commit");
       if (!has("worker") && !this.#hasJob) this.moments.add("stopping");
       if (this.#hasJob) this.moments.add(has("web") ? "judging" : "copying");
       if (!this.#hasJob && servers.some(({ image }) => image.includes("18"))) this.moments.add("committed");
@@ -191,6 +193,17 @@ for (const [fault, cause] of [
       await orders.expectServing(18, "data-pg18");
     },
   );
+
+withOrders("a service with a port of the host is not started before the commit (slow)", async (shop, orders) => {
+  const deploy = async (major: number) => {
+    await shop.cluster.writeProjectFiles(projectDir, files(major, { port: "127.0.0.1:8080:3000" }));
+    return shop.run(untried);
+  };
+  await deploy(17);
+  expect((await deploy(18)).stderr).toContain("web cannot be checked during the stop");
+  expect([...orders.moments]).not.toContain("judging");
+  await orders.expectServing(18, "data-pg18");
+});
 
 withOrders("a release that fails after the commit is rolled back without the database (slow)", async (shop, orders) => {
   await shop.cluster.writeProjectFiles(projectDir, files(18, { level: "2", status: 500 }));

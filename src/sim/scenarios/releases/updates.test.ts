@@ -102,6 +102,32 @@ scenario("a bad image is tried once, and the other services are still updated", 
   expect(await shop.mustRun("get rolebindings -n shop")).not.toContain("auto-update");
 });
 
+scenario(
+  "another major version of PostgreSQL is held back, and the other services are updated (slow)",
+  async (shop) => {
+    const { docker } = shop.cluster.node;
+    const publishPostgres = (digit: number, major: number) => {
+      const id = `sha256:${`${digit}c`.repeat(32)}`;
+      docker.movedTags.set("postgres:latest", id);
+      docker.postgresImages.set(id, { major, distribution: "trixie" });
+    };
+    docker.addRegistryImage("postgres:latest");
+    publishPostgres(1, 16);
+    publish(shop, { web: 1 });
+    const db = service("db", { image: "postgres:latest", volumes: ["data:/var/lib/postgresql/data"] });
+    const text = JSON.stringify({ name: "shop", services: { ...services, ...db }, volumes: { data: {} } });
+    await shop.cluster.writeProjectFiles(projectDir, { "compose.yaml": text });
+    await shop.mustRun("backup schedule @yearly --to /mnt/backups");
+    await shop.mustRun("deploy --auto-update @daily");
+    publishPostgres(2, 17);
+    expect(await nextCheck(shop)).toContain("postgres:latest is now PostgreSQL 17");
+    publish(shop, { web: 2 });
+    expect(await nextCheck(shop)).toContain("use the tag 16-trixie");
+    expect(await running(shop)).toBe("db 1, web 2");
+    expect((await shop.run("deploy --pull")).stderr).toContain("--allow data:db:version");
+  },
+);
+
 scenario("the flags of a failed rehearsal wait for the corrected deploy, and no update uses them", async (shop) => {
   await install(shop);
   const broken = { ...services, ...service("web", { image: webImage, command: "sim exit 1" }) };

@@ -37,7 +37,7 @@ export function droppedWorkloads(comparison: Comparison): LiveObject[] {
 
 /** Whether the hazard is about a database of `--with`. Unlike other data hazards, it does not depend on a build. */
 export const isAddedDatabaseHazard = ({ id }: Hazard): boolean =>
-  databaseNames.some((name) => ["", ":version", ":collation"].some((end) => id === `data:${name}${end}`));
+  databaseNames.some((name) => ["", ":version", ":collation", ":as-is"].some((end) => id === `data:${name}${end}`));
 
 export function addedDatabaseHazards(comparison: Comparison): Hazard[] {
   const hasData = (service: RecordedService) => isDatabase(service) && service.mounts.length > 0;

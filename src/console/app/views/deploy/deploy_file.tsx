@@ -85,6 +85,7 @@ function FileFormView({ initial, readSaved, step, backLink, nowMs, namespaceFilt
   const [problems, setProblems] = useState<readonly string[]>([]);
   const [hasNewVariables, setHasNewVariables] = useState(false);
   const [plan, setPlan] = useState<Plan>();
+  const [isUpgrade, setIsUpgrade] = useState(false);
   const hasClusterDrifted = useHasClusterDrifted(plan === undefined ? readSaved : undefined);
   const rehearsesNewImages = updatesOf(useNamespace(initial.namespace)).some(({ schedule }) => schedule);
   const action = useAction();
@@ -124,6 +125,7 @@ function FileFormView({ initial, readSaved, step, backLink, nowMs, namespaceFilt
         variables.some((one) => lacksValue(one) && !wasShown(one.name) && !request.variables?.[one.name]);
       setInspection(response);
       setHasNewVariables(foundNewVariables);
+      setIsUpgrade(preview?.hazards.some(({ id }) => id.endsWith(":version")) === true);
       if (preview === undefined || preview.problems.length > 0) setProblems(preview?.problems ?? [problem]);
       else if (!foundNewVariables || recreate)
         setPlan({
@@ -247,7 +249,7 @@ function FileFormView({ initial, readSaved, step, backLink, nowMs, namespaceFilt
           />
           {texts.rehearse}
         </label>
-        {(form.rehearse || rehearsesNewImages) && checkbox("skipRehearsal")}
+        {(form.rehearse || rehearsesNewImages || isUpgrade) && checkbox("skipRehearsal")}
         {readSaved && checkbox("pull")}
         {(inspection?.isDockerfileApp || form.files.some(({ text = "" }) => /\bbuild"?:/.test(text))) && (
           <label class="choice">
