@@ -3,7 +3,7 @@ import type { PackedContext } from "../../apps/builds/context/pack.ts";
 import type { BuildEvent } from "../../apps/builds/protocol.ts";
 import { formatBytes } from "../../lib/byte_size.ts";
 import type { Cli } from "../cli.ts";
-import { clearProgress, withProgress } from "../images/progress.ts";
+import { showProgress, withProgress } from "../images/progress.ts";
 
 export const archiveWithProgress = (cli: Cli, context: PackedContext) =>
   withProgress(cli, "Uploading", context.sizeBytes, context.archive());
@@ -13,7 +13,7 @@ export const archiveWithProgress = (cli: Cli, context: PackedContext) =>
  */
 export async function showBuildEvent(cli: Cli, event: BuildEvent, context: PackedContext): Promise<void> {
   // An event can arrive during the upload, when the cursor is at the end of the progress line.
-  await clearProgress(cli);
+  await showProgress(cli, "");
   if (event.type === "log") await cli.env.terminal.writeError(event.text);
   else if (event.type === "warning") await cli.warn(`Warning: ${event.message}`);
   else if (event.type === "upload")

@@ -10,25 +10,27 @@ export async function* withProgress(
   totalBytes: number | undefined,
   bytes: AsyncIterable<Uint8Array>,
 ): AsyncGenerator<Uint8Array> {
-  const { clock, terminal } = cli.env;
+  const { clock } = cli.env;
   const startMs = clock.monotonicMs();
   let sentBytes = 0;
   let drawnAtMs = Number.NEGATIVE_INFINITY;
-  for await (const chunk of bytes) {
-    yield chunk;
-    sentBytes += chunk.length;
-    const nowMs = clock.monotonicMs();
-    if (!showsProgress(cli) || nowMs - drawnAtMs < redrawIntervalMs) continue;
-    drawnAtMs = nowMs;
-    await terminal.writeError(`\r${progressText(label, sentBytes, totalBytes, nowMs - startMs)}\u001b[K`);
+  try {
+    for await (const chunk of bytes) {
+      yield chunk;
+      sentBytes += chunk.length;
+      const nowMs = clock.monotonicMs();
+      if (nowMs - drawnAtMs < redrawIntervalMs) continue;
+      drawnAtMs = nowMs;
+      await showProgress(cli, progressText(label, sentBytes, totalBytes, nowMs - startMs));
+    }
+  } finally {
+    await showProgress(cli, "");
   }
-  await clearProgress(cli);
 }
 
-const showsProgress = ({ env: { terminal } }: Cli) => terminal.errorIsTerminal ?? terminal.outputIsTerminal;
-
-export async function clearProgress(cli: Cli): Promise<void> {
-  if (showsProgress(cli)) await cli.env.terminal.writeError("\r\u001b[K");
+/** Replaces the progress line, on a terminal. */
+export async function showProgress({ env: { terminal } }: Cli, text: string): Promise<void> {
+  if (terminal.errorIsTerminal ?? terminal.outputIsTerminal) await terminal.writeError(`\r${text}\u001b[K`);
 }
 
 /** Formats progress, such as "n1: 45.0 of 120.0 MB, 11.2 MB/s, 7 s left". */

@@ -60,6 +60,29 @@ async function feed(stream: ContainerStream, input: Input): Promise<void> {
   stream.endStdin();
 }
 
+/** No dump has it, because SQL has no zero bytes, and the rows of a custom dump are compressed. */
+const endMark = Buffer.from("\0wherry: end of output\0");
+
+/**
+ * Ends a script that has succeeded. If a reader stalls when a process exits, Docker drops what is still in the pipes,
+ * and reports the exit code 0. The padding is larger than those pipes, so only padding is lost.
+ */
+export const markEnd = String.raw`{ printf '\0wherry: end of output\0'; head -c 4194304 /dev/zero; }`;
+
+/** Yields what a script has printed before `markEnd`. Throws if the mark does not arrive. */
+export async function* untilEndMark(output: Chunks): Chunks {
+  let held: Buffer | undefined = Buffer.alloc(0);
+  for await (const chunk of output) {
+    if (held === undefined) continue;
+    const bytes: Buffer = Buffer.concat([held, chunk]);
+    const at = bytes.indexOf(endMark);
+    const end = at >= 0 ? at : Math.max(0, bytes.length - endMark.length);
+    held = at >= 0 ? undefined : bytes.subarray(end);
+    if (end > 0) yield bytes.subarray(0, end);
+  }
+  if (held !== undefined) throw new Error("the end of its output was lost");
+}
+
 /** The container is its owner's, so its answers need a limit. */
 export async function textOf(output: Chunks): Promise<string> {
   const decoder = new TextDecoder();

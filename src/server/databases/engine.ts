@@ -18,8 +18,12 @@ export interface DatabaseEngine {
 export const loadedName = (id: string) => `wherry_import_${id}`;
 export const loadedPattern = "^wherry_import_[0-9a-f]{12}$";
 
+/** The custom format, or the tar format, which starts with the name of its first file. */
+export const isPostgresArchive = (head: Buffer) => /^(PGDMP|toc\.dat\0)/.test(head.toString("latin1"));
+
 export const busyError = () => new Error("another import is loading into this service. Try again when it has ended");
 export const noTablesError = () => new Error("the dump has no tables");
+export const uncheckedNote = "this file does not mark its end, so a cut after a statement would go unnoticed";
 
 /** The database did not say whether the swap has happened. */
 export class SwapUnknownError extends Error {

@@ -13,7 +13,7 @@ import { formatBytes } from "../../lib/byte_size.ts";
 import { decompressed, detectCompression, peek } from "../../protocols/compression.ts";
 import type { DatabaseFacts, DatabaseTarget } from "../../wherry_api/deploy/database_api.ts";
 import type { Chunks } from "./container.ts";
-import { type DatabaseEngine, loadedName, SwapUnknownError } from "./engine.ts";
+import { type DatabaseEngine, isPostgresArchive, loadedName, SwapUnknownError } from "./engine.ts";
 import type { OpenDatabase } from "./open_database.ts";
 
 /** The running database shares the volume. */
@@ -22,12 +22,19 @@ const roomCheckMs = 2000;
 /** The app is stopped meanwhile. */
 const swapMinutes = 5;
 
-export async function inspectExisting(engine: DatabaseEngine, { service }: DatabaseTarget): Promise<DatabaseFacts> {
+export async function inspectExisting(engine: DatabaseEngine, target: DatabaseTarget): Promise<DatabaseFacts> {
   const facts = await engine.inspect();
-  if (facts.databases.includes(facts.database)) return facts;
-  const problem = facts.database === "" ? "names no database in its variables" : `has no database ${facts.database}`;
-  const others = facts.databases.length === 0 ? "" : `, or choose one with --database: ${facts.databases.join(", ")}`;
-  throw new Error(`${service} ${problem}. Create it with CREATE DATABASE${others}`);
+  const { database, databases, hasTables } = facts;
+  const choose = `choose one with --database: ${databases.join(", ")}`;
+  if (!databases.includes(database)) {
+    const problem = database === "" ? "names no database in its variables" : `has no database ${database}`;
+    throw new Error(`${target.service} ${problem}. Create it${databases.length > 0 ? `, or ${choose}` : ""}`);
+  }
+  // Many apps create their own database, and leave the one of the variables empty.
+  const hasOthers = databases.some((name) => name !== database && !/^(postgres$|wherry_import_)|_before_\d/.test(name));
+  if (!hasTables && hasOthers && target.database === undefined)
+    throw new Error(`${target.service} has several databases, and ${database} has no tables, so ${choose}`);
+  return facts;
 }
 
 export interface LoadOptions {
@@ -53,6 +60,7 @@ export async function loadBeside(database: OpenDatabase, id: string, upload: Chu
   };
   const engine = database.engine(load.signal);
   const facts = await inspectExisting(engine, database.target);
+  if (facts.importProblem !== undefined) throw new Error(facts.importProblem);
   try {
     await checkRoom();
     void watchRoom();
@@ -82,10 +90,14 @@ async function plainDump(upload: Chunks): Promise<Chunks> {
       throw format === undefined ? error : new Error(`cannot decompress the dump: ${describeError(error)}`);
     }
   }
-  const { head, chunks } = await peek(unpack(), 4);
-  if (head.toString("hex") === "504b0304") throw new Error("the file is a zip archive. Import the dump that is in it");
-  if (/^(fffe|feff)/.test(head.toString("hex")))
+  const { head, chunks } = await peek(unpack(), 256);
+  const start = head.toString("latin1");
+  if (/^(\xff\xfe|\xfe\xff)/.test(start))
     throw new Error("the dump is in UTF-16, as PowerShell's > writes it. Convert it to UTF-8");
+  if (start.includes("\0") && !isPostgresArchive(head))
+    throw new Error(
+      "the file is neither SQL nor from pg_dump. If it is a zip or tar archive, import the dump that is in it. If that is a directory, convert it first: pg_restore -f dump.sql DIRECTORY",
+    );
   return chunks;
 }
 
@@ -137,6 +149,7 @@ export async function swapIn(
     await engine.discard(loaded).catch(() => undefined);
     throw new Error(`the data was not replaced: ${cause}`);
   });
+  if (judge) await report({ type: "progress", text: `waiting for ${app.name} to serve` });
   const outcome = await judge?.();
   if (outcome?.hasFailed) {
     const why = appCommand("why", app);

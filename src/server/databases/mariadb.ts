@@ -4,8 +4,16 @@ import type { Random } from "../../env/random.ts";
 import { peek } from "../../protocols/compression.ts";
 import type { DatabaseFacts, Settled } from "../../wherry_api/deploy/database_api.ts";
 import { databaseCommand } from "../../wherry_api/deploy/database_clients.ts";
-import { type Chunks, type Exec, endOf, textOf } from "./container.ts";
-import { busyError, type DatabaseEngine, loadedPattern, noTablesError, SwapUnknownError } from "./engine.ts";
+import { type Chunks, type Exec, endOf, markEnd, textOf, untilEndMark } from "./container.ts";
+import {
+  busyError,
+  type DatabaseEngine,
+  isPostgresArchive,
+  loadedPattern,
+  noTablesError,
+  SwapUnknownError,
+  uncheckedNote,
+} from "./engine.ts";
 import {
   createObjects,
   dropSql,
@@ -23,14 +31,16 @@ const flags =
   "-NB --binary-mode --comments --default-character-set=utf8mb4 --max-allowed-packet=1G --loose-skip-print-query-on-error";
 const queryScript = `exec "$client" -u"$user" ${flags} "$@"`;
 const loadScript = `MYSQL_PWD=$2 exec "$client" -u"$1" ${flags} --database="$1"`;
-const dumpScript = `exec "$(command -v mariadb-dump || echo mysqldump)" -u"$user" --default-character-set=utf8mb4 \\
-  --single-transaction --routines --events --hex-blob --max-allowed-packet=1G -- "$database"`;
+const dumpScript = `"$(command -v mariadb-dump || echo mysqldump)" -u"$user" --default-character-set=utf8mb4 \\
+  --single-transaction --routines --events --max-allowed-packet=1G -- "$database" && ${markEnd}`;
 
 /**
  * The names of the table in the loaded database that has the definitions of both sides. The swap's RENAME includes it,
  * and an undo renames it too, so only one of them can happen.
  */
 const marks = { loaded: "wherry_loaded", swapped: "wherry_swapped", undone: "wherry_undone" } as const;
+const noRootProblem =
+  'an import needs the root password in MARIADB_ROOT_PASSWORD, because it loads into a second database. If it is random or lost, see "Databases" in the manual';
 const escapes: Readonly<Record<string, string>> = { n: "\n", t: "\t", 0: "\0" };
 
 export class MariaDb implements DatabaseEngine {
@@ -45,9 +55,9 @@ export class MariaDb implements DatabaseEngine {
   }
 
   async inspect(): Promise<DatabaseFacts> {
-    const sql = `SELECT VERSION(); SHOW DATABASES;
+    const sql = `SELECT VERSION(), CURRENT_USER(); SHOW DATABASES;
       SELECT table_schema, coalesce(sum(data_length + index_length), 0) FROM information_schema.tables GROUP BY 1;`;
-    const [[database = ""] = [], [version = ""] = [], ...rows] = rowsOf(
+    const [[database = ""] = [], [version = "", user = ""] = [], ...rows] = rowsOf(
       await textOf(this.#run(`printf '%s\\n' "$database"; ${queryScript}`, [], [Buffer.from(sql)])),
     );
     const own = rows.filter(([name = ""]) => !/^(information_schema|performance_schema|mysql|sys)$/.test(name));
@@ -56,6 +66,7 @@ export class MariaDb implements DatabaseEngine {
     );
     return {
       ...{ engine: "mariadb", version, database, hasTables: sizes.has(database), bytes: sizes.get(database) ?? 0 },
+      ...(!user.startsWith("root@") && { importProblem: noRootProblem }),
       databases: own.flatMap((row) => (row.length === 1 ? row : [])),
       totalBytes: [...sizes.values()].reduce((sum, bytes) => sum + bytes, 0),
     };
@@ -63,12 +74,12 @@ export class MariaDb implements DatabaseEngine {
 
   dump(isCustom: boolean): Chunks {
     if (isCustom) throw new Error("only PostgreSQL has a custom format. Leave out --format");
-    return this.#run(dumpScript, []);
+    return untilEndMark(this.#run(dumpScript, []));
   }
 
   async load(loaded: string, { database }: DatabaseFacts, dump: Chunks): Promise<string[]> {
-    const { head, chunks } = await peek(dump, 5);
-    if (head.toString("latin1") === "PGDMP") throw new Error("the dump is from PostgreSQL, but this is MariaDB");
+    const { head, chunks } = await peek(dump, 16);
+    if (isPostgresArchive(head)) throw new Error("the dump is from PostgreSQL, but this is MariaDB");
     const password = this.#random.bytes(24).toHex();
     await this.#discardEarlier();
     const collations = await this.#query(`${await this.#createSql(loaded, database)}
@@ -87,7 +98,7 @@ export class MariaDb implements DatabaseEngine {
         ENGINE InnoDB CHARACTER SET utf8mb4;`);
     const replaced = [...rules.replacedCollations].join(", ");
     return [
-      ...(filter.isCheckable ? [] : ["the dump is not mariadb-dump's, so a cut after a statement would go unnoticed"]),
+      ...(filter.isCheckable ? [] : [uncheckedNote]),
       ...(replaced === "" ? [] : [`this version lacks MySQL's collations, and uses ${replaced}`]),
     ];
   }
@@ -175,13 +186,9 @@ export class MariaDb implements DatabaseEngine {
   }
 
   async #discardEarlier(): Promise<void> {
-    const [[user = ""] = [], [sessions] = [], ...earlier] = await this.#query(`SELECT CURRENT_USER();
+    const [[sessions] = [], ...earlier] = await this.#query(`
       SELECT count(*) FROM information_schema.processlist WHERE user RLIKE '${loadedPattern}';
       SELECT schema_name FROM information_schema.schemata WHERE schema_name RLIKE '${loadedPattern}';`);
-    if (!user.startsWith("root@"))
-      throw new Error(
-        "an import needs MariaDB's root password, because it loads into a second database. Set MARIADB_ROOT_PASSWORD to it. A random one is in the log of the service's first start",
-      );
     if (sessions !== "0") throw busyError();
     for (const name of earlier.flat()) await this.discard(name);
   }

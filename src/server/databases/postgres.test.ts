@@ -158,10 +158,11 @@ describe.skipIf(!existsSync(`${bin}/initdb`))("dumps and imports (needs PostgreS
   });
 
   test.each([
-    ["CREATE TABLE t ();\nSELECT missing;", ':2: ERROR:  column "missing" does not exist'],
+    ["CREATE TABLE t ();\nSELECT missing;", 'line 2 of the dump: column "missing" does not exist'],
     ["CREATE TABLE t (); BEGIN; CREATE TABLE u ();", "inside a transaction"],
     ["SELECT 1;", "the dump has no tables"],
-    ["PK\x03\x04", "zip archive"],
+    ["CREATE TABLE t (); CREATE POLICY p ON t TO anon USING (true);", 'in wherry db shell: CREATE ROLE "anon"'],
+    ["dump.sql\0", "zip or tar archive"],
   ])("%j changes nothing", async (dump, message) => {
     expect(await shop.import(dump)).toMatchObject({ code: 1, err: expect.stringContaining(message) });
     expectUnchanged();
@@ -189,6 +190,14 @@ describe.skipIf(!existsSync(`${bin}/initdb`))("dumps and imports (needs PostgreS
   test("a dump fails if its program does", async () => {
     const result = await shop.wherry(["db", "dump", "shop", "--database", "typo"]);
     expect(result).toMatchObject({ code: 1, out: "", err: expect.stringContaining("db has no database typo") });
+  });
+
+  test("an empty default database beside the app's own is used only if it is named", async () => {
+    sql("DROP TABLE orders");
+    const refusal = { code: 1, out: "", err: expect.stringContaining("app has no tables, so choose one with") };
+    expect(await shop.wherry(["db", "dump", "shop"])).toMatchObject(refusal);
+    expect(await shop.import(dumpOfSource())).toMatchObject(refusal);
+    expect(await shop.import(dumpOfSource(), "--database", "app")).toMatchObject({ code: 0 });
   });
 
   test("the database postgres is swapped beside a client that keeps reconnecting", async () => {

@@ -4,8 +4,16 @@ import { describeError } from "../../env/log.ts";
 import { peek } from "../../protocols/compression.ts";
 import { DatabaseFacts } from "../../wherry_api/deploy/database_api.ts";
 import { databaseCommand } from "../../wherry_api/deploy/database_clients.ts";
-import { type Chunks, type Exec, endOf, textOf } from "./container.ts";
-import { busyError, type DatabaseEngine, loadedPattern, noTablesError, SwapUnknownError } from "./engine.ts";
+import { type Chunks, type Exec, endOf, markEnd, textOf, untilEndMark } from "./container.ts";
+import {
+  busyError,
+  type DatabaseEngine,
+  isPostgresArchive,
+  loadedPattern,
+  noTablesError,
+  SwapUnknownError,
+  uncheckedNote,
+} from "./engine.ts";
 import { postgresRules } from "./postgres_rules.ts";
 import { SqlFilter } from "./sql_filter.ts";
 
@@ -19,7 +27,7 @@ const queryScript = `own=$PGDATABASE; export PGDATABASE="$1" PGCLIENTENCODING=UT
 PGOPTIONS="${options} -c search_path=pg_catalog" exec ${psql} -v own="$own"`;
 const loadScript = `PGDATABASE="$1" PGOPTIONS="${options} $2" exec ${psql} -f -`;
 /** `cat` reads what follows the last table, so that the input's end is checked too. */
-const restoreScript = "pg_restore -f - && cat >/dev/null";
+const restoreScript = `pg_restore -f - && cat >/dev/null && ${markEnd}`;
 
 const userTables = `pg_class c JOIN pg_namespace n ON n.oid = relnamespace
   WHERE relkind IN ('r', 'p', 'm', 'f') AND relpersistence <> 't' AND nspname NOT IN ('pg_catalog', 'information_schema')`;
@@ -55,7 +63,7 @@ export class Postgres implements DatabaseEngine {
   }
 
   dump(isCustom: boolean): Chunks {
-    return this.#run('exec pg_dump -w --format="$1"', [isCustom ? "custom" : "plain"]);
+    return untilEndMark(this.#run(`pg_dump -w --format="$1" && ${markEnd}`, [isCustom ? "custom" : "plain"]));
   }
 
   async load(loaded: string, { database }: DatabaseFacts, dump: Chunks): Promise<string[]> {
@@ -73,14 +81,14 @@ export class Postgres implements DatabaseEngine {
     const sql = filter.apply(await this.#asSql(dump), `DISCARD ALL; ANALYZE; SELECT '${loaded}';\n`);
     // If the owner is a superuser, it needs no stand-in, and no object has to change hands.
     const role = server.roles[server.owner] ? server.owner.replace(/[\\ ]/g, "\\$&") : loaded;
-    const lastOutput = await endOf(this.#run(loadScript, [loaded, `-c role=${role}`], sql));
+    const lastOutput = await endOf(this.#run(loadScript, [loaded, `-c role=${role}`], sql)).catch(explainLoadError);
     if (!lastOutput.includes(loaded)) throw new Error("psql did not get the whole dump");
     if (!(await this.#hasTables(loaded))) throw noTablesError();
     const [before, after] = [await this.#readers(database), await this.#readers(loaded)];
     await this.#query(finishSql(loaded, database, server.owner), loaded);
     const missing = [...rules.missingRoles].join(", ");
     return [
-      ...(filter.isCheckable ? [] : ["the dump is not pg_dump's, so a cut after a statement would go unnoticed"]),
+      ...(filter.isCheckable ? [] : [uncheckedNote]),
       ...(missing === "" ? [] : [`${server.owner} gets the objects of roles that do not exist here: ${missing}`]),
       ...before
         .filter((one) => one !== server.owner && !after.includes(one))
@@ -143,15 +151,16 @@ export class Postgres implements DatabaseEngine {
 
   async #asSql(dump: Chunks): Promise<Chunks> {
     const { head, chunks } = await peek(dump, 16);
-    // A tar archive of pg_dump starts with the name of its first file.
-    if (!/^(PGDMP|toc\.dat\0)/.test(head.toString("latin1"))) return chunks;
-    const output = this.#run(restoreScript, [], chunks);
+    if (!isPostgresArchive(head)) return chunks;
+    const output = untilEndMark(this.#run(restoreScript, [], chunks));
     return (async function* () {
       try {
         yield* output;
       } catch (error) {
         if (!describeError(error).includes("unsupported version")) throw error;
-        throw new Error("the dump is from a later pg_dump than this database has. Import one in the plain format");
+        throw new Error(
+          "the dump is from a later PostgreSQL. Convert it to SQL with that version: pg_restore -f dump.sql FILE",
+        );
       }
     })();
   }
@@ -175,6 +184,12 @@ export class Postgres implements DatabaseEngine {
   #run(script: string, args: string[], input?: Parameters<Exec>[1]): Chunks {
     return this.#exec(databaseCommand("postgres", this.#database, script, ...args), input);
   }
+}
+
+function explainLoadError(error: unknown): never {
+  const text = describeError(error).replace(/^psql:<stdin>:(\d+): ERROR: +/, "line $1 of the dump: ");
+  const role = /: role (".*") does not exist$/m.exec(text)?.[1];
+  throw new Error(role === undefined ? text : `${text}. Create it first, in wherry db shell: CREATE ROLE ${role};`);
 }
 
 const discardSql = (pattern: string) => String.raw`

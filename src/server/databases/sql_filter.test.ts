@@ -137,6 +137,20 @@ test("long runs of spaces and of keywords pass without stalling the server", asy
       for (const dump of filler.map((one) => `${start}${one}();`)) expect(await text(rules(), dump)).toBe(dump);
 });
 
+test.each([
+  ["phpMyAdmin", "START TRANSACTION;", "COMMIT;"],
+  [
+    "HeidiSQL",
+    "/*!40101 SET @OLD_CHARACTER_SET_CLIENT=@@CHARACTER_SET_CLIENT */;",
+    "/*!40101 SET CHARACTER_SET_CLIENT=@OLD_CHARACTER_SET_CLIENT */;",
+  ],
+  ["Adminer", "-- Adminer 4.8.1 MySQL 8.2.0 dump", "-- 2027-01-01 12:00:00"],
+])("a dump of %s is refused if it is cut between two statements", async (_, start, end) => {
+  const cut = `${start}\nCREATE TABLE t (a int);\n`;
+  await expect(filtered(mariadb(), cut)).rejects.toThrow("cut short");
+  expect(await text(mariadb(), cut + end)).toBe(cut + end);
+});
+
 describe("MariaDB's rules", () => {
   test.each([
     ["/*M!999999\\- enable the sandbox mode */ ", ""],

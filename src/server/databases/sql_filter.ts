@@ -42,13 +42,22 @@ const dumpStarts = {
   postgres: /^-- PostgreSQL database (cluster )?dump\s*$/,
   mariadb: /^-- (MariaDB|MySQL) dump \d/,
 };
-const dumpEnd = /^-- (PostgreSQL database (cluster )?dump complete|Dump completed)/;
+/** If a dump has a line like the first, a complete one has the second later. */
+const brackets: readonly (readonly [RegExp, RegExp])[] = [
+  [/^-- PostgreSQL database dump\s*$/, /^-- PostgreSQL database dump complete/],
+  [/^-- PostgreSQL database cluster dump\s*$/, /^-- PostgreSQL database cluster dump complete/],
+  [dumpStarts.mariadb, /^-- Dump completed/],
+  [/^-- Adminer \S+ .* dump\s*$/, /^-- \d{4}-\d\d-\d\d \d/],
+  // phpMyAdmin and most other tools. MariaDB commits at each CREATE TABLE, so it would not notice the open transaction.
+  [/^\/\*!40101 SET @OLD_CHARACTER_SET_CLIENT *=/, /^\/\*!40101 SET CHARACTER_SET_CLIENT *= *@OLD_/],
+  [/^START TRANSACTION;/, /^(COMMIT|ROLLBACK|END)\b/i],
+];
 
 export class SqlFilter {
-  /** Whether the dump has its program's opening comment, so that a cut after any statement is noticed. */
+  /** Whether the dump has a line that calls for a closing one, so that a cut after any statement is noticed. */
   isCheckable = false;
   readonly #rules: Rules;
-  #unclosedDumps = 0;
+  readonly #awaitedLines = new Set<RegExp>();
   #delimiter = ";";
   #tokens: RegExp;
   /** Starts with one character that was scanned already, for `notAfterWord`. */
@@ -75,7 +84,7 @@ export class SqlFilter {
         if (output !== "") yield Buffer.from(output, "latin1");
       }
     const output = this.#scan("\n", 0);
-    if (this.#unclosedDumps > 0) throw new Error("the dump is cut short: it lacks the closing comment of its program");
+    if (this.#awaitedLines.size > 0) throw new Error("the dump is cut short: it lacks its program's closing line");
     if (this.#state !== "between" || this.#open.length > 0)
       throw new Error("the dump is cut short: it ends within a statement");
     yield Buffer.from(output + ending, "latin1");
@@ -129,26 +138,27 @@ export class SqlFilter {
       [this.#delimiter, this.#tokens] = [delimiter, mariadbTokens(delimiter)];
       return at + line.length;
     }
+    if (!line.startsWith("INSERT ")) this.#trackBrackets(line);
     const opener = (engine === "postgres" ? /^(--|\/\*)/ : /^(--(?=\s|$)|#|\/\*(?!M?!))/).exec(line)?.[0];
     if (opener === undefined) {
       this.#take(at);
       this.#state = "holding";
       return at;
     }
-    this.#trackDumps(line);
     comment?.(line);
     this.#enter(opener);
     return at + opener.length;
   }
 
-  #trackDumps(line: string): void {
-    if (dumpStarts[this.#rules.engine].test(line)) {
-      this.isCheckable = true;
-      this.#unclosedDumps++;
-    } else if (dumpStarts.postgres.test(line)) throw new Error("the dump is from PostgreSQL, but this is MariaDB");
-    else if (dumpStarts.mariadb.test(line))
+  #trackBrackets(line: string): void {
+    if (this.#rules.engine === "mariadb" && dumpStarts.postgres.test(line))
+      throw new Error("the dump is from PostgreSQL, but this is MariaDB");
+    if (this.#rules.engine === "postgres" && dumpStarts.mariadb.test(line))
       throw new Error("the dump is from MariaDB or MySQL, but this is PostgreSQL");
-    else if (dumpEnd.test(line)) this.#unclosedDumps = Math.max(0, this.#unclosedDumps - 1);
+    for (const [opening, closing] of brackets)
+      if (opening.test(line)) this.#awaitedLines.add(closing);
+      else if (closing.test(line)) this.#awaitedLines.delete(closing);
+    this.isCheckable ||= this.#awaitedLines.size > 0;
   }
 
   #inStatement(at: number, limit: number): number {

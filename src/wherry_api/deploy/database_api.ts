@@ -37,6 +37,8 @@ export const DatabaseFacts = z.object({
   /** What the volume can still take. Absent if its node did not say. */
   roomBytes: z.optional(z.number()),
   hasTables: z.boolean(),
+  /** Why no import is possible. */
+  importProblem: z.optional(z.string()),
   walLevel: z.optional(z.string()),
   /** The `archive_command` or `archive_library` in PostgreSQL's configuration files, even if an argument hides it. */
   ownArchiver: z.optional(z.string()),

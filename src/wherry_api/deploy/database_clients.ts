@@ -45,8 +45,9 @@ const logins: Readonly<Record<Engine, string>> = {
 export PGUSER="$user" PGPASSWORD="$(value POSTGRES_PASSWORD)" PGDATABASE="\${database:-\${own:-$user}}"
 lock=$PGDATA/postmaster.pid
 [ ! -r "$lock" ] || export PGPORT="$(sed -n 4p "$lock")" PGHOST="$(sed -n 5p "$lock")"`,
-  // A random root password is not stored, so the app's user stands in.
-  mariadb: `client=$(command -v mariadb || echo mysql); database=\${database:-$(value MARIADB_DATABASE MYSQL_DATABASE)}
+  // A random root password is not stored, so the app's user stands in. The hosts can be from an app's shared env_file.
+  mariadb: `unset MYSQL_HOST MARIADB_HOST
+client=$(command -v mariadb || echo mysql); database=\${database:-$(value MARIADB_DATABASE MYSQL_DATABASE)}
 user=root; export MYSQL_PWD="$(value MARIADB_ROOT_PASSWORD MYSQL_ROOT_PASSWORD)"
 own=$(value MARIADB_USER MYSQL_USER)
 if [ -n "$own" ] && ! "$client" -uroot -e 'DO 0' >/dev/null 2>&1; then
@@ -64,5 +65,7 @@ export const databaseCommand = (engine: Engine, database: string | undefined, sc
 export const shellScripts: Readonly<Record<Engine, string>> = {
   postgres: 'exec psql "$@"',
   mariadb: `exec "$client" -u"$user" --default-character-set=utf8mb4 \${database:+"--database=$database"} "$@"`,
-  redis: `exec redis-cli \${database:+-n "$database"} "$@"`,
+  // The first argument is the password in the server's command, which can be $(VARIABLE), or is empty.
+  redis: `case $1 in "") ;; '$('*')') name=\${1#??}; export REDISCLI_AUTH="$(printenv "\${name%?}")" ;; *) export REDISCLI_AUTH="$1" ;; esac
+shift; exec redis-cli \${database:+-n "$database"} "$@"`,
 };

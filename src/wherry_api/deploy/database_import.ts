@@ -25,8 +25,10 @@ export type OnImportLine = (type: string, text: string) => void | Promise<void>;
 export const importIdOf = (random: Uint8Array): string =>
   Array.from(random.subarray(0, 6), (byte) => byte.toString(16).padStart(2, "0")).join("");
 
-/** What the owner must confirm. Undefined if the import replaces nothing. */
-export function importWarning(app: string, { engine, version, database, bytes, hasTables }: DatabaseFacts) {
+/** What the owner must confirm. Undefined if the import replaces nothing. Throws if it is not possible. */
+export function importWarning(app: string, facts: DatabaseFacts) {
+  const { engine, version, database, bytes, hasTables, importProblem } = facts;
+  if (importProblem !== undefined) throw new Error(importProblem);
   if (!hasTables) return undefined;
   const isFragile = engine === "mariadb" && /^(5\.|10\.[0-5]\.)/.test(version);
   const risk = isFragile ? `. In MariaDB ${version}, a power cut at that moment can leave a mix of both` : "";
@@ -35,11 +37,15 @@ export function importWarning(app: string, { engine, version, database, bytes, h
 
 /** Returns whether the run succeeded. Throws `cutMessage` if it is not known. */
 export async function readRun(lines: AsyncIterable<string>, onLine: OnImportLine, cutMessage: string) {
-  for await (const line of lines) {
-    if (line === "") continue;
-    const { type, text, isOk } = ImportEvent.parse(JSON.parse(line));
-    if (type === "done") return isOk === true;
-    if (text !== undefined) await onLine(type, text);
+  try {
+    for await (const line of lines) {
+      if (line === "") continue;
+      const { type, text, isOk } = ImportEvent.parse(JSON.parse(line));
+      if (type === "done") return isOk === true;
+      if (text !== undefined) await onLine(type, text);
+    }
+  } catch {
+    // A broken stream, or its cut last line, means the same as one that ends early.
   }
   throw new Error(cutMessage);
 }

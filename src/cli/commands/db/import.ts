@@ -1,5 +1,6 @@
 import { Command } from "@commander-js/extra-typings";
 import { readSettings } from "../../../apps/deploy/settings/saved.ts";
+import { readLines } from "../../../client/rest/watch.ts";
 import { appCommand } from "../../../health/diagnosis/command_text.ts";
 import { DatabaseFacts, databaseRequest } from "../../../wherry_api/deploy/database_api.ts";
 import {
@@ -15,7 +16,7 @@ import { databaseOption, rethrowPlainly, selectDatabase } from "../../databases/
 import { ExitError, UsageError } from "../../errors.ts";
 import { ask } from "../../hazard_prompt.ts";
 import { decompress } from "../../images/decompress.ts";
-import { clearProgress, withProgress } from "../../images/progress.ts";
+import { showProgress, withProgress } from "../../images/progress.ts";
 import { absolutePath, directoryOf } from "../../path.ts";
 import { printableLines } from "../../sources/source_details.ts";
 
@@ -46,12 +47,12 @@ export function define(cli: Cli) {
           throw new Error("nothing was changed");
       }
       const connection: ImportConnection = {
-        lines: async (request, signal) => linesOf(await api.stream(request, signal)),
+        lines: async (request, signal) => readLines(await api.stream(request, signal)),
         send: (request, body, signal) =>
           api.json({ ...request, body, contentType: "application/octet-stream" }, signal),
       };
       const show = async (type: string, text: string) => {
-        await clearProgress(cli);
+        await showProgress(cli, "");
         await (type === "progress" ? cli.print : cli.warn)(
           printableLines(type === "progress" ? text : `${type}: ${text}`),
         );
@@ -60,14 +61,20 @@ export function define(cli: Cli) {
       async function* dump() {
         // The server takes the common formats as they are, which keeps the upload small.
         yield* decompress(commandRunner, withProgress(cli, "Loading", source.size, source.read()), ["gzip", "zstd"]);
-        await cli.print(`sent the dump; waiting for ${target.service} to finish loading it`);
+        await showProgress(cli, "Loading the last rows, and building indexes");
       }
-      if (!(await loadDump(connection, target, id, dump(), show).catch(rethrowPlainly))) throw new ExitError(1);
-      const goesOn = `The swap goes on, and ${app.name} starts again by itself. See: ${appCommand("status", app)}`;
-      const forget = cli.env.onInterrupt?.(() => [goesOn]);
-      const swap = await api.stream(databaseRequest("swap", target, { id })).catch(rethrowPlainly);
-      if (!(await readRun(linesOf(swap), show, `the connection was lost. ${goesOn}`).finally(forget)))
-        throw new ExitError(1);
+      let ifInterrupted = "nothing was changed";
+      const forget = cli.env.onInterrupt?.(() => [ifInterrupted]);
+      try {
+        if (!(await loadDump(connection, target, id, dump(), show).catch(rethrowPlainly))) throw new ExitError(1);
+        ifInterrupted = `the server ends the import by itself, with the old or the new data, and starts ${app.name}. See: ${appCommand("status", app)}`;
+        const swap = await api.stream(databaseRequest("swap", target, { id })).catch(rethrowPlainly);
+        if (!(await readRun(readLines(swap), show, `the connection was lost, but ${ifInterrupted}`)))
+          throw new ExitError(1);
+      } finally {
+        forget?.();
+        await showProgress(cli, "");
+      }
       const { releaseCommand } = (await readSettings(api, app).catch(() => undefined)) ?? {};
       if (releaseCommand)
         await show(
@@ -86,14 +93,4 @@ async function openFile({ env: { files, workingDirectory } }: Cli, file: string)
       path = absolutePath(directoryOf(path), entry.target ?? "");
     }
   throw new UsageError(`${file} is not a regular file. To import from a pipe, name the file -`);
-}
-
-async function* linesOf(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<string> {
-  const decoder = new TextDecoder();
-  let partial = "";
-  for await (const chunk of chunks) {
-    const lines = (partial + decoder.decode(chunk, { stream: true })).split("\n");
-    partial = lines.pop() ?? "";
-    yield* lines;
-  }
 }

@@ -1,4 +1,6 @@
 import { Command } from "@commander-js/extra-typings";
+import type { Pod } from "../../../kinds/core/pod.ts";
+import type { Observed } from "../../../kinds/kind.ts";
 import { databaseCommand, shellScripts } from "../../../wherry_api/deploy/database_clients.ts";
 import { selectionHelp } from "../../apps/selection.ts";
 import type { Cli } from "../../cli.ts";
@@ -21,7 +23,8 @@ export function define(cli: Cli) {
       const tty = (inputIsTerminal && outputIsTerminal) || undefined;
       // psql would go on after an error in a script, and exit with 0.
       const stopAtError = engine === "postgres" && !inputIsTerminal ? ["-v", "ON_ERROR_STOP=1"] : [];
-      const command = databaseCommand(engine, database, shellScripts[engine], ...stopAtError, ...args);
+      const password = engine === "redis" ? [requiredPassword(pod, service)] : [];
+      const command = databaseCommand(engine, database, shellScripts[engine], ...stopAtError, ...password, ...args);
       await streamPod(
         cli,
         "exec",
@@ -30,4 +33,10 @@ export function define(cli: Cli) {
         command,
       );
     });
+}
+
+function requiredPassword(pod: Observed<Pod>, service: string): string {
+  const { command = [], args = [] } = pod.spec.containers.find(({ name }) => name === service) ?? {};
+  const words = [...command, ...args];
+  return words.find((_, at) => words[at - 1] === "--requirepass")?.replaceAll("$$", "$") ?? "";
 }
