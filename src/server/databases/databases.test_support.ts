@@ -55,7 +55,8 @@ export async function startShop(image: string, exec: (command: readonly string[]
   const database = templateOf("db", image);
   for (const template of [templateOf("web", "shop:1"), database]) {
     const { metadata } = template;
-    const spec = { replicas: 1, selector: { matchLabels: metadata.labels }, template };
+    // No controller gives a Deployment its pods, and the end of a pause would wait for the database's.
+    const spec = { replicas: template === database ? 0 : 1, selector: { matchLabels: metadata.labels }, template };
     await cluster.create("deployments", { metadata, spec }, { namespace });
   }
   const volumes = [{ name: "data", hostPath: { path: "/srv/shop/data" } }];
