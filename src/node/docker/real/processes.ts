@@ -1,6 +1,6 @@
 import { once } from "node:events";
 import type { Duplex, Readable } from "node:stream";
-import { type Clock, sleep } from "../../../env/clock.ts";
+import { type Clock, sleep, withinTime } from "../../../env/clock.ts";
 import { nextBackoffMs } from "../../../lib/backoff.ts";
 import {
   detachDelayMs,
@@ -10,6 +10,7 @@ import {
   type RuntimeLogOptions,
   type RuntimeStream,
 } from "../../container/runtime.ts";
+import { drainAtExit } from "../drain_at_exit.ts";
 import { dockerError } from "../errors.ts";
 import { withOneTimestampPerLine } from "../partial_log_lines.ts";
 import { CreateResponse, type InspectedContainer, InspectedExec } from "../responses.ts";
@@ -77,7 +78,8 @@ export class DockerProcesses {
       // Avoid an unhandled rejection if the caller reads only the output.
       exitCode.catch(() => undefined);
       const resize = (columns: number, rows: number) => this.#resize(`/exec/${id}/resize`, columns, rows);
-      const stream = this.#toRuntimeStream(socket, options.tty, exitCode, resize);
+      const bytes = drainAtExit(readUntilAborted(socket), () => this.#mayHaveExited(id), this.#options.clock);
+      const stream = this.#toRuntimeStream(socket, bytes, options.tty, exitCode, resize);
       const close = () => {
         clientClosed.abort();
         stream.close();
@@ -86,6 +88,15 @@ export class DockerProcesses {
     } catch (error) {
       throw dockerError(action, error);
     }
+  }
+
+  /** No answer counts as an exit, because Docker holds the exec's lock while it waits for the rest of the output. */
+  async #mayHaveExited(id: string): Promise<boolean> {
+    const isRunning = this.#connection
+      .request("GET", `/exec/${id}/json`)
+      .then((response) => InspectedExec.parse(response).Running)
+      .catch(() => false);
+    return (await withinTime(this.#options.clock, 500, isRunning)) !== true;
   }
 
   async #waitForExecStart(id: string): Promise<void> {
@@ -163,7 +174,7 @@ export class DockerProcesses {
         return inspected && inspected.State.Status === "exited" ? inspected.State.ExitCode : undefined;
       });
       exitCode.catch(() => undefined);
-      const stream = this.#toRuntimeStream(socket, options.tty, exitCode, (columns, rows) =>
+      const stream = this.#toRuntimeStream(socket, readUntilAborted(socket), options.tty, exitCode, (columns, rows) =>
         this.#resize(`/containers/${containerId}/resize`, columns, rows),
       );
       if (!detachesAtEof) return stream;
@@ -186,12 +197,13 @@ export class DockerProcesses {
 
   #toRuntimeStream(
     socket: Duplex,
+    output: AsyncIterable<Uint8Array>,
     tty: boolean,
     exitCode: Promise<number | undefined>,
     resize: (columns: number, rows: number) => Promise<void>,
   ): RuntimeStream {
     return {
-      output: tty ? asStdout(readUntilAborted(socket)) : demultiplex(readUntilAborted(socket)),
+      output: tty ? asStdout(output) : demultiplex(output),
       writeStdin: (bytes) =>
         new Promise((resolve, reject) => {
           socket.write(bytes, (error) => {

@@ -218,6 +218,25 @@ describe.skipIf(!isDockerAvailable)("a real runtime (needs Docker)", () => {
       await runtime.removePodSandbox(sandboxId);
     });
 
+    test("an exec's output is complete if its reader stalls while it exits (slow)", async () => {
+      const { runtime, pod, sandboxId } = await startSandbox("stalled");
+      const id = await runtime.createContainer(sandboxId, shellContainer(pod, "main", "exec sleep 600"));
+      await runtime.startContainer(id);
+      // Docker loses output only if the last bytes are in the last pipe, of 64 kB. The pipes before it differ between hosts.
+      const sizes = Array.from({ length: 24 }, (_, index) => 900_000 + index * 50_000);
+      const readWithStall = async (size: number) => {
+        const command = ["head", "-c", String(size), "/dev/zero"];
+        const stream = await runtime.exec(id, { command, stdin: false, tty: false });
+        let length = 0;
+        for await (const { bytes } of stream.output) {
+          if (length === 0) await Bun.sleep(20_000);
+          length += bytes.length;
+        }
+        return length;
+      };
+      expect(await Promise.all(sizes.map(readWithStall))).toEqual(sizes);
+    });
+
     test("a container can join another container's PID namespace and mount the host's root", async () => {
       const { runtime, pod, sandboxId } = await startSandbox("seen");
       const target = await runtime.createContainer(sandboxId, shellContainer(pod, "target", "exec sleep 4711"));
