@@ -3,7 +3,7 @@ import { VirtualClock } from "../../sim/clock.ts";
 import { drainAtExit } from "./drain_at_exit.ts";
 
 /** Starts to read `count` numbered chunks of 1 MiB, and stalls after the first. */
-async function stalledReader(count, failure = undefined) {
+async function stalledReader(count: number, failure?: Error) {
   const clock = new VirtualClock();
   const exec = { chunksRead: 0, checks: 0, hasExited: false };
   async function* output() {

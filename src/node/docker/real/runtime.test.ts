@@ -222,7 +222,7 @@ describe.skipIf(!isDockerAvailable)("a real runtime (needs Docker)", () => {
       const { runtime, pod, sandboxId } = await startSandbox("stalled");
       const id = await runtime.createContainer(sandboxId, shellContainer(pod, "main", "exec sleep 600"));
       await runtime.startContainer(id);
-      // Docker loses output only if the last bytes are in the last pipe, of 64 kB. The pipes before it differ between hosts.
+      // Docker loses output only if the last bytes are in the last pipe, of 64 kB. The other pipes vary in size.
       const sizes = Array.from({ length: 24 }, (_, index) => 900_000 + index * 50_000);
       const readWithStall = async (size: number) => {
         const command = ["head", "-c", String(size), "/dev/zero"];
