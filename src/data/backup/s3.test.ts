@@ -74,6 +74,17 @@ test("a malformed or endless listing is an error", async () => {
   await expect(destination.list()).rejects.toThrow("returned no continuation token");
 });
 
+test("only the first deletion in a bucket without versions lists them", async () => {
+  const { bucket, destination } = setUp();
+  let listings = 0;
+  bucket.intercept = ({ url }) => {
+    listings += Number(url.searchParams.has("versions"));
+    return undefined;
+  };
+  for (const file of ["a", "b"]) await write(destination, file).then(() => destination.remove(file));
+  expect([bucket.keys(), listings]).toEqual([[], 1]);
+});
+
 describe("in a versioned bucket", () => {
   async function setUpVersioned() {
     const { bucket, destination } = setUp();

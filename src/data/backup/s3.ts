@@ -51,6 +51,9 @@ export function s3Destination(
     }
   };
 
+  // A database's log has thousands of files to delete, and some stores read the whole bucket to list one's versions.
+  let mayHaveVersions = true;
+
   return {
     name,
     list: () => list(""),
@@ -76,7 +79,9 @@ export function s3Destination(
     },
 
     read: (file) => client.download(prefix + file),
-    remove: (file) => remove(client, prefix + file),
+    async remove(file) {
+      mayHaveVersions = await remove(client, prefix + file, mayHaveVersions);
+    },
   };
 }
 
@@ -129,13 +134,14 @@ async function uploadParts(
 /**
  * Deletes an object. In a versioned bucket (all Backblaze B2 buckets are versioned), a plain DELETE only hides the
  * object, so each version is deleted instead. If Object Lock prevents that, this function throws and does not hide the
- * object. A later cleanup can then still find the object, and delete it once the lock has expired.
+ * object. A later cleanup can then still find the object, and delete it once the lock has expired. Returns false
+ * if the bucket has turned out not to be versioned.
  */
-async function remove(client: S3Client, key: string): Promise<void> {
-  const versions = await versionsOf(client, key);
+async function remove(client: S3Client, key: string, mayHaveVersions = true): Promise<boolean> {
+  const versions = mayHaveVersions ? await versionsOf(client, key) : [];
   try {
     for (const versionId of versions) await client.send({ method: "DELETE", key, query: { versionId } });
-    if (versions.length > 0) return;
+    if (versions.length > 0) return true;
   } catch (error) {
     // If the credentials may not delete versions, fall back to a plain DELETE. Do not fall back for a locked object.
     const isDenied = error instanceof S3Error && (error.status === 403 || error.status === 401);
@@ -146,6 +152,7 @@ async function remove(client: S3Client, key: string): Promise<void> {
     throw new BackupError(
       `${key} is hidden but still uses space, because the bucket is versioned: allow s3:ListBucketVersions and s3:DeleteObjectVersion, or expire noncurrent versions with a lifecycle rule`,
     );
+  return versions.length > 0;
 }
 
 /** The version IDs of one key. Empty if the bucket is not versioned, or if versions cannot be listed. */
