@@ -367,10 +367,10 @@ async function withEmptinessChecked(
 function checkStillMounted({ request, live }: PlanningContext, member: PlannedMember): string[] {
   const usedBy = formerConsumerOf(member, workloadsOf(live.input));
   if (usedBy === undefined) return [];
-  const { project, service } = member.saved?.workloads[0]?.composeService ?? {};
-  if (member.data?.hasLog && project !== undefined)
+  // other_releases.ts names that rollback.
+  if (member.data?.hasLog)
     return [
-      `${service} now runs on other data, as after a major upgrade, and keeps it. To run it on this data, run this afterwards, with a release from before the upgrade: wherry rollback ${project} RELEASE -n ${request.namespace} --allow data:${service}:version`,
+      `${usedBy.name} now runs on other data, as after a major upgrade, and keeps it until you roll the app back`,
     ];
   const advice = `To run it on that data, delete ${usedBy.name} and restore the namespace again`;
   if (usedBy.mountsOtherStorage && request.inPlace && request.claim === undefined && !request.allowMixed)

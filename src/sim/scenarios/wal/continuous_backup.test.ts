@@ -139,7 +139,7 @@ async function startShop(sim: Simulation, storage: object = onClaim("data"), fla
 
 test.each([
   ["a volume", undefined],
-  ["a bind mount", { hostPath: { path: "/srv/shop/pgdata", type: "DirectoryOrCreate" } }],
+  ["a bind mount (slow)", { hostPath: { path: "/srv/shop/pgdata", type: "DirectoryOrCreate" } }],
 ])("%s is forked and restored to a second, and then starts a new series", (_, storage) =>
   simulate(1, async (sim) => {
     const shop = await startShop(sim, storage);
@@ -258,7 +258,7 @@ test.each([
   }),
 );
 
-test("a finished release gets an extra backup, which leaves the schedule as it is", () =>
+test("a finished release gets an extra backup, which leaves the schedule as it is (slow)", () =>
   simulate(1, async (sim) => {
     const shop = await startShop(sim);
     const archives = async () => (await shop.list("")).filter((name) => name.endsWith(".age"));
@@ -313,7 +313,7 @@ test("a time before an upgrade is forked, and restored in place beside the new v
     expect(await shop.rows("past")).toEqual(["first", "order"]);
 
     const output = await shop.wherry(`restore /mnt/backups -n shop --in-place --at ${at} --timeout 0`);
-    expect(output).toContain("wherry rollback shop RELEASE -n shop --allow data:db:version");
+    expect(output).toContain("keeps it until you roll the app back");
     expect(await shop.rows()).toEqual(["upgraded"]);
     await shop.wherry("apply -f -", 0, shopObjects(onClaim("data")));
     await shop.untilPeriods(3);
