@@ -120,8 +120,10 @@ async function dropAndRecover(lab: Lab, host: SystemdHost): Promise<void> {
 /** Cuts the power once the command has printed `line`. */
 async function cutPowerAfter(lab: Lab, host: SystemdHost, command: string, line: string): Promise<void> {
   await host.run(": >/srv/output");
-  const running = run(lab, host, `${command} >/srv/output 2>&1`).catch(() => undefined);
-  const wait = `timeout 900 sh -c 'until grep -q "${line}" /srv/output; do sleep 0.02; done' || { cat /srv/output; false; }`;
+  const running = run(lab, host, `${command} >/srv/output 2>&1 || true; echo ENDED >>/srv/output`).catch(
+    () => undefined,
+  );
+  const wait = `timeout 900 grep -m1 -e '${line}' -e ENDED < <(tail -n+1 -f /srv/output 2>&-) | grep -v ENDED || { cat /srv/output; false; }`;
   await lab.run(host, wait);
   await host.reboot({ isPowerCut: true });
   await running;
@@ -154,7 +156,8 @@ async function deploy(lab: Lab): Promise<void> {
   copyFileSync(await compileProgram("order_server"), join(lab.shared, "order_server"));
   await first.run("mkdir -p /srv/shop; cp /shared/order_server /srv/shop; cat >/srv/shop/Dockerfile", dockerfile);
   const flags = "--tls internal --with postgres --volume uploads:/uploads --volume /data";
-  await run(lab, first, `wherry deploy shop --host ${shopDomain} ${flags}`);
+  await run(lab, first, "docker build -q -t shop:1 shop");
+  await run(lab, first, `wherry deploy --name shop --image shop:1 --host ${shopDomain} ${flags}`);
   const started = () => sql(first, "SELECT pg_postmaster_start_time()");
   const before = await started();
   await run(lab, first, 'wherry backup schedule @weekly --to "$TO" --keep 1');
@@ -238,7 +241,7 @@ export const databaseStages = (destination: Destination): Stages => ({
 
   async upgrade(lab) {
     const [first] = lab.hosts;
-    const command = "wherry deploy shop --with postgres:18 --allow data:postgres:version";
+    const command = "wherry deploy --name shop --saved-files --with postgres:18 --allow data:postgres:version";
     const major = (namespace?: string) =>
       sql(first, "SELECT current_setting('server_version_num')::int / 10000", namespace);
     await Orders.during(lab, first, async (orders) => {
@@ -316,7 +319,7 @@ export const databaseClusterStages = (destination: Destination): Stages => {
     },
 
     async failover(lab) {
-      await run(lab, lab.hosts[0], "wherry deploy shop --failover");
+      await run(lab, lab.hosts[0], "wherry deploy --name shop --saved-files --failover");
       await lab.untilStatus(lab.hosts[0], "Recovery:");
       const [holder, other] = await holderAndOther(lab);
       await untilRecoverable(other);
