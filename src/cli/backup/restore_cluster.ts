@@ -109,6 +109,10 @@ export async function restoreCluster(cli: Cli, source: RestoreSource, flags: Clu
   await cli.print(`Restoring cluster ${manifest.clusterUid} with its objects of ${manifest.created}`);
   for (const line of describeSourceBackups(plan)) await cli.print(line);
   for (const { image, time, backup } of images) await cli.print(`  image ${image}: from ${time} (${backup})`);
+  if (replays)
+    await cli.warn(
+      `note: a replayed database is newer than these objects. If you deployed its app after ${manifest.created}, deploy that again`,
+    );
   await warnAboutMissingData(cli, plan);
   if (forks.size > 0)
     await cli.warn(
@@ -158,10 +162,19 @@ export async function restoreCluster(cli: Cli, source: RestoreSource, flags: Clu
   );
 }
 
-async function readLogs({ env }: Cli, { repository, until, bases = [] }: RestoreSource) {
+async function readLogs(cli: Cli, { repository, until, bases = [], backup }: RestoreSource) {
   if (repository === undefined || until === undefined) return undefined;
-  const archive = new WalArchive(destinationAt(repository.to, repository.s3, env), repository.password);
-  return readRecovery(bases, until, async ({ wal }) => logOf(await archive.list(wal.series)));
+  const archive = new WalArchive(destinationAt(repository.to, repository.s3, cli.env), repository.password);
+  const recovery = await readRecovery(bases, until, async ({ wal }) => logOf(await archive.list(wal.series)));
+  const segments = until === "end" && bases.length > 0 ? await archive.list() : [];
+  const unusable = segments.findLast(
+    ({ series, timeMs }) => !recovery.logs.has(series) && timeMs > Date.parse(backup.manifest.created),
+  );
+  if (unusable !== undefined)
+    await cli.warn(
+      `WARNING: a database's log up to ${rfc3339(unusable.timeMs)} cannot be replayed, because its first base backup had not finished. That database comes back as it was before its last restore, upgrade, failover or gap`,
+    );
+  return recovery;
 }
 
 /** False without a terminal. Ctrl-C ends the command, which has written nothing yet. */

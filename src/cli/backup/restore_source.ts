@@ -4,7 +4,7 @@ import { type Backup, readArchive } from "../../data/backup/archive.ts";
 import { BackupError } from "../../data/backup/backup_error.ts";
 import type { Destination } from "../../data/backup/destination.ts";
 import { type Decryption, decryptBackup, WrongKeyError } from "../../data/backup/encryption.ts";
-import { isExtraBackup, parseBackupName } from "../../data/backup/names.ts";
+import { isExtraBackup, manifestFileName, parseBackupName } from "../../data/backup/names.ts";
 import { type ArchiveReader, chooseBackup } from "../../data/volumes/restore/choose.ts";
 import type { RestoreSource } from "../../data/volumes/restore/context.ts";
 import { readSource, resticPasswordIn, tryReadManifest } from "../../data/volumes/restore/source.ts";
@@ -29,9 +29,10 @@ export interface SourceFlags extends DecryptionFlags {
 
 /** Parses a time, a date (meaning the end of that day) or an age. A time without a zone is UTC, as in backup names. */
 export function parsePointInTime(text: string, nowMs: number): number {
-  const [, day, time = "23:59:59", zone = "Z"] =
-    /^(\d{4}-\d\d-\d\d)(?:[T ](\d\d:\d\d(?::\d\d(?:\.\d+)?)?)(Z|[+-]\d\d:\d\d)?)?$/.exec(text) ?? [];
-  const atMs = Date.parse(`${day}T${time}${zone}`);
+  // PostgreSQL writes zones as "+01", and as " UTC" in its logs.
+  const [, day, time = "23:59:59", hours = "+00", minutes = "00"] =
+    /^(\d{4}-\d\d-\d\d)(?:[T ](\d\d:\d\d(?::\d\d(?:\.\d+)?)?) ?(?:Z|UTC|([+-]\d\d)(?::?(\d\d))?)?)?$/.exec(text) ?? [];
+  const atMs = Date.parse(`${day}T${time}${hours}:${minutes}`);
   // Also check that the day exists, because Date.parse accepts 30 February and turns it into a day in March.
   if (day !== undefined && !Number.isNaN(atMs) && new Date(day).toISOString().startsWith(day)) return atMs;
   if (/^\d+d$/.test(text)) return nowMs - Number.parseInt(text, 10) * 86_400_000;
@@ -98,7 +99,10 @@ export async function newestBackupIn(cli: Cli, pathOrUrl: string): Promise<strin
   const files = location.endsWith(".age") ? undefined : await listIfDestination(cli, location);
   if (files === undefined) return pathOrUrl;
   const isFull = (file: string) => parseBackupName(file) !== undefined && parseBackupName(file)?.fork === undefined;
-  const name = (await withoutRunningBackup(cli, location, files)).toSorted().findLast(isFull);
+  const names = (await withoutRunningBackup(cli, location, files)).filter(isFull).sort();
+  // An extra backup has only the volumes of some apps, which is better than none.
+  const whole = names.findLast((one) => !isExtraBackup(one));
+  const name = whole !== undefined && files.includes(manifestFileName(whole)) ? whole : names.at(-1);
   if (name === undefined) throw new BackupError(`there are no backups in ${location}`);
   await cli.warn(`Using ${name}, the backup of ${parseBackupName(name)?.created}`);
   return `${location}/${name}`;

@@ -9,6 +9,11 @@ import { describeExcludes, describeSkippedItems } from "../../data/volumes/backu
 import { readKeyFile, repositoryLocation, repositoryName } from "../../data/volumes/backup/repository.ts";
 import { ResticError, type Snapshot } from "../../data/volumes/backup/restic.ts";
 import { isConsistent, type LabelledSnapshot, snapshotsOfBackup } from "../../data/volumes/backup/tags.ts";
+import { readManifests } from "../../data/volumes/restore/source.ts";
+import { WalArchive } from "../../data/volumes/wal/archive.ts";
+import type { DatabaseLog } from "../../data/volumes/wal/retention.ts";
+import { verifyLogs } from "../../data/volumes/wal/verify.ts";
+import { periodText } from "../../wherry_api/storage/continuous_backup.ts";
 import type { Cli } from "../cli.ts";
 import { baseName, directoryOf } from "../path.ts";
 import { isBucket, openDestination, resolveLocation, s3AccessOf } from "./destination.ts";
@@ -79,9 +84,14 @@ export async function verifyVolumes(
     await cli.warn(`Reading back all data in ${location}`);
     // Part 1 of 1 means that all data is read.
     await repository.check({ part: 1, parts: 1 });
-    return volumeManifest === undefined
-      ? listTaggedSnapshots(taggedSnapshots)
-      : checkManifestItems(volumeManifest.items, allSnapshots);
+    if (volumeManifest === undefined) return listTaggedSnapshots(taggedSnapshots);
+    const { isComplete, lines } = checkManifestItems(volumeManifest.items, allSnapshots);
+    const { bases } = await readManifests(destination, backupName, password, volumeManifest);
+    const logs = await verifyLogs(new WalArchive(destination, password), bases, cli.env.clock.now());
+    return {
+      isComplete: isComplete && logs.every(({ damage }) => damage === undefined),
+      lines: [...lines, ...section("Logs of continuous backups:", logs.map(describeLog))],
+    };
   } catch (error) {
     if (!(error instanceof ResticError && error.code === "NotInstalled")) throw error;
     await cli.warn(`WARNING: the volume data was NOT verified, because ${error.message}`);
@@ -93,6 +103,9 @@ export async function verifyVolumes(
     };
   }
 }
+
+const describeLog = (log: DatabaseLog) =>
+  `${log.database}: ${log.damage ? `DAMAGED: it ${log.damage}. It recovers` : "intact,"} ${periodText(log)}`;
 
 async function reportNoVolumeData(cli: Cli, note: string): Promise<Verification> {
   await cli.warn(note);

@@ -24,6 +24,8 @@ export const WalStatus = z.object({
   service: z.string(),
   /** Oldest first. */
   periods: z.array(Period),
+  /** Set if new writes are not protected yet. It completes "until". */
+  waitsFor: z.optional(z.string()),
   problem: z.optional(WalProblem),
 });
 export type WalStatus = z.infer<typeof WalStatus>;
@@ -34,9 +36,10 @@ export const walStatusesOf = ({ metadata }: DrilledNamespace): WalStatus[] =>
   );
 
 /** Follows the name of a database, under the heading "Recovery". */
-export function periodText({ periods }: Pick<WalStatus, "periods">): string {
-  if (periods.length === 0) return "not yet, because its log has no base backup";
-  return `to any second from ${periods.map(({ from, to = "now" }) => `${from} until ${to}`).join(", and from ")}`;
+export function periodText({ periods, waitsFor }: { periods: readonly Period[]; waitsFor?: string | undefined }) {
+  if (periods.length === 0) return waitsFor ? `not until ${waitsFor}` : "to no time";
+  const list = periods.map(({ from, to = "now" }) => `${from} until ${to}`).join(", and from ");
+  return `to any second from ${list}${waitsFor ? `. New writes are NOT protected until ${waitsFor}` : ""}`;
 }
 
 /** Ends a restore or an upgrade that replaces the data directory. */
@@ -54,4 +57,4 @@ export const Replayed = z.object({
 export type Replayed = z.infer<typeof Replayed>;
 
 export const replayedText = ({ time, lastCommit, logEnd }: Replayed): string =>
-  `the database is at ${time} (${lastCommit ? `last commit: ${lastCommit}; ` : ""}its log ends at ${logEnd})`;
+  `the database is at ${time} (${lastCommit ? `last commit: ${lastCommit}; ` : ""}its log reaches ${logEnd})`;

@@ -31,6 +31,8 @@ test("--at accepts a time, a date or an age, and defaults to UTC", () => {
     "2026-11-23T10:30:00.000Z",
     "2026-11-21T12:00:00.000Z",
   ]);
+  for (const text of ["08:30:01.654278+00", "09:30:01.654+01", "08:30:01.654 UTC", "14:00:01.654 +0530"])
+    expect(at(`2026-11-20 ${text}`)).toBe("2026-11-20T08:30:01.654Z");
 });
 
 test.each([

@@ -105,12 +105,12 @@ export function define(cli: Cli) {
       // Fail on a bad kubeconfig before prompting for a passphrase.
       const { namespace } = await cli.session();
       const context = await createRestoreContext(cli);
-      const { source, data } = await openVolumeData(
-        context,
-        await openSource(cli, sourceArgument, flags, await readClusterUid(context.client)),
-        namespace,
-        flags,
-      );
+      const opened = await openSource(cli, sourceArgument, flags, await readClusterUid(context.client));
+      const { source, data } = await openVolumeData(context, opened, namespace, flags);
+      if (inPlace && source.skipsExtraBackups && !objectNamesInBackup(source.backup, "namespaces").includes(namespace))
+        throw new BackupError(
+          `${namespace} is not in the last scheduled backup. If it has continuous backups, add --at and a time that wherry status shows, or --at 0s for the newest`,
+        );
       const { backup } = source;
       const show = flags.dryRun ? cli.print : cli.warn;
       if (scope === "namespace" && (data !== undefined || !(inPlace || flags.mapNode))) {

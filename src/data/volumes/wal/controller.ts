@@ -150,11 +150,15 @@ export class WalController {
       // A database without the setting keeps its periods until they expire.
       if (!hasContinuousBackupMark(deployment) && state.stored.periods.length === 0) continue;
       states.set(database, state);
+      let waitsFor = state.stored.withoutBaseSince && "its next base backup has finished";
+      if (target === undefined && hasContinuousBackupMark(deployment))
+        waitsFor = this.#isPaused ? 'you run "wherry backup adopt"' : '"wherry backup schedule" saves its volume';
       statuses.push({
         namespace,
         app,
         service,
         periods: this.#isPaused ? [] : state.periods(nowMs),
+        waitsFor,
         problem: state.problem(nowMs),
       });
     }
@@ -169,6 +173,7 @@ export class WalController {
   async #findTarget() {
     const { client } = this.#options;
     const schedule = await findScheduleToReplace(client);
+    this.#isPaused = false;
     if (!schedule?.volumes) return undefined;
     const records = await listDestinationRecords(client);
     const record = records.find(({ to }) => isSameDestination(to, schedule.to));

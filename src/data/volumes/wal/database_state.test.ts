@@ -57,7 +57,7 @@ test("a silent node ends the period at its last reading, and a stopped database 
   backUp("base");
   observe(60);
   observe(4, { confirmed: undefined });
-  expect([periods(), problem()]).toEqual([[{ from: timeAt(0) }], undefined]);
+  expect([periods(), problem()]).toEqual([[{ from: timeAt(0), to: timeAt(1) }], undefined]);
   observe(2, { confirmed: undefined, problem: "node n1 does not report" });
   expect(periods()).toEqual([{ from: timeAt(0), to: timeAt(1) }]);
   expect(problem()?.message).toBe(`has stopped at ${timeAt(1)}: node n1 does not report`);

@@ -75,6 +75,11 @@ export class DatabaseState {
     return this.#seen?.isExpected === true && nowMs - this.#confirmedAtMs < behindMs;
   }
 
+  /** A new container may have other data, so the period waits for its first reading. */
+  #isOpen(nowMs: number): boolean {
+    return this.#isFresh(nowMs) && this.#seen?.confirmed !== undefined;
+  }
+
   #endPeriod(): void {
     const period = this.#currentPeriod;
     if (period && this.#confirmedAtMs > 0) period.to = later(period.to, rfc3339(this.#confirmedAtMs));
@@ -93,7 +98,7 @@ export class DatabaseState {
     if (confirmed !== undefined) this.#confirmedAtMs = Math.min(confirmed.atMs, nowMs);
     this.#expectedSinceMs = isExpected ? (this.#expectedSinceMs ?? nowMs) : undefined;
     const isFresh = this.#isFresh(nowMs);
-    if (!isFresh) this.#endPeriod();
+    if (!this.#isOpen(nowMs)) this.#endPeriod();
     if (isFresh || !isExpected) stored.behindSince = undefined;
     else if (nowMs - (this.#expectedSinceMs ?? nowMs) >= behindMs) stored.behindSince ??= rfc3339(nowMs);
     if (!isExpected || this.#currentPeriod !== undefined) stored.withoutBaseSince = undefined;
@@ -133,7 +138,7 @@ export class DatabaseState {
   }
 
   periods(nowMs: number): Period[] {
-    const open = this.#isFresh(nowMs) ? this.#currentPeriod : undefined;
+    const open = this.#isOpen(nowMs) ? this.#currentPeriod : undefined;
     return this.stored.periods.map((one) => (one === open ? { from: one.from } : { from: one.from, to: one.to }));
   }
 

@@ -164,6 +164,7 @@ test.each([
 test("a restore in place without --at neither replays the log nor takes an extra backup, unless the data is missing", () =>
   simulate(1, async (sim) => {
     const shop = await startShop(sim);
+    expect(await shop.wherry("restore /mnt/backups -n shop --in-place", 1)).toContain("--at 0s");
     await shop.wherry("backup now --to /mnt/backups --volumes");
     await shop.insert("mistake");
     // A new series gives an extra backup that has the mistake.
@@ -196,11 +197,11 @@ test("a lost server comes back with its last minute, and writes no log until it 
     expect(await spare.wherry("restore /mnt/backups")).toContain("and its log");
     await spare.start();
     // The advice for a restore that is stuck must not leave out the log.
-    expect(await spare.wherry("get pv -o yaml")).toMatch(/restore \/mnt\/backups --at\s/);
+    expect(await spare.wherry("get pv -o json")).toMatch(/restore \/mnt\/backups --at\s/);
     expect(await spare.rows()).toEqual(["first", "order"]);
     await sim.clock.advance(60_000);
     expect(await spare.segments()).toEqual(before);
-    expect((await spare.status())?.periods).toEqual([]);
+    expect(await spare.status()).toMatchObject({ periods: [], waitsFor: expect.stringContaining("backup adopt") });
     await spare.wherry("backup adopt");
     await spare.untilPeriods(2);
   }));
@@ -389,6 +390,7 @@ test("a new server starts on the data before a damaged segment, and status says 
       await old.insert(row);
       await sim.clock.advance(55_000);
     }
+    expect(await old.wherry("backup verify /mnt/backups")).toContain("shop/db: intact, to any second");
     old.cutPower();
     const damage = async (path = "") => {
       const file = await old.node.backups.disk.open(path, {});
@@ -396,9 +398,20 @@ test("a new server starts on the data before a damaged segment, and status says 
     };
     await sim.clock.complete(damage((await old.segments()).at(-1)), 1000);
     const spare = createHost(sim, "spare", old.node);
+    expect(await spare.wherry("backup verify /mnt/backups", 1)).toContain("DAMAGED: it has the unreadable segment");
     await spare.wherry("restore /mnt/backups");
     await spare.start();
     expect(await spare.rows()).toEqual(["first", "kept"]);
     await sim.clock.advance(20_000);
     expect(await spare.wherry("status", 1)).toMatch(/restored without its later writes: the segment \w+ .* is damaged/);
+  }));
+
+test("until a new series has a base, status and a new server's restore say what is not protected (slow)", () =>
+  simulate(1, async (sim) => {
+    const old = await startShop(sim);
+    old.node.postgres.change(await old.directory(), (data) => Object.assign(data.buffer ?? {}, { isDropped: true }));
+    await old.until("the gap", async () => (await old.status())?.waitsFor);
+    expect(await old.wherry("status")).toContain("New writes are NOT protected until its next base backup");
+    old.cutPower();
+    expect(await createHost(sim, "spare", old.node).wherry("restore /mnt/backups")).toContain("cannot be replayed");
   }));

@@ -129,7 +129,8 @@ export async function completeClusterRestore(
         step.lastProblem = problem;
         if (isWaiting) log.info("a part of the restore is waiting", { ...step.logFields, problem });
         else log.error("a part of the restore failed, and will be retried", { ...step.logFields, problem });
-        await step.reportProblem?.(problem).catch(() => undefined);
+        // This server's node is ready in seconds, but the report would stay while the images load.
+        if (!unreadyNodes.has(takeover.nodeName)) await step.reportProblem?.(problem).catch(() => undefined);
       }
     }
     if (steps.size === 0) return plan.unrestored ?? [];
