@@ -12,6 +12,7 @@ import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_cl
 import { type Pod, podKind } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { ignoreNotFound } from "../../kinds/meta/status_error.ts";
+import { pauseAnnotation } from "../../wherry_api/deploy/databases.ts";
 import { usedWithAnnotation } from "../../wherry_api/storage/used_with.ts";
 import type { ControlContext } from "../context.ts";
 
@@ -21,6 +22,8 @@ import type { ControlContext } from "../context.ts";
  */
 function isUsableForGrouping(pod: Observed<Pod>): boolean {
   if (pod.status.phase !== "Running" || pod.metadata.deletionTimestamp !== undefined) return false;
+  // An upgrade's pod mounts a database and its copy, and an undelete of one must not replace the other.
+  if (pod.metadata.annotations?.[pauseAnnotation] !== undefined) return false;
   const { claims, composeService } = workloadOfPod(pod);
   return claims.length > 0 || composeService !== undefined;
 }

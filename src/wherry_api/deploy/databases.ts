@@ -44,7 +44,10 @@ export const archiveArgs: readonly string[] = [
   ...["-c", "archive_command=test ! -e wherry_wal/archive || bash wherry_wal/archive %p %f"],
 ];
 
-/** On the Deployment of a database, while its app is kept from writing. The value is a `Pause` in JSON. */
+/**
+ * On the Deployment of a database, while its app is kept from writing. The value is a `Pause` in JSON. It also marks
+ * the pod and the new claim of an upgrade.
+ */
 export const pauseAnnotation = "wherry.io/database-pause";
 
 const common = {

@@ -56,7 +56,10 @@ export async function prepareJudgement(
     await say(`checking ${namesOf(judged)} with the new version, without visitors`);
     for (const target of judged)
       await startWorkload(context, { type: "start", target, replacesPods: false }, new Map());
-    const { own } = await judgeCopy(context, { objects: refs, baseline, timeoutMs, servesForMs: 5000 });
+    // The owner cannot change the probe in the middle of an upgrade.
+    const report: DeployContext["report"] = (event) =>
+      context.report("text" in event ? { ...event, text: event.text.replace(probeAdvice, "") } : event);
+    const { own } = await judgeCopy({ ...context, report }, { objects: refs, baseline, timeoutMs, servesForMs: 5000 });
     const issue = own.find(({ isFailing }) => isFailing) ?? own[0];
     if (issue === undefined) return stopAll(context, judged);
     for (const line of await lastLogLines(context, issue.object, {})) await say(`  ${issue.object.name} | ${line}`);

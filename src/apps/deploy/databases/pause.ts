@@ -1,6 +1,6 @@
 /** Keeps an app from writing while its database is upgraded or replaced, and ends that. See DESIGN.md. */
 import { resourcePath } from "../../../client/rest/api_connection.ts";
-import { readPortChecks } from "../../../client/rest/checks.ts";
+import { readDomainChecks, readPortChecks } from "../../../client/rest/checks.ts";
 import { type AnyObject, anyObject, readAnyList } from "../../../client/rest/object.ts";
 import { retryOnConflict } from "../../../client/retry_on_conflict.ts";
 import { describeError } from "../../../env/log.ts";
@@ -241,7 +241,13 @@ async function waitUntilListening(context: DeployContext, id: AppId, services: L
     };
     const isUp = (one: LiveWorkload) =>
       readinessOf(one, clock.now()).stage === "idle" || one.currentPods?.some(listens);
-    return workloads.every(isUp) ? "ok" : "pending";
+    if (!workloads.every(isUp)) return "pending";
+    // A web server listens before its backend does.
+    const domains = await readDomainChecks(api, id.namespace, { isFresh: true });
+    const isWaiting = domains.some(
+      ({ status, service }) => status === 502 && services.some(({ name }) => name === service?.name),
+    );
+    return isWaiting ? "pending" : "ok";
   };
   await awaitOutcome(context, check, clock.monotonicMs() + Math.min(timeoutMs, startTimeoutMs));
 }

@@ -4,6 +4,7 @@ import { jobKind } from "../../../kinds/batch/job.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import { composeSettingsAnnotation, composeSettingsOf } from "../../../wherry_api/deploy/compose_settings.ts";
+import { pauseAnnotation } from "../../../wherry_api/deploy/databases.ts";
 import { exactImageOf, templateOf } from "../../../wherry_api/deploy/exact_images.ts";
 import { isWithin } from "../../../wherry_api/storage/host_paths.ts";
 import { escapeVariableReferences } from "../../compose/environment.ts";
@@ -161,7 +162,7 @@ export function upgradeJob(name: string, next: Manifest, live: AnyObject, upgrad
   const template = {
     metadata: {
       labels: fieldOf(templateOf(next.object), "metadata", "labels"),
-      annotations: { [composeSettingsAnnotation]: JSON.stringify(settings) },
+      annotations: { [composeSettingsAnnotation]: JSON.stringify(settings), [pauseAnnotation]: name },
     },
     spec: {
       ...newSpec,

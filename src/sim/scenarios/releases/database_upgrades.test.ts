@@ -205,6 +205,44 @@ withOrders("a service with a port of the host is not started before the commit (
   await orders.expectServing(18, "data-pg18");
 });
 
+withOrders("a Git source upgrades once it is approved, and a push meanwhile waits (slow)", async (shop, orders) => {
+  const { cluster } = shop;
+  const repository = await cluster.push("shop", files(17));
+  await shop.mustRun(`source add ${repository} --interval 10s -e WORD=first --allow owner:project:shop`);
+  await shop.mustRun("backup schedule @daily --to /mnt/backups");
+  await cluster.push("shop", files(18));
+  const [, approve = ""] = /run: wherry (source approve .*)/.exec(await failureOf(shop, "source sync shop")) ?? [];
+  orders.copyMs = 60_000;
+  const sync = shop.run(approve);
+  await orders.until("copying");
+  await cluster.push("shop", files(18, { level: "2" }));
+  await orders.until("committed");
+  await sync;
+  await shop.mustRun("source sync shop");
+  await orders.expectServing(18, "data-pg18");
+  expect(await shop.levelEnvByService()).toEqual({ web: "2", worker: "2" });
+});
+
+withOrders("a restore from before the upgrade names the way back (slow)", async (shop, orders) => {
+  await shop.mustRun("backup now --to /mnt/backups --volumes");
+  await shop.mustRun(untried);
+  await orders.stop();
+  const { stderr } = await shop.run("restore /mnt/backups -n shop --in-place");
+  const [, command = ""] = /STILL RUNS ON ITS NEWER DATABASE.*run: wherry (.*)/.exec(stderr) ?? [];
+  expect(await shop.mustRun(command)).toContain("lacks every write since the upgrade");
+  expect(await shop.mustRun("get deployment db -n shop -o jsonpath={..image}")).toBe("postgres:17");
+});
+
+withOrders("an undelete of the old volume does not bring a failed copy along (slow)", async (shop, orders) => {
+  orders.fault = "copy";
+  await failureOf(shop, untried);
+  orders.fault = undefined;
+  await shop.mustRun(untried);
+  await shop.cluster.sleep(10_000);
+  await shop.mustRun("undelete pvc data -n shop");
+  await orders.expectServing(18, "data data-pg18");
+});
+
 withOrders("a release that fails after the commit is rolled back without the database (slow)", async (shop, orders) => {
   await shop.cluster.writeProjectFiles(projectDir, files(18, { level: "2", status: 500 }));
   expect(await failureOf(shop, untried)).toMatch(/(?<!not )rolled back/i);
