@@ -256,7 +256,9 @@ export class SourceService {
     const revision = this.#newRevision();
     const approval = { commit: commit.id, revision, hazards: ids };
     this.#context.log.info("a commit was approved", { source: name, commit: commit.id, user: this.#caller.name });
-    return this.#replaceDefinition(source, { ...source.definition, user, approval }, { revision });
+    // A sync that waits for this approval keeps its flags, such as --skip-rehearsal.
+    const once = status.applied?.revision === source.revision ? undefined : source.once;
+    return this.#replaceDefinition(source, { ...source.definition, user, approval }, { revision, once });
   }
 
   async getForUpdate(name: string): Promise<StoredSource> {

@@ -10,6 +10,7 @@ import type { Finding } from "../../health/diagnosis/finding.ts";
 import { inOwnerWords } from "../../health/diagnosis/owner_words.ts";
 import { isForbidden } from "../../kinds/meta/status_error.ts";
 import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
+import { pauseOf } from "../../wherry_api/deploy/databases.ts";
 import type { WalStatus } from "../../wherry_api/storage/continuous_backup.ts";
 import type { Cli } from "../cli.ts";
 import { appStateOf } from "../status/apps.ts";
@@ -85,6 +86,13 @@ export async function readAppStates(cli: Cli, apps: readonly App[]): Promise<App
 /** If a service is selected, the state is only that service's. */
 export const readAppState = async (cli: Cli, selection: Selection, options = { isFresh: true }): Promise<AppState> =>
   stateOf(cli, selection, await readReports(cli, [selection], options));
+
+/** Says why the app is stopped, if an upgrade or an import has paused it. */
+export function pauseText({ workloads }: AppState): string | undefined {
+  const database = workloads.find(pauseOf);
+  const type = pauseOf(database)?.type;
+  return type && `paused for the ${type} of ${database?.name}. Visitors get a 503, until it starts again by itself`;
+}
 
 export const currentRelease = ({ releases }: AppState): Release | undefined => appliedReleases(releases)[0];
 

@@ -17,7 +17,7 @@ import { findingLines, workloadStateOf } from "../status/apps.ts";
 import { readMembers } from "../status/members.ts";
 import { sourceNameOf } from "./find_app.ts";
 import { select } from "./selection.ts";
-import { type AppState, currentRelease, readAppState, stateToJson, wordsFor } from "./state.ts";
+import { type AppState, currentRelease, pauseText, readAppState, stateToJson, wordsFor } from "./state.ts";
 
 /** Exits with 1 for what fails `wherry status`, and if nothing of the app is deployed. */
 export async function printAppStatus(
@@ -70,7 +70,10 @@ async function statusText(cli: Cli, state: AppState, promise: FailoverPromise | 
   const shown = record?.services.filter(({ workload }) => workloads.some(({ name }) => name === workload)) ?? [];
   const rows: [title: string, lines: readonly string[]][] = [
     ["App", [id.name]],
-    ["Health", [health === "stopped" ? `stopped. To start it, run: ${appCommand("start", id)}` : health]],
+    [
+      "Health",
+      [pauseText(state) ?? (health === "stopped" ? `stopped. To start it, run: ${appCommand("start", id)}` : health)],
+    ],
     ["URL", urls],
     ["Ports", shown.flatMap(({ ports }) => ports)],
     [

@@ -22,7 +22,7 @@ import { type AskedPeriod, tellPast } from "../why/past/tell_past.ts";
 import { whyText } from "../why/why_text.ts";
 import { inNamespace } from "./find_app.ts";
 import type { Selection } from "./selection.ts";
-import { readAppState, stateToJson, wordsFor } from "./state.ts";
+import { pauseText, readAppState, stateToJson, wordsFor } from "./state.ts";
 
 async function diagnoseWorkload(cli: Cli, { typeName, namespace, name }: ClusterApp): Promise<Diagnosis> {
   const kind = kindOf(cli.kinds, typeName);
@@ -93,7 +93,8 @@ export async function explainApp(baseCli: Cli, selection: Selection, options: Wh
     ),
   ];
   const failed = recentFailure(releases) ?? (releases[0]?.isFailedBuild ? releases[0] : undefined);
-  if (health.endsWith("stopped")) sections.push(`To start it, run: ${appCommand("start", id)}`);
+  if (pauseText(state)) sections.push(`It is ${pauseText(state)}.`);
+  else if (health.endsWith("stopped")) sections.push(`To start it, run: ${appCommand("start", id)}`);
   else if (workloads.length === 0) sections.push(`It has no services. ${howToCreateServices(app, health)}`);
   else if (shown.length + findings.length === 0)
     sections.push(story.length > 0 ? "No problems at the moment." : "No problems found.");

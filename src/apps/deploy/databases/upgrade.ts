@@ -131,9 +131,10 @@ export async function upgradeDatabase(
   const unprotected = hasContinuousBackupMark(manifest.object)
     ? `. ${unprotectedNote}`
     : ". Take a backup, because the earlier ones have the previous version";
+  const storage = newClaim === undefined ? upgrade.storage : `the volume ${newClaim}`;
   await context.report({
     type: "note",
-    text: `${service} is upgraded to PostgreSQL ${to}, after a stop of ${humanDuration(stopMs)}${unprotected}`,
+    text: `${service} is upgraded to PostgreSQL ${to}, after a stop of ${humanDuration(stopMs)}. It stays on ${storage}, also in a rollback${unprotected}`,
   });
   return live.metadata?.uid;
 }

@@ -7,6 +7,7 @@ import {
   type AppVersion,
   Cluster,
   composeDown,
+  dropDeploymentRecords,
   planAfter,
   type ScenarioStep,
   service,
@@ -90,6 +91,12 @@ test.each<[string, ScenarioStep[], string[], string]>([
     [],
     "postgres:18 on data-pg18, claims: data-pg18",
   ],
+  [
+    "an undelete after down -v, which forgets the claim's name",
+    [app("17"), app("18"), composeDown, dropDeploymentRecords, (one) => one.remove(/claims\/data$/), app("18")],
+    [],
+    "postgres:18 on data-pg18, claims: data-pg18",
+  ],
   ["a second upgrade", [app("16"), app("17"), app("18")], ["version"], "postgres:18 on data-pg18, claims: data-pg18"],
   [
     "another registry",
@@ -146,7 +153,11 @@ test.each<[string, ScenarioStep[], string]>([
     "Mount a named volume",
   ],
   ["a shared volume", [app("16"), app("17", undefined, "", "volumes: [data:/db:ro]")], "mounted elsewhere too"],
-  ["a database that is down", [app("16"), composeDown, app("17")], "Deploy db with postgres:16 first"],
+  [
+    "a database that is down",
+    [app("16"), composeDown, app("17")],
+    "Deploy db with postgres:16 first. If you have converted",
+  ],
 ])("a deploy with %s is refused", async (_, history, text) => {
   expect((await planAfter(history)).problems).toEqual([expect.stringContaining(text)]);
 });

@@ -136,13 +136,11 @@ function changesCollations({ distribution: a }: PostgresVersion, { distribution:
 }
 
 function laterMajor(database: Database, from: number, to: number): Outcome {
-  const { observed, manifest, before, next, live, name, old, data, replaces, idOf } = database;
+  const { observed, manifest, before, next, live, name, old, data, replaces } = database;
   const { mount } = data;
   const obstacle = obstacleToUpgrade(database, to);
   if (obstacle !== undefined || mount === undefined || live === undefined)
-    return {
-      problem: `${name} cannot be upgraded from PostgreSQL ${from} to ${to}: ${obstacle}. If you have converted the data yourself, add --allow ${idOf("as-is")}`,
-    };
+    return { problem: `${name} cannot be upgraded from PostgreSQL ${from} to ${to}: ${obstacle}` };
   const claimOf = ({ backing }: RecordedMount) => (backing.type === "claim" ? backing.name : undefined);
   const exists = (claim: string) => findByKindAndName(observed.objects, claimKind, next.namespace, claim) !== undefined;
   let newClaim = claimOf(mount);
@@ -166,6 +164,9 @@ function laterMajor(database: Database, from: number, to: number): Outcome {
     bundle: needsClaim && newClaim ? withClaim(database, mount, newClaim) : database.bundle,
     hazard: hazard("data", [name, "version"], message, `To keep the version, use ${currentText(database)}`),
     replaces,
+    ...(/^\d+$/.test(next.image.replace(/.*:/, "")) && {
+      note: `${next.image} moves on to each new Debian release, where text may sort differently. To stay on one, name it, as in ${to}-trixie`,
+    }),
     upgrade: {
       ...{ service: name, workload: manifest.name, from, to, directory: data.directory, oldPath: old.path },
       ...{ oldClaim, deletesOldClaim: isOwn, storage: describeBacking(mount.backing) },
@@ -175,13 +176,12 @@ function laterMajor(database: Database, from: number, to: number): Outcome {
 }
 
 /** Returns what the owner must change, so that the new version gets empty storage of its own. */
-function obstacleToUpgrade(
-  { bundle, manifest, before, next, live, old, data, mountsOldData }: Database,
-  major: number,
-) {
+function obstacleToUpgrade(database: Database, major: number) {
+  const { bundle, manifest, before, next, live, old, data, mountsOldData, idOf } = database;
+  const orAsIs = `If you have converted the data yourself, add --allow ${idOf("as-is")}`;
   const { mount, isDefault, directory } = data;
   if (live?.name !== manifest.name || before.name !== next.name)
-    return `the upgrade needs the current version. Deploy ${next.name} with ${before.image} first`;
+    return `the upgrade needs the current version. Deploy ${next.name} with ${currentText(database)} first. ${orAsIs}`;
   if (next.isScaled || [live, manifest].some(({ object }) => containersOf(object).length > 1))
     return "it has several replicas, or shares its network with another service. Run one, in a network of its own";
   if (major >= 18 && isDefault && next.mounts.some(({ path }) => path === oldVolumePath))
@@ -195,7 +195,7 @@ function obstacleToUpgrade(
     backing.type === "claim" && findByKindAndName(bundle.manifests, claimKind, next.namespace, backing.name);
   const uses = bundle.manifests.filter(isTopLevelWorkload).flatMap(mountsOfWorkload);
   if (!isOwn || !isSameBacking(backing, old.backing))
-    return `the new version needs empty storage. In the Compose file, mount another directory or a named volume at ${path}, in place of the current data, which is then copied there`;
+    return `the new version needs empty storage. In the Compose file, mount another directory or a named volume at ${path}, in place of the current data, which is then copied there. ${orAsIs}`;
   return uses.filter((one) => isSameBacking(one.backing, backing)).length > 1
     ? `its volume is mounted elsewhere too. Mount a new named volume at ${path}, to which the data is then copied`
     : undefined;

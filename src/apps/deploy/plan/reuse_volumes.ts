@@ -14,6 +14,7 @@ import type { Backing, DataIdentity, Mount } from "../../compose/mounts.ts";
 import { objectName } from "../../compose/names.ts";
 import { alignWithRunningTemplate } from "../../compose/running_template.ts";
 import type { Bundle } from "../bundle.ts";
+import { isPostgres, postgresVersionOf } from "../databases/container.ts";
 import type { Manifest } from "../manifest.ts";
 import { lastApplied } from "../patch/last_applied.ts";
 import { externalPortsOf } from "../record/exposure.ts";
@@ -199,7 +200,26 @@ class DataLocator {
     if (knownBacking?.type === "hostPath" && knownBacking.node !== undefined && isBind && backing.type === "claim")
       return knownBacking;
     if (backing.type !== "claim" || backing.isExternal) return backing;
-    return this.#reusableImageVolume(change, mount) ?? this.#resolveClaimNameClash(identity, backing);
+    return (
+      this.#reusableImageVolume(change, mount) ??
+      this.#upgradedClaim(change, backing.name) ??
+      this.#resolveClaimNameClash(identity, backing)
+    );
+  }
+
+  /** An upgrade of PostgreSQL renames the claim. The record forgets that with `down -v`, which an undelete can undo. */
+  #upgradedClaim({ next }: ServiceChange, name: string): Backing | undefined {
+    if (!isPostgres(next)) return undefined;
+    const pattern = new RegExp(`^-pg${postgresVersionOf(next.image).major ?? "\\d+"}(-\\d+)?$`);
+    const { namespace, project, manifests } = this.#bundle;
+    const claim = this.#observed.objects
+      .filter((one) => isKind(one, claimKind) && projectOf(one) === project && !one.object.metadata?.deletionTimestamp)
+      .map((one) => one.name)
+      .filter((one) => one.startsWith(name) && pattern.test(one.slice(name.length)))
+      .filter((one) => findByKindAndName(manifests, claimKind, namespace, one) === undefined)
+      .sort()
+      .at(-1);
+    return claim === undefined ? undefined : { type: "claim", name: claim };
   }
 
   /**

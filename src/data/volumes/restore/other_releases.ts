@@ -13,7 +13,8 @@ import type { BackedUpObject } from "../../backup/objects.ts";
 import { metadataOf } from "../trash/undeleted_objects.ts";
 
 export interface OtherRelease {
-  readonly warning: string;
+  /** Absent after an upgrade, for which the plan of the data has one. */
+  readonly warning?: string;
   /** The ways on. The owner must choose, because the migration may be the reason for the restore. */
   readonly advice: readonly string[];
 }
@@ -46,9 +47,8 @@ export async function findOtherReleases(
     const upgraded = upgradedService(earlier && parseRecord(anyObject(earlier.object)), record);
     if (upgraded !== undefined && listed?.isSaved)
       return {
-        warning: `${upgraded} has been upgraded since the backup, so its data is restored into its earlier volume, which ${name} does not use`,
         advice: [
-          `${name} STILL RUNS ON ITS NEWER DATABASE. To switch to the restored one, run: ${rollbackCommand({ name, namespace }, listed.number)} --allow data:${upgraded}:version`,
+          `${name} STILL RUNS ON ITS NEWER DATABASE. If you have restored the earlier one and want it, run: ${rollbackCommand({ name, namespace }, listed.number)} --allow data:${upgraded}:version`,
         ],
       };
     if (listed !== undefined && originalOf(listed) === originalOf(now)) return [];

@@ -368,7 +368,7 @@ function checkStillMounted({ request, live }: PlanningContext, member: PlannedMe
   const usedBy = formerConsumerOf(member, workloadsOf(live.input));
   if (usedBy === undefined) return [];
   // other_releases.ts names that rollback.
-  if (member.data?.hasLog)
+  if (member.data?.hasLog || usedBy.isUpgraded)
     return [
       `${usedBy.name} now runs on other data, as after a major upgrade, and keeps it until you roll the app back`,
     ];

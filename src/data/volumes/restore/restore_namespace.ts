@@ -150,7 +150,7 @@ export async function planNamespaceRestore(
     },
     images: data?.contents.images(isImageUsed).filter(({ names }) => names.some(isImageUsed)) ?? [],
     warnings: [
-      ...otherReleases.map(({ warning }) => warning),
+      ...otherReleases.flatMap(({ warning }) => warning ?? []),
       ...removedWarnings(removed),
       ...preparedObjects.flatMap(({ label, warning }) => (warning === undefined ? [] : [`${label} ${warning}`])),
       ...imagesOfWorkloads(data?.contents, originals).missing.map(({ text }) => text),

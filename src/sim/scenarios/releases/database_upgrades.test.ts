@@ -209,12 +209,13 @@ withOrders("a Git source upgrades once it is approved, and a push meanwhile wait
   const { cluster } = shop;
   const repository = await cluster.push("shop", files(17));
   await shop.mustRun(`source add ${repository} --interval 10s -e WORD=first --allow owner:project:shop`);
-  await shop.mustRun("backup schedule @daily --to /mnt/backups");
   await cluster.push("shop", files(18));
-  const [, approve = ""] = /run: wherry (source approve .*)/.exec(await failureOf(shop, "source sync shop")) ?? [];
-  orders.copyMs = 60_000;
+  const refusal = await failureOf(shop, "source sync shop --skip-rehearsal");
+  const [, approve = ""] = /run: wherry (source approve .*)/.exec(refusal) ?? [];
+  orders.copyMs = 30_000;
   const sync = shop.run(approve);
   await orders.until("copying");
+  expect((await shop.run("status shop")).stdout).toContain("paused for the upgrade of db");
   await cluster.push("shop", files(18, { level: "2" }));
   await orders.until("committed");
   await sync;
