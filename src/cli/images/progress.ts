@@ -13,7 +13,8 @@ export async function* withProgress(
   const { clock } = cli.env;
   const startMs = clock.monotonicMs();
   let sentBytes = 0;
-  let drawnAtMs = Number.NEGATIVE_INFINITY;
+  // A short stream, such as a dump that is piped to head, needs no line among its output.
+  let drawnAtMs = totalBytes === undefined ? startMs + 1000 : Number.NEGATIVE_INFINITY;
   try {
     for await (const chunk of bytes) {
       yield chunk;

@@ -1,4 +1,5 @@
 import { expect, test } from "bun:test";
+import { Readable } from "node:stream";
 import { databaseCommand, shellScripts } from "../../wherry_api/deploy/database_clients.ts";
 import { execWith, markEnd, textOf, untilEndMark } from "./container.ts";
 import { startProcess } from "./databases.test_support.ts";
@@ -6,14 +7,13 @@ import { startProcess } from "./databases.test_support.ts";
 const exec = execWith(async (command) => startProcess(command), new AbortController().signal);
 
 test("a script's output is complete only if its end mark arrives, wherever the chunks end", async () => {
-  const whole = Buffer.concat(await Array.fromAsync(exec(["sh", "-c", `printf 'rows\\0' && ${markEnd}`])));
-  async function* chunks(length: number, size: number) {
-    for (let at = 0; at < length; at += size) yield whole.subarray(at, Math.min(length, at + size));
-  }
-  for (const size of [1, 7, 100]) {
-    expect(await textOf(untilEndMark(chunks(100, size)))).toBe("rows\0");
-    for (const length of [0, 3, 5, 20])
-      await expect(textOf(untilEndMark(chunks(length, size)))).rejects.toThrow("the end of its output was lost");
+  const rows = `${"x".repeat(300_000)}\0`;
+  const whole = Buffer.concat([Buffer.from(rows), ...(await Array.fromAsync(exec(["sh", "-c", markEnd])))]);
+  const read = (...ends: number[]) =>
+    textOf(untilEndMark(Readable.from(ends.map((end, at) => whole.subarray(ends[at - 1] ?? 0, end)))));
+  for (let end = rows.length - 2; end < rows.length + 22; end++) {
+    expect(await read(end, whole.length)).toBe(rows);
+    await expect(read(end)).rejects.toThrow("the end of its output was lost");
   }
 });
 

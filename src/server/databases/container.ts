@@ -69,18 +69,30 @@ const endMark = Buffer.from("\0wherry: end of output\0");
  */
 export const markEnd = String.raw`{ printf '\0wherry: end of output\0'; head -c 4194304 /dev/zero; }`;
 
+/** Docker delivers a few kilobytes at a time, and each chunk has a cost at every later step. */
+const batchBytes = 256 * 1024;
+
 /** Yields what a script has printed before `markEnd`. Throws if the mark does not arrive. */
 export async function* untilEndMark(output: Chunks): Chunks {
-  let held: Buffer | undefined = Buffer.alloc(0);
-  for await (const chunk of output) {
-    if (held === undefined) continue;
-    const bytes: Buffer = Buffer.concat([held, chunk]);
+  let parts: Uint8Array[] = [];
+  let length = 0;
+  let isMarked = false;
+  const take = () => {
+    const bytes = Buffer.concat(parts);
     const at = bytes.indexOf(endMark);
-    const end = at >= 0 ? at : Math.max(0, bytes.length - endMark.length);
-    held = at >= 0 ? undefined : bytes.subarray(end);
-    if (end > 0) yield bytes.subarray(0, end);
+    isMarked = at >= 0;
+    const end = isMarked ? at : Math.max(0, bytes.length - endMark.length);
+    [parts, length] = [[bytes.subarray(end)], 0];
+    return bytes.subarray(0, end);
+  };
+  for await (const chunk of output) {
+    if (isMarked) continue;
+    parts.push(chunk);
+    length += chunk.length;
+    if (length >= batchBytes) yield take();
   }
-  if (held !== undefined) throw new Error("the end of its output was lost");
+  if (!isMarked) yield take();
+  if (!isMarked) throw new Error("the end of its output was lost");
 }
 
 /** The container is its owner's, so its answers need a limit. */

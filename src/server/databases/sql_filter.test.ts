@@ -71,6 +71,13 @@ describe.each([
   });
 });
 
+test("long rows of COPY pass unchanged, and their end is found, wherever a chunk ends", async () => {
+  const rows = `COPY t FROM stdin;\n${"DROP ROLE x;\t\\\\.\n".repeat(150)}\\.\n`;
+  const padding = `-- ${"x".repeat(1100)}`;
+  for (const size of [3, 4, 5, 6, 7, 11, 500, 1300])
+    expect(await filtered(postgres(), `${rows}DROP ROLE x;${padding}`, size).then(String)).toBe(`${rows}${padding}\n`);
+});
+
 describe("PostgreSQL's rules", () => {
   test.each([
     "CREATE DATABASE shop WITH TEMPLATE = template0;",

@@ -80,14 +80,23 @@ export class SqlFilter {
     for await (const chunk of dump)
       for (let at = 0; at < chunk.length; at += sliceBytes) {
         const slice = Buffer.from(chunk.buffer, chunk.byteOffset + at, Math.min(sliceBytes, chunk.length - at));
-        const output = this.#scan(slice.toString("latin1"), lookahead);
-        if (output !== "") yield Buffer.from(output, "latin1");
+        const parts = this.#passRows(slice) ?? [Buffer.from(this.#scan(slice.toString("latin1"), lookahead), "latin1")];
+        yield* parts.filter(({ length }) => length > 0);
       }
     const output = this.#scan("\n", 0);
     if (this.#awaitedLines.size > 0) throw new Error("the dump is cut short: it lacks its program's closing line");
     if (this.#state !== "between" || this.#open.length > 0)
       throw new Error("the dump is cut short: it ends within a statement");
     yield Buffer.from(output + ending, "latin1");
+  }
+
+  /** Most of a dump is the rows of COPY, which need not become text. Undefined if their end may be near. */
+  #passRows(slice: Buffer): Buffer[] | undefined {
+    if (this.#open.at(-1) !== endOfRows || slice.length < 3 || slice.includes("\n\\.")) return undefined;
+    if ((this.#text + slice.toString("latin1", 0, 2)).includes("\n\\.")) return undefined;
+    const held = Buffer.from(this.#text.slice(1), "latin1");
+    this.#text = slice.toString("latin1", slice.length - 3);
+    return [held, slice.subarray(0, -2)];
   }
 
   #scan(more: string, reserve: number): string {
