@@ -11,8 +11,7 @@ export const allowedSkips: readonly AllowedSkip[] = [
   // The file runs its tests in both of the proxy's modes, and these apply to only one.
   { test: /network\.test\.ts: .* in the kernel .*\(needs the userspace proxy\)/ },
   { test: /network\.test\.ts: .* in the userspace proxy .*\(needs in-kernel forwarding/ },
-  // It needs a container that the developer provides. See docs/internals/testing.md.
-  { test: /mariadb\.test\.ts: .*\(needs MARIADB_CONTAINER\)/ },
+  { test: /mariadb\.test\.ts: .*\(needs MARIADB_IMAGE\)/, runsIn: "mariadb" },
   { test: /pebble\.test\.ts: .*\(needs Pebble/, runsIn: "pebble" },
   { test: /traefik\/comparison\.test\.ts: .*\(needs traefik\)/, runsIn: "traefik" },
   { test: /custom_rules\.test\.ts: .*\(needs coredns/, runsIn: "coredns" },

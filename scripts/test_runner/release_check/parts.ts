@@ -51,6 +51,15 @@ export const releaseParts: readonly ReleasePart[] = [
   tests("traefik", ["test/integration/traefik/comparison"], ["traefik"]),
   tests("pebble", [`${acme}/pebble`, `${acme}/real/lego_pebble`], ["pebble"]),
   tests("console-data", ["test/e2e/console_data"], ["micromamba", "chromium"], "CONSOLE_DATA_TEST=full"),
+  {
+    ...tests(
+      "mariadb",
+      ["src/server/databases/mariadb"],
+      ["image builders"],
+      "MARIADB_IMAGE=localhost:5000/mariadb:10",
+    ),
+    needsServer: true,
+  },
   ...earlierReleases.map(upgrade),
   runner("unit", "go"),
   runner("sim"),

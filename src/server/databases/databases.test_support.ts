@@ -119,7 +119,8 @@ export async function startShop(image: string, exec: (command: readonly string[]
       },
     };
     const code = await runCommandLine(args, env as unknown as CliEnv);
-    return { code, out: Buffer.concat(out).toString(), err: Buffer.concat(err).toString() };
+    const bytes = Buffer.concat(out);
+    return { code, bytes, out: bytes.toString(), err: Buffer.concat(err).toString() };
   }
   return {
     ...{ cluster, node, wherry, kubeconfig },

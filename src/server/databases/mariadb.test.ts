@@ -1,14 +1,17 @@
-/** MARIADB_CONTAINER names a mariadb container with MARIADB_ROOT_PASSWORD, and the database and user app. */
+/** MARIADB_IMAGE names the image. The release check's is built if it is missing. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from "bun:test";
 import { execFileSync } from "node:child_process";
 import { realRandom } from "../../env/real/random.ts";
+import { pieceBytes } from "../../wherry_api/deploy/database_api.ts";
 import { databaseCommand, shellScripts } from "../../wherry_api/deploy/database_clients.ts";
 import { execWith } from "./container.ts";
 import { startProcess, startShop } from "./databases.test_support.ts";
 import { loadedName } from "./engine.ts";
 import { MariaDb } from "./mariadb.ts";
 
-const container = process.env.MARIADB_CONTAINER ?? "";
+const image = process.env.MARIADB_IMAGE ?? "";
+const container = `wherry-test-mariadb-${process.pid}`;
+const variables = ["ROOT_PASSWORD=root", "DATABASE=app", "USER=app", "PASSWORD=app"];
 
 const schema = (note: string) => `
 CREATE SEQUENCE numbers;
@@ -25,10 +28,18 @@ END$$
 DELIMITER ;
 INSERT INTO customers VALUES (1); INSERT INTO orders (customer, picture) VALUES (1, x'000d0aff');`;
 
-describe.skipIf(container === "")("dumps and imports (needs MARIADB_CONTAINER) (slow)", () => {
+describe.skipIf(image === "")("dumps and imports (needs MARIADB_IMAGE) (slow)", () => {
   let shop: Awaited<ReturnType<typeof startShop>>;
   let dump: Buffer = Buffer.alloc(0);
-  const inContainer = (command: readonly string[]) => ["docker", "exec", "-i", container, ...command];
+  // An env_file that is shared with the app would set that host.
+  const inContainer = (command: readonly string[]) => [
+    "docker",
+    "exec",
+    "-i",
+    "--env=MYSQL_HOST=db",
+    container,
+    ...command,
+  ];
   const exec = execWith(async (command) => startProcess(inContainer(command)), new AbortController().signal);
   const sql = (input: string, database = "app") => {
     const [docker = "", ...args] = inContainer(databaseCommand("mariadb", database, shellScripts.mariadb, "-NBc"));
@@ -53,12 +64,39 @@ describe.skipIf(container === "")("dumps and imports (needs MARIADB_CONTAINER) (
     expect(output.split("\n")).toEqual([`2\t${note}\\\\\t${note}\\\\\t000D0AFF`, note, event, database]);
   };
 
+  /** The server that initializes the data does not listen. */
+  async function untilListening() {
+    const isListening = () => {
+      try {
+        return sql("SELECT @@skip_networking") === "0";
+      } catch {
+        return false;
+      }
+    };
+    for (const endMs = Date.now() + 300_000; !isListening(); await Bun.sleep(1000))
+      if (Date.now() > endMs) throw new Error("MariaDB has not started");
+  }
+  async function cutPower() {
+    execFileSync("docker", ["kill", container]);
+    execFileSync("docker", ["wait", container]);
+    execFileSync("docker", ["start", container]);
+    await untilListening();
+  }
+
   beforeAll(async () => {
+    if (image.startsWith("localhost:5000/"))
+      execFileSync(`${import.meta.dirname}/../../../test/real_apps/images/build.sh`, ["mariadb"], { stdio: "inherit" });
+    const flags = variables.map((one) => `--env=MARIADB_${one}`);
+    execFileSync("docker", ["run", "--detach", "--network=none", `--name=${container}`, ...flags, image]);
+    await untilListening();
     shop = await startShop("mariadb:10", (command) => startProcess(inContainer(command)));
     reset("new");
-    dump = Buffer.from((await shop.wherry(["db", "dump", "shop"])).out);
+    dump = (await shop.wherry(["db", "dump", "shop"])).bytes;
+  }, 1_800_000);
+  afterAll(async () => {
+    await shop?.stop();
+    execFileSync("docker", ["rm", "--force", "--volumes", container]);
   });
-  afterAll(() => shop?.stop());
   beforeEach(() => void reset("old"));
 
   test("an import moves tables, sequences, views, routines, triggers and events, and keeps the old ones", async () => {
@@ -79,12 +117,38 @@ describe.skipIf(container === "")("dumps and imports (needs MARIADB_CONTAINER) (
     expect(others()).toEqual([]);
   });
 
+  test("a blob that is too large for a statement in hexadecimal comes back", async () => {
+    sql("CREATE TABLE files AS SELECT CAST(repeat(x'ff0141', 3000000) AS BINARY) AS content");
+    const { bytes } = await shop.wherry(["db", "dump", "shop"]);
+    const checksum = sql("SELECT md5(content) FROM files; DELETE FROM files");
+    expect(await shop.import(bytes)).toMatchObject({ code: 0 });
+    expect(sql("SELECT md5(content) FROM files")).toBe(checksum);
+  });
+
+  test("a power cut during the load changes nothing, and the next import drops what is left", async () => {
+    async function* interrupted() {
+      const at = dump.indexOf("UNLOCK TABLES");
+      yield Buffer.concat([dump.subarray(0, at), Buffer.alloc(pieceBytes, "\n")]);
+      const tables = "SELECT count(*) FROM information_schema.tables WHERE table_schema LIKE 'wherry%'";
+      while (sql(tables) === "0") await Bun.sleep(200);
+      await cutPower();
+      yield dump.subarray(at);
+    }
+    const result = await shop.wherry(["db", "import", "shop", "-", "--yes"], interrupted());
+    expect(result).toMatchObject({ code: 1, err: expect.stringContaining("nothing was changed") });
+    await untilListening();
+    expectWhole("old");
+    expect(await shop.import(dump)).toMatchObject({ code: 0 });
+    expect(others()).toEqual([expect.stringMatching(/^app_before/)]);
+  });
+
   test.each([
+    ["DO GET_LOCK", "old"],
     ["INSERT INTO", "old"],
     ["DROP TRIGGER IF EXISTS `app`", "old"],
     ["DROP EVENT IF EXISTS `app`", "old"],
     ["RENAME TABLE", "new"],
-  ])("a swap that is cut after %s is settled with the %s data", async (last, note) => {
+  ])("a power cut in the swap after %s is settled with the %s data", async (last, note) => {
     const loaded = loadedName("0123456789ab");
     const engine = new MariaDb(exec, undefined, realRandom);
     await engine.load(
@@ -107,16 +171,7 @@ describe.skipIf(container === "")("dumps and imports (needs MARIADB_CONTAINER) (
       realRandom,
     );
     await expect(cut.swap(loaded, "app", "app_before_1")).rejects.toMatchObject({ name: "SwapUnknownError" });
-    if (process.env.MARIADB_KILL) {
-      execFileSync("docker", ["restart", "-t0", "-sKILL", container]);
-      while (
-        await engine.inspect().then(
-          () => false,
-          () => true,
-        )
-      )
-        await Bun.sleep(500);
-    }
+    await cutPower();
     expect((await engine.settle(loaded)).missing).toEqual([]);
     expectWhole(note);
     expect(others()).toEqual(note === "new" ? ["app_before_1"] : []);
