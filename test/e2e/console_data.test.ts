@@ -35,8 +35,7 @@ const oldRestic = () => inHost("bin", "restic");
 const ui = consoleUnderTest({
   name: "wherry-cd",
   async prepare({ server }) {
-    if ((await capture("docker", ["image", "inspect", "postgres:test"])).code !== 0)
-      await loadPostgresImage(new Docker());
+    await loadPostgresImage(new Docker());
     await server.importImage("postgres:test");
     await mkdir(inHost("bin"));
     process.env.PATH = `${inHost("bin")}:${process.env.PATH}`;
@@ -205,6 +204,23 @@ ui.test("the trash is purged after a typed confirmation, and a namespace is unde
   await open("data/volumes");
   await shows(ui.page.getByRole("row"), "orders");
   await ui.checkLayout("volumes");
+});
+
+ui.test("a dump of the chosen database is downloaded, and imported after a typed confirmation", async () => {
+  const { page } = ui;
+  await sql("create table visits as select 'saved' as note");
+  await open("project/shop/shop/data");
+  await button("Download a dump").click();
+  await shows(alert(), "db has no database shop");
+  await page.getByLabel("Database to dump or replace").selectOption("postgres");
+  const [download] = await Promise.all([page.waitForEvent("download"), button("Download a dump").click()]);
+  await download.saveAs(inHost("shop.sql"));
+  await sql("update visits set note = 'changed'");
+  await page.getByLabel("Import a dump").setInputFiles(inHost("shop.sql"));
+  await confirm("Import", "shop");
+  await shows(card("Database db").getByRole("status"), /kept as the database postgres_before_.*serves again/s);
+  expect(await sql("select note from visits")).toBe("saved");
+  await ui.checkLayout("database");
 });
 
 ui.test("a join token is created and revoked, and a damaged archive is not uploaded", async () => {

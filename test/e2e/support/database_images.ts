@@ -53,7 +53,7 @@ function postgres(): { readonly root: string; readonly version: string } {
 function postgresLayer(): TarEntry[] {
   const { root, version } = postgres();
   const bin = `usr/lib/postgresql/${version}/bin`;
-  const programs = ["postgres", "initdb", "psql", "pg_isready", "pgbench", "pg_amcheck"];
+  const programs = ["postgres", "initdb", "psql", "pg_dump", "pg_isready", "pgbench", "pg_amcheck"];
   const linked = programs.flatMap((name) => libraries(join(root, bin, name), root));
   const zone = readFileSync("/usr/share/zoneinfo/UTC");
   const entries: TarEntry[] = [

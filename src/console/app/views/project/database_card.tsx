@@ -60,11 +60,11 @@ async function download(target: DatabaseTarget, show: (text: string) => void): P
 
 async function importFile(
   target: DatabaseTarget,
+  facts: DatabaseFacts,
   file: File,
   show: (text: string) => void,
   setLines: (lines: readonly string[]) => void,
 ): Promise<void> {
-  const facts = await fetchJson<DatabaseFacts>(urlOf(databaseRequest("inspect", target)), { method, isRead: true });
   const warning = importWarning(target.app, facts);
   const question = { title: texts.confirm(file.name), text: `T${warning?.slice(1)}.`, confirmLabel: texts.import };
   if (warning && !(await confirmAction({ ...question, typeToConfirm: target.app }))) return;
@@ -101,20 +101,25 @@ interface DatabaseCardProps {
   readonly backups: BackupsOverview["backups"] | undefined;
 }
 
-export function DatabaseCard({ target, mayTransfer, backups }: DatabaseCardProps) {
+export function DatabaseCard({ target: service, mayTransfer, backups }: DatabaseCardProps) {
+  const [target, setTarget] = useState(service);
+  const [databases, setDatabases] = useState<readonly string[]>([]);
   const { run, isBusy, failure } = useAction();
   const [progress, setProgress] = useState("");
   const [lines, setLines] = useState<readonly string[]>([]);
   const namespace = useNamespace(target.namespace);
   const status = namespace && walStatusesOf(namespace).find(({ service }) => service === target.service);
-  const start = (action: () => Promise<void>) => {
-    setProgress("");
-    setLines([]);
-    return run(action);
-  };
+  const start = (action: (facts: DatabaseFacts) => Promise<void>) =>
+    run(async () => {
+      setProgress("");
+      setLines([]);
+      const facts = await fetchJson<DatabaseFacts>(urlOf(databaseRequest("inspect", target)), { method, isRead: true });
+      setDatabases(facts.databases);
+      await action(facts);
+    });
   const choose = async (input: HTMLInputElement) => {
     const file = input.files?.[0];
-    if (file) await start(() => importFile(target, file, setProgress, setLines));
+    if (file) await start((facts) => importFile(target, facts, file, setProgress, setLines));
     input.value = "";
   };
   if (!mayTransfer && status === undefined) return null;
@@ -130,6 +135,15 @@ export function DatabaseCard({ target, mayTransfer, backups }: DatabaseCardProps
       }
     >
       {status && <Recovery status={status} backups={backups} />}
+      {(target.database !== undefined || failure?.message.includes("--database")) && (
+        <Field label={texts.choose}>
+          <select onChange={({ currentTarget }) => setTarget({ ...service, database: currentTarget.value })}>
+            {["", ...databases].map((name) => (
+              <option key={name}>{name}</option>
+            ))}
+          </select>
+        </Field>
+      )}
       {mayTransfer && (
         <Field label={texts.importLabel} hint={texts.importHint}>
           <input type="file" disabled={isBusy} onChange={({ currentTarget }) => choose(currentTarget)} />
@@ -156,7 +170,7 @@ function Recovery({ status, backups }: { readonly status: WalStatus } & Pick<Dat
       {problem && <Notice tone="warning">{texts.problem(problem.message)}</Notice>}
       <p>{texts.periods(periods.map(({ from, to }) => texts.period(localTime(from), to && localTime(to))))}</p>
       {backups && periods.length > 0 && (
-        <form onSubmit={recover}>
+        <form class="field" onSubmit={recover}>
           <Field label={texts.time} error={time && !backup ? texts.tooEarly : undefined}>
             <input
               type="datetime-local"

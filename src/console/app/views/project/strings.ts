@@ -126,8 +126,9 @@ export const strings = {
   database: {
     title: (service: string) => `Database ${service}`,
     download: "Download a dump",
+    choose: "Database to dump or replace",
     importLabel: "Import a dump",
-    importHint: "SQL or pg_dump's custom format, also with gzip or zstd. Keep this page open until it has ended.",
+    importHint: "SQL, or any file from pg_dump, also with gzip or zstd. Keep this page open until it has ended.",
     confirm: (file: string) => `Import ${file}?`,
     import: "Import",
     sent: (part: string, total: string) => `Sent ${part} of ${total}`,
