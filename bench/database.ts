@@ -9,16 +9,17 @@ import { DockerInNamespace } from "../test/e2e/support/docker_in_namespace.ts";
 import { executable } from "../test/e2e/support/node_under_test.ts";
 import { wherry } from "../test/e2e/support/volume_cluster.ts";
 import { loadImages } from "../test/real_apps/load_images.ts";
-import { median, print, processesOf, residentSetSize } from "./stats.ts";
+import { cpuSeconds, median, print, processesOf, residentSetSize } from "./stats.ts";
 
 const usage = `Usage: bun run bench database [OPTIONS]
 
-Needs root, Debian, Docker, restic, and free space of six times the size and twice the log in $TMPDIR.
+Needs root, Debian, Docker, restic, and free space of four times the size and twice the log in $TMPDIR.
 
 Options:
-  --megabytes N  Size of the dump (default: 1000)
-  --segments N   Segments of the log that is replayed (default: 1728, a day with one every 50 s)
-  --runs N       Rounds of pgbench (default: 5)
+  --only PART    Run only pgbench, replay or transfers
+  --megabytes N  Size of the dump, and a hundred times pgbench's scale (default: 1000)
+  --segments N   Segments of the log that is replayed (default: 432, which is six hours with one every 50 s)
+  --runs N       Rounds of pgbench (default: 3)
   --seconds N    Duration of each (default: 60)
   --json         Print JSON`;
 
@@ -26,17 +27,18 @@ function parse() {
   const count = (value: number) => z.coerce.number().int().positive().default(value);
   const [text, flag] = [{ type: "string" }, { type: "boolean" }] as const;
   try {
-    const options = { megabytes: text, segments: text, runs: text, seconds: text, json: flag, help: flag };
+    const options = { only: text, megabytes: text, segments: text, runs: text, seconds: text, json: flag, help: flag };
     const { values } = parseArgs({ options });
-    const counts = z.object({ megabytes: count(1000), segments: count(1728), runs: count(5), seconds: count(60) });
-    return { ...counts.parse(values), json: values.json === true, help: values.help };
+    const counts = z.object({ megabytes: count(1000), segments: count(432), runs: count(3), seconds: count(60) });
+    const only = z.enum(["pgbench", "replay", "transfers"]).optional().parse(values.only);
+    return { ...counts.parse(values), only, json: values.json === true, help: values.help };
   } catch (error) {
     console.error(`error: ${error instanceof z.ZodError ? z.prettifyError(error) : error}\n\n${usage}`);
     process.exit(2);
   }
 }
 
-const { megabytes, segments, runs, seconds, json, help } = parse();
+const { only, megabytes, segments, runs, seconds, json, help } = parse();
 if (help) {
   console.log(usage);
   process.exit(0);
@@ -59,7 +61,7 @@ async function secondsOf(work: () => Promise<unknown>): Promise<number> {
 /** The plain database archives nothing until its replay is prepared. */
 async function deploy(app: "plain" | "logged"): Promise<void> {
   const db = {
-    ...{ image: "postgres:15", restart: "always", user: "postgres", volumes: ["data:/var/lib/postgresql/data"] },
+    ...{ image: "postgres:17", restart: "always", user: "postgres", volumes: ["data:/var/lib/postgresql/data"] },
     ...(app === "plain" && { command: "postgres -c archive_mode=on" }),
     environment: { POSTGRES_PASSWORD: "made-for-the-test" },
     ...(app === "plain" && { labels: { "wherry.io/backup-exclude": "*" } }),
@@ -69,7 +71,7 @@ async function deploy(app: "plain" | "logged"): Promise<void> {
   await run("deploy", app, ...(app === "logged" ? ["--continuous-backup"] : []));
   await eventually("PostgreSQL to start", () => inDatabase(app, "pg_isready -h 127.0.0.1"), 120_000);
   if (app === "plain") await archiveWith("true");
-  await inDatabase(app, "pgbench -iq -s 10; psql -c checkpoint");
+  if (only !== "transfers") await inDatabase(app, `pgbench -iq -s ${Math.ceil(megabytes / 100)}; psql -c checkpoint`);
 }
 
 const archiveWith = (command: string) =>
@@ -143,54 +145,69 @@ async function benchTransfers(): Promise<void> {
   );
   const docker = `docker -H unix://${host.socket} exec -i ${pods.replace("docker://", "")}`;
   const shell = async (script: string) => {
-    const { code, stderr } = await host.client("bash", ["-ec", script], { cwd: host.directory, timeoutMs });
+    const { code, stdout, stderr } = await host.client("bash", ["--norc", "-eo", "pipefail", "-c", script], {
+      cwd: host.directory,
+      timeoutMs,
+    });
     if (code !== 0) throw new Error(`${script} exited with ${code}: ${stderr}`);
+    return stdout;
   };
   const compare = async (title: string, plainScript: string, command: string) => {
     const plain = await secondsOf(() => shell(plainScript));
-    const idle = residentSetSize(host.pid);
+    await inDatabase("plain", "dropdb --if-exists theirs; psql -c checkpoint");
+    const cpuBefore = cpuSeconds(host.pid);
     let [server, client] = [0, 0];
     const sampler = setInterval(() => {
       server = Math.max(server, residentSetSize(host.pid));
       client = Math.max(client, ...processesOf(executable, "\0db\0").map(residentSetSize));
     }, 200);
-    const own = await secondsOf(() => shell(`${executable} db ${command}`)).finally(() => clearInterval(sampler));
+    // An import goes on to watch the app for some seconds, which the plain tools do not.
+    const stampSwap = "while read -r line; do [[ $line != replaced* ]] || date +%s%3N; done";
+    let afterSwap = 0;
+    const whole = await secondsOf(async () => {
+      const swappedMs = await shell(`${executable} db ${command} | ${stampSwap}`);
+      if (swappedMs !== "") afterSwap = (Date.now() - Number(swappedMs)) / 1000;
+    }).finally(() => clearInterval(sampler));
+    const own = whole - afterSwap;
     const figures = [
       { name: "the plain tool", value: plain, unit: "s" },
       { name: "wherry db", value: own, unit: "s" },
       { name: "  ratio", value: own / plain, unit: "", against: "aim 1.2" },
-      { name: "  growth of the server's memory", value: (server - idle) / 1e6, unit: "MB" },
+      ...(afterSwap > 0 ? [{ name: "  then checking the app", value: afterSwap, unit: "s" }] : []),
+      { name: "  CPU time of the server", value: cpuSeconds(host.pid) - cpuBefore, unit: "s" },
+      { name: "  peak memory of the server", value: server / 1e6, unit: "MB" },
       { name: "  peak memory of the command", value: client / 1e6, unit: "MB" },
     ];
     print(`${title} of ${megabytes} MB`, figures, json);
   };
   await compare("dump", `${docker} pg_dump >dump.sql`, "dump plain >dump.sql");
-  await shell(`${docker} pg_dump -Fc >dump.custom`);
+  await shell(`${docker} pg_dump -Fc -Z1 >dump.custom`);
+  await inDatabase("plain", "psql -c 'drop table orders'");
   for (const [file, tool] of Object.entries({ "dump.sql": "psql -q", "dump.custom": "pg_restore" })) {
-    await inDatabase("plain", "createdb ours; createdb theirs");
+    await inDatabase("plain", "createdb ours; createdb theirs; psql -d ours -c 'create table old ()' -c checkpoint");
     const plain = `${docker} ${tool} -d theirs <${file}; ${docker} psql -d theirs -c analyze`;
-    await compare(`import of ${file}`, plain, `import plain ${file} --database ours`);
-    await inDatabase("plain", "dropdb ours; dropdb theirs");
+    await compare(`import of ${file}`, plain, `import plain ${file} --database ours --yes`);
+    await inDatabase("plain", "dropdb ours");
   }
 }
 
-try {
-  await host.startDocker();
-  await loadImages(host, { "postgres:15": "postgres:15" });
-  await host.startNode();
-  await deploy("plain");
+async function startContinuousBackup(): Promise<void> {
   await deploy("logged");
   const backups = join(host.directory, "backups");
   mkdirSync(backups);
   await run("backup", "schedule", "@weekly", "--to", backups, "--volumes");
-  await eventually(
-    "a base",
-    async () => (await host.wherry("status", "logged")).stdout.includes("until now"),
-    timeoutMs,
-  );
-  await benchPgbench();
-  await benchReplay();
-  await benchTransfers();
+  const hasBase = async () => (await host.wherry("status", "logged")).stdout.includes("until now");
+  await eventually("a base", () => Bun.sleep(10_000).then(hasBase), timeoutMs);
+}
+
+try {
+  await host.startDocker();
+  await loadImages(host, { "postgres:17": "postgres:17" });
+  await host.startNode();
+  await deploy("plain");
+  if (only !== "transfers") await startContinuousBackup();
+  for (const [part, bench] of Object.entries({ pgbench: benchPgbench, replay: benchReplay, transfers: benchTransfers }))
+    if (only === undefined || only === part) await bench();
 } catch (error) {
   console.error(host.nodeLog().slice(-4000));
   throw error;
