@@ -18,6 +18,7 @@ CREATE SEQUENCE numbers;
 CREATE TABLE customers (id int PRIMARY KEY);
 CREATE TABLE orders (id int DEFAULT nextval(numbers), customer int REFERENCES customers (id), note text, picture blob);
 CREATE FUNCTION label() RETURNS text DETERMINISTIC RETURN '${note}';
+CREATE DEFINER=app@'%' VIEW customer_ids AS SELECT * FROM customers;
 CREATE VIEW z_labels AS SELECT label() AS label;
 CREATE VIEW a_labels AS SELECT * FROM z_labels;
 CREATE EVENT purge_orders ON SCHEDULE EVERY 1 YEAR DO DELETE FROM orders;
@@ -108,6 +109,11 @@ describe.skipIf(image === "")("dumps and imports (needs MARIADB_IMAGE) (slow)", 
     expect(leftovers).toEqual([]);
     expect(sql("SELECT DISTINCT definer FROM information_schema.views WHERE table_schema = 'app'")).toBe("app@%");
     expect(sql("SELECT count(*) FROM mysql.user WHERE user LIKE 'wherry%'")).toBe("0");
+
+    const old = await shop.wherry(["db", "dump", "shop", "--database", kept]);
+    const withCrlf = Buffer.from(old.bytes.toString("latin1").replaceAll("\n", "\r\n"), "latin1");
+    expect(await shop.import(withCrlf)).toMatchObject({ code: 0 });
+    expect(sql("SELECT * FROM a_labels, customer_ids")).toBe("old\t1");
   });
 
   test("a cut dump, and one that names the running database's tables, change nothing", async () => {

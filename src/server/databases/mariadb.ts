@@ -172,12 +172,7 @@ export class MariaDb implements DatabaseEngine {
     const isSwapped = mark === marks.swapped;
     const missing = live === undefined ? [] : await createObjects(this.#query, live, of(isSwapped ? "new" : "old"));
     const isKept = kept !== undefined && (await this.#tables(kept)).length > 0;
-    // An event would go on changing the kept data.
-    const disabled = ({ type, name, script }: StoredObject) => ({
-      ...{ type, name },
-      script: type === "EVENT" ? script.replace("PRESERVE ENABLE", "PRESERVE DISABLE") : script,
-    });
-    if (isKept) await createObjects(this.#query, kept, of("old").map(disabled));
+    if (isKept) await createObjects(this.#query, kept, of("old").map(forKeptDatabase));
     const unneeded = [...(kept !== undefined && !isKept ? [kept] : []), ...(missing.length === 0 ? [loaded] : [])];
     const drops = unneeded.map((name) => `DROP DATABASE IF EXISTS ${mariadbIdentifier(name)};`);
     // The user has stayed until now, because a view cannot be read if a function's definer is missing.
@@ -215,6 +210,12 @@ export class MariaDb implements DatabaseEngine {
   #run(script: string, args: string[], input?: Parameters<Exec>[1]): Chunks {
     return this.#exec(databaseCommand("mariadb", this.#database, script, ...args), input);
   }
+}
+
+/** A view whose definer has no rights there is dumped with the database's name. An event would change the kept data. */
+function forKeptDatabase({ type, name, script }: StoredObject): StoredObject {
+  const own = script.replace(definer, "");
+  return { type, name, script: type === "EVENT" ? own.replace("PRESERVE ENABLE", "PRESERVE DISABLE") : own };
 }
 
 const rowsOf = (output: string): string[][] =>

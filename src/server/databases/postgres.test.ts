@@ -90,7 +90,7 @@ describe.skipIf(!existsSync(`${bin}/initdb`))("dumps and imports (needs PostgreS
     expect(unconfirmed).toMatchObject({ code: 1, err: expect.stringContaining("To confirm, add --yes") });
     const result = await shop.import(dump);
     expect(result).toMatchObject({ code: 0, out: expect.stringMatching(/stopping web\nreplaced the database app/) });
-    expect(result.err).toContain("app gets the objects of roles that do not exist here: u8f3k9d2m");
+    expect(result.err).toContain("roles that do not exist here: u8f3k9d2m");
     expect(valueAt(await shop.cluster.get("deployments", "web", { namespace: "shop" }), "spec.replicas")).toBe(1);
     // The owner is no superuser.
     expect(sql("SET ROLE app; INSERT INTO orders (note) VALUES ('x'); SELECT total(), count(*) FROM recent")).toBe(
@@ -142,9 +142,18 @@ describe.skipIf(!existsSync(`${bin}/initdb`))("dumps and imports (needs PostgreS
     expect(sql("SELECT extowner::regrole FROM pg_extension WHERE extname = 'citext'")).toBe("boss");
   });
 
+  test("a dump of one schema gets the extensions of the current database", async () => {
+    sql(
+      "CREATE SCHEMA extra; CREATE EXTENSION pg_trgm SCHEMA extra; CREATE EXTENSION citext; ALTER TABLE orders ADD mail citext",
+    );
+    expect(await shop.import(run(inContainer("app", "exec pg_dump -n public")))).toMatchObject({ code: 0 });
+    expect(sql("SELECT extra.similarity('a', 'a'), pg_typeof(mail) FROM orders")).toBe("1|citext");
+  });
+
   test.each<[string, () => Buffer]>([
     ["plain", () => dumpOfSource()],
     ["custom", () => dumpOfSource("-Fc")],
+    ["tar", () => dumpOfSource("-Ft")],
     ["gzip", () => gzipSync(dumpOfSource())],
     ["zstd", () => zstdCompressSync(dumpOfSource())],
   ])("a %s dump that is cut changes nothing", async (_, whole) => {

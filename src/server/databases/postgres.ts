@@ -29,6 +29,12 @@ const loadScript = `PGDATABASE="$1" PGOPTIONS="${options} $2" exec ${psql} -f -`
 /** `cat` reads what follows the last table, so that the input's end is checked too. */
 const restoreScript = `pg_restore -f - && cat >/dev/null && ${markEnd}`;
 
+/** At the end of a cut tar archive, pg_restore loops forever. What `yes` prints makes it fail instead. */
+const tarRestoreScript = `{ cat; yes; } 2>/dev/null | ${restoreScript}`;
+
+const extensionsQuery = `SELECT string_agg(format('%sSET ROLE NONE; CREATE EXTENSION IF NOT EXISTS %I SCHEMA %I CASCADE; RESET ROLE; ',
+    CASE WHEN nspname !~ '^pg_' THEN format('CREATE SCHEMA IF NOT EXISTS %I; ', nspname) END, extname, nspname), '' ORDER BY e.oid)
+  FROM pg_extension e JOIN pg_namespace n ON n.oid = extnamespace WHERE extname <> 'plpgsql';`;
 const userTables = `pg_class c JOIN pg_namespace n ON n.oid = relnamespace
   WHERE relkind IN ('r', 'p', 'm', 'f') AND relpersistence <> 't' AND nspname NOT IN ('pg_catalog', 'information_schema')`;
 const oidOf = (database: string) => `(SELECT oid FROM pg_database WHERE datname = ${literal(database)})`;
@@ -75,7 +81,7 @@ export class Postgres implements DatabaseEngine {
     const server = Server.parse(JSON.parse(json));
     if (server.isBusy) throw busyError();
     await this.#query(discardSql(loadedPattern) + createSql(loaded, database));
-    const rules = postgresRules(server);
+    const rules = postgresRules({ ...server, extensionsSql: await this.#query(extensionsQuery, database) });
     const filter = new SqlFilter(rules);
     // DISCARD ALL fails in a transaction that the dump has left open, which psql would roll back without a word.
     const sql = filter.apply(await this.#asSql(dump), `DISCARD ALL; ANALYZE; SELECT '${loaded}';\n`);
@@ -89,7 +95,11 @@ export class Postgres implements DatabaseEngine {
     const missing = [...rules.missingRoles].join(", ");
     return [
       ...(filter.isCheckable ? [] : [uncheckedNote]),
-      ...(missing === "" ? [] : [`${server.owner} gets the objects of roles that do not exist here: ${missing}`]),
+      ...(missing === ""
+        ? []
+        : [
+            `the dump names roles that do not exist here: ${missing}. Their grants are dropped, and any objects go to the role ${server.owner}`,
+          ]),
       ...before
         .filter((one) => one !== server.owner && !after.includes(one))
         .map(
@@ -152,7 +162,9 @@ export class Postgres implements DatabaseEngine {
   async #asSql(dump: Chunks): Promise<Chunks> {
     const { head, chunks } = await peek(dump, 16);
     if (!isPostgresArchive(head)) return chunks;
-    const output = untilEndMark(this.#run(restoreScript, [], chunks));
+    const output = untilEndMark(
+      head.includes("PGDMP") ? this.#run(restoreScript, [], chunks) : this.#run(tarRestoreScript, [], wholeTar(chunks)),
+    );
     return (async function* () {
       try {
         yield* output;
@@ -184,6 +196,15 @@ export class Postgres implements DatabaseEngine {
   #run(script: string, args: string[], input?: Parameters<Exec>[1]): Chunks {
     return this.#exec(databaseCommand("postgres", this.#database, script, ...args), input);
   }
+}
+
+async function* wholeTar(archive: Chunks): Chunks {
+  let end: Buffer = Buffer.alloc(0);
+  for await (const chunk of archive) {
+    end = Buffer.concat([end, chunk.subarray(-1024)]).subarray(-1024);
+    yield chunk;
+  }
+  if (!end.equals(Buffer.alloc(1024))) throw new Error("the dump is cut short: it lacks the end of its tar archive");
 }
 
 function explainLoadError(error: unknown): never {

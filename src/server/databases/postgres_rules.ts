@@ -13,6 +13,8 @@ export interface PostgresServer {
   /** Whether each role is a superuser. */
   readonly roles: Readonly<Record<string, boolean>>;
   readonly settings: readonly string[];
+  /** Creates the current database's extensions, in one line. */
+  readonly extensionsSql: string;
 }
 
 // These match a statement in which each run of whitespace is one space. None takes more than linear time on a long one.
@@ -31,9 +33,15 @@ const grant = new RegExp(`^(?:GRANT|REVOKE|ALTER DEFAULT PRIVILEGES(?: FOR ROLE 
 const ownerAtEnd = new RegExp(` OWNER TO (${name}) ?;$`, "i");
 const granteesAtEnd = new RegExp(`^.* (?:TO|FROM) (${name}(?:, ?${name})*)(?: WITH GRANT OPTION)? ?;$`, "i");
 const needsSuperuser = /^CREATE (?:EXTENSION|EVENT TRIGGER|FOREIGN DATA WRAPPER) .*;$/i;
+const onlyRowsProblem =
+  "the dump has rows, but does not create their table. An import replaces the whole database. To add rows, pipe the SQL to wherry db shell";
 
 /** `missingRoles` fills while the dump is read. */
-export function postgresRules({ roles, settings }: PostgresServer): Rules & { readonly missingRoles: Set<string> } {
+export function postgresRules(server: PostgresServer): Rules & { readonly missingRoles: Set<string> } {
+  const { roles, settings } = server;
+  // A dump of some schemas or tables creates no extension, so it gets the current ones before its first object.
+  let extensionsSql = toBytes(server.extensionsSql);
+  let hasTable = false;
   const isSuperuser = new Map(Object.entries(roles).map(([role, flag]) => [toBytes(role), flag]));
   const missingRoles = new Set<string>();
   const databases = new DumpedDatabases();
@@ -73,11 +81,19 @@ export function postgresRules({ roles, settings }: PostgresServer): Rules & { re
       const setting = /^SET (\w+)(?: ?=| TO )/i.exec(words)?.[1]?.toLowerCase();
       if (setting !== undefined) return settings.includes(setting) ? statement : "";
       if (/^CREATE (?:UNLOGGED |FOREIGN )?TABLE /i.test(words)) databases.addTable();
-      if (/^CREATE SCHEMA (?!IF NOT EXISTS )/i.test(words)) return statement.replace(/SCHEMA/i, "$& IF NOT EXISTS");
-      if (!needsSuperuser.test(words)) return statement;
-      // The load's own role hands its objects to the database's owner, who must not own these.
-      const herokuSchema = /\bheroku_ext\b/.test(statement) ? "CREATE SCHEMA IF NOT EXISTS heroku_ext; " : "";
-      return `${herokuSchema}SET ROLE NONE; ${statement} RESET ROLE;`;
+      hasTable ||= /^CREATE (?:\w+ )?TABLE /i.test(words);
+      if (!hasTable && /^COPY /i.test(words)) throw new Error(onlyRowsProblem);
+      const repeatable = statement.replace(/^CREATE\s+(SCHEMA|EXTENSION)(?=\s+(?!IF\s)\S)/i, "$& IF NOT EXISTS");
+      if (/^CREATE EXTENSION /i.test(words)) extensionsSql = "";
+      if (needsSuperuser.test(words)) {
+        // The load's own role hands its objects to the database's owner, who must not own these.
+        const herokuSchema = /\bheroku_ext\b/.test(statement) ? "CREATE SCHEMA IF NOT EXISTS heroku_ext; " : "";
+        return `${herokuSchema}SET ROLE NONE; ${repeatable} RESET ROLE;`;
+      }
+      if (!/^CREATE (?!SCHEMA |COLLATION )/i.test(words)) return repeatable;
+      const before = extensionsSql;
+      extensionsSql = "";
+      return before + statement;
     },
   };
 }

@@ -145,7 +145,9 @@ export class SqlFilter {
     const delimiter = engine === "mariadb" ? /^DELIMITER +(\S+)/i.exec(line)?.[1] : undefined;
     if (delimiter !== undefined) {
       [this.#delimiter, this.#tokens] = [delimiter, mariadbTokens(delimiter)];
-      return at + line.length;
+      this.#take(at);
+      this.#output += line;
+      return this.#skip(at, line);
     }
     if (!line.startsWith("INSERT ")) this.#trackBrackets(line);
     const opener = (engine === "postgres" ? /^(--|\/\*)/ : /^(--(?=\s|$)|#|\/\*(?!M?!))/).exec(line)?.[0];
@@ -199,8 +201,10 @@ export class SqlFilter {
   #take(end: number): void {
     const text = this.#text.slice(this.#from, end);
     this.#from = end;
+    // After a block comment or a carriage return, MariaDB's client takes DELIMITER for SQL.
+    const isDropped = this.#state === "dropping" || (this.#state === "between" && this.#rules.engine === "mariadb");
     if (this.#state === "holding") this.#held += text;
-    else this.#output += this.#state === "dropping" ? lineBreaksOf(text) : text;
+    else this.#output += isDropped ? lineBreaksOf(text) : text;
   }
 
   #decide(): void {

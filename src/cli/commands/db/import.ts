@@ -1,7 +1,7 @@
 import { Command } from "@commander-js/extra-typings";
 import { readSettings } from "../../../apps/deploy/settings/saved.ts";
 import { readLines } from "../../../client/rest/watch.ts";
-import { appCommand } from "../../../health/diagnosis/command_text.ts";
+import { appCommand, namespaceToName, wherryCommand } from "../../../health/diagnosis/command_text.ts";
 import { DatabaseFacts, databaseRequest } from "../../../wherry_api/deploy/database_api.ts";
 import {
   type ImportConnection,
@@ -67,7 +67,9 @@ export function define(cli: Cli) {
       const forget = cli.env.onInterrupt?.(() => [ifInterrupted]);
       try {
         if (!(await loadDump(connection, target, id, dump(), show).catch(rethrowPlainly))) throw new ExitError(1);
-        ifInterrupted = `the server ends the import by itself, with the old or the new data, and starts ${app.name}. See: ${appCommand("status", app)}`;
+        const list = facts.engine === "postgres" ? "-l" : "-e 'SHOW DATABASES'";
+        const shell = wherryCommand(["db", "shell", `${app.name}/${target.service}`], namespaceToName(app));
+        ifInterrupted = `the server completes or undoes the import by itself, and starts ${app.name}. It has replaced the data if this then lists a new ${facts.database}_before_TIME, which has the old: ${shell} -- ${list}`;
         const swap = await api.stream(databaseRequest("swap", target, { id })).catch(rethrowPlainly);
         if (!(await readRun(readLines(swap), show, `the connection was lost, but ${ifInterrupted}`)))
           throw new ExitError(1);
