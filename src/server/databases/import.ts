@@ -43,6 +43,7 @@ export interface LoadOptions {
   readonly signal: AbortSignal;
   /** Also ends the cleanup after it. */
   readonly stopSignal: AbortSignal;
+  onProgress(text: string): void;
 }
 
 /** Returns notes for the owner. After a failure, nothing of the load is left. */
@@ -64,7 +65,9 @@ export async function loadBeside(database: OpenDatabase, id: string, upload: Chu
   try {
     await checkRoom();
     void watchRoom();
-    return await engine.load(loadedName(id), facts, await plainDump(upload));
+    const dump = await plainDump(upload);
+    options.onProgress(`loading the dump beside the database ${facts.database}`);
+    return await engine.load(loadedName(id), facts, dump);
   } catch (error) {
     const cause = load.signal.aborted ? load.signal.reason : error;
     load.abort();

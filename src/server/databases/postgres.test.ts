@@ -89,7 +89,10 @@ describe.skipIf(!existsSync(`${bin}/initdb`))("dumps and imports (needs PostgreS
     const unconfirmed = await shop.wherry(["db", "import", "shop", "-"], [dump]);
     expect(unconfirmed).toMatchObject({ code: 1, err: expect.stringContaining("To confirm, add --yes") });
     const result = await shop.import(dump);
-    expect(result).toMatchObject({ code: 0, out: expect.stringMatching(/stopping web\nreplaced the database app/) });
+    expect(result).toMatchObject({
+      code: 0,
+      out: expect.stringMatching(/^loading the dump .*\nstopping web\nreplaced the database app/),
+    });
     expect(result.err).toContain("roles that do not exist here: u8f3k9d2m");
     expect(valueAt(await shop.cluster.get("deployments", "web", { namespace: "shop" }), "spec.replicas")).toBe(1);
     // The owner is no superuser.

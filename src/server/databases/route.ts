@@ -120,8 +120,9 @@ export function databaseHandler(options: DatabaseRouteOptions): CallerRoute["han
     loadingServices.add(serviceKey);
     return eventStream<ApplyEvent>(request, clock, stopSignal, async (send, signal) => {
       signal.addEventListener("abort", () => upload.close());
+      const onProgress = (text: string) => send({ type: "progress", text });
       try {
-        for (const text of await loadBeside(database, id, upload.chunks(), { clock, signal, stopSignal }))
+        for (const text of await loadBeside(database, id, upload.chunks(), { clock, signal, stopSignal, onProgress }))
           send({ type: "note", text });
         send({ type: "done", isOk: true });
       } catch (error) {

@@ -203,7 +203,7 @@ export const databaseStages = (destination: Destination): Stages => ({
     await first.run("wherry db dump shop | gzip >/srv/shop.sql.gz");
     const command = "wherry db import shop shop.sql.gz --yes";
     const sides = () => sql(first, "SELECT side, count(*) FROM stock GROUP BY 1");
-    for (const line of ["sent the dump", "stopping web", "replaced the database"]) {
+    for (const line of ["loading the dump", "stopping web", "replaced the database"]) {
       await sql(first, "UPDATE stock SET side = 'live'");
       await cutPowerAfter(lab, first, command, line);
       await Orders.during(lab, first, async () => assert.match(await sides(), /^(live|dump)\|300000$/));
