@@ -74,11 +74,13 @@ export async function runScheduledBackup(
     for (; !done.aborted; await sleep(clock, 60_000, done)) reportProgress();
   };
   const onProgress = (progress: BackupProgress) => "finished" in progress || reportProgress(describeProgress(progress));
+  // After a failover, a database has no base until its extra backup ends, so that must not wait for the lost node.
+  const timing = extraFor ? { extraFor } : { nodeWaitMs };
   const saving = new AbortController();
   const { name, report } = await takeBackup({
     ...{ ...dependencies, destination, owner: { ...owner, isExtra: extraFor !== undefined }, signal },
     encryption: withLowWorkFactor(schedule.encryption),
-    volumes: volumes ? { target, settings: volumes, nodeWaitMs, onProgress, extraFor } : undefined,
+    volumes: volumes ? { target, settings: volumes, onProgress, ...timing } : undefined,
     onArchiveProgress: reportProgress,
     onArchiveSaved: () => void keepAliveUntil(saving.signal),
   }).finally(() => saving.abort());
