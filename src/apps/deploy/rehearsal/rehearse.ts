@@ -190,7 +190,7 @@ async function tryOnFork(context: DeployContext, subject: Subject, isStateful: b
   const request = { id, name, isStateful, allowEgress, hosts: standIns.map(({ host }) => host) };
   return withFork(forkContext, request, async (fork) => {
     if (!subject.isOptional && !subject.allowsNoUndo)
-      await requireConsistentBackup(context, fork, bundle, options.allow);
+      await requireConsistentBackup(context, fork, bundle, options.allow, Boolean(checked.plan.upgrades?.length));
     const failure = await deployAndJudge(forkContext, subject, name, standIns);
     if (failure === undefined) return fork;
     const message = withDomains(standIns, failure.message);

@@ -21,13 +21,15 @@ export const untriedVolumes = ({ volumes }: CreatedFork, { withMovedTag = [] }: 
 
 /** Throws HazardError if the fork's backup could not be restored, unless the caller accepts that. */
 export async function requireConsistentBackup(
-  { confirm }: DeployContext,
+  { confirm }: Pick<DeployContext, "confirm">,
   fork: CreatedFork,
   bundle: Bundle,
   allow: readonly string[] = [],
+  isUpgrade = false,
 ): Promise<void> {
   const untried = untriedVolumes(fork, bundle);
-  const names = fork.volumes.flatMap(({ name, isConsistent }) => (isConsistent === false ? name : []));
+  // The way back from an upgrade of PostgreSQL is its old volume, and not this backup.
+  const names = fork.volumes.flatMap(({ name, isConsistent }) => (isConsistent === false && !isUpgrade ? name : []));
   const hazard = {
     id: noUndoHazardId,
     kind: "data",
