@@ -28,7 +28,7 @@ export async function requireConsistentBackup(
   isUpgrade = false,
 ): Promise<void> {
   const untried = untriedVolumes(fork, bundle);
-  // The way back from an upgrade of PostgreSQL is its old volume, and not this backup.
+  // An upgrade of PostgreSQL is undone with its old volume, and not with this backup.
   const names = fork.volumes.flatMap(({ name, isConsistent }) => (isConsistent === false && !isUpgrade ? name : []));
   const hazard = {
     id: noUndoHazardId,
