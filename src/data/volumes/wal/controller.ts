@@ -74,10 +74,10 @@ export class WalController {
   }
 
   /** Call it before the archive is written, and call the result when the backup has ended. */
-  beginBackup(extraFor?: readonly string[]): (backup: Omit<FinishedBackup, "releases">) => void {
+  beginBackup(extraFor?: readonly string[]): (backup: Omit<FinishedBackup, "before">) => void {
     const saved = [...this.#states].filter(([database]) => extraFor?.includes(namespaceOf(database)) ?? true);
-    const releases = new Map(saved.map(([database, { release }]) => [database, release]));
-    return (backup) => void this.#finishedBackups.push({ ...backup, releases });
+    const before = new Map(saved.map(([database, { current }]) => [database, current]));
+    return (backup) => void this.#finishedBackups.push({ ...backup, before });
   }
 
   async #sync(signal: AbortSignal): Promise<void> {

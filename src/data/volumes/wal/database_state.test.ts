@@ -11,13 +11,14 @@ function createDatabase() {
     state.observe({ ...quiet, confirmed: { series, atMs: nowMs }, ...changes }, nowMs);
     return state.wantsExtraBackup(nowMs);
   };
-  const backUp = (result: "base" | "no base" | "no archive") => {
+  const backUp = (result: "base" | "no base" | "no archive", meanwhile?: () => unknown) => {
     const periods = [{ series: "a", from: timeAt(0), to: timeAt(0), isLast: true }];
     const log = { database: "db", periods, newestBase: "b", damage: undefined, conflictingSeries: [] };
     const earlier = state.stored.periods.length === 0 ? [] : [{ ...log, newestBase: "a" }];
     const [name, logs] = result === "no archive" ? [] : (["b", result === "base" ? [log] : earlier] as const);
-    const releases = new Map([["db", state.release]]);
-    state.recordBackup("db", { name, logs, releases, problem: "the freeze was too short" }, nowMs);
+    const before = new Map([["db", state.current]]);
+    meanwhile?.();
+    state.recordBackup("db", { name, logs, before, problem: "the freeze was too short" }, nowMs);
   };
   return { observe, backUp, periods: () => state.periods(nowMs), problem: () => state.problem(nowMs) };
 }
@@ -49,6 +50,16 @@ test("the delay grows to a day after backups that are no base, but not while the
     reason: "ContinuousBackupHasNoBase",
     message: expect.stringContaining("too short"),
   });
+});
+
+test.each([
+  ["the first series", { confirmed: undefined, needsRepository: true }],
+  ["a later series", {}],
+])("a backup during which %s starts does not delay its base", (_, before) => {
+  const { observe, backUp } = createDatabase();
+  observe(0, before);
+  backUp("no base", () => observe(2, {}, "b"));
+  expect(observe(0, {}, "b")).toBe(true);
 });
 
 test("a silent node ends the period at its last reading, and a stopped database raises no alert", () => {

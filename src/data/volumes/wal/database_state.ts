@@ -40,8 +40,8 @@ export interface FinishedBackup {
   /** Undefined if the destination could not be read. */
   readonly logs: readonly DatabaseLog[] | undefined;
   readonly problem: string | undefined;
-  /** The releases before it began, of the databases that it was to save. */
-  readonly releases: ReadonlyMap<string, string | undefined>;
+  /** The databases that it was to save, as they were when it began. */
+  readonly before: ReadonlyMap<string, DatabaseState["current"]>;
 }
 
 const minuteMs = 60_000;
@@ -63,8 +63,8 @@ export class DatabaseState {
     this.stored = stored;
   }
 
-  get release(): string | undefined {
-    return this.#seen?.release;
+  get current(): Pick<StoredState, "release" | "series"> {
+    return { release: this.#seen?.release, series: this.stored.series };
   }
 
   get #currentPeriod() {
@@ -105,14 +105,17 @@ export class DatabaseState {
     else stored.withoutBaseSince ??= rfc3339(nowMs);
   }
 
-  recordBackup(database: string, { name, logs, problem, releases }: FinishedBackup, nowMs: number): void {
+  recordBackup(database: string, { name, logs, problem, before }: FinishedBackup, nowMs: number): void {
     const { stored } = this;
     const log = logs?.find((one) => one.database === database);
-    if (releases.has(database)) [this.#lastBackupAtMs, this.#backupProblem] = [nowMs, problem];
-    if (releases.has(database) && name !== undefined) {
-      // A release needs only the archive, because an earlier base and the log give the data.
-      stored.release = releases.get(database);
-      this.#misses = log?.newestBase === name ? 0 : this.#misses + Number(this.#needsBase(nowMs));
+    const began = before.get(database);
+    // A release needs only the archive, because an earlier base and the log give the data.
+    if (began !== undefined && name !== undefined) stored.release = began.release;
+    // A backup that began before the series must not delay its first base.
+    if (began !== undefined && began.series === stored.series) {
+      [this.#lastBackupAtMs, this.#backupProblem] = [nowMs, problem];
+      if (name !== undefined)
+        this.#misses = log?.newestBase === name ? 0 : this.#misses + Number(this.#needsBase(nowMs));
     }
     if (logs === undefined) return;
     stored.periods = (log?.periods ?? []).map((period) => ({ ...period }));
