@@ -145,6 +145,23 @@ describe.skipIf(!existsSync(`${bin}/initdb`))("dumps and imports (needs PostgreS
     expect(sql("SELECT extowner::regrole FROM pg_extension WHERE extname = 'citext'")).toBe("boss");
   });
 
+  test.each([
+    ["owns the tables", "ALTER TABLE orders OWNER TO app"],
+    ["has created no table yet", "DROP TABLE orders"],
+  ])("an app that does not own its database, and %s, gets the new ones", async (_, state) => {
+    sql(`ALTER DATABASE app OWNER TO boss; GRANT ALL ON DATABASE app TO app; ${state}`);
+    expect(await shop.import(foreign(dumpOfSource()), "--database", "app")).toMatchObject({ code: 0 });
+    const migrate = "ALTER TABLE orders ADD paid bool; CREATE TABLE refunds (); INSERT INTO orders DEFAULT VALUES";
+    expect(sql(`SET ROLE app; ${migrate}; SELECT count(*) FROM recent`)).toBe("101");
+  });
+
+  test("a role with a table of its own does not get the others", async () => {
+    sql("ALTER DATABASE app OWNER TO boss; GRANT ALL ON DATABASE app TO reader");
+    sql("CREATE TABLE customers (); CREATE TABLE report (); ALTER TABLE report OWNER TO reader");
+    expect(await shop.import(dumpOfSource())).toMatchObject({ code: 0 });
+    expect(sql("SELECT tableowner FROM pg_tables WHERE tablename = 'orders'")).toBe("boss");
+  });
+
   test("a dump of one schema gets the extensions of the current database", async () => {
     sql(
       "CREATE SCHEMA extra; CREATE EXTENSION pg_trgm SCHEMA extra; CREATE EXTENSION citext; ALTER TABLE orders ADD mail citext",

@@ -37,12 +37,20 @@ const extensionsQuery = `SELECT string_agg(format('%sSET ROLE NONE; CREATE EXTEN
   FROM pg_extension e JOIN pg_namespace n ON n.oid = extnamespace WHERE extname <> 'plpgsql';`;
 const userTables = `pg_class c JOIN pg_namespace n ON n.oid = relnamespace
   WHERE relkind IN ('r', 'p', 'm', 'f') AND relpersistence <> 't' AND nspname NOT IN ('pg_catalog', 'information_schema')`;
+/**
+ * The role that gets the dump's objects. An app may log in with a role that does not own its database, so this is the
+ * ordinary role with the most tables, or the only one that may create some if there are none, or else the database's owner.
+ */
+const newOwnerQuery = `SELECT coalesce(
+  (SELECT rolname FROM pg_roles WHERE NOT rolsuper AND oid = (SELECT mode() WITHIN GROUP (ORDER BY relowner) FROM ${userTables})),
+  (SELECT min(rolname::text) FROM pg_roles r WHERE NOT rolsuper AND rolcanlogin AND NOT EXISTS (SELECT FROM ${userTables})
+    AND has_database_privilege(r.oid, d.oid, 'CREATE') HAVING count(*) = 1),
+  pg_get_userbyid(datdba)) FROM pg_database d WHERE datname = current_database();`;
 const oidOf = (database: string) => `(SELECT oid FROM pg_database WHERE datname = ${literal(database)})`;
 
 const Server = z.object({
   roles: z.record(z.string(), z.boolean()),
   settings: z.array(z.string()),
-  owner: z.string(),
   isBusy: z.boolean(),
 });
 
@@ -76,32 +84,32 @@ export class Postgres implements DatabaseEngine {
     const json = await this.#query(`SELECT json_build_object(
       'roles', (SELECT json_object_agg(rolname, rolsuper) FROM pg_roles),
       'settings', (SELECT json_agg(lower(name)) FROM pg_settings),
-      'owner', (SELECT pg_get_userbyid(datdba) FROM pg_database WHERE datname = ${literal(database)}),
       'isBusy', EXISTS (SELECT FROM pg_stat_activity WHERE datname ~ '${loadedPattern}' AND usename IS NOT NULL));`);
     const server = Server.parse(JSON.parse(json));
     if (server.isBusy) throw busyError();
     await this.#query(discardSql(loadedPattern) + createSql(loaded, database));
     const rules = postgresRules({ ...server, extensionsSql: await this.#query(extensionsQuery, database) });
+    const owner = await this.#query(newOwnerQuery, database);
     const filter = new SqlFilter(rules);
     // DISCARD ALL fails in a transaction that the dump has left open, which psql would roll back without a word.
     const sql = filter.apply(await this.#asSql(dump), `DISCARD ALL; ANALYZE; SELECT '${loaded}';\n`);
     // If the owner is a superuser, it needs no stand-in, and no object has to change hands.
-    const role = server.roles[server.owner] ? server.owner.replace(/[\\ ]/g, "\\$&") : loaded;
+    const role = server.roles[owner] ? owner.replace(/[\\ ]/g, "\\$&") : loaded;
     const lastOutput = await endOf(this.#run(loadScript, [loaded, `-c role=${role}`], sql)).catch(explainLoadError);
     if (!lastOutput.includes(loaded)) throw new Error("psql did not get the whole dump");
     if (!(await this.#hasTables(loaded))) throw noTablesError();
     const [before, after] = [await this.#readers(database), await this.#readers(loaded)];
-    await this.#query(finishSql(loaded, database, server.owner), loaded);
+    await this.#query(finishSql(loaded, database, owner), loaded);
     const missing = [...rules.missingRoles].join(", ");
     return [
       ...(filter.isCheckable ? [] : [uncheckedNote]),
       ...(missing === ""
         ? []
         : [
-            `the dump names roles that do not exist here: ${missing}. Their grants are dropped, and any objects go to the role ${server.owner}`,
+            `the dump names roles that do not exist here: ${missing}. Their grants are dropped, and any objects go to the role ${owner}`,
           ]),
       ...before
-        .filter((one) => one !== server.owner && !after.includes(one))
+        .filter((one) => one !== owner && !after.includes(one))
         .map(
           (one) =>
             `the role ${one} can read none of the new tables. Grant what it needs, such as: GRANT SELECT ON ALL TABLES IN SCHEMA public TO ${postgresIdentifier(one)}`,
@@ -236,6 +244,8 @@ const createSql = (loaded: string, database: string) => String.raw`
 /** The settings are copied in the catalog, because ALTER DATABASE would need each list to be quoted again. */
 const finishSql = (loaded: string, database: string, owner: string) => String.raw`
   REASSIGN OWNED BY ${loaded} TO ${postgresIdentifier(owner)}; DROP OWNED BY ${loaded};
+  SELECT format('GRANT ALL ON SCHEMA public TO %I', ${literal(owner)}) FROM pg_namespace
+    WHERE nspname = 'public' AND NOT has_schema_privilege(${literal(owner)}, oid, 'CREATE') \gexec
   SELECT 'REVOKE ALL ON DATABASE ${loaded} FROM PUBLIC'
     FROM pg_database WHERE datname = ${literal(database)} AND datacl IS NOT NULL \gexec
   SELECT format('GRANT %s ON DATABASE ${loaded} TO %s %s', privilege_type,
