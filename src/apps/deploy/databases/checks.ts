@@ -45,7 +45,7 @@ export async function checkUpgrades(
   for (const { service, workload } of upgrades) {
     const refusal = (cause: string) =>
       new DeployError(`nothing was changed, because the upgrade of ${service} ${cause}`);
-    const orSkip = "or upgrade untried with --skip-rehearsal";
+    const orSkip = 'or upgrade untried with "wherry deploy --skip-rehearsal"';
     if (rehearses && !(await isAdministrator(api)))
       throw refusal(`is rehearsed, and only administrators can rehearse. Ask one to deploy it, ${orSkip}`);
     if (rehearses && !(await hasBackupDestination(api)))

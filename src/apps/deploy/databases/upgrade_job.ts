@@ -53,7 +53,7 @@ copy() {
   PGUSER=$POSTGRES_USER
   [ -z "$POSTGRES_USER_FILE" ] || PGUSER=$(<"$POSTGRES_USER_FILE")
   [ -n "$PGUSER" ] || PGUSER=postgres
-  export PGUSER PGOPTIONS='-c statement_timeout=0'
+  export PGUSER PGOPTIONS='-c statement_timeout=0 -c default_transaction_read_only=off'
   old() { psql -XAtq -v ON_ERROR_STOP=1 -h ${sharedPath} -p 5998 -d template1 "$@"; }
   new() { psql -XAtq -v ON_ERROR_STOP=1 -p 5999 -d postgres "$@"; }
   until pg_isready -q -d postgres -p 5999 && pg_isready -q -d template1 -h ${sharedPath} -p 5998; do

@@ -139,7 +139,10 @@ export async function rehearse(
     undoCommand,
     ...(backup !== undefined && { backup, backupOf: current?.number }),
     async requireCurrent() {
-      if ((await readAppliedReleases(context, id))[0]?.number !== current?.number)
+      const [newest, previous] = await readAppliedReleases(context, id);
+      // The server rolls an interrupted deploy back, often while its owner repeats it.
+      const isCleanup = newest?.isAutomatic && previous?.number === current?.number && current?.outcome !== "deployed";
+      if (newest?.number !== current?.number && !isCleanup)
         throw new DeployError(`${unchanged}, because ${id.name} was deployed during the rehearsal. Try again`);
     },
   };

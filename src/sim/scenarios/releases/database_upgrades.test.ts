@@ -286,6 +286,18 @@ for (const moment of ["stopping", "copying", "judging", "committed"]) {
   });
 }
 
+withOrders("an interrupted upgrade can be repeated while the server rolls it back (slow)", async (shop, orders) => {
+  await shop.mustRun("backup schedule @daily --to /mnt/backups");
+  // The inspection of the database ends at once.
+  shop.cluster.node.docker.programs.set("sh", () => ["sim", "exit", "1"]);
+  orders.copyMs = 100_000;
+  await shop.cluster.wherry(projectDir, untried.split(" "), 40_000);
+  expect(orders.moments).toContain("copying");
+  await shop.cluster.sleep(20_000);
+  await shop.mustRun(upgrade);
+  await orders.expectServing(18, "data-pg18");
+});
+
 withOrders("after a cut that follows the commit, down and up keep the new data (slow)", async (shop, orders) => {
   const deploy = shop.run(untried);
   await orders.until("committed");

@@ -87,6 +87,7 @@ withPostgres("the copy has the databases, roles, extensions and settings (slow)"
     INSERT INTO orders (note) SELECT 'CREATE ROLE "App";' FROM generate_series(1, 1000);
     CREATE TABLE lines AS SELECT note FROM orders;
     ALTER SYSTEM SET log_line_prefix = 'it''s \ %m '; ALTER DATABASE postgres SET work_mem = '7MB';
+    CREATE DATABASE archive; ALTER DATABASE archive SET default_transaction_read_only = on;
     \! echo 'max_connections = 37' >>PGDATA/postgresql.conf; echo '# the owner' >>PGDATA/pg_hba.conf
     \c second
     CREATE TABLE other AS SELECT 42;`);
