@@ -67,6 +67,7 @@ const installers = {
   "image builders": () => debian({ debootstrap: "debootstrap", jq: "jq", pip3: "python3-pip", xz: "xz-utils" }),
   micromamba,
   pebble,
+  postgresql: () => debian({ pg_ctlcluster: "postgresql" }),
   traefik: () => ({ directory: fromCondaForge("traefik") }),
 } satisfies Record<string, () => Location>;
 

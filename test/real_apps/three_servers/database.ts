@@ -173,6 +173,8 @@ export const databaseStages = (destination: Destination): Stages => ({
 
   async idle(lab) {
     const [first] = lab.hosts;
+    // The first base precedes every upload, and a drill fails a volume that comes back empty.
+    await run(lab, first, "wherry backup now");
     const archived = () => sql(first, "SELECT archived_count FROM pg_stat_archiver");
     // Autovacuum may still commit after the last orders.
     const staysIdle = async () => (await archived()) === (await Bun.sleep(130_000).then(archived));
