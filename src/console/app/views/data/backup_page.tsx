@@ -81,7 +81,7 @@ function NamespaceContents({ access, namespace, appName, at }: NamespaceContents
   const isApp = appName === namespace;
   const { value, failure } = usePostQuery<BackupContentsSummary>("backups/contents", { ...access, namespace });
   const [browsedClaim, setBrowsedClaim] = useState<SavedClaim>();
-  const [restoreScope, setRestoreScope] = useState<RestoreScope | undefined>(at && isApp ? { namespace } : undefined);
+  const [restoreScope, setRestoreScope] = useState<RestoreScope>();
   if (value === undefined)
     return failure === undefined ? <p class="loading">{strings.loading}</p> : <Failure failure={failure} />;
   if (restoreScope !== undefined)
@@ -97,6 +97,7 @@ function NamespaceContents({ access, namespace, appName, at }: NamespaceContents
   return (
     <>
       {appName !== undefined && !isApp && <Notice tone="info">{text.sharedNamespace(appName, namespace)}</Notice>}
+      {at !== undefined && claims.length > 1 && <Notice tone="info">{text.recoverScope}</Notice>}
       <div class="bar">
         <button type="button" class="primary" onClick={() => setRestoreScope({ namespace })}>
           {text.restoreItem(namespace)}
