@@ -3,7 +3,9 @@ import type { Client } from "../../client/client.ts";
 import { backupProblem } from "../../data/backup/backup_problem.ts";
 import { describeRetention } from "../../data/backup/retention.ts";
 import { type BackupSchedule, type BackupState, keptBackupsOf } from "../../data/backup/schedule.ts";
+import { walFindings } from "../../health/diagnosis/storage/wal_findings.ts";
 import { deploymentKind } from "../../kinds/apps/deployment.ts";
+import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { formatQuantity, quantityOf } from "../../kinds/machinery/quantity.ts";
 import { humanDuration } from "../../lib/duration.ts";
 import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
@@ -70,10 +72,17 @@ export async function printResult(cli: Cli, state: BackupState | undefined): Pro
     );
 }
 
+export async function printLogProblems(cli: Cli, client: Client): Promise<void> {
+  for (const { finding } of walFindings((await client.list(namespaceKind)).items))
+    await cli.warn(`WARNING: ${printable(finding)}`);
+}
+
 /** Lists the backups that are kept beyond the retention policy. Undefined if there are none. */
 export function keptBackupsText(state: BackupState | undefined): string | undefined {
   // A database has dozens of bases, which the settings mention.
-  const kept = keptBackupsOf(state).filter(({ reason }) => !/^it is a base for [^;]*$/.test(reason));
+  const kept = keptBackupsOf(state).filter(
+    ({ reason }) => !reason.split("; ").every((one) => one.startsWith("it is a base for ")),
+  );
   if (state === undefined || kept.length === 0) return undefined;
   const namespaces = [...new Set(kept.flatMap(({ namespace }) => namespace ?? []))];
   const namespace = namespaces.length === 1 ? namespaces[0] : "NAMESPACE";

@@ -105,7 +105,7 @@ export async function verifyVolumes(
 }
 
 const describeLog = (log: DatabaseLog) =>
-  `${log.database}: ${log.damage ? `DAMAGED: it ${log.damage}. It recovers` : "intact,"} ${periodText(log)}`;
+  `${log.database}: ${log.damage ? `DAMAGED: it ${log.damage}. It recovers` : "intact,"} ${periodText(log)}${log.damage ? ". Later writes need a new base: wherry backup now" : ""}`;
 
 async function reportNoVolumeData(cli: Cli, note: string): Promise<Verification> {
   await cli.warn(note);

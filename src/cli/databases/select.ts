@@ -34,8 +34,8 @@ export async function selectDatabase(cli: Cli, argument: string, database: strin
   const [first, second] = candidates;
   if (first === undefined) {
     const status = service ? serviceCommand("status", id, service.name) : appCommand("status", id);
-    const problem = `${argument} runs no container of the images postgres, mariadb or redis`;
-    throw new Error(printable(`${problem}. To see what it runs: ${status}`));
+    const problem = `${argument} has no postgres, mariadb or redis that is running now`;
+    throw new Error(printable(`${problem}. To see its services: ${status}`));
   }
   if (second !== undefined) {
     const [names, example] = [candidates.map((one) => one.service).join(", "), quoted(`${id.name}/${first.service}`)];

@@ -38,7 +38,8 @@ const Dump = z.object({ format: z.enum(["plain", "custom"]).default("plain") });
 
 /** Below a request's time limit. */
 const answerMs = 55_000;
-const flushSeconds = 50;
+/** A stop waits this long if the backup destination is unreachable. */
+const flushSeconds = 20;
 /** Each holds a few pieces in memory. */
 const maxLoads = 4;
 

@@ -7,7 +7,6 @@ import { podKind } from "../../../kinds/core/pod.ts";
 import { humanDuration } from "../../../lib/duration.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import { stoppedKey } from "../../../wherry_api/deploy/compose_label.ts";
-import { databaseRequest } from "../../../wherry_api/deploy/database_api.ts";
 import { hasContinuousBackupMark, pauseAnnotation } from "../../../wherry_api/deploy/databases.ts";
 import { hasFailoverMark } from "../../../wherry_api/deploy/failover.ts";
 import { unprotectedNote } from "../../../wherry_api/storage/continuous_backup.ts";
@@ -27,6 +26,7 @@ import { withAnnotation } from "../settings/failover_mark.ts";
 import { lastLogLines } from "../trial/last_log_lines.ts";
 import { waitForObject } from "../wait.ts";
 import { isPodReady } from "../workload_status.ts";
+import { flushLog } from "./flush.ts";
 import { prepareJudgement } from "./judgement.ts";
 import { type PausedApp, stopAll, withPause } from "./pause.ts";
 import { droppedSettingText, notEmptyText, upgradeJob } from "./upgrade_job.ts";
@@ -75,12 +75,7 @@ export async function upgradeDatabase(
 
   const work = async (paused: PausedApp) => {
     // Without the flush, the last orders would be in neither version's log.
-    if (hasContinuousBackupMark(live))
-      await api
-        .json(databaseRequest("flush", { namespace: id.namespace, app: id.name, service }))
-        .catch((error: unknown) =>
-          say(`the last minute of the log of ${service} may not be stored: ${describeError(error)}`),
-        );
+    await flushLog(context, { ...manifest, object: live });
     await stopAll(context, [{ ...manifest, object: live }]);
     for (const claim of claims)
       await createObject(api, claim, { ...writing, annotations: { [pauseAnnotation]: pauseId } });

@@ -10,6 +10,7 @@ import { podKind } from "../../../kinds/core/pod.ts";
 import { isConflict, isNotFound } from "../../../kinds/meta/status_error.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import type { DeployContext } from "../context.ts";
+import { flushLog } from "../databases/flush.ts";
 import type { Target } from "../manifest.ts";
 import { deleteObject } from "../objects.ts";
 import type { ClusterSnapshot, LiveObject } from "../plan/plan.ts";
@@ -30,6 +31,7 @@ export async function deleteAndWait(context: DeployContext, target: LiveObject, 
   const uid = object.metadata?.uid;
   const hasPods = podTemplateOf(object) !== undefined;
   const cascade = hasPods && kind.kind !== "Pod" ? "foreground" : "background";
+  await flushLog(context, target);
   try {
     await deleteObject(context.api, target, { cascade, uid });
   } catch (error) {

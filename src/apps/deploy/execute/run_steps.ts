@@ -6,6 +6,7 @@ import { podKind } from "../../../kinds/core/pod.ts";
 import { lastImagesAnnotation, stoppedByDeploy } from "../../../wherry_api/deploy/compose_label.ts";
 import { exactImagesOf } from "../../../wherry_api/deploy/exact_images.ts";
 import type { DeployContext } from "../context.ts";
+import { flushLog } from "../databases/flush.ts";
 import { withExactImages } from "../images/annotation.ts";
 import type { Target } from "../manifest.ts";
 import { lastApplied, lastAppliedAnnotation } from "../patch/last_applied.ts";
@@ -45,6 +46,7 @@ export async function stopWorkload(
   { target, images }: StepOf<"stop">,
   graceSeconds: number | undefined,
 ): Promise<void> {
+  await flushLog(context, target);
   const patchToStop = stopPatch(target.object);
   const lastImagesJson = JSON.stringify({ generation: target.object.metadata?.generation ?? 0, containers: images });
   const annotations = { ...patchToStop?.metadata?.annotations, [lastImagesAnnotation]: lastImagesJson };

@@ -23,7 +23,7 @@ import { bucketHelp, isBucket, openDestination, resolveLocation, s3AccessOf } fr
 import { drillEgressOption } from "../../backup/drill_egress.ts";
 import { type EncryptionFlags, passphraseVariable, readEncryptionKey } from "../../backup/keys.ts";
 import { clientOf } from "../../backup/schedule.ts";
-import { keptBackupsText, printResult, printSettings } from "../../backup/schedule_report.ts";
+import { keptBackupsText, printLogProblems, printResult, printSettings } from "../../backup/schedule_report.ts";
 import { commandLimitOption, dumpLimitOption, memoryLimitOption } from "../../backup/volume_data.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
@@ -235,6 +235,7 @@ async function printSchedule(cli: Cli, client: Client): Promise<void> {
   const state = await findBackupState(client);
   await printSettings(cli, client, schedule);
   await printResult(cli, state);
+  await printLogProblems(cli, client);
   const kept = keptBackupsText(state);
   if (kept !== undefined) await cli.print(`\n${kept}`);
 }

@@ -15,6 +15,7 @@ import { type InventoryInput, takeInventory } from "../../../cluster/inventory/i
 import type { Item } from "../../../cluster/inventory/item.ts";
 import { outermost, readOnlyItems } from "../../../cluster/inventory/read_only_items.ts";
 import { workloadsOf } from "../../../cluster/inventory/workloads.ts";
+import { rfc3339 } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
 import { namespaceKind } from "../../../kinds/core/namespace.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
@@ -318,6 +319,11 @@ async function withReplay<T extends PlannedMember>(planning: PlanningContext, me
   const bases = saved.contents.basesOf(item);
   if (bases.length === 0) return member;
   // The log has the mistake that a restore over live data should undo.
+  const nowMs = context.clock.now();
+  if (typeof until === "number" && until > nowMs && (await replacesLiveData(planning, member)))
+    throw new BackupError(
+      `nothing was restored, because ${rfc3339(until)} is in the future, so the log would repeat every write. It is now ${rfc3339(nowMs)}. A time without a zone is UTC: add yours, as in "2027-01-05 15:06:59+01"`,
+    );
   const target = until === "end" && (await replacesLiveData(planning, member)) ? "backup" : until;
   const recovery = await readRecovery(bases, target, listOnNode(context, backupReader.repository));
   const data = withLog(saved.contents, item, plain, recovery);

@@ -25,7 +25,7 @@ const onClaim = (claimName: string) => ({ persistentVolumeClaim: { claimName } }
 function shopObjects(storage: object, claimName = "data") {
   const container = {
     name: "db",
-    image: "nginx:1",
+    image: "postgres:17",
     volumeMounts: [{ name: "data", mountPath: postgresMountPath }],
   };
   const podSpec = {
@@ -60,6 +60,7 @@ function createHost(sim: Simulation, name: string, previous?: SimulatedNode) {
     ...(previous && { backups: previous.backups, address: "198.51.100.9" }),
   });
   const { postgres } = node;
+  node.docker.addRegistryImage("postgres:17");
   const wherry = async (line: string, code = 0, input = "") => {
     // Without a server there may be no other timer, and the clock would jump to the time limit.
     const done = new AbortController();
@@ -148,6 +149,10 @@ test.each([
     expect(await shop.wherry(`fork shop past --at ${at} --timeout 0`)).toContain(`the database is at ${at}`);
     expect(await shop.rows("past")).toEqual(["first", "order"]);
 
+    const localTime = rfc3339(sim.clock.now() + 3_600_000).replace("Z", "");
+    expect(await shop.wherry(`restore /mnt/backups -n shop --in-place --at ${localTime}`, 1)).toContain(
+      "in the future",
+    );
     const output = await shop.wherry(`restore /mnt/backups -n shop --in-place --at ${at} --timeout 0`);
     for (const text of [`the data of ${at}`, "and its log", "New writes are not protected"])
       expect(output).toContain(text);
@@ -185,6 +190,20 @@ test("a restore in place without --at neither replays the log nor takes an extra
     await shop.wherry("scale deployment/db -n shop --replicas 1");
     expect(await shop.rows()).toEqual(["first", "order"]);
   }));
+
+test.each([
+  ["a stop", "stop"],
+  ["a removal (slow)", "down"],
+])("the last writes before %s can be recovered", (_, command) =>
+  simulate(1, async (sim) => {
+    const shop = await startShop(sim);
+    const at = await shop.insert("order");
+    await shop.insert("mistake");
+    await shop.wherry(`compose -p shop -n shop ${command}`);
+    await shop.wherry(`fork shop past --at ${at} --timeout 0`);
+    expect(await shop.rows("past")).toEqual(["first", "order"]);
+  }),
+);
 
 test("a lost server comes back with its last minute, and writes no log until it adopts the backups", () =>
   simulate(1, async (sim) => {
@@ -248,6 +267,7 @@ test.each([
     );
     expect(problem).toMatchObject({ reason: "ContinuousBackupBehind", message: expect.stringContaining(cause) });
     expect(periods[0]?.to).toBeString();
+    expect(await shop.wherry("backup schedule")).toContain(cause);
 
     for (const _ of [1, 2, 3]) postgres.closeSegment(await shop.directory());
     const inGap = await shop.insert("in the gap");
