@@ -71,7 +71,7 @@ export async function upgradeDatabase(
   const oldClaim = upgrade.deletesOldClaim ? upgrade.oldClaim : undefined;
   const request = { type: "upgrade", id: pauseId, job: job.name, oldClaim, newClaim } as const;
   const startMs = clock.monotonicMs();
-  let stage: "stopping" | "copying" | "committing" = "stopping";
+  let isCommitting = false;
 
   const work = async (paused: PausedApp) => {
     // Without the flush, the last orders would be in neither version's log.
@@ -83,7 +83,6 @@ export async function upgradeDatabase(
     await waitForOldVolumeWriters(context, created, undefined);
     // An undo from now on finds the Job, and a deleted Job cannot be resumed.
     await paused.update("preparing");
-    stage = "copying";
     await say(`copying the data of ${service} from PostgreSQL ${from} to ${to}`);
     await patchWorkload(context, job, { spec: { suspend: false } });
     await waitForCopy(context, created, readyTimeoutMs);
@@ -97,7 +96,7 @@ export async function upgradeDatabase(
     }
     await requireServing(context, created);
     await deleteAndWait(context, created);
-    stage = "committing";
+    isCommitting = true;
     await paused.update("committed", async (current) => {
       const { object } = await applyObject(context, manifest, {
         ...writing,
@@ -111,15 +110,10 @@ export async function upgradeDatabase(
   };
   await withPause(context, id, service, request, work).catch((error: unknown) => {
     context.signal?.throwIfAborted();
-    if (stage === "committing")
-      throw new Error(`its upgrade was interrupted at its end: ${describeError(error)}. Deploy again`);
+    if (isCommitting) throw new Error(`its upgrade was interrupted at its end: ${describeError(error)}. Deploy again`);
     const cause = describeError(error);
-    // What was there before is no copy, and may be the owner's only one.
-    const leftover =
-      stage === "copying" && newClaim === undefined && !cause.includes(notEmptyText)
-        ? `. Empty ${upgrade.storage} before the next attempt`
-        : "";
-    throw new Error(`it was not upgraded, and keeps PostgreSQL ${from} with its data, because ${cause}${leftover}`);
+    const advice = cause.includes(notEmptyText) ? `. Move that out of ${upgrade.storage}, or mount empty storage` : "";
+    throw new Error(`it was not upgraded, and keeps PostgreSQL ${from} with its data, because ${cause}${advice}`);
   });
   const stopMs = clock.monotonicMs() - startMs;
   onUpgraded?.(stopMs);

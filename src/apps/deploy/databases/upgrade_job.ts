@@ -18,7 +18,7 @@ import { serverCommandOf, volumePathOf } from "./container.ts";
 export const sharedPath = "/wherry-upgrade";
 const initScriptsPath = "/docker-entrypoint-initdb.d";
 export const oldContainerName = "previous-version";
-export const notEmptyText = "has data already. The new version needs empty storage";
+export const notEmptyText = "has data already";
 export const droppedSettingText = "the new version no longer has the setting";
 
 /** Serves the old data on a socket that only the pod can reach. The arguments are the server's command. */
@@ -34,6 +34,12 @@ exec docker-entrypoint.sh "$@" -c listen_addresses= -c port=5998 -c unix_socket_
 `;
 
 /**
+ * An argument of the Job's new servers. PostgreSQL records its last command in postmaster.opts, so only a copy that the
+ * service has never opened has it there.
+ */
+const copyMark = "wherry.upgrade_copy=on";
+
+/**
  * The first argument is where the data must go, and the others are the server's command. The load has a port of its
  * own, because the entrypoint briefly runs another server while it initializes the directory.
  */
@@ -42,6 +48,8 @@ trap 'exit 1' INT TERM
 fail() { echo "error: $*" >&2; exit 1; }
 [[ $PGDATA == "$1" || $PGDATA == "$1/" ]] || fail "the image keeps its data in $PGDATA, and not in $1. Set PGDATA for the service"
 shift
+set -- "$@" -c ${copyMark}
+! grep -qsF ${copyMark} "$PGDATA/postmaster.opts" || find "$PGDATA" -mindepth 1 -delete
 [ -z "$(ls -A "$PGDATA" 2>/dev/null)" ] || fail "$PGDATA ${notEmptyText}"
 echo 'local all all trust' >${sharedPath}/new_hba
 docker-entrypoint.sh "$@" -c listen_addresses= -c port=5999 -c hba_file=${sharedPath}/new_hba \

@@ -145,6 +145,7 @@ test.each<[string, ScenarioStep[], string[], string]>([
 
 test.each<[string, ScenarioStep[], string]>([
   ["18 at the old path", [app("17"), app("18", `data:${oldPath}`)], `change that path to ${newPath}`],
+  ["18 on the old bind mount", [app("17", `./a:${oldPath}`), app("18", `./a:${oldPath}`)], "to a new directory"],
   ["the same directory", [app("16", `./a:${oldPath}`), app("17", `./a:${oldPath}`)], "mount another directory"],
   ["the directory above", [app("17", `./a/data:${oldPath}`), app("18", `./a:${newPath}`)], "mount another directory"],
   [

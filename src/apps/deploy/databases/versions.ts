@@ -159,14 +159,14 @@ function laterMajor(database: Database, from: number, to: number): Outcome {
     ...(networks.length === 0
       ? []
       : [`Other apps on the network ${networks.join(", ")} are not stopped, so stop them first`]),
+    ...(/:\d+$/.test(next.image)
+      ? [`The tag ${to} moves on to each new Debian release, where text may sort differently, so prefer ${to}-trixie`]
+      : []),
   ].join(". ");
   return {
     bundle: needsClaim && newClaim ? withClaim(database, mount, newClaim) : database.bundle,
     hazard: hazard("data", [name, "version"], message, `To keep the version, use ${currentText(database)}`),
     replaces,
-    ...(/^\d+$/.test(next.image.replace(/.*:/, "")) && {
-      note: `${next.image} moves on to each new Debian release, where text may sort differently. To stay on one, name it, as in ${to}-trixie`,
-    }),
     upgrade: {
       ...{ service: name, workload: manifest.name, from, to, directory: data.directory, oldPath: old.path },
       ...{ oldClaim, deletesOldClaim: isOwn, storage: describeBacking(mount.backing) },
@@ -184,8 +184,9 @@ function obstacleToUpgrade(database: Database, major: number) {
     return `the upgrade needs the current version. Deploy ${next.name} with ${currentText(database)} first. ${orAsIs}`;
   if (next.isScaled || [live, manifest].some(({ object }) => containersOf(object).length > 1))
     return "it has several replicas, or shares its network with another service. Run one, in a network of its own";
+  const andSource = mountsOldData && old.backing.type === "hostPath" ? ", and its source to a new directory" : "";
   if (major >= 18 && isDefault && next.mounts.some(({ path }) => path === oldVolumePath))
-    return `its image refuses a mount at ${oldVolumePath}. In the Compose file, change that path to ${newVolumePath}`;
+    return `its image refuses a mount at ${oldVolumePath}. In the Compose file, change that path to ${newVolumePath}${andSource}`;
   const path = mount?.path ?? (isDefault ? volumePathOf(major) : directory);
   if (mount === undefined || mount.backing.type === "imageVolume")
     return `its data would be in no volume of the Compose file. Mount a named volume at ${path}`;

@@ -119,7 +119,9 @@ export async function rehearse(
           type: "note",
           text: `the new image is deployed untried, because ${cause}`,
         }));
-      const hint = context.unattended ? "" : "\nTo deploy without a rehearsal this once, use --skip-rehearsal";
+      const hint = context.unattended
+        ? ""
+        : "\nTo deploy without a rehearsal this once, use wherry deploy --skip-rehearsal";
       throw new RehearsalError(`${unchanged}, because ${cause}${hint}`);
     },
   );
@@ -203,7 +205,7 @@ async function tryOnFork(context: DeployContext, subject: Subject, isStateful: b
       allowEgress.length === 0
         ? "Production was not changed, and the copy could reach nothing outside itself."
         : `The new version was not deployed, but ${egressCaveat(allowEgress)}.`,
-      `If ${id.name} needs another host to start, use ${egressAdvice}. To deploy it untried this once, use --skip-rehearsal`,
+      `If ${id.name} needs another host to start, use ${egressAdvice}. To deploy it untried this once, use wherry deploy --skip-rehearsal`,
     ];
     throw new RehearsalError(lines.join("\n"), { ...failure, message });
   });

@@ -89,7 +89,8 @@ export function define(cli: Cli) {
 async function openFile({ env: { files, workingDirectory } }: Cli, file: string) {
   let path = absolutePath(workingDirectory, file);
   if ((await files.kindOf(path)) !== "file") throw new UsageError(`${file} does not exist or is not a file`);
-  for (let links = 0; links < 40; links++)
+  // The link for a shell's <(COMMAND) leads to no path.
+  for (let links = 0; links < 40 && (await files.kindOf(path)) === "file"; links++)
     for await (const entry of files.walk(path)) {
       if (entry.type === "file") return entry;
       path = absolutePath(directoryOf(path), entry.target ?? "");

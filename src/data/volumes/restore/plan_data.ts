@@ -374,9 +374,11 @@ function checkStillMounted({ request, live }: PlanningContext, member: PlannedMe
   const usedBy = formerConsumerOf(member, workloadsOf(live.input));
   if (usedBy === undefined) return [];
   // other_releases.ts names that rollback.
-  if (member.data?.hasLog || usedBy.isUpgraded)
+  const { upgradedClaim } = usedBy;
+  const instead = upgradedClaim ? `. For a time after the upgrade, restore the volume ${upgradedClaim}` : "";
+  if (member.data?.hasLog || upgradedClaim)
     return [
-      `${usedBy.name} now runs on other data, as after a major upgrade, and keeps it until you roll the app back`,
+      `${usedBy.name} now runs on other data, as after a major upgrade, and keeps it until you roll the app back${instead}`,
     ];
   const advice = `To run it on that data, delete ${usedBy.name} and restore the namespace again`;
   if (usedBy.mountsOtherStorage && request.inPlace && request.claim === undefined && !request.allowMixed)

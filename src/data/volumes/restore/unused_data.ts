@@ -12,8 +12,8 @@ export interface FormerConsumer {
   readonly name: string;
   /** Whether the workload now mounts other storage where it used to mount the restored host path. */
   readonly mountsOtherStorage: boolean;
-  /** Whether it mounts a claim that an upgrade of PostgreSQL has created. */
-  readonly isUpgraded: boolean;
+  /** The claim that it mounts since an upgrade of PostgreSQL. */
+  readonly upgradedClaim: string | undefined;
 }
 
 /**
@@ -45,7 +45,7 @@ export function formerConsumerOf(
     const mounts = current.flatMap(({ spec }) => spec.containers.flatMap(({ volumeMounts = [] }) => volumeMounts));
     return {
       name: savedWorkload.name,
-      isUpgraded: current.some(({ claims }) => claims.some((name) => /-pg\d+(-\d+)?$/.test(name))),
+      upgradedClaim: current.flatMap(({ claims }) => claims).find((name) => /-pg\d+(-\d+)?$/.test(name)),
       mountsOtherStorage: mounts.some(({ mountPath }) => formerMountNames.includes(mountPath)),
     };
   }

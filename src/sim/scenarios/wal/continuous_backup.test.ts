@@ -334,7 +334,7 @@ test("a time before an upgrade is forked, and restored in place beside the new v
     expect(await shop.rows("past")).toEqual(["first", "order"]);
 
     const output = await shop.wherry(`restore /mnt/backups -n shop --in-place --at ${at} --timeout 0`);
-    expect(output).toContain("keeps it until you roll the app back");
+    expect(output).toMatch(/keeps it until you roll the app back.*the volume data-pg18/);
     expect(await shop.rows()).toEqual(["upgraded"]);
     await shop.wherry("apply -f -", 0, shopObjects(onClaim("data")));
     await shop.untilPeriods(3);

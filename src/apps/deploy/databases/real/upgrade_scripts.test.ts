@@ -73,11 +73,20 @@ async function prepare(sql: string) {
   expect(await first.ready()).toBe("ready");
   expect(await query("old", sql.replaceAll("PGDATA", envOf("old").PGDATA))).toBe("");
   await first.stop();
-  const upgrade = (directory = join(root, "new")) => {
-    start("old", oldScript);
-    return start("new", newScript, directory).ready(() => existsSync(join(root, "shared/loaded")));
+  start("old", oldScript);
+  let next: ReturnType<typeof start> | undefined;
+  const upgrade = async (directory = join(root, "new")) => {
+    await next?.stop();
+    rmSync(join(root, "shared/loaded"), { force: true });
+    next = start("new", newScript, directory);
+    return next.ready(() => existsSync(join(root, "shared/loaded")));
   };
-  return { root, query, upgrade };
+  const serve = async () => {
+    await next?.stop();
+    next = start("new", 'exec docker-entrypoint.sh "$@"');
+    return next.ready();
+  };
+  return { root, query, upgrade, serve };
 }
 
 withPostgres("the copy has the databases, roles, extensions and settings (slow)", async () => {
@@ -125,6 +134,16 @@ withPostgres.each([
   const { root, upgrade } = await prepare(sql);
   expect(await upgrade()).toContain(cause);
   expect(existsSync(join(root, "shared/loaded"))).toBe(false);
+});
+
+withPostgres("an abandoned copy is replaced, but not one that the service has opened (slow)", async () => {
+  const { query, upgrade, serve } = await prepare("CREATE TABLE orders AS SELECT 1");
+  expect(await upgrade()).toBe("ready");
+  await query("new", "INSERT INTO orders VALUES (2)");
+  expect([await upgrade(), await serve()]).toEqual(["ready", "ready"]);
+  await query("new", "INSERT INTO orders VALUES (3)");
+  expect(await upgrade()).toContain("has data already");
+  expect([await serve(), await query("new", "TABLE orders")]).toEqual(["ready", "1\n3"]);
 });
 
 withPostgres("an image that keeps its data outside the new volume is refused (slow)", async () => {
