@@ -97,7 +97,7 @@ function NamespaceContents({ access, namespace, appName, at }: NamespaceContents
   return (
     <>
       {appName !== undefined && !isApp && <Notice tone="info">{text.sharedNamespace(appName, namespace)}</Notice>}
-      {at !== undefined && claims.length > 1 && <Notice tone="info">{text.recoverScope}</Notice>}
+      {at !== undefined && <Notice tone="info">{text.recoverScope}</Notice>}
       <div class="bar">
         <button type="button" class="primary" onClick={() => setRestoreScope({ namespace })}>
           {text.restoreItem(namespace)}

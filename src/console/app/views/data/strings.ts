@@ -160,7 +160,7 @@ export const strings = {
   browse: {
     recoverTitle: (time: string) => `Recover to ${time}`,
     recoverScope:
-      "Only the database returns to that second. Other volumes would return to the last backup before it. To leave them as they are, restore only the database's volume.",
+      "Only the database returns to that second. Other volumes would return to the last backup before it. To leave them as they are, restore only the database's volume. For a bind mount, use wherry restore --volume PATH.",
     title: (time: string) => `Backup of ${time}`,
     namespace: "App",
     chooseNamespace: "Choose an app",

@@ -158,7 +158,7 @@ export function DatabaseCard({ target: service, mayTransfer, backups }: Database
 }
 
 function Recovery({ status, backups }: { readonly status: WalStatus } & Pick<DatabaseCardProps, "backups">) {
-  const { namespace, app, periods, problem } = status;
+  const { namespace, app, periods, problem, waitsFor } = status;
   const [time, setTime] = useState("");
   const backup = backups?.find(({ created, fork }) => !fork && Date.parse(created) <= Date.parse(time));
   const recover = (event: SubmitEvent) => {
@@ -168,7 +168,10 @@ function Recovery({ status, backups }: { readonly status: WalStatus } & Pick<Dat
   return (
     <>
       {problem && <Notice tone="warning">{texts.problem(problem.message)}</Notice>}
-      <p>{texts.periods(periods.map(({ from, to }) => texts.period(localTime(from), to && localTime(to))))}</p>
+      {waitsFor && <Notice tone="info">{texts.waitsFor(waitsFor)}</Notice>}
+      {periods.length > 0 && (
+        <p>{texts.periods(periods.map(({ from, to }) => texts.period(localTime(from), to && localTime(to))))}</p>
+      )}
       {backups && periods.length > 0 && (
         <form class="field" onSubmit={recover}>
           <Field label={texts.time} error={time && !backup ? texts.tooEarly : undefined}>

@@ -136,10 +136,8 @@ export const strings = {
     cut: "The connection was lost.",
     problem: (message: string) => `Its continuous backup ${message}.`,
     period: (from: string, to = "now") => `from ${from} until ${to}`,
-    periods: (periods: readonly string[]) =>
-      periods.length > 0
-        ? `It can be recovered to any second ${periods.join(", and ")}.`
-        : "It can be recovered to any second after its next backup.",
+    periods: (periods: readonly string[]) => `It can be recovered to any second ${periods.join(", and ")}.`,
+    waitsFor: (event: string) => `New writes are not protected until ${event}.`,
     time: "Time to recover, in your time zone",
     tooEarly: "There is no backup from before that time.",
     recover: "Recover…",
