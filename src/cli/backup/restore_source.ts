@@ -37,7 +37,9 @@ export function parsePointInTime(text: string, nowMs: number): number {
   if (day !== undefined && !Number.isNaN(atMs) && new Date(day).toISOString().startsWith(day)) return atMs;
   if (/^\d+d$/.test(text)) return nowMs - Number.parseInt(text, 10) * 86_400_000;
   if (/^(\d+[hms])+$/.test(text)) return nowMs - parseDurationMs(text);
-  throw new InvalidArgumentError("It must be a time such as 2026-11-23T12:00:00Z, a date, or an age such as 6h or 2d.");
+  throw new InvalidArgumentError(
+    "It must be a time such as 2026-11-23T12:00:00Z or 2026-11-23T13:00:00+01, a date, or an age such as 6h or 2d.",
+  );
 }
 
 export interface OpenedSource extends RestoreSource {

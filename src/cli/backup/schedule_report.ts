@@ -80,9 +80,7 @@ export async function printLogProblems(cli: Cli, client: Client): Promise<void> 
 /** Lists the backups that are kept beyond the retention policy. Undefined if there are none. */
 export function keptBackupsText(state: BackupState | undefined): string | undefined {
   // A database has dozens of bases, which the settings mention.
-  const kept = keptBackupsOf(state).filter(
-    ({ reason }) => !reason.split("; ").every((one) => one.startsWith("it is a base for ")),
-  );
+  const kept = keptBackupsOf(state).filter(({ reason }) => !reason.includes("it is a base for "));
   if (state === undefined || kept.length === 0) return undefined;
   const namespaces = [...new Set(kept.flatMap(({ namespace }) => namespace ?? []))];
   const namespace = namespaces.length === 1 ? namespaces[0] : "NAMESPACE";

@@ -30,6 +30,7 @@ import type { BackupSchedule } from "../backup/schedule.ts";
 import { isConsistent } from "../volumes/backup/tags.ts";
 import { readyNodes } from "../volumes/restore/group_node.ts";
 import { withNodeNames } from "../volumes/restore/node_names.ts";
+import { findReleasesInLog } from "../volumes/restore/other_releases.ts";
 import { getIfExists } from "../volumes/restore/restore_volume.ts";
 import { createIfMissing } from "../volumes/trash/create_objects.ts";
 import { type ForkContext, ForkObstacle, type ForkOutput, NotInBackup } from "./context.ts";
@@ -300,6 +301,10 @@ async function fill(
       writers: writers.flatMap(({ spec }) => spec.containers.map((one) => one.name)),
     });
   }
+
+  const [replayedTo] = results.flatMap(({ replayed }) => replayed?.time ?? []);
+  if (replayedTo !== undefined)
+    warnings.push(...(await findReleasesInLog(context.client, request.namespace, prepared.objects, replayedTo)));
 
   const password = routes.hosts.length === 0 || request.isPublic ? undefined : nameSuffix(context.random, 24);
   const ownRoutes = routes.ingresses.flatMap((ingress) => {

@@ -138,7 +138,7 @@ export async function chooseEarlierBackup(
     }
     throw new NotInBackup(
       oldest === undefined
-        ? `${schedule.to} has no complete backup of this cluster yet`
+        ? `${schedule.to} has no complete backup of this cluster${state?.last ? ". If it is a share, mount it" : " yet"}`
         : `${schedule.to} has no backup from ${at} or earlier: the oldest is from ${oldest}`,
     );
   };

@@ -39,7 +39,7 @@ const userTables = `pg_class c JOIN pg_namespace n ON n.oid = relnamespace
   WHERE relkind IN ('r', 'p', 'm', 'f') AND relpersistence <> 't' AND nspname NOT IN ('pg_catalog', 'information_schema')`;
 /**
  * The role that gets the dump's objects. An app may log in with a role that does not own its database, so this is the
- * ordinary role with the most tables, or the only one that may create some if there are none, or else the database's owner.
+ * ordinary role with the most tables, or the only one that may create some if there are none, or else the owner.
  */
 const newOwnerQuery = `SELECT coalesce(
   (SELECT rolname FROM pg_roles WHERE NOT rolsuper AND oid = (SELECT mode() WITHIN GROUP (ORDER BY relowner) FROM ${userTables})),

@@ -39,7 +39,7 @@ export function define(cli: Cli) {
       const adoptedText = files.length === 0 ? "this cluster's earlier scheduled backups" : files.join(", ");
       await cli.print(`Adopted in ${schedule.to}: ${adoptedText}`);
       await cli.print(
-        `After the next backup, all but ${describeRetention(schedule)} are deleted. Failed backups do not count, and each item's last good backup is kept.`,
+        `After the next backup, all but ${describeRetention(schedule)} are deleted. Failed backups do not count, and each item's last good backup is kept, as are the bases of continuous backups.`,
       );
     });
 }

@@ -149,7 +149,7 @@ export function define(cli: Cli) {
       const isSaved = objectNamesInBackup(backup, "namespaces", revision).includes(namespace);
       const replacesVolume = inPlace && isSaved && flags.path === undefined && flags.newName === undefined;
       const saved = replacesVolume ? readNamespaceFromBackup(backup, namespace, revision, env.random).objects : [];
-      const others = replacesVolume ? await findOtherReleases(context.client, namespace, saved) : [];
+      const others = replacesVolume ? await findOtherReleases(context.client, namespace, saved, plan) : [];
       const warnings = others.flatMap(({ warning }) => (warning ? `WARNING: ${warning}` : []));
       for (const line of [origin.text, ...describePlan(plan), ...warnings]) await show(line);
       if (flags.dryRun) return;

@@ -11,6 +11,7 @@ import { configMapKind } from "../../../kinds/core/config_map.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import type { BackedUpObject } from "../../backup/objects.ts";
 import { metadataOf } from "../trash/undeleted_objects.ts";
+import type { DataPlan } from "./plan_data.ts";
 
 export interface OtherRelease {
   /** Absent after an upgrade, for which the plan of the data has one. */
@@ -28,23 +29,53 @@ const plain = (text: string) => text.replace(/[^\w.:-]/g, "_");
 
 const originalOf = ({ number, restores = number }: Release) => restores;
 
+/** The last release that began after the backup's, and before the time that a database's log is replayed to. */
+function releaseInLog(liveRecord: unknown, savedRecord: unknown, time: string | undefined): Release | undefined {
+  const [savedMs, replayedMs] = [Date.parse(releasesIn(savedRecord)[0]?.at ?? ""), Date.parse(time ?? "")];
+  return releasesIn(liveRecord).find(({ at }) => savedMs < Date.parse(at) && Date.parse(at) < replayedMs);
+}
+
+const configMapNamed = (objects: readonly BackedUpObject[], name: string | undefined) =>
+  objects.find(({ plural, object }) => plural === "configmaps" && metadataOf(object).name === name);
+
+const listRecords = async (client: Client, namespace: string) =>
+  (await client.listAll(configMapKind, { namespace, labelSelector: recordLabel })).items;
+
+/** The warnings for a fork that has the `saved` objects, and a database that was replayed to `time`. */
+export async function findReleasesInLog(
+  client: Client,
+  namespace: string,
+  saved: readonly BackedUpObject[],
+  time: string,
+) {
+  return (await listRecords(client, namespace)).flatMap((live) => {
+    const earlier = configMapNamed(saved, live.metadata.name)?.object;
+    const release = releaseInLog(live, earlier, time);
+    return release === undefined
+      ? []
+      : `the fork runs release ${releasesIn(earlier)[0]?.number}, which the backup has, but its database is from the time of release ${release.number}. If a migration lies between them, the app may fail on it`;
+  });
+}
+
 export async function findOtherReleases(
   client: Client,
   namespace: string,
   saved: readonly BackedUpObject[],
+  plan: DataPlan | undefined,
 ): Promise<OtherRelease[]> {
-  const { items } = await client.listAll(configMapKind, { namespace, labelSelector: recordLabel });
-  return items.flatMap((live) => {
-    const earlier = saved.find(
-      (one) => one.plural === "configmaps" && metadataOf(one.object).name === live.metadata.name,
-    );
-    const [record, releases, [before]] = [parseRecord(anyObject(live)), releasesIn(live), releasesIn(earlier?.object)];
+  const [replayedTo] = plan?.groups.flat().flatMap(({ data }) => data?.replay?.time ?? []) ?? [];
+  return (await listRecords(client, namespace)).flatMap((live) => {
+    const earlier = configMapNamed(saved, live.metadata.name);
+    const [record, releases] = [parseRecord(anyObject(live)), releasesIn(live)];
+    const upgraded = record && upgradedService(earlier && parseRecord(anyObject(earlier.object)), record);
+    // The old version's log ends after its upgrade has begun.
+    const before =
+      releaseInLog(live, earlier?.object, upgraded ? undefined : replayedTo) ?? releasesIn(earlier?.object)[0];
     const [now] = releases;
     if (record === undefined || now === undefined || before === undefined) return [];
     // An app that was installed again reuses the numbers.
     const listed = releases.find(({ number, at }) => number === before.number && at === before.at);
     const name = plain(record.id.name);
-    const upgraded = upgradedService(earlier && parseRecord(anyObject(earlier.object)), record);
     if (upgraded !== undefined && listed?.isSaved)
       return {
         advice: [

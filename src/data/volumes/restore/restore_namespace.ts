@@ -139,7 +139,7 @@ export async function planNamespaceRestore(
     }));
   const isImageUsed = imageUsagePredicate(() => originals);
   const replacesData = options.inPlace && !isCopy && dataPlan?.groups.flat().some(willBeWritten);
-  const otherReleases = replacesData ? await findOtherReleases(client, namespace, originals) : [];
+  const otherReleases = replacesData ? await findOtherReleases(client, namespace, originals, dataPlan) : [];
   return {
     ...{ namespace, origin, originals, dataPlan, otherReleases },
     missingCopyMark: needsCopyMark ? copyMark : undefined,

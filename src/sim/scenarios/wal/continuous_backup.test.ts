@@ -68,7 +68,10 @@ function createHost(sim: Simulation, name: string, previous?: SimulatedNode) {
       while (!done.signal.aborted) await sleep(clock, 100, done.signal);
     })();
     const result = await clock
-      .complete(runWherry(sim, node, line.split(" "), { input }), 900_000)
+      .complete(
+        runWherry(sim, node, line.split(" "), { input, directory: { path: "/srv/shop", files: node.files } }),
+        900_000,
+      )
       .finally(() => done.abort());
     expect(result.code, `${line}: ${result.stdout}${result.stderr}`).toBe(code);
     return result.stdout + result.stderr;
@@ -294,6 +297,30 @@ test("a finished release gets an extra backup, which leaves the schedule as it i
     expect(report).toContain(/^last: .*/m.exec(schedule)?.[0] ?? "the last backup");
     expect(report).toContain("also keep seven days");
     expect(report).not.toContain("Kept beyond the policy");
+  }));
+
+test("a time between a deploy and its extra backup belongs to the new release (slow)", () =>
+  simulate(1, async (sim) => {
+    const shop = createHost(sim, "n1");
+    await shop.start();
+    await shop.wherry("backup schedule @yearly --to /mnt/backups");
+    const deploy = (level: string) => {
+      const db = { image: "postgres:17", environment: { PGDATA: postgresMountPath }, volumes: ["data:/pgdata"] };
+      const services = { db, worker: { image: "nginx:1", environment: { level } } };
+      const file = JSON.stringify({ name: "shop", services, volumes: { data: {} } });
+      void shop.node.files.writeFile("/srv/shop/compose.yaml", Buffer.from(file), 0o644);
+      return shop.wherry("deploy --continuous-backup");
+    };
+    await deploy("1");
+    await shop.untilPeriods(1, 400);
+    const before = await shop.insert("order");
+    await deploy("2");
+    const after = await shop.insert("migrated");
+    const plan = (at: string) => shop.wherry(`restore /mnt/backups -n shop --in-place --dry-run --at ${at}`);
+    expect(await plan(before)).toContain("from release 1");
+    expect(await plan(after)).not.toContain("from release 1");
+    expect(await shop.wherry(`fork shop before --at ${before} --timeout 0`)).not.toContain("release 2");
+    expect(await shop.wherry(`fork shop after --at ${after} --timeout 0`)).toMatch(/runs release 1.*release 2/);
   }));
 
 test("an undelete starts a new series, and a time before the deletion can still be reached (slow)", () =>
