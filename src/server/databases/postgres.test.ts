@@ -149,10 +149,20 @@ describe.skipIf(!existsSync(`${bin}/initdb`))("dumps and imports (needs PostgreS
     ["owns the tables", "ALTER TABLE orders OWNER TO app"],
     ["has created no table yet", "DROP TABLE orders"],
   ])("an app that does not own its database, and %s, gets the new ones", async (_, state) => {
-    sql(`ALTER DATABASE app OWNER TO boss; GRANT ALL ON DATABASE app TO app; ${state}`);
+    sql(
+      `ALTER DATABASE app OWNER TO boss; GRANT ALL ON DATABASE app TO app; GRANT CREATE ON SCHEMA public TO app; ${state}`,
+    );
     expect(await shop.import(foreign(dumpOfSource()), "--database", "app")).toMatchObject({ code: 0 });
     const migrate = "ALTER TABLE orders ADD paid bool; CREATE TABLE refunds (); INSERT INTO orders DEFAULT VALUES";
     expect(sql(`SET ROLE app; ${migrate}; SELECT count(*) FROM recent`)).toBe("101");
+  });
+
+  test("a dump and its import leave the app's role with the rights that it had", async () => {
+    sql(`ALTER DATABASE app OWNER TO boss; CREATE TABLE a (); CREATE TABLE b ();
+      ALTER TABLE a OWNER TO app; ALTER TABLE b OWNER TO app;
+      GRANT SELECT ON orders TO app; ALTER TABLE orders ENABLE ROW LEVEL SECURITY`);
+    expect(await shop.import((await shop.wherry(["db", "dump", "shop"])).out)).toMatchObject({ code: 0 });
+    expect(sql("SET ROLE app; SELECT count(*), has_schema_privilege('public', 'CREATE') FROM orders")).toBe("0|f");
   });
 
   test("a role with a table of its own does not get the others", async () => {

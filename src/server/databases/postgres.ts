@@ -38,10 +38,10 @@ const extensionsQuery = `SELECT string_agg(format('%sSET ROLE NONE; CREATE EXTEN
 const userTables = `pg_class c JOIN pg_namespace n ON n.oid = relnamespace
   WHERE relkind IN ('r', 'p', 'm', 'f') AND relpersistence <> 't' AND nspname NOT IN ('pg_catalog', 'information_schema')`;
 /**
- * The role that gets the dump's objects. An app may log in with a role that does not own its database, so this is the
+ * The app's role. An app may log in with a role that does not own its database, so this is the
  * ordinary role with the most tables, or the only one that may create some if there are none, or else the owner.
  */
-const newOwnerQuery = `SELECT coalesce(
+const appRoleQuery = `SELECT coalesce(
   (SELECT rolname FROM pg_roles WHERE NOT rolsuper AND oid = (SELECT mode() WITHIN GROUP (ORDER BY relowner) FROM ${userTables})),
   (SELECT min(rolname::text) FROM pg_roles r WHERE NOT rolsuper AND rolcanlogin AND NOT EXISTS (SELECT FROM ${userTables})
     AND has_database_privilege(r.oid, d.oid, 'CREATE') HAVING count(*) = 1),
@@ -89,17 +89,21 @@ export class Postgres implements DatabaseEngine {
     if (server.isBusy) throw busyError();
     await this.#query(discardSql(loadedPattern) + createSql(loaded, database));
     const rules = postgresRules({ ...server, extensionsSql: await this.#query(extensionsQuery, database) });
-    const owner = await this.#query(newOwnerQuery, database);
+    const appRole = await this.#query(appRoleQuery, database);
     const filter = new SqlFilter(rules);
     // DISCARD ALL fails in a transaction that the dump has left open, which psql would roll back without a word.
     const sql = filter.apply(await this.#asSql(dump), `DISCARD ALL; ANALYZE; SELECT '${loaded}';\n`);
-    // If the owner is a superuser, it needs no stand-in, and no object has to change hands.
-    const role = server.roles[owner] ? owner.replace(/[\\ ]/g, "\\$&") : loaded;
+    // A superuser needs no stand-in, and no object has to change hands.
+    const role = server.roles[appRole] ? appRole.replace(/[\\ ]/g, "\\$&") : loaded;
     const lastOutput = await endOf(this.#run(loadScript, [loaded, `-c role=${role}`], sql)).catch(explainLoadError);
     if (!lastOutput.includes(loaded)) throw new Error("psql did not get the whole dump");
     if (!(await this.#hasTables(loaded))) throw noTablesError();
     const [before, after] = [await this.#readers(database), await this.#readers(loaded)];
-    await this.#query(finishSql(loaded, database, owner), loaded);
+    // A dump that names both says what the app may do. As an owner, the app would bypass its grants and row policies.
+    const [superuser] = role === loaded && rules.namedRoles.has(appRole) ? rules.owningSuperusers : [];
+    const owner = superuser ?? appRole;
+    const mayCreate = (await this.#query(`SELECT ${mayCreateIn(appRole)} FROM ${publicSchema};`, database)) === "t";
+    await this.#query((mayCreate ? allowCreateSql(appRole) : "") + finishSql(loaded, database, owner), loaded);
     const missing = [...rules.missingRoles].join(", ");
     return [
       ...(filter.isCheckable ? [] : [uncheckedNote]),
@@ -241,11 +245,17 @@ const createSql = (loaded: string, database: string) => String.raw`
     FROM pg_database d, to_jsonb(d) j WHERE datname = ${literal(database)} \gexec
 `;
 
+const publicSchema = "pg_namespace WHERE nspname = 'public'";
+const mayCreateIn = (role: string) => `has_schema_privilege(${literal(role)}, oid, 'CREATE')`;
+
+/** Since version 15, a new database lets only its owner create tables, and earlier dumps have no such grant. */
+const allowCreateSql = (role: string) => String.raw`
+  SELECT format('GRANT ALL ON SCHEMA public TO %I', ${literal(role)}) FROM ${publicSchema} AND NOT ${mayCreateIn(role)} \gexec
+`;
+
 /** The settings are copied in the catalog, because ALTER DATABASE would need each list to be quoted again. */
 const finishSql = (loaded: string, database: string, owner: string) => String.raw`
   REASSIGN OWNED BY ${loaded} TO ${postgresIdentifier(owner)}; DROP OWNED BY ${loaded};
-  SELECT format('GRANT ALL ON SCHEMA public TO %I', ${literal(owner)}) FROM pg_namespace
-    WHERE nspname = 'public' AND NOT has_schema_privilege(${literal(owner)}, oid, 'CREATE') \gexec
   SELECT 'REVOKE ALL ON DATABASE ${loaded} FROM PUBLIC'
     FROM pg_database WHERE datname = ${literal(database)} AND datacl IS NOT NULL \gexec
   SELECT format('GRANT %s ON DATABASE ${loaded} TO %s %s', privilege_type,

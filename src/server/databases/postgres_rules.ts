@@ -36,19 +36,28 @@ const needsSuperuser = /^CREATE (?:EXTENSION|EVENT TRIGGER|FOREIGN DATA WRAPPER)
 const onlyRowsProblem =
   "the dump has rows, but does not create their table. An import replaces the whole database. To add rows, pipe the SQL to wherry db shell";
 
-/** `missingRoles` fills while the dump is read. */
-export function postgresRules(server: PostgresServer): Rules & { readonly missingRoles: Set<string> } {
+/** The sets fill while the dump is read. */
+interface PostgresRules extends Rules {
+  readonly missingRoles: Set<string>;
+  /** This server's roles that the dump names. */
+  readonly namedRoles: Set<string>;
+  /** This server's superusers that own one of the dump's tables. */
+  readonly owningSuperusers: Set<string>;
+}
+
+export function postgresRules(server: PostgresServer): PostgresRules {
   const { roles, settings } = server;
   // A dump of some schemas or tables creates no extension, so it gets the current ones before its first object.
   let extensionsSql = toBytes(server.extensionsSql);
   let hasTable = false;
   const isSuperuser = new Map(Object.entries(roles).map(([role, flag]) => [toBytes(role), flag]));
-  const missingRoles = new Set<string>();
+  const [missingRoles, namedRoles, owningSuperusers] = [new Set<string>(), new Set<string>(), new Set<string>()];
   const databases = new DumpedDatabases();
   let isBeforeObjects = false;
   const roleOf = (text: string) =>
     text.startsWith('"') ? text.slice(1, -1).replaceAll('""', '"') : text.replace(/[A-Z]/g, (one) => one.toLowerCase());
   const exists = (role: string) => {
+    if (isSuperuser.has(role)) namedRoles.add(fromBytes(role));
     if (isSuperuser.has(role) || /^(public|current_user|current_role|session_user)$/.test(role)) return true;
     // They come from the dump, so their number needs a limit.
     if (missingRoles.size < 10) missingRoles.add(fromBytes(role.slice(0, 63)));
@@ -57,6 +66,8 @@ export function postgresRules(server: PostgresServer): Rules & { readonly missin
   return {
     engine: "postgres",
     missingRoles,
+    namedRoles,
+    owningSuperusers,
     comment(line) {
       if (line.startsWith("-- PostgreSQL database dump")) isBeforeObjects = !line.includes("complete");
       else if (/^-- (Data for )?Name: /.test(line)) isBeforeObjects = false;
@@ -71,8 +82,11 @@ export function postgresRules(server: PostgresServer): Rules & { readonly missin
       if (ofOtherHost.test(words) || (isBeforeObjects && cleaning.test(words))) return "";
       const end = words.slice(-300);
       const owner = /^ALTER /i.test(words) ? ownerAtEnd.exec(end)?.[1] : undefined;
-      if (owner !== undefined)
-        return exists(roleOf(owner)) && isSuperuser.get(roleOf(owner)) === false ? statement : "";
+      if (owner !== undefined) {
+        const role = roleOf(owner);
+        if (isSuperuser.get(role) && /^ALTER TABLE /i.test(words)) owningSuperusers.add(fromBytes(role));
+        return exists(role) && isSuperuser.get(role) === false ? statement : "";
+      }
       const [isGrant, grantor = ""] = grant.exec(words) ?? [];
       if (isGrant) {
         const named = `${grantor},${granteesAtEnd.exec(end)?.[1] ?? ""}`.match(new RegExp(name, "g")) ?? [];
