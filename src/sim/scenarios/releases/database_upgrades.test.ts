@@ -8,7 +8,7 @@ const host = "shop.example.com";
 const upgrade = "deploy --allow data:db:version";
 const untried = `${upgrade} --skip-rehearsal`;
 
-function files(major: number, { level = "1", status = 200, port = "8080:3000" } = {}) {
+function files(major: number, { level = "1", status = 200, port = "8080:3000", source = "data" } = {}) {
   const environment = (SERVICE: string) => ({ PROJECT: "shop", SERVICE, LEVEL: level, WORD: "$WORD" });
   const labels = {
     "traefik.http.routers.web.rule": `Host(\`${host}\`)`,
@@ -25,7 +25,7 @@ function files(major: number, { level = "1", status = 200, port = "8080:3000" } 
     ...service("worker", { environment: environment("worker") }),
     ...service("db", {
       image: `postgres:${major}`,
-      volumes: [`data:/var/lib/postgresql${major < 18 ? "/data" : ""}`],
+      volumes: [`${source}:/var/lib/postgresql${major < 18 ? "/data" : ""}`],
       healthcheck: { test: ["CMD", "pg_isready"], interval: "2s" },
     }),
   };
@@ -286,16 +286,26 @@ for (const moment of ["stopping", "copying", "judging", "committed"]) {
   });
 }
 
-withOrders("an interrupted upgrade can be repeated while the server rolls it back (slow)", async (shop, orders) => {
-  await shop.mustRun("backup schedule @daily --to /mnt/backups");
+async function interruptCopy(shop: Shop, orders: Orders) {
   // The inspection of the database ends at once.
   shop.cluster.node.docker.programs.set("sh", () => ["sim", "exit", "1"]);
   orders.copyMs = 100_000;
   await shop.cluster.wherry(projectDir, untried.split(" "), 40_000);
   expect(orders.moments).toContain("copying");
+}
+
+withOrders("an interrupted upgrade can be repeated while the server rolls it back (slow)", async (shop, orders) => {
+  await shop.mustRun("backup schedule @daily --to /mnt/backups");
+  await interruptCopy(shop, orders);
   await shop.cluster.sleep(20_000);
   await shop.mustRun(upgrade);
   await orders.expectServing(18, "data-pg18");
+});
+
+withOrders("an interrupted upgrade into a directory can be repeated at once (slow)", async (shop, orders) => {
+  await shop.cluster.writeProjectFiles(projectDir, files(18, { source: "./pg18" }));
+  await interruptCopy(shop, orders);
+  expect(await shop.mustRun(untried)).toContain("db is upgraded");
 });
 
 withOrders("after a cut that follows the commit, down and up keep the new data (slow)", async (shop, orders) => {

@@ -6,6 +6,7 @@
 
 import { listAt } from "../../../../lib/record.ts";
 import { stoppedKey } from "../../../../wherry_api/deploy/compose_label.ts";
+import { pauseOf } from "../../../../wherry_api/deploy/databases.ts";
 import { builtImagePrefix } from "../../../builds/image_name.ts";
 import type { Manifest } from "../../manifest.ts";
 import type { RecordedMount } from "../../record/record.ts";
@@ -116,8 +117,11 @@ function findConflicts(comparison: Comparison, { superseded, orphans }: Leftover
       (one) =>
         !writableMountsOf(current).some((old) => containsData(old, one)) && !isShareable(comparison, manifest, one),
     );
+    // The deploy ends an interrupted upgrade before it starts anything.
+    const pause = pauseOf(live?.object);
+    const ownJob = pause?.type === "upgrade" && findByKindAndName(running, "Job", namespace, pause.job);
     return running.flatMap((other): Conflict[] => {
-      if (other === live) return [];
+      if (other === live || other === ownJob) return [];
       const successor = bundle.manifests.find((one) => one.name === other.name && targetKey(one) === targetKey(other));
       if (other.namespace === namespace && isServiceOf(bundle.project, other) && sharesService(manifest, other))
         return [{ manifest, other, successor, mount: undefined }];
