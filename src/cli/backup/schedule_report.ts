@@ -2,7 +2,7 @@
 import type { Client } from "../../client/client.ts";
 import { backupProblem } from "../../data/backup/backup_problem.ts";
 import { describeRetention } from "../../data/backup/retention.ts";
-import { type BackupSchedule, type BackupState, keptBackupsOf } from "../../data/backup/schedule.ts";
+import { type BackupSchedule, type BackupState, releasableBackupsOf } from "../../data/backup/schedule.ts";
 import { walFindings } from "../../health/diagnosis/storage/wal_findings.ts";
 import { deploymentKind } from "../../kinds/apps/deployment.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
@@ -79,8 +79,7 @@ export async function printLogProblems(cli: Cli, client: Client): Promise<void> 
 
 /** Lists the backups that are kept beyond the retention policy. Undefined if there are none. */
 export function keptBackupsText(state: BackupState | undefined): string | undefined {
-  // A database has dozens of bases, which the settings mention.
-  const kept = keptBackupsOf(state).filter(({ reason }) => !reason.includes("it is a base for "));
+  const kept = releasableBackupsOf(state);
   if (state === undefined || kept.length === 0) return undefined;
   const namespaces = [...new Set(kept.flatMap(({ namespace }) => namespace ?? []))];
   const namespace = namespaces.length === 1 ? namespaces[0] : "NAMESPACE";

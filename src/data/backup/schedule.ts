@@ -176,6 +176,10 @@ export function keptBackupsOf(state: BackupState | undefined): KeptBackup[] {
   return tryParseJsonAs(z.array(KeptBackup), state?.kept) ?? [];
 }
 
+/** Those that are shown with a way to delete them. A database has dozens of bases, which expire by themselves. */
+export const releasableBackupsOf = (state: BackupState | undefined): KeptBackup[] =>
+  keptBackupsOf(state).filter(({ reason }) => !reason.includes("it is a base for "));
+
 /**
  * Returns the schedule's non-secret settings. They are copied into the ConfigMap, so that users can read them without
  * access to the Secret.

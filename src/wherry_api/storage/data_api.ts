@@ -154,6 +154,8 @@ export interface BackupContentsSummary {
     readonly name: string;
     readonly volume?: string | undefined;
     readonly hasData: boolean;
+    /** Set for a database with continuous backups. */
+    readonly hasLog?: true | undefined;
     readonly warnings: readonly string[];
   }[];
   /** Why the volume data cannot be read. */

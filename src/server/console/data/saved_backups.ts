@@ -131,19 +131,23 @@ export async function listBackupContents(
   const { objects } = readNamespaceFromBackup(backup, namespace, undefined, context.random);
   const savedClaims = objectsOfKind(objects, persistentVolumeClaimKind);
   const snapshotByClaim = new Map<string, ChosenSnapshot | undefined>();
+  const claimsWithLog = new Set<string>();
   let dataProblem: string | undefined;
   try {
     const namespaceData =
       savedClaims.length > 0 ? (await openVolumeData(context, source))?.readNamespace(namespace) : undefined;
     for (const item of namespaceData?.items ?? [])
-      if (namespaceData && item.claim)
+      if (namespaceData && item.claim) {
         snapshotByClaim.set(item.claim.metadata.name, chooseSnapshotFor(namespaceData, item));
+        if (namespaceData.contents.basesOf(item).length > 0) claimsWithLog.add(item.claim.metadata.name);
+      }
   } catch (error) {
     dataProblem = describeError(error);
   }
   const claims = savedClaims.map(({ metadata: { name }, spec: { volumeName: volume } }) => {
     const snapshot = snapshotByClaim.get(name);
-    return { name, volume, hasData: snapshot !== undefined, warnings: snapshot?.warnings ?? [] };
+    const hasLog = claimsWithLog.has(name) || undefined;
+    return { name, volume, hasData: snapshot !== undefined, hasLog, warnings: snapshot?.warnings ?? [] };
   });
   return { namespaces, objects: restorableObjects(objects).map(objectDisplayName), claims, dataProblem };
 }

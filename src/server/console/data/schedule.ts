@@ -7,7 +7,7 @@ import { backupProblem } from "../../../data/backup/backup_problem.ts";
 import { encryptBackup } from "../../../data/backup/encryption.ts";
 import { keyFileName, parseBackupName } from "../../../data/backup/names.ts";
 import { policyOf } from "../../../data/backup/retention.ts";
-import { type BackupSchedule, keptBackupsOf } from "../../../data/backup/schedule.ts";
+import { type BackupSchedule, releasableBackupsOf } from "../../../data/backup/schedule.ts";
 import {
   checkDestination,
   describeLostBackups,
@@ -90,7 +90,7 @@ export async function backupsOverview(context: BackupContext): Promise<BackupsOv
       .map((gap) => `${textOf(gap)}. For the remedy, run: wherry doctor`),
     ...(state?.pruneProblem ? [`Old backups cannot be deleted: ${state.pruneProblem}`] : []),
   ];
-  const keepReasons = new Map(keptBackupsOf(state).map(({ backup, reason }) => [backup, reason]));
+  const keepReasons = new Map(releasableBackupsOf(state).map(({ backup, reason }) => [backup, reason]));
   const names = new Set(files.map(({ name }) => name));
   const unfinished = await findRunningBackups(context, [...names]);
   const backups = files.toReversed().flatMap(({ name, bytes }) => {

@@ -94,12 +94,26 @@ function NamespaceContents({ access, namespace, appName, at }: NamespaceContents
       />
     );
   const { claims, objects, dataProblem } = value;
+  const databases = claims.filter(({ hasLog }) => hasLog && at !== undefined);
   return (
     <>
       {appName !== undefined && !isApp && <Notice tone="info">{text.sharedNamespace(appName, namespace)}</Notice>}
-      {at !== undefined && <Notice tone="info">{text.recoverScope}</Notice>}
+      {at !== undefined && (
+        <Notice tone="info">
+          {text.recoverScope} {databases.length === 0 && text.recoverBindMount}
+        </Notice>
+      )}
       <div class="bar">
-        <button type="button" class="primary" onClick={() => setRestoreScope({ namespace })}>
+        {databases.map(({ name }) => (
+          <button key={name} type="button" class="primary" onClick={() => setRestoreScope({ namespace, claim: name })}>
+            {text.recoverDatabase(name)}
+          </button>
+        ))}
+        <button
+          type="button"
+          class={databases.length === 0 ? "primary" : undefined}
+          onClick={() => setRestoreScope({ namespace })}
+        >
           {text.restoreItem(namespace)}
         </button>
       </div>

@@ -160,7 +160,9 @@ export const strings = {
   browse: {
     recoverTitle: (time: string) => `Recover to ${time}`,
     recoverScope:
-      "Only the database returns to that second. Other volumes would return to the last backup before it. To leave them as they are, restore only the database's volume. For a bind mount, use wherry restore --volume PATH.",
+      "Only the database returns to that second. If you restore the whole app, its other data returns to the last backup before it.",
+    recoverBindMount: "To recover only a database in a bind mount, use wherry restore with --volume PATH.",
+    recoverDatabase: (volume: string) => `Only the database (${volume})`,
     title: (time: string) => `Backup of ${time}`,
     namespace: "App",
     chooseNamespace: "Choose an app",
