@@ -20,7 +20,13 @@ function createDatabase() {
     meanwhile?.();
     state.recordBackup("db", { name, logs, before, problem: "the freeze was too short" }, nowMs);
   };
-  return { observe, backUp, periods: () => state.periods(nowMs), problem: () => state.problem(nowMs) };
+  return {
+    stored: state.stored,
+    observe,
+    backUp,
+    periods: () => state.periods(nowMs),
+    problem: () => state.problem(nowMs),
+  };
 }
 
 test("a release gets one backup after its pause, even if that is no base", () => {
@@ -60,6 +66,16 @@ test.each([
   observe(0, before);
   backUp("no base", () => observe(2, {}, "b"));
   expect(observe(0, {}, "b")).toBe(true);
+});
+
+test("a base in an earlier destination does not protect new writes", () => {
+  const { observe, backUp, stored } = createDatabase();
+  observe(0);
+  backUp("base");
+  observe(60);
+  expect(stored.withoutBaseSince).toBeUndefined();
+  observe(0, { confirmed: undefined, needsRepository: true });
+  expect(stored.withoutBaseSince).toBe(timeAt(1));
 });
 
 test("a silent node ends the period at its last reading, and a stopped database raises no alert", () => {

@@ -101,7 +101,8 @@ export class DatabaseState {
     if (!this.#isOpen(nowMs)) this.#endPeriod();
     if (isFresh || !isExpected) stored.behindSince = undefined;
     else if (nowMs - (this.#expectedSinceMs ?? nowMs) >= behindMs) stored.behindSince ??= rfc3339(nowMs);
-    if (!isExpected || this.#currentPeriod !== undefined) stored.withoutBaseSince = undefined;
+    const hasBase = this.#currentPeriod !== undefined && !seen.needsRepository;
+    if (!isExpected || hasBase) stored.withoutBaseSince = undefined;
     else stored.withoutBaseSince ??= rfc3339(nowMs);
   }
 

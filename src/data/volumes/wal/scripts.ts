@@ -94,12 +94,12 @@ const flushScript = `${prelude}
 [ -e wherry_wal/archive ] && IFS=: read -r series _ < wherry_wal/head || exit 0
 ${commit}
 closed=$(sql "select ${closeSegment}") || exit 1
-while IFS=: read -r current _ stored _ < wherry_wal/head && [ "$current" = "$series" ]; do
+while IFS=: read -r current _ stored _ 2>/dev/null < wherry_wal/head && [ "$current" = "$series" ]; do
   [[ $stored < $closed ]] || { echo "$series"; exit 0; }
   ((SECONDS < \${1:-120})) || fail "the log was not stored within \${1:-120} s: see wherry status"
   sleep 0.2
 done
-fail "the log has a gap, because its buffer was full or its data was replaced: see wherry status"
+fail "the log has a gap, because its buffer was full, or its data or destination has changed: see wherry status"
 `;
 
 export const feederCommand: readonly string[] = ["bash", "-c", feederScript, "feeder", archiveScript];
