@@ -6,13 +6,16 @@ import { ingressKind } from "../../../kinds/networking/ingress.ts";
 import { humanDuration } from "../../../lib/duration.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
 import { fieldOf } from "../../../lib/record.ts";
+import { pauseOf } from "../../../wherry_api/deploy/databases.ts";
 import type { CreatedFork } from "../../../wherry_api/storage/fork_api.ts";
 import { egressAdvice, egressCaveat } from "../../../wherry_api/storage/fork_egress.ts";
 import { type ApplyBundleOptions, type ApprovedPlan, applyBundle } from "../apply.ts";
 import type { Bundle } from "../bundle.ts";
 import { type DeployContext, DeployError, HazardError } from "../context.ts";
+import { endPauses } from "../databases/pause.ts";
 import { standbyLagMs } from "../databases/upgrade.ts";
 import type { CheckedPlan } from "../dry_run.ts";
+import { withLock } from "../execute/lock.ts";
 import { ForkInterrupted } from "../fork/client.ts";
 import { type Manifest, type ObjectRef, refOf } from "../manifest.ts";
 import { noBaseline } from "../readiness/baseline.ts";
@@ -102,6 +105,9 @@ export async function rehearse(
   );
   if (observed.record === undefined || !(isDeployed || (isStateful && observed.record.services.length > 0)))
     return void (await say(`${id.name} is new, so there is nothing to rehearse on. Its next deploy is rehearsed`));
+  // An interrupted upgrade has stopped the app, and its undo would delete a volume during the fork's backup.
+  if (observed.objects.some(({ object }) => pauseOf(object)))
+    await withLock(context, id, (locked) => endPauses(locked, id, defaultTrialTimeoutMs), { takesOver: false });
   const [current] = await readAppliedReleases(context, id);
   const subject: Subject = { ...policy, id, bundle, options, checked, stopsMs: [] };
   if (await isSameVersion(context, subject, current)) return undefined;

@@ -297,8 +297,7 @@ async function interruptCopy(shop: Shop, orders: Orders) {
 withOrders("an interrupted upgrade can be repeated while the server rolls it back (slow)", async (shop, orders) => {
   await shop.mustRun("backup schedule @daily --to /mnt/backups");
   await interruptCopy(shop, orders);
-  await shop.cluster.sleep(20_000);
-  await shop.mustRun(upgrade);
+  expect(await shop.mustRun(upgrade)).not.toContain("Saved volume shop/data-pg18");
   await orders.expectServing(18, "data-pg18");
 });
 
