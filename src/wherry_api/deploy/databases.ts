@@ -32,6 +32,9 @@ export function postgresOfImage(variables: readonly string[]): ExactImage["postg
   return { major, distribution: debian === undefined ? "alpine" : (debianReleases[debian] ?? `debian${debian}`) };
 }
 
+/** A major upgrade copies the claim NAME to NAME-pg18, or NAME-pg18-2 if that is taken. */
+export const withoutUpgradeSuffix = (claim: string): string => claim.replace(/-pg\d+(-\d+)?$/, "");
+
 /** On the Deployment of a PostgreSQL with `--continuous-backup`. Its container then has `archiveArgs`. */
 export const continuousBackupAnnotation = "wherry.io/continuous-backup";
 

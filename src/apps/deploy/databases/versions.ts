@@ -1,6 +1,6 @@
 /** Compares the next image and mount of each PostgreSQL with what runs. See "Versions" in DESIGN.md. Pure. */
 import { anyObject } from "../../../client/rest/object.ts";
-import { hasContinuousBackupMark } from "../../../wherry_api/deploy/databases.ts";
+import { hasContinuousBackupMark, withoutUpgradeSuffix } from "../../../wherry_api/deploy/databases.ts";
 import { exactImageOf } from "../../../wherry_api/deploy/exact_images.ts";
 import type { Bundle } from "../bundle.ts";
 import type { Manifest } from "../manifest.ts";
@@ -144,7 +144,7 @@ function laterMajor(database: Database, from: number, to: number): Outcome {
   const claimOf = ({ backing }: RecordedMount) => (backing.type === "claim" ? backing.name : undefined);
   const exists = (claim: string) => findByKindAndName(observed.objects, claimKind, next.namespace, claim) !== undefined;
   let newClaim = claimOf(mount);
-  const base = `${baseName(newClaim ?? "")}-pg${to}`;
+  const base = `${withoutUpgradeSuffix(newClaim ?? "")}-pg${to}`;
   const needsClaim = database.mountsOldData;
   for (let count = 1; needsClaim && exists(newClaim ?? ""); count++) newClaim = count === 1 ? base : `${base}-${count}`;
   const imageVolume = imageVolumeClaims(observed.objects, next.namespace, database.bundle.project).find(
@@ -201,8 +201,6 @@ function obstacleToUpgrade(database: Database, major: number) {
     ? `its volume is mounted elsewhere too. Mount a new named volume at ${path}, to which the data is then copied`
     : undefined;
 }
-
-const baseName = (claim: string) => claim.replace(/-pg\d+(-\d+)?$/, "");
 
 /** Gives the volume another claim, with the same class and size. The record then keeps that for its identity. */
 function withClaim({ bundle, manifest, name: service }: Database, mount: RecordedMount, name: string): Bundle {
@@ -262,7 +260,7 @@ function earlierMajor(database: Database): Outcome | undefined {
 function earlierStorage({ observed, next, to, old, data }: Database): RecordedMount["backing"] | undefined {
   const backing = data.mount?.backing;
   if (backing?.type !== "claim") return backing && !isSameBacking(backing, old.backing) ? backing : undefined;
-  const base = baseName(backing.name);
+  const base = withoutUpgradeSuffix(backing.name);
   const [claim] = observed.objects
     .filter(
       (one) => isKind(one, claimKind) && one.namespace === next.namespace && !one.object.metadata?.deletionTimestamp,

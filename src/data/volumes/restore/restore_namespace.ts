@@ -13,6 +13,7 @@ import { serviceKind } from "../../../kinds/core/service.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import { isAccessObject } from "../../../wherry_api/access/names.ts";
 import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
+import { withoutUpgradeSuffix } from "../../../wherry_api/deploy/databases.ts";
 import { isMarkedAsCopy } from "../../../wherry_api/storage/namespace_copy.ts";
 import type { Backup } from "../../backup/archive.ts";
 import { BackupError, OverridableError } from "../../backup/backup_error.ts";
@@ -138,6 +139,11 @@ export async function planNamespaceRestore(
       ...(isCopy ? withoutSharedWrites(markedAsCopy(each, copyMark)) : { copy: each }),
     }));
   const isImageUsed = imageUsagePredicate(() => originals);
+  // A volume that a major upgrade has replaced is not missing.
+  const upgraded = [...claimNames].filter((name) => withoutUpgradeSuffix(name) !== name).map(withoutUpgradeSuffix);
+  const onlyInEarlierBackups = (isCopy ? [] : (data?.onlyInEarlierBackups(sourceNamespace, revision) ?? [])).filter(
+    ({ name }) => !upgraded.includes(withoutUpgradeSuffix(name)),
+  );
   const replacesData = options.inPlace && !isCopy && dataPlan?.groups.flat().some(willBeWritten);
   const otherReleases = replacesData ? await findOtherReleases(client, namespace, originals, dataPlan) : [];
   return {
@@ -158,7 +164,7 @@ export async function planNamespaceRestore(
       ...(isCopy ? unpublishedWarnings(restorableInTarget, namespace) : []),
       ...(isCopy ? scheduleWarnings(restorableInTarget) : []),
       ...(isCopy ? sharedNetworkWarnings(restorableInTarget, namespace) : []),
-      ...(isCopy ? [] : (data?.onlyInEarlierBackups(sourceNamespace, revision) ?? [])).map(
+      ...onlyInEarlierBackups.map(
         ({ name, backup }) =>
           `${name.startsWith("/") ? `no workload in this backup uses ${name}` : `this backup has no volume ${name}`}, so it is not restored. Its last data is in ${backup}. To restore it, add --volume ${name}`,
       ),

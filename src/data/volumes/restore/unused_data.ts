@@ -4,6 +4,7 @@
  */
 import { writableMounts } from "../../../cluster/inventory/host_path_items.ts";
 import type { Workload } from "../../../cluster/inventory/workloads.ts";
+import { withoutUpgradeSuffix } from "../../../wherry_api/deploy/databases.ts";
 import type { RestoreGroupMember } from "./members.ts";
 
 /** A workload that mounted the data when the backup was taken, but no longer does. */
@@ -45,7 +46,7 @@ export function formerConsumerOf(
     const mounts = current.flatMap(({ spec }) => spec.containers.flatMap(({ volumeMounts = [] }) => volumeMounts));
     return {
       name: savedWorkload.name,
-      upgradedClaim: current.flatMap(({ claims }) => claims).find((name) => /-pg\d+(-\d+)?$/.test(name)),
+      upgradedClaim: current.flatMap(({ claims }) => claims).find((name) => withoutUpgradeSuffix(name) !== name),
       mountsOtherStorage: mounts.some(({ mountPath }) => formerMountNames.includes(mountPath)),
     };
   }

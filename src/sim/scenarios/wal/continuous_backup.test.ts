@@ -357,6 +357,7 @@ test("a time before an upgrade is forked, and restored in place beside the new v
   simulate(1, async (sim) => {
     const shop = await startShop(sim);
     const at = await upgrade(sim, shop);
+    expect(await shop.wherry("restore /mnt/backups -n shop --in-place --at 0s --dry-run")).not.toContain("--volume");
     await shop.wherry(`fork shop past --at ${at} --timeout 0`);
     expect(await shop.rows("past")).toEqual(["first", "order"]);
 
