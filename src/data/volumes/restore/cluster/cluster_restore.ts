@@ -57,6 +57,7 @@ interface Step {
   reportProblem?(problem: string): Promise<void>;
   /** The last error message, kept so that it is logged only once. */
   lastProblem?: string;
+  reportedProblem?: string;
   failures?: number;
   notBeforeMs?: number;
 }
@@ -125,12 +126,15 @@ export async function completeClusterRestore(
           step.failures = (step.failures ?? 0) + 1;
           step.notBeforeMs = clock.monotonicMs() + Math.min(firstRetryMs * 2 ** step.failures, maxFailureBackoffMs);
         }
+        // This server's node is ready in seconds, but the report would stay while the images load.
+        if (problem !== step.reportedProblem && !unreadyNodes.has(takeover.nodeName)) {
+          step.reportedProblem = problem;
+          await step.reportProblem?.(problem).catch(() => undefined);
+        }
         if (problem === step.lastProblem) continue;
         step.lastProblem = problem;
         if (isWaiting) log.info("a part of the restore is waiting", { ...step.logFields, problem });
         else log.error("a part of the restore failed, and will be retried", { ...step.logFields, problem });
-        // This server's node is ready in seconds, but the report would stay while the images load.
-        if (!unreadyNodes.has(takeover.nodeName)) await step.reportProblem?.(problem).catch(() => undefined);
       }
     }
     if (steps.size === 0) return plan.unrestored ?? [];
