@@ -21,6 +21,7 @@ Options:
   --segments N   Segments of the log that is replayed (default: 432, which is six hours with one every 50 s)
   --runs N       Rounds of pgbench (default: 3)
   --seconds N    Duration of each (default: 60)
+  --sql-only     Import no dump in PostgreSQL's custom format
   --json         Print JSON`;
 
 function parse() {
@@ -28,17 +29,23 @@ function parse() {
   const [text, flag] = [{ type: "string" }, { type: "boolean" }] as const;
   try {
     const options = { only: text, megabytes: text, segments: text, runs: text, seconds: text, json: flag, help: flag };
-    const { values } = parseArgs({ options });
+    const { values } = parseArgs({ options: { ...options, "sql-only": flag } });
     const counts = z.object({ megabytes: count(1000), segments: count(432), runs: count(3), seconds: count(60) });
     const only = z.enum(["pgbench", "replay", "transfers"]).optional().parse(values.only);
-    return { ...counts.parse(values), only, json: values.json === true, help: values.help };
+    return {
+      ...counts.parse(values),
+      only,
+      isSqlOnly: values["sql-only"],
+      json: values.json === true,
+      help: values.help,
+    };
   } catch (error) {
     console.error(`error: ${error instanceof z.ZodError ? z.prettifyError(error) : error}\n\n${usage}`);
     process.exit(2);
   }
 }
 
-const { only, megabytes, segments, runs, seconds, json, help } = parse();
+const { only, isSqlOnly, megabytes, segments, runs, seconds, json, help } = parse();
 if (help) {
   console.log(usage);
   process.exit(0);
@@ -181,9 +188,10 @@ async function benchTransfers(): Promise<void> {
     print(`${title} of ${megabytes} MB`, figures, json);
   };
   await compare("dump", `${docker} pg_dump >dump.sql`, "dump plain >dump.sql");
-  await shell(`${docker} pg_dump -Fc -Z1 >dump.custom`);
+  if (!isSqlOnly) await shell(`${docker} pg_dump -Fc -Z1 >dump.custom`);
   await inDatabase("plain", "psql -c 'drop table orders'");
-  for (const [file, tool] of Object.entries({ "dump.sql": "psql -q", "dump.custom": "pg_restore" })) {
+  const tools = { "dump.sql": "psql -q", ...(!isSqlOnly && { "dump.custom": "pg_restore" }) };
+  for (const [file, tool] of Object.entries(tools)) {
     await inDatabase("plain", "createdb ours; createdb theirs; psql -d ours -c 'create table old ()' -c checkpoint");
     const plain = `${docker} ${tool} -d theirs <${file}; ${docker} psql -d theirs -c analyze`;
     await compare(`import of ${file}`, plain, `import plain ${file} --database ours --yes`);
