@@ -215,3 +215,6 @@ function resolveManifest(kinds: KindRegistry, parsed: ParsedObject, defaultNames
   );
   return { ...parsed, kind, namespace, name: metadata?.name ?? "", object, originalObject: parsed.object };
 }
+
+export const deployCommandOf = ({ owner }: Bundle): string =>
+  owner?.type === "source" ? `wherry source sync ${owner.name}` : "wherry deploy";

@@ -4,7 +4,7 @@ import { isNotFound } from "../../../kinds/meta/status_error.ts";
 import { formatBytes } from "../../../lib/byte_size.ts";
 import { DatabaseFacts, databaseRequest } from "../../../wherry_api/deploy/database_api.ts";
 import { hasFailoverMark } from "../../../wherry_api/deploy/failover.ts";
-import type { Bundle } from "../bundle.ts";
+import { type Bundle, deployCommandOf } from "../bundle.ts";
 import { type DeployContext, DeployError } from "../context.ts";
 import { findFork } from "../fork/find.ts";
 import type { Plan } from "../plan/plan.ts";
@@ -45,7 +45,7 @@ export async function checkUpgrades(
   for (const { service, workload } of upgrades) {
     const refusal = (cause: string) =>
       new DeployError(`nothing was changed, because the upgrade of ${service} ${cause}`);
-    const orSkip = 'or upgrade untried with "wherry deploy --skip-rehearsal"';
+    const orSkip = `or upgrade untried with "${deployCommandOf(bundle)} --skip-rehearsal"`;
     if (rehearses && !(await isAdministrator(api)))
       throw refusal(`is rehearsed, and only administrators can rehearse. Ask one to deploy it, ${orSkip}`);
     if (rehearses && !(await hasBackupDestination(api)))

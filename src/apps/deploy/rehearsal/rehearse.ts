@@ -10,7 +10,7 @@ import { pauseOf } from "../../../wherry_api/deploy/databases.ts";
 import type { CreatedFork } from "../../../wherry_api/storage/fork_api.ts";
 import { egressAdvice, egressCaveat } from "../../../wherry_api/storage/fork_egress.ts";
 import { type ApplyBundleOptions, type ApprovedPlan, applyBundle } from "../apply.ts";
-import type { Bundle } from "../bundle.ts";
+import { type Bundle, deployCommandOf } from "../bundle.ts";
 import { type DeployContext, DeployError, HazardError } from "../context.ts";
 import { endPauses } from "../databases/pause.ts";
 import { standbyLagMs } from "../databases/upgrade.ts";
@@ -127,7 +127,7 @@ export async function rehearse(
         }));
       const hint = context.unattended
         ? ""
-        : "\nTo deploy without a rehearsal this once, use wherry deploy --skip-rehearsal";
+        : `\nTo deploy without a rehearsal this once, use ${deployCommandOf(bundle)} --skip-rehearsal`;
       throw new RehearsalError(`${unchanged}, because ${cause}${hint}`);
     },
   );
@@ -211,7 +211,7 @@ async function tryOnFork(context: DeployContext, subject: Subject, isStateful: b
       allowEgress.length === 0
         ? "Production was not changed, and the copy could reach nothing outside itself."
         : `The new version was not deployed, but ${egressCaveat(allowEgress)}.`,
-      `If ${id.name} needs another host to start, use ${egressAdvice}. To deploy it untried this once, use wherry deploy --skip-rehearsal`,
+      `If ${id.name} needs another host to start, use ${egressAdvice}. To deploy it untried this once, use ${deployCommandOf(bundle)} --skip-rehearsal`,
     ];
     throw new RehearsalError(lines.join("\n"), { ...failure, message });
   });
