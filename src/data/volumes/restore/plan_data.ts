@@ -61,7 +61,7 @@ import { prepareClaim } from "./restore_claim.ts";
 import { type BackupDataReader, chooseSnapshotFor, type SavedNamespace } from "./restore_data.ts";
 import type { StagedMember } from "./restore_group.ts";
 import { getIfExists, type RestoreListener, restoreHoldOf, wasReplayingToEnd } from "./restore_volume.ts";
-import { formerConsumerOf } from "./unused_data.ts";
+import { formerConsumerOf, withoutUpgradedData } from "./unused_data.ts";
 
 export interface DataRequest extends DataRestoreOptions {
   /** The namespace's name in the backup. */
@@ -274,7 +274,7 @@ async function prepareGroup(
     ? await nodeChooser.chooseForGroup(members, live.namespace)
     : { node: "" };
   const inspectedMembers: (ChosenMember & { readonly nodeName: string; readonly presence: Presence })[] = [];
-  for (const chosen of members) {
+  for (const chosen of withoutUpgradedData(members, workloadsOf(live.input))) {
     const nodeName = nodeChooser.fixedNodeOf(chosen) ?? node;
     const member = await withEmptinessChecked(planning, chosen, nodeName);
     inspectedMembers.push({
@@ -376,7 +376,7 @@ function checkStillMounted({ request, live }: PlanningContext, member: PlannedMe
   // other_releases.ts names that rollback.
   const { upgradedClaim } = usedBy;
   const instead = upgradedClaim ? `. For a time after the upgrade, restore the volume ${upgradedClaim}` : "";
-  if (member.data?.hasLog || upgradedClaim)
+  if (member.data?.hasLog || usedBy.isUpgraded || upgradedClaim)
     return [
       `${usedBy.name} now runs on other data, as after a major upgrade, and keeps it until you roll the app back${instead}`,
     ];

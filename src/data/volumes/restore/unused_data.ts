@@ -2,9 +2,10 @@
  * Detects restored data that its workload would not use. A restore leaves existing workloads unchanged, so a workload
  * that was edited after the backup may no longer mount that data. These functions do no I/O.
  */
+import { postgresVersionOf } from "../../../apps/deploy/databases/container.ts";
 import { writableMounts } from "../../../cluster/inventory/host_path_items.ts";
 import type { Workload } from "../../../cluster/inventory/workloads.ts";
-import { withoutUpgradeSuffix } from "../../../wherry_api/deploy/databases.ts";
+import { engineOf, withoutUpgradeSuffix } from "../../../wherry_api/deploy/databases.ts";
 import type { RestoreGroupMember } from "./members.ts";
 
 /** A workload that mounted the data when the backup was taken, but no longer does. */
@@ -13,9 +14,15 @@ export interface FormerConsumer {
   readonly name: string;
   /** Whether the workload now mounts other storage where it used to mount the restored host path. */
   readonly mountsOtherStorage: boolean;
+  /** Whether it now runs a later major version of PostgreSQL. */
+  readonly isUpgraded: boolean;
   /** The claim that it mounts since an upgrade of PostgreSQL. */
   readonly upgradedClaim: string | undefined;
 }
+
+const postgresMajorOf = ({ spec }: Workload): number =>
+  postgresVersionOf(spec.containers.find(({ image }) => engineOf(image) === "postgres")?.image ?? "").major ??
+  Number.NaN;
 
 /**
  * Finds a workload that has stopped mounting the data that is being restored. `saved` describes that data as it was in
@@ -46,9 +53,23 @@ export function formerConsumerOf(
     const mounts = current.flatMap(({ spec }) => spec.containers.flatMap(({ volumeMounts = [] }) => volumeMounts));
     return {
       name: savedWorkload.name,
+      isUpgraded: current.some((one) => postgresMajorOf(one) > postgresMajorOf(savedWorkload)),
       upgradedClaim: current.flatMap(({ claims }) => claims).find((name) => withoutUpgradeSuffix(name) !== name),
       mountsOtherStorage: mounts.some(({ mountPath }) => formerMountNames.includes(mountPath)),
     };
   }
   return undefined;
+}
+
+/**
+ * Leaves out the storage that a database has got since its major upgrade. A mount that both versions have, such as an
+ * init script, puts it in one group with the old version's data, although no pod uses the two together.
+ */
+export function withoutUpgradedData<T extends RestoreGroupMember>(
+  members: readonly T[],
+  liveWorkloads: readonly Workload[],
+): T[] {
+  const upgraded = members.flatMap((one) => formerConsumerOf(one, liveWorkloads) ?? []).filter((one) => one.isUpgraded);
+  const isUpgraded = ({ name }: Workload) => upgraded.some((one) => one.name === name);
+  return members.filter(({ saved, live }) => saved !== undefined || !live?.workloads.some(isUpgraded));
 }

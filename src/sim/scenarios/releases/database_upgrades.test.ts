@@ -8,7 +8,10 @@ const host = "shop.example.com";
 const upgrade = "deploy --allow data:db:version";
 const untried = `${upgrade} --skip-rehearsal`;
 
-function files(major: number, { level = "1", status = 200, port = "8080:3000", source = "data" } = {}) {
+function files(
+  major: number,
+  { level = "1", status = 200, port = "8080:3000", source = "data", mounts = [] as string[] } = {},
+) {
   const environment = (SERVICE: string) => ({ PROJECT: "shop", SERVICE, LEVEL: level, WORD: "$WORD" });
   const labels = {
     "traefik.http.routers.web.rule": `Host(\`${host}\`)`,
@@ -25,11 +28,11 @@ function files(major: number, { level = "1", status = 200, port = "8080:3000", s
     ...service("worker", { environment: environment("worker") }),
     ...service("db", {
       image: `postgres:${major}`,
-      volumes: [`${source}:/var/lib/postgresql${major < 18 ? "/data" : ""}`],
+      volumes: [`${source}:/var/lib/postgresql${major < 18 ? "/data" : ""}`, ...mounts],
       healthcheck: { test: ["CMD", "pg_isready"], interval: "2s" },
     }),
   };
-  return { "compose.yaml": JSON.stringify({ name: "shop", services, volumes: { data: {} } }) };
+  return { "compose.yaml": JSON.stringify({ name: "shop", services, volumes: { data: {}, dumps: {} } }) };
 }
 
 const dataOf = ({ writableMounts }: Container) =>
@@ -224,6 +227,18 @@ withOrders("a Git source upgrades once it is approved, and a push meanwhile wait
   expect(await shop.levelEnvByService()).toEqual({ web: "2", worker: "2" });
 });
 
+withOrders("a Git source that cannot rehearse its upgrade names its own command (slow)", async (shop, orders) => {
+  const repository = await shop.cluster.push("shop", files(17));
+  await shop.mustRun(`source add ${repository} -e WORD=first --allow owner:project:shop`);
+  await shop.cluster.push("shop", files(18));
+  const [, approve = ""] = /run: wherry (source approve .*)/.exec(await failureOf(shop, "source sync shop")) ?? [];
+  const [, skip = ""] = /untried with "wherry (.*)"/.exec(await failureOf(shop, approve)) ?? [];
+  expect(skip).toBe("source sync shop --skip-rehearsal");
+  expect(await failureOf(shop, skip)).toContain(approve);
+  await shop.mustRun(approve);
+  await orders.expectServing(18, "data-pg18");
+});
+
 withOrders("a restore from before the upgrade names the way back (slow)", async (shop, orders) => {
   await shop.mustRun("backup now --to /mnt/backups --volumes");
   await shop.mustRun(untried);
@@ -232,6 +247,19 @@ withOrders("a restore from before the upgrade names the way back (slow)", async 
   const [, command = ""] = /STILL RUNS ON ITS NEWER DATABASE.*run: wherry (.*)/.exec(stderr) ?? [];
   expect(await shop.mustRun(command)).toContain("lacks every write since the upgrade");
   expect(await shop.mustRun("get deployment db -n shop -o jsonpath={..image}")).toBe("postgres:17");
+});
+
+withOrders("a second mount does not prevent a restore from before the upgrade (slow)", async (shop, orders) => {
+  const save = (major: number) =>
+    shop.cluster.writeProjectFiles(projectDir, files(major, { mounts: ["dumps:/dumps"] }));
+  await save(17);
+  await shop.mustRun("deploy");
+  await shop.mustRun("backup now --to /mnt/backups --volumes");
+  await save(18);
+  await shop.mustRun(untried);
+  const { code, stderr } = await shop.run("restore /mnt/backups -n shop --in-place");
+  expect([code, stderr]).toEqual([0, expect.stringContaining("STILL RUNS ON ITS NEWER DATABASE")]);
+  await orders.expectServing(18, "data data-pg18 dumps");
 });
 
 withOrders("an undelete of the old volume does not bring a failed copy along (slow)", async (shop, orders) => {
