@@ -281,6 +281,8 @@ ui.test("an uploaded directory of code names its app, and leaves its .env behind
     expect(await page.getByLabel("Build target").count()).toBe(0);
   } finally {
     await rm(parent, { recursive: true });
+    // The form keeps its files while its address stays the same.
+    await page.reload();
   }
 });
 
