@@ -256,3 +256,18 @@ test.each<[string, Release[], typeof issue | undefined, boolean, string]>([
   const outcomes = withVerdict(releases, trial, failure, mayRecover).map(({ outcome }) => outcome);
   expect(outcomes.join(" ")).toBe(expected);
 });
+
+test.each<[PodState, Partial<Observation>, string]>([
+  [{}, closedPort(), "does not listen on port 80"],
+  [{ crashedAgo: 0 }, closedPort(), "exit code"],
+  [{}, {}, "its rollout has stopped"],
+])("a rollout that stalls before the time limit fails with its cause (%#)", (pod, site, cause) => {
+  const workload = {
+    ...deploymentWith([pod]),
+    rollout: { state: "stalled", reason: "its rollout has stopped" } as const,
+  };
+  const observation = { workloads: [workload], issues: [], ...noSite, ...site };
+  const timing = { nowMs, appliedAtMs: nowMs - 599_000, timeoutMs: 600_000 };
+  const { own } = judgeTrial({ startedAt: "", workloads: [webRef] }, observation, timing);
+  expect(own).toMatchObject([{ isFailing: true, message: expect.stringContaining(cause) }]);
+});

@@ -191,7 +191,9 @@ function judgeWorkloads(rules: Rules, observation: Observation): WorkloadFinding
     const issues = isWatched(object) ? found.own : found.others;
     if (refusal !== undefined && failure?.type !== "exited") refused.push({ object, ...refusal });
     else if (failure !== undefined) {
-      const issue = { object, message: failure.message, isFailing: hasFailed(failure, appliedAtMs) };
+      // The Deployment's deadline can pass before the trial's, and says nothing about the cause.
+      const { message } = failure.message === rollout?.reason ? (port ?? failure) : failure;
+      const issue = { object, message, isFailing: hasFailed(failure, appliedAtMs) };
       issues.push(
         failure.type === "final" ? { ...issue, isFinal: true } : isWatched(object) ? failIfLate(issue) : issue,
       );
