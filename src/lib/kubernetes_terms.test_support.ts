@@ -1,7 +1,7 @@
 /** The Kubernetes terms that an owner must not meet in the daily tasks, on the command line or in the console. */
 
 const terms = [
-  /\b(namespace|object|cluster|node|pod|deployment|manifest|revision|rollout|annotation|CPU request)s?\b/gi,
+  /\b(namespace|object|cluster|node(?!\.js)|pod|deployment|manifest|revision|rollout|annotation|CPU request)s?\b/gi,
   /\b(ingress(es)?|PersistentVolumeClaims?|pvc|ReplicaSets?|local-path|CrashLoopBackOff)\b/gi,
   /\bBound\b/g,
   // --probe is a flag of `wherry deploy`.

@@ -112,7 +112,7 @@ test("a repository goes from its URL to HTTPS, and its build log stays text", as
   await page.getByText("More options").click();
   await page.getByLabel("Check every").fill("1");
   await button("Continue").click();
-  await shows(card("Detected"), /A Compose project.*web: built from the repository/s);
+  await shows(card("Detected"), /A Compose app.*web: built from the repository/s);
   await page.getByLabel("DB_PASSWORD").fill("s3cret-word");
   await page.getByLabel("GREETING").fill("hello");
   await page.getByLabel("Domain").fill(domain);
