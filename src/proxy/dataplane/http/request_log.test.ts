@@ -21,9 +21,9 @@ function filesOf(name: string): string[] {
     .map((file) => readFileSync(join(directory, file), "utf8"));
 }
 
-function openLog() {
+function openLog(path = fixture.requestLogPath) {
   const clock = new VirtualClock();
-  const log = new RequestLog(fixture.requestLogPath, clock);
+  const log = new RequestLog(path, clock);
   const add = (app: string, status = 200) =>
     log.add(
       { namespace: "shop", app },
@@ -112,6 +112,14 @@ test("after a failed write, the next file names the missing period", async () =>
   await clock.advance(400);
   await log.flush();
   expect(filesOf("shop_shop")).toEqual([`${fromMs + 400} ! ${fromMs}\n`]);
+});
+
+test("a data directory that has gone is not created again", async () => {
+  mkdirSync(fixture.requestLogPath);
+  const { log, add } = openLog(join(fixture.requestLogPath, "unmounted/proxy/requests"));
+  add("shop");
+  await log.flush();
+  expect(readdirSync(fixture.requestLogPath)).toEqual([]);
 });
 
 test("an old file is not appended to, and an app's files are limited while nothing archives them", async () => {

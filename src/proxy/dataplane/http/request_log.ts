@@ -1,5 +1,5 @@
-import { appendFile, mkdir, readdir } from "node:fs/promises";
-import { join } from "node:path";
+import { access, appendFile, mkdir, readdir } from "node:fs/promises";
+import { dirname, join } from "node:path";
 import type { Clock } from "../../../env/clock.ts";
 import {
   droppedRequestsLine,
@@ -126,6 +126,8 @@ export class RequestLog {
   }
 
   async #beginFile(directory: string, begunMs: number): Promise<NonNullable<AppLog["file"]>> {
+    // The proxy outlives the server, and must not create the data directory again in place of an unmounted disk.
+    await access(dirname(this.#directory));
     await mkdir(directory, { recursive: true, mode: 0o700 });
     if ((await readdir(directory)).length >= maxFiles) throw new Error("nothing archives the files");
     return { path: join(directory, `${begunMs}-${process.pid}.log`), begunMs, bytes: 0 };
