@@ -2,7 +2,9 @@
 import type { AnyObject } from "../../client/rest/object.ts";
 import { wherryCommand } from "../../health/diagnosis/command_text.ts";
 import { fieldOf, isRecord } from "../../lib/record.ts";
+import { hasContinuousBackupMark } from "../../wherry_api/deploy/databases.ts";
 import type { Bundle } from "../deploy/bundle.ts";
+import { withArchiving } from "../deploy/databases/continuous_backup.ts";
 import { fieldThatStopsWorkload } from "../deploy/execute/stopped.ts";
 import { keyOf, type Manifest, pickObjectRefFields, podSpecOf, refOf } from "../deploy/manifest.ts";
 import type { Change } from "../deploy/preview.ts";
@@ -84,10 +86,12 @@ function overrideOf(
       ? { field: "spec.paused", message: rollout.reason, command: commandFor("rollout", "resume", target) }
       : { field: "spec.updateStrategy", message: rollout.reason, command: commandFor("describe", target) };
 
+  // The planner adds these arguments, so the dry run compares them.
+  const planned = hasContinuousBackupMark(object) ? withArchiving(manifest, true) : manifest;
   const prefix = { Pod: "/spec", CronJob: "/spec/jobTemplate/spec/template/spec" }[manifest.kind.kind];
   for (const list of ["containers", "initContainers"] as const)
     for (const [index, container] of (workloadPodSpec(object)?.[list] ?? []).entries()) {
-      const inGit = workloadPodSpec(manifest.object)?.[list]?.find(({ name }) => name === container.name);
+      const inGit = workloadPodSpec(planned.object)?.[list]?.find(({ name }) => name === container.name);
       if (inGit === undefined) continue;
       const path = `${prefix ?? "/spec/template/spec"}/${list}/${index}`;
       const field = (name: string) => `${list}[${container.name}].${name}`;
