@@ -149,6 +149,8 @@ function stateOf({ pausedBy, revision, status }: StoredSource): SourceState {
   if (status.revision !== revision || status.applying !== undefined) return "Syncing";
   if (status.build?.state === "running") return "Syncing";
   if (status.error !== undefined) return "Failed";
+  // Commands wait while the state is Syncing, so drift must not hide a commit that does not serve yet.
+  if (status.trial !== undefined && status.rollouts?.length) return "Syncing";
   if (status.drift.length > 0) return "Drifted";
   return status.rollouts?.length ? "Syncing" : "Synced";
 }

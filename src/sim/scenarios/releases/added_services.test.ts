@@ -8,6 +8,8 @@ const dockerfile = (level = 1) => ({
   Dockerfile: `FROM base\nENV PROJECT=shop SERVICE=web LEVEL=${level}\nEXPOSE 80`,
 });
 const exitsWith = (code: number) => `["sim","exit","${code}"]`;
+const settingArgs = (...value: string[]) =>
+  JSON.stringify([{ op: "add", path: "/spec/template/spec/containers/0/args", value }]);
 
 async function prepare(cluster: SimCluster, files: Record<string, string> = dockerfile()) {
   for (const image of ["postgres:15", "postgres:17-trixie"]) cluster.node.docker.addRegistryImage(image);
@@ -268,4 +270,29 @@ scenario("an invalid schedule changes nothing, and is not kept for the next depl
   expect(await state()).toBe(before);
   await cluster.writeProjectFiles(projectDir, withSchedule("@daily tidy"));
   expect(await shop.mustRun("deploy")).toContain("up to date");
+});
+
+scenario("nothing that a Git source's settings add counts as drift", async (shop, cluster) => {
+  await prepare(cluster);
+  const repository = await cluster.push("shop", dockerfile());
+  const flags = `--with postgres --volume media:/media --release-command ${exitsWith(0)} --host shop.test --no-probe`;
+  await shop.mustRun(`source add ${repository} ${flags} --tls internal`);
+  expect(await field(shop, "deployment/postgres", "..args")).toContain("archive_mode=on");
+  const source = async () => JSON.parse(await shop.mustRun("source show shop -o json"));
+  expect(await source()).toMatchObject({ state: "Synced", status: { drift: [] } });
+
+  await shop.mustRun(`patch deployment/postgres -n shop --type=json -p ${settingArgs("postgres")}`);
+  await cluster.sleep(120_000);
+  expect((await source()).status.drift).toMatchObject([{ object: { name: "postgres" } }]);
+});
+
+scenario("a sync fails for a broken commit, although another service has drifted", async (shop, cluster) => {
+  const push = (fields = {}) =>
+    cluster.push("shop", composeFile(service("web", fields), service("worker", { command: undefined })));
+  await shop.mustRun(`source add ${await push()}`);
+  await shop.mustRun(`patch deployment/worker -n shop --type=json -p ${settingArgs("sim", "sleep", "86400000")}`);
+  await cluster.sleep(120_000);
+  expect(await shop.mustRun("source sync shop")).toContain("was set in the cluster");
+  await push({ command: "sim exit 3" });
+  expect(await failureOf(shop, "source sync shop")).toContain("exit code 3");
 });
