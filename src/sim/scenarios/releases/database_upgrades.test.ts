@@ -32,7 +32,7 @@ function files(
       healthcheck: { test: ["CMD", "pg_isready"], interval: "2s" },
     }),
   };
-  return { "compose.yaml": JSON.stringify({ name: "shop", services, volumes: { data: {}, dumps: {} } }) };
+  return { "compose.yaml": JSON.stringify({ name: "shop", services, volumes: { data: {}, extra: {} } }) };
 }
 
 const dataOf = ({ writableMounts }: Container) =>
@@ -249,17 +249,26 @@ withOrders("a restore from before the upgrade names the way back (slow)", async 
   expect(await shop.mustRun("get deployment db -n shop -o jsonpath={..image}")).toBe("postgres:17");
 });
 
-withOrders("a second mount does not prevent a restore from before the upgrade (slow)", async (shop, orders) => {
-  const save = (major: number) =>
-    shop.cluster.writeProjectFiles(projectDir, files(major, { mounts: ["dumps:/dumps"] }));
-  await save(17);
+async function restoreAfterUpgrade(shop: Shop, secondMount: string) {
+  const mounts = [`extra:${secondMount}`];
+  await shop.cluster.writeProjectFiles(projectDir, files(17, { mounts }));
   await shop.mustRun("deploy");
   await shop.mustRun("backup now --to /mnt/backups --volumes");
-  await save(18);
+  await shop.cluster.writeProjectFiles(projectDir, files(18, { mounts }));
   await shop.mustRun(untried);
-  const { code, stderr } = await shop.run("restore /mnt/backups -n shop --in-place");
+  return shop.run("restore /mnt/backups -n shop --in-place");
+}
+
+withOrders("mounted init scripts do not prevent a restore from before the upgrade (slow)", async (shop, orders) => {
+  const { code, stderr } = await restoreAfterUpgrade(shop, "/docker-entrypoint-initdb.d");
   expect([code, stderr]).toEqual([0, expect.stringContaining("STILL RUNS ON ITS NEWER DATABASE")]);
-  await orders.expectServing(18, "data data-pg18 dumps");
+  await orders.expectServing(18, "data data-pg18 extra");
+});
+
+withOrders("a mounted tablespace is not replaced under the upgraded database (slow)", async (shop, orders) => {
+  const { code, stderr } = await restoreAfterUpgrade(shop, "/fast");
+  expect([code, stderr]).toEqual([1, expect.stringContaining("nothing was restored")]);
+  await orders.expectServing(18, "data-pg18 extra");
 });
 
 withOrders("an undelete of the old volume does not bring a failed copy along (slow)", async (shop, orders) => {
