@@ -28,7 +28,8 @@ export const timeoutOption = new Option(
   "How long to wait for the build and the apply; 0 does not wait",
 )
   .argParser(parseDurationMs)
-  .default(600_000, "10m");
+  // The server gives a commit ten minutes after its build, and the command should report that verdict.
+  .default(900_000, "15m");
 
 export async function listSources(cli: Cli): Promise<Source[]> {
   const { api } = await cli.session();

@@ -46,10 +46,10 @@ export const gitSource: EntryPoint = {
   name: "a Git source",
   rollsBack: true,
   async deploy(shop, files, allow = []) {
-    if (allow.length > 0) return run(shop, "source set shop --timeout 15m", allow);
+    if (allow.length > 0) return run(shop, "source set shop", allow);
     const url = await shop.cluster.push("team/shop", files);
-    if ((await shop.run("source list")).stdout.includes("shop")) return run(shop, "source sync shop --timeout 15m");
-    const outcome = await run(shop, `source add ${url} --prune --timeout 15m`);
+    if ((await shop.run("source list")).stdout.includes("shop")) return run(shop, "source sync shop");
+    const outcome = await run(shop, `source add ${url} --prune`);
     await shop.cluster.writeProjectFiles(projectDir, { token: "made-for-the-test" });
     await shop.run("source commit-status shop --token-file token --provider forgejo");
     return outcome;
