@@ -273,6 +273,16 @@ describe.skipIf(!hasPostgres)("the log of a real database (needs PostgreSQL) (sl
     expect(warnings.at(-1)).toContain("its buffer was full");
   });
 
+  test("a new tablespace is reported, and the log that needs it is not stored", async () => {
+    const series = await reassign();
+    await run(...asOwner, "mkdir", `${root}/space`);
+    await server.sql(`create tablespace fast location '${root}/space'`);
+    const segment = await server.sql("select pg_walfile_name(pg_switch_wal())");
+    const isStored = () => readdirSync(logDirectory()).some((name) => name.match(`^${series}.${segment}`));
+    await until(() => state()?.problem ?? isStored());
+    expect([state()?.problem, isStored()]).toEqual([expect.stringContaining("tablespace"), false]);
+  });
+
   test("a database that may not ship loses its buffer", async () => {
     shipping.sync({ assignments: [], removals: [assignment] });
     await until(() => !existsSync(`${server.directory}/wherry_wal`));

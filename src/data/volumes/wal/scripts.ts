@@ -55,7 +55,11 @@ size() { du -sk "$1" 2>/dev/null | cut -f1; }
 system=$(sql "select system_identifier from pg_control_system() where current_setting('archive_command') ~ 'wherry_wal'") || exit 1
 [ -n "$system" ] || fail "PostgreSQL runs without the archive_command of --continuous-backup"
 (($(cut -d. -f1 PG_VERSION) >= 12)) || fail "continuous backups need PostgreSQL 12 or later"
-[ ! -L pg_wal ] && [ -z "$(ls pg_tblspc)" ] || fail "the log or a tablespace is outside the data directory"
+check_layout() {
+  tablespaces=(pg_tblspc/*)
+  [[ ! -L pg_wal && -z $tablespaces ]] || fail "the log or a tablespace is outside the data directory"
+}
+check_layout
 printf '%s\\n' "$(stat -c %i .)-$system" "$PWD" "$PGUSER" "$(cat wherry_wal/head 2>/dev/null)"
 while read -r command a b; do
   answer=
@@ -80,6 +84,7 @@ while read -r command a b; do
         [[ \${#segments[@]} = 0 && -z $answer && $i -lt $a ]] || break
         read -rt 1; (($? > 128)) || exit 0
       done
+      check_layout
       if [ -n "$segments" ]; then
         echo "\${segments##*/} $(stat -c %s "$segments")" && cat "$segments" || exit 1
         continue
