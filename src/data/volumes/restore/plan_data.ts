@@ -61,7 +61,8 @@ import { prepareClaim } from "./restore_claim.ts";
 import { type BackupDataReader, chooseSnapshotFor, type SavedNamespace } from "./restore_data.ts";
 import type { StagedMember } from "./restore_group.ts";
 import { getIfExists, type RestoreListener, restoreHoldOf, wasReplayingToEnd } from "./restore_volume.ts";
-import { formerConsumerOf, withoutUpgradedData } from "./unused_data.ts";
+import { formerConsumerOf } from "./unused_data.ts";
+import { withoutUpgradedData } from "./upgraded_data.ts";
 
 export interface DataRequest extends DataRestoreOptions {
   /** The namespace's name in the backup. */
@@ -274,7 +275,7 @@ async function prepareGroup(
     ? await nodeChooser.chooseForGroup(members, live.namespace)
     : { node: "" };
   const inspectedMembers: (ChosenMember & { readonly nodeName: string; readonly presence: Presence })[] = [];
-  for (const chosen of withoutUpgradedData(members, workloadsOf(live.input))) {
+  for (const chosen of await withoutUpgradedData(members, workloadsOf(live.input), planning.backupReader)) {
     const nodeName = nodeChooser.fixedNodeOf(chosen) ?? node;
     const member = await withEmptinessChecked(planning, chosen, nodeName);
     inspectedMembers.push({

@@ -60,30 +60,3 @@ export function formerConsumerOf(
   }
   return undefined;
 }
-
-const scriptsOrSettings = /^\/docker-entrypoint-initdb\.d(\/|$)|\.conf$/;
-
-/** Any other mount may hold a tablespace, which must not be replaced under the database. */
-function hasOneDataMount({ spec: { volumes = [], containers } }: Workload): boolean {
-  const persistent = volumes.filter((one) => one.persistentVolumeClaim ?? one.hostPath).map(({ name }) => name);
-  const mounts = containers
-    .flatMap(({ volumeMounts = [] }) => volumeMounts)
-    .filter(
-      ({ name, readOnly, mountPath }) => persistent.includes(name) && !readOnly && !scriptsOrSettings.test(mountPath),
-    );
-  return mounts.length === 1;
-}
-
-/**
- * Leaves out the storage that a database has got in its major upgrade. An init script that both versions mount puts it
- * in one group with the old version's data, although no pod uses the two together.
- */
-export function withoutUpgradedData<T extends RestoreGroupMember>(
-  members: readonly T[],
-  liveWorkloads: readonly Workload[],
-): T[] {
-  const upgraded = members.flatMap((one) => formerConsumerOf(one, liveWorkloads) ?? []).filter((one) => one.isUpgraded);
-  const isUpgraded = (workload: Workload) =>
-    upgraded.some(({ name }) => name === workload.name) && hasOneDataMount(workload);
-  return members.filter(({ saved, live }) => saved !== undefined || !live?.workloads.some(isUpgraded));
-}
