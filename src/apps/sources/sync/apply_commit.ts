@@ -2,7 +2,7 @@
 
 import { rfc3339 } from "../../../env/clock.ts";
 import { SecretMasker } from "../../../lib/secret_masker.ts";
-import { type DeployContext, DeployError, HazardError } from "../../deploy/context.ts";
+import { DeployError, HazardError } from "../../deploy/context.ts";
 import { deployApp } from "../../deploy/deploy_app.ts";
 import { gitSyncHolderIdentity, LockLostError } from "../../deploy/execute/lock.ts";
 import { RegistryError } from "../../deploy/execute/pull.ts";
@@ -15,7 +15,7 @@ import { noUndoHazardId } from "../../deploy/rehearsal/undo.ts";
 import { listStopIds, requireNoNewStop, StoppedError } from "../../deploy/releases/stops.ts";
 import { sourcePolicyOf } from "../../deploy/settings/schema.ts";
 import { urlsOf } from "../../deploy/urls.ts";
-import { finishLog, logPage, withoutBuild } from "../builds/build_log.ts";
+import { logPage } from "../builds/build_log.ts";
 import { markImagesApplied } from "../builds/stored_builds.ts";
 import { projectSwitchHazards, requireConfirmed, requireNoProblems } from "../commit_check.ts";
 import { driftOf } from "../drift.ts";
@@ -27,6 +27,7 @@ import { type AttemptContext, failureOf, type LoadedCommit } from "../load_commi
 import { SourceError } from "../source_error.ts";
 import { shortCommit } from "../source_text.ts";
 import type { StoredSource } from "../stored_source.ts";
+import { applyLog } from "./apply_log.ts";
 import type { SyncState } from "./sync_state.ts";
 
 /**
@@ -95,6 +96,7 @@ export async function applyCommit(
   requireNoProblems(previewResult, switchHazards);
   const nextStep = `Nothing was changed. To accept that, run: wherry source approve ${name} ${shortCommit(commit)}`;
   requireConfirmed([...switchHazards, ...previewResult.hazards], allow, nextStep);
+  const { report, flush } = applyLog(state, source, commit, plan);
   const onChecked = async () => {
     // Check again, because a user may have stopped a service between the first check and taking the deploy lock.
     if (isRetry) await requireNoNewStop(attempt.api, bundle, unfinished.stops);
@@ -104,6 +106,7 @@ export async function applyCommit(
     // the cluster holds a mix of both commits.
     const applied = previousApply && { ...previousApply, revision: "" };
     state.update({ applying: commit, applied, error: undefined, deployment: deploymentIdOf(bundle) });
+    await flush();
     await state.store(source);
   };
   const holder = gitSyncHolderIdentity(name, shortCommit(commit));
@@ -116,29 +119,28 @@ export async function applyCommit(
   // The images were built in the background, and the polls follow the trial, so that both survive a leader change.
   const policy = { ...sourcePolicyOf(definition.spec), skipRehearsal };
   const app = { bundle, plan, policy, images: { pulls: pull }, options: { ...options, onChecked, release } };
-  const result = await deployApp({ ...attempt, holder, report: outputLogger(state, source, commit) }, app).catch(
-    (cause) => {
-      const lacksUndo = cause instanceof HazardError && cause.hazards.some(({ id }) => id === noUndoHazardId);
-      if (cause instanceof HazardError && !lacksUndo) requireConfirmed(cause.hazards, [], nextStep);
-      if (cause instanceof RehearsalError || lacksUndo || (pull && cause instanceof RegistryError)) {
-        // Otherwise every poll would take a backup, or build again.
-        const error = new SourceError(
-          cause instanceof RegistryError ? "ApplyFailed" : "RehearsalFailed",
-          `${withoutMiddle(cause.message)}\nTo try again, run: wherry source sync ${name}${pull ? " --pull" : ""}`,
-        );
-        state.newestCommit = { revision, loaded: { commit, error } };
-        throw error;
-      }
-      // A DeployError here means that the apply created the namespace, and admission then rejected the objects in it.
-      // Each retry would create and delete that namespace again, so cache the commit as invalid.
-      if (cause instanceof DeployError && createsNamespace(previewResult))
-        state.newestCommit = { revision, loaded: { commit, error: new SourceError("Invalid", cause.message) } };
-      // After any other DeployError, drop the cached commit so that the next poll reloads it. The cached commit may be
-      // stale, because a concurrent deploy may have stored other values for generated variables, such as passwords.
-      else if (cause instanceof DeployError) state.newestCommit = undefined;
-      throw cause;
-    },
-  );
+  const deploying = deployApp({ ...attempt, holder, report }, app).finally(flush);
+  const result = await deploying.catch((cause) => {
+    const lacksUndo = cause instanceof HazardError && cause.hazards.some(({ id }) => id === noUndoHazardId);
+    if (cause instanceof HazardError && !lacksUndo) requireConfirmed(cause.hazards, [], nextStep);
+    if (cause instanceof RehearsalError || lacksUndo || (pull && cause instanceof RegistryError)) {
+      // Otherwise every poll would take a backup, or build again.
+      const error = new SourceError(
+        cause instanceof RegistryError ? "ApplyFailed" : "RehearsalFailed",
+        `${withoutMiddle(cause.message)}\nTo try again, run: wherry source sync ${name}${pull ? " --pull" : ""}`,
+      );
+      state.newestCommit = { revision, loaded: { commit, error } };
+      throw error;
+    }
+    // A DeployError here means that the apply created the namespace, and admission then rejected the objects in it.
+    // Each retry would create and delete that namespace again, so cache the commit as invalid.
+    if (cause instanceof DeployError && createsNamespace(previewResult))
+      state.newestCommit = { revision, loaded: { commit, error: new SourceError("Invalid", cause.message) } };
+    // After any other DeployError, drop the cached commit so that the next poll reloads it. The cached commit may be
+    // stale, because a concurrent deploy may have stored other values for generated variables, such as passwords.
+    else if (cause instanceof DeployError) state.newestCommit = undefined;
+    throw cause;
+  });
   attempt.signal.throwIfAborted();
   const { changes, notes } = result.preview;
   const secrets = state.valuesToMask(source);
@@ -172,21 +174,6 @@ export async function applyCommit(
     },
   });
   log.info("applied a commit", { source: name, commit: commit.id, user: definition.user.name });
-}
-
-/** Appends rehearsals and release commands to the log of the last build, which is stored with the next status. */
-function outputLogger(state: SyncState, source: StoredSource, commit: Commit): DeployContext["report"] {
-  const masker = SecretMasker.forLogs(Object.values(state.valuesToMask(source).variables));
-  let heading = `running the release command of ${shortCommit(commit)}\n`;
-  return (event) => {
-    if (event.type === "object" || !(event.isOutput || event.isRehearsal)) return;
-    const log = state.builds.log ?? { build: withoutBuild, start: 0, text: "", isRunning: false };
-    state.builds = {
-      ...state.builds,
-      log: finishLog(log, `${event.isOutput ? heading : ""}${masker.mask(event.text)}\n`),
-    };
-    if (event.isOutput) heading = "";
-  };
 }
 
 /** Records an apply as failed if a user interrupted it, so that it is not retried. Rethrows any other error. */

@@ -219,9 +219,10 @@ withOrders("a Git source upgrades once it is approved, and a push meanwhile wait
   const sync = shop.run(approve);
   await orders.until("copying");
   expect((await shop.run("status shop")).stdout).toContain("paused for the upgrade of db");
+  expect(await shop.mustRun("source logs shop")).toContain("copying the data of db");
   await cluster.push("shop", files(18, { level: "2" }));
   await orders.until("committed");
-  await sync;
+  expect((await sync).stderr).toMatch(/copying the data of db.*db is upgraded to PostgreSQL 18, after a stop/s);
   await shop.mustRun("source sync shop");
   await orders.expectServing(18, "data-pg18");
   expect(await shop.levelEnvByService()).toEqual({ web: "2", worker: "2" });
@@ -249,27 +250,30 @@ withOrders("a restore from before the upgrade names the way back (slow)", async 
   expect(await shop.mustRun("get deployment db -n shop -o jsonpath={..image}")).toBe("postgres:17");
 });
 
-async function restoreAfterUpgrade(shop: Shop, secondMount: string) {
-  const mounts = [`extra:${secondMount}`];
+async function restoreAfterUpgrade(shop: Shop, dataEntry: string) {
+  const mounts = ["extra:/extra"];
   await shop.cluster.writeProjectFiles(projectDir, files(17, { mounts }));
   await shop.mustRun("deploy");
+  const database = (await shop.cluster.containers("shop")).find(({ environment }) => environment.SERVICE === "db");
+  await shop.cluster.node.files.makeDirectory(`${database && dataOf(database)[1]}/${dataEntry}`, 0o700);
   await shop.mustRun("backup now --to /mnt/backups --volumes");
   await shop.cluster.writeProjectFiles(projectDir, files(18, { mounts }));
   await shop.mustRun(untried);
   return shop.run("restore /mnt/backups -n shop --in-place");
 }
 
-withOrders("mounted init scripts do not prevent a restore from before the upgrade (slow)", async (shop, orders) => {
-  const { code, stderr } = await restoreAfterUpgrade(shop, "/docker-entrypoint-initdb.d");
+withOrders("a second mount does not prevent a restore from before the upgrade (slow)", async (shop, orders) => {
+  const { code, stderr } = await restoreAfterUpgrade(shop, "pg_tblspc");
   expect([code, stderr]).toEqual([0, expect.stringContaining("STILL RUNS ON ITS NEWER DATABASE")]);
   await orders.expectServing(18, "data data-pg18 extra");
 });
 
-withOrders("a mounted tablespace is not replaced under the upgraded database (slow)", async (shop, orders) => {
-  const { code, stderr } = await restoreAfterUpgrade(shop, "/fast");
-  expect([code, stderr]).toEqual([1, expect.stringContaining("nothing was restored")]);
-  await orders.expectServing(18, "data-pg18 extra");
-});
+for (const link of ["pg_tblspc/16385", "17/docker/pg_tblspc/16385"])
+  withOrders(`the tablespace ${link} is not replaced under the upgraded database (slow)`, async (shop, orders) => {
+    const { code, stderr } = await restoreAfterUpgrade(shop, link);
+    expect([code, stderr]).toEqual([1, expect.stringContaining("nothing was restored")]);
+    await orders.expectServing(18, "data-pg18 extra");
+  });
 
 withOrders("an undelete of the old volume does not bring a failed copy along (slow)", async (shop, orders) => {
   orders.fault = "copy";
