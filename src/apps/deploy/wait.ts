@@ -1,5 +1,5 @@
 import { query, resourcePath } from "../../client/rest/api_connection.ts";
-import { type AnyObject, anyObject, findObject } from "../../client/rest/object.ts";
+import { type AnyObject, anyObject, findObject, readAnyList } from "../../client/rest/object.ts";
 import { watchEvents } from "../../client/rest/watch.ts";
 import { sleep } from "../../env/clock.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
@@ -56,19 +56,23 @@ async function* watchObjectStates(
 ): AsyncGenerator<AnyObject | undefined> {
   const { api } = context;
   let hasReachedServer = hadReachedServer;
+  const fieldSelector = `metadata.name=${name}`;
+  // An object's own version can be older than the server's history, but a list's version is current.
+  let isVersionTooOld = false;
   do {
     try {
-      const object = await findObject(api, resourcePath(kind, namespace, name), signal);
+      const list = isVersionTooOld ? await readAnyList(api, kind, namespace, { fieldSelector }, signal) : undefined;
+      const object = list ? list.items[0] : await findObject(api, resourcePath(kind, namespace, name), signal);
       hasReachedServer = true;
       yield object;
       if (signal.aborted) return;
       // If the object does not exist, watch without a resourceVersion. Such a watch starts with the current state, so
       // it cannot miss an object that was created since the read above.
-      const resourceVersion = object?.metadata?.resourceVersion;
+      const resourceVersion = list?.resourceVersion ?? object?.metadata?.resourceVersion;
       const request = {
         method: "GET",
         path: resourcePath(kind, namespace),
-        query: query({ fieldSelector: `metadata.name=${name}`, resourceVersion }),
+        query: query({ fieldSelector, resourceVersion }),
       } as const;
       for await (const event of watchEvents(api, request, signal))
         if (event.type !== "BOOKMARK") yield event.type === "DELETED" ? undefined : anyObject(event.object);
@@ -77,7 +81,8 @@ async function* watchObjectStates(
       const isApiError = error instanceof StatusError;
       if (signal.aborted && !isApiError) return;
       if (isApiError ? error.code < 500 && error.code !== 410 : !hasReachedServer) throw error;
-      if (!isApiError || error.code !== 410) await sleep(context.clock, 1000, signal);
+      if (isApiError && error.code === 410 && !isVersionTooOld) isVersionTooOld = true;
+      else await sleep(context.clock, 1000, signal);
     }
   } while (!signal.aborted);
 }

@@ -68,13 +68,14 @@ export async function readList<T extends KubeObject>(
 async function readItems(
   api: RestClient,
   request: ApiRequest,
+  signal?: AbortSignal,
 ): Promise<{ readonly items: readonly AnyObject[]; readonly resourceVersion: string }> {
   const items: AnyObject[] = [];
   let continueToken: string | undefined;
   let resourceVersion = "";
   do {
     const page = query({ limit: 500, continue: continueToken });
-    const list = anyObject(await api.json({ ...request, query: [...(request.query ?? []), ...page] }));
+    const list = anyObject(await api.json({ ...request, query: [...(request.query ?? []), ...page] }, signal));
     items.push(...listItems(list));
     resourceVersion = list.metadata?.resourceVersion ?? "";
     continueToken = typeof list.metadata?.continue === "string" ? list.metadata.continue : "";
@@ -87,9 +88,10 @@ export async function readAnyList(
   kind: AnyKind,
   namespace: string | undefined,
   select: { readonly labelSelector?: string | undefined; readonly fieldSelector?: string | undefined },
+  signal?: AbortSignal,
 ): Promise<{ readonly items: readonly AnyObject[]; readonly resourceVersion: string }> {
   const request = { method: "GET", path: resourcePath(kind, namespace), query: query(select) } as const;
-  const { items, resourceVersion } = await readItems(api, request);
+  const { items, resourceVersion } = await readItems(api, request, signal);
   return { items: items.map((item) => ({ ...item, apiVersion: kind.apiVersion, kind: kind.kind })), resourceVersion };
 }
 

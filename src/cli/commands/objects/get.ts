@@ -364,11 +364,12 @@ async function watch(
       for (const object of sorted) await showObject(object);
     }
   }
+  const resourceVersion =
+    table.metadata.resourceVersion ?? String(rowObject(table.rows[0] ?? {}).metadata?.resourceVersion ?? "");
+  // One object's version can be older than the server's history, so its watch starts with the current state.
   const watchParams = {
     ...selectorsOf(flags),
-    ...(request.name === undefined ? {} : { fieldSelector: `metadata.name=${request.name}` }),
-    resourceVersion:
-      table.metadata.resourceVersion ?? String(rowObject(table.rows[0] ?? {}).metadata?.resourceVersion ?? ""),
+    ...(request.name === undefined ? { resourceVersion } : { fieldSelector: `metadata.name=${request.name}` }),
   };
   const events = watchEvents(session.api, {
     method: "GET",
@@ -378,6 +379,7 @@ async function watch(
   });
   for await (const { type, object } of events) {
     if (type === "BOOKMARK") continue;
+    if (request.name !== undefined && anyObject(object).metadata?.resourceVersion === resourceVersion) continue;
     if (format.type !== "table") await showObject(anyObject(object));
     else {
       const change = readTable(object, (timestamp) => ageOf(timestamp, cli.env.clock.now()));
