@@ -5,9 +5,9 @@
  */
 import { expect } from "bun:test";
 import { createHmac } from "node:crypto";
-import { WebhookSetup } from "../../apps/sources/webhooks/webhook.ts";
-import { consoleHostHeader } from "../../wherry_api/networking/console_ingress.ts";
-import { composeFile, image, projectDir, type Shop, scenario, service } from "./shop.test_support.ts";
+import { WebhookSetup } from "../../../apps/sources/webhooks/webhook.ts";
+import { consoleHostHeader } from "../../../wherry_api/networking/console_ingress.ts";
+import { composeFile, image, projectDir, type Shop, scenario, service } from "../shop.test_support.ts";
 
 const filesOfVersion = (level: string, fields: object = {}) =>
   composeFile(service("web", { environment: { PROJECT: "shop", SERVICE: "web", LEVEL: level }, ...fields }));
