@@ -26,7 +26,8 @@ export function applyLog(
 ): ApplyLog {
   const isUpgrade = Boolean(plan.upgrades?.length);
   const masker = SecretMasker.forLogs(Object.values(state.valuesToMask(source).variables));
-  let heading = `running the release command of ${shortCommit(commit)}\n`;
+  // The steps of an upgrade announce the release command themselves.
+  let heading = isUpgrade ? "" : `running the release command of ${shortCommit(commit)}\n`;
   let stored = Promise.resolve();
   return {
     report(event) {
