@@ -85,11 +85,11 @@ export class Markers {
     for (const { name, serviceId, path, marker, dataId } of this.#observations) {
       const replicas = replicasOf(containers, name);
       if (marker === undefined || replicas.length === 0 || isLossAllowed(name, path)) continue;
-      const accepted = [
-        marker,
-        this.#observations.findLast((observation) => observation.serviceId === serviceId && observation.path === path)
-          ?.marker,
-      ];
+      const last = this.#observations.findLast((one) => one.serviceId === serviceId && one.path === path);
+      // As in #check, a service that is renamed back without the mount looks like a new one.
+      const isMounted = replicas.some(({ writableMounts }) => writableMounts.has(path));
+      if (last?.name !== name && !isMounted && !dataId.startsWith("anonymous")) continue;
+      const accepted = [marker, last?.marker];
       const found = await readMarkers(replicas, path);
       if (found.some((text) => accepted.includes(text))) continue;
       // Report a loss only if the container still runs. On a real cluster, it may have stopped before the file was
