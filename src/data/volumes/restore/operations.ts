@@ -106,6 +106,13 @@ export const inspectTarget = operation(
   }),
 );
 
+/** Tells whether PostgreSQL's data at a path, or in a volume of the pool, links to a tablespace or to its log. */
+export const inspectPostgresData = operation(
+  "restore-inspect-postgres",
+  z.union([z.object({ path: z.string().startsWith("/") }), Target.pick({ volume: true })]),
+  z.object({ hasLinks: z.boolean() }),
+);
+
 /**
  * Finds non-empty `local-path` directories that are named after a PVC, in `directory` and in the node's storage
  * directory.

@@ -13,6 +13,7 @@ import {
   ensureDockerVolume,
   findClaimDirectories,
   findServiceDirectories,
+  inspectPostgresData,
   inspectTarget,
   listFiles,
   listSnapshots,
@@ -22,6 +23,7 @@ import {
   stageCopy,
   stageData,
 } from "./operations.ts";
+import { hasPostgresLinks } from "./upgrades/postgres_links.ts";
 
 export interface ServeRestoreOptions extends NodeRestoreOptions, ImageLoader {
   readonly baseDirectory: string;
@@ -29,7 +31,7 @@ export interface ServeRestoreOptions extends NodeRestoreOptions, ImageLoader {
 }
 
 export function serveRestore(handlers: OperationHandlers, options: ServeRestoreOptions): void {
-  const { restic, docker, files, baseDirectory } = options;
+  const { restic, docker, files, pool, baseDirectory } = options;
   const nodeRestore = new NodeRestore(options);
   handlers.handle(listSnapshots, ({ repository }, { signal }) => restic.open(repository, signal).snapshots());
   handlers.handle(listFiles, async ({ repository, snapshot, path = "" }, { signal }) => {
@@ -43,6 +45,10 @@ export function serveRestore(handlers: OperationHandlers, options: ServeRestoreO
     return { directory: await docker.ensure(name) };
   });
   handlers.handle(inspectTarget, ({ target }) => nodeRestore.inspect(target));
+  handlers.handle(inspectPostgresData, async (storage) => {
+    const directory = "path" in storage ? await files.resolve(storage.path) : pool.dataPath(storage.volume);
+    return { hasLinks: await hasPostgresLinks(files, directory) };
+  });
   handlers.handle(findClaimDirectories, async ({ directory, namespace, claim }) => {
     const found: string[] = [];
     for (const base of new Set([directory, baseDirectory]))

@@ -254,11 +254,11 @@ async function restoreAfterUpgrade(shop: Shop, dataEntry: string) {
   const mounts = ["extra:/extra"];
   await shop.cluster.writeProjectFiles(projectDir, files(17, { mounts }));
   await shop.mustRun("deploy");
-  const database = (await shop.cluster.containers("shop")).find(({ environment }) => environment.SERVICE === "db");
-  await shop.cluster.node.files.makeDirectory(`${database && dataOf(database)[1]}/${dataEntry}`, 0o700);
   await shop.mustRun("backup now --to /mnt/backups --volumes");
   await shop.cluster.writeProjectFiles(projectDir, files(18, { mounts }));
   await shop.mustRun(untried);
+  const database = (await shop.cluster.containers("shop")).find(({ environment }) => environment.SERVICE === "db");
+  await shop.cluster.node.files.makeDirectory(`${database && dataOf(database)[1]}/${dataEntry}`, 0o700);
   return shop.run("restore /mnt/backups -n shop --in-place");
 }
 
@@ -268,7 +268,7 @@ withOrders("a second mount does not prevent a restore from before the upgrade (s
   await orders.expectServing(18, "data data-pg18 extra");
 });
 
-for (const link of ["pg_tblspc/16385", "17/docker/pg_tblspc/16385"])
+for (const link of ["pg_tblspc/16385", "18/docker/pg_tblspc/16385"])
   withOrders(`the tablespace ${link} is not replaced under the upgraded database (slow)`, async (shop, orders) => {
     const { code, stderr } = await restoreAfterUpgrade(shop, link);
     expect([code, stderr]).toEqual([1, expect.stringContaining("nothing was restored")]);
