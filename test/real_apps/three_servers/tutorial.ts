@@ -16,7 +16,8 @@ const allSurvive = "all 2 apps survive the loss of any one server\n";
 const maxLossMs = 30_000;
 /** The names in the first tutorial and in the templates of each release, and the images that stand in for them. */
 const images = {
-  ...{ "python:3.11-slim": "python:3", "postgres:17-trixie": "postgres:15", "mariadb:10": "mariadb:10" },
+  ...{ "python:3.11-slim": "python:3", "mariadb:10": "mariadb:10" },
+  ...{ "postgres:17": "postgres:15", "postgres:17-trixie": "postgres:15" },
   ...{ "wordpress:6": "wordpress:6", "wordpress:latest": "wordpress:6" },
 };
 
