@@ -75,7 +75,8 @@ async function deploySites(lab: Lab): Promise<void> {
   }
   await lab.run(first, `cd mysite; ${firstSite.script("wherry deploy")}`);
   const unattended = {
-    "exec web": `exec -T web env DJANGO_SUPERUSER_PASSWORD=${password}`,
+    // The earlier release's `exec` does not take an app's name.
+    "exec mysite --": `compose -p mysite exec -T web env DJANGO_SUPERUSER_PASSWORD=${password}`,
     createsuperuser: `createsuperuser --noinput --username ${username} --email ada@example.com`,
   };
   await lab.run(first, firstSite.command("createsuperuser", unattended));
