@@ -199,8 +199,4 @@ export async function waitAndReportSync(
   const wildcardUrls = hostsOf(source.spec).flatMap((host) => (host.startsWith("*.") ? `https://${host}` : []));
   await reportPendingCertificates(cli, source.namespace, [...(source.status.urls ?? []), ...wildcardUrls]);
   for (const url of source.status.urls ?? []) await cli.print(printableLines(url));
-  if (source.isDockerfileApp && source.spec.host === undefined)
-    await cli.warn(
-      `note: the app has no domain, so visitors cannot reach it. To publish it, run: wherry source set ${name} --host DOMAIN`,
-    );
 }

@@ -56,7 +56,8 @@ scenario("a restore brings back the built images of earlier releases", async (sh
 
 scenario("images deployed from Git are not garbage-collected, even after many newer builds", async (shop, cluster) => {
   const dockerfile = (level: number) => `FROM scratch\nENV PROJECT=shop SERVICE=web LEVEL=${level}\nEXPOSE 80`;
-  await shop.mustRun(`source add ${await cluster.push("shop", { Dockerfile: dockerfile(1) })}`);
+  const added = await shop.mustRun(`source add ${await cluster.push("shop", { Dockerfile: dockerfile(1) })}`);
+  expect(added.match(/has no domain/g)).toHaveLength(1);
   await cluster.push("shop", { Dockerfile: dockerfile(2) });
   await shop.mustRun("source sync shop");
   for (let level = 3; level <= 10; level++) {
