@@ -23,6 +23,12 @@ const composeFile = (version: string) => `services:
     restart: always
     stop_grace_period: 1s
 `;
+const releaseCommand = `  migrate:
+    image: busybox:1.36
+    command: [echo, "added <i>prices</i>"]
+    restart: "no"
+    labels: { wherry.io/release-command: "true" }
+`;
 
 ui.test("a repository is added in the form, a push deploys, and drift and errors are shown", async () => {
   const { page, button, card, kubectl } = ui;
@@ -105,6 +111,12 @@ ui.test("a repository is added in the form, a push deploys, and drift and errors
   await button("Turn off").click();
   await ui.confirm("Turn off");
   await button("Set up a webhook").waitFor();
+
+  // The source builds nothing, and its log starts while the page is open.
+  expect(await card("Deploy log").count()).toBe(0);
+  await git.push("shop", { "compose.yaml": composeFile("fourth") + releaseCommand }, "Migrate");
+  await shows(card("Deploy log").getByRole("log"), "migrate | added <i>prices</i>");
+  await ui.checkLayout("source log");
   await button("Remove").click();
   await ui.confirm("Remove");
   await shows(page.getByRole("heading"), "No Git sources yet");

@@ -10,24 +10,22 @@ import { ago, CommitLine } from "./source_parts.tsx";
 import { strings } from "./strings.ts";
 
 const tones = { running: "info", succeeded: "good", failed: "bad", cancelled: "neutral" } as const;
-const [pollIntervalMs, requestTimeoutMs] = [700, 15_000];
+const [pollIntervalMs, idleIntervalMs, requestTimeoutMs] = [700, 3000, 15_000];
 
 interface BuildCardProps {
   readonly source: string;
   readonly build: SourceBuild;
   readonly nowMs: number;
-  /** A release command adds to the log during an apply. */
-  readonly isApplying: boolean;
 }
 
 /**
  * Shows the latest build of a Git source, which may still be running. Pass the build's ID as `key`, so that a new build
  * resets the log.
  */
-export function BuildCard({ source, build, nowMs, isApplying }: BuildCardProps) {
+export function BuildCard({ source, build, nowMs }: BuildCardProps) {
   const { build: texts } = strings;
   const { state, commit, services, startedAt, retryAt } = build;
-  const { text, failure } = useBuildLog(source, build, isApplying);
+  const { text, failure } = useBuildLog(source, build.id);
   return (
     <Card title={texts.title} actions={<Badge tone={tones[state]}>{texts.states[state]}</Badge>}>
       <p class="release-title">
@@ -43,36 +41,50 @@ export function BuildCard({ source, build, nowMs, isApplying }: BuildCardProps) 
   );
 }
 
-/** Follows the build's log until the build has ended. */
-function useBuildLog(source: string, { id, state }: SourceBuild, isApplying: boolean) {
-  const [log, setLog] = useState({ text: "", offset: 0 });
+/** Shows the rehearsals, upgrades and release commands of a source that builds nothing, if it has had any. */
+export function DeployLogCard({ source }: { readonly source: string }) {
+  const { text, failure } = useBuildLog(source);
+  if (text === "") return null;
+  return (
+    <Card title={strings.deployLog}>
+      <Failure failure={failure} />
+      <LogText label={strings.deployLog} text={text} />
+    </Card>
+  );
+}
+
+/** Follows the log of the build `id`, or else the source's only log. Every later deploy can add to it. */
+function useBuildLog(source: string, id?: string) {
+  const [text, setText] = useState("");
   const [failure, setFailure] = useState<ApiFailure>();
   useEffect(() => {
-    let { text, offset } = log;
+    let position = { build: "", offset: "0" };
     let isStopped = false;
-    /** Reads the next part of the log. Returns true if polling should continue. */
+    /** Reads the next part of the log. Returns the delay until the next poll. */
     const readMore = async () => {
-      const path = `${sourcePath(source, "build-log")}?build=${encodeURIComponent(id)}&offset=${offset}`;
+      const path = `${sourcePath(source, "build-log")}?${new URLSearchParams(position)}`;
       const page = await fetchJson<BuildLogPage>(path, { signal: AbortSignal.timeout(requestTimeoutMs) });
       setFailure(undefined);
-      if (isStopped || page.build !== id) return state === "running";
-      [text, offset] = [(text + page.text).slice(-maxShownLogLength), page.offset];
-      setLog({ text, offset });
-      return page.isRunning || page.text !== "";
+      if (isStopped || (id !== undefined && page.build !== id)) return idleIntervalMs;
+      const isSameLog = page.build === position.build;
+      position = { build: page.build, offset: String(page.offset) };
+      setText((earlier) => ((isSameLog ? earlier : "") + page.text).slice(-maxShownLogLength));
+      return page.isRunning || page.text !== "" ? pollIntervalMs : idleIntervalMs;
     };
-    // Shows the error. Returns true if polling should continue. Status 0 means that there was no response.
+    // Shows the error. Returns no delay if it is permanent. Status 0 means that there was no response.
     const handleError = (error: unknown) => {
       const cause = error instanceof ApiFailure ? error : new ApiFailure(0, String(error));
       setFailure(cause);
-      return cause.status === 0 || cause.status >= 429;
+      return cause.status === 0 || cause.status >= 429 ? pollIntervalMs : undefined;
     };
     const poll = async () => {
-      if (!isStopped && (await readMore().catch(handleError))) setTimeout(poll, pollIntervalMs);
+      const delayMs = isStopped ? undefined : await readMore().catch(handleError);
+      if (delayMs !== undefined) setTimeout(poll, delayMs);
     };
     void poll();
     return () => {
       isStopped = true;
     };
-  }, [state, isApplying]);
-  return { text: log.text, failure };
+  }, [source, id]);
+  return { text, failure };
 }

@@ -16,7 +16,7 @@ import { confirmHazards } from "../deploy/hazards.tsx";
 import { usePermissions } from "../project/use_project.ts";
 import { Releases, ReleaseTitle } from "../releases/releases.tsx";
 import { useReleases } from "../releases/use_releases.ts";
-import { BuildCard } from "./build_log.tsx";
+import { BuildCard, DeployLogCard } from "./build_log.tsx";
 import { confirmTakeOver, saveSource, sendSourceRequest, sourcePath } from "./source_api.ts";
 import { SourceFields, useSourceForm } from "./source_fields.tsx";
 import { ago, CommitLine, Commits, StateBadge, StateNotice, useCurrentRollback } from "./source_parts.tsx";
@@ -106,15 +106,8 @@ export function SourcePage({ routeParams: [name = "", subpage], cluster, nowMs }
         )}
       </StateNotice>
       <SourceApps source={source} cluster={cluster} />
-      {build && (
-        <BuildCard
-          key={build.id}
-          source={name}
-          build={build}
-          nowMs={nowMs}
-          isApplying={Boolean(source.status.applying)}
-        />
-      )}
+      {build && <BuildCard key={build.id} source={name} build={build} nowMs={nowMs} />}
+      {!build && may.readSecrets && <DeployLogCard key={`log/${name}`} source={name} />}
       <Summary source={source} nowMs={nowMs} />
       <History source={source} nowMs={nowMs} />
       <Differences source={source} />

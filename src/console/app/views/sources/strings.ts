@@ -59,6 +59,7 @@ export const strings = {
   takeOverText: (user: string) =>
     `It now runs as ${user}. Afterwards, anyone who can push to the repository can deploy with your rights.`,
   takeOver: "Take over",
+  deployLog: "Deploy log",
   build: {
     title: "Build",
     log: "Build log",
