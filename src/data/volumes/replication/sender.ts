@@ -62,6 +62,8 @@ export class Sender {
   readonly #startedAtMs: number;
   /** The last round that the standby has acknowledged, unless it lacks the files of a nested subvolume. */
   #completeRound: ConfirmedRound | undefined;
+  /** When the last obstacle to a failover ended, or Infinity while there is one. */
+  #unblockedAtMs = -Infinity;
   #nextRoundAtMs = 0;
   #failedRounds = 0;
   /** How many of the `#failedRounds` failed because the standby rejected the data or had no space. */
@@ -88,9 +90,13 @@ export class Sender {
     return rolesKeyOf(members) === rolesKeyOf(this.#members);
   }
 
-  /** Whether this process has delivered a round that is younger than `maxLoss`. */
+  /**
+   * Whether this process has delivered a round that is younger than `maxLoss`, and than the last obstacle to a
+   * failover. The obstacle may have been the standby's shutdown, which marks its copy as interrupted.
+   */
   get hasFreshCopy(): boolean {
-    return this.#copier.confirmedRound !== undefined && this.#msUntilBehind() > 0;
+    const { copiedUntilMs } = this;
+    return copiedUntilMs !== undefined && copiedUntilMs >= this.#unblockedAtMs && this.#msUntilBehind() > 0;
   }
 
   /** The monotonic time up to which the standby has acknowledged every write. */
@@ -115,6 +121,11 @@ export class Sender {
   /** Sends a round or updates the records if either is due. Returns the delay until the next call. */
   async step(members: readonly GroupMember[], gate: Gate | undefined, signal: AbortSignal): Promise<number> {
     const { clock } = this.#context;
+    if (members.some(({ record }) => record.failoverBlocked !== undefined)) this.#unblockedAtMs = Infinity;
+    else if (this.#unblockedAtMs === Infinity) {
+      this.#unblockedAtMs = clock.monotonicMs();
+      this.startRoundSoon();
+    }
     const isSwitching = members.every(({ record }) => record.state === "Switching");
     const isFinalRound = isSwitching && (await this.#areAllVolumesUnused());
     if (isFinalRound || clock.monotonicMs() >= this.#nextRoundAtMs)

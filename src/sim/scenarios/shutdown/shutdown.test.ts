@@ -85,6 +85,24 @@ test("each server reboots in turn without a failed request, and a restart of Whe
     }
   }));
 
+for (const role of ["holder", "standby"] as const)
+  for (const downMs of [0, 5000, 14_000])
+    (role === "holder" && downMs === 14_000 ? test : longTest)(
+      `an app fails over as soon as it is armed after its ${role} has rebooted in ${downMs} ms`,
+      () =>
+        onSite(async (site) => {
+          await site.shutDown((await deploy(site))[role]);
+          await site.sleep(downMs);
+          await site.powerOn();
+          site.powerOff((await rolesOf(site)).holder);
+          site.mayLoseWrites = true;
+          await site.sleep(60_000);
+          const { state, reason, promotion } = (await recordOf(site)) ?? {};
+          expect(promotion?.kind, `${state}: ${reason}`).toBe("automatic");
+          await site.untilWriting("db");
+        }),
+    );
+
 const orders = [
   ["third", "standby", "holder"],
   ["holder", "standby", "third"],
