@@ -278,7 +278,8 @@ function notesOn(app: DockerfileApp): string[] {
       "the Procfile is not used, because there is a Dockerfile. To run its lines as services, add --procfile",
     ports.length > 1 &&
       `the image exposes ${ports.join(", ")}. The app uses ${portOf(app)}; choose another with --port`,
-    !app.host && "the app has no domain, so visitors cannot reach it. Add one with --host",
+    !app.host &&
+      'the app has no domain, so visitors cannot reach it. Add one with --host, in "wherry deploy" or "wherry source set"',
     app.hasEnvFile === true &&
       !(isGeneratedSite(app.dockerfile.text) && !app.dockerfile.text.includes("FROM node:")) &&
       Object.keys(variables).every((one) => passwordVariables.includes(one)) &&
