@@ -74,7 +74,8 @@ function useBuildLog(source: string, id?: string) {
     // Shows the error. Returns no delay if it is permanent. Status 0 means that there was no response.
     const handleError = (error: unknown) => {
       const cause = error instanceof ApiFailure ? error : new ApiFailure(0, String(error));
-      setFailure(cause);
+      // A viewer sees the build without its log.
+      setFailure(cause.status === 403 ? undefined : cause);
       return cause.status === 0 || cause.status >= 429 ? pollIntervalMs : undefined;
     };
     const poll = async () => {
