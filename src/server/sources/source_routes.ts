@@ -168,7 +168,8 @@ async function readBuildLogPage(
   // A release command adds to the log during the apply.
   const isApplying = source.status.applying !== undefined && source.pausedBy === undefined;
   const stillRunning = isApplying && { isRunning: true };
-  if (source.status.build?.state !== "running" && !isApplying) return logPage(source.readBuilds().log, position);
+  const { log } = source.readBuilds();
+  if (source.status.build?.state !== "running" && !isApplying && !log?.isRunning) return logPage(log, position);
   const poller = localPoller();
   if (poller !== undefined) return { ...poller.buildLog(source.uid, position), ...stillRunning };
   for await (const outcome of rpc.callServers(readSourceBuildLogOperation, { uid: source.uid, ...position }, 3000))

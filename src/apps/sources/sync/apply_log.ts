@@ -1,4 +1,5 @@
 /** Appends the output of an apply to the log of the source's last build, which commands and the console follow. */
+import { rfc3339 } from "../../../env/clock.ts";
 import { SecretMasker } from "../../../lib/secret_masker.ts";
 import type { DeployEvent } from "../../deploy/context.ts";
 import type { BundlePlan } from "../../deploy/preview.ts";
@@ -12,11 +13,13 @@ export interface ApplyLog {
   report(event: DeployEvent): void;
   /** Waits for the writes that `report` has started. */
   flush(): Promise<void>;
+  /** Flushes, and tells those who follow the log that it has ended. */
+  finish(): Promise<void>;
 }
 
 /**
- * Logs rehearsals and release commands, which are stored with the next status. A database's upgrade stops the app for
- * minutes, so each of its steps is logged too, and stored at once.
+ * Logs rehearsals and release commands. A database's upgrade stops the app for minutes, so its steps are logged too.
+ * A step is stored at once, and a command's output with the next step or status.
  */
 export function applyLog(
   state: SyncState,
@@ -26,21 +29,27 @@ export function applyLog(
 ): ApplyLog {
   const isUpgrade = Boolean(plan.upgrades?.length);
   const masker = SecretMasker.forLogs(Object.values(state.valuesToMask(source).variables));
-  // The steps of an upgrade announce the release command themselves.
-  let heading = isUpgrade ? "" : `running the release command of ${shortCommit(commit)}\n`;
+  let hasLines = false;
   let stored = Promise.resolve();
+  const append = (text: string, isRunning: boolean) => {
+    const log = state.builds.log ?? { build: withoutBuild, start: 0, text: "", isRunning };
+    state.builds = { ...state.builds, log: { ...finishLog(log, text), isRunning } };
+  };
   return {
     report(event) {
       // The status has the plan's notes.
       if (event.type === "object" || preview.notes.includes(event.text)) return;
       if (!(event.isOutput || event.isRehearsal || isUpgrade)) return;
-      const log = state.builds.log ?? { build: withoutBuild, start: 0, text: "", isRunning: false };
-      const text = `${event.isOutput ? heading : ""}${masker.mask(event.text)}\n`;
-      state.builds = { ...state.builds, log: finishLog(log, text) };
-      if (event.isOutput) heading = "";
+      if (!hasLines) append(`deploying ${shortCommit(commit)} at ${rfc3339(state.context.clock.now())}\n`, true);
+      hasLines = true;
+      append(`${masker.mask(event.text)}\n`, true);
       // If a write fails, the next one stores its lines.
-      else if (isUpgrade) stored = stored.then(() => state.store(source)).catch(() => undefined);
+      if (!event.isOutput) stored = stored.then(() => state.store(source)).catch(() => undefined);
     },
     flush: () => stored,
+    finish() {
+      if (hasLines) append("", false);
+      return stored;
+    },
   };
 }

@@ -5,6 +5,7 @@ import { canonicalJson } from "../../../lib/json/fields.ts";
 import { coolifyGeneratorOf } from "../../compose/coolify.ts";
 import type { PreviewOptions } from "../../deploy/preview.ts";
 import { withGenerated } from "../../deploy/read/generated.ts";
+import { finishLog } from "../builds/build_log.ts";
 import type { StoredBuilds } from "../builds/stored_builds.ts";
 import type { SourceContext } from "../context.ts";
 import { toRecordedObjects } from "../inventory.ts";
@@ -50,8 +51,10 @@ export class SyncState {
 
   constructor(context: SyncContext, source: StoredSource) {
     this.context = context;
-    this.builds = source.readBuilds();
-    this.#storedBuilds = this.builds;
+    this.#storedBuilds = source.readBuilds();
+    const { log } = this.#storedBuilds;
+    // An apply ends with its leader.
+    this.builds = log?.isRunning ? { ...this.#storedBuilds, log: finishLog(log, "") } : this.#storedBuilds;
     this.#status = source.status;
     this.#storedStatusJson = comparableStatusJson(source.status);
   }

@@ -7,7 +7,7 @@ export function define(cli: Cli) {
   return new Command()
     .description("Print the log of a source's running or last build, and the output of its release command")
     .argument("<name>", "Name of the source")
-    .option("-f, --follow", "Keep printing until the build or the release command has finished")
+    .option("-f, --follow", "Keep printing while a build, a rehearsal or a deploy runs")
     .addHelpText("after", "\nExamples:\n  wherry source logs shop -f")
     .action(async (name, { follow }) => {
       const reader = new BuildLogReader(cli, name);

@@ -194,6 +194,25 @@ scenario("a source rehearses each commit once", async (shop, cluster) => {
   expect(await state(shop)).toBe("version 1 on old rows");
 });
 
+scenario("a source's log can be followed through a rehearsal, and ends with a power cut", async (shop, cluster) => {
+  await shop.mustRun(`source add ${await cluster.push("shop", files("1"))} --rehearse --interval 10s`);
+  await addRowsAndBackups(shop);
+  const pushUntilRehearsing = async (level: string) => {
+    await cluster.push("shop", files(level));
+    const isRehearsing = async () =>
+      /Rehearsing on a copy(?!.*The rehearsal has passed)/s.test(await shop.mustRun("source logs shop"));
+    for (let seconds = 0; !(await isRehearsing()); await cluster.sleep(1000)) expect(seconds++).toBeLessThan(120);
+  };
+  await pushUntilRehearsing("2");
+  expect(await shop.mustRun("source logs shop -f")).toMatch(/deploying \w+ at .*The rehearsal has passed/s);
+
+  await pushUntilRehearsing("3");
+  cluster.node.cutPower();
+  await cluster.start();
+  await shop.mustRun("source pause shop");
+  expect(await shop.mustRun("source logs shop -f")).toContain("Rehearsing on a copy");
+});
+
 scenario("named manifests are rehearsed, and start again after a rollback with data", async (shop, cluster) => {
   const manifests = (LEVEL: string) => {
     const env = Object.entries({ PROJECT: "shop", SERVICE: "web", LEVEL }).map(([name, value]) => ({ name, value }));
