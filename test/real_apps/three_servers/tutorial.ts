@@ -18,7 +18,7 @@ const maxLossMs = 30_000;
 const images = {
   ...{ "python:3.11-slim": "python:3", "mariadb:10": "mariadb:10" },
   ...{ "postgres:17": "postgres:15", "postgres:17-trixie": "postgres:15" },
-  ...{ "wordpress:6": "wordpress:6", "wordpress:latest": "wordpress:6" },
+  ...{ "wordpress:6": "wordpress:6", "wordpress:7": "wordpress:6", "wordpress:latest": "wordpress:6" },
 };
 
 const sitesAt = (lab: Lab, hosts: readonly SystemdHost[]) =>
