@@ -165,11 +165,11 @@ async function readBuildLogPage(
   const offset = query.get("offset") || "0";
   if (!/^\d{1,15}$/.test(offset)) throw badRequest(`the offset must be a whole number, but it is "${offset}"`);
   const position = { build: query.get("build") ?? "", offset: Number(offset) };
-  // A release command adds to the log during the apply.
+  // A rehearsal adds to the log before the build's end is stored, and a release command during the apply.
   const isApplying = source.status.applying !== undefined && source.pausedBy === undefined;
-  const stillRunning = isApplying && { isRunning: true };
+  const stillRunning = (isApplying || source.status.build?.state === "running") && { isRunning: true };
   const { log } = source.readBuilds();
-  if (source.status.build?.state !== "running" && !isApplying && !log?.isRunning) return logPage(log, position);
+  if (!stillRunning && !log?.isRunning) return logPage(log, position);
   const poller = localPoller();
   if (poller !== undefined) return { ...poller.buildLog(source.uid, position), ...stillRunning };
   for await (const outcome of rpc.callServers(readSourceBuildLogOperation, { uid: source.uid, ...position }, 3000))

@@ -44,7 +44,7 @@ export function applyLog(
       hasLines = true;
       append(`${masker.mask(event.text)}\n`, true);
       // If a write fails, the next one stores its lines.
-      if (!event.isOutput) stored = stored.then(() => state.store(source)).catch(() => undefined);
+      if (!event.isOutput) stored = stored.then(() => state.storeBuilds(source)).catch(() => undefined);
     },
     flush: () => stored,
     finish() {

@@ -101,16 +101,29 @@ export class SyncState {
     this.#status = { ...this.#status, ...change };
   }
 
-  async store({ name, uid }: StoredSource): Promise<void> {
-    const { client, clock } = this.context;
+  async store(source: StoredSource): Promise<void> {
+    const { clock } = this.context;
     const { builds } = this;
     const text = comparableStatusJson(this.#status);
     if (text === this.#storedStatusJson && builds === this.#storedBuilds) return;
     const status = encodeValue({ ...this.#status, changedAt: rfc3339(clock.now()) });
     const data = builds === this.#storedBuilds ? { status } : { status, builds: encodeValue(builds) };
-    // Include the UID, so that the patch fails if the source was deleted and re-created under the same name.
-    await client.patch(secretKind, secretOfSource(name), "application/merge-patch+json", { metadata: { uid }, data });
+    await this.#patch(source, data);
     this.#storedStatusJson = text;
     this.#storedBuilds = builds;
+  }
+
+  /** Leaves the status alone. Between a build and its apply, it would tell a waiting command that the sync is done. */
+  async storeBuilds(source: StoredSource): Promise<void> {
+    const { builds } = this;
+    if (builds === this.#storedBuilds) return;
+    await this.#patch(source, { builds: encodeValue(builds) });
+    this.#storedBuilds = builds;
+  }
+
+  async #patch({ name, uid }: StoredSource, data: { status?: string; builds?: string }): Promise<void> {
+    const { client } = this.context;
+    // Include the UID, so that the patch fails if the source was deleted and re-created under the same name.
+    await client.patch(secretKind, secretOfSource(name), "application/merge-patch+json", { metadata: { uid }, data });
   }
 }

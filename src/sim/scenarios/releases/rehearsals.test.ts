@@ -213,6 +213,28 @@ scenario("a source's log can be followed through a rehearsal, and ends with a po
   expect(await shop.mustRun("source logs shop -f")).toContain("Rehearsing on a copy");
 });
 
+scenario("sync and logs -f wait for the rehearsal that follows a build", async (shop, cluster) => {
+  const pushWithBuild = (level: string, migration: string) => {
+    const project = JSON.parse(files(level, { migration })["compose.yaml"]);
+    Object.assign(project.services.web, { image: undefined, build: "." });
+    const Dockerfile = `FROM scratch\nRUN echo ${level}\nRUN sleep 10`;
+    return cluster.push("shop", { Dockerfile, "compose.yaml": JSON.stringify(project) });
+  };
+  await shop.mustRun(`source add ${await pushWithBuild("1", "exit 0")} --rehearse`);
+  await addRowsAndBackups(shop);
+  for (const [level, migration, code, lastLine] of [
+    ["2", "exit 3", 1, "Rehearsing on a copy"],
+    ["3", "exit 0", 0, "The rehearsal has passed"],
+  ] as const) {
+    await pushWithBuild(level, migration);
+    const sync = shop.run("source sync shop");
+    await cluster.sleep(5000);
+    expect(await shop.mustRun("source logs shop -f")).toContain(lastLine);
+    expect(await sync).toMatchObject({ code, stderr: expect.stringContaining(lastLine) });
+  }
+  expect(await state(shop)).toBe("version 3 on old rows");
+});
+
 scenario("named manifests are rehearsed, and start again after a rollback with data", async (shop, cluster) => {
   const manifests = (LEVEL: string) => {
     const env = Object.entries({ PROJECT: "shop", SERVICE: "web", LEVEL }).map(([name, value]) => ({ name, value }));
