@@ -29,6 +29,8 @@ export function applyLog(
 ): ApplyLog {
   const isUpgrade = Boolean(plan.upgrades?.length);
   const masker = SecretMasker.forLogs(Object.values(state.valuesToMask(source).variables));
+  // The steps of an upgrade announce the release command themselves.
+  let heading = isUpgrade ? "" : `running the release command of ${shortCommit(commit)}\n`;
   let hasLines = false;
   let stored = Promise.resolve();
   const append = (text: string, isRunning: boolean) => {
@@ -42,9 +44,10 @@ export function applyLog(
       if (!(event.isOutput || event.isRehearsal || isUpgrade)) return;
       if (!hasLines) append(`deploying ${shortCommit(commit)} at ${rfc3339(state.context.clock.now())}\n`, true);
       hasLines = true;
-      append(`${masker.mask(event.text)}\n`, true);
+      append(`${event.isOutput ? heading : ""}${masker.mask(event.text)}\n`, true);
+      if (event.isOutput) heading = "";
       // If a write fails, the next one stores its lines.
-      if (!event.isOutput) stored = stored.then(() => state.storeBuilds(source)).catch(() => undefined);
+      else stored = stored.then(() => state.storeBuilds(source)).catch(() => undefined);
     },
     flush: () => stored,
     finish() {
