@@ -96,7 +96,7 @@ export async function applyCommit(
   requireNoProblems(previewResult, switchHazards);
   const nextStep = `Nothing was changed. To accept that, run: wherry source approve ${name} ${shortCommit(commit)}`;
   requireConfirmed([...switchHazards, ...previewResult.hazards], allow, nextStep);
-  const { report, flush, finish } = applyLog(state, source, commit, plan);
+  const { report, fail, flush, finish } = applyLog(state, source, commit, plan);
   const onChecked = async () => {
     // Check again, because a user may have stopped a service between the first check and taking the deploy lock.
     if (isRetry) await requireNoNewStop(attempt.api, bundle, unfinished.stops);
@@ -119,7 +119,9 @@ export async function applyCommit(
   // The images were built in the background, and the polls follow the trial, so that both survive a leader change.
   const policy = { ...sourcePolicyOf(definition.spec), skipRehearsal };
   const app = { bundle, plan, policy, images: { pulls: pull }, options: { ...options, onChecked, release } };
-  const deploying = deployApp({ ...attempt, holder, report }, app).finally(finish);
+  const deploying = deployApp({ ...attempt, holder, report }, app)
+    .catch(fail)
+    .finally(finish);
   const result = await deploying.catch((cause) => {
     const lacksUndo = cause instanceof HazardError && cause.hazards.some(({ id }) => id === noUndoHazardId);
     if (cause instanceof HazardError && !lacksUndo) requireConfirmed(cause.hazards, [], nextStep);

@@ -11,6 +11,8 @@ import type { SyncState } from "./sync_state.ts";
 
 export interface ApplyLog {
   report(event: DeployEvent): void;
+  /** Logs that the apply has failed, and throws `cause`, which the status reports. */
+  fail(cause: unknown): never;
   /** Waits for the writes that `report` has started. */
   flush(): Promise<void>;
   /** Flushes, and tells those who follow the log that it has ended. */
@@ -48,6 +50,10 @@ export function applyLog(
       if (event.isOutput) heading = "";
       // If a write fails, the next one stores its lines.
       else stored = stored.then(() => state.storeBuilds(source)).catch(() => undefined);
+    },
+    fail(cause) {
+      if (hasLines) append(`the deploy of ${shortCommit(commit)} has failed\n`, true);
+      throw cause;
     },
     flush: () => stored,
     finish() {

@@ -223,7 +223,7 @@ scenario("sync and logs -f wait for the rehearsal that follows a build", async (
   await shop.mustRun(`source add ${await pushWithBuild("1", "exit 0")} --rehearse`);
   await addRowsAndBackups(shop);
   for (const [level, migration, code, lastLine] of [
-    ["2", "exit 3", 1, "Rehearsing on a copy"],
+    ["2", "exit 3", 1, "has failed"],
     ["3", "exit 0", 0, "The rehearsal has passed"],
   ] as const) {
     await pushWithBuild(level, migration);
