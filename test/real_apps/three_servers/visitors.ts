@@ -47,12 +47,12 @@ async function untilIssuedAfter(visitor: Visitor, sinceMs: number): Promise<void
   await eventually(`a new certificate for ${visitor.origin}`, isNew, 2 * certificateSeconds * 1000);
 }
 
-/** The CA tries only one address, so a renewal that has met the lost server's is retried, as the TLS guide says. */
+/** A validation that has met the lost server, in any of the three ways, is retried by hand, as the TLS guide says. */
 async function setRecords(lab: Lab, hosts: readonly SystemdHost[]): Promise<void> {
   await lab.internet.point(records, addressesOf(hosts));
   await lab.run(
     hosts[0] ?? assert.fail(),
-    "wherry annotate ingress records wherry.io/tls-retry=$(date +%s) --overwrite",
+    "wherry annotate ingress records balanced floating wherry.io/tls-retry=$(date +%s) --overwrite",
   );
 }
 
