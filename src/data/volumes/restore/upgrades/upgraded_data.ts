@@ -5,12 +5,14 @@ import { inspectPostgresData } from "../operations.ts";
 import type { ChosenMember } from "../plan.ts";
 import { formerConsumerOf } from "../unused_data.ts";
 
+const timeoutMs = 60_000;
+
 /** Storage on a node that does not answer may have links. */
 async function mayHaveLinks({ live }: ChosenMember, nodeRpc: NodeRpcClient): Promise<boolean> {
   if (live?.node === undefined) return true;
   const { node, path, volume } = live;
   const storage = path === undefined ? { volume: volume?.metadata.name ?? "" } : { path };
-  const answer = await nodeRpc.call(node, inspectPostgresData, storage).catch(() => undefined);
+  const answer = await nodeRpc.call(node, inspectPostgresData, storage, { timeoutMs }).catch(() => undefined);
   return answer?.hasLinks ?? true;
 }
 
