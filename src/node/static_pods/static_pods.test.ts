@@ -1,4 +1,6 @@
 import { afterEach, expect, test } from "bun:test";
+// Virtual time would keep advancing while the kubelet loads the parser from disk.
+import "yaml";
 import { podKind } from "../../kinds/core/pod.ts";
 import { TestNode } from "../kubelet.test_support.ts";
 import { readManifest } from "./manifest.ts";
