@@ -1,6 +1,8 @@
 /** Visitors place orders while servers fail at random. See "Orders" in src/sim/DESIGN.md. */
+import { RoundPace } from "../../../data/volumes/output_gate/round_pace.ts";
 import { sleep } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
+import { copyIntervalMs } from "../../../kinds/storage/replicated.ts";
 import type { SimulatedNode } from "../../node.ts";
 import type { SeededRandom } from "../../random.ts";
 import type { Simulation } from "../../simulation.ts";
@@ -35,8 +37,9 @@ export function runOrdersWorkload(sim: Simulation, options: OrdersOptions) {
   const syncsWrites = options.syncsWrites ?? (!isOrderly || random.chance(0.5));
   return Shop.run(sim, { layout: random.pick(layouts), syncsWrites }, async (shop) => {
     [shop.keepsStored, shop.keepsMemory] = [isOrderly, sim.seed % 8 === 0];
-    for (const node of shop.nodes) slowDownPool(shop, node, random.fork());
-    const faults = new Faults(shop, random.fork());
+    const pace = new RoundPace();
+    for (const node of shop.nodes) slowDownPool(shop, node, random.fork(), pace);
+    const faults = new Faults(shop, random.fork(), pace);
     const endMs = sim.clock.monotonicMs() + options.minutes * 60_000;
     const kinds = shop.keepsMemory ? (["shutdown"] as const) : isOrderly ? orderlyStops : failures;
     const done = new AbortController();
@@ -55,16 +58,22 @@ export function runOrdersWorkload(sim: Simulation, options: OrdersOptions) {
   });
 }
 
-/** The simulated pool takes no time, so nothing would happen between the steps of a round. */
-function slowDownPool({ sim }: Shop, { pool }: SimulatedNode, random: SeededRandom): void {
+/**
+ * The simulated pool takes no time, so nothing would happen between the steps of a round. A snapshot that stalls can
+ * keep containers paused, so it is charged to `pace`.
+ */
+function slowDownPool({ sim }: Shop, { pool }: SimulatedNode, random: SeededRandom, pace: RoundPace): void {
   const delayed =
-    <Args extends unknown[], Result>(operation: (...args: Args) => Promise<Result>) =>
+    <Args extends unknown[], Result>(operation: (...args: Args) => Promise<Result>, onStall?: (ms: number) => void) =>
     async (...args: Args) => {
       const result = await operation(...args);
-      await sleep(sim.clock, random.chance(0.01) ? random.between(0, 5000) : random.between(0, 60));
+      const stalls = random.chance(0.01);
+      const delayMs = random.between(0, stalls ? 5000 : 60);
+      if (stalls) onStall?.(delayMs);
+      await sleep(sim.clock, delayMs);
       return result;
     };
-  pool.snapshot = delayed(pool.snapshot.bind(pool));
+  pool.snapshot = delayed(pool.snapshot.bind(pool), (ms) => pace.noteRound(sim.clock.monotonicMs(), ms));
   pool.receive = delayed(pool.receive.bind(pool));
   pool.sync = delayed(pool.sync.bind(pool));
   pool.hasChangedSince = delayed(pool.hasChangedSince.bind(pool));
@@ -84,10 +93,12 @@ class Faults {
   readonly counts = new Map<Fault, number>();
   readonly #shop: Shop;
   readonly #random: SeededRandom;
+  readonly #pace: RoundPace;
 
-  constructor(shop: Shop, random: SeededRandom) {
+  constructor(shop: Shop, random: SeededRandom, pace: RoundPace) {
     this.#shop = shop;
     this.#random = random;
+    this.#pace = pace;
   }
 
   /** Injects one fault, or overlapping ones on different servers, and returns after they have ended. */
@@ -121,7 +132,9 @@ class Faults {
     const order = await shop.write(shop.nodes[lost === shop.nodes[0] ? 1 : 0]);
     const isConfirmed = await order?.confirm();
     const waitedMs = shop.sim.clock.monotonicMs() - startMs;
-    if (order !== undefined && (!isConfirmed || waitedMs > longestConfirmationMs))
+    // A group that has used up its pauses runs only its periodic rounds, whether or not a server is lost.
+    const pacedMs = Math.min(copyIntervalMs, Math.max(0, this.#pace.nextAtMs - startMs));
+    if (order !== undefined && (!isConfirmed || waitedMs > longestConfirmationMs + pacedMs))
       throw new Violation("liveness", `gate-stuck: a response waited ${waitedMs} ms after ${lost.name} was lost`);
   }
 
