@@ -2,7 +2,7 @@
 import { RoundPace } from "../../../data/volumes/output_gate/round_pace.ts";
 import { sleep } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
-import { copyIntervalMs } from "../../../kinds/storage/replicated.ts";
+import { copyIntervalMs, type ReplicaRecord } from "../../../kinds/storage/replicated.ts";
 import type { SimulatedNode } from "../../node.ts";
 import type { SeededRandom } from "../../random.ts";
 import type { Simulation } from "../../simulation.ts";
@@ -112,28 +112,25 @@ class Faults {
         const [fault, durationMs] = [random.pick(kinds), random.pick([3000, 12_000, 35_000, 60_000, 90_000])];
         if (index > 0) await shop.sleep(random.pick([0, random.between(0, 3000), random.between(0, 30_000)]));
         const isLoss = count === 1 && durationMs > longestConfirmationMs && ["power cut", "cable cut"].includes(fault);
-        const checksWait = isLoss && (await this.#holdsNothing(node));
-        await Promise.all([this.#inject(fault, node, durationMs), checksWait && this.#checkConfirms(node)]);
+        const records = isLoss ? await shop.records() : [];
+        await Promise.all([this.#inject(fault, node, durationMs), this.#checkConfirms(node, records)]);
       }),
     );
     shop.heal();
     await shop.until("started", () => shop.nodes.every(({ isUp }) => isUp));
   }
 
-  async #holdsNothing(node: SimulatedNode): Promise<boolean> {
-    const records = await this.#shop.records();
+  async #checkConfirms(lost: SimulatedNode, records: readonly ReplicaRecord[]): Promise<void> {
     const isCalm = records.length > 0 && records.every(({ inSync, state }) => inSync && state === "Protected");
-    return isCalm && records.every(({ holder }) => holder !== node.name);
-  }
-
-  async #checkConfirms(lost: SimulatedNode): Promise<void> {
+    if (!isCalm || records.some(({ holder }) => holder === lost.name)) return;
     const shop = this.#shop;
     const startMs = shop.sim.clock.monotonicMs();
     const order = await shop.write(shop.nodes[lost === shop.nodes[0] ? 1 : 0]);
     const isConfirmed = await order?.confirm();
     const waitedMs = shop.sim.clock.monotonicMs() - startMs;
-    // A group that has used up its pauses runs only its periodic rounds, whether or not a server is lost.
-    const pacedMs = Math.min(copyIntervalMs, Math.max(0, this.#pace.nextAtMs - startMs));
+    // A group that has used up its pauses runs only its periodic rounds. Without its standby, it waits for none.
+    const isStandby = records.some(({ standby }) => standby === lost.name);
+    const pacedMs = isStandby ? 0 : Math.min(copyIntervalMs, Math.max(0, this.#pace.nextAtMs - startMs));
     if (order !== undefined && (!isConfirmed || waitedMs > longestConfirmationMs + pacedMs))
       throw new Violation("liveness", `gate-stuck: a response waited ${waitedMs} ms after ${lost.name} was lost`);
   }
