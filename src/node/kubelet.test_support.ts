@@ -110,6 +110,8 @@ export class TestNode {
       disks: this.diskStats,
       endpointGate: {
         waitUntilDrained: (address, signal, uid) => this.endpointGate.waitUntilDrained(address, signal, uid),
+        peersOfReplaced: (namespace, address) => this.endpointGate.peersOfReplaced?.(namespace, address),
+        hasOtherNodes: () => this.endpointGate.hasOtherNodes?.() ?? false,
         problem: () => this.endpointGate.problem?.(),
       },
       nodeName: "boat",

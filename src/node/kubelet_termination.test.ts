@@ -2,6 +2,7 @@ import { afterEach, describe, expect, test } from "bun:test";
 import type { PodSpec } from "../kinds/core/pod/spec.ts";
 import { podKind } from "../kinds/core/pod.ts";
 import { mutableCopy } from "../kinds/kind.ts";
+import { composeProjectLabel } from "../wherry_api/deploy/compose_label.ts";
 import { scriptedContainer, TestNode, web } from "./kubelet.test_support.ts";
 
 let node: TestNode;
@@ -42,6 +43,42 @@ describe("pod termination", () => {
     expect(node.network.addressByPodUid.size).toBe(0);
     expect(await node.files.list("/data/kubelet/pods")).toEqual([]);
     expect(node.events("web")).toContain("Normal Killing: Stopping container web");
+  });
+
+  async function deleteServicePod({ isCompose = true, isReplaced = true, hasOtherNodes = true } = {}) {
+    await startNode();
+    node.endpointGate = {
+      ...node.endpointGate,
+      peersOfReplaced: () => (isReplaced ? new Set(["10.42.1.9"]) : undefined),
+      hasOtherNodes: () => hasOtherNodes,
+    };
+    await node.createPod("web", { containers: [web] });
+    const metadata = { labels: isCompose ? { [composeProjectLabel]: "shop" } : {} };
+    const key = { namespace: "default", name: "web" };
+    await node.clock.complete(node.client.patch(podKind, key, "application/merge-patch+json", { metadata }), 1000);
+    await node.until(() => node.isReady("web"), "a ready pod");
+    await deletePod("web");
+  }
+
+  test("lets a replaced Compose pod answer a request that another node sends late", async () => {
+    await deleteServicePod();
+    await node.clock.advance(1500);
+    const request = { client: "10.42.1.9", clientPort: 40000, isBusy: true, hasAnswered: false };
+    node.network.clientConnections = async () => [request];
+    await node.clock.advance(5000);
+    expect(node.containers()).toEqual(["web/0 running"]);
+    request.isBusy = false;
+    await node.until(() => node.pod("web") === undefined, "the pod's deletion", 1500);
+  });
+
+  test.each([
+    ["on a single node", { hasOtherNodes: false }],
+    ["for a service that stops first", { isReplaced: false }],
+    ["for a pod from a manifest", { isCompose: false }],
+  ])("does not wait for other nodes %s", async (_, options) => {
+    await deleteServicePod(options);
+    await node.clock.advance(1500);
+    expect(node.containers()).not.toContain("web/0 running");
   });
 
   const absent = { name: "absent", image: "absent:1", imagePullPolicy: "Never" };

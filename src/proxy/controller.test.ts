@@ -299,6 +299,18 @@ describe("the proxy controller", () => {
     cluster.stop();
   });
 
+  test("knows when a second node has joined", async () => {
+    const cluster = await startedCluster([]);
+    const answers = [];
+    for (const name of ["one", "two"]) {
+      await cluster.client.create(nodeKind, { metadata: { name }, spec: {}, status: {} });
+      await cluster.settle();
+      answers.push(cluster.proxy?.hasOtherNodes());
+    }
+    expect(answers).toEqual([false, true]);
+    cluster.stop();
+  });
+
   test("`waitUntilDrained` distinguishes host-network pods by UID", async () => {
     const withPodUid = (uid: string, endpoint: Endpoint) => ({ ...endpoint, targetRef: { kind: "Pod", uid } });
     const cluster = await startedCluster([withPodUid("a", ready("192.0.2.7")), withPodUid("b", ready("192.0.2.7"))]);

@@ -87,6 +87,7 @@ export interface ProxyController {
   setRestrictedPods(addresses: ReadonlySet<string>, admitted: AdmittedClients): void;
   /** Returns the addresses of the namespace's endpoints, if another pod has taken over this pod's traffic. */
   peersOfReplaced(namespace: string, address: string): ReadonlySet<string> | undefined;
+  hasOtherNodes(): boolean;
   /** Sets the Services, as "namespace/name", whose new HTTP requests wait. */
   setHeldServices(services: readonly string[]): void;
   isHolding(namespace: string): boolean;
@@ -357,6 +358,10 @@ class Controller implements ProxyController {
     const own = lists.filter((list) => list.some(({ addresses }) => addresses.includes(address))).flat();
     const isReplaced = own.some(({ conditions }) => conditions?.ready && !conditions.terminating);
     return isReplaced ? new Set(lists.flat().flatMap(({ addresses }) => addresses)) : undefined;
+  }
+
+  hasOtherNodes(): boolean {
+    return this.#nodes.list().length > 1;
   }
 
   setHeldServices(services: readonly string[]): void {

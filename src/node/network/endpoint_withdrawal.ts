@@ -4,6 +4,8 @@ import type { PodContext } from "../pod/worker_context.ts";
 
 const maxWaitMs = 10_000;
 const connectionPollMs = 200;
+/** Other nodes do not report when they have removed an endpoint, so they get this long. */
+const otherNodesDelayMs = 2000;
 
 /**
  * Delays SIGTERM while the proxy may still send new connections to the pod. The wait is bounded, so a pod can always
@@ -38,6 +40,7 @@ async function waitForRequests(podContext: PodContext, address: string, signal: 
   const peers = endpointGate.peersOfReplaced?.(podContext.identity.namespace, address);
   const pid = runningSandbox(podContext.observation())?.pid;
   if (peers === undefined || !pid) return;
+  if (endpointGate.hasOtherNodes?.()) await sleep(clock, otherNodesDelayMs, signal);
   const hasRequests = async () =>
     (await podNetwork.clientConnections(pid)).some(({ client, isBusy }) => isBusy || !peers.has(client));
   while (!signal.aborted && (await hasRequests())) await sleep(clock, connectionPollMs, signal);
