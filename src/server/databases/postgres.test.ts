@@ -127,6 +127,20 @@ describe.skipIf(!existsSync(`${bin}/initdb`))("dumps and imports (needs PostgreS
     expect(rows(/app_before\w+/.exec(databases())?.[0])).toBe("1 old");
   });
 
+  test.each(["--inserts", "--no-comments"])(
+    "a dump with %s that was saved with CRLF has the same values",
+    async (flag) => {
+      sql(String.raw`INSERT INTO orders VALUES (E'two\nlines'), (E'from a\r\nform');
+      CREATE FUNCTION greeting() RETURNS text AS $$ SELECT 'Dear
+Ada' $$ LANGUAGE sql;`);
+      const values = "SELECT json_agg(note ORDER BY note), to_json(greeting()) FROM orders";
+      const before = sql(values);
+      const dump = `${run(inContainer("app", 'exec pg_dump "$@"', flag))}`.replaceAll("\n", "\r\n");
+      expect(await shop.import(dump)).toMatchObject({ code: 0 });
+      expect(sql(values)).toBe(before);
+    },
+  );
+
   test("a dump of several pieces goes out and comes back through a link to its file", async () => {
     sql("INSERT INTO orders SELECT md5(n::text) FROM generate_series(1, 150000) n");
     writeFileSync(`${root}/shop.sql`, (await shop.wherry(["db", "dump", "shop"])).out);

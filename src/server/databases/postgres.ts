@@ -14,6 +14,7 @@ import {
   SwapUnknownError,
   uncheckedNote,
 } from "./engine.ts";
+import { withOriginalLineEndings } from "./line_endings.ts";
 import { postgresRules } from "./postgres_rules.ts";
 import { SqlFilter } from "./sql_filter.ts";
 
@@ -173,7 +174,7 @@ export class Postgres implements DatabaseEngine {
 
   async #asSql(dump: Chunks): Promise<Chunks> {
     const { head, chunks } = await peek(dump, 16);
-    if (!isPostgresArchive(head)) return chunks;
+    if (!isPostgresArchive(head)) return withOriginalLineEndings(chunks);
     const output = untilEndMark(
       head.includes("PGDMP") ? this.#run(restoreScript, [], chunks) : this.#run(tarRestoreScript, [], wholeTar(chunks)),
     );

@@ -1,0 +1,18 @@
+/** Undoes the conversion of a dump's line endings to CRLF, which has also changed its values and function bodies. */
+import { peek } from "../../protocols/compression.ts";
+import type { Chunks } from "./container.ts";
+
+/** pg_dump ends every line with LF. Other programs may write CRLF between statements, and leave the values as they are. */
+const convertedStart = /^(\xef\xbb\xbf)?--\r\n-- PostgreSQL database (cluster )?dump\r\n/;
+
+export async function* withOriginalLineEndings(dump: Chunks): Chunks {
+  const { head, chunks } = await peek(dump, 64);
+  if (!convertedStart.test(head.toString("latin1"))) return yield* chunks;
+  let held = "";
+  for await (const chunk of chunks) {
+    const text = held + Buffer.from(chunk.buffer, chunk.byteOffset, chunk.length).toString("latin1");
+    held = text.endsWith("\r") ? "\r" : "";
+    yield Buffer.from(text.slice(0, text.length - held.length).replaceAll("\r\n", "\n"), "latin1");
+  }
+  yield Buffer.from(held);
+}
