@@ -9,14 +9,20 @@ import { describeExcludes, describeSkippedItems } from "../../data/volumes/backu
 import { readKeyFile, repositoryLocation, repositoryName } from "../../data/volumes/backup/repository.ts";
 import { ResticError, type Snapshot } from "../../data/volumes/backup/restic.ts";
 import { isConsistent, type LabelledSnapshot, snapshotsOfBackup } from "../../data/volumes/backup/tags.ts";
+import { volumeClusterFromApi } from "../../data/volumes/cluster.ts";
 import { readManifests } from "../../data/volumes/restore/source.ts";
 import { WalArchive } from "../../data/volumes/wal/archive.ts";
+import type { DamagedSegment } from "../../data/volumes/wal/periods.ts";
 import type { DatabaseLog } from "../../data/volumes/wal/retention.ts";
+import { reportDamagedSegments } from "../../data/volumes/wal/state_object.ts";
 import { verifyLogs } from "../../data/volumes/wal/verify.ts";
+import { withinTime } from "../../env/clock.ts";
 import { periodText } from "../../wherry_api/storage/continuous_backup.ts";
 import type { Cli } from "../cli.ts";
 import { baseName, directoryOf } from "../path.ts";
 import { isBucket, openDestination, resolveLocation, s3AccessOf } from "./destination.ts";
+
+const reportTimeoutMs = 10_000;
 
 export interface Verification {
   /** True if every item that the backup should contain is present and consistent. */
@@ -87,10 +93,12 @@ export async function verifyVolumes(
     if (volumeManifest === undefined) return listTaggedSnapshots(taggedSnapshots);
     const { isComplete, lines } = checkManifestItems(volumeManifest.items, allSnapshots);
     const { bases } = await readManifests(destination, backupName, password, volumeManifest);
-    const logs = await verifyLogs(new WalArchive(destination, password), bases, cli.env.clock.now());
+    const { logs, damaged } = await verifyLogs(new WalArchive(destination, password), bases, cli.env.clock.now());
+    const isReported = damaged.length > 0 && (await reportToCluster(cli, damaged));
+    const logLines = logs.map((log) => describeLog(log, isReported));
     return {
       isComplete: isComplete && logs.every(({ damage }) => damage === undefined),
-      lines: [...lines, ...section("Logs of continuous backups:", logs.map(describeLog))],
+      lines: [...lines, ...section("Logs of continuous backups:", logLines)],
     };
   } catch (error) {
     if (!(error instanceof ResticError && error.code === "NotInstalled")) throw error;
@@ -104,8 +112,26 @@ export async function verifyVolumes(
   }
 }
 
-const describeLog = (log: DatabaseLog) =>
-  `${log.database}: ${log.damage ? `DAMAGED: it ${log.damage}. It recovers` : "intact,"} ${periodText(log)}${log.damage ? ". Later writes need a new base: wherry backup now" : ""}`;
+/** The backup's cluster may be lost, or not the one of this host, so a failure is no error. */
+async function reportToCluster(cli: Cli, damaged: readonly DamagedSegment[]): Promise<boolean> {
+  const { clock } = cli.env;
+  const report = async () =>
+    reportDamagedSegments(volumeClusterFromApi((await cli.session()).api, clock).client, damaged);
+  return (
+    (await withinTime(
+      clock,
+      reportTimeoutMs,
+      report().catch(() => false),
+    )) ?? false
+  );
+}
+
+function describeLog(log: DatabaseLog, isReported: boolean): string {
+  if (log.damage === undefined) return `${log.database}: intact, ${periodText(log)}`;
+  const remedy = isReported ? ", which starts by itself" : ": wherry backup now";
+  const advice = log.periods.at(-1)?.isLast ? "" : `. Later writes need a new base${remedy}`;
+  return `${log.database}: DAMAGED: it ${log.damage}. It recovers ${periodText(log)}${advice}`;
+}
 
 async function reportNoVolumeData(cli: Cli, note: string): Promise<Verification> {
   await cli.warn(note);

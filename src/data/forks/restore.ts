@@ -62,7 +62,7 @@ export async function fillClaim(context: ForkContext, request: ClaimToFill, outp
       { repository, snapshot, target, entry, replay },
       { signal, onProgress },
     );
-    await requireReplayed(replay, result, node, () =>
+    await requireReplayed(context, replay, result, node, () =>
       nodeRpc.call(node, discardStage, { target, stageId: result.stageId }),
     );
     return result;

@@ -51,8 +51,9 @@ export const Replayed = z.object({
   time: z.string(),
   lastCommit: z.optional(z.string()),
   logEnd: z.string(),
-  /** The damage at which a restore of a cluster has stopped. */
+  /** The damage at which the replay has stopped, and that segment's name. Only a restore of a cluster goes on. */
   problem: z.optional(z.string()),
+  damagedSegment: z.optional(z.string()),
 });
 export type Replayed = z.infer<typeof Replayed>;
 

@@ -17,8 +17,9 @@ import { readInventoryInput } from "../groups/read_inventory.ts";
 import { listSnapshots } from "../restore/operations.ts";
 import { WalArchive } from "../wal/archive.ts";
 import { markedDatabases } from "../wal/databases.ts";
-import { type Base, basesIn } from "../wal/periods.ts";
+import { type Base, basesIn, isAmong } from "../wal/periods.ts";
 import { type DatabaseLog, databaseLogs, expiredSegments, keptBases } from "../wal/retention.ts";
+import { forgetDamagedSegments, readStateObject } from "../wal/state_object.ts";
 import { descriptionFromLabel } from "./backup_contents.ts";
 import { hasRepository } from "./destination_history.ts";
 import { backupsOfReleases, isExpiredForkBackup, removeExpiredForkBackups } from "./fork_backups.ts";
@@ -113,8 +114,9 @@ export async function maintainDestination(
     const cachedDestination = await withCachedListing(destination);
     const contents = await readContents(cluster, cachedDestination, password, retention);
     const archive = repositoryExists ? new WalArchive(destination, password) : undefined;
+    const { damagedSegments: damaged } = await readStateObject(cluster.client);
     const wal = {
-      ...{ bases: basesIn(contents.manifests.values()), databases: contents.databases },
+      ...{ bases: basesIn(contents.manifests.values()), databases: contents.databases, damaged },
       ...{ segments: (await archive?.list()) ?? [], nowMs: cluster.clock.now() },
     };
     kept = backupsKeptBeyondPolicy(
@@ -140,6 +142,9 @@ export async function maintainDestination(
       const expired = new Set(contents.hasAllManifests ? expiredSegments(remaining) : []);
       logs = databaseLogs({ ...wal, segments: wal.segments.filter((segment) => !expired.has(segment)) }, remains);
       await archive?.remove(expired, signal).catch(recordProblem);
+      const isListed = isAmong(wal.segments);
+      const gone = damaged.filter((segment) => !isListed(segment));
+      await forgetDamagedSegments(cluster.client, gone).catch(recordProblem);
       await clearLastGoodBackups(cluster.client, target.to, (backup) => !remainingFiles.has(backup));
       const isExpired = (backup: string) =>
         !remainingFiles.has(backup) &&

@@ -130,7 +130,7 @@ export async function stageVolume(
   const discard = async () => {
     if (stage !== undefined) await nodeRpc.call(nodeName, discardStage, { target, stageId: stage.stageId });
   };
-  if (stage !== undefined) await requireReplayed(replay, stage, nodeName, discard);
+  if (stage !== undefined) await requireReplayed(cluster, replay, stage, nodeName, discard);
   if (stage !== undefined && excludes !== undefined && stage.keepsExcluded !== true) {
     await discard().catch(() => undefined);
     throw new StatusError(

@@ -140,6 +140,7 @@ export class WalController {
         }),
         release,
         restoreDamage: object?.damageOf(database),
+        damagedSegments: object?.damagedSegments,
         isExpected: isShipped(deployment) && deployment.spec.replicas !== 0,
         needsRepository: isRunning && target?.repository === undefined,
         isPaused: isOnTrial || items.some((one) => isOfApp(one) && pauseOf(one) !== undefined),

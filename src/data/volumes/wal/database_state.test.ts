@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { DatabaseState, type Observation } from "./database_state.ts";
-import { startMs, timeAt } from "./history.test_support.ts";
+import { segmentName, startMs, timeAt } from "./history.test_support.ts";
 
 function createDatabase() {
   const state = new DatabaseState();
@@ -12,7 +12,7 @@ function createDatabase() {
     return state.wantsExtraBackup(nowMs);
   };
   const backUp = (result: "base" | "no base" | "no archive", meanwhile?: () => unknown) => {
-    const periods = [{ series: "a", from: timeAt(0), to: timeAt(0), isLast: true }];
+    const periods = [{ series: "a", after: segmentName(0), from: timeAt(0), to: timeAt(0), isLast: true }];
     const log = { database: "db", periods, newestBase: "b", damage: undefined, conflictingSeries: [] };
     const earlier = state.stored.periods.length === 0 ? [] : [{ ...log, newestBase: "a" }];
     const [name, logs] = result === "no archive" ? [] : (["b", result === "base" ? [log] : earlier] as const);
@@ -92,4 +92,18 @@ test("a silent node ends the period at its last reading, and a stopped database 
   expect(problem()).toBeUndefined();
   observe(1);
   expect(periods()).toEqual([{ from: timeAt(0) }]);
+});
+
+test("a damaged segment ends only a period that needs it, and asks for a base", () => {
+  const { observe, backUp, periods } = createDatabase();
+  const damaged = (hour: number, series = "a") => ({
+    damagedSegments: [{ series, name: segmentName(hour), logEnd: timeAt(hour - 1) }],
+  });
+  observe(0);
+  backUp("base");
+  expect([observe(300, damaged(0)), observe(0, damaged(3, "b"))]).toEqual([false, false]);
+  expect(periods()).toEqual([{ from: timeAt(0) }]);
+  expect(observe(0, damaged(3))).toBe(true);
+  observe(60, damaged(4));
+  expect(periods()).toEqual([{ from: timeAt(0), to: timeAt(2) }]);
 });

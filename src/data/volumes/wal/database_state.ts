@@ -3,7 +3,7 @@ import { z } from "zod";
 import { rfc3339 } from "../../../env/clock.ts";
 import type { Period, WalProblem } from "../../../wherry_api/storage/continuous_backup.ts";
 import type { ShippingState } from "./operations.ts";
-import { later } from "./periods.ts";
+import { type DamagedSegment, endedBefore, later } from "./periods.ts";
 import type { DatabaseLog } from "./retention.ts";
 
 export const Damage = z.object({ message: z.string(), since: z.string() });
@@ -14,7 +14,15 @@ export const StoredState = z.object({
   series: z.string().optional(),
   /** True if the series has a conflict. */
   isEnded: z.boolean().optional(),
-  periods: z.array(z.object({ series: z.string(), from: z.string(), to: z.string(), isLast: z.boolean() })),
+  periods: z.array(
+    z.object({
+      series: z.string(),
+      after: z.string().default(""),
+      from: z.string(),
+      to: z.string(),
+      isLast: z.boolean(),
+    }),
+  ),
   /** The app's newest finished release when its newest backup was taken. */
   release: z.string().optional(),
   behindSince: z.string().optional(),
@@ -32,6 +40,8 @@ export interface Observation extends Omit<ShippingState, "database"> {
   /** True while the app is paused, or a new release is on trial. */
   readonly isPaused: boolean;
   readonly restoreDamage?: Damage | undefined;
+  /** Those of all databases. */
+  readonly damagedSegments?: readonly DamagedSegment[] | undefined;
 }
 
 export interface FinishedBackup {
@@ -87,8 +97,9 @@ export class DatabaseState {
 
   observe(seen: Observation, nowMs: number): void {
     const { stored } = this;
-    const { confirmed, isExpected } = seen;
+    const { confirmed, isExpected, damagedSegments = [] } = seen;
     this.#seen = seen;
+    stored.periods = stored.periods.map((period) => damagedSegments.reduce(endedBefore, period));
     if (confirmed !== undefined && confirmed.series !== stored.series) {
       this.#endPeriod();
       // The backup that has created the repository could not be a base.

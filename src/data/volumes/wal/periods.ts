@@ -1,7 +1,7 @@
 /** Which times the bases and the stored segments can recover. Pure. */
 import { BackupError } from "../../backup/backup_error.ts";
 import type { DataManifest, ManifestItem } from "../backup/manifest.ts";
-import { follows } from "./archive.ts";
+import { follows, type Segment } from "./archive.ts";
 import type { Log, WalBase } from "./operations.ts";
 
 export interface Base {
@@ -15,11 +15,26 @@ export type Logs = ReadonlyMap<string, Log>;
 
 export interface SeriesPeriod {
   readonly series: string;
+  /** It needs the segments after this one. */
+  readonly after: string;
   readonly from: string;
   readonly to: string;
   /** True if further segments of the series would extend it. */
   readonly isLast: boolean;
 }
+
+/** A segment that a reader has found missing or unreadable. */
+export interface DamagedSegment {
+  readonly series: string;
+  readonly name: string;
+  /** The time that the segments before it reach. */
+  readonly logEnd: string;
+}
+
+export const isAmong = (segments: readonly Pick<Segment, "series" | "name">[]) => {
+  const keys = new Set(segments.map(({ series, name }) => series + name));
+  return ({ series, name }: Pick<Segment, "series" | "name">): boolean => keys.has(series + name);
+};
 
 export const later = (a: string, b = ""): string => (a > b ? a : b);
 
@@ -47,8 +62,15 @@ export const runOf = (base: Base, logs: Logs) =>
 export function periodsOf(bases: readonly Base[], logs: Logs): SeriesPeriod[] {
   return [...Map.groupBy(bases, (base) => runOf(base, logs))].flatMap(([run, [first, ...others]]) => {
     if (run === undefined || first === undefined) return [];
-    const { series, capturedAt: from } = first.wal;
+    const { series, segment: after, capturedAt: from } = first.wal;
     const isLast = run === logs.get(series)?.runs.at(-1) && logs.get(series)?.conflict === undefined;
-    return { series, from, to: later(run.end, (others.at(-1) ?? first).wal.capturedAt), isLast };
+    return { series, after, from, to: later(run.end, (others.at(-1) ?? first).wal.capturedAt), isLast };
   });
+}
+
+/** Ends the period before the segment, if it needs that segment. */
+export function endedBefore(period: SeriesPeriod, { series, name, logEnd }: DamagedSegment): SeriesPeriod {
+  if (period.series !== series || period.after >= name) return period;
+  const end = later(period.from, logEnd);
+  return { ...period, to: period.isLast || end < period.to ? end : period.to, isLast: false };
 }

@@ -190,22 +190,23 @@ describe.skipIf(!hasPostgres)("the log of a real database (needs PostgreSQL) (sl
     expect(Date.parse(lastCommit ?? "")).toBeGreaterThanOrEqual(Date.parse(times.beforeDatabase));
   });
 
-  test("a missing, cut or swapped segment is named, and only a cluster's restore goes on", async () => {
+  test("a missing, cut or swapped segment is named, and the replay stops before it", async () => {
     const [file = "", next = ""] = files()
       .filter((one) => one.slice(17, 41) > wal.segment)
       .slice(1);
     const [path, name] = [`${logDirectory()}/${file}`, file.slice(17, 41)];
     const content = readFileSync(path);
     rmSync(path);
-    await expect(recover({}, orders)).rejects.toThrow(`${name} of the series ${wal.series} is missing`);
+    const stopped = (state: string) => ({
+      answer: "15",
+      damagedSegment: name,
+      problem: expect.stringContaining(`${name} of the series ${wal.series} is ${state}`),
+    });
+    expect(await recover({}, orders)).toMatchObject(stopped("missing"));
     writeFileSync(path, content.subarray(0, -1));
-    const { answer, problem } = await recover({ stopsAtDamage: true }, orders);
-    expect([answer, problem]).toEqual([
-      "15",
-      expect.stringContaining(`${name} of the series ${wal.series} is damaged`),
-    ]);
+    expect(await recover({}, orders)).toMatchObject(stopped("damaged"));
     writeFileSync(path, readFileSync(`${logDirectory()}/${next}`));
-    await expect(recover({ at: times.beforeTable }, orders)).rejects.toThrow("is damaged");
+    expect(await recover({ at: times.beforeTable }, orders)).toMatchObject(stopped("damaged"));
     writeFileSync(path, content);
   });
 

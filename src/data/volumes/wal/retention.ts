@@ -2,7 +2,16 @@
 import { isExtraBackup } from "../../backup/names.ts";
 import type { KeptBackup } from "../../backup/schedule.ts";
 import { logOf, type Segment } from "./archive.ts";
-import { type Base, type Logs, periodsOf, reaches, runOf, type SeriesPeriod } from "./periods.ts";
+import {
+  type Base,
+  type DamagedSegment,
+  isAmong,
+  type Logs,
+  periodsOf,
+  reaches,
+  runOf,
+  type SeriesPeriod,
+} from "./periods.ts";
 
 const keptMs = 7 * 86_400_000;
 const maxExtraBackups = 20;
@@ -11,6 +20,8 @@ export interface WalContents {
   /** The bases in the schedule's backups, oldest first. */
   readonly bases: readonly Base[];
   readonly segments: readonly Segment[];
+  /** These count as missing, and expire like the others. */
+  readonly damaged?: readonly DamagedSegment[];
   /** The databases that have the setting. */
   readonly databases: readonly string[];
   readonly nowMs: number;
@@ -21,19 +32,23 @@ export interface DatabaseLog {
   readonly database: string;
   readonly periods: readonly SeriesPeriod[];
   readonly newestBase: string | undefined;
-  /** Describes the newest missing or conflicting segment. */
+  /** Describes the newest unreadable, missing or conflicting segment. */
   readonly damage: string | undefined;
   readonly conflictingSeries: readonly string[];
 }
 
-const logsOf = (segments: readonly Segment[]): Logs =>
-  new Map([...Map.groupBy(segments, ({ series }) => series)].map(([series, all]) => [series, logOf(all)]));
+function logsOf({ segments, damaged = [] }: WalContents): Logs {
+  const isDamaged = isAmong(damaged);
+  const intact = segments.filter((segment) => !isDamaged(segment));
+  return new Map([...Map.groupBy(intact, ({ series }) => series)].map(([series, all]) => [series, logOf(all)]));
+}
 
 const firstOfEach = (bases: readonly Base[], keyOf: (base: Base) => string): Base[] =>
   [...Map.groupBy(bases, keyOf).values()].flatMap((all) => all.slice(0, 1));
 
-function neededBases({ bases, segments, databases, nowMs }: WalContents): Base[] {
-  const logs = logsOf(segments);
+function neededBases(contents: WalContents): Base[] {
+  const { bases, databases, nowMs } = contents;
+  const logs = logsOf(contents);
   const usable = bases.filter((base) => runOf(base, logs) !== undefined);
   const isRecent = ({ wal }: Base) => nowMs - Date.parse(wal.capturedAt) <= keptMs;
   const extras = Map.groupBy(
@@ -72,11 +87,15 @@ export function expiredSegments(contents: WalContents): Segment[] {
 }
 
 /** A base that was just deleted still shows damage, which may be why it was of no use. */
-export function databaseLogs({ bases, segments, nowMs }: WalContents, remains = (_: Base) => true): DatabaseLog[] {
-  const logs = logsOf(segments);
+export function databaseLogs(contents: WalContents, remains = (_: Base) => true): DatabaseLog[] {
+  const { bases, segments, damaged = [], nowMs } = contents;
+  const logs = logsOf(contents);
+  const unreadable = segments.filter(isAmong(damaged));
   const damageOf = (base: Base) => {
     const { runs = [], conflict } = logs.get(base.wal.series) ?? {};
     if (conflict !== undefined) return `has two different segments named ${conflict}`;
+    const bad = unreadable.findLast(({ series, name }) => series === base.wal.series && name > base.wal.segment);
+    if (bad !== undefined) return `has the unreadable segment ${bad.name}`;
     const run = runOf(base, logs);
     if (run !== undefined) return run === runs.at(-1) ? undefined : `lacks the segment after ${run.last}`;
     const isExpired = nowMs - Date.parse(base.wal.capturedAt) > keptMs && !runs.some((one) => reaches(one, base));

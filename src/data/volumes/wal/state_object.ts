@@ -1,14 +1,18 @@
-/** The ConfigMap with the leader's state of each database, and with the damage that a restore of a cluster has met. */
+/** The ConfigMap with the leader's state of each database, and with the damage that readers of the log have met. */
 import { z } from "zod";
 import type { Client } from "../../../client/client.ts";
 import { configMapKind } from "../../../kinds/core/config_map.ts";
 import { ignoreNotFound } from "../../../kinds/meta/status_error.ts";
 import { tryParseJsonAs } from "../../../lib/json/try_parse.ts";
 import { Damage, StoredState } from "./database_state.ts";
+import type { DamagedSegment } from "./periods.ts";
 
 const ref = { namespace: "kube-system", name: "wherry-wal" };
 const statesKey = "databases.json";
 const damageKeyOf = (database: string) => `damage.${database.replace("/", ".")}`;
+const segmentKeyOf = ({ series, name }: DamagedSegment) => `segment.${series}.${name}`;
+/** Keeps the ConfigMap small if a whole log is unreadable. The newest segments decide whether a base is needed. */
+const maxReportedSegments = 500;
 
 export async function readStateObject(client: Client) {
   const { data = {}, metadata } = (await client.get(configMapKind, ref).catch(ignoreNotFound)) ?? {};
@@ -17,6 +21,10 @@ export async function readStateObject(client: Client) {
     text: data[statesKey] ?? "{}",
     states: tryParseJsonAs(z.record(z.string(), StoredState), data[statesKey]) ?? {},
     damageOf: (database: string) => tryParseJsonAs(Damage, data[damageKeyOf(database)]),
+    damagedSegments: Object.entries(data).flatMap(([key, logEnd]): DamagedSegment[] => {
+      const [kind, series = "", name = ""] = key.split(".");
+      return kind === "segment" ? [{ series, name, logEnd }] : [];
+    }),
   };
 }
 
@@ -31,3 +39,18 @@ export const writeStates = (client: Client, text: string) => write(client, { [st
 
 export const recordDamage = (client: Client, database: string, damage: Damage) =>
   write(client, { [damageKeyOf(database)]: JSON.stringify(damage) });
+
+/** Makes the leader end the periods at these segments. Returns false if none belongs to a period of this cluster. */
+export async function reportDamagedSegments(client: Client, segments: readonly DamagedSegment[]): Promise<boolean> {
+  const { states } = await readStateObject(client);
+  const known = new Set(Object.values(states).flatMap(({ periods }) => periods.map(({ series }) => series)));
+  const own = segments.filter(({ series }) => known.has(series)).sort((a, b) => a.logEnd.localeCompare(b.logEnd));
+  const entries = own.slice(-maxReportedSegments).map((segment) => [segmentKeyOf(segment), segment.logEnd]);
+  if (entries.length > 0) await write(client, Object.fromEntries(entries));
+  return entries.length > 0;
+}
+
+export async function forgetDamagedSegments(client: Client, segments: readonly DamagedSegment[]): Promise<void> {
+  const data = Object.fromEntries(segments.map((segment) => [segmentKeyOf(segment), null]));
+  if (segments.length > 0) await client.patch(configMapKind, ref, "application/merge-patch+json", { data });
+}

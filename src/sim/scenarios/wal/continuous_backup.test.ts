@@ -107,6 +107,13 @@ function createHost(sim: Simulation, name: string, previous?: SimulatedNode) {
       await clock.advance(2500);
       return rfc3339(clock.now() - 1000);
     },
+    async damage(path = "") {
+      const file = await clock.complete(node.backups.disk.open(path, {}), 1000);
+      await clock.complete(
+        file.write(30, Buffer.from("damage")).finally(() => file.close()),
+        1000,
+      );
+    },
     untilPeriods: (count: number, limitS?: number) =>
       until(
         `${count} periods`,
@@ -247,9 +254,41 @@ test("an idle database sends nothing, a power cut continues the series, and a lo
     expect(await shop.wherry("backup drill shop")).toContain("the database is at");
     await sim.clock.complete(shop.node.backups.disk.remove(idle.at(-1) ?? ""), 1000);
     expect(await shop.wherry("backup drill shop", 1)).toMatch(/the segment \w{24} .* is missing/);
-    await shop.wherry("backup schedule @yearly --to /mnt/backups");
     await shop.until("the alert", async () => (await shop.status())?.problem?.reason === "ContinuousBackupDamaged");
   }));
+
+test.each([
+  ["damaged", "backup drill shop"],
+  ["damaged", "backup verify /mnt/backups"],
+  ["missing", "backup verify /mnt/backups"],
+  ["damaged", "fork shop copy --at TIME --timeout 0"],
+  ["damaged", "restore /mnt/backups -n shop --in-place --at TIME"],
+])("a segment that is %s ends the period once %j has met it, and a new base follows (slow)", (state, command) =>
+  simulate(1, async (sim) => {
+    const shop = await startShop(sim);
+    const times: string[] = [];
+    for (const row of ["kept", "behind", "later"]) {
+      times.push(await shop.insert(row));
+      await sim.clock.advance(55_000);
+    }
+    const [, behind = "", later = ""] = times;
+    const path = (await shop.segments()).at(-2) ?? "";
+    if (state === "damaged") await shop.damage(path);
+    else await sim.clock.complete(shop.node.backups.disk.remove(path), 1000);
+    expect(await shop.wherry(command.replace("TIME", later), 1)).toContain("segment");
+    expect(await shop.rows()).toEqual(["first", "kept", "behind", "later"]);
+
+    await shop.untilPeriods(2, 120);
+    const { periods, problem } = (await shop.status()) ?? expect.unreachable();
+    expect((periods[0]?.to ?? later) < behind).toBe(true);
+    expect(problem?.reason).toBe("ContinuousBackupDamaged");
+    expect(await shop.wherry("backup drill shop")).toContain("the database is at");
+    // The next listing has the damaged file again.
+    await shop.wherry("backup schedule @yearly --to /mnt/backups");
+    await sim.clock.advance(120_000);
+    expect((await shop.status())?.periods.map(({ to }) => to !== undefined && to < behind)).toEqual([true, false]);
+  }),
+);
 
 test.each([
   ["an unmounted share", "mount it"],
@@ -440,11 +479,7 @@ test("a new server starts on the data before a damaged segment, and status says 
     }
     expect(await old.wherry("backup verify /mnt/backups")).toContain("shop/db: intact, to any second");
     old.cutPower();
-    const damage = async (path = "") => {
-      const file = await old.node.backups.disk.open(path, {});
-      await file.write(30, Buffer.from("damage")).finally(() => file.close());
-    };
-    await sim.clock.complete(damage((await old.segments()).at(-1)), 1000);
+    await old.damage((await old.segments()).at(-1));
     const spare = createHost(sim, "spare", old.node);
     expect(await spare.wherry("backup verify /mnt/backups", 1)).toContain("DAMAGED: it has the unreadable segment");
     await spare.wherry("restore /mnt/backups");

@@ -83,7 +83,7 @@ export async function stagePath(
   const staged = await nodeRpc.call(nodeName, stageHostPath, { path, excludes, keep, source }, options);
   const { stageId, bytes, replayed } = staged;
   const discard = async () => void (await nodeRpc.call(nodeName, discardHostPath, { path, stageId }));
-  await requireReplayed(replay, staged, nodeName, discard);
+  await requireReplayed(cluster, replay, staged, nodeName, discard);
   let podUids: readonly string[] | undefined;
   return {
     ...{ bytes, replayed, discard },

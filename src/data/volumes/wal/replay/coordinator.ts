@@ -7,8 +7,10 @@ import type { Repository } from "../../backup/repository.ts";
 import type { VolumeCluster } from "../../cluster.ts";
 import { readyNodes } from "../../restore/group_node.ts";
 import { type Log, type Replay, walListOperation } from "../operations.ts";
-import type { Base } from "../periods.ts";
+import { type Base, later } from "../periods.ts";
+import { reportDamagedSegments } from "../state_object.ts";
 import type { Recovery, Until } from "./choose.ts";
+import { replayError, secondBefore } from "./failure.ts";
 
 /** Lists the series of the bases. If the log is not to be replayed, one that cannot be listed counts as absent. */
 export async function readRecovery(
@@ -37,15 +39,30 @@ export const listOnNode = (cluster: VolumeCluster, repository: Repository) => as
   return cluster.nodeRpc.call(node, walListOperation, { repository, series: base.wal.series });
 };
 
-/** A node of an earlier release ignores `replay`, and stages the base alone. */
+/** Discards the stage and throws, unless the log was replayed as far as asked. Tells the leader about damage. */
 export async function requireReplayed(
+  { client }: Pick<VolumeCluster, "client">,
   replay: Replay | undefined,
-  staged: { readonly replayed?: Replayed | undefined },
+  { replayed }: { readonly replayed?: Replayed | undefined },
   node: string,
   discard: () => Promise<unknown>,
 ): Promise<void> {
-  if (replay === undefined || staged.replayed !== undefined) return;
-  await discard().catch(() => undefined);
-  const advice = `Upgrade it, or use the backup ${replay.backup} by its name`;
-  throw new StatusError(501, "NotImplemented", `node ${node} runs an earlier release, which replays no log. ${advice}`);
+  if (replay === undefined) return;
+  const fail = async (error: StatusError): Promise<never> => {
+    await discard().catch(() => undefined);
+    throw error;
+  };
+  // A node of an earlier release ignores `replay`, and stages the base alone.
+  if (replayed === undefined) {
+    const problem = `node ${node} runs an earlier release, which replays no log`;
+    const advice = `Upgrade it, or use the backup ${replay.backup} by its name`;
+    return fail(new StatusError(501, "NotImplemented", `${problem}. ${advice}`));
+  }
+  const { problem, damagedSegment: name = "", time } = replayed;
+  if (problem === undefined) return;
+  const { series, capturedAt } = replay.wal;
+  const logEnd = later(capturedAt, secondBefore(time));
+  await reportDamagedSegments(client, [{ series, name, logEnd }]).catch(() => undefined);
+  if (!replay.stopsAtDamage)
+    await fail(replayError(replay, `${problem}. To recover what precedes it, use --at ${logEnd}`));
 }

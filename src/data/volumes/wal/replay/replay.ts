@@ -1,7 +1,6 @@
 /** Replays a log into a staged base, on the node, and judges where PostgreSQL has stopped. */
 import { rfc3339 } from "../../../../env/clock.ts";
 import { describeError } from "../../../../env/log.ts";
-import { StatusError } from "../../../../kinds/meta/status_error.ts";
 import type { RuntimeStream } from "../../../../node/container/runtime.ts";
 import type { Replayed } from "../../../../wherry_api/storage/continuous_backup.ts";
 import type { Repository } from "../../backup/repository.ts";
@@ -11,6 +10,7 @@ import { type ArchiveEffects, type Segment, withArchive, withoutConflicts } from
 import { Conversation } from "../conversation.ts";
 import type { Replay, WalBase } from "../operations.ts";
 import { later } from "../periods.ts";
+import { replayError, secondBefore } from "./failure.ts";
 import { replayCommand } from "./script.ts";
 
 export interface ReplayContainers {
@@ -42,21 +42,20 @@ export interface StagedBase {
 const prefetchedSegments = 4;
 const [progressEveryMs, stallLimitMs] = [1000, 3_600_000];
 
-const secondBefore = (time: string) => rfc3339(Date.parse(time) - 1000);
 /** PostgreSQL knows no names of time zones when it reads its settings. */
 const timeTarget = (time: string) => `recovery_target_time=${time.replace("T", " ").replace("Z", "+00")}`;
 
+/** Stops at a missing or damaged segment, and returns it as a problem, which `requireReplayed` judges. */
 export function replayLog(effects: ReplayEffects, base: StagedBase): Promise<Replayed> {
   return replay(effects, base).catch((error: unknown) => {
     base.signal.throwIfAborted();
-    const advice = `To restore the database without its log, use the backup ${base.replay.backup} by its name`;
-    throw new StatusError(409, "RestoreFailed", `the log cannot be replayed: ${describeError(error)}. ${advice}`);
+    throw replayError(base.replay, describeError(error));
   });
 }
 
 async function replay(effects: ReplayEffects, base: StagedBase): Promise<Replayed> {
   const { repository, signal } = base;
-  const { wal, at, stopsAtDamage } = base.replay;
+  const { wal, at } = base.replay;
   const image = await effects.findImage(wal, repository, signal);
   const { segments } = withoutConflicts(await withArchive(effects, repository, signal, (one) => one.list(wal.series)));
   const onSegment = progressReporter(effects, base, segments);
@@ -94,8 +93,7 @@ async function replay(effects: ReplayEffects, base: StagedBase): Promise<Replaye
     return { time: target !== undefined && target < logEnd ? target : logEnd, lastCommit, logEnd };
   const state = segments.some(({ name }) => name === lastAsked) ? "damaged" : "missing";
   const problem = `the segment ${lastAsked} of the series ${wal.series} is ${state}, so the log ends at ${reached}`;
-  if (stopsAtDamage) return { time: reached, lastCommit, logEnd, problem };
-  throw new Error(`${problem}. To recover what precedes it, use --at ${later(wal.capturedAt, secondBefore(reached))}`);
+  return { time: reached, lastCommit, logEnd, problem, damagedSegment: lastAsked };
 }
 
 function progressReporter(
