@@ -107,3 +107,13 @@ test("a damaged segment ends only a period that needs it, and asks for a base", 
   observe(60, damaged(4));
   expect(periods()).toEqual([{ from: timeAt(0), to: timeAt(2) }]);
 });
+
+test("a problem that the node reports ends the period at once, and the next reading continues it", () => {
+  const { observe, backUp, periods, problem } = createDatabase();
+  observe(0);
+  backUp("base");
+  observe(60);
+  observe(1, { confirmed: { series: "a", atMs: Date.parse(timeAt(1)) }, problem: "it has a tablespace" });
+  expect([periods(), problem()]).toEqual([[{ from: timeAt(0), to: timeAt(1) }], undefined]);
+  expect([observe(1), periods()]).toEqual([false, [{ from: timeAt(0) }]]);
+});

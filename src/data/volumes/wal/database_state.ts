@@ -85,9 +85,9 @@ export class DatabaseState {
     return this.#seen?.isExpected === true && nowMs - this.#confirmedAtMs < behindMs;
   }
 
-  /** A new container may have other data, so the period waits for its first reading. */
-  #isOpen(nowMs: number): boolean {
-    return this.#isFresh(nowMs) && this.#seen?.confirmed !== undefined;
+  /** A new container may have other data, so it counts only from its first reading. */
+  #isStoring(nowMs: number): boolean {
+    return this.#isFresh(nowMs) && this.#seen?.confirmed !== undefined && this.#seen.problem === undefined;
   }
 
   #endPeriod(): void {
@@ -109,7 +109,7 @@ export class DatabaseState {
     if (confirmed !== undefined) this.#confirmedAtMs = Math.min(confirmed.atMs, nowMs);
     this.#expectedSinceMs = isExpected ? (this.#expectedSinceMs ?? nowMs) : undefined;
     const isFresh = this.#isFresh(nowMs);
-    if (!this.#isOpen(nowMs)) this.#endPeriod();
+    if (!this.#isStoring(nowMs)) this.#endPeriod();
     if (isFresh || !isExpected) stored.behindSince = undefined;
     else if (nowMs - (this.#expectedSinceMs ?? nowMs) >= behindMs) stored.behindSince ??= rfc3339(nowMs);
     const hasBase = this.#currentPeriod !== undefined && !seen.needsRepository;
@@ -137,11 +137,9 @@ export class DatabaseState {
   }
 
   #needsBase(nowMs: number): boolean {
-    const seen = this.#seen;
-    if (seen?.needsRepository) return true;
+    if (this.#seen?.needsRepository) return true;
     // A copy is a base only while its log is being stored.
-    const isStoring = seen?.confirmed !== undefined && seen.problem === undefined && this.#isFresh(nowMs);
-    return isStoring && !this.stored.isEnded && this.#currentPeriod === undefined;
+    return this.#isStoring(nowMs) && !this.stored.isEnded && this.#currentPeriod === undefined;
   }
 
   wantsExtraBackup(nowMs: number): boolean {
@@ -153,7 +151,7 @@ export class DatabaseState {
   }
 
   periods(nowMs: number): Period[] {
-    const open = this.#isOpen(nowMs) ? this.#currentPeriod : undefined;
+    const open = this.#isStoring(nowMs) ? this.#currentPeriod : undefined;
     return this.stored.periods.map((one) => (one === open ? { from: one.from } : { from: one.from, to: one.to }));
   }
 
