@@ -2,7 +2,7 @@
 import { peek } from "../../protocols/compression.ts";
 import type { Chunks } from "./container.ts";
 
-/** pg_dump ends every line with LF. Other programs may write CRLF between statements, and leave the values as they are. */
+/** pg_dump ends every line with LF. Other programs may write CRLF between statements, and leave values unchanged. */
 const convertedStart = /^(\xef\xbb\xbf)?--\r\n-- PostgreSQL database (cluster )?dump\r\n/;
 
 export async function* withOriginalLineEndings(dump: Chunks): Chunks {

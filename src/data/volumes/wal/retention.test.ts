@@ -66,7 +66,11 @@ test("a damaged segment splits the period like a missing one, keeps the next bas
   const segments = [0, 1, 2, 3, 4, 5, 6].map((hour) => segmentAt(hour));
   const damaged = [{ series: "a", name: segmentName(3), logEnd: rfc3339(startMs + 2 * hourMs) }];
   const contents = { bases: [baseAt(1), baseAt(5)], segments, damaged, databases: [], nowMs: startMs };
-  const [missing] = databaseLogs({ ...contents, segments: segments.toSpliced(3, 1), damaged: [] });
+  const [missing = expect.unreachable()] = databaseLogs({
+    ...contents,
+    segments: segments.toSpliced(3, 1),
+    damaged: [],
+  });
   expect(databaseLogs(contents)).toEqual([{ ...missing, damage: `has the unreadable segment ${segmentName(3)}` }]);
   expect(keptBases(contents).map(({ backup }) => backup)).toContain(baseAt(5).backup);
   expect(expiredSegments({ ...contents, nowMs: startMs + 200 * hourMs })).toEqual(segments);
