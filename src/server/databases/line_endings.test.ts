@@ -9,12 +9,13 @@ async function converted(dump: string, chunkBytes: number): Promise<string> {
   return Buffer.concat(await Array.fromAsync(withOriginalLineEndings(chunks()))).toString();
 }
 
-const rows = `${"INSERT INTO t VALUES ('one\ntwo', 'from a\r\nform', 'é\r');\n".repeat(3)}\r`;
+const rows = `${"INSERT INTO t VALUES ('one\ntwo', 'from a\r\nform', 'é\r');\n".repeat(100)}\r`;
 
 test.each([
   "--\n-- PostgreSQL database dump\n",
   "\ufeff--\n-- PostgreSQL database dump\n",
   "--\n-- PostgreSQL database cluster dump\n",
+  "-- Added in an editor\n--\n-- PostgreSQL database dump\n",
 ])("a converted dump that starts with %j gets its own values back, wherever a chunk ends", async (start) => {
   for (const size of [1, 2, 3, 7, 1000])
     expect(await converted((start + rows).replaceAll("\n", "\r\n"), size)).toBe(start + rows);
