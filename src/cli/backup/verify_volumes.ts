@@ -14,7 +14,7 @@ import { readManifests } from "../../data/volumes/restore/source.ts";
 import { WalArchive } from "../../data/volumes/wal/archive.ts";
 import type { DamagedSegment } from "../../data/volumes/wal/periods.ts";
 import type { DatabaseLog } from "../../data/volumes/wal/retention.ts";
-import { reportDamagedSegments } from "../../data/volumes/wal/state_object.ts";
+import { readStateObject, reportDamagedSegments } from "../../data/volumes/wal/state_object.ts";
 import { verifyLogs } from "../../data/volumes/wal/verify.ts";
 import { withinTime } from "../../env/clock.ts";
 import { periodText } from "../../wherry_api/storage/continuous_backup.ts";
@@ -115,15 +115,15 @@ export async function verifyVolumes(
 /** The backup's cluster may be lost, or not the one of this host, so a failure is no error. */
 async function reportToCluster(cli: Cli, damaged: readonly DamagedSegment[]): Promise<boolean> {
   const { clock } = cli.env;
-  const report = async () =>
-    reportDamagedSegments(volumeClusterFromApi((await cli.session()).api, clock).client, damaged);
-  return (
-    (await withinTime(
-      clock,
-      reportTimeoutMs,
-      report().catch(() => false),
-    )) ?? false
-  );
+  const report = async () => {
+    const { client } = volumeClusterFromApi((await cli.session()).api, clock);
+    const periods = Object.values((await readStateObject(client)).states).flatMap((state) => state.periods);
+    const own = damaged.filter(({ series }) => periods.some((period) => period.series === series));
+    if (own.length > 0) await reportDamagedSegments(client, own);
+    return own.length > 0;
+  };
+  const reporting = report().catch(() => false);
+  return (await withinTime(clock, reportTimeoutMs, reporting)) ?? false;
 }
 
 function describeLog(log: DatabaseLog, isReported: boolean): string {

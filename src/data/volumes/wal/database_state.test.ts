@@ -95,7 +95,7 @@ test("a silent node ends the period at its last reading, and a stopped database 
 });
 
 test("a damaged segment ends only a period that needs it, and asks for a base", () => {
-  const { observe, backUp, periods } = createDatabase();
+  const { observe, backUp, periods, problem } = createDatabase();
   const damaged = (hour: number, series = "a") => ({
     damagedSegments: [{ series, name: segmentName(hour), logEnd: timeAt(hour - 1) }],
   });
@@ -104,8 +104,9 @@ test("a damaged segment ends only a period that needs it, and asks for a base", 
   expect([observe(300, damaged(0)), observe(0, damaged(3, "b"))]).toEqual([false, false]);
   expect(periods()).toEqual([{ from: timeAt(0) }]);
   expect(observe(0, damaged(3))).toBe(true);
-  observe(60, damaged(4));
+  observe(30, damaged(4));
   expect(periods()).toEqual([{ from: timeAt(0), to: timeAt(2) }]);
+  expect(problem()).toMatchObject({ reason: "ContinuousBackupDamaged", since: timeAt(5) });
 });
 
 test("a problem that the node reports ends the period at once, and the next reading continues it", () => {

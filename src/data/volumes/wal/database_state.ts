@@ -95,11 +95,19 @@ export class DatabaseState {
     if (period && this.#confirmedAtMs > 0) period.to = later(period.to, rfc3339(this.#confirmedAtMs));
   }
 
+  #endPeriodsBefore(segment: DamagedSegment, nowMs: number): void {
+    const { stored } = this;
+    const periods = stored.periods.map((period) => endedBefore(period, segment));
+    if (periods.every((period) => stored.periods.includes(period))) return;
+    stored.periods = periods;
+    stored.damage = { message: `has the missing or unreadable segment ${segment.name}`, since: rfc3339(nowMs) };
+  }
+
   observe(seen: Observation, nowMs: number): void {
     const { stored } = this;
     const { confirmed, isExpected, damagedSegments = [] } = seen;
     this.#seen = seen;
-    stored.periods = stored.periods.map((period) => damagedSegments.reduce(endedBefore, period));
+    for (const segment of damagedSegments) this.#endPeriodsBefore(segment, nowMs);
     if (confirmed !== undefined && confirmed.series !== stored.series) {
       this.#endPeriod();
       // The backup that has created the repository could not be a base.

@@ -68,9 +68,9 @@ export function periodsOf(bases: readonly Base[], logs: Logs): SeriesPeriod[] {
   });
 }
 
-/** Ends the period before the segment, if it needs that segment. */
+/** Ends the period before the segment. Returns the same object unless it needs that segment. */
 export function endedBefore(period: SeriesPeriod, { series, name, logEnd }: DamagedSegment): SeriesPeriod {
-  if (period.series !== series || period.after >= name) return period;
-  const end = later(period.from, logEnd);
-  return { ...period, to: period.isLast || end < period.to ? end : period.to, isLast: false };
+  const to = later(period.from, logEnd);
+  const isNeeded = period.series === series && period.after < name && (period.isLast || to < period.to);
+  return isNeeded ? { ...period, to, isLast: false } : period;
 }

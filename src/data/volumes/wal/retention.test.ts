@@ -76,6 +76,18 @@ test("a damaged segment splits the period like a missing one, keeps the next bas
   expect(expiredSegments({ ...contents, nowMs: startMs + 200 * hourMs })).toEqual(segments);
 });
 
+test.each([1, 2, 3, 4, 5, 6])("damage to segment %d costs no base, and leaves no open period that needs it", (hour) => {
+  const segments = [0, 1, 2, 3, 4, 5, 6].map((one) => segmentAt(one));
+  const bases = [baseAt(1), baseAt(3, { isExtra: true }), baseAt(5, { isExtra: true })];
+  const contents = { bases, segments, databases: ["shop/db"], nowMs: startMs };
+  const damaged = [{ series: "a", name: segmentName(hour), logEnd: rfc3339(startMs + (hour - 1) * hourMs) }];
+  for (const broken of [{ damaged }, { damaged, segments: segments.toSpliced(hour, 1) }]) {
+    const kept = new Set(keptBases({ ...contents, ...broken }).map(({ backup }) => backup));
+    expect(kept).toEqual(new Set(bases.map(({ backup }) => backup)));
+    expect(databaseLogs({ ...contents, ...broken })[0]?.periods.at(-1)?.isLast).toBe(hour < 5);
+  }
+});
+
 test.each([
   ["000000010000000000000009", "00000001000000000000000A", true],
   ["0000000100000000000000FF", "000000010000000100000000", true],

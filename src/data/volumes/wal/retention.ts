@@ -5,6 +5,7 @@ import { logOf, type Segment } from "./archive.ts";
 import {
   type Base,
   type DamagedSegment,
+  endedBefore,
   isAmong,
   type Logs,
   periodsOf,
@@ -46,22 +47,22 @@ function logsOf({ segments, damaged = [] }: WalContents): Logs {
 const firstOfEach = (bases: readonly Base[], keyOf: (base: Base) => string): Base[] =>
   [...Map.groupBy(bases, keyOf).values()].flatMap((all) => all.slice(0, 1));
 
+/** A base stays although its log is damaged, because it is then the only copy of its time. */
 function neededBases(contents: WalContents): Base[] {
   const { bases, databases, nowMs } = contents;
   const logs = logsOf(contents);
-  const usable = bases.filter((base) => runOf(base, logs) !== undefined);
   const isRecent = ({ wal }: Base) => nowMs - Date.parse(wal.capturedAt) <= keptMs;
   const extras = Map.groupBy(
-    usable.filter(({ backup }) => isExtraBackup(backup)),
+    bases.filter(({ backup }) => isExtraBackup(backup)),
     ({ wal }) => wal.database,
   );
   const recent = [
-    ...firstOfEach(usable, (base) => `${base.wal.series} ${runOf(base, logs)?.first}`),
-    ...firstOfEach(usable, ({ wal }) => `${wal.database} ${wal.capturedAt.slice(0, 10)}`),
+    ...firstOfEach(bases, (base) => `${base.wal.series} ${runOf(base, logs)?.first}`),
+    ...firstOfEach(bases, ({ wal }) => `${wal.database} ${wal.capturedAt.slice(0, 10)}`),
     ...[...extras.values()].flatMap((own) => own.slice(-maxExtraBackups)),
   ].filter(isRecent);
   const anchors = databases.flatMap(
-    (database) => usable.findLast((base) => base.wal.database === database && !isRecent(base)) ?? [],
+    (database) => bases.findLast((base) => base.wal.database === database && !isRecent(base)) ?? [],
   );
   return [...recent, ...anchors];
 }
@@ -103,7 +104,7 @@ export function databaseLogs(contents: WalContents, remains = (_: Base) => true)
   };
   return [...Map.groupBy(bases, ({ wal }) => wal.database)].map(([database, own]) => ({
     database,
-    periods: periodsOf(own.filter(remains), logs),
+    periods: periodsOf(own.filter(remains), logs).map((period) => damaged.reduce(endedBefore, period)),
     newestBase: own.findLast((base) => runOf(base, logs))?.backup,
     damage: own.map(damageOf).findLast(Boolean),
     conflictingSeries: [...new Set(own.map(({ wal }) => wal.series))].filter((one) => logs.get(one)?.conflict),

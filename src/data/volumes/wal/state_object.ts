@@ -40,14 +40,10 @@ export const writeStates = (client: Client, text: string) => write(client, { [st
 export const recordDamage = (client: Client, database: string, damage: Damage) =>
   write(client, { [damageKeyOf(database)]: JSON.stringify(damage) });
 
-/** Makes the leader end the periods at these segments. Returns false if none belongs to a period of this cluster. */
-export async function reportDamagedSegments(client: Client, segments: readonly DamagedSegment[]): Promise<boolean> {
-  const { states } = await readStateObject(client);
-  const known = new Set(Object.values(states).flatMap(({ periods }) => periods.map(({ series }) => series)));
-  const own = segments.filter(({ series }) => known.has(series)).sort((a, b) => a.logEnd.localeCompare(b.logEnd));
-  const entries = own.slice(-maxReportedSegments).map((segment) => [segmentKeyOf(segment), segment.logEnd]);
-  if (entries.length > 0) await write(client, Object.fromEntries(entries));
-  return entries.length > 0;
+/** Makes the leader end the periods that need these segments. */
+export function reportDamagedSegments(client: Client, segments: readonly DamagedSegment[]): Promise<void> {
+  const newest = segments.toSorted((a, b) => a.logEnd.localeCompare(b.logEnd)).slice(-maxReportedSegments);
+  return write(client, Object.fromEntries(newest.map((segment) => [segmentKeyOf(segment), segment.logEnd])));
 }
 
 export async function forgetDamagedSegments(client: Client, segments: readonly DamagedSegment[]): Promise<void> {

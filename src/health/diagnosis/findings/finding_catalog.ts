@@ -105,7 +105,7 @@ const backups = {
   BackupCheckOverdue: withAlert("medium", "That check has not run for two days of backups", "`wherry backup verify FILE`"),
   ContinuousBackupBehind: withAlert("high", "A database with `--continuous-backup` has not stored its log for five minutes", "Fix the cause that it names. If the buffer fills first, the log has a gap until the next base backup"),
   ContinuousBackupHasNoBase: withAlert("high", "Such a database's log has had no consistent base backup for an hour", "Fix the backup's problem, for example by raising `wherry.io/backup-freeze-limit`"),
-  ContinuousBackupDamaged: withAlert("medium", "A segment of such a log has vanished from the destination, or was stored twice with different contents", "Find out what else writes to the destination. `wherry status` shows the periods that remain"),
+  ContinuousBackupDamaged: withAlert("medium", "A segment of such a log has vanished from the destination, is unreadable, or was stored twice with different contents", "Check the destination's disk, and what else writes to it. `wherry backup verify DESTINATION` reads the whole log, and shows the periods that remain"),
   DrillFailed: withAlert("high", "An app did not come back in its last [restore drill](../guides/drills.md)", "Fix the cause, take a backup, and run `wherry backup drill APP`"),
   DrillSkipped: withAlert("medium", "An app's last drill was skipped, for example because there was no room", "Make room, and run `wherry backup drill APP`"),
   DrillNotProven: withAlert("medium", "An app's last drill found that its backup lacks something that a restore needs", "Include the part that it names, take a backup, and run `wherry backup drill APP`"),

@@ -6,7 +6,11 @@ const stale = { severity: "high", risk: "if its server is lost, so are its recen
 const kinds = {
   ContinuousBackupBehind: { ...stale, command: "wherry backup schedule" },
   ContinuousBackupHasNoBase: { ...stale, command: "wherry backup schedule" },
-  ContinuousBackupDamaged: { severity: "medium", risk: "some times cannot be recovered", command: "wherry status" },
+  ContinuousBackupDamaged: {
+    severity: "medium",
+    risk: "some times cannot be recovered",
+    command: "wherry backup verify DESTINATION",
+  },
 } as const;
 
 export const walFindings = (namespaces: readonly DrilledNamespace[] | undefined): Finding[] =>

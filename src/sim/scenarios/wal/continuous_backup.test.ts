@@ -258,12 +258,12 @@ test("an idle database sends nothing, a power cut continues the series, and a lo
   }));
 
 test.each([
-  ["damaged", "backup drill shop"],
-  ["damaged", "backup verify /mnt/backups"],
-  ["missing", "backup verify /mnt/backups"],
-  ["damaged", "fork shop copy --at TIME --timeout 0"],
-  ["damaged", "restore /mnt/backups -n shop --in-place --at TIME"],
-])("a segment that is %s ends the period once %j has met it, and a new base follows (slow)", (state, command) =>
+  ["damaged", "backup drill shop", 1],
+  ["damaged", "backup verify /mnt/backups", 1],
+  ["missing", "backup verify /mnt/backups", 1],
+  ["damaged", "fork shop copy --at TIME --timeout 0", 2],
+  ["damaged", "restore /mnt/backups -n shop --in-place --at TIME", 1],
+])("a segment that is %s ends the period once %j has met it, and a new base follows (slow)", (state, command, code) =>
   simulate(1, async (sim) => {
     const shop = await startShop(sim);
     const times: string[] = [];
@@ -275,7 +275,7 @@ test.each([
     const path = (await shop.segments()).at(-2) ?? "";
     if (state === "damaged") await shop.damage(path);
     else await sim.clock.complete(shop.node.backups.disk.remove(path), 1000);
-    expect(await shop.wherry(command.replace("TIME", later), 1)).toContain("segment");
+    expect(await shop.wherry(command.replace("TIME", later), code)).toContain("segment");
     expect(await shop.rows()).toEqual(["first", "kept", "behind", "later"]);
 
     await shop.untilPeriods(2, 120);
@@ -473,20 +473,25 @@ test("an extra backup saves another app only if that was deployed since its last
 test("a new server starts on the data before a damaged segment, and status says so (slow)", () =>
   simulate(1, async (sim) => {
     const old = await startShop(sim);
-    for (const row of ["kept", "lost"]) {
-      await old.insert(row);
-      await sim.clock.advance(55_000);
-    }
+    const afterKept = await old.insert("kept");
+    await sim.clock.advance(55_000);
+    await old.insert("lost");
+    await sim.clock.advance(55_000);
     expect(await old.wherry("backup verify /mnt/backups")).toContain("shop/db: intact, to any second");
     old.cutPower();
     await old.damage((await old.segments()).at(-1));
     const spare = createHost(sim, "spare", old.node);
-    expect(await spare.wherry("backup verify /mnt/backups", 1)).toContain("DAMAGED: it has the unreadable segment");
+    expect(await spare.wherry("backup verify /mnt/backups", 1)).toMatch(
+      /DAMAGED: it has the unreadable segment .* Later writes need a new base: wherry backup now/,
+    );
     await spare.wherry("restore /mnt/backups");
     await spare.start();
     expect(await spare.rows()).toEqual(["first", "kept"]);
     await sim.clock.advance(20_000);
     expect(await spare.wherry("status", 1)).toMatch(/restored without its later writes: the segment \w+ .* is damaged/);
+    await spare.wherry("backup adopt");
+    await spare.untilPeriods(2);
+    expect(((await spare.status())?.periods[0]?.to ?? afterKept) < afterKept).toBe(true);
   }));
 
 test("until a new series has a base, status and a new server's restore say what is not protected (slow)", () =>
