@@ -12,7 +12,11 @@ export interface VerifiedLogs {
   readonly damaged: readonly DamagedSegment[];
 }
 
-export async function verifyLogs(archive: WalArchive, bases: readonly Base[], nowMs: number): Promise<VerifiedLogs> {
+export async function verifyLogs(
+  archive: Pick<WalArchive, "list" | "read">,
+  bases: readonly Base[],
+  nowMs: number,
+): Promise<VerifiedLogs> {
   const known = new Set(bases.map(({ wal }) => wal.series));
   const segments = bases.length === 0 ? [] : (await archive.list()).filter(({ series }) => known.has(series));
   const unreadable = new Set<Segment>();
@@ -21,16 +25,29 @@ export async function verifyLogs(archive: WalArchive, bases: readonly Base[], no
     for (const segment of unread) if ((await archive.read(segment)) === undefined) unreadable.add(segment);
   };
   await Promise.all(Array.from({ length: parallelReads }, readRemaining));
-  const damaged = segments.flatMap((segment, index) => {
+  const damaged = [...damagedInListing(segments, unreadable), ...bases.flatMap((base) => missingAfter(base, segments))];
+  const logs = databaseLogs({ bases, segments, damaged, databases: [], nowMs });
+  return {
+    logs: logs.filter(({ periods, damage }) => periods.length > 0 || damage !== undefined),
+    // An old base outlives its log, which is no damage.
+    damaged: logs.some(({ damage }) => damage !== undefined) ? damaged : [],
+  };
+}
+
+function damagedInListing(segments: readonly Segment[], unreadable: ReadonlySet<Segment>): DamagedSegment[] {
+  return segments.flatMap((segment, index) => {
     const { series, name } = segment;
     const previous = segments[index - 1]?.series === series ? segments[index - 1] : undefined;
-    const missing = previous && previous.name < name && !follows(previous.name, name) ? [nameAfter(previous)] : [];
+    const missing = previous && previous.name < name && !follows(previous.name, name) ? [nameAfter(previous.name)] : [];
     const logEnd = rfc3339(previous?.timeMs ?? 0);
     return [...missing, ...(unreadable.has(segment) ? [name] : [])].map((name) => ({ series, name, logEnd }));
   });
-  const logs = databaseLogs({ bases, segments, damaged, databases: [], nowMs });
-  return { logs: logs.filter(({ periods, damage }) => periods.length > 0 || damage !== undefined), damaged };
+}
+
+function missingAfter({ wal: { series, segment, capturedAt } }: Base, segments: readonly Segment[]): DamagedSegment[] {
+  const next = segments.find((one) => one.series === series && one.name > segment);
+  return next && follows(segment, next.name) ? [] : [{ series, name: nameAfter(segment), logEnd: capturedAt }];
 }
 
 /** At the end of a log, no segment has this name, but it sorts where the next one does. */
-const nameAfter = ({ name }: Segment) => (BigInt(`0x${name}`) + 1n).toString(16).toUpperCase().padStart(24, "0");
+const nameAfter = (name: string) => (BigInt(`0x${name}`) + 1n).toString(16).toUpperCase().padStart(24, "0");
