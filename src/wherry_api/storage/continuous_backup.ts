@@ -24,7 +24,7 @@ export const WalStatus = z.object({
   service: z.string(),
   /** Oldest first. */
   periods: z.array(Period),
-  /** Set if new writes are not protected yet. It completes "until". */
+  /** Set if new writes are not protected. It completes "until". */
   waitsFor: z.optional(z.string()),
   problem: z.optional(WalProblem),
 });

@@ -151,7 +151,7 @@ export class WalController {
       // A database without the setting keeps its periods until they expire.
       if (!hasContinuousBackupMark(deployment) && state.stored.periods.length === 0) continue;
       states.set(database, state);
-      let waitsFor = state.stored.withoutBaseSince && "its next base backup has finished";
+      let waitsFor = state.waitsFor();
       if (target === undefined && hasContinuousBackupMark(deployment))
         waitsFor = this.#isPaused ? 'you run "wherry backup adopt"' : '"wherry backup schedule" saves its volume';
       statuses.push({

@@ -26,6 +26,7 @@ function createDatabase() {
     backUp,
     periods: () => state.periods(nowMs),
     problem: () => state.problem(nowMs),
+    waitsFor: () => state.waitsFor(),
   };
 }
 
@@ -110,11 +111,14 @@ test("a damaged segment ends only a period that needs it, and asks for a base", 
 });
 
 test("a problem that the node reports ends the period at once, and the next reading continues it", () => {
-  const { observe, backUp, periods, problem } = createDatabase();
+  const { observe, backUp, periods, problem, waitsFor } = createDatabase();
   observe(0);
   backUp("base");
   observe(60);
   observe(1, { confirmed: { series: "a", atMs: Date.parse(timeAt(1)) }, problem: "it has a tablespace" });
   expect([periods(), problem()]).toEqual([[{ from: timeAt(0), to: timeAt(1) }], undefined]);
-  expect([observe(1), periods()]).toEqual([false, [{ from: timeAt(0) }]]);
+  expect(waitsFor()).toBe("its log is stored again (it has a tablespace)");
+  expect([observe(1), periods(), waitsFor()]).toEqual([false, [{ from: timeAt(0) }], undefined]);
+  observe(1, { confirmed: undefined, isExpected: false, problem: "it is not running" });
+  expect(waitsFor()).toBeUndefined();
 });

@@ -54,6 +54,7 @@ export interface FinishedBackup {
   readonly before: ReadonlyMap<string, DatabaseState["current"]>;
 }
 
+const maxCauseChars = 500;
 const minuteMs = 60_000;
 const [behindMs, noBaseMs, dayMs] = [5 * minuteMs, 60 * minuteMs, 1440 * minuteMs];
 /** The time from a backup to the next extra one, by the number of misses. Each may freeze the database in vain. */
@@ -163,10 +164,17 @@ export class DatabaseState {
     return this.stored.periods.map((one) => (one === open ? { from: one.from } : { from: one.from, to: one.to }));
   }
 
+  /** Completes "New writes are not protected until ...". */
+  waitsFor(): string | undefined {
+    if (this.stored.withoutBaseSince !== undefined) return "its next base backup has finished";
+    const problem = this.#seen?.isExpected ? this.#seen.problem : undefined;
+    return problem && `its log is stored again (${problem.slice(0, maxCauseChars)})`;
+  }
+
   /** The message completes "The continuous backup of DATABASE ...". */
   problem(nowMs: number): WalProblem | undefined {
     const { behindSince, withoutBaseSince } = this.stored;
-    const because = (cause: string | undefined) => (cause === undefined ? "" : `: ${cause.slice(0, 500)}`);
+    const because = (cause: string | undefined) => (cause === undefined ? "" : `: ${cause.slice(0, maxCauseChars)}`);
     if (behindSince !== undefined) {
       const end = this.#currentPeriod?.to;
       const message = `${end ? `has stopped at ${end}` : "stores nothing"}${because(this.#seen?.problem)}`;

@@ -498,7 +498,7 @@ test("until a new series has a base, status and a new server's restore say what 
   simulate(1, async (sim) => {
     const old = await startShop(sim);
     old.node.postgres.change(await old.directory(), (data) => Object.assign(data.buffer ?? {}, { isDropped: true }));
-    await old.until("the gap", async () => (await old.status())?.waitsFor);
+    await old.until("the gap", async () => (await old.status())?.waitsFor?.includes("base"));
     expect(await old.wherry("status")).toContain("New writes are NOT protected until its next base backup");
     old.cutPower();
     expect(await createHost(sim, "spare", old.node).wherry("restore /mnt/backups")).toContain("cannot be replayed");
