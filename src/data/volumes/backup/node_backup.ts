@@ -164,12 +164,17 @@ export class NodeBackup {
     const { disk, nodeName } = this.#effects;
     // Check that this node sees the backup's archive file in the destination directory. The disk may have been
     // unmounted since the preflight check.
-    if (to.startsWith("/") && !(await disk.exists(`${to}/${backup}`)))
-      throw new BackupError(describeUnsharedDirectory(nodeName, to));
+    const requireArchive = async () => {
+      if (to.startsWith("/") && !(await disk.exists(`${to}/${backup}`)))
+        throw new BackupError(describeUnsharedDirectory(nodeName, to));
+    };
+    await requireArchive();
     // If listing the snapshots fails because there is no repository, create it. Checking for the repository first would
     // cost another restic command.
     const snapshots = await repository.snapshots([formatTag]).catch(async (error: unknown) => {
       if (!(error instanceof ResticError && error.code === "NoRepository")) throw error;
+      // A share that was unmounted just now looks the same, and a repository on its mount point would pass for it.
+      await requireArchive();
       await repository.init();
       return [];
     });

@@ -191,6 +191,7 @@ class TestCluster {
 
   unchangedDirectories: string[] = [];
   onResticStart = async () => {};
+  onListing = async () => {};
   totalBytes = 10;
   readonly images = new Map<string, ObservedImage>();
 
@@ -203,7 +204,7 @@ class TestCluster {
     unlock: async () => {},
     looksUnchanged: async (directory) => this.unchangedDirectories.includes(directory),
     prune: async () => void this.steps.push("prune"),
-    snapshots: async () => this.snapshots,
+    snapshots: () => this.onListing().then(() => this.snapshots),
     forget: async (ids) => {
       this.snapshots = this.snapshots.filter(({ id }) => !ids.includes(id));
     },
@@ -489,6 +490,16 @@ scenario("each volume that cannot be saved fails with its reason, and the others
   cluster.mountPoints.delete("/data");
   await cluster.backUp();
   expect((await cluster.status("good"))?.lastAttempt.problem).toContain("is empty, but had data");
+});
+
+scenario("a share that vanishes while restic starts gets no new repository in its place", async (cluster) => {
+  await cluster.addVolume("data");
+  cluster.onListing = async () => {
+    for (const file of await cluster.disk.list("/backups")) await cluster.disk.remove(`/backups/${file}`);
+    throw new ResticError("NoRepository", "there is no repository");
+  };
+  await cluster.backUp();
+  expect((await cluster.status("data"))?.lastAttempt.problem).toContain("does not see the directory /backups");
 });
 
 scenario("without restic, nothing but the archive is written", async (cluster) => {
