@@ -41,6 +41,9 @@ export function dockerError(action: string, error: unknown, phase: "start" | "ot
   return new RuntimeError(code, `Cannot ${action}: ${reason}`);
 }
 
+/** The containerd store fails a read like this if an image is loaded or removed meanwhile. */
+export const isConcurrentChange = (error: unknown) => /data changed during operation/.test(asFailure(error).message);
+
 /** The containerd store drops the registry's error code, and GHCR's message then has only `retry-after`. */
 export const isRateLimited = (text: string) => /toomanyrequests|too many requests|rate limit|retry-after:/i.test(text);
 

@@ -1,6 +1,7 @@
 import { Duplex, Readable } from "node:stream";
 import Docker from "dockerode";
-import type { Clock } from "../../../env/clock.ts";
+import { type Clock, sleep } from "../../../env/clock.ts";
+import { backoffDelayMs } from "../../../lib/backoff.ts";
 import { type RegistryCredentials, RuntimeError } from "../../container/runtime.ts";
 import { statusOf } from "../errors.ts";
 import { Version } from "../responses.ts";
@@ -17,6 +18,7 @@ const newestApiMinor = 54;
 /** The minor number of the oldest supported API version, which is that of Docker 20.10. */
 const oldestApiMinor = 41;
 const defaultTimeoutMs = 30_000;
+const maxReadRetries = 6;
 
 /** dockerode's low-level HTTP client. */
 type Modem = Docker["modem"];
@@ -168,6 +170,18 @@ export class DockerConnection {
       // a timeout: Docker is only slow, and an extra request would add to its load.
       if (statusOf(error) === undefined && !(error instanceof TimeoutError)) this.#modem = undefined;
       throw error;
+    }
+  }
+
+  /** Sends a GET request, and retries it for about three seconds while it fails with a transient error. */
+  async read(path: string, isTransient: (error: unknown) => boolean, options: RequestOptions = {}): Promise<unknown> {
+    for (let retry = 0; ; retry++) {
+      try {
+        return await this.request("GET", path, options);
+      } catch (error) {
+        if (retry === maxReadRetries || !isTransient(error)) throw error;
+      }
+      await sleep(this.#clock, backoffDelayMs(retry, 50));
     }
   }
 

@@ -18,7 +18,7 @@ import {
 } from "../../container/runtime.ts";
 import { repositoryOf } from "../../images/pull_secrets.ts";
 import { isIdPrefixOf } from "../../images/reference.ts";
-import { dockerError, pullError, statusOf } from "../errors.ts";
+import { dockerError, isConcurrentChange, pullError, statusOf } from "../errors.ts";
 import { imageStoreOf } from "../image_store.ts";
 import { pauseArchive, pauseImage } from "../pause_image.ts";
 import {
@@ -71,7 +71,7 @@ export class DockerImages {
   async #inspect(image: string) {
     try {
       const query = { manifests: true };
-      return InspectedImage.parse(await this.#connection.request("GET", `/images/${image}/json`, { query }));
+      return InspectedImage.parse(await this.#connection.read(`/images/${image}/json`, isConcurrentChange, { query }));
     } catch (error) {
       if (statusOf(error) === 404) return undefined;
       throw dockerError(`inspect the image ${image}`, error);
@@ -248,8 +248,10 @@ export class DockerImages {
   }
 
   async list(): Promise<readonly ObservedImage[]> {
+    // The containerd store fails the whole list with 404 if an image is removed while it is being listed.
+    const isTransient = (error: unknown) => statusOf(error) === 404 || isConcurrentChange(error);
     try {
-      const images = ImageSummaries.parse(await this.#connection.request("GET", "/images/json"));
+      const images = ImageSummaries.parse(await this.#connection.read("/images/json", isTransient));
       return await this.#standIns.cleanUpAndOmit(images.map(observedImageFromSummary));
     } catch (error) {
       throw dockerError("list the images", error);
