@@ -45,8 +45,8 @@ async function failingDocker([status, message]: readonly [number, string], count
 
 test.each([removed, configRemoved, changed])(
   "the images are listed although Docker first says %d %s",
-  async (...failure) => {
-    const { images } = await failingDocker(failure, 3);
+  async (status, message) => {
+    const { images } = await failingDocker([status, message], 3);
     expect(await images.list()).toMatchObject([{ id: image.Id }]);
   },
 );
