@@ -173,7 +173,7 @@ export class DockerConnection {
     }
   }
 
-  /** Sends a GET request, and retries it for about three seconds while it fails with a transient error. */
+  /** Sends a GET request, and retries it after a transient error. The pauses add up to about three seconds. */
   async read(path: string, isTransient: (error: unknown) => boolean, options: RequestOptions = {}): Promise<unknown> {
     for (let retry = 0; ; retry++) {
       try {
