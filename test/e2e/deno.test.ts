@@ -2,7 +2,7 @@
  * Runs a node on Deno. It must retain data across a restart, serve kubectl over HTTP/2 and etcdctl over gRPC, run a
  * pod, and exit with code 0 on SIGTERM.
  */
-import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
+import { afterAll, afterEach, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import { type ChildProcess, spawn } from "node:child_process";
 import { existsSync } from "node:fs";
 import { mkdtemp, rm } from "node:fs/promises";
@@ -24,16 +24,18 @@ let output = "";
 
 beforeAll(async () => {
   if (!existsSync(deno)) throw new Error(`Cannot find ${deno}: run npm ci first`);
+  // Deno compiles each module on first use. That takes longer than starting a node, so it is done beforehand.
+  await must(deno, ["cache", "src/main.ts"], { cwd: root, timeoutMs: 110_000 });
   directory = await mkdtemp(join(tmpdir(), "wherry-deno-"));
   dataDir = join(directory, "data");
   port = await freePort();
   etcdPort = await freePort();
 });
 
-afterAll(async () => {
-  if (node && node.exitCode === null) await stop();
-  await rm(directory, { recursive: true, force: true });
-});
+// The tests share a data directory and ports, so a failed test must not leave its node running.
+afterEach(stopIfRunning);
+
+afterAll(() => rm(directory, { recursive: true, force: true }));
 
 /**
  * Runs `deno task start` until it prints the ready line. The tasks start Deno through `env`, because `deno task` would
@@ -79,6 +81,10 @@ async function stop(): Promise<number | null> {
   const exited = new Promise<number | null>((resolve) => child.once("exit", (code) => resolve(code)));
   child.kill("SIGTERM");
   return exited;
+}
+
+async function stopIfRunning(): Promise<void> {
+  if (node?.exitCode === null && node.signalCode === null) await stop();
 }
 
 function environment(): Record<string, string> {
@@ -211,7 +217,7 @@ test("a pod runs on Deno, answers through its Service, and has logs and exec aft
     expect(await stop()).toBe(0);
     expect(output).not.toContain("ERROR");
   } finally {
-    if (node?.exitCode === null) await stop();
+    await stopIfRunning();
     await must(executable, ["uninstall", "--yes", "--data-dir", dataDir], { timeoutMs: 120_000 });
   }
 });
