@@ -5,7 +5,7 @@ import { headlessLabel } from "../../kinds/discovery/endpoint_slice.ts";
 import { mutableCopy, type Observed } from "../../kinds/kind.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { ipFamily } from "../../lib/ip.ts";
-import { gateRefusalOf, isTriedOut } from "../../wherry_api/deploy/gate.ts";
+import { exclusivePods, gateRefusalOf } from "../../wherry_api/deploy/gate.ts";
 import { jsonEqual } from "../json_equal.ts";
 import { controllerReference } from "../ownership.ts";
 import { isPodReady, isPodTerminal, type ObservedPod } from "../pod_state.ts";
@@ -120,10 +120,10 @@ function groupsOf({ service, pods, node }: EndpointSliceView): EndpointGroup[] {
   // A Service can have an annotation that requests this fallback: while no pod is ready, traffic goes to the pods that
   // are running but unready.
   const usesUnreadyPods = servesUnready(service) && !pods.some(isReadyAndNotTerminating);
-  const hasTryout = pods.some(isTriedOut);
+  const exclusive = exclusivePods(pods);
   const isServing = (pod: ObservedPod) =>
-    hasTryout
-      ? isTriedOut(pod)
+    exclusive.length > 0
+      ? exclusive.includes(pod)
       : isPodReady(pod) || (usesUnreadyPods && isRunning(pod) && gateRefusalOf(pod) === undefined);
   for (const ipFamilyName of service.spec.ipFamilies ?? ["IPv4"]) {
     const family = ipFamilyName === "IPv6" ? "IPv6" : "IPv4";

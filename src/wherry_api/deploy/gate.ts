@@ -21,10 +21,25 @@ const conditionOf = (pod: unknown, type = gateCondition) =>
 export const hasReadyContainers = (pod: unknown): boolean =>
   fieldOf(conditionOf(pod, "ContainersReady"), "status") === "True";
 
-export const isTriedOut = (pod: unknown): boolean =>
-  gateRefusalOf(pod)?.reason === "TryingOut" &&
-  hasReadyContainers(pod) &&
-  fieldOf(pod, "metadata", "deletionTimestamp") === undefined;
+const canServe = (pod: unknown) =>
+  hasReadyContainers(pod) && fieldOf(pod, "metadata", "deletionTimestamp") === undefined;
+
+export const isTriedOut = (pod: unknown): boolean => gateRefusalOf(pod)?.reason === "TryingOut" && canServe(pod);
+
+/** The state of an open gate whose pod keeps all traffic after its tryout, until the `old` pod stops. */
+export const replacing = (old: unknown): { readonly reason: string; readonly message: string } => ({
+  reason: "Replacing",
+  message: `it replaces the pod ${fieldOf(old, "metadata", "name")}`,
+});
+
+/** Returns those of a Service's pods to which it leads alone. Usually there are none. */
+export function exclusivePods<T>(pods: readonly T[]): T[] {
+  if (pods.some(isTriedOut)) return pods.filter(isTriedOut);
+  return pods.filter((pod) => {
+    const message = fieldOf(conditionOf(pod), "message");
+    return message && canServe(pod) && pods.some((old) => replacing(old).message === message && canServe(old));
+  });
+}
 
 /** Whether the pod has the gate, and has not passed it. */
 export const isCandidate = (pod: unknown): boolean =>

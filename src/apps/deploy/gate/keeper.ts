@@ -19,6 +19,7 @@ import {
   gateRefusalOf,
   hasReadyContainers,
   isCandidate,
+  replacing,
 } from "../../../wherry_api/deploy/gate.ts";
 import type { TryoutTraffic } from "./tryout.ts";
 import type { Expectation } from "./verdict.ts";
@@ -50,8 +51,8 @@ export async function keepGates(options: KeeperOptions, signal: AbortSignal): Pr
   pods.on({ add: enqueue, update: enqueue, delete: ({ metadata }) => results.delete(metadata.uid) });
 
   /** Patches only its own condition, because the kubelet writes the others meanwhile. */
-  const setGate = async ({ metadata }: Observed<Pod>, refusal: GateRefusal | undefined) => {
-    const { reason = null, message = null } = refusal ?? {};
+  const setGate = async ({ metadata }: Observed<Pod>, refusal: GateRefusal | undefined, old?: Observed<Pod>) => {
+    const { reason = null, message = null } = refusal ?? (old && replacing(old)) ?? {};
     const status = refusal ? "False" : "True";
     const conditions = [{ type: gateCondition, status, lastTransitionTime: rfc3339(clock.now()), reason, message }];
     await api.json({
@@ -60,6 +61,7 @@ export async function keepGates(options: KeeperOptions, signal: AbortSignal): Pr
       contentType: "application/strategic-merge-patch+json",
       body: { metadata: { uid: metadata.uid }, status: { conditions } },
     });
+    if (refusal === undefined) results.set(metadata.uid, "passed");
   };
 
   const reconcile = async (key: string): Promise<ReconcileResult> => {
@@ -75,13 +77,13 @@ export async function keepGates(options: KeeperOptions, signal: AbortSignal): Pr
       if (last && clock.now() - last.atMs < Math.max(minTryoutIntervalMs, ageMs / 3)) return last.refusal;
       const { tryOut } = await import("./tryout.ts");
       const wasRefused = last !== undefined || stored?.reason === "Failing";
-      stored = await tryOut({ ...options, signal, wasRefused, setGate: (one) => setGate(pod, one) }, pod, expectation);
+      stored = await tryOut({ ...options, signal, wasRefused, setGate: setGate.bind(null, pod) }, pod, expectation);
       if (stored) results.set(pod.metadata.uid, { refusal: stored, atMs: clock.now() });
       return stored;
     };
     const refusal = await checkCandidate(api, pod, tryOutIfDue);
-    if (refusal === undefined || !equalJson(refusal, stored)) await setGate(pod, refusal);
-    if (refusal === undefined) results.set(pod.metadata.uid, "passed");
+    const isStored = refusal ? equalJson(refusal, stored) : results.get(pod.metadata.uid) === "passed";
+    if (!isStored) await setGate(pod, refusal);
     return { requeueAfterMs: refusal && Math.min(Math.max(minIntervalMs, ageMs / 20), maxIntervalMs) };
   };
 

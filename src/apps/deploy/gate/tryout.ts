@@ -30,8 +30,8 @@ export interface TryoutContext {
   readonly traffic: TryoutTraffic;
   /** Whether the candidate has failed a check before. It may then be the reason why a domain fails. */
   readonly wasRefused: boolean;
-  /** Sets the candidate's gate. It opens if there is no refusal. */
-  readonly setGate: (refusal: GateRefusal | undefined) => Promise<void>;
+  /** Sets the candidate's gate. It opens if there is no refusal, and the `old` pod then stays without traffic. */
+  readonly setGate: (refusal: GateRefusal | undefined, old?: Observed<Pod>) => Promise<void>;
 }
 
 const [pollMs, maxSwitchMs] = [50, 5000];
@@ -62,7 +62,7 @@ export async function tryOut(
       }
       return refusal;
     } finally {
-      await setGate(refusal);
+      await setGate(refusal, front.predecessor);
       if (refusal !== undefined) {
         await waitForEndpoint(context, candidate, false);
         await traffic.closeConnections(candidate, front.addresses);
@@ -87,15 +87,19 @@ async function readFront(api: RestClient, candidate: Observed<Pod>) {
   const newest = routed.flatMap((one) => running.find(({ metadata }) => serviceSelects(one, metadata.labels)) ?? []);
   const proxies = running.filter(({ metadata }) => routed.some((one) => serviceSelects(one, metadata.labels)));
   const service = composeServiceOf(candidate)?.service;
+  const replaced = running.filter(
+    (pod) => composeServiceOf(pod)?.service === service && pod.metadata.uid !== candidate.metadata.uid,
+  );
+  const ownerOf = ({ metadata }: Observed<Pod>) => metadata.ownerReferences?.[0]?.uid;
   return {
     /** The Services with a domain. */
     services: routed.map(({ metadata }) => metadata.name),
     /** The newest pod of each, because the candidate may need the new proxy. */
     pods: [...new Set(newest)],
     addresses: proxies.flatMap(({ status }) => status.podIP ?? []),
-    replaced: running.filter(
-      (pod) => composeServiceOf(pod)?.service === service && pod.metadata.uid !== candidate.metadata.uid,
-    ),
+    replaced,
+    /** The old version's pod, if it is the only other one. A candidate cannot carry the load of several. */
+    predecessor: replaced.length === 1 ? replaced.find((pod) => ownerOf(pod) !== ownerOf(candidate)) : undefined,
     hasTryout: pods.some(isTriedOut),
   };
 }

@@ -84,15 +84,20 @@ scenario("a service behind the app's own proxy is compared with its own earlier 
   for (const pod of (await shop.mustRun("get pods -n shop -o name")).split("\n")) expect(pods).toContain(pod);
 });
 
-scenario("a service that speaks no HTTP replaces the old one only if the domain answers through it", async (shop) => {
-  const { cluster } = shop;
+/** Port 9000 speaks no HTTP. The front passes on the status of the page, which the pod has on port 9001. */
+const fpm = (status: number, { replicas = 1, ending = "" } = {}) =>
+  composeFile(
+    service("web", { command: "sim listen 0.0.0.0:80 200", expose: [80] }),
+    service("app", {
+      command: `sim listen 0.0.0.0:9000 0 listen 0.0.0.0:9001 ${status} ${ending}`.trim(),
+      expose: [9000],
+      deploy: { replicas },
+    }),
+  );
+
+/** Makes the front of `fpm` answer. Returns the pages that its new connections can reach. */
+function connectFront({ cluster }: Shop) {
   const { proxy } = cluster.node;
-  // Port 9000 speaks no HTTP. The front passes on the status of the page, which the pod has on port 9001.
-  const fpm = (status: number) =>
-    composeFile(
-      service("web", { command: "sim listen 0.0.0.0:80 200", expose: [80] }),
-      service("app", { command: `sim listen 0.0.0.0:9000 0 listen 0.0.0.0:9001 ${status}`, expose: [9000] }),
-    );
   const direct = proxy.statusAt;
   const pages = () =>
     (proxy.state?.listeners ?? [])
@@ -100,6 +105,58 @@ scenario("a service that speaks no HTTP replaces the old one only if the domain 
       .map(({ address }) => direct(address, 9001));
   proxy.statusAt = (address, port) =>
     port === 80 ? direct(address, 80) && (pages()[0] ?? 502) : direct(address, port);
+  return pages;
+}
+
+/** Returns each change of the pages that visitors can reach from now on. */
+function watchPages({ cluster }: Shop, pages: () => unknown[]): string[] {
+  const { proxy } = cluster.node;
+  const [changes, apply] = [[pages().join()], proxy.apply.bind(proxy)];
+  proxy.apply = async (state) => {
+    await apply(state);
+    const now = pages().sort().join();
+    if (!state.http?.heldServices?.length && now !== changes.at(-1)) changes.push(now);
+  };
+  return changes;
+}
+
+// A connection that the front kept to the old pod would be in use until that pod stops.
+scenario("after a tryout, the front gets no new connection to the old pod", async (shop) => {
+  const pages = connectFront(shop);
+  await deploy(shop, fpm(200));
+  const changes = watchPages(shop, pages);
+  for (const status of [201, 202]) expect(await deploy(shop, fpm(status))).toEndWith("exit code 0");
+  await shop.cluster.sleep(15_000);
+  expect(changes).toEqual(["200", "201", "202"]);
+  await deploy(shop, fpm(202, { replicas: 2 }));
+  expect(changes.at(-1)).toBe("202,202");
+});
+
+scenario("the old pod serves again if the new one crashes just after its tryout", async (shop) => {
+  const pages = connectFront(shop);
+  await deploy(shop, fpm(200));
+  const pods = await shop.mustRun("get pods -n shop -o name");
+  const changes = watchPages(shop, pages);
+  expect(await deploy(shop, fpm(201, { ending: "sleep 2000 exit 1" }))).toContain("Rolled back");
+  await shop.cluster.sleep(15_000);
+  expect([...changes.slice(0, 3), changes.at(-1)]).toEqual(["200", "201", "200", "200"]);
+  expect(await shop.mustRun("get pods -n shop -o name")).toBe(pods);
+});
+
+scenario("a tryout leaves all replicas of a service in use", async (shop) => {
+  const pages = connectFront(shop);
+  await deploy(shop, fpm(200, { replicas: 2 }));
+  const changes = watchPages(shop, pages);
+  expect(await deploy(shop, fpm(201, { replicas: 2 }))).toEndWith("exit code 0");
+  await shop.cluster.sleep(15_000);
+  expect(changes.filter((one) => !one.includes(","))).toEqual([]);
+  expect(changes.at(-1)).toBe("201,201");
+});
+
+scenario("a service that speaks no HTTP replaces the old one only if the domain answers through it", async (shop) => {
+  const { cluster } = shop;
+  const { proxy } = cluster.node;
+  const [direct, pages] = [proxy.statusAt, connectFront(shop)];
   expect(await deploy(shop, fpm(200))).toEndWith("exit code 0");
 
   const [seen, apply] = [new Set(), proxy.apply.bind(proxy)];
