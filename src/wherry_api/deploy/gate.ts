@@ -32,12 +32,16 @@ export const replacing = (old: unknown): { readonly reason: string; readonly mes
   message: `it replaces the pod ${fieldOf(old, "metadata", "name")}`,
 });
 
+const hasRestarted = (pod: unknown) =>
+  listAt(pod, "status", "containerStatuses").some((one) => fieldOf(one, "restartCount") !== 0);
+
 /** Returns those of a Service's pods to which it leads alone. Usually there are none. */
 export function exclusivePods<T>(pods: readonly T[]): T[] {
   if (pods.some(isTriedOut)) return pods.filter(isTriedOut);
   return pods.filter((pod) => {
     const message = fieldOf(conditionOf(pod), "message");
-    return message && canServe(pod) && pods.some((old) => replacing(old).message === message && canServe(old));
+    if (!message || !canServe(pod) || hasRestarted(pod)) return false;
+    return pods.some((old) => replacing(old).message === message && canServe(old));
   });
 }
 

@@ -140,6 +140,9 @@ scenario("the old pod serves again if the new one crashes just after its tryout"
   expect(await deploy(shop, fpm(201, { ending: "sleep 2000 exit 1" }))).toContain("Rolled back");
   await shop.cluster.sleep(15_000);
   expect([...changes.slice(0, 3), changes.at(-1)]).toEqual(["200", "201", "200", "200"]);
+  // The new pod is ready after each restart, and must not displace the old one again.
+  expect(changes).toContain("200,201");
+  expect(changes.slice(2).filter((one) => !one.includes("200"))).toEqual([]);
   expect(await shop.mustRun("get pods -n shop -o name")).toBe(pods);
 });
 
