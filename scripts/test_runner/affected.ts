@@ -18,7 +18,7 @@ const isModule = (path: string) => /\.tsx?$/.test(path);
 const [ts, tsx] = [new Bun.Transpiler({ loader: "ts" }), new Bun.Transpiler({ loader: "tsx" })];
 
 /** Type imports are left out, because they cannot change a test's result. The type check covers them. */
-function importsOf(path: string, text: string): string[] {
+export function importsOf(path: string, text: string): string[] {
   try {
     const imports = (path.endsWith("x") ? tsx : ts).scanImports(text.replace(/^#!.*/, ""));
     return imports.filter(({ path: target }) => target.startsWith(".")).map((one) => join(dirname(path), one.path));

@@ -67,7 +67,7 @@ export const releaseParts: readonly ReleasePart[] = [
   runner("slow", "micromamba", "postgresql"),
   script("failover", imageTools),
   script("gateway-conformance", ["go"]),
-  script("three-servers", imageTools),
+  script("three-servers", ["chromium", ...imageTools]),
   script("year", imageTools),
   script("kubernetes-conformance", ["go", "image builders"]),
   runner("release", "traefik", ...imageTools),

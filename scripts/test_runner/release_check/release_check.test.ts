@@ -2,6 +2,7 @@ import { expect, test } from "bun:test";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { scripts } from "../../../package.json";
+import { importsOf } from "../affected.ts";
 import { allowedSkips } from "../allowed_skips.ts";
 import { parseOptions } from "../options.ts";
 import { runCheck } from "./check.ts";
@@ -132,6 +133,22 @@ test("each part runs files, a package script or a part of the runner that exists
     else if (second === "scripts/test.ts") expect(parseOptions(command.slice(2)).isStrict).toBe(true);
     else expect(command.filter((arg) => arg.startsWith("./") && !existsSync(join(root, arg)))).toEqual([]);
   }
+});
+
+test("a package script that opens a browser has a part that installs it", () => {
+  const opensBrowser = (entry: string) => {
+    const reached = new Set([entry]);
+    for (const path of reached)
+      if (path.startsWith("test/") && path.endsWith(".ts"))
+        for (const target of importsOf(path, readFileSync(join(root, path), "utf8"))) reached.add(target);
+    return reached.has("test/e2e/support/browser_host.ts");
+  };
+  const parts = releaseParts.filter(({ command }) => command[1] === "run");
+  const installing = parts.filter(({ tools }) => tools.includes("chromium")).map(({ command }) => command[2]);
+  const opening = Object.entries(scripts)
+    .filter(([name]) => parts.some(({ command }) => command[2] === name))
+    .filter(([, command]) => opensBrowser(command.replace("bun ", "")));
+  expect(new Set(installing)).toEqual(new Set(opening.map(([name]) => name)));
 });
 
 test("every allowed skip names a part that exists, and the manual names every part", () => {

@@ -30,8 +30,8 @@ const scenarios = new Map<string, Stages>([
 const usual = [...scenarios.keys()].filter((name) => !name.startsWith("db"));
 const usage = `Usage: [FROM=EXECUTABLE] [CUTS=N] bun run three-servers [SCENARIO...] [--keep DIR [--until STAGE | --down]]
 
-Needs root, Debian, Docker and dist/wherry. FROM is the earlier release that deploys the sites (default: commit
-${previousRelease}, which is built from Git). CUTS is the number of cuts in "orders" (default: 20).
+Needs root, Debian, Docker, Chromium and dist/wherry. FROM is the earlier release that deploys the sites (default:
+commit ${previousRelease}, which is built from Git). CUTS is the number of cuts in "orders" (default: 20).
 OUTAGE_MINUTES is how long the destination is down in "db" (default: 7) and "db-s3" (default: 60).
 
 Scenarios and their stages (default: all but the db ones):
