@@ -28,7 +28,8 @@ import type { Ipv6Port } from "../../proxy/state.ts";
 
 const log: Log = { debug() {}, info() {}, warn: console.error, error: console.error, with: () => log };
 const host = process.pid;
-const enter = (pid: number, script: string) => ["-t", String(pid), "-n", "bash", "-ec", script];
+/** With a socket as its input, bash would first run .bashrc, which can outlast a probe. */
+const enter = (pid: number, script: string) => ["-t", String(pid), "-n", "bash", "--norc", "-ec", script];
 const sh = (pid: number, script: string) =>
   execFileSync("nsenter", enter(pid, script), { encoding: "utf8", stdio: "pipe" });
 

@@ -69,7 +69,7 @@ describe("completion", () => {
     const { out } = await wherry(["completion", "bash"]);
     const testScript =
       "wherry() { printf '%s\\n' \"$#:$*\"; }; COMP_WORDS=(wherry get ''); COMP_CWORD=2; _wherry; echo \"$COMPREPLY\"";
-    const { stdout, stderr } = Bun.spawnSync(["bash", "-c", `${out}\n${testScript}`]);
+    const { stdout, stderr } = Bun.spawnSync(["bash", "--norc", "-c", `${out}\n${testScript}`]);
     expect(stderr.toString()).toBe("");
     expect(stdout.toString()).toBe("4:__complete -- get \n");
   });

@@ -25,7 +25,7 @@ const echoServerScript = `require("node:net").createServer((socket) => socket.on
  * ways.
  */
 function reaches(from: ChildProcess, address: string, port = 80): boolean {
-  const result = runInNamespace(from, "timeout", "1", "bash", "-c", `echo > /dev/tcp/${address}/${port}`);
+  const result = runInNamespace(from, "timeout", "1", "bash", "--norc", "-c", `echo > /dev/tcp/${address}/${port}`);
   return result.status === 0 || /refused/.test(result.stderr);
 }
 
@@ -70,7 +70,10 @@ try {
   for (const client of [checkout, guest, outside])
     assert.ok(!reaches(client, "10.42.0.2"), "no client can reach the web pod");
   assert.ok(reaches(web, "10.42.0.3"), "the web pod can still connect to other pods and receive replies");
-  assert.match(spawnSync("bash", ["-c", "echo > /dev/tcp/10.42.0.2/80"], { encoding: "utf8" }).stderr, /refused/);
+  assert.match(
+    spawnSync("bash", ["--norc", "-c", "echo > /dev/tcp/10.42.0.2/80"], { encoding: "utf8" }).stderr,
+    /refused/,
+  );
 
   // A policy change must update the nft table in place, so the forward chain must keep its handle.
   const forwardChainHandle = () =>
@@ -121,7 +124,7 @@ try {
     const hosts = [1, 2, 7, 80, 81];
     const script = `for n in ${hosts.join(" ")}; do
       (timeout 1 bash -c "echo > /dev/tcp/192.0.2.$n/80" 2>&1 | grep -q refused && echo $n) & done; wait`;
-    const lines = runInNamespace(web, "bash", "-c", script).stdout.split("\n");
+    const lines = runInNamespace(web, "bash", "--norc", "-c", script).stdout.split("\n");
     return hosts.filter((host) => lines.includes(`${host}`));
   };
   const ingressControllerPeer = {

@@ -46,7 +46,7 @@ async function prepare(sql: string) {
     const text = script.replaceAll(sharedPath, join(root, "shared")).replace("unset PGHOST ", "unset ");
     const server = ["postgres", "-c", `unix_socket_directories=${env.PGHOST}`, "-c", "listen_addresses="];
     const log = join(root, `${version}.log`);
-    const command = ["bash", "-c", `exec 2>${log}\n${text}`, "upgrade", ...args, ...server];
+    const command = ["bash", "--norc", "-c", `exec 2>${log}\n${text}`, "upgrade", ...args, ...server];
     const child = Bun.spawn(command, { env, cwd: root, stdout: "ignore", detached: true });
     const stop = async () => {
       // A container's processes end with its first one.

@@ -18,7 +18,8 @@ function setUp(script: string) {
   roots.push(root);
   const [source, target] = [`${root}/source`, `${root}/target`];
   for (const directory of [source, target, `${root}/outside`]) mkdirSync(directory);
-  const shell = (text: string, cwd = source) => execFileSync("bash", ["-ec", text], { cwd, encoding: "utf8" });
+  const shell = (text: string, cwd = source) =>
+    execFileSync("bash", ["--norc", "-ec", text], { cwd, encoding: "utf8" });
   shell(script);
   return { root, source, target, shell };
 }

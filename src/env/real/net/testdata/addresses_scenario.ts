@@ -56,7 +56,7 @@ try {
   const [processA, processB] = [startAddressProcess(hostA.pid), startAddressProcess(hostB.pid)];
   // "Connection refused" proves that a host has the address.
   const isReachable = () =>
-    /refused/.test(client.runOnHost("timeout", "2", "bash", "-c", `echo > /dev/tcp/${address}/9`).stderr);
+    /refused/.test(client.runOnHost("timeout", "2", "bash", "--norc", "-c", `echo > /dev/tcp/${address}/9`).stderr);
   const cachedMac = () => /lladdr (\S+)/.exec(client.runOnHost("ip", "neigh", "show", address).stdout)?.[1];
   const hasAddress = (host: typeof hostA) =>
     host.runOnHost("ip", "address", "show", "dev", "lo").stdout.includes(address);

@@ -54,7 +54,7 @@ try {
   await network.attach("uid-1", firstPodPid, "10.42.0.2/24");
   // Connects to a closed port. "Connection refused" proves that packets pass in both directions. Exit code 124 is a
   // timeout, which means that the packets were dropped.
-  const connectCommand = (address: string) => ["timeout", "3", "bash", "-c", `echo > /dev/tcp/${address}/9`];
+  const connectCommand = (address: string) => ["timeout", "3", "bash", "--norc", "-c", `echo > /dev/tcp/${address}/9`];
   const assertReaches = (pid: number, address: string) => {
     const result = runInNetns(pid, ...connectCommand(address));
     assert.match(result.stderr, /Connection refused/, `${pid} reaches ${address}: ${result.stderr}`);
@@ -64,7 +64,10 @@ try {
   assertReaches(firstPodPid, "192.0.2.2");
   // This works only with masquerading, because the router has no route to 10.42.0.0/24.
   assertReaches(firstPodPid, "192.0.2.1");
-  const fromNode = spawnSync("bash", ["-c", "echo > /dev/tcp/10.42.0.2/9"], { encoding: "utf8", timeout: 3000 });
+  const fromNode = spawnSync("bash", ["--norc", "-c", "echo > /dev/tcp/10.42.0.2/9"], {
+    encoding: "utf8",
+    timeout: 3000,
+  });
   assert.match(fromNode.stderr, /Connection refused/, "the node reaches a pod");
 
   // A pod can reach a Service whose endpoint is on the same bridge, even if the endpoint is the pod itself.

@@ -89,7 +89,7 @@ try {
   await new Promise((resolve) => peer.stdout.once("data", resolve));
 
   /** A command that connects to a closed port. "Connection refused" proves that packets pass in both directions. */
-  const connectCommand = (address: string) => ["timeout", "3", "bash", "-c", `echo > /dev/tcp/${address}/9`];
+  const connectCommand = (address: string) => ["timeout", "3", "bash", "--norc", "-c", `echo > /dev/tcp/${address}/9`];
   const assertReaches = (runInNamespace: typeof runOnRouter, address: string) => {
     const { stderr } = runInNamespace(...connectCommand(address));
     assert.match(stderr, /Connection refused/, `${address}: ${stderr}`);
