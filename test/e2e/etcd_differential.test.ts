@@ -385,10 +385,17 @@ async function runOnBoth(args: readonly string[], input = ""): Promise<string> {
 /** Masks cluster, member and lease IDs, and Raft terms. */
 function maskIds(text: string): string {
   return text
-    .replace(/"(cluster_id|member_id|raft_term|ClusterID|MemberID|RaftTerm|lease|ID)" ?: ?\d+/g, '"$1":N')
+    .replace(/"(cluster_id|member_id|raft_term|ClusterID|MemberID|RaftTerm|lease|ID)" ?: ?("?)\d+/g, '"$1":$2N')
     .replace(/\b[0-9a-f]{15,16}\b/g, "ID")
     .replace(/remaining\(\d+s\)/g, "remaining(N)");
 }
+
+test("a decimal ID is masked alike at every length, also where it could be read as hex", () => {
+  for (let digits = 1; digits <= 20; digits++) {
+    const id = "1".repeat(digits);
+    expect(maskIds(`{"cluster_id":"${id}","member_id":${id}}`)).toBe('{"cluster_id":"N","member_id":N}');
+  }
+});
 
 describe("etcdctl", () => {
   test("prints the same output for both servers", async () => {
@@ -466,10 +473,7 @@ describe("etcdctl", () => {
 async function postToBoth(path: string, body: string): Promise<unknown> {
   const post = async ({ url }: EtcdEndpoint) => {
     const response = await fetch(`${url}${path}`, { method: "POST", body });
-    const text = maskIds(await response.text()).replace(
-      /"(cluster_id|member_id|raft_term|ID|lease)":"\d+"/g,
-      '"$1":"N"',
-    );
+    const text = maskIds(await response.text());
     const type = response.headers.get("content-type");
     let result: unknown = text;
     try {
@@ -563,7 +567,6 @@ describe("the JSON gateway", () => {
       while (text.split("\n").length < 3) text += Buffer.from((await reader?.read())?.value ?? []).toString();
       await reader?.cancel();
       return maskIds(text)
-        .replace(/"(cluster_id|member_id|raft_term)":"\d+"/g, '"$1":"N"')
         .trim()
         .split("\n")
         .map((line) => JSON.parse(line));
