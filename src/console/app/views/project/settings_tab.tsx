@@ -1,19 +1,17 @@
 import { useState } from "preact/hooks";
-import { projectOf } from "../../../../health/diagnosis/project_of.ts";
 import { imageAppFiles, imageOfApp, isImageReference } from "../../../../wherry_api/deploy/image_app.ts";
 import { Card, Failure } from "../../components.tsx";
 import { linkTo } from "../../hooks.ts";
-import { externalAddressesOf, workloadRef } from "../../model/projects.ts";
 import { confirmAction, Field, Icon, useAction } from "../../ui/index.ts";
 import { useBackups } from "../data/backups.tsx";
 import { EditSavedFiles } from "../deploy/deploy_file.tsx";
 import { ServiceFields } from "../deploy/domain_fields.tsx";
 import { plainTextInputProps } from "../deploy/preview_button.tsx";
-import { confirmAndRemove } from "../deploy/removal.tsx";
 import { ForkCards } from "../forks/fork_cards.tsx";
 import { SaveBar } from "../settings/form_parts.tsx";
 import { sendSourceRequest } from "../sources/source_api.ts";
 import { SourceLine, StateNotice } from "../sources/source_parts.tsx";
+import { DeleteCard } from "./delete_card.tsx";
 import { EditElsewhere } from "./edit_elsewhere.tsx";
 import { strings } from "./strings.ts";
 import { UpdatesCard } from "./updates.tsx";
@@ -144,34 +142,4 @@ function Forks({ project: { namespace, id, sources }, nowMs }: Pick<ProjectTabPr
   if (useBackups(30_000).value === undefined) return null;
   const forkLink = linkTo("fork", namespace, ...(id ? [id.name] : []));
   return <ForkCards namespace={namespace} app={id?.name} nowMs={nowMs} source={sources[0]} forkLink={forkLink} />;
-}
-
-function DeleteCard({ project: { name, namespace, origin, apps, id, sources } }: { readonly project: ProjectDetails }) {
-  const { run, isBusy, failure } = useAction();
-  const isCompose = origin === "compose";
-  const remove = () =>
-    confirmAndRemove({
-      name,
-      request: {
-        namespace,
-        // The server also deletes what it has stored about the app: its files, its variables and its record.
-        forgets: true,
-        ...(isCompose ? { project: id?.name ?? name } : { workloads: apps.map(workloadRef) }),
-      },
-      gitSource: sources[0]?.name,
-      helmRelease: origin === "helm" ? name : undefined,
-      domains: externalAddressesOf(apps.filter((app) => !isCompose || projectOf(app).origin === "compose")),
-    });
-  const button = (
-    <button type="button" class="danger" aria-disabled={isBusy} onClick={() => run(remove)}>
-      <Icon name="trash" />
-      {texts.delete}
-    </button>
-  );
-  return (
-    <Card title={texts.deleteTitle} actions={button}>
-      <p class="quiet">{texts.deleteHint}</p>
-      <Failure failure={failure} />
-    </Card>
-  );
 }
