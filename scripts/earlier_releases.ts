@@ -1,5 +1,13 @@
 /** The commits from which an upgrade is promised. Each also has stored data in test/fixtures/releases. */
 
-export const previousRelease = "7813330";
-export const earlierReleases = ["356f0a1", "41dc87e", "8bff029", "02d5d53", "cde1889", previousRelease] as const;
+export const previousRelease = "b3c983a";
+export const earlierReleases = [
+  "356f0a1",
+  "41dc87e",
+  "8bff029",
+  "02d5d53",
+  "cde1889",
+  "7813330",
+  previousRelease,
+] as const;
 export type EarlierRelease = (typeof earlierReleases)[number];
