@@ -124,6 +124,8 @@ async function compile(directory: string, architecture: Architecture, outfile: s
     // The CLI, the node and the proxy each load only their own code, which saves half of the startup time and a tenth
     // of the memory.
     splitting: true,
+    // Stack traces and tests can then name a module that loads on demand.
+    naming: { chunk: "[name]-[hash].js" },
     // Otherwise, dockerode and undici would embed the build directory's path, for stubbed features and stack traces.
     define: { __dirname: JSON.stringify("/wherry"), __filename: JSON.stringify("/wherry/wherry") },
     plugins: [withoutUnused],
