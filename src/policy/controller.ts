@@ -10,6 +10,7 @@ import type { Observed } from "../kinds/kind.ts";
 import { type NetworkPolicy, networkPolicyKind } from "../kinds/networking/network_policy.ts";
 import { childAbortController, untilAborted } from "../lib/abort.ts";
 import { backoffDelayMs } from "../lib/backoff.ts";
+import { isLimitsPolicy } from "../wherry_api/access/names.ts";
 import { type AdmittedClientsLookup, createAdmittedClientsLookup } from "./admitted_clients.ts";
 import { ComposePolicyWarnings } from "./compose_policy_warnings.ts";
 import { buildPolicyView, type PolicyInputs, type PolicyPod } from "./policy_plan.ts";
@@ -23,6 +24,7 @@ export interface PolicyControllerOptions extends ReferencedObjectsOptions {
   readonly node: NodeNetwork;
   /** The cluster DNS address, if the nodes serve DNS. */
   readonly clusterDns?: string | undefined;
+  readonly serviceCidr?: string | undefined;
   /**
    * Called after the policies are first listed, and again after every change. `addresses` are the IPs of all pods whose
    * incoming traffic is restricted. `lookUpAllowedClients` returns the client CIDRs that may reach a given pod and
@@ -77,7 +79,8 @@ export class PolicyController {
     this.#policies.on({
       add: markChanged,
       update: ({ metadata }, old) => {
-        if (metadata.generation !== old.metadata.generation) markChanged();
+        // The annotation of an app's limits has rules too.
+        if (metadata.generation !== old.metadata.generation || isLimitsPolicy(old)) markChanged();
       },
       delete: markChanged,
     });
@@ -200,11 +203,12 @@ export class PolicyController {
       this.#referencedObjects = undefined;
       return undefined;
     }
-    const { node, clusterDns } = this.#options;
+    const { node, clusterDns, serviceCidr } = this.#options;
     const { namespaceLabels, frontends } = this.#referencedObjects;
     return {
       node,
       clusterDns,
+      serviceCidr,
       frontends,
       policies,
       pods: this.#pods(this.#referencedObjects),

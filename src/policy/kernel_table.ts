@@ -3,7 +3,8 @@
  * between two views. This file does no I/O: kernel_policies.ts runs the script.
  */
 import { formatIp, parseCidr } from "../lib/ip.ts";
-import type { NodeNetwork, PolicySet, PolicyView } from "./policy_view.ts";
+import { refusalElement, refusalsSetName } from "./limits_rules.ts";
+import type { NodeNetwork, PolicySet, PolicyView, Refusal } from "./policy_view.ts";
 
 export const policyTable = "wherry-policy";
 const table = `ip ${policyTable}`;
@@ -85,6 +86,14 @@ export function fullTableScript({ node, sets, chains }: PolicyView): string {
   return `${removeTableScript}table ${table} {\n${declarations(sets, chains)}${baseChains(node)}}\n`;
 }
 
+/** A script that puts refusals back after the table was replaced. Those of limits that have ended are left out. */
+export function refusalsScript({ sets }: PolicyView, refusals: readonly Refusal[]): string {
+  return refusals
+    .filter(({ namespace }) => sets.has(refusalsSetName(namespace)))
+    .map((one) => `add element ${table} ${refusalsSetName(one.namespace)} { ${refusalElement(one)} }\n`)
+    .join("");
+}
+
 function declarations(sets: Iterable<readonly [string, PolicySet]>, chains: PolicyView["chains"]): string {
   const parts: string[] = [];
   const [plainSets, verdictMaps] = [
@@ -101,9 +110,9 @@ function declarations(sets: Iterable<readonly [string, PolicySet]>, chains: Poli
 
 const isVerdictMap = ({ type }: PolicySet) => type.endsWith(" : verdict");
 
-function setText(name: string, { type, elements }: PolicySet): string {
+function setText(name: string, { type, options, elements }: PolicySet): string {
   const list = elements.size === 0 ? "" : `    elements = { ${[...elements].map(elementText).join(", ")} }\n`;
-  return `  ${type.includes(" : ") ? "map" : "set"} ${name} {\n    type ${type}\n${list}  }\n`;
+  return `  ${type.includes(" : ") ? "map" : "set"} ${name} {\n    type ${type}\n${options ? `    ${options}\n` : ""}${list}  }\n`;
 }
 
 const elementText = ([key, value]: readonly [string, string]) => (value === "" ? key : `${key} : ${value}`);

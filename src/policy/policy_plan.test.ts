@@ -141,13 +141,15 @@ test("a packet must pass both an app's limits and the app's own policies", () =>
   const { sets, chains } = buildPolicyView({ node, policies, pods: [web, checkoutPod, guest], namespaces });
   const rulesOf = ({ address }: PolicyPod) =>
     chains.get(sets.get("egress")?.elements.get(address)?.slice(5) ?? "") ?? [];
-  const [ownPods, outside, last] = rulesOf(checkoutPod);
+  const [ownPods, outside, ...refusing] = rulesOf(checkoutPod);
   expect([...(sets.get(/@(\S+)/.exec(ownPods ?? "")?.[1] ?? "")?.elements.keys() ?? [])]).toEqual([
     web.address,
     checkoutPod.address,
   ]);
-  expect([outside, last]).toEqual([
+  expect([outside, ...refusing]).toEqual([
     "ip daddr { 0.0.0.0-10.41.255.255, 10.43.0.0-169.253.255.255, 169.255.0.0-255.255.255.255 } return",
+    expect.stringContaining("tcp update @refused_shop"),
+    expect.stringContaining("udp update @refused_shop"),
     "drop",
   ]);
   const next = /goto (\S+)$/.exec(rulesOf(web)[0] ?? "")?.[1] ?? "";

@@ -7,10 +7,12 @@ import { labelMatcher, requirementsOf } from "../kinds/meta/label_selector.ts";
 import type { LabelSelector } from "../kinds/meta/meta.ts";
 import type { NetworkPolicy, NetworkPolicyPeer, NetworkPolicySpec } from "../kinds/networking/network_policy.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
+import { limitsOf } from "../wherry_api/access/limits.ts";
 import { isLimitsPolicy } from "../wherry_api/access/names.ts";
 import { blockedDnsProtocols } from "./dns_access.ts";
 import { enforcedPolicies } from "./generated_policies.ts";
 import { type Frontend, type ProxyInputs, proxyNftRules } from "./ingress_proxy.ts";
+import { publishedPortRules, recordingRules, refusalsSet, refusalsSetName } from "./limits_rules.ts";
 import type { NodeNetwork, PolicySet, PolicyView } from "./policy_view.ts";
 import { type Direction, type NftSetProvider, nftRulesFor, type PolicyRule, peerKey, shortHash } from "./rule_text.ts";
 
@@ -39,6 +41,7 @@ export interface PolicyInputs {
   readonly node: NodeNetwork;
   /** The cluster DNS address, if the nodes serve DNS. */
   readonly clusterDns?: string | undefined;
+  readonly serviceCidr?: string | undefined;
   /**
    * The addresses and ports on which the ingress proxy serves Ingresses and Gateways. If this is absent, no egress
    * rules are generated for traffic to the proxy.
@@ -52,7 +55,8 @@ export interface PolicyInputs {
 
 const directions: readonly Direction[] = ["ingress", "egress"];
 
-export function buildPolicyView({ node, clusterDns, frontends, policies, pods, namespaces }: PolicyInputs): PolicyView {
+export function buildPolicyView(inputs: PolicyInputs): PolicyView {
+  const { node, clusterDns, serviceCidr, frontends, policies, pods, namespaces } = inputs;
   const proxy = frontends && { clusterCidr: node.clusterCidr, frontends, namespaces };
   const podSets = new PodSets(pods, namespaces);
   const chains = new Map<string, readonly string[]>();
@@ -64,12 +68,17 @@ export function buildPolicyView({ node, clusterDns, frontends, policies, pods, n
   const chainByPolicies = new Map<string, string>();
   /** With `next`, a packet that the policies allow must pass that chain too. */
   const addChain = (direction: Direction, selectingPolicies: PolicyInputs["policies"], next?: string): string => {
-    const allowing = selectingPolicies.flatMap((policy) => nftRulesOfPolicy(direction, policy, podSets, proxy));
+    const limits = direction === "egress" ? limitsIn(selectingPolicies) : [];
+    const allowing = [
+      ...selectingPolicies.flatMap((policy) => nftRulesOfPolicy(direction, policy, podSets, proxy)),
+      ...limits.flatMap((one) => publishedPortRules(one, [node.clusterCidr, serviceCidr ?? []].flat(), podSets)),
+    ];
     const rules = new Set(
       next === undefined ? allowing : allowing.map((one) => one.replace(/return$/, `goto ${next}`)),
     );
-    const name = `${direction}_${shortHash([...rules].sort().join("\n"))}`;
-    chains.set(name, [...[...rules].sort(), "drop"]);
+    const ordered = [...[...rules].sort(), ...limits.flatMap(({ namespace }) => recordingRules(namespace))];
+    const name = `${direction}_${shortHash(ordered.join("\n"))}`;
+    chains.set(name, [...ordered, "drop"]);
     return name;
   };
   for (const pod of pods) {
@@ -103,8 +112,13 @@ export function buildPolicyView({ node, clusterDns, frontends, policies, pods, n
   // is blocked.
   sets.set("selves", { type: "ipv4_addr . ipv4_addr", elements: selfPairs });
   sets.set("nameless", { type: "ipv4_addr . inet_proto", elements: blockedDns });
+  // These exist without a local pod too, so that they outlast a deploy.
+  for (const { namespace } of limitsIn(policies)) sets.set(refusalsSetName(namespace), refusalsSet);
   return { node, sets, chains };
 }
+
+const limitsIn = (policies: PolicyInputs["policies"]) =>
+  policies.filter(isLimitsPolicy).map((policy) => limitsOf(policy.metadata?.namespace ?? "", policy));
 
 function parsePolicy(policy: DeepReadonly<NetworkPolicy>, index: number) {
   const { metadata, spec } = policy;

@@ -22,8 +22,23 @@ export interface NodeNetwork {
 export interface PolicySet {
   /** The nft type, such as "ipv4_addr" for a set or "ipv4_addr : verdict" for a map. */
   readonly type: string;
+  /** Further statements of the declaration, such as a timeout. */
+  readonly options?: string;
   /** The elements by key. In a set, every value is "". */
   readonly elements: ReadonlyMap<string, string>;
+}
+
+/** A connection that an app's limits have refused in the last hour. */
+export interface Refusal {
+  readonly namespace: string;
+  /** The pod's address. */
+  readonly source: string;
+  /** The address and the port, such as "587/TCP", that the pod connected to. */
+  readonly address: string;
+  readonly port: string;
+  /** The address that the node would have forwarded the connection to. */
+  readonly endpoint: string;
+  readonly secondsAgo: number;
 }
 
 /** The interface to the kernel. real/kernel_policies.ts implements it with nft. */
@@ -34,4 +49,5 @@ export interface PolicyFirewall {
   apply(view: PolicyView | undefined): Promise<void>;
   /** Restores rules that another process has removed. Returns descriptions of what was missing. */
   restore(): Promise<readonly string[]>;
+  refusals(): Promise<Refusal[]>;
 }

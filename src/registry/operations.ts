@@ -76,6 +76,8 @@ export const operations: readonly NodeOperation[] = [
     incidents: "Returns a server's own history of findings, releases and stops of servers",
     "check-domains": "Sends a GET to the pods behind each domain",
     "check-ports": "Reports whether the node's pods listen on their ports",
+    "recent-connections": "Lists what a namespace's pods have connected to in the last two minutes",
+    "refused-connections": "Lists the connections that apps' limits have refused in the last hour",
     "app-series": "Returns the node's part of an app's requests and usage over time",
     "recent-requests": "Returns each Service's requests and errors of the last five minutes",
     "node-drain": "Moves a node's apps with failover, because its host is shutting down",

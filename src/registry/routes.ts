@@ -169,6 +169,7 @@ export const routes: readonly Route[] = [
     ["POST /wherry/v1/data/backups/restore", "admins", createBackups, "Restores objects and volumes"],
 
     ["POST /wherry/v1/login", "anyone", "An invitation's link", "Uses the link up, and returns a token for the command line"],
+    ["GET /wherry/v1/refused-connections", "users", "`list` on `pods`, and `create` on `accounts.wherry` for the other apps' names", "Returns the connections that apps' limits have refused in the last hour"],
     ["GET /wherry/v1/account", "users", "Nothing", "Returns the caller's name, and the apps of the caller's account"],
     ["POST /wherry/v1/account/link", "users", "A person's account", "Returns a link that signs another device in to that account"],
     ["GET /wherry/v1/accounts", "admins", "`list` on `accounts.wherry`", "Lists the invited people and jobs"],

@@ -129,6 +129,8 @@ test("an invited person signs in and deploys, reaches no other app, and loses op
     node.wherry(["exec", "plain", "-n", "shop", "--", "timeout", "3", "wget", "-qO-", `http://web.${app}`], { env });
   await eventually("blog to answer", async () => (await fetchFrom("blog")).stdout === "blog 1\n");
 
+  const refused = await node.wherry(["invite", "ada", "--app", "shop", "--role", "deploy"]);
+  expect(refused.stderr).toMatch(/connected to port 80 of blog .*\n {2}wherry access allow shop --connect-to blog\n/s);
   const link = (await node.mustWherry(["invite", "ada", "--app", "shop", "--role", "deploy", "--force"])).trim();
   const env = { KUBECONFIG: join(node.directory, "laptop", "config") };
   expect(await node.mustWherry(["login", link], { env })).toContain("signed in as ada, and may deploy shop");
@@ -137,6 +139,7 @@ test("an invited person signs in and deploys, reaches no other app, and loses op
   expect(await node.mustWherry(["releases", "shop"], { env })).toMatch(/^2 .* ada/m);
   await eventually("shop to answer", async () => (await fetchFrom("shop", env)).stdout === "shop 2\n");
   expect(await fetchFrom("blog", env)).toMatchObject({ code: 143, stdout: "" });
+  expect(await node.mustWherry(["status", "shop"])).toContain("refused its connections to port 80 of blog");
 
   const streams = [
     node.wherry(["logs", "-f", "deployment/web"], { env }),

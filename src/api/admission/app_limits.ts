@@ -70,7 +70,8 @@ export class AppLimits implements AdmissionPlugin {
     const { policies } = this.#options;
     const check = (): Step => {
       const policy = policies.byName(namespace).get(limitsPolicyName);
-      if (policy !== undefined || this.#isInvited(request)) return step(limitsOf(namespace, policy));
+      const limits = policy && limitsOf(namespace, policy);
+      if ((limits && !limits.isPending) || this.#isInvited(request)) return step(limits ?? limitsOf(namespace, policy));
     };
     const loading = policies.ensureLoaded();
     return loading ? loading.then(check) : check();

@@ -2,12 +2,14 @@
  * Reads the health of all apps and the forecast of when disks will fill up, for `wherry status` and `wherry doctor`.
  */
 
+import { readRefusedConnections } from "../../client/rest/checks.ts";
 import { readList } from "../../client/rest/object.ts";
 import { type ClusterApp, clusterApps } from "../../health/diagnosis/apps.ts";
 import { wherryCommand } from "../../health/diagnosis/command_text.ts";
 import type { Finding } from "../../health/diagnosis/finding.ts";
 import { diskForecastFindings } from "../../health/diagnosis/findings/forecast_findings.ts";
 import { healthFindings } from "../../health/diagnosis/findings/health_findings.ts";
+import { limitsFindings } from "../../health/diagnosis/findings/limits_findings.ts";
 import type { ClosedRoute } from "../../health/diagnosis/observation.ts";
 import { outsideForks } from "../../health/diagnosis/outside_forks.ts";
 import { projectOf } from "../../health/diagnosis/project_of.ts";
@@ -67,9 +69,10 @@ export async function readApps(
       readList(api, cronJobKind, namespace),
       readList(api, ingressKind, namespace),
     ]);
-    const [checks, classes] = await Promise.all([
+    const [checks, classes, refused] = await Promise.all([
       readChecks(api, namespace, { isFresh }),
       ingresses.length === 0 ? [] : readList(api, ingressClassKind, undefined).catch(() => []),
+      readRefusedConnections(api, namespace),
     ]);
     const routes = [...ingresses, ...(await readServedIngressRoutes(api, namespace, checks))];
     const ingressChecks = await readIngressEvidence(api, routes, namespace);
@@ -94,6 +97,7 @@ export async function readApps(
       findings: [
         ...unprotected,
         ...outsideForks(healthFindings(apps, objects, nowMs, checks.domainChecks), namespaces),
+        ...limitsFindings(refused, apps),
       ],
     };
   } catch (error) {

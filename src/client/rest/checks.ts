@@ -2,6 +2,7 @@
 
 import { z } from "zod";
 import { StatusError } from "../../kinds/meta/status_error.ts";
+import { RefusedConnections, refusedConnectionsPath } from "../../wherry_api/access/connections.ts";
 import { DomainCheckSchema, PortCheckSchema } from "../../wherry_api/networking/check_schemas.ts";
 import {
   type DomainCheck,
@@ -50,6 +51,14 @@ export function readPortChecks(
   options: CheckOptions = {},
 ): Promise<PortCheck[]> {
   return readChecks(api, portChecksPath, PortCheckSchema, namespace, options);
+}
+
+/** Returns none if the server has an earlier release, or if the user may not list the pods. */
+export async function readRefusedConnections(api: RestClient, namespace?: string): Promise<RefusedConnections> {
+  const response = await api
+    .json({ method: "GET", path: refusedConnectionsPath, query: query({ namespace }) })
+    .catch((error: unknown) => (error instanceof StatusError ? undefined : Promise.reject(error)));
+  return RefusedConnections.safeParse(response).data ?? { items: [], unasked: [] };
 }
 
 /** Returns no checks if the server has an earlier release or cannot check now, and omits those of a later format. */

@@ -6,6 +6,7 @@ import { withQuery } from "./model/paths.ts";
 import { sessionKeyHeader, sessionKeyProtocolPrefix, sessionKeyStorageName } from "./model/session_key.ts";
 
 export interface Cause {
+  readonly reason?: string;
   readonly field?: string;
   readonly message: string;
 }

@@ -40,6 +40,7 @@ export type HealthState = "healthy" | "starting" | "degraded" | "down" | "failed
  * - ServerError, NoAnswer: the app returns 5xx or nothing to the check of a domain.
  * - RequestsFail: the check is answered, but most of the visitors' requests get 5xx, or far more than usual.
  * - RouteClosed: an Ingress returns 503 because its access control cannot be enforced.
+ * - ConnectionRefused: the app's limits have refused a connection in the last hour.
  * - SourceWaits: a commit waits for approval.
  * - Gone: the object was deleted.
  */
@@ -81,6 +82,7 @@ export type CauseId =
   | "PodRejected"
   | "JobFailed"
   | "RouteClosed"
+  | "ConnectionRefused"
   | "RolloutStalled"
   | "SourceFails"
   | "SourceWaits"

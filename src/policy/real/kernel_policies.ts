@@ -1,7 +1,8 @@
 /** Applies NetworkPolicies to this host's kernel by running nft. */
 import { run, runOrThrow } from "../../env/real/host/run_tool.ts";
-import { fullTableScript, policyTable, removeTableScript, tableDiffScript } from "../kernel_table.ts";
-import type { PolicyFirewall, PolicyView } from "../policy_view.ts";
+import { fullTableScript, policyTable, refusalsScript, removeTableScript, tableDiffScript } from "../kernel_table.ts";
+import { parseRefusals, refusalsSet } from "../limits_rules.ts";
+import type { PolicyFirewall, PolicyView, Refusal } from "../policy_view.ts";
 
 export class KernelPolicies implements PolicyFirewall {
   /**
@@ -20,14 +21,12 @@ export class KernelPolicies implements PolicyFirewall {
     const current = this.#current;
     if (view === undefined) {
       if (current !== "nothing") await runOrThrow("nft", ["-f", "-"], removeTableScript);
-    } else if (current === undefined || current === "nothing")
-      await runOrThrow("nft", ["-f", "-"], fullTableScript(view));
+    } else if (current === undefined || current === "nothing") await this.#rewrite(view);
     else {
       const change = tableDiffScript(current, view);
       // If the incremental change fails, another process must have removed or modified the table, so rewrite it
       // completely.
-      if (change !== "" && (await run("nft", ["-f", "-"], change)).code !== 0)
-        await runOrThrow("nft", ["-f", "-"], fullTableScript(view));
+      if (change !== "" && (await run("nft", ["-f", "-"], change)).code !== 0) await this.#rewrite(view);
     }
     this.#current = view ?? "nothing";
     await this.#restrictIpv6(new Set(view?.sets.get("egress")?.elements.keys()));
@@ -41,6 +40,19 @@ export class KernelPolicies implements PolicyFirewall {
     if (listing.stdout.includes("vmap @ingress") || this.#current !== view) return [];
     await runOrThrow("nft", ["-f", "-"], fullTableScript(view));
     return [`nft table ${policyTable}`];
+  }
+
+  async refusals(): Promise<Refusal[]> {
+    if (this.#current === "nothing") return [];
+    return parseRefusals(await runOrThrow("nft", ["--json", "list", "table", "ip", policyTable]));
+  }
+
+  /** Keeps the refusals if it can, but never fails for their sake. */
+  async #rewrite(view: PolicyView): Promise<void> {
+    const isRecording = [...view.sets.values()].includes(refusalsSet);
+    const kept = refusalsScript(view, isRecording ? await this.refusals().catch(() => []) : []);
+    await runOrThrow("nft", ["-f", "-"], fullTableScript(view));
+    if (kept !== "") await run("nft", ["-f", "-"], kept);
   }
 }
 

@@ -12,6 +12,7 @@ export interface KernelFlow {
   readonly destinationIp: number;
   /** The original destination port. */
   readonly port: number;
+  readonly isUdp: boolean;
   /** The source IP of replies. It differs from `destinationIp` if the flow was forwarded to a Service's endpoint. */
   readonly replySourceIp: number;
   /** The bytes transferred in both directions since the flow began. */
@@ -27,6 +28,7 @@ const [originalTupleAttribute, replyTupleAttribute, originalCountersAttribute, r
 ];
 const [addressesAttribute, protocolAttribute] = [1, 2];
 const headerBytes = 4;
+const udpProtocol = 17;
 
 /** Parses the payload of one netlink message. Returns undefined unless it is a TCP or UDP flow over IPv4. */
 export function parseKernelFlow(payload: Uint8Array): KernelFlow | undefined {
@@ -41,21 +43,25 @@ export function parseKernelFlow(payload: Uint8Array): KernelFlow | undefined {
     sourceIp: originalTuple.from,
     destinationIp: originalTuple.to,
     port: originalTuple.port,
+    isUdp: originalTuple.isUdp,
     replySourceIp: replyTuple.from,
     bytes,
   };
 }
 
 function parseTuple(view: DataView, tupleAttribute: number) {
-  // The innermost attribute types are CTA_IP_V4_SRC (1), CTA_IP_V4_DST (2) and CTA_PROTO_DST_PORT (3).
+  // The innermost attribute types are CTA_IP_V4_SRC (1), CTA_IP_V4_DST (2), CTA_PROTO_NUM (1) and
+  // CTA_PROTO_DST_PORT (3).
   const sourceOffset = attributeOffset(view, [tupleAttribute, addressesAttribute, 1]);
   const destinationOffset = attributeOffset(view, [tupleAttribute, addressesAttribute, 2]);
   const portOffset = attributeOffset(view, [tupleAttribute, protocolAttribute, 3]);
+  const protocolOffset = attributeOffset(view, [tupleAttribute, protocolAttribute, 1]);
   if (sourceOffset === undefined || destinationOffset === undefined || portOffset === undefined) return undefined;
   return {
     from: view.getUint32(sourceOffset),
     to: view.getUint32(destinationOffset),
     port: view.getUint16(portOffset),
+    isUdp: protocolOffset !== undefined && view.getUint8(protocolOffset) === udpProtocol,
   };
 }
 

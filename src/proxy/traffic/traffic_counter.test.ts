@@ -17,6 +17,7 @@ function flow(id: number, addresses: string, bytes = 0): KernelFlow {
     sourceIp: toNumber(from),
     destinationIp: toNumber(to),
     port: 80,
+    isUdp: false,
     replySourceIp: toNumber(endpoint),
     bytes,
   };

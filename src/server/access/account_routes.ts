@@ -5,6 +5,7 @@ import { jsonResponse, methodNotAllowed } from "../../api/http/respond.ts";
 import { readJson } from "../../api/http/wherry/json_body.ts";
 import { AccountName, summaryOf } from "../../cluster/access/account.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
+import { refusedConnectionsPath } from "../../wherry_api/access/connections.ts";
 import { accessRoles, accountsPath, ownAccountPath } from "../../wherry_api/access/routes.ts";
 import type { Caller, CallerRoute } from "../api/caller_routes.ts";
 import type { AccessContext } from "./api_location.ts";
@@ -57,6 +58,18 @@ export function accountRoutes(context: AccessContext): CallerRoute[] {
         await accounts.delete(account);
         log.info("access was revoked", { user: account.name, by: caller.identity.name });
         return jsonResponse(200, summaryOf(account, clock.now()));
+      },
+    },
+    {
+      path: refusedConnectionsPath,
+      async handle({ method, url }, { identity }) {
+        if (method !== "GET") throw methodNotAllowed();
+        const { authorizer } = api.core;
+        const namespace = new URL(url).searchParams.get("namespace") || undefined;
+        authorize(authorizer, { identity, verb: "list", group: "", resource: "pods", namespace });
+        const isAdmin = authorizer.decide({ identity, verb: "create", group: "wherry", resource: "accounts" }).allowed;
+        const { readRefusedConnections } = await import("./refused_connections.ts");
+        return jsonResponse(200, await readRefusedConnections(context, { namespace, isAdmin }));
       },
     },
     {

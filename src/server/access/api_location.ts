@@ -1,5 +1,6 @@
 /** Finds the addresses that a link or a job's secret carries. */
 import { type ApiLocation, caFingerprintOf } from "../../cluster/access/codes.ts";
+import type { NodeRpcClient } from "../../cluster/rpc/operation.ts";
 import type { Env } from "../../env/env.ts";
 import { hostLocalNodeIp } from "../../lib/node_ipv6.ts";
 import { consoleHostHeader } from "../../wherry_api/networking/console_ingress.ts";
@@ -11,6 +12,7 @@ import type { Servers } from "../members/membership.ts";
 export interface AccessContext extends Pick<Env, "clock" | "random" | "log"> {
   readonly api: ApiServer;
   readonly config: Config;
+  readonly nodeRpc: NodeRpcClient;
   readonly servers: Pick<Servers, "apiAddresses">;
 }
 

@@ -2,6 +2,7 @@
 
 import { objectName } from "../../apps/compose/names.ts";
 import { findFork } from "../../apps/deploy/fork/find.ts";
+import type { LiveObject } from "../../apps/deploy/plan/plan.ts";
 import type { DeploymentRecord } from "../../apps/deploy/record/record.ts";
 import type { Client } from "../../client/client.ts";
 import type { RestClient } from "../../client/rest/api_connection.ts";
@@ -11,6 +12,7 @@ import { deploymentKind } from "../../kinds/apps/deployment.ts";
 import { statefulSetKind } from "../../kinds/apps/stateful_set.ts";
 import { cronJobKind } from "../../kinds/batch/cron_job.ts";
 import { jobKind } from "../../kinds/batch/job.ts";
+import { configMapKind } from "../../kinds/core/config_map.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { serviceKind } from "../../kinds/core/service.ts";
@@ -51,11 +53,14 @@ export async function findInvitedApp(
   return match;
 }
 
-export async function listObjects(client: Client, namespace: string): Promise<AnyObject[]> {
-  const kinds = [...workloadKinds, serviceKind, ingressKind, middlewareKind, secretKind];
-  // Safe cast: only the fields that every object has are read through this type.
-  const lists = kinds.map((kind) => client.listAll(kind as Kind<KubeObject>, { namespace }).catch(ignoreNotFound));
-  return (await Promise.all(lists)).flatMap((list) => list?.items.map(anyObject) ?? []);
+export async function listObjects(client: Client, namespace: string): Promise<LiveObject[]> {
+  const kinds = [...workloadKinds, serviceKind, ingressKind, middlewareKind, secretKind, configMapKind];
+  const lists = kinds.map(async (kind) => {
+    // Safe cast: only the fields that every object has are read through this type.
+    const list = await client.listAll(kind as Kind<KubeObject>, { namespace }).catch(ignoreNotFound);
+    return (list?.items ?? []).map((one) => ({ kind, namespace, name: one.metadata.name, object: anyObject(one) }));
+  });
+  return (await Promise.all(lists)).flat();
 }
 
 /** The names of the other apps in a namespace, and of the workloads that belong to no app. */

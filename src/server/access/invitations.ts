@@ -7,13 +7,20 @@ import { type ApiLocation, linkOfCode, newCode, tokenOfCode } from "../../cluste
 import { badRequest, ignoreNotFound, StatusError } from "../../kinds/meta/status_error.ts";
 import { networkPolicyKind } from "../../kinds/networking/network_policy.ts";
 import { isPrivateIpv4 } from "../../lib/ipv4.ts";
-import { type Limits, limitsOf, limitsPolicy } from "../../wherry_api/access/limits.ts";
+import { isConnectionAccess, type Limits, limitsOf, limitsPolicy } from "../../wherry_api/access/limits.ts";
 import { limitsPolicyName } from "../../wherry_api/access/names.ts";
-import { type Invitation, type InviteRequest, needsForceReason } from "../../wherry_api/access/routes.ts";
+import {
+  allowCommandReason,
+  closesReason,
+  type Invitation,
+  type InviteRequest,
+  needsForceReason,
+} from "../../wherry_api/access/routes.ts";
 import type { Caller } from "../api/caller_routes.ts";
 import { type AccessContext, locateApi } from "./api_location.ts";
 import { findInvitedApp, listObjects, neighboursOf, presentAccessOf } from "./app_survey.ts";
 import { createBinding, deleteBinding, findGoneGrants, listBindings } from "./bindings.ts";
+import { findClosings } from "./closings.ts";
 
 const linkLifetimeSeconds = 3 * 86_400;
 const deviceLinkLifetimeMs = 15 * 60_000;
@@ -49,10 +56,22 @@ export async function invite(
     ...(existing || role === "admin" ? [] : await rightsOfNamesake(context, name)),
   ];
   const isGone = await findGoneGrants(api.admin);
-  if (givenAway.length > 0 && !invitation.force && grants.some(isGone))
-    throw new StatusError(409, needsForceReason, `${name} was not invited. ${givenAway.join(". ")}`, {
-      causes: givenAway.map((message) => ({ message })),
-    });
+  const closings = surveys.flatMap((survey) => survey.closings);
+  const causes = [
+    ...(grants.some(isGone) ? givenAway : []).map((message) => ({ message })),
+    ...closings.map(({ evidence }) => ({ reason: closesReason, message: evidence })),
+  ];
+  if (causes.length > 0 && !invitation.force) {
+    const commands = [...new Set(closings.flatMap(({ command }) => command ?? []))];
+    throw new StatusError(
+      409,
+      needsForceReason,
+      `${name} was not invited. ${causes.map((one) => one.message).join(". ")}`,
+      {
+        causes: [...causes, ...commands.map((message) => ({ reason: allowCommandReason, message }))],
+      },
+    );
+  }
   const location = await locateApi(context, request, invitation.address);
 
   for (const { limits, resourceVersion } of role === "deploy" ? surveys : [])
@@ -84,6 +103,7 @@ export async function invite(
   const notes = [
     ...givenAway,
     ...surveys.flatMap((survey) => survey.notes),
+    ...new Set(closings.map(({ outcome }) => outcome)),
     ...(existing && isJob ? [`the earlier secrets of ${name} still work. To end them, revoke ${name} first`] : []),
     ...addressNotes(location),
   ];
@@ -127,15 +147,18 @@ interface AppsInNamespace {
 }
 
 async function surveyNamespace(
-  { api: { admin }, config }: AccessContext,
+  context: AccessContext,
   { name, role }: InviteRequest,
   { namespace, invited, all }: AppsInNamespace,
 ) {
   const app = invited.map(({ id }) => id.name).join(" and ");
-  const objects = await listObjects(admin, namespace);
+  const { admin } = context.api;
+  const live = await listObjects(admin, namespace);
+  const objects = live.map(({ object }) => object);
   const policy = await admin.get(networkPolicyKind, { namespace, name: limitsPolicyName }).catch(ignoreNotFound);
   const apps = [...new Set([...invited, ...all].map(({ id }) => id.name))];
-  const stored = { ...limitsOf(namespace, policy), apps, clusterCidr: config.clusterCidr };
+  const { isPending, ...stored } = { ...limitsOf(namespace, policy), apps, clusterCidr: context.config.clusterCidr };
+  const startsLimits = role === "deploy" && (policy === undefined || isPending === true);
   const { reach, ports } = await presentAccessOf(admin, stored, objects);
   const beyond = [
     ...new Set([...reach, ...stored.allowed.filter((one) => !/^(the server's port|node ports) /.test(one))]),
@@ -144,20 +167,26 @@ async function surveyNamespace(
   // Whatever is deployed without a namespace lands there later.
   const shared = namespace === "default" ? [...neighbours, "whatever else is put there"] : neighbours;
   const ability = role === "deploy" ? "change them, and read their variables and data" : "read their logs";
-  const onlyReads = beyond.every((one) => one.startsWith("read access"));
+  const onlyReads = beyond.every((one) => one.startsWith("read access") || isConnectionAccess(one));
   const risk = onlyReads ? "" : ", which can be enough to take over the server or other apps";
   const isSharing = shared.length > 0;
+  const limits = { ...stored, allowed: [...stored.allowed, ...reach, ...ports] };
+  const hasToo = role === "deploy" && beyond.length > 0 && `${app} has ${beyond.join(", ")}. ${name} gets that too`;
+  // An admin has allowed each connection for everyone who may deploy the app.
+  const isAgreed = beyond.every(isConnectionAccess);
   return {
-    limits: { ...stored, allowed: [...stored.allowed, ...reach, ...ports] },
+    limits,
+    closings: startsLimits ? await findClosings(context, limits, live) : [],
     resourceVersion: policy?.metadata.resourceVersion,
     givenAway: [
       isSharing && `${app} shares the namespace ${namespace} with ${shared.join(", ")}, so ${name} can ${ability}`,
-      role === "deploy" && beyond.length > 0 && `${app} has ${beyond.join(", ")}. ${name} gets that too${risk}`,
+      !isAgreed && hasToo && hasToo + risk,
     ].filter((sentence) => sentence !== false),
-    notes:
-      role === "deploy" && policy === undefined
-        ? [`from now on, ${app} reaches other apps only by their domains, and gets no new access to the server`]
-        : [],
+    notes: [
+      startsLimits &&
+        `from now on, ${app} reaches other apps only over HTTP and HTTPS at their domains, makes no IPv6 connections, and gets no new access to the server`,
+      isAgreed && hasToo,
+    ].filter((sentence) => sentence !== false),
   };
 }
 

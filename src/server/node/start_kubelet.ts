@@ -274,6 +274,7 @@ function startFirewalls(
     ...common,
     firewall,
     clusterDns: config.disable.includes("dns") ? undefined : config.clusterDns,
+    serviceCidr: config.serviceCidr,
     onRestrictedPods: (addresses, admitted) => proxy?.setRestrictedPods(addresses, admitted),
   });
   lifecycle.trackTask("network policies", policies.run(lifecycle.stopSignal));

@@ -40,6 +40,7 @@ import { connectedServer } from "../tunnel/agent_protocol.ts";
 import { startFencing } from "../volumes/start_fencing.ts";
 import { startVolumes } from "../volumes/start_volumes.ts";
 import type { NodeAccess } from "./node_access.ts";
+import { serveConnections } from "./serve_connections.ts";
 import { servePrefetch } from "./serve_prefetch.ts";
 import { startKubelet, startLocalStorage, startNodeStats, watchNodePods } from "./start_kubelet.ts";
 import { announceAddresses, serveProxyHealth, startProxy } from "./start_proxy.ts";
@@ -169,6 +170,7 @@ export async function startNode(
   });
   let closeConnections: Kubelet["closeConnections"] = async () => {};
   handlers.handle(closeConnectionsOperation, ({ uid, clients }) => closeConnections(uid, clients).then(() => ({})));
+  serveConnections(handlers, pods, env);
   serveAppImages(handlers, { runtime, origins: imageOrigins, log: env.log.with({ area: "images" }) });
   const prefetcher = Promise.withResolvers<ImagePrefetcher>();
   servePrefetch(handlers, client, prefetcher.promise);

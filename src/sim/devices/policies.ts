@@ -1,5 +1,5 @@
 import type { ForkFirewall, ForkView } from "../../policy/forks/fork_view.ts";
-import type { PolicyFirewall, PolicyView } from "../../policy/policy_view.ts";
+import type { PolicyFirewall, PolicyView, Refusal } from "../../policy/policy_view.ts";
 
 /** Records the NetworkPolicy rules that would be programmed into the kernel. */
 export class SimPolicies implements PolicyFirewall {
@@ -9,6 +9,8 @@ export class SimPolicies implements PolicyFirewall {
   applyCount = 0;
   /** Fault injection: if set, `apply` fails with this message. */
   applyError: string | undefined;
+  /** What the kernel would have recorded. */
+  refused: Refusal[] = [];
 
   async apply(view: PolicyView | undefined): Promise<void> {
     if (this.applyError !== undefined) throw new Error(this.applyError);
@@ -18,6 +20,10 @@ export class SimPolicies implements PolicyFirewall {
 
   async restore(): Promise<readonly string[]> {
     return [];
+  }
+
+  async refusals(): Promise<Refusal[]> {
+    return this.refused;
   }
 }
 

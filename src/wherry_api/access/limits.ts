@@ -11,14 +11,35 @@ const StoredLimits = z.object({
   /** Texts from reach.ts. */
   allowed: z.array(z.string()),
   clusterCidr: z.string(),
+  /** Set until the first `deploy` invitation. The policy then limits nothing, and only keeps `allowed`. */
+  isPending: z.optional(z.boolean()),
 });
 export type Limits = z.infer<typeof StoredLimits> & { readonly namespace: string };
 
 export const networkLabelPrefixes = ["network.compose.wherry.io/", "shared-network.compose.wherry.io/"];
 
+export const networksOfLabels = (labels: unknown): string[] =>
+  Object.keys(labels ?? {}).flatMap((key) =>
+    networkLabelPrefixes.flatMap((prefix) => (key.startsWith(prefix) ? key.slice(prefix.length) : [])),
+  );
+
 export const apiTokenAccess = "a token for the API";
 export const networkAccess = (name: string): string => `access to other apps on the network ${name}`;
 export const namespaceAccess = (name: string): string => `connections to the namespace ${name}`;
+/** `port` is a port of the servers, such as "587/TCP". */
+export const publishedPortAccess = (namespace: string, port: string): string =>
+  `connections to the published port ${port} of ${namespace}`;
+
+export function allowedPortsOf({ allowed }: Pick<Limits, "allowed">) {
+  return allowed.flatMap((text) => {
+    const [, port, protocol = "", namespace = ""] =
+      /^connections to the published port ([1-9]\d*)\/(TCP|UDP) of (\S+)$/.exec(text) ?? [];
+    return Number(port) <= 65_535 ? { namespace, protocol: protocol.toLowerCase(), port: Number(port) } : [];
+  });
+}
+
+export const isConnectionAccess = (text: string): boolean =>
+  text.startsWith(namespaceAccess("")) || allowedPortsOf({ allowed: [text] }).length > 0;
 
 /** A damaged annotation allows nothing. */
 export function limitsOf(namespace: string, policy: unknown): Limits {
@@ -30,8 +51,11 @@ export function limitsOf(namespace: string, policy: unknown): Limits {
 export const isAllowedBy = ({ allowed }: Limits, access: string): boolean =>
   allowed.includes(access) || allowed.includes(access.replace(/^read access/, "write access"));
 
-/** The app's pods reach each other, DNS, the hosts outside the cluster, and the pods that `allowed` names. */
-export function limitsPolicy({ namespace, apps, allowed, clusterCidr }: Limits): NetworkPolicy {
+/**
+ * The app's pods reach each other, DNS, the hosts outside the cluster, and the pods that `allowed` names. The nodes add
+ * the rules for published ports (`policy/limits_rules.ts`).
+ */
+export function limitsPolicy({ namespace, apps, allowed, clusterCidr, isPending }: Limits): NetworkPolicy {
   const named = (prefix: string) => allowed.flatMap((one) => (one.startsWith(prefix) ? one.slice(prefix.length) : []));
   const inNamespace = (name: string) => ({
     namespaceSelector: { matchLabels: { "kubernetes.io/metadata.name": name } },
@@ -48,12 +72,14 @@ export function limitsPolicy({ namespace, apps, allowed, clusterCidr }: Limits):
       })),
     ),
   ];
-  const stored = { apps, allowed: [...new Set(allowed)].sort(), clusterCidr };
+  const stored = { apps, allowed: [...new Set(allowed)].sort(), clusterCidr, isPending };
+  // No pod has this label.
+  const podSelector = isPending ? { matchLabels: { [accessLabel]: "pending" } } : {};
   return {
     metadata: {
       ...{ namespace, name: limitsPolicyName, labels: { [accessLabel]: "limits" } },
       annotations: { [limitsAnnotation]: JSON.stringify(stored) },
     },
-    spec: { podSelector: {}, policyTypes: ["Egress"], egress: [{ to: peers }] },
+    spec: { podSelector, policyTypes: ["Egress"], egress: [{ to: peers }] },
   };
 }

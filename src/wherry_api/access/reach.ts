@@ -5,7 +5,7 @@ import { composeSettingsAnnotation, composeSettingsOf, needsHostAccess } from ".
 import { parseRouters, routersAnnotation } from "../networking/routers.ts";
 import { podTemplatePaths, privateVolumeKeys, probedHostsOf } from "../storage/fork_rules.ts";
 import { containersOfSpec, deviceAccess, hostStorageOf, privilegesOf } from "./host_access.ts";
-import { apiTokenAccess, type Limits, networkAccess, networkLabelPrefixes } from "./limits.ts";
+import { apiTokenAccess, type Limits, networkAccess, networksOfLabels } from "./limits.ts";
 
 type Owner = Pick<Limits, "namespace" | "apps">;
 
@@ -71,9 +71,7 @@ function reachOfPod(template: unknown, owner: Owner): string[] {
     fieldOf(volume, "gitRepo") && "gitRepo volumes",
     ...foreignVolumeOf(fieldOf(volume, "ephemeral", "volumeClaimTemplate")),
   ]);
-  const networks = Object.keys(fieldOf(template, "metadata", "labels") ?? {}).flatMap((key) =>
-    networkLabelPrefixes.flatMap((prefix) => (key.startsWith(prefix) ? key.slice(prefix.length) : [])),
-  );
+  const networks = networksOfLabels(fieldOf(template, "metadata", "labels"));
   const priority = String(fieldOf(spec, "priorityClassName"));
   return texts([
     ...privilegesOf(template),

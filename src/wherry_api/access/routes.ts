@@ -30,8 +30,15 @@ export interface InviteRequest {
   readonly address?: string | undefined;
 }
 
-/** The Status reason of a refusal that `force` overrides. `details.causes` has a sentence for each thing given away. */
+/**
+ * The Status reason of a refusal that `force` overrides. `details.causes` has a sentence for each thing given away, and
+ * causes with the reasons below.
+ */
 export const needsForceReason = "NeedsForce";
+/** The cause is a sentence about a connection that the app's limits would close. */
+export const closesReason = "Closes";
+/** The cause is a command that keeps such a connection open. */
+export const allowCommandReason = "AllowCommand";
 
 export interface Invitation {
   readonly account: AccountSummary;

@@ -1,9 +1,12 @@
 import { Command } from "@commander-js/extra-typings";
 import { resourcePath } from "../../../client/rest/api_connection.ts";
-import { findObject } from "../../../client/rest/object.ts";
+import { findObject, readList } from "../../../client/rest/object.ts";
 import { retryOnConflict } from "../../../client/retry_on_conflict.ts";
+import { podKind } from "../../../kinds/core/pod.ts";
+import { serviceKind } from "../../../kinds/core/service.ts";
 import { networkPolicyKind } from "../../../kinds/networking/network_policy.ts";
-import { limitsOf, limitsPolicy, namespaceAccess } from "../../../wherry_api/access/limits.ts";
+import { serverPortsOf, shortPort } from "../../../wherry_api/access/connections.ts";
+import { limitsOf, limitsPolicy, namespaceAccess, publishedPortAccess } from "../../../wherry_api/access/limits.ts";
 import { limitsPolicyName } from "../../../wherry_api/access/names.ts";
 import { findApp } from "../../apps/find_app.ts";
 import type { Cli } from "../../cli.ts";
@@ -14,34 +17,61 @@ import { printable } from "../../output/table.ts";
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Let an app with deploy users have something beyond its own containers. Those users get it too")
+    .description(
+      "Let an app have something beyond its own containers, before or after an invitation. Its deploy users get it too",
+    )
     .argument("<app>", "Name of the app")
     .argument("[access...]", "What the app may have, exactly as the refused deploy has printed it")
-    .option("--connect-to <app>", "Other app whose services this one may connect to; repeatable", commaSeparated)
+    .option(
+      "--connect-to <app>",
+      "Other app that this one may connect to, or APP:PORT[/udp] for only a port that it publishes; repeatable",
+      commaSeparated,
+    )
     .addHelpText(
       "after",
-      '\nExamples:\n  wherry access allow shop "read access to the server\'s /srv/photos"\n  wherry access allow shop --connect-to search',
+      '\nExamples:\n  wherry access allow shop "read access to the server\'s /srv/photos"\n  wherry access allow shop --connect-to search\n  wherry access allow shop --connect-to mail:587',
     )
     .action(async (app, access, { connectTo = [] }) => {
       if (access.length + connectTo.length === 0) throw new UsageError("specify what to allow, or --connect-to");
       const { api } = await cli.session();
       rejectEmptyNamespace(cli.flags);
-      const { namespace } = (await findApp(cli, app)).id;
+      const { name, namespace } = (await findApp(cli, app)).id;
       const inAnyNamespace = { ...cli, flags: { ...cli.flags, namespace: undefined } };
       const added = [...access];
-      for (const other of connectTo) added.push(namespaceAccess((await findApp(inAnyNamespace, other)).id.namespace));
+      for (const other of connectTo) added.push(await connectionAccess(inAnyNamespace, other));
       const path = resourcePath(networkPolicyKind, namespace, limitsPolicyName);
       await retryOnConflict(async () => {
         const stored = await findObject(api, path);
-        if (stored === undefined) throw new Error(`${app} has no limits, because nobody was invited to deploy it`);
-        const limits = limitsOf(namespace, stored);
+        const limits = {
+          ...limitsOf(namespace, stored),
+          ...(stored === undefined && { apps: [name], isPending: true }),
+        };
         const { metadata, spec } = limitsPolicy({ ...limits, allowed: [...limits.allowed, ...added] });
-        await api.json({
-          method: "PUT",
-          path,
-          body: { ...stored, metadata: { ...stored.metadata, ...metadata }, spec },
-        });
+        const body = { ...stored, metadata: { ...stored?.metadata, ...metadata }, spec };
+        await api.json(
+          stored
+            ? { method: "PUT", path, body }
+            : { method: "POST", path: resourcePath(networkPolicyKind, namespace), body },
+        );
       });
       await cli.print(printable(`${app}, and everyone who may deploy it, can now have ${added.join(", ")}.`));
     });
+}
+
+/** `target` is APP, APP:PORT or APP:PORT/PROTOCOL. */
+async function connectionAccess(cli: Cli, target: string): Promise<string> {
+  const [, app, number, protocol = "tcp"] = /^([^:]+)(?::(\d+)(?:\/(tcp|udp))?)?$/i.exec(target) ?? [];
+  if (app === undefined)
+    throw new UsageError(printable(`--connect-to ${JSON.stringify(target)} is not APP, APP:PORT or APP:PORT/udp`));
+  const { namespace } = (await findApp(cli, app)).id;
+  if (number === undefined) return namespaceAccess(namespace);
+  const { api } = await cli.session();
+  const objects = await Promise.all([readList(api, serviceKind, namespace), readList(api, podKind, namespace)]);
+  const published = [...new Set(objects.flat().flatMap(serverPortsOf))];
+  const port = `${number}/${protocol.toUpperCase()}`;
+  if (published.includes(port)) return publishedPortAccess(namespace, port);
+  const others = published.length === 0 ? "" : `, only ${published.map(shortPort).join(", ")}`;
+  throw new Error(
+    `${app} does not publish the port ${shortPort(port)}${others}. To allow its internal addresses, use --connect-to ${app}`,
+  );
 }

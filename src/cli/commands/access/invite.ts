@@ -2,7 +2,14 @@ import { Command, Option } from "@commander-js/extra-typings";
 import { z } from "zod";
 import { isNotFound, StatusError } from "../../../kinds/meta/status_error.ts";
 import { humanDuration } from "../../../lib/duration.ts";
-import { accessRoles, accountsPath, type InviteRequest, needsForceReason } from "../../../wherry_api/access/routes.ts";
+import {
+  accessRoles,
+  accountsPath,
+  allowCommandReason,
+  closesReason,
+  type InviteRequest,
+  needsForceReason,
+} from "../../../wherry_api/access/routes.ts";
 import { abilityText, Summary } from "../../access/account_text.ts";
 import { findApp } from "../../apps/find_app.ts";
 import type { Cli } from "../../cli.ts";
@@ -29,7 +36,10 @@ export function define(cli: Cli) {
     )
     .option("--app <app>", "App that view or deploy applies to; repeatable", commaSeparated)
     .option("--ci", "Print a secret for a job's WHERRY_ACCESS instead of a link")
-    .option("--force", "Invite although the app has access to the server, or shares its namespace")
+    .option(
+      "--force",
+      "Invite although the app has access to the server, shares its namespace, or would lose connections",
+    )
     .option(
       "--ttl <duration>",
       "How long the link or the secret works (default: 3d for a link; a secret until revoked)",
@@ -71,6 +81,19 @@ function explained(error: unknown, name: string): unknown {
   if (!(error instanceof StatusError)) return error;
   if (error.code === 400) return new UsageError(printable(error.message.replace(/^The request body is invalid: /, "")));
   if (error.reason !== needsForceReason) return error;
-  const lines = (error.details?.causes ?? []).map(({ message = "" }) => `  ${printable(message)}.`);
-  return new Error(`${name} was not invited, because:\n${lines.join("\n")}\nTo give that away, add --force`);
+  const section = (heading: string, reason: string | undefined, end: string) => {
+    const causes = (error.details?.causes ?? []).filter((cause) => cause.reason === reason);
+    return causes.length === 0 ? [] : [heading, ...causes.map(({ message = "" }) => `  ${printable(message)}${end}`)];
+  };
+  const givenAway = section(`${name} was not invited, because:`, undefined, ".");
+  const intro = givenAway.length > 0 ? "Also," : `${name} was not invited, because`;
+  const closed = section(
+    `${intro} the app would get limits that close its connections to other apps:`,
+    closesReason,
+    ".",
+  );
+  const commands = section("To keep them open, run this first:", allowCommandReason, "");
+  const effects = [givenAway.length > 0 && "give that away", closed.length > 0 && "close what is not allowed"];
+  const advice = `To ${effects.filter(Boolean).join(" and ")}, add --force`;
+  return new Error([...givenAway, ...closed, ...commands, advice].join("\n"));
 }

@@ -2,12 +2,14 @@ import { Command, Option } from "@commander-js/extra-typings";
 import { objectName } from "../../../apps/compose/names.ts";
 import { readReleases } from "../../../apps/deploy/releases/ledger.ts";
 import { recentFailure, savedLogsHint } from "../../../apps/deploy/releases/release.ts";
+import { readRefusedConnections } from "../../../client/rest/checks.ts";
 import { readList } from "../../../client/rest/object.ts";
 import { diagnoseDeleted } from "../../../health/diagnosis/causes/deleted_object.ts";
 import { diagnose } from "../../../health/diagnosis/causes/diagnose.ts";
 import { appCommand } from "../../../health/diagnosis/command_text.ts";
-import type { Diagnosis } from "../../../health/diagnosis/diagnosis.ts";
-import type { WorkloadView } from "../../../health/diagnosis/observation.ts";
+import type { Cause, Diagnosis } from "../../../health/diagnosis/diagnosis.ts";
+import { limitsFindings } from "../../../health/diagnosis/findings/limits_findings.ts";
+import type { Observation, WorkloadView } from "../../../health/diagnosis/observation.ts";
 import { diagnosePodDeletedByHold } from "../../../health/diagnosis/storage/held_volumes.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
@@ -65,7 +67,8 @@ async function explain(cli: Cli, args: readonly string[], options: WhyOptions): 
   const subject = await findSubject(cli, args, isJson && !isAsked);
   if ("services" in subject) return explainApp(cli, subject, options);
   const input = "object" in subject ? await readDiagnosisInput(cli, subject) : subject;
-  const [whole, workload] = "causes" in input ? [input, undefined] : [diagnose(input), input.workload];
+  const [whole, workload] =
+    "causes" in input ? [input, undefined] : [await diagnoseWithLimits(cli, input), input.workload];
   const timeline = whole.timeline.filter(({ atMs }) => atMs >= (sinceMs ?? atMs) && atMs <= (untilMs ?? atMs));
   const diagnosis = { ...whole, timeline };
   const { past, story = [] } = (isAsked && workload && (await tellWorkloadPast(cli, workload, options))) || {};
@@ -75,6 +78,20 @@ async function explain(cli: Cli, args: readonly string[], options: WhyOptions): 
   const present = whyText(diagnosis, cli.env.clock.now(), textWidth(cli.env.terminal));
   await cli.print([...story.map(printableLines), present].join("\n\n"));
   if (workload !== undefined) await pointToSavedLogs(cli, workload);
+}
+
+/** Adds the refused connections of the subject's pods, which `explainApp` has among its findings. */
+async function diagnoseWithLimits(cli: Cli, input: Observation): Promise<Diagnosis> {
+  const diagnosis = diagnose(input);
+  const { namespace } = input.subject;
+  if (namespace === undefined) return diagnosis;
+  const report = await readRefusedConnections((await cli.session()).api, namespace);
+  const isOwn = (pod: string | undefined) => !pod || input.pods.some(({ metadata }) => metadata.name === pod);
+  const items = report.items.filter(({ pod }) => isOwn(pod));
+  const causes = limitsFindings({ ...report, items, unasked: [] }, []).map(
+    ({ finding, command }): Cause => ({ id: "ConnectionRefused", summary: finding, remedy: { text: "Run", command } }),
+  );
+  return { ...diagnosis, healthy: diagnosis.healthy && causes.length === 0, causes: [...diagnosis.causes, ...causes] };
 }
 
 function parseTime(flag: string, text: string | undefined, nowMs: number): number | undefined {

@@ -4,6 +4,7 @@
 import { strict as assert } from "node:assert";
 import { type ChildProcess, execFileSync, spawn, spawnSync } from "node:child_process";
 import type { NetworkPolicyEgressRule, NetworkPolicySpec } from "../../../kinds/networking/network_policy.ts";
+import { limitsPolicy, publishedPortAccess } from "../../../wherry_api/access/limits.ts";
 import { proxyAddress } from "../../ingress_proxy.ts";
 import { buildPolicyView, type PolicyPod } from "../../policy_plan.ts";
 import { KernelPolicies, removePolicies } from "../kernel_policies.ts";
@@ -137,6 +138,36 @@ try {
     await reachableHostsUnder({ to: [ingressControllerPeer, ...ipBlockPeers], ports: [{ port: 443 }] }),
     [],
   );
+
+  // An app's limits open only the published port that is allowed, and record what they refuse.
+  run("nft", "add rule ip node prerouting ip daddr { 192.0.2.1, 10.43.0.9 } tcp dport 587 dnat to 10.42.0.3:80");
+  const limitedView = (allowed: string[], shopPods = pods.slice(0, 1)) =>
+    buildPolicyView({
+      node,
+      serviceCidr: "10.43.0.0/16",
+      policies: [limitsPolicy({ namespace: "my-shop", apps: ["my-shop"], allowed, clusterCidr: node.clusterCidr })],
+      pods: [
+        ...shopPods.map((pod) => ({ ...pod, namespace: "my-shop" })),
+        ...pods.slice(1).map((pod) => ({ ...pod, namespace: "mail" })),
+      ],
+      namespaces: new Map(),
+    });
+  await kernel.apply(limitedView([publishedPortAccess("other", "587/TCP"), publishedPortAccess("mail", "587/UDP")]));
+  assert.ok(!reaches(web, "192.0.2.1", 587));
+  const refusal = { namespace: "my-shop", source: "10.42.0.2", address: "192.0.2.1", port: "587/TCP" };
+  const assertRecorded = async (firewall: KernelPolicies) =>
+    assert.deepEqual(
+      (await firewall.refusals()).map((one) => ({ ...one, secondsAgo: one.secondsAgo < 100 })),
+      [{ ...refusal, endpoint: "10.42.0.3", secondsAgo: true }],
+    );
+  await assertRecorded(kernel);
+  await kernel.apply(limitedView([], []));
+  await assertRecorded(kernel);
+  const restarted = new KernelPolicies();
+  await restarted.apply(limitedView([publishedPortAccess("mail", "587/TCP")]));
+  await assertRecorded(restarted);
+  assert.ok(reaches(web, "192.0.2.1", 587));
+  assert.ok(!reaches(web, "10.43.0.9", 587) && !reaches(web, "10.42.0.3", 587) && !reaches(web, "192.0.2.81"));
 
   // An open connection keeps working in both directions after a policy denies it.
   await kernel.apply(undefined);

@@ -26,8 +26,21 @@ export async function enableFlowAccounting(): Promise<void> {
  */
 let netlinkPromise: Promise<Netlink | undefined> | undefined;
 
-/** Yields the conntrack entries in batches. Must not be called concurrently. */
-export const readKernelFlows: ReadFlows = async function* (): AsyncGenerator<readonly KernelFlow[]> {
+let lastRead: Promise<void> = Promise.resolve();
+
+/** Yields the conntrack entries in batches. Readers take turns, because they share the socket. */
+export const readKernelFlows: ReadFlows = async function* () {
+  const [previous, turn] = [lastRead, Promise.withResolvers<void>()];
+  lastRead = turn.promise;
+  try {
+    await previous;
+    yield* dumpFlows();
+  } finally {
+    turn.resolve();
+  }
+};
+
+async function* dumpFlows(): AsyncGenerator<readonly KernelFlow[]> {
   netlinkPromise ??= openNetlink();
   const netlink = await netlinkPromise;
   if (netlink === undefined) throw new Error("this runtime cannot read conntrack entries");
@@ -38,4 +51,4 @@ export const readKernelFlows: ReadFlows = async function* (): AsyncGenerator<rea
     await new Promise((resolve) => setImmediate(resolve));
     sliceEndsMs = performance.now() + timeSliceMs;
   }
-};
+}

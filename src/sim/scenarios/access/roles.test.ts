@@ -2,6 +2,7 @@
 /** Tests what the roles `view` and `deploy` of `wherry invite` may do, and each of their limits. */
 import { expect } from "bun:test";
 import { kubernetesTermsIn } from "../../../lib/kubernetes_terms.test_support.ts";
+import { refusedConnectionsPath } from "../../../wherry_api/access/connections.ts";
 import { bearer, send } from "../../api_requests.ts";
 import type { SimCluster } from "../../workloads/deploys/sim_cluster.ts";
 import { composeFile, image, projectDir, type Shop, scenario, service } from "../shop.test_support.ts";
@@ -268,6 +269,50 @@ scenario("an invitation that gives more away says what, and needs --force", asyn
   );
   await shop.mustRun("create clusterrolebinding old --clusterrole=view --user=grace");
   expect((await shop.run("invite grace --app shop --role view")).stderr).toContain("view in the whole cluster");
+});
+
+scenario("an invitation closes no connection silently, and what is refused later is named", async (shop, cluster) => {
+  await cluster.writeProjectFiles(projectDir, unnamed(service("web", { expose: [80], ports: ["587:25", "993:93"] })));
+  await shop.mustRun("deploy --name mail --host web:80=mail.example.com");
+  const environment = { SMTP: "smtp://me:hunter2@mail.example.com:587", API: "http://web.mail/hunter2" };
+  await cluster.writeProjectFiles(projectDir, composeFile(service("web", { expose: [80], environment })));
+  await shop.mustRun("deploy --name shop");
+  const refused = await shop.run("invite ada --app shop --role deploy");
+  expect(refused).toMatchObject({ code: 1, stdout: "" });
+  expect(refused.stderr).toMatch(/variable SMTP .*variable API .*--force/s);
+  expect(refused.stderr).not.toContain("hunter2");
+  expect(refused.stderr.match(/(?<=^ {2}wherry ).*/gm)).toEqual([
+    "access allow shop --connect-to mail:587",
+    "access allow shop --connect-to mail",
+  ]);
+  expect((await shop.run("access allow shop --connect-to mail:25")).stderr).toContain("only 587, 993");
+  await shop.mustRun("access allow shop --connect-to mail:587");
+  // Nothing is limited yet.
+  await shop.mustRun(`run free -n shop --image ${image} --privileged`);
+  expect(cluster.node.policies.view?.sets.get("egress")?.elements.size).toBe(0);
+  await shop.mustRun("delete pod free -n shop");
+
+  const forced = await shop.run("invite ada --app shop --role deploy --force");
+  expect(forced.stderr.match(/.*closed.*/g)).toEqual([
+    "note: the connections of shop to mail are now closed. To allow them, run: wherry access allow shop --connect-to mail",
+  ]);
+  const job = await Job.invite(shop, "github --app shop --role deploy");
+
+  const podIp = async (app: string) =>
+    (await shop.mustRun(`get pods -n ${app} -o jsonpath={.items[0].status.podIP}`)).trim();
+  const connection = { source: await podIp("shop"), address: cluster.node.address, endpoint: await podIp("mail") };
+  cluster.node.policies.refused = [{ ...connection, namespace: "shop", port: "993/TCP", secondsAgo: 600 }];
+  const command = "wherry access allow shop --connect-to mail:993";
+  for (const line of ["status", "status shop", "why shop", "why shop/web", "why deployment/web -n shop"])
+    for (const full of [line, `${line} -o json`]) {
+      expect((await shop.run(full)).stdout, full).toContain(command);
+      const seen = await job.mustRun(full);
+      expect(seen, full).toMatch(/port\s993\sof\sanother\sapp/);
+      expect(seen, full).not.toContain("mail");
+    }
+  expect((await job.send({ method: "GET", path: `${refusedConnectionsPath}?namespace=mail` })).status).toBe(403);
+  await shop.mustRun(command.replace("wherry ", ""));
+  expect(await shop.mustRun("why shop")).not.toContain("refused");
 });
 
 scenario("a restored app does not bring back revoked access, and a copy gets none", async (shop, cluster) => {

@@ -3,12 +3,14 @@ import {
   type AccessRole,
   accessRoles,
   accountsPath,
+  allowCommandReason,
+  closesReason,
   type Invitation,
   type InviteRequest,
   needsForceReason,
 } from "../../../../wherry_api/access/routes.ts";
 import { ApiFailure, fetchJson } from "../../api.ts";
-import { Card, Failure } from "../../components.tsx";
+import { Card, Command, Failure } from "../../components.tsx";
 import type { Project } from "../../model/projects.ts";
 import { confirmAction, Field, useAction } from "../../ui/index.ts";
 import { Choice } from "../data/choice.tsx";
@@ -20,14 +22,28 @@ const text = strings.invite;
 export const sendInvite = (request: InviteRequest) =>
   fetchJson<Invitation>(accountsPath, { method: "POST", body: JSON.stringify(request) });
 
-/** Asks first if the server says that the role gives away more than the app. Undefined if the user declines. */
+/** Asks first if the role gives away more than the app, or closes connections. Undefined if declined. */
 async function invite(request: InviteRequest): Promise<Invitation | undefined> {
   try {
     return await sendInvite(request);
   } catch (error) {
     if (!(error instanceof ApiFailure && error.reason === needsForceReason)) throw error;
-    const reasons = error.causes.map(({ message }) => message).join("\n\n");
-    const isConfirmed = await confirmAction({ title: text.forceTitle, text: reasons, confirmLabel: text.force });
+    const closes = error.causes.some(({ reason }) => reason === closesReason);
+    const commands = error.causes.filter(({ reason }) => reason === allowCommandReason);
+    const reasons = error.causes.filter((cause) => !commands.includes(cause));
+    const isConfirmed = await confirmAction({
+      title: closes ? text.closesTitle : text.forceTitle,
+      text: [
+        ...reasons.map(({ message }) => <p key={message}>{message}.</p>),
+        commands.length > 0 && <p>{text.keepOpen}</p>,
+        ...commands.map(({ message }) => (
+          <p key={message}>
+            <Command line={message} />
+          </p>
+        )),
+      ],
+      confirmLabel: text.force,
+    });
     return isConfirmed ? sendInvite({ ...request, force: true }) : undefined;
   }
 }

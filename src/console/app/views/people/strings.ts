@@ -96,6 +96,8 @@ export const strings = {
     forJob: "This is a CI job: create a secret instead of a link",
     submit: "Create invitation",
     forceTitle: "This gives away more than the app",
+    closesTitle: "This closes connections to other apps",
+    keepOpen: "To keep them open, cancel, and run this first:",
     force: "Invite anyway",
     linkFor: (name: string) => `Send this link to ${name}. It is shown only now.`,
     secretFor: (name: string) => `Store this secret as WHERRY_ACCESS in the job ${name}. It is shown only now.`,

@@ -1,0 +1,76 @@
+/** Finds what an app's limits would close if they applied now. See "An invitation" in cluster/access/DESIGN.md. */
+import { isFinished } from "../../apps/deploy/execute/stopped.ts";
+import type { LiveObject } from "../../apps/deploy/plan/plan.ts";
+import { variablesOf } from "../../apps/deploy/record/variables.ts";
+import { containersOf } from "../../apps/deploy/record/workloads.ts";
+import { listAt } from "../../lib/record.ts";
+import type { Limits } from "../../wherry_api/access/limits.ts";
+import type { AccessContext } from "./api_location.ts";
+import { askNodes, readClusterObjects } from "./connection_survey.ts";
+import { type Closed, Destinations } from "./destinations.ts";
+import { recentConnectionsOperation } from "./operations.ts";
+
+/** A reason for `--force`. Its sentences never have a variable's value. */
+export interface Closing {
+  /** How the connection is known. */
+  readonly evidence: string;
+  /** What `--force` has done. */
+  readonly outcome: string;
+  readonly command?: string | undefined;
+}
+
+/** `objects` are those of the app's namespace. */
+export async function findClosings(
+  context: AccessContext,
+  limits: Limits,
+  objects: readonly LiveObject[],
+): Promise<Closing[]> {
+  const {
+    namespace,
+    apps: [app],
+  } = limits;
+  const cluster = await readClusterObjects(context.api.admin);
+  const destinations = new Destinations(limits, cluster);
+  const { items, unaskedFor } = await askNodes(context, cluster, recentConnectionsOperation, { namespace });
+  const recent = items
+    .flatMap((connection) => destinations.ofConnection(connection))
+    .map((one) => ({ ...one, evidence: `${app} has connected to ${one.to} in the last two minutes` }));
+  const found = [...recent, ...namedByVariables(destinations, objects, context.config.clusterDomain)];
+  const closed = [...new Map(found.map((one) => [one.evidence, one])).values()].map(({ to, evidence, command }) => ({
+    evidence: command ? evidence : `${evidence}, which cannot be allowed`,
+    outcome: `the connections of ${app} to ${to} are now closed${command ? `. To allow them, run: ${command}` : ""}`,
+    command,
+  }));
+  const unknown = unaskedFor(namespace).map((node) => {
+    const evidence = `the server ${node} could not be asked which connections ${app} has made`;
+    return { evidence, outcome: `${evidence}, so some may now be closed` };
+  });
+  return [...closed, ...unknown];
+}
+
+export function namedByVariables(
+  destinations: Destinations,
+  objects: readonly LiveObject[],
+  clusterDomain: string,
+): (Closed & { readonly evidence: string })[] {
+  // The others repeat their owner's variables, or have those of an earlier release.
+  const current = objects.filter(
+    ({ kind, object }) =>
+      listAt(object, "metadata", "ownerReferences").length === 0 && !(kind.kind === "Pod" && isFinished(object)),
+  );
+  const variables = current.flatMap(({ object, namespace }) =>
+    containersOf(object).flatMap((container) => [...variablesOf(container, namespace, objects)]),
+  );
+  return variables.flatMap(([name, value = ""]) => {
+    const holding = (what: string) => (one: Closed) => ({ ...one, evidence: `the variable ${name} ${what} ${one.to}` });
+    return [...value.toLowerCase().matchAll(/([\w.-]+)(?::(\d+))?/g)].flatMap(([, word = "", port]) => {
+      const host = word.replace(/\.$/, "");
+      if (!host.includes(".")) return [];
+      return [
+        ...destinations.ofInternalHost(host, clusterDomain).map(holding("holds an internal address of")),
+        ...destinations.ofDomain(host, port).map(holding("holds a domain that also leads to")),
+        ...destinations.ofServerPort(host, port).map(holding("holds the address of")),
+      ];
+    });
+  });
+}
