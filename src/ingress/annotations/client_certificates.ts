@@ -18,7 +18,10 @@ const annotationsRequiringSecret = [
   "auth-tls-pass-certificate-to-upstream",
 ];
 
-/** Returns every spelling of a header name, with each "-" either kept or replaced by "_". */
+/**
+ * Returns a header name with each "-" either kept or replaced by "_". The proxy removes every spelling itself, but a
+ * proxy process of 0.5 removes only those that are listed.
+ */
 function spellings(name: string): string[] {
   const [first = "", ...rest] = name.split("-");
   return rest.length === 0

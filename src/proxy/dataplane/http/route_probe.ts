@@ -7,7 +7,7 @@ import type { EndpointAddress } from "../../state.ts";
 import { headerValues } from "./access/verdict.ts";
 import { validatedHead } from "./filters/filtered_head.ts";
 import { forwardedHeaders } from "./filters/forwarded.ts";
-import { changeHeaders } from "./filters/header_change.ts";
+import { changeRequestHeaders } from "./filters/header_change.ts";
 import { RequestPlan } from "./filters/plan.ts";
 import type { Client, ClientRequest, PublicListener, UpstreamRequestHead } from "./interfaces.ts";
 import type { Headers } from "./messages/fields.ts";
@@ -211,7 +211,7 @@ class Visit {
     const alias = request.host.endsWith(".invalid") ? plan.authority : undefined;
     const seen = { ...request, authority: alias ?? request.authority };
     const forwarded = forwardedHeaders(client, seen, this.#dependencies.requestId);
-    const headers = plan.requestChanges.reduce<Headers>(changeHeaders, forwarded);
+    const headers = plan.requestChanges.reduce<Headers>(changeRequestHeaders, forwarded);
     const head = validatedHead({ ...request, target: plan.target, authority: plan.authority, headers });
     const response = head && backend && (await this.#send(head, backend));
     return response && { ...response, alias };

@@ -79,7 +79,7 @@ export class AccessControl {
     // Whichever check admits the request, strip the password and any client-supplied identity headers.
     const headersToRemove = [
       ...(basicAuth === undefined ? [] : ["authorization"]),
-      ...((authService && identityHeaderRemoval(authService.subrequest, accessRequest.request).remove) ?? []),
+      ...((authService && identityHeaderRemoval(authService.subrequest).remove) ?? []),
     ];
     const admitVerdict = { requestChange: { remove: headersToRemove } };
     const address = accessRequest.client.address();

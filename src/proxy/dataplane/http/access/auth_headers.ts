@@ -1,11 +1,10 @@
 import { Buffer, isUtf8 } from "node:buffer";
 import { type AuthSubrequest, clientCertificateHeaders } from "../../../../ingress/http_access.ts";
 import type { HttpHeaderChange } from "../../../../ingress/http_state.ts";
-import type { ClientRequest } from "../interfaces.ts";
-import { type Headers, isValidField } from "../messages/fields.ts";
+import { canonicalHeaderName, type Headers, isValidField } from "../messages/fields.ts";
 import type { RequestVariables } from "./request_variables.ts";
 import type { SubrequestResponse } from "./subrequest.ts";
-import { type AccessVerdict, canonicalHeaderName, confusableHeaderNames, denied, headerValues } from "./verdict.ts";
+import { type AccessVerdict, denied, headerValues } from "./verdict.ts";
 
 /**
  * Builds the headers of an authentication subrequest, and turns its response into a verdict on the original request.
@@ -60,15 +59,14 @@ export function subrequestHeaders(
  * Returns a header change that removes any identity headers, such as X-User, that the client has sent. Only the
  * authentication service may set these headers. `responseHeaders` lists their names.
  */
-export function identityHeaderRemoval({ responseHeaders }: AuthSubrequest, request: ClientRequest): HttpHeaderChange {
-  return { remove: confusableHeaderNames(responseHeaders, request) };
+export function identityHeaderRemoval({ responseHeaders }: AuthSubrequest): HttpHeaderChange {
+  return { remove: responseHeaders.map(canonicalHeaderName) };
 }
 
 /** Converts the authentication service's response into a verdict. The status must be 2xx, 401 or 403. */
 export function verdictOf(
   subrequest: AuthSubrequest,
   { status, headers }: SubrequestResponse,
-  request: ClientRequest,
   variables: RequestVariables,
 ): AccessVerdict {
   const cookies = headerValues(headers, "set-cookie");
@@ -88,7 +86,7 @@ export function verdictOf(
     ? []
     : [{ name: "x-request-id", value: variables.get("req_id") }];
   const requestChange = {
-    ...identityHeaderRemoval(subrequest, request),
+    ...identityHeaderRemoval(subrequest),
     set: [...identityHeaders, ...requestIdHeaders],
   };
   if (cookies.length === 0) return { requestChange };

@@ -5,9 +5,10 @@ import { clientKey } from "../../../../ingress/cidr.ts";
 import { hashesByUser } from "../../../../ingress/htpasswd_file.ts";
 import type { BasicAuth } from "../../../../ingress/http_access.ts";
 import type { ClientRequest } from "../interfaces.ts";
+import { canonicalHeaderName } from "../messages/fields.ts";
 import { FairQueue } from "./fair_queue.ts";
 import { matchesHash } from "./htpasswd.ts";
-import { type AccessRequest, type AccessVerdict, confusableHeaderNames, denied, headerValues } from "./verdict.ts";
+import { type AccessRequest, type AccessVerdict, denied, headerValues } from "./verdict.ts";
 
 const maxCachedPasswords = 1000;
 const queueLimits = { total: 256, perClient: 16, maxWaitMs: 10_000 };
@@ -44,7 +45,7 @@ export class BasicAuthenticator {
     const credentials = basicCredentials(request);
     const hash = credentials && this.#hashesOf(filter).get(credentials.user);
     if (credentials === undefined || hash === undefined) return challenge(filter.realm);
-    const allowVerdict = admission(filter, credentials.user, request);
+    const allowVerdict = admission(filter, credentials.user);
     const cacheKey = createHmac("sha256", this.#hmacKey)
       .update(`${hash}\n`)
       .update(credentials.password)
@@ -83,11 +84,11 @@ export class BasicAuthenticator {
   }
 }
 
-function admission({ keepsHeader, userHeader }: BasicAuth, user: string, request: ClientRequest): AccessVerdict {
+function admission({ keepsHeader, userHeader }: BasicAuth, user: string): AccessVerdict {
   const remove = keepsHeader ? [] : ["authorization"];
   if (userHeader === undefined) return { requestChange: { remove } };
   const set = [{ name: userHeader, value: user }];
-  return { requestChange: { remove: [...remove, ...confusableHeaderNames([userHeader], request)], set } };
+  return { requestChange: { remove: [...remove, canonicalHeaderName(userHeader)], set } };
 }
 
 function challenge(realm: string): AccessVerdict {

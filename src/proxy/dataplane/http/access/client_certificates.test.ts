@@ -64,7 +64,9 @@ function send(user?: string, { host = "app.test", servername = host, path = "/" 
     rejectUnauthorized: false,
     ...identity,
   });
-  const forged = "ssl-client-verify: forged\r\nssl_client-subject_dn: forged\r\nSSL-Client-Cert: forged";
+  const forged = ["ssl-client-verify", "ssl_client-subject_dn", "ssl.client.issuer.dn", "SSL-Client-Cert"]
+    .map((name) => `${name}: forged`)
+    .join("\r\n");
   socket.write(`GET ${path} HTTP/1.1\r\nhost: ${host}\r\n${forged}\r\nconnection: close\r\n\r\n`);
   return new Promise<{ status: number; head: string; backendHeaders: StringMap }>((resolve, reject) => {
     let text = "";

@@ -3,7 +3,7 @@ import type { X509Certificate } from "node:crypto";
 import { type ClientCertificateFilter, clientCertificateHeaders } from "../../../../ingress/http_access.ts";
 import type { Client } from "../interfaces.ts";
 import { compilePattern, pendingRe2Load } from "../routing/pattern.ts";
-import { type AccessRequest, type AccessVerdict, confusableHeaderNames, denied } from "./verdict.ts";
+import { type AccessRequest, type AccessVerdict, denied } from "./verdict.ts";
 
 type Header = { readonly name: string; readonly value: string };
 
@@ -29,8 +29,7 @@ export class ClientCertificateChecker {
     // 421 makes a browser retry on a new connection, with the right server name.
     if (outcome === "misdirected") return denied(access.client.publicListener.isSecure ? 421 : 403);
     if (outcome === "rejected") return rejection(filter);
-    const remove = confusableHeaderNames(clientCertificateHeaders, access.request);
-    const allowVerdict = { requestChange: { remove, set: outcome.headers } };
+    const allowVerdict = { requestChange: { remove: clientCertificateHeaders, set: outcome.headers } };
     if (filter.subjectPattern === undefined) return allowVerdict;
     const pattern = compilePattern(filter.subjectPattern, "anywhere");
     const checkSubject = () =>

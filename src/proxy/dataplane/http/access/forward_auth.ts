@@ -185,11 +185,11 @@ export class ForwardAuthenticator {
   #verdict(
     { subrequest }: AuthService,
     result: SubrequestResult,
-    { request, match }: AccessRequest,
+    { match }: AccessRequest,
     variables: RequestVariables,
   ): AccessVerdict {
     if ("status" in result && (Math.floor(result.status / 100) === 2 || [401, 403].includes(result.status)))
-      return verdictOf(subrequest, result, request, variables);
+      return verdictOf(subrequest, result, variables);
     const reason = "status" in result ? `it responded with ${result.status}, not 2xx, 401 or 403` : result.failure;
     this.#logFailure(match.route.key, reason);
     return denied(500);

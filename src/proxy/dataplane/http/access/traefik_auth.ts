@@ -1,12 +1,12 @@
 /** Builds the subrequest of Traefik's forwardAuth, and turns its response into a verdict. */
 import type { TraefikForwardAuth } from "../../../../ingress/http_access.ts";
 import type { ClientRequest, UpstreamRequestHead } from "../interfaces.ts";
-import { type Headers, withoutFramingFields } from "../messages/fields.ts";
+import { canonicalHeaderName, type Headers, withoutFramingFields } from "../messages/fields.ts";
 import { compilePattern } from "../routing/pattern.ts";
 import { encodeUnprintable } from "../routing/request_path.ts";
 import { decodeHeaderValue } from "./auth_headers.ts";
 import type { SubrequestResponse } from "./subrequest.ts";
-import { type AccessVerdict, canonicalHeaderName, headerValues } from "./verdict.ts";
+import { type AccessVerdict, headerValues } from "./verdict.ts";
 
 const pairsOf = (headers: Headers) =>
   headers.flatMap((name, at) => (at % 2 === 0 ? { name, value: headers[at + 1] ?? "" } : []));

@@ -30,18 +30,6 @@ export function denied(status: number, headers: Headers = []): AccessVerdict {
   return { denial: headers.length === 0 ? page : { ...page, headers: [...page.headers, ...headers] } };
 }
 
-/**
- * Normalizes a header name for comparison. Many backends, such as CGI and WSGI applications, treat "x_user" and
- * "x.user" like "x-user".
- */
-export const canonicalHeaderName = (name: string): string => name.toLowerCase().replace(/[^a-z\d]/g, "-");
-
-/** Returns the names of the request's headers that a backend could confuse with one of `names`. */
-export function confusableHeaderNames(names: readonly string[], { headers }: ClientRequest): string[] {
-  const canonicalNames = new Set(names.map(canonicalHeaderName));
-  return headers.filter((name, at) => at % 2 === 0 && canonicalNames.has(canonicalHeaderName(name)));
-}
-
 /** Returns all values of a header. `name` must be in lower case. */
 export function headerValues(headers: Headers, name: string): string[] {
   return headers.filter((_, at) => at % 2 === 1 && headers[at - 1]?.toLowerCase() === name);

@@ -1,7 +1,8 @@
 import { Buffer } from "node:buffer";
 import type { Client, ClientRequest } from "../interfaces.ts";
+import { canonicalHeaderName } from "../messages/fields.ts";
 
-/** The headers that the proxy sets itself, replacing any that the client sent. */
+/** The headers that the proxy sets itself, replacing any that the client sent, in any spelling. */
 const proxyHeaders: ReadonlySet<string> = new Set([
   "x-request-id",
   "x-real-ip",
@@ -14,12 +15,6 @@ const proxyHeaders: ReadonlySet<string> = new Set([
   "x-original-forwarded-for",
   "x-original-forwarded-host",
 ]);
-/**
- * Whether only the proxy may set a header. Underscores count as dashes, because many backends treat "x_real_ip" as
- * "x-real-ip".
- */
-const isProxyHeader = (name: string) =>
-  proxyHeaders.has(name) || (name.includes("_") && proxyHeaders.has(name.replaceAll("_", "-")));
 const requestIdPattern = /^[\w\-.:=+/@]{1,128}$/;
 
 /**
@@ -35,7 +30,7 @@ export function forwardedHeaders(client: Client, request: ClientRequest, newId: 
     const name = headers[at] ?? "";
     const value = headers[at + 1] ?? "";
     // Fast path: all `proxyHeaders` start with "x" (character code 120), and most other headers do not.
-    if (name.charCodeAt(0) !== 120 || !isProxyHeader(name)) forwarded.push(name, value);
+    if (name.charCodeAt(0) !== 120 || !proxyHeaders.has(canonicalHeaderName(name))) forwarded.push(name, value);
     else if (name === "x-request-id") id = value;
     else if (name === "x-forwarded-host") claimedHost = value;
     else if (name === "x-forwarded-for")

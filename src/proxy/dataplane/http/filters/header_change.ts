@@ -1,5 +1,5 @@
 import type { HttpHeaderChange } from "../../../../ingress/http_state.ts";
-import { type Headers, isValidField } from "../messages/fields.ts";
+import { canonicalHeaderName, type Headers, isValidField } from "../messages/fields.ts";
 import { utf8ByteString } from "../routing/request_path.ts";
 
 /**
@@ -17,4 +17,15 @@ export function changeHeaders(headers: Headers, { set = [], add = [], remove = [
     if (isValidField(name.toLowerCase(), bytes)) changed.push(name.toLowerCase(), bytes);
   }
   return changed;
+}
+
+/**
+ * Like `changeHeaders`, but setting or removing "x-user" also removes the spellings that a backend could confuse with
+ * it. Removing "x_user" leaves "x-user", because owners do that to drop only the other spelling.
+ */
+export function changeRequestHeaders(headers: Headers, change: HttpHeaderChange): string[] {
+  const { set = [], remove = [] } = change;
+  const names = new Set([...remove, ...set.map(({ name }) => name)].map((name) => name.toLowerCase()));
+  const spellings = headers.filter((name, at) => at % 2 === 0 && names.has(canonicalHeaderName(name)));
+  return changeHeaders(headers, { ...change, remove: [...remove, ...spellings] });
 }

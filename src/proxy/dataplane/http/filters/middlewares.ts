@@ -7,7 +7,6 @@ import {
   searchPatterns,
   type TraefikCors,
 } from "../../../../ingress/http_traefik.ts";
-import { confusableHeaderNames } from "../access/verdict.ts";
 import { errorPage, type LocalResponse } from "../error_pages.ts";
 import type { ClientRequest } from "../interfaces.ts";
 import { compilePattern } from "../routing/pattern.ts";
@@ -48,7 +47,7 @@ export function middlewareOutcome(filter: MiddlewareFilter, input: MiddlewareInp
     case "sanitizeRequest":
       return {
         target: path === "*" ? target : cleanPath(path) + query,
-        requestChange: { remove: confusableHeaderNames(traefikHeaders, original) },
+        requestChange: { remove: traefikHeaders },
       };
     case "stripPrefix": {
       const decoded = percentDecoded(path);

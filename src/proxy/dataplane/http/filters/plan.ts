@@ -10,7 +10,7 @@ import { expandTemplate } from "../routing/nginx_variables.ts";
 import { encodeUnprintable } from "../routing/request_path.ts";
 import { headerValue, type Match } from "../routing/route_table.ts";
 import { corsOutcome } from "./cors.ts";
-import { changeHeaders } from "./header_change.ts";
+import { changeRequestHeaders } from "./header_change.ts";
 import { middlewareOutcome } from "./middlewares.ts";
 import { rewriteTarget } from "./path_change.ts";
 import { mayHaveUsedHttps, redirectResponse } from "./redirect.ts";
@@ -74,7 +74,7 @@ export class RequestPlan {
 
   /** The headers for the backend, with the changes so far. */
   headers(): Headers {
-    return this.requestChanges.reduce<Headers>(changeHeaders, this.#forwardedHeaders());
+    return this.requestChanges.reduce<Headers>(changeRequestHeaders, this.#forwardedHeaders());
   }
 
   #apply(filter: Exclude<HttpFilter, HttpAccessFilter>): void {

@@ -13,6 +13,13 @@ export type HeaderCasing = ReadonlyMap<string, string>;
 export const maxFieldCount = 256;
 
 /**
+ * Normalizes a header name for comparison. Many backends, such as CGI and WSGI applications, treat "x_user" and
+ * "x.user" like "x-user".
+ */
+export const canonicalHeaderName = (name: string): string =>
+  /[^a-z\d-]/.test(name) ? name.toLowerCase().replace(/[^a-z\d]/g, "-") : name;
+
+/**
  * A lookup table by character code. An entry is 1 if the character is valid in a field name or method (RFC 9110,
  * 5.6.2).
  */
