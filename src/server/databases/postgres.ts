@@ -24,14 +24,18 @@ const literal = (text: string) => `E'${text.replace(/['\\]/g, "$&$&")}'`;
 /** Neither a database's own settings nor its objects change what these sessions do. */
 const options = "-c statement_timeout=0 -c default_transaction_read_only=off -c client_min_messages=error";
 const psql = "psql -XqAtw -v ON_ERROR_STOP=1";
-const queryScript = `own=$PGDATABASE; export PGDATABASE="$1" PGCLIENTENCODING=UTF8
-PGOPTIONS="${options} -c search_path=pg_catalog" exec ${psql} -v own="$own"`;
-const loadScript = `PGDATABASE="$1" PGOPTIONS="${options} $2" exec ${psql} -f -`;
 /** `cat` reads what follows the last table, so that the input's end is checked too. */
-const restoreScript = `pg_restore -f - && cat >/dev/null && ${markEnd}`;
+const restore = `pg_restore -f - && cat >/dev/null && ${markEnd}`;
 
-/** At the end of a cut tar archive, pg_restore loops forever. What `yes` prints makes it fail instead. */
-const tarRestoreScript = `{ cat; yes; } 2>/dev/null | ${restoreScript}`;
+export const postgresScripts = {
+  query: `own=$PGDATABASE; export PGDATABASE="$1" PGCLIENTENCODING=UTF8
+PGOPTIONS="${options} -c search_path=pg_catalog" exec ${psql} -v own="$own"`,
+  dump: `pg_dump -w --format="$1" && ${markEnd}`,
+  load: `PGDATABASE="$1" PGOPTIONS="${options} $2" exec ${psql} -f -`,
+  restore,
+  // At the end of a cut tar archive, pg_restore loops forever. What `yes` prints makes it fail instead.
+  restoreTar: `{ cat; yes; } 2>/dev/null | ${restore}`,
+} as const;
 
 const extensionsQuery = `SELECT string_agg(format('%sSET ROLE NONE; CREATE EXTENSION IF NOT EXISTS %I SCHEMA %I CASCADE; RESET ROLE; ',
     CASE WHEN nspname !~ '^pg_' THEN format('CREATE SCHEMA IF NOT EXISTS %I; ', nspname) END, extname, nspname), '' ORDER BY e.oid)
@@ -78,7 +82,7 @@ export class Postgres implements DatabaseEngine {
   }
 
   dump(isCustom: boolean): Chunks {
-    return untilEndMark(this.#run(`pg_dump -w --format="$1" && ${markEnd}`, [isCustom ? "custom" : "plain"]));
+    return untilEndMark(this.#run("dump", [isCustom ? "custom" : "plain"]));
   }
 
   async load(loaded: string, { database }: DatabaseFacts, dump: Chunks): Promise<string[]> {
@@ -96,7 +100,7 @@ export class Postgres implements DatabaseEngine {
     const sql = filter.apply(await this.#asSql(dump), `DISCARD ALL; ANALYZE; SELECT '${loaded}';\n`);
     // A superuser needs no stand-in, and no object has to change hands.
     const role = server.roles[appRole] ? appRole.replace(/[\\ ]/g, "\\$&") : loaded;
-    const lastOutput = await endOf(this.#run(loadScript, [loaded, `-c role=${role}`], sql)).catch(explainLoadError);
+    const lastOutput = await endOf(this.#run("load", [loaded, `-c role=${role}`], sql)).catch(explainLoadError);
     if (!lastOutput.includes(loaded)) throw new Error("psql did not get the whole dump");
     if (!(await this.#hasTables(loaded))) throw noTablesError();
     const [before, after] = [await this.#readers(database), await this.#readers(loaded)];
@@ -176,7 +180,7 @@ export class Postgres implements DatabaseEngine {
     const { head, chunks } = await peek(dump, 16);
     if (!isPostgresArchive(head)) return withOriginalLineEndings(chunks);
     const output = untilEndMark(
-      head.includes("PGDMP") ? this.#run(restoreScript, [], chunks) : this.#run(tarRestoreScript, [], wholeTar(chunks)),
+      head.includes("PGDMP") ? this.#run("restore", [], chunks) : this.#run("restoreTar", [], wholeTar(chunks)),
     );
     return (async function* () {
       try {
@@ -203,11 +207,11 @@ export class Postgres implements DatabaseEngine {
 
   /** template1 is the one database that is neither renamed nor dropped. */
   async #query(sql: string, database = "template1"): Promise<string> {
-    return (await textOf(this.#run(queryScript, [database], [Buffer.from(`${sql}\n`)]))).trim();
+    return (await textOf(this.#run("query", [database], [Buffer.from(`${sql}\n`)]))).trim();
   }
 
-  #run(script: string, args: string[], input?: Parameters<Exec>[1]): Chunks {
-    return this.#exec(databaseCommand("postgres", this.#database, script, ...args), input);
+  #run(script: keyof typeof postgresScripts, args: string[], input?: Parameters<Exec>[1]): Chunks {
+    return this.#exec(databaseCommand("postgres", this.#database, postgresScripts[script], ...args), input);
   }
 }
 

@@ -42,9 +42,10 @@ database=$1; shift`;
 const logins: Readonly<Record<Engine, string>> = {
   // The lock file has the port and the socket's directory, wherever they were configured.
   postgres: `user=$(value POSTGRES_USER); user=\${user:-postgres}; own=$(value POSTGRES_DB)
-export PGUSER="$user" PGPASSWORD="$(value POSTGRES_PASSWORD)" PGDATABASE="\${database:-\${own:-$user}}"
+PGPASSWORD=$(value POSTGRES_PASSWORD)
+export PGUSER="$user" PGPASSWORD PGDATABASE="\${database:-\${own:-$user}}"
 lock=$PGDATA/postmaster.pid
-[ ! -r "$lock" ] || export PGPORT="$(sed -n 4p "$lock")" PGHOST="$(sed -n 5p "$lock")"`,
+[ ! -r "$lock" ] || { PGPORT=$(sed -n 4p "$lock"); PGHOST=$(sed -n 5p "$lock"); export PGPORT PGHOST; }`,
   // A random root password is not stored, so the app's user stands in. The hosts can be from an app's shared env_file.
   mariadb: `unset MYSQL_HOST MARIADB_HOST
 client=$(command -v mariadb || echo mysql); database=\${database:-$(value MARIADB_DATABASE MYSQL_DATABASE)}

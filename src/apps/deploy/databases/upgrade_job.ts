@@ -101,7 +101,7 @@ touch ${sharedPath}/loaded
 exec docker-entrypoint.sh "$@"
 `;
 
-const isServing = `test -e ${sharedPath}/loaded && grep -qs '^ready' "$PGDATA/postmaster.pid"`;
+export const isServingScript = `test -e ${sharedPath}/loaded && grep -qs '^ready' "$PGDATA/postmaster.pid"`;
 
 /** The pod has the service's labels, so that its Services and policies apply. The Job is no part of the project. */
 export function upgradeJob(name: string, next: Manifest, live: AnyObject, upgrade: Upgrade): Manifest {
@@ -151,7 +151,7 @@ export function upgradeJob(name: string, next: Manifest, live: AnyObject, upgrad
     {
       ...running(newContainer, to, newScript, directory),
       ports: newContainer.ports?.map(({ hostPort, hostIP, ...port }) => port),
-      readinessProbe: { exec: { command: ["bash", "-c", isServing] }, periodSeconds: 1, timeoutSeconds: 5 },
+      readinessProbe: { exec: { command: ["bash", "-c", isServingScript] }, periodSeconds: 1, timeoutSeconds: 5 },
     },
     {
       ...running({ ...oldContainer, volumeMounts: oldMounts }, from, oldScript),

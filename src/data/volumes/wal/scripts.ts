@@ -21,7 +21,7 @@ exit 0
 /** Becomes the owner of the data directory, after reading the secrets that only root may be able to read. */
 const prelude = `
 fail() { echo "$1" >&2; exit 1; }
-[ -n "$PGDATA" ] && cd -P "$PGDATA" || fail "the container has no directory PGDATA"
+{ [ -n "$PGDATA" ] && cd -P "$PGDATA"; } || fail "the container has no directory PGDATA"
 if [ "$0" != owner ]; then
   [ -z "$POSTGRES_USER_FILE" ] || POSTGRES_USER=$(<"$POSTGRES_USER_FILE")
   [ -z "$POSTGRES_PASSWORD_FILE" ] || POSTGRES_PASSWORD=$(<"$POSTGRES_PASSWORD_FILE")
@@ -29,13 +29,13 @@ if [ "$0" != owner ]; then
   if [ "$EUID" = 0 ]; then
     owner=$(stat -c %u:%g .)
     become=(setpriv --reuid "\${owner%:*}" --regid "\${owner#*:}" --clear-groups)
-    for program in su-exec gosu; do ! type $program >/dev/null 2>&1 || become=($program "$owner"); done
+    for program in su-exec gosu; do ! type "$program" >/dev/null 2>&1 || become=("$program" "$owner"); done
     exec "\${become[@]}" bash -c "$BASH_EXECUTION_STRING" owner "$@"
   fi
 fi
 shopt -s nullglob
 sql() {
-  [ -s postmaster.pid ] && mapfile -t server < postmaster.pid || fail "PostgreSQL is not running in $PWD"
+  { [ -s postmaster.pid ] && mapfile -t server < postmaster.pid; } || fail "PostgreSQL is not running in $PWD"
   PGCONNECT_TIMEOUT=20 PGOPTIONS='-c statement_timeout=30s' \\
     psql -XAtqw -h "\${server[4]:-127.0.0.1}" -p "\${server[3]}" -d template1 -c "$1" </dev/null
 }
@@ -57,7 +57,7 @@ system=$(sql "select system_identifier from pg_control_system() where current_se
 (($(cut -d. -f1 PG_VERSION) >= 12)) || fail "continuous backups need PostgreSQL 12 or later"
 check_layout() {
   tablespaces=(pg_tblspc/*)
-  [[ ! -L pg_wal && -z $tablespaces ]] || fail "the log or a tablespace is outside the data directory"
+  [[ ! -L pg_wal && \${#tablespaces[@]} = 0 ]] || fail "the log or a tablespace is outside the data directory"
 }
 check_layout
 printf '%s\\n' "$(stat -c %i .)-$system" "$PWD" "$PGUSER" "$(cat wherry_wal/head 2>/dev/null)"
@@ -85,8 +85,9 @@ while read -r command a b; do
         read -rt 1; (($? > 128)) || exit 0
       done
       check_layout
-      if [ -n "$segments" ]; then
-        echo "\${segments##*/} $(stat -c %s "$segments")" && cat "$segments" || exit 1
+      oldest=\${segments[0]}
+      if [ -n "$oldest" ]; then
+        echo "\${oldest##*/} $(stat -c %s "$oldest")" && cat "$oldest" || exit 1
         continue
       fi ;;
     stored) { [ -z "$b" ] || put head "$b"; } && rm "wherry_wal/$a" || exit 1 ;;

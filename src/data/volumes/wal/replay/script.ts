@@ -25,12 +25,14 @@ const settings = [
 ];
 
 const replayScript = `
-export FETCH=$1 user=$2 run=$(mktemp -d) && shift 2
+export FETCH=$1 user=$2 && shift 2
+run=$(mktemp -d) || exit 1
 trap 'rm -rf "$run"' EXIT
 echo 'local all all trust' > "$run/hba"
 rm -rf wherry_wal postmaster.pid && touch recovery.signal || exit 1
 [ ! -e postgresql.auto.conf ] || mv postgresql.auto.conf postgresql.auto.conf.wherry || exit 1
 tracked=$(LC_ALL=C pg_controldata . | sed -n 's/^track_commit_timestamp setting: *//p')
+# shellcheck disable=SC2016 # the shell that PostgreSQL starts expands $FETCH
 postgres -D "$PWD" -k "$run" -c hba_file="$run/hba" -c track_commit_timestamp="\${tracked:-off}" \\
   -c restore_command='bash -c "$FETCH" fetch %f %p' "$@" <&0 &
 until grep -qs ^ready postmaster.pid; do
