@@ -18,10 +18,14 @@ const testPrograms = {
   lego: "lego",
   nginx: "nginx",
   openssl: "openssl",
+  pg_ctlcluster: "postgresql",
+  pgrep: "procps",
   ping: "iputils-ping",
   restic: "restic",
   script: "bsdutils",
+  shellcheck: "shellcheck",
   unzip: "unzip",
+  zstd: "zstd",
 };
 
 /** Runs `work` with Docker and the tests' Debian packages. Stops Docker afterwards, if it has started it. */

@@ -17,7 +17,7 @@ const bin =
 /** PostgreSQL does not run as root. */
 const asOwner = process.getuid?.() === 0 ? ["setpriv", "--reuid=65534", "--regid=65534", "--clear-groups"] : [];
 
-describe.skipIf(!existsSync(`${bin}/initdb`))("dumps and imports (needs PostgreSQL) (slow)", () => {
+describe.skipIf(!existsSync(`${bin}/initdb`))("dumps and imports (needs PostgreSQL)", () => {
   let root = "";
   let env: NodeJS.ProcessEnv = {};
   let shop: Awaited<ReturnType<typeof startShop>>;
@@ -116,11 +116,11 @@ describe.skipIf(!existsSync(`${bin}/initdb`))("dumps and imports (needs PostgreS
     ["custom, with another owner", () => foreign(dumpOfSource("-Fc"))],
     ["tar in zstd", () => zstdCompressSync(dumpOfSource("-Ft"))],
     [
-      "--clean --create of the running database's name, in gzip",
+      "--clean --create of the running database's name, in gzip (slow)",
       () => gzipSync(`${dumpOfSource("-cC")}`.replaceAll("source", "app")),
     ],
-    ["--inserts in xz", () => run(["xz", "-0"], dumpOfSource("--inserts"))],
-    ["pg_dumpall --clean", () => run(inContainer("source", "exec pg_dumpall -c --exclude-database=app"))],
+    ["--inserts in xz (slow)", () => run(["xz", "-0"], dumpOfSource("--inserts"))],
+    ["pg_dumpall --clean (slow)", () => run(inContainer("source", "exec pg_dumpall -c --exclude-database=app"))],
   ])("imports a dump: %s", async (_, dump) => {
     expect(await shop.import(dump())).toMatchObject({ code: 0 });
     expect(rows()).toBe("500 new");
@@ -128,7 +128,7 @@ describe.skipIf(!existsSync(`${bin}/initdb`))("dumps and imports (needs PostgreS
   });
 
   test.each(["--inserts", "--no-comments"])(
-    "a dump with %s that was saved with CRLF has the same values",
+    "a dump with %s that was saved with CRLF has the same values (slow)",
     async (flag) => {
       sql(String.raw`INSERT INTO orders VALUES (E'two\nlines'), (E'from a\r\nform');
       CREATE FUNCTION greeting() RETURNS text AS $$ SELECT 'Dear
@@ -141,7 +141,7 @@ Ada' $$ LANGUAGE sql;`);
     },
   );
 
-  test("a dump of several pieces goes out and comes back through a link to its file", async () => {
+  test("a dump of several pieces goes out and comes back through a link to its file (slow)", async () => {
     sql("INSERT INTO orders SELECT md5(n::text) FROM generate_series(1, 150000) n");
     writeFileSync(`${root}/shop.sql`, (await shop.wherry(["db", "dump", "shop"])).out);
     symlinkSync("shop.sql", `${root}/latest`);
@@ -151,7 +151,7 @@ Ada' $$ LANGUAGE sql;`);
     expect(sql(checksum)).toBe(before);
   });
 
-  test("Heroku's extensions are found, and a role that has lost its access is named", async () => {
+  test("Heroku's extensions are found, and a role that has lost its access is named (slow)", async () => {
     const extension = "CREATE EXTENSION IF NOT EXISTS citext WITH SCHEMA heroku_ext;";
     const result = await shop.import(`${extension} CREATE TABLE orders (note heroku_ext.citext);`);
     expect(result).toMatchObject({ code: 0, err: expect.stringContaining("the role reader can read none") });
@@ -162,7 +162,7 @@ Ada' $$ LANGUAGE sql;`);
   test.each([
     ["owns the tables", "ALTER TABLE orders OWNER TO app"],
     ["has created no table yet", "DROP TABLE orders"],
-  ])("an app that does not own its database, and %s, gets the new ones", async (_, state) => {
+  ])("an app that does not own its database, and %s, gets the new ones (slow)", async (_, state) => {
     sql(
       `ALTER DATABASE app OWNER TO boss; GRANT ALL ON DATABASE app TO app; GRANT CREATE ON SCHEMA public TO app; ${state}`,
     );
@@ -171,7 +171,7 @@ Ada' $$ LANGUAGE sql;`);
     expect(sql(`SET ROLE app; ${migrate}; SELECT count(*) FROM recent`)).toBe("101");
   });
 
-  test("a dump and its import leave the app's role with the rights that it had", async () => {
+  test("a dump and its import leave the app's role with the rights that it had (slow)", async () => {
     sql(`ALTER DATABASE app OWNER TO boss; CREATE TABLE a (); CREATE TABLE b ();
       ALTER TABLE a OWNER TO app; ALTER TABLE b OWNER TO app;
       GRANT SELECT ON orders TO app; ALTER TABLE orders ENABLE ROW LEVEL SECURITY`);
@@ -179,14 +179,14 @@ Ada' $$ LANGUAGE sql;`);
     expect(sql("SET ROLE app; SELECT count(*), has_schema_privilege('public', 'CREATE') FROM orders")).toBe("0|f");
   });
 
-  test("a role with a table of its own does not get the others", async () => {
+  test("a role with a table of its own does not get the others (slow)", async () => {
     sql("ALTER DATABASE app OWNER TO boss; GRANT ALL ON DATABASE app TO reader");
     sql("CREATE TABLE customers (); CREATE TABLE report (); ALTER TABLE report OWNER TO reader");
     expect(await shop.import(dumpOfSource())).toMatchObject({ code: 0 });
     expect(sql("SELECT tableowner FROM pg_tables WHERE tablename = 'orders'")).toBe("boss");
   });
 
-  test("a dump of one schema gets the extensions of the current database", async () => {
+  test("a dump of one schema gets the extensions of the current database (slow)", async () => {
     sql(
       "CREATE SCHEMA extra; CREATE EXTENSION pg_trgm SCHEMA extra; CREATE EXTENSION citext; ALTER TABLE orders ADD mail citext",
     );
@@ -200,7 +200,7 @@ Ada' $$ LANGUAGE sql;`);
     ["tar", () => dumpOfSource("-Ft")],
     ["gzip", () => gzipSync(dumpOfSource())],
     ["zstd", () => zstdCompressSync(dumpOfSource())],
-  ])("a %s dump that is cut changes nothing", async (_, whole) => {
+  ])("a %s dump that is cut changes nothing (slow)", async (_, whole) => {
     const dump = whole();
     const cuts = Number(process.env.WHERRY_TEST_CUTS ?? 3);
     for (let cut = 1; cut <= cuts; cut++) {
@@ -216,12 +216,12 @@ Ada' $$ LANGUAGE sql;`);
     ["SELECT 1;", "the dump has no tables"],
     ["CREATE TABLE t (); CREATE POLICY p ON t TO anon USING (true);", 'in wherry db shell: CREATE ROLE "anon"'],
     ["dump.sql\0", "zip or tar archive"],
-  ])("%j changes nothing", async (dump, message) => {
+  ])("%j changes nothing (slow)", async (dump, message) => {
     expect(await shop.import(dump)).toMatchObject({ code: 1, err: expect.stringContaining(message) });
     expectUnchanged();
   });
 
-  test("an import is refused without room, without the right to exec, and while another loads", async () => {
+  test("an import is refused without room, without the right to exec, and while another loads (slow)", async () => {
     shop.node.roomBytes = 1e6;
     expect((await shop.import("CREATE TABLE t ();")).err).toContain("of room left");
     Object.assign(shop.node, { roomBytes: 10e9, mayExec: false, commands: [] });
@@ -240,12 +240,12 @@ Ada' $$ LANGUAGE sql;`);
     expectUnchanged();
   });
 
-  test("a dump fails if its program does", async () => {
+  test("a dump fails if its program does (slow)", async () => {
     const result = await shop.wherry(["db", "dump", "shop", "--database", "typo"]);
     expect(result).toMatchObject({ code: 1, out: "", err: expect.stringContaining("db has no database typo") });
   });
 
-  test("an empty default database beside the app's own is used only if it is named", async () => {
+  test("an empty default database beside the app's own is used only if it is named (slow)", async () => {
     sql("DROP TABLE orders");
     const refusal = { code: 1, out: "", err: expect.stringContaining("app has no tables, so choose one with") };
     expect(await shop.wherry(["db", "dump", "shop"])).toMatchObject(refusal);
@@ -253,7 +253,7 @@ Ada' $$ LANGUAGE sql;`);
     expect(await shop.import(dumpOfSource(), "--database", "app")).toMatchObject({ code: 0 });
   });
 
-  test("the database postgres is swapped beside a client that keeps reconnecting", async () => {
+  test("the database postgres is swapped beside a client that keeps reconnecting (slow)", async () => {
     const loop = 'while [ ! -e "$1" ]; do psql -Xc "SELECT pg_sleep(2)" >/dev/null 2>&1; done';
     const pool = textOf(exec(inContainer("postgres", loop, `${root}/stop`)));
     const result = await shop.import(dumpOfSource(), "--database", "postgres");
@@ -267,7 +267,7 @@ Ada' $$ LANGUAGE sql;`);
   });
 
   test.each(["BEGIN", 'RENAME TO "app_before_1"', 'RENAME TO "app"', "COMMIT"])(
-    "a crash after the swap's %s leaves one complete database",
+    "a crash after the swap's %s leaves one complete database (slow)",
     async (last) => {
       const loaded = loadedName("0123456789ab");
       const engine = new Postgres(exec, undefined);
@@ -288,7 +288,7 @@ Ada' $$ LANGUAGE sql;`);
     },
   );
 
-  test("the owner's archiver is found in the files", async () => {
+  test("the owner's archiver is found in the files (slow)", async () => {
     sql("ALTER SYSTEM SET archive_command = 'wal-g wal-push %p'");
     const facts = await new Postgres(exec, "missing").inspect();
     expect(facts).toMatchObject({ ownArchiver: "wal-g wal-push %p", walLevel: "replica", hasTables: false });

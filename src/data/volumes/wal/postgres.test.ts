@@ -1,4 +1,7 @@
-/** Ships and replays the log of a real PostgreSQL. The tests share one history, so they run in order. */
+/**
+ * Ships and replays the log of a real PostgreSQL. The tests share one history, so they run in order. Those that are not
+ * slow run each script once, and must also pass without the others.
+ */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import {
   chmodSync,
@@ -24,7 +27,7 @@ import type { Assignment, Replay, WalBase } from "./operations.ts";
 import { asOwner, hasPostgres, run, startProcess, TestPostgres } from "./postgres.test_support.ts";
 import { type ReplayContainers, replayLog } from "./replay/replay.ts";
 
-describe.skipIf(!hasPostgres)("the log of a real database (needs PostgreSQL) (slow)", () => {
+describe.skipIf(!hasPostgres)("the log of a real database (needs PostgreSQL)", () => {
   let root = "";
   let server: TestPostgres;
   let assignment: Assignment;
@@ -166,7 +169,7 @@ describe.skipIf(!hasPostgres)("the log of a real database (needs PostgreSQL) (sl
 
   const orders = "select count(*) from orders";
 
-  test("a target in the base's last segment", async () => {
+  test("a target in the base's last segment (slow)", async () => {
     expect(await recover({ at: times.inBase }, orders)).toMatchObject({
       answer: "11",
       time: times.inBase.replace(".000", ""),
@@ -178,19 +181,19 @@ describe.skipIf(!hasPostgres)("the log of a real database (needs PostgreSQL) (sl
     expect((await recover({ at: times.beforeTable }, query)).answer).toBe("20015|1|open|7MB");
   });
 
-  test("the second before a database is dropped keeps that database, and the last order", async () => {
+  test("the second before a database is dropped keeps that database, and the last order (slow)", async () => {
     const query = `select (${orders}), (select datconnlimit from pg_database where datname = 'other')`;
     expect((await recover({ at: times.beforeDatabase }, query)).answer).toBe("20050|-1");
   });
 
-  test("a target after the last commit gives the end of the log", async () => {
+  test("a target after the last commit gives the end of the log (slow)", async () => {
     const { answer, time, logEnd, lastCommit } = await recover({ at: "2999-01-01T00:00:00Z" }, orders);
     expect([answer, time]).toEqual(["20100", logEnd]);
     expect(progress.at(-1)).toMatch(/^replaying the log, now at \S+Z \(\d+%\)$/);
     expect(Date.parse(lastCommit ?? "")).toBeGreaterThanOrEqual(Date.parse(times.beforeDatabase));
   });
 
-  test("a missing, cut or swapped segment is named, and the replay stops before it", async () => {
+  test("a missing, cut or swapped segment is named, and the replay stops before it (slow)", async () => {
     const [file = "", next = ""] = files()
       .filter((one) => one.slice(17, 41) > wal.segment)
       .slice(1);
@@ -210,7 +213,7 @@ describe.skipIf(!hasPostgres)("the log of a real database (needs PostgreSQL) (sl
     writeFileSync(path, content);
   });
 
-  test("a crash, and segments that are archived again, continue the series", async () => {
+  test("a crash, and segments that are archived again, continue the series (slow)", async () => {
     await server.stop();
     const status = `${server.directory}/pg_wal/archive_status`;
     for (const name of readdirSync(status)
@@ -223,7 +226,7 @@ describe.skipIf(!hasPostgres)("the log of a real database (needs PostgreSQL) (sl
     expect(await flush()).toMatchObject({ runs: [{}], conflict: undefined });
   });
 
-  test("an unmounted share gets nothing, and the buffer is sent when it is back", async () => {
+  test("an unmounted share gets nothing, and the buffer is sent when it is back (slow)", async () => {
     renameSync(`${root}/backups`, `${root}/away`);
     mkdirSync(`${root}/backups`);
     await server.sql("insert into orders values (1)", "select pg_switch_wal()");
@@ -234,7 +237,7 @@ describe.skipIf(!hasPostgres)("the log of a real database (needs PostgreSQL) (sl
     expect((await flush()).runs).toHaveLength(1);
   });
 
-  test("the log does not fill a disk that the database may be on", async () => {
+  test("the log does not fill a disk that the database may be on (slow)", async () => {
     [roomBytes, destinationRoomBytes] = [2 ** 28, 2 ** 28];
     const before = files();
     await server.sql("insert into orders values (1)", "select pg_switch_wal()");
@@ -244,7 +247,7 @@ describe.skipIf(!hasPostgres)("the log of a real database (needs PostgreSQL) (sl
     expect(await reassign()).toBe(wal.series);
   });
 
-  test("older data in the same directory starts a new series", async () => {
+  test("older data in the same directory starts a new series (slow)", async () => {
     await server.stop();
     await run("sh", "-c", 'find "$2" -mindepth 1 -delete && cp -a "$1/." "$2"', "sh", `${root}/base`, server.directory);
     const before = files();
@@ -253,7 +256,7 @@ describe.skipIf(!hasPostgres)("the log of a real database (needs PostgreSQL) (sl
     expect(files()).toEqual(before);
   });
 
-  test("a full buffer fails no archive command, and ends the series", async () => {
+  test("a full buffer fails no archive command, and ends the series (slow)", async () => {
     roomBytes = 0;
     const series = await reassign();
     expect(readFileSync(`${server.directory}/wherry_wal/allowance`, "utf8")).toBe("65536\n");
@@ -266,7 +269,7 @@ describe.skipIf(!hasPostgres)("the log of a real database (needs PostgreSQL) (sl
     expect(warnings.at(-1)).toContain("its buffer was full");
   });
 
-  test("a buffer that exceeds a smaller allowance loses its newest segments", async () => {
+  test("a buffer that exceeds a smaller allowance loses its newest segments (slow)", async () => {
     const series = await reassign();
     shipping.sync({ assignments: [], removals: [] });
     await run("fallocate", "-l", "65M", `${server.directory}/wherry_wal/${"1".repeat(24)}-1`);
@@ -274,7 +277,7 @@ describe.skipIf(!hasPostgres)("the log of a real database (needs PostgreSQL) (sl
     expect(warnings.at(-1)).toContain("its buffer was full");
   });
 
-  test("a new tablespace is reported, and the log that needs it is not stored", async () => {
+  test("a new tablespace is reported, and the log that needs it is not stored (slow)", async () => {
     const series = await reassign();
     await run(...asOwner, "mkdir", `${root}/space`);
     await server.sql(`create tablespace fast location '${root}/space'`);
@@ -285,8 +288,9 @@ describe.skipIf(!hasPostgres)("the log of a real database (needs PostgreSQL) (sl
   });
 
   test("a database that may not ship loses its buffer", async () => {
+    const before = await server.sql(orders);
     shipping.sync({ assignments: [], removals: [assignment] });
     await until(() => !existsSync(`${server.directory}/wherry_wal`));
-    expect(await server.sql(orders)).toBe("11");
+    expect(await server.sql(orders)).toBe(before);
   });
 });

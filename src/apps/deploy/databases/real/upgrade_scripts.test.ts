@@ -89,7 +89,7 @@ async function prepare(sql: string) {
   return { root, query, upgrade, serve };
 }
 
-withPostgres("the copy has the databases, roles, extensions and settings (slow)", async () => {
+withPostgres("the copy has the databases, roles, extensions and settings (needs PostgreSQL)", async () => {
   const { root, query, upgrade } = await prepare(String.raw`
     CREATE ROLE reader LOGIN; CREATE ROLE owner; CREATE DATABASE second OWNER owner; CREATE EXTENSION pg_trgm;
     CREATE TABLE orders (id serial PRIMARY KEY, note text); GRANT SELECT ON orders TO reader;
@@ -130,22 +130,25 @@ withPostgres.each([
     "CREATE TABLE t AS SELECT 1 AS n; ALTER TABLE t ADD CHECK (current_setting('port') <> '5999')",
     "violates check constraint",
   ],
-])("%s fails the copy (slow)", async (_, sql, cause) => {
+])("%s fails the copy (needs PostgreSQL) (slow)", async (_, sql, cause) => {
   const { root, upgrade } = await prepare(sql);
   expect(await upgrade()).toContain(cause);
   expect(existsSync(join(root, "shared/loaded"))).toBe(false);
 });
 
-withPostgres("an abandoned copy is replaced, but not one that the service has opened (slow)", async () => {
-  const { query, upgrade, serve } = await prepare("CREATE TABLE orders AS SELECT 1");
-  expect(await upgrade()).toBe("ready");
-  await query("new", "INSERT INTO orders VALUES (2)");
-  expect([await upgrade(), await serve()]).toEqual(["ready", "ready"]);
-  await query("new", "INSERT INTO orders VALUES (3)");
-  expect(await upgrade()).toContain("has data already");
-  expect([await serve(), await query("new", "TABLE orders")]).toEqual(["ready", "1\n3"]);
-});
+withPostgres(
+  "an abandoned copy is replaced, but not one that the service has opened (needs PostgreSQL) (slow)",
+  async () => {
+    const { query, upgrade, serve } = await prepare("CREATE TABLE orders AS SELECT 1");
+    expect(await upgrade()).toBe("ready");
+    await query("new", "INSERT INTO orders VALUES (2)");
+    expect([await upgrade(), await serve()]).toEqual(["ready", "ready"]);
+    await query("new", "INSERT INTO orders VALUES (3)");
+    expect(await upgrade()).toContain("has data already");
+    expect([await serve(), await query("new", "TABLE orders")]).toEqual(["ready", "1\n3"]);
+  },
+);
 
-withPostgres("an image that keeps its data outside the new volume is refused (slow)", async () => {
+withPostgres("an image that keeps its data outside the new volume is refused (needs PostgreSQL) (slow)", async () => {
   expect(await (await prepare("")).upgrade("/elsewhere")).toContain("and not in /elsewhere");
 });
