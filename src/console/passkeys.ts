@@ -1,5 +1,5 @@
 /** Registers an account's passkeys, and signs in with them (WebAuthn). Only public keys are stored. */
-import "../lib/reflect_metadata.ts";
+import "../lib/polyfills/reflect_metadata.ts";
 import {
   generateAuthenticationOptions,
   generateRegistrationOptions,

@@ -1,4 +1,4 @@
-import "../../../lib/reflect_metadata.ts";
+import "../../../lib/polyfills/reflect_metadata.ts";
 import * as x509 from "@peculiar/x509";
 import type { Clock } from "../../clock.ts";
 import type { CertificateTemplate, KeyPair, Pki } from "../../pki.ts";
