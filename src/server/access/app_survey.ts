@@ -21,6 +21,7 @@ import { badRequest, ignoreNotFound, StatusError } from "../../kinds/meta/status
 import { ingressKind } from "../../kinds/networking/ingress.ts";
 import { middlewareKind } from "../../kinds/traefik/objects.ts";
 import { listAt } from "../../lib/record.ts";
+import { pathAccess } from "../../wherry_api/access/host_access.ts";
 import { apiTokenAccess, type Limits } from "../../wherry_api/access/limits.ts";
 import { publishedPortsOf, reachOf } from "../../wherry_api/access/reach.ts";
 import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
@@ -79,6 +80,19 @@ export function neighboursOf(
   const loose = objects.filter((one) => workloadKinds.some(({ kind }) => kind === one.kind) && !isOwned(one));
   const otherApps = records.filter((record) => !invited.includes(record));
   return [...new Set([...otherApps.map(({ id }) => id.name), ...loose.map(({ metadata }) => metadata?.name ?? "")])];
+}
+
+/**
+ * Returns `Limits.ownFiles`: the read-only mounts below the project's directory of which the release has a copy.
+ * Invited users can edit a record, so it cannot add what the limits allow already.
+ */
+export function ownFilesAccessOf(records: readonly DeploymentRecord[], { allowed, ownFiles = [] }: Limits): string[] {
+  const mounts = records.flatMap(({ services }) => services).flatMap(({ mounts }) => mounts);
+  const found = mounts.flatMap(({ backing, identity, isWritable, digest }) => {
+    const isInProject = identity?.type === "path" && !/^(\/|\.\.(\/|$)|\.$)/.test(identity.source);
+    return backing.type === "hostPath" && isInProject && !isWritable && digest ? pathAccess(backing.path, false) : [];
+  });
+  return [...new Set([...ownFiles, ...found.filter((one) => !allowed.includes(one))])];
 }
 
 /** What the namespace has already, and must keep if its apps are to go on working. */

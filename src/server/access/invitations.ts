@@ -18,7 +18,7 @@ import {
 } from "../../wherry_api/access/routes.ts";
 import type { Caller } from "../api/caller_routes.ts";
 import { type AccessContext, locateApi } from "./api_location.ts";
-import { findInvitedApp, listObjects, neighboursOf, presentAccessOf } from "./app_survey.ts";
+import { findInvitedApp, listObjects, neighboursOf, ownFilesAccessOf, presentAccessOf } from "./app_survey.ts";
 import { createBinding, deleteBinding, findGoneGrants, listBindings } from "./bindings.ts";
 import { findClosings } from "./closings.ts";
 
@@ -160,9 +160,10 @@ async function surveyNamespace(
   const { isPending, ...stored } = { ...limitsOf(namespace, policy), apps, clusterCidr: context.config.clusterCidr };
   const startsLimits = role === "deploy" && (policy === undefined || isPending === true);
   const { reach, ports } = await presentAccessOf(admin, stored, objects);
+  const ownFiles = ownFilesAccessOf(invited, stored);
   const beyond = [
     ...new Set([...reach, ...stored.allowed.filter((one) => !/^(the server's port|node ports) /.test(one))]),
-  ];
+  ].filter((one) => !ownFiles.includes(one));
   const neighbours = neighboursOf(invited, all, objects);
   // Whatever is deployed without a namespace lands there later.
   const shared = namespace === "default" ? [...neighbours, "whatever else is put there"] : neighbours;
@@ -170,7 +171,7 @@ async function surveyNamespace(
   const onlyReads = beyond.every((one) => one.startsWith("read access") || isConnectionAccess(one));
   const risk = onlyReads ? "" : ", which can be enough to take over the server or other apps";
   const isSharing = shared.length > 0;
-  const limits = { ...stored, allowed: [...stored.allowed, ...reach, ...ports] };
+  const limits = { ...stored, ownFiles, allowed: [...stored.allowed, ...reach, ...ports] };
   const hasToo = role === "deploy" && beyond.length > 0 && `${app} has ${beyond.join(", ")}. ${name} gets that too`;
   // An admin has allowed each connection for everyone who may deploy the app.
   const isAgreed = beyond.every(isConnectionAccess);

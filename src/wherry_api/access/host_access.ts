@@ -47,5 +47,8 @@ export function hostStorageOf(spec: unknown, volume: unknown): string | undefine
     .flatMap((container) => listAt(container, "volumeMounts"))
     .some((mount) => fieldOf(mount, "name") === name && !fieldOf(mount, "readOnly"));
   if (!isWritten && /^\/(etc\/(localtime|timezone)|dev\/urandom)$/.test(path)) return undefined;
-  return `${isWritten ? "write" : "read"} access to the server's ${path}`;
+  return pathAccess(path, isWritten);
 }
+
+export const pathAccess = (path: string, isWritten: boolean): string =>
+  `${isWritten ? "write" : "read"} access to the server's ${path}`;

@@ -10,6 +10,8 @@ const StoredLimits = z.object({
   apps: z.array(z.string()),
   /** Texts from reach.ts. */
   allowed: z.array(z.string()),
+  /** Those of `allowed` that only read the project's own files, so that an invitation gives nothing away with them. */
+  ownFiles: z.optional(z.array(z.string())),
   clusterCidr: z.string(),
   /** Set until the first `deploy` invitation. The policy then limits nothing, and only keeps `allowed`. */
   isPending: z.optional(z.boolean()),
@@ -55,7 +57,7 @@ export const isAllowedBy = ({ allowed }: Limits, access: string): boolean =>
  * The app's pods reach each other, DNS, the hosts outside the cluster, and the pods that `allowed` names. The nodes add
  * the rules for published ports (`policy/limits_rules.ts`).
  */
-export function limitsPolicy({ namespace, apps, allowed, clusterCidr, isPending }: Limits): NetworkPolicy {
+export function limitsPolicy({ namespace, apps, allowed, ownFiles, clusterCidr, isPending }: Limits): NetworkPolicy {
   const named = (prefix: string) => allowed.flatMap((one) => (one.startsWith(prefix) ? one.slice(prefix.length) : []));
   const inNamespace = (name: string) => ({
     namespaceSelector: { matchLabels: { "kubernetes.io/metadata.name": name } },
@@ -72,7 +74,7 @@ export function limitsPolicy({ namespace, apps, allowed, clusterCidr, isPending 
       })),
     ),
   ];
-  const stored = { apps, allowed: [...new Set(allowed)].sort(), clusterCidr, isPending };
+  const stored = { apps, allowed: [...new Set(allowed)].sort(), ownFiles, clusterCidr, isPending };
   // No pod has this label.
   const podSelector = isPending ? { matchLabels: { [accessLabel]: "pending" } } : {};
   return {
