@@ -1,3 +1,4 @@
+import type { LocalDirectories } from "../apps/compose/context.ts";
 import type { ApiConnection } from "../client/rest/api_connection.ts";
 import type { Restic } from "../data/volumes/backup/restic.ts";
 import type { RestoreFiles } from "../data/volumes/restore/files.ts";
@@ -130,6 +131,8 @@ export interface Cli {
   readonly kinds: KindRegistry;
   /** The content that a Compose project gets in place of a file's, by absolute path. Undefined hides the file. */
   readonly replacedFiles?: ReadonlyMap<string, Uint8Array | undefined>;
+  /** What a Compose project mounts in place of this host's files. */
+  readonly mountSources?: LocalDirectories;
   /** Connects to the cluster of the current kubeconfig context. */
   session(): Promise<Session>;
   /** Writes a line to standard output. */

@@ -22,15 +22,18 @@ export interface LocalFile {
   readonly bytes: Uint8Array;
 }
 
+export interface MountSource {
+  readonly kind: "file" | "directory";
+  /** "tooLarge" if the files do not fit in a ConfigMap or Secret. */
+  readonly files: readonly LocalFile[] | "tooLarge";
+  /** Set if this host's path must not be mounted: the files are a copy, or stay at their path on a server. */
+  readonly keptAs?: "copy" | { readonly node: string; readonly path: string } | undefined;
+}
+
 /** Reads files on the host where the command runs. */
 export interface LocalDirectories {
-  /**
-   * Reads a file, or all files in a directory. Returns undefined if the path does not exist. `files` is "tooLarge" if
-   * the files do not fit in a ConfigMap or Secret.
-   */
-  read(
-    path: string,
-  ): Promise<{ readonly kind: "file" | "directory"; readonly files: readonly LocalFile[] | "tooLarge" } | undefined>;
+  /** Reads a file, or all files in a directory. Returns undefined if the path does not exist. */
+  read(path: string): Promise<MountSource | undefined>;
   /** This host's node name, or undefined if it is not a node. Called only if the project mounts local paths. */
   nodeName(): Promise<string | undefined>;
 }

@@ -30,25 +30,33 @@ export function projectFiles({ env, replacedFiles }: Cli): ProjectFiles {
 const maxBytes = 150_000;
 const maxFiles = 500;
 
+/** Reads the files at or below `path`, except `skipped`. The `others` are added, and count towards the limits. */
+export async function readLocalFiles(
+  { env }: Cli,
+  path: string,
+  skipped: ReadonlySet<string> = new Set(),
+  others: readonly LocalFile[] = [],
+): Promise<LocalFile[] | "tooLarge"> {
+  const found = [...others];
+  let size = others.reduce((sum, { bytes }) => sum + bytes.length, 0);
+  for await (const entry of env.files.walk(path)) {
+    if (entry.type !== "file" || skipped.has(entry.path)) continue;
+    size += entry.size;
+    if (size > maxBytes || found.length >= maxFiles) return "tooLarge";
+    const chunks: Uint8Array[] = [];
+    for await (const chunk of entry.read()) chunks.push(chunk);
+    found.push({ path: entry.path, mode: entry.mode, bytes: Buffer.concat(chunks) });
+  }
+  return found;
+}
+
 export function localDirectories(cli: Cli): LocalDirectories {
+  if (cli.mountSources !== undefined) return cli.mountSources;
   const { files } = cli.env;
   let nodeName: Promise<string | undefined> | undefined;
   const findNodeName = () => {
     nodeName ??= localNodeName(cli);
     return nodeName;
-  };
-  const readFiles = async (path: string): Promise<LocalFile[] | "tooLarge"> => {
-    const found: LocalFile[] = [];
-    let size = 0;
-    for await (const entry of files.walk(path)) {
-      if (entry.type !== "file") continue;
-      size += entry.size;
-      if (size > maxBytes || found.length >= maxFiles) return "tooLarge";
-      const chunks: Uint8Array[] = [];
-      for await (const chunk of entry.read()) chunks.push(chunk);
-      found.push({ path: entry.path, mode: entry.mode, bytes: Buffer.concat(chunks) });
-    }
-    return found;
   };
   return {
     nodeName: findNodeName,
@@ -58,7 +66,7 @@ export function localDirectories(cli: Cli): LocalDirectories {
       const kind = await files.kindOf(path);
       if (kind === undefined) return undefined;
       try {
-        return { kind, files: await readFiles(path) };
+        return { kind, files: await readLocalFiles(cli, path) };
       } catch (error) {
         // A database's directory is often readable only by the container's user. On a node, it need not be copied.
         if (fieldOf(error, "code") !== "EACCES" || (await findNodeName()) === undefined) throw error;

@@ -1,7 +1,7 @@
 /** Collects the files and values that a project's conversion has used on this host, for the release to store. */
 
 import { posix } from "node:path";
-import type { BuiltImages, LocalDirectories } from "../../apps/compose/context.ts";
+import type { BuiltImages, LocalDirectories, MountSource } from "../../apps/compose/context.ts";
 import { variableAliasesIn } from "../../apps/compose/coolify.ts";
 import { parseEnvFile } from "../../apps/compose/env_file.ts";
 import type { Project, ProjectFiles } from "../../apps/compose/project.ts";
@@ -16,8 +16,6 @@ import {
 } from "../../apps/deploy/settings/definition.ts";
 import { listAt } from "../../lib/record.ts";
 import type { ProjectDefinition } from "./definition.ts";
-
-type MountSource = NonNullable<Awaited<ReturnType<LocalDirectories["read"]>>>;
 
 const isBelow = (directory: string, path: string) => `${path}/`.startsWith(posix.join(directory, "/"));
 
@@ -63,13 +61,14 @@ export class DefinitionCollector {
       .flatMap(({ mounts }) => mounts)
       .filter(({ backing }) => backing.type === "hostPath");
     const mounts: HostOrigin["mounts"] = {};
-    for (const [source, { kind, files: found }] of this.#mounts) {
-      const uses = inPlace.filter(({ backing }) => backing.type === "hostPath" && backing.path === source);
+    for (const [source, { kind, files: found, keptAs }] of this.#mounts) {
+      const hostPath = typeof keptAs === "object" ? keptAs.path : source;
+      const uses = inPlace.filter(({ backing }) => backing.type === "hostPath" && backing.path === hostPath);
       const isEditable = uses.length === 0 && isBelow(root, source);
       // What a service can write on the server is data. It does not belong in a release, and is never copied.
       const isData = uses.length > 0 && uses.every(({ isWritable }) => isWritable) && found.length > 0;
       if (found === "tooLarge" || isData) {
-        mounts[source] = { kind, files: "tooLarge", isEditable: false };
+        mounts[source] = { kind, files: "tooLarge", isEditable: false, keptAs };
         continue;
       }
       for (const { path, bytes, mode } of isEditable ? found : []) addFile(posix.join(source, path), bytes, mode);
@@ -77,7 +76,7 @@ export class DefinitionCollector {
         ...{ path, mode },
         base64: isEditable ? undefined : Buffer.from(bytes).toString("base64"),
       }));
-      mounts[source] = { kind, files: entries, isEditable };
+      mounts[source] = { kind, files: entries, isEditable, keptAs };
     }
     const outside = Object.fromEntries([...texts].filter(([path]) => !isBelow(root, path)));
     return AppDefinition.parse({

@@ -7,14 +7,11 @@ import { posix } from "node:path";
 import { parseEnvFile, parseRawEnvFile } from "../../apps/compose/env_file.ts";
 import { overrideFileNames } from "../../apps/compose/file_names.ts";
 import { type AppDefinition, toFileTree, unsavedBuildValue } from "../../apps/deploy/settings/definition.ts";
-import { readSettings } from "../../apps/deploy/settings/saved.ts";
-import { readDefinition } from "../../apps/deploy/settings/stored_definition.ts";
 import { fieldOf, listAt } from "../../lib/record.ts";
-import { invitedApps } from "../access/own_role.ts";
 import type { Cli } from "../cli.ts";
 import type { ProjectDefinition } from "../compose/definition.ts";
 import { projectFiles } from "../compose/files.ts";
-import { resolveTarget, type TargetWithFiles } from "../compose/target.ts";
+import type { TargetWithFiles } from "../compose/target.ts";
 import { printable } from "../output/table.ts";
 import { baseName, directoryOf } from "../path.ts";
 
@@ -24,18 +21,10 @@ const clientVariable = /^((COMPOSE|DOCKER|WHERRY|BUILDX)_|(HOME|PWD|PATH|KUBECON
 /** `find` reads the project with its saved settings. Throws if a build would lose a value. */
 export async function withDeployedEnv(
   cli: Cli,
-  ownDirectory: string,
+  { name, deployed, isJob }: { readonly name: string; readonly deployed: AppDefinition; readonly isJob: boolean },
   lookedUp: ProjectDefinition,
   find: (cli: Cli) => Promise<TargetWithFiles>,
 ): Promise<Cli> {
-  const { name, namespace } = await resolveTarget(cli, lookedUp);
-  const { api } = await cli.session();
-  const deployed = await readDefinition(api, { type: "compose", name, namespace });
-  if (deployed === undefined || deployed.settings.isDockerfileApp) return cli;
-  // An admin who has created the app has its real files.
-  const isAdmin = (await invitedApps(cli.session())).length === 0;
-  if (isAdmin && (await readSettings(api, { name, namespace }))?.directories[0] === ownDirectory) return cli;
-  const isJob = Boolean(cli.env.environment.WHERRY_ACCESS);
   const dotEnv = `${directoryOf(lookedUp.paths[0] ?? "")}/.env`;
   const ownDotEnv = parseEnvFile((await projectFiles(cli).readText(dotEnv)) ?? "", dotEnv, cli.env.environment);
   const own = { ...ownDotEnv, ...cli.env.environment };
@@ -47,14 +36,15 @@ export async function withDeployedEnv(
   const shell = Object.entries(cli.env.environment).filter(([variable]) => isJob || clientVariable.test(variable));
   const environment = { ...Object.fromEntries(shell), ...kept };
   const deployer = { ...cli, env: { ...cli.env, environment }, replacedFiles };
-  const unused: string[] = [];
+  // Where the deployer's value differs from the app's. A job's is used, and a colleague's is not.
+  const differing: string[] = [];
   const replace = async (path: string, directory: string, { format, isOptional }: PrivateFile) => {
     const [text, stored] = [await projectFiles(cli).readText(path), storedFile(deployed, directory, path)];
     if (stored === undefined && (isJob || !isOptional)) return;
     const storedText = new TextDecoder().decode(stored);
     if (format === "secret") {
       if (!isJob || text === undefined) replacedFiles.set(path, stored);
-      if (!isJob && (text ?? storedText) !== storedText) unused.push(posix.relative(directory, path));
+      if (stored !== undefined && (text ?? storedText) !== storedText) differing.push(posix.relative(directory, path));
       return;
     }
     // The stored file is resolved here, so that it cannot read the deployer's shell.
@@ -64,7 +54,8 @@ export async function withDeployedEnv(
       .filter(([variable]) => !(isJob && variable in mine) && !/^COMPOSE_(FILE|ENV_FILES)$/.test(variable))
       .map(([variable, value]) => `${variable}=${format === "raw" ? rawValue(value) : quotedValue(value)}\n`);
     replacedFiles.set(path, stored && Buffer.from(lines.join("") + (isJob ? (text ?? "") : "")));
-    if (!isJob) unused.push(...Object.keys(mine).filter((one) => mine[one] !== { ...kept, ...theirs }[one]));
+    const running = { ...kept, ...theirs };
+    differing.push(...Object.keys(mine).filter((one) => mine[one] !== running[one] && (!isJob || one in theirs)));
   };
   await replace(dotEnv, directoryOf(dotEnv), { format: "env", isOptional: true });
   const { fullProject, settings, paths } = (await find({ ...deployer, warn: async () => {} })).definition;
@@ -72,8 +63,15 @@ export async function withDeployedEnv(
   for (const [path, file] of privateFilesOf(fullProject))
     if (path !== dotEnv) await replace(path, fullProject.directory, file);
 
-  for (const variable of isJob ? [] : (fullProject.referencedVariables ?? []))
-    if (variable in own && own[variable] !== fullProject.environment[variable]) unused.push(variable);
+  const storedDotEnv = new TextDecoder().decode(storedFile(deployed, directoryOf(dotEnv), dotEnv));
+  const before = { ...parseEnvFile(storedDotEnv, dotEnv, kept), ...deployed.environment };
+  const referenced = [...(fullProject.referencedVariables ?? [])];
+  const isReplaced = (variable: string) =>
+    !clientVariable.test(variable) && ![undefined, unsavedBuildValue, own[variable]].includes(before[variable]);
+  const variables = isJob
+    ? [...referenced, ...Object.keys(deployed.environment ?? {})].filter(isReplaced)
+    : referenced.filter((variable) => own[variable] !== fullProject.environment[variable]);
+  differing.push(...variables.filter((variable) => variable in own));
 
   const isLost = (variable: string) =>
     !(variable in kept) && fullProject.referencedVariables?.has(variable) && !(variable in (settings?.variables ?? {}));
@@ -84,8 +82,12 @@ export async function withDeployedEnv(
         `nothing was changed, because ${name} was built with a value for ${lost}, which its release does not keep. Save it once with: wherry deploy -e ${lost}=VALUE`,
       ),
     );
-  const note = `note: ${name} keeps the values that it runs with, and not yours for: ${[...new Set(unused)].join(", ")}`;
-  if (unused.length > 0) await cli.warn(printable(`${note}. To change a variable, use: wherry env ${name}`));
+  // A saved variable outranks a job's too.
+  const names = [...new Set(differing)].filter((one) => !(isJob && one in (settings?.variables ?? {}))).join(", ");
+  const note = isJob
+    ? `this job's values replace those that ${name} runs with, for: ${names}`
+    : `${name} keeps the values that it runs with, and not yours for: ${names}. To change a variable, use: wherry env ${name}`;
+  if (names !== "") await cli.warn(printable(`note: ${note}`));
   return deployer;
 }
 
@@ -120,7 +122,7 @@ interface PrivateFile {
   readonly isOptional: boolean;
 }
 
-function privateFilesOf({ services, secrets }: ProjectDefinition["fullProject"]): Map<string, PrivateFile> {
+export function privateFilesOf({ services, secrets }: ProjectDefinition["fullProject"]): Map<string, PrivateFile> {
   const files = new Map<string, PrivateFile>();
   for (const one of Object.values(services).flatMap((service) => listAt(service, "env_file"))) {
     const format = fieldOf(one, "format") === "raw" ? "raw" : "env";

@@ -2,6 +2,7 @@
 
 import type { BuiltImages } from "../../apps/compose/context.ts";
 import { objectName } from "../../apps/compose/names.ts";
+import type { ServiceBuild } from "../../apps/compose/service_builds.ts";
 import type { BuiltServices } from "../../apps/deploy/builds/build_services.ts";
 import { type Preview, withEdits } from "../../apps/deploy/preview.ts";
 import { isClosedByLabels } from "../../apps/deploy/record/exposure.ts";
@@ -38,6 +39,7 @@ export async function deployProject(
   cli: Cli,
   target: TargetWithFiles,
   request: DeployRequest,
+  onPlanned?: (builds: readonly ServiceBuild[]) => Promise<void>,
 ): Promise<DeployedApp | undefined> {
   const options = {
     allow: request.allow,
@@ -52,6 +54,7 @@ export async function deployProject(
   await checkDataNotInUseOnHost(cli, preBuildPlan);
   const review = (preview: Preview) => checkDomainIsKept(cli, target, request, preview);
   const { builds } = preBuildPlan.converted;
+  await onPlanned?.(builds);
   const { api } = await cli.session();
   if (request.isDryRun) {
     const preview = await withEdits(api, preBuildPlan.bundle, await checkDeployment(cli, preBuildPlan, options));

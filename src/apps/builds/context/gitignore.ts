@@ -15,11 +15,12 @@ const alwaysIgnored =
 export class GitIgnore {
   readonly #rulesByDirectory = new Map<string, readonly Rule[]>();
   readonly #ignoredDirectories = new Map<string, boolean>();
-  readonly #virtualEnvironment: string;
+  readonly #isAlwaysIgnored: (path: string) => boolean;
 
-  /** `project` is the project's directory in the tree. */
-  constructor(project = "") {
-    this.#virtualEnvironment = project === "" ? "venv" : `${project}/venv`;
+  /** `project` is the project's directory in the tree. The defaults are what no build gets, whatever the rules say. */
+  constructor(project = "", { hasDefaults = true } = {}) {
+    const virtualEnvironment = project === "" ? "venv" : `${project}/venv`;
+    this.#isAlwaysIgnored = (path) => hasDefaults && (alwaysIgnored.test(path) || path === virtualEnvironment);
   }
 
   /** Must be called before any path below `directory` is tested. The root is "". */
@@ -39,7 +40,7 @@ export class GitIgnore {
   /** As in Git, the nearest file wins, then its last rule, and nothing comes back from an ignored directory. */
   #decide(path: string, isDirectory: boolean): boolean {
     const parts = path.split("/");
-    if (alwaysIgnored.test(path) || path === this.#virtualEnvironment) return true;
+    if (this.#isAlwaysIgnored(path)) return true;
     if (this.excludes(parts.slice(0, -1).join("/"), true)) return true;
     for (let depth = parts.length - 1; depth >= 0; depth--) {
       const characters = [...parts.slice(depth).join("/")];

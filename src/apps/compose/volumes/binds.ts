@@ -1,7 +1,7 @@
 /** Converts a Compose bind mount to a hostPath volume, a copy of the files in a Secret, or a PVC. */
 import { sha256 } from "@noble/hashes/sha2.js";
 import { bytesToHex } from "@noble/hashes/utils.js";
-import type { ConversionContext, LocalFile } from "../context.ts";
+import type { ConversionContext, LocalFile, MountSource } from "../context.ts";
 import { warnIfUsesDockerDns } from "../docker_dns.ts";
 import { slowDigest } from "../environment.ts";
 import { digestOfFiles, filesToSecret } from "../files_as_objects.ts";
@@ -77,8 +77,9 @@ export async function mountBind(
   const mustMountInPlace = !isFile || isSpecialFile || files === undefined || isApplicationData || !mayMove;
   // A writable mount leaves its copy, because a copy is read-only.
   const staysCopy = wasCopied && readOnly === true && files !== undefined && files.length > 0;
-  if (localNode !== undefined && mustMountInPlace && !staysCopy) {
-    collector.pod.node = localNode;
+  const place = placeOf(localSource, source, localNode);
+  if (place !== undefined && mustMountInPlace && !staysCopy) {
+    collector.pod.node = place.node;
     collector.pod.needsExclusiveAccess ||= readOnly !== true;
     // Record a read-only file's digest, so that a changed file restarts the pod. A restart is needed because editors
     // save by replacing the file, and the mount would keep showing the old file. Writable files get no digest, because
@@ -89,8 +90,8 @@ export async function mountBind(
     const isConfiguration =
       files !== undefined && files.length > 0 && (isFile ? !isApplicationData : readOnly === true);
     const digest = isConfiguration ? await serverFilesDigest(files, target) : undefined;
-    collector.recordMount(volume, identity, { type: "hostPath", path: source, node: localNode }, { digest });
-    return collector.add({ hostPath: { path: source, ...type } }, mountFields);
+    collector.recordMount(volume, identity, { type: "hostPath", path: place.path, node: place.node }, { digest });
+    return collector.add({ hostPath: { path: place.path, ...type } }, mountFields);
   }
   const hasContent = files?.some(({ path }) => wasCopied || !placeholderFilePattern.test(path)) === true;
   const isWritten = [...context.specs.values()].some(({ volumes }) =>
@@ -120,6 +121,12 @@ export async function mountBind(
     omitsFiles: localSource?.files === "tooLarge" && !staysData,
   });
   collector.add({ persistentVolumeClaim: { claimName: claim.name } }, mountFields);
+}
+
+/** Returns the server and the path at which a source can be mounted in place. */
+export function placeOf(source: MountSource | undefined, path: string, localNode: string | undefined) {
+  if (source?.keptAs !== undefined) return source.keptAs === "copy" ? undefined : source.keptAs;
+  return localNode === undefined ? undefined : { node: localNode, path };
 }
 
 /** Returns the value of `Mount.digest`. */

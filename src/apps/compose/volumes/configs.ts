@@ -5,7 +5,7 @@ import { warnIfUsesDockerDns } from "../docker_dns.ts";
 import { filesToSecret } from "../files_as_objects.ts";
 import type { ConfigOrSecretRef } from "../service_spec.ts";
 import type { YamlMapping } from "../short_syntax.ts";
-import { mountBind } from "./binds.ts";
+import { mountBind, placeOf } from "./binds.ts";
 import type { MountCollector } from "./collected.ts";
 import { explicitNameOrKey, isExternal, pathIdentity, uniqueObjectName } from "./identity.ts";
 
@@ -42,7 +42,7 @@ export async function mountConfigOrSecret(
     localContent !== undefined &&
     (sourceFile === undefined ||
       (!isWorldReadable(sourceFile.mode) && !collector.mayRunOnOtherNodes && !context.failsOver));
-  if (typeof file === "string" && needsOriginal && (await context.directories.nodeName()) !== undefined) {
+  if (typeof file === "string" && needsOriginal && placeOf(localContent, file, await context.directories.nodeName())) {
     const names = { service, name: context.objectNames.get(service) ?? service };
     const volume = { type: "bind", source: file, target: mountPath, read_only: true } as const;
     return mountBind(context, collector, names, volume, { mountPath, readOnly: true });

@@ -162,7 +162,8 @@ function replacementOf(
     }
     return useClaim(forked.claim, forked.size);
   }
-  const files = path === undefined || forked?.isWritable ? undefined : input.hostFiles?.[path];
+  const kept = Object.values(input.hostFiles ?? {}).find(({ keptAs }) => fieldOf(keptAs, "path") === path);
+  const files = path === undefined || forked?.isWritable ? undefined : (kept ?? input.hostFiles?.[path]);
   if (files && Array.isArray(files.files) && files.files.length > 0 && (!forked || forked.digest !== digest)) {
     const name = claimNameFor(input.project, source ?? path ?? "");
     const data = Object.fromEntries(files.files.map(({ base64 = "" }, at) => [`f${at}`, base64]));

@@ -70,8 +70,13 @@ export class TreeFiles implements ProjectFiles, LocalDirectories {
     this.#mounted.add(name);
     const prefix = name === "" ? "" : `${name}/`;
     const known = this.#origin?.mounts[path];
+    const kept = known?.keptAs && { keptAs: known.keptAs };
     if (known !== undefined && (known.files === "tooLarge" || !known.isEditable))
-      return { kind: known.kind, files: known.files === "tooLarge" ? known.files : known.files.map(decodeFile) };
+      return {
+        kind: known.kind,
+        files: known.files === "tooLarge" ? known.files : known.files.map(decodeFile),
+        ...kept,
+      };
     const found =
       file === undefined
         ? [...this.#tree]
@@ -91,7 +96,7 @@ export class TreeFiles implements ProjectFiles, LocalDirectories {
     if (files.length === 0) return void this.missingMounts.add(name);
     const isTooLarge =
       files.length > maxCopiedFiles || files.reduce((sum, one) => sum + one.bytes.length, 0) > maxCopiedBytes;
-    return { kind: file === undefined ? "directory" : "file", files: isTooLarge ? "tooLarge" : files };
+    return { kind: file === undefined ? "directory" : "file", files: isTooLarge ? "tooLarge" : files, ...kept };
   }
 
   /** Restores the order and the modes that the files had on the host, because a pod's template depends on both. */

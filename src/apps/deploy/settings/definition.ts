@@ -41,6 +41,8 @@ const HostOrigin = z.object({
       ]),
       /** True if files that are added to the definition are mounted too. */
       isEditable: z.boolean(),
+      /** See `MountSource`. */
+      keptAs: z.union([z.literal("copy"), z.object({ node: z.string(), path: z.string() })]).optional(),
     }),
   ),
 });

@@ -3,10 +3,10 @@ import { Command } from "@commander-js/extra-typings";
 import { requireRoleDeploy } from "../../access/own_role.ts";
 import type { Cli } from "../../cli.ts";
 import { allowOption, withAllowFlagHints } from "../../compose/hazards.ts";
-import { withDeployedEnv } from "../../deploy/deployed_env.ts";
 import { detectFirst } from "../../deploy/detect.ts";
-import { findProject, readWithoutSettings } from "../../deploy/find_project.ts";
+import { findProject } from "../../deploy/find_project.ts";
 import { deployImage } from "../../deploy/image.ts";
+import { deployAsInvited } from "../../deploy/invited.ts";
 import { deployManifests } from "../../deploy/manifests.ts";
 import { printComposeFile } from "../../deploy/print_compose.ts";
 import { printDockerfile } from "../../deploy/print_dockerfile.ts";
@@ -115,16 +115,12 @@ export function define(cli: Cli) {
           error.message += `. Also, no app is named ${request.name}`;
         throw error;
       });
-      const isInvited = detected.type !== "manifests" && (await cli.session()).isInvited;
-      const deployer = isInvited
-        ? await withDeployedEnv(cli, directory, await readWithoutSettings(cli, request, detected), (one) =>
-            findProject(one, request, detected),
-          )
-        : cli;
       const applied =
         detected.type === "manifests"
           ? await withAllowFlagHints(deployManifests(cli, request, detected))
-          : await deployProject(deployer, await findProject(deployer, request, detected), request);
+          : (await cli.session()).isInvited
+            ? await deployAsInvited(cli, request, detected)
+            : await deployProject(cli, await findProject(cli, request, detected), request);
       if (applied !== undefined) await reportDeploy(cli, applied);
     });
 }

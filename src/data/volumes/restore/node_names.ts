@@ -68,7 +68,7 @@ export function withNodeNames(original: AnyRecord, nodeMapFor: NodeMapLookup): A
     objects: content.objects.map(inPodSpecs),
     services: content.services.map((service) => ({ ...service, mounts: inFields(service.mounts) })),
     definition:
-      isRecord(content.definition) && fieldOf(content.definition, "origin", "node") !== undefined
+      isRecord(content.definition) && content.definition.origin !== undefined
         ? { ...content.definition, origin: inFields(content.definition.origin) }
         : content.definition,
   }));
