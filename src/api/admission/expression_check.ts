@@ -11,7 +11,7 @@ import { type FieldError, invalid } from "../../kinds/meta/status_error.ts";
 import type { KindRegistry } from "../../kinds/registry.ts";
 import { equalJson } from "../registry/object.ts";
 import type { AdmissionPlugin, AdmissionRequest } from "./admission.ts";
-import { findDeviceSelectors } from "./device_selectors.ts";
+import { findDeviceSelectors } from "./devices/device_selectors.ts";
 
 /**
  * Rejects policies, webhooks and device selectors if their CEL expressions do not compile, and writes type warnings to
@@ -75,7 +75,7 @@ async function problemsOf(kind: AnyKind, object: unknown): Promise<FieldError[]>
   if (kind.group === "resource.k8s.io") {
     const selectors = findDeviceSelectors(object);
     if (selectors.length === 0) return [];
-    return (await import("./device_selector_check.ts")).selectorProblems(selectors);
+    return (await import("./devices/device_selector_check.ts")).selectorProblems(selectors);
   }
   const webhookKind = [mutatingWebhookConfigurationKind, validatingWebhookConfigurationKind].find(
     (each) => each === kind,

@@ -1,7 +1,7 @@
-import { Environment } from "../../cel/environment.ts";
-import type { SizeLookup } from "../../cel/estimate.ts";
-import { dyn, mapOf, objectOf, parseType, string, typeText } from "../../cel/types.ts";
-import { type FieldError, forbiddenValue, invalidValue } from "../../kinds/meta/status_error.ts";
+import { Environment } from "../../../cel/environment.ts";
+import type { SizeLookup } from "../../../cel/estimate.ts";
+import { dyn, mapOf, objectOf, parseType, string, typeText } from "../../../cel/types.ts";
+import { type FieldError, forbiddenValue, invalidValue } from "../../../kinds/meta/status_error.ts";
 import type { DeviceSelector } from "./device_selectors.ts";
 
 /**

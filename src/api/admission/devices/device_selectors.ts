@@ -1,4 +1,4 @@
-import { isRecord } from "../../lib/record.ts";
+import { isRecord } from "../../../lib/record.ts";
 
 export interface DeviceSelector {
   readonly path: string;
