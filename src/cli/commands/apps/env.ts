@@ -11,12 +11,18 @@ import { printable } from "../../output/table.ts";
 import { jsonOption, printJson } from "../../sources/source_api.ts";
 import { readVariableFlags } from "../../variable_flags.ts";
 
+/** Each variable keeps one row, so a value with a line break or another control character is a JSON string. */
+function valueText(value = "<unknown>"): string {
+  if (printable(value) === value) return value;
+  return JSON.stringify(value).replace(/\p{Cc}/gu, (one) => `\\u00${one.charCodeAt(0).toString(16)}`);
+}
+
 export function define(cli: Cli) {
   return new Command()
     .description("List an app's variables, or deploy a change of them. The current directory is not deployed")
     .argument("<app>", selectionHelp)
     .argument("[change...]", "NAME=VALUE sets a variable, and NAME- removes it")
-    .option("--values", "List the values too")
+    .option("--values", "List the values too; one with a line break is printed as a JSON string")
     .addOption(jsonOption)
     .option("--env-file <file>", "Set the variables of a file; repeatable", collect)
     .addOption(allowOption)
@@ -53,7 +59,7 @@ export function define(cli: Cli) {
       });
       if (output === "json") return printJson(cli, { items });
       if (items.length === 0) return cli.warn(printable(`${argument} has no variables.`));
-      const rows = items.map(({ name, services, value }) => [name, services.join(",") || "-", value ?? "<unknown>"]);
+      const rows = items.map(({ name, services, value }) => [name, services.join(",") || "-", valueText(value)]);
       const lines = [["NAME", "SERVICES", "VALUE"], ...rows].map((row) => row.slice(0, values ? 3 : 2).map(printable));
       await cli.print(alignTabs(lines.map((row) => row.join("\t")).join("\n"), kubectlTableTabStops));
     });
