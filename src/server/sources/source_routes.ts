@@ -7,6 +7,7 @@ import type { z } from "zod";
 import { authorize } from "../../api/authorization.ts";
 import { jsonResponse, methodNotAllowed, pathNotFound } from "../../api/http/respond.ts";
 import { describeIssues, type JsonBodyOptions, readJson } from "../../api/http/wherry/json_body.ts";
+import { hidesValuesFrom } from "../../api/rbac/hidden_values.ts";
 import { hazardText } from "../../apps/deploy/plan/hazard.ts";
 import { logPage } from "../../apps/sources/builds/build_log.ts";
 import { NeedsApproval } from "../../apps/sources/commit_check.ts";
@@ -25,6 +26,7 @@ import type { ApiServer } from "../api/api_server.ts";
 import type { Caller } from "../api/caller_routes.ts";
 import type { Rpc } from "../rpc/open_rpc.ts";
 import { readPollTimesOperation, readSourceBuildLogOperation } from "../rpc/server_operations.ts";
+import { withHiddenSettings } from "./hidden_settings.ts";
 
 type PollTimes = z.infer<typeof readPollTimesOperation.result>;
 
@@ -62,9 +64,14 @@ export async function serveSources(options: SourceRouteOptions, request: Request
   }
   const service = new SourceService(options.context, { ...identity, groups: [...identity.groups] });
   const [name = "", action = ""] = pathname.split("/").slice(4);
+  const shownOf = (stored: StoredSource, pollTimes: PollTimes) => {
+    const source = toApiSource(stored, pollTimes[stored.uid]);
+    const isViewer = hidesValuesFrom(options.api.core.authorizer, { identity, namespace: source.namespace });
+    return isViewer ? { ...source, spec: withHiddenSettings(source.spec) } : source;
+  };
   const respond = async (source: StoredSource) => {
     const pollTimes = request.method === "GET" ? await lastPollTimes(options) : {};
-    const shown = toApiSource(await withHistory(options.context, source), pollTimes[source.uid]);
+    const shown = shownOf(await withHistory(options.context, source), pollTimes);
     return jsonResponse(name === "" ? 201 : 200, await withPreviewStates(options.context, shown));
   };
   try {
@@ -85,7 +92,7 @@ export async function serveSources(options: SourceRouteOptions, request: Request
       const sources = await service.list();
       const pollTimes = sources.length === 0 ? {} : await lastPollTimes(options);
       const complete = await Promise.all(sources.map((source) => withHistory(options.context, source)));
-      return jsonResponse(200, { items: complete.map((source) => toApiSource(source, pollTimes[source.uid])) });
+      return jsonResponse(200, { items: complete.map((source) => shownOf(source, pollTimes)) });
     }
     return await respond(await handleSourceRequest(options, service, request, name, action));
   } catch (error) {

@@ -103,6 +103,30 @@ scenario("`view` reads logs and releases, but no variable's value, and changes n
   expect(await shop.releaseOutcomes()).toEqual(["2 deployed", "1 deployed"]);
 });
 
+scenario("`view` sees neither the commands nor the build arguments of a Git source", async (shop, cluster) => {
+  const url = await cluster.push("shop", dockerfile(1));
+  const flags = [
+    ...[
+      "--release-command",
+      JSON.stringify(["sim", "print", "hunter2", "exit", "0"]),
+      "--start-command",
+      "serve hunter2",
+    ],
+    ...["--build-arg", "TOKEN=hunter2", "--schedule", "tidy=0 3 * * * sim print hunter2", "--probe", "/?key=hunter2"],
+  ];
+  expect(await cluster.wherry(projectDir, ["source", "add", url, ...flags], 600_000)).toMatchObject({ code: 0 });
+  const [viewer, job] = [
+    await Job.invite(shop, "ada --app shop --role view"),
+    await Job.invite(shop, "github --app shop --role deploy"),
+  ];
+  expect(await viewer.mustRun("source show shop")).toContain("tidy=0 3 * * * (hidden)");
+  for (const line of ["source show shop", "get --raw /wherry/v1/sources/shop", "get --raw /wherry/v1/sources"]) {
+    expect(await job.mustRun(line)).toContain("hunter2");
+    expect(await viewer.mustRun(line)).toContain("TOKEN");
+    expect(await viewer.mustRun(line)).not.toContain("hunter2");
+  }
+});
+
 scenario("`deploy` gets no host access, and no other app's domain, network, data or logs", async (shop, cluster) => {
   await deployShopAndBlog(shop, cluster, { ports: ["8080:80"] });
   const job = await Job.invite(shop, "github --app shop --role deploy");
