@@ -15,6 +15,8 @@ export interface HistoryQuery {
   readonly sinceMs: number;
   /** Whether to include containers' last log lines. */
   readonly includesLogLines: boolean;
+  /** Whether to leave out the lines of containers that `run` started. */
+  readonly hidesRuns?: boolean | undefined;
   /** Whether to leave out what happened before the namespace's app was created. */
   readonly hidesEarlierApps?: boolean | undefined;
   /** Whether to return only this server's history. Set if the request comes from another server. */

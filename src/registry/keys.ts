@@ -131,6 +131,10 @@ export const registeredKeys: readonly Key[] = [
   ]),
   ...group("annotation", "Event", "editor", [
     ["wherry.io/last-lines", "object", "Holds a crashed container's last log lines, for users who may read its log", "text"],
+    ["wherry.io/run-output", "object", "Tells whether those lines are the output of `run`, which a viewer does not get", "true"],
+  ]),
+  ...group("annotation", "Pod", "editor", [
+    ["wherry.io/started-by", "object", "Names the user who started a `run` pod. The server sets it, and nobody can change it", "{name}"],
   ]),
   ...group("label", "any object", "editor", [
     ["compose.wherry.io/project", "namespace", "Names the Compose project, which removes the object with it", "{namespace}", "{name}"],

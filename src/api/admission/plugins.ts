@@ -36,6 +36,7 @@ import { defaultTolerationSecondsPlugin, taintNewNodes } from "./node_taints.ts"
 import { podResizeValidator } from "./pod_resize.ts";
 import { PodSecurity } from "./pod_security/pod_security.ts";
 import { Priority } from "./priority.ts";
+import { runStarter } from "./run_starter.ts";
 import { RuntimeClassAdmission } from "./runtime_class.ts";
 import { ServiceAccountAdmission } from "./service_account.ts";
 import { ClaimFailover, ClaimResize, storageObjectInUseProtection, syncWritesProtection } from "./storage_objects.ts";
@@ -85,6 +86,7 @@ export function standardPlugins(
     new CustomResourceRules(),
     new LimitRanger(watchObjects(limitRangeKind)),
     new AppLimits({ authorizer, namespaces, policies: watchObjects(networkPolicyKind) }),
+    runStarter,
     new ServiceAccountAdmission(storage, options.random),
     new PodSecurity(storage, namespaces),
     taintNewNodes,

@@ -4,17 +4,18 @@
  */
 import { fieldOf, isRecord } from "../../lib/record.ts";
 import { accountsGroup } from "../../wherry_api/access/names.ts";
+import { isRunPod } from "../../wherry_api/access/runs.ts";
 import { parseRouters, routersAnnotation } from "../../wherry_api/networking/routers.ts";
 import type { Authorizer } from "../authorization.ts";
 import type { CoreEvent, CoreResponse, CoreTarget, Identity } from "../core.ts";
 
-const hidden = "(hidden)";
+export const hidden = "(hidden)";
 const harmlessAnnotation =
   /^(compose\.)?wherry\.io\/(?!(backup-.*|drill)-command$)|^(deployment|batch|pv|volume(\.beta)?)\.kubernetes\.io\/|^kubectl\.kubernetes\.io\/(restartedAt|default-container)$|^kubernetes\.io\/ingress\.class$/;
 
 export const hidesValuesFrom = (
   authorizer: Authorizer,
-  { identity, namespace }: CoreTarget & { readonly identity: Identity },
+  { identity, namespace }: Pick<CoreTarget, "namespace"> & { readonly identity: Identity },
 ): boolean =>
   identity.groups.includes(accountsGroup) &&
   !authorizer.decide({ identity, namespace, verb: "get", group: "", resource: "secrets" }).allowed;
@@ -45,11 +46,23 @@ function withHiddenValues(value: unknown): unknown {
       return field.map((entry) => (isRecord(entry) && !entry.valueFrom ? { ...entry, value: hidden } : entry));
     if (!isRecord(field)) return withHiddenValues(field);
     if (key === "httpGet" && String(field.path).includes("?")) return withHiddenValues({ ...field, path: hidden });
+    if (key === "status" && isRunPod(value.metadata)) return withoutTerminationMessages(withHiddenValues(field));
     if (key === "annotations") return withHiddenAnnotations(field);
     if (key === "binaryData") return mapValues(field, () => btoa(hidden));
     if (key !== "data" || isDeploymentRecord) return withHiddenValues(field);
     return mapValues(field, (_, entry) => (typeof entry === "string" ? hidden : withHiddenValues(entry)));
   });
+}
+
+/** A container writes its termination message, or it is the end of its output. */
+function withoutTerminationMessages(value: unknown): unknown {
+  if (Array.isArray(value)) return value.map(withoutTerminationMessages);
+  if (!isRecord(value)) return value;
+  return mapValues(value, (key, field) =>
+    key === "terminated" && isRecord(field) && field.message
+      ? { ...field, message: hidden }
+      : withoutTerminationMessages(field),
+  );
 }
 
 function withHiddenAnnotations(annotations: Record<string, unknown>) {

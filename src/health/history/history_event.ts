@@ -2,7 +2,8 @@ import { z } from "zod";
 import type { Event } from "../../kinds/core/event_versions.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { timeMs } from "../../kinds/meta/timestamp.ts";
-import { changeEventReason, lastLinesAnnotation } from "../../wherry_api/cluster/event_history.ts";
+import { hasGeneratedName } from "../../wherry_api/access/runs.ts";
+import { changeEventReason, lastLinesAnnotation, runOutputAnnotation } from "../../wherry_api/cluster/event_history.ts";
 
 /** One entry of the long-term event history: a Kubernetes Event, merged with its repeats. */
 export const HistoryEvent = z.object({
@@ -33,6 +34,8 @@ export const HistoryEvent = z.object({
   before: z.number(),
   /** The last log lines of a container that exited. */
   lastLines: z.array(z.string()).optional(),
+  /** Whether `run` started that container. Absent in the entries of earlier releases. */
+  isRun: z.boolean().optional(),
 });
 export type HistoryEvent = z.infer<typeof HistoryEvent>;
 
@@ -85,12 +88,14 @@ function mergeRepeats(a: HistoryEvent, b: HistoryEvent): HistoryEvent {
   const [older, newer] = a.lastMs <= b.lastMs ? [a, b] : [b, a];
   const isSameEvent = a.uid === b.uid;
   const lastLines = newer.lastLines ?? older.lastLines;
+  const isRun = newer.isRun ?? older.isRun;
   return {
     ...newer,
     firstMs: Math.min(a.firstMs, b.firstMs),
     count: isSameEvent ? Math.max(a.count, b.count) : newer.count,
     before: isSameEvent ? Math.max(a.before, b.before) : older.before + older.count + newer.before,
     ...(lastLines === undefined ? {} : { lastLines }),
+    ...(isRun === undefined ? {} : { isRun }),
   };
 }
 
@@ -108,10 +113,11 @@ export function addOrMergeEvent(entries: Map<string, HistoryEvent>, event: Histo
 
 /** Converts an entry to an Event, for clients that read Events. */
 export function asEvent(entry: HistoryEvent): Observed<Event> {
-  const { namespace, kind, name, part, uid, lastLines, by } = entry;
+  const { namespace, kind, name, part, uid, lastLines, isRun, by } = entry;
   const [component = "", host = ""] = by.split("/");
   const time = (ms: number) => `${new Date(ms).toISOString().slice(0, 19)}Z`;
   const fieldPath = part === undefined ? {} : { fieldPath: part };
+  const mark = isRun === undefined ? {} : { [runOutputAnnotation]: String(isRun) };
   return {
     apiVersion: "v1",
     kind: "Event",
@@ -121,7 +127,7 @@ export function asEvent(entry: HistoryEvent): Observed<Event> {
       uid,
       resourceVersion: "0",
       creationTimestamp: time(entry.firstMs),
-      ...(lastLines === undefined ? {} : { annotations: { [lastLinesAnnotation]: lastLines.join("\n") } }),
+      ...(lastLines === undefined ? {} : { annotations: { [lastLinesAnnotation]: lastLines.join("\n"), ...mark } }),
     },
     involvedObject: { kind, name, ...fieldPath, ...(kind === "Node" ? {} : { namespace }) },
     type: entry.type,
@@ -138,6 +144,21 @@ export function asEvent(entry: HistoryEvent): Observed<Event> {
 
 /** Converts an Event to an entry, including the last log lines from its annotation. */
 export function toHistoryEventWithLogLines(event: Observed<Event>): HistoryEvent {
-  const lines = event.metadata.annotations?.[lastLinesAnnotation];
-  return { ...toHistoryEvent(event), ...(lines === undefined ? {} : { lastLines: lines.split("\n") }) };
+  const { [lastLinesAnnotation]: lines, [runOutputAnnotation]: mark } = event.metadata.annotations ?? {};
+  return {
+    ...toHistoryEvent(event),
+    ...(lines === undefined ? {} : { lastLines: lines.split("\n") }),
+    ...(mark === undefined ? {} : { isRun: mark === "true" }),
+  };
+}
+
+/** Removes the last lines that may be those of a run. The controllers' own events tell which workloads there were. */
+export function withoutRunOutput(entries: readonly HistoryEvent[]): HistoryEvent[] {
+  const namesOf = (...kinds: string[]) => entries.flatMap(({ kind, name }) => (kinds.includes(kind) ? name : []));
+  const [workloads, statefulSets] = [namesOf("Job", "DaemonSet", "ReplicaSet"), namesOf("StatefulSet")];
+  const isGenerated = (pod: string) =>
+    hasGeneratedName(pod, workloads) || statefulSets.includes(/^(.*)-\d+$/.exec(pod)?.[1] ?? "");
+  return entries.map(({ lastLines, ...entry }) =>
+    lastLines === undefined || (entry.isRun ?? !isGenerated(entry.name)) ? entry : { ...entry, lastLines },
+  );
 }

@@ -2,7 +2,10 @@
 import type { LogGap, LogLine, LogQuery, RequestGroup } from "../../wherry_api/metrics/logs.ts";
 
 /** Whose lines a block holds. */
-export type LineOrigin = Pick<LogLine, "app" | "service" | "pod" | "container">;
+export interface LineOrigin extends Pick<LogLine, "app" | "service" | "pod" | "container"> {
+  /** Whether `run` started the container. Absent if an earlier release kept the lines, or the pod was gone. */
+  readonly isRun?: boolean | undefined;
+}
 
 export interface ContainerOrigin extends LineOrigin {
   readonly namespace: string;
@@ -22,6 +25,7 @@ export interface NodeQuery extends Omit<LogQuery, "sinceMs" | "untilMs" | "curso
   readonly untilUs: number;
   readonly limit: number;
   readonly starts: readonly AppStart[];
+  readonly hidesRuns?: boolean | undefined;
 }
 
 export interface FoundLine extends LineOrigin, Pick<LogLine, "text" | "isContext"> {

@@ -5,6 +5,7 @@ import type { Period } from "./lines.ts";
 import { lineMatcher } from "./matcher.ts";
 import type { FoundLine, LineOrigin, NodePage, NodeQuery } from "./node_logs.ts";
 import { cutPage, RequestGroups } from "./page.ts";
+import { mayBeRunOutput } from "./run_output.ts";
 
 export interface Block {
   readonly header: BlockHeader;
@@ -65,10 +66,11 @@ export async function searchBlocks(
   return { lines: lines.map(({ position: _, number: __, ...line }) => line), hasMore, groups: groups.largest() };
 }
 
-export const isSelected = ({ service, pod, container }: LineOrigin, query: NodeQuery): boolean =>
-  (query.services?.includes(service) ?? true) &&
-  (query.pod ?? pod) === pod &&
-  (query.container ?? container) === container;
+export const isSelected = (origin: LineOrigin, query: NodeQuery): boolean =>
+  (query.services?.includes(origin.service) ?? true) &&
+  (query.pod ?? origin.pod) === origin.pod &&
+  (query.container ?? origin.container) === origin.container &&
+  !(query.hidesRuns && mayBeRunOutput(origin));
 
 const startOf = ({ app, service }: LineOrigin, { starts }: NodeQuery) =>
   Math.max(

@@ -10,6 +10,7 @@ import { accessRoles, accountsPath, ownAccountPath } from "../../wherry_api/acce
 import type { Caller, CallerRoute } from "../api/caller_routes.ts";
 import type { AccessContext } from "./api_location.ts";
 import { deleteBinding, findGoneGrants } from "./bindings.ts";
+import { endRuns } from "./end_runs.ts";
 
 const InviteBody = z.strictObject({
   name: AccountName,
@@ -55,9 +56,10 @@ export function accountRoutes(context: AccessContext): CallerRoute[] {
         if (account === undefined)
           throw new StatusError(404, "NotFound", `nobody named ${JSON.stringify(name)} has access`, {});
         for (const grant of account.grants) await deleteBinding(api.admin, grant);
+        const endedRuns = await endRuns(api.admin, account, []);
         await accounts.delete(account);
         log.info("access was revoked", { user: account.name, by: caller.identity.name });
-        return jsonResponse(200, summaryOf(account, clock.now()));
+        return jsonResponse(200, { ...summaryOf(account, clock.now()), endedRuns });
       },
     },
     {

@@ -12,6 +12,7 @@ import { limitsPolicyName } from "../../wherry_api/access/names.ts";
 import {
   allowCommandReason,
   closesReason,
+  describeEndedRun,
   type Invitation,
   type InviteRequest,
   needsForceReason,
@@ -21,6 +22,7 @@ import { type AccessContext, locateApi } from "./api_location.ts";
 import { findInvitedApp, listObjects, neighboursOf, ownFilesAccessOf, presentAccessOf } from "./app_survey.ts";
 import { createBinding, deleteBinding, findGoneGrants, listBindings } from "./bindings.ts";
 import { findClosings } from "./closings.ts";
+import { endRuns } from "./end_runs.ts";
 
 const linkLifetimeSeconds = 3 * 86_400;
 const deviceLinkLifetimeMs = 15 * 60_000;
@@ -87,6 +89,9 @@ export async function invite(
     role === "admin" || old.role === "admin" || grants.some((grant) => isSameScope(grant, old));
   for (const old of existing?.grants ?? [])
     if (isReplaced(old) && !grants.includes(old)) await deleteBinding(api.admin, old);
+  const keptGrants = [...(existing?.grants ?? []).filter((old) => !isReplaced(old)), ...grants];
+  const isDemoted = existing?.grants.some((old) => old.role !== "view" && !keptGrants.includes(old));
+  const endedRuns = existing && isDemoted ? await endRuns(api.admin, existing, keptGrants) : [];
   const account = await api.accounts.save(name, (current) => {
     if (current?.id !== existing?.id)
       throw new StatusError(409, "Changed", `${name} was invited or revoked at the same time. Try again`, {});
@@ -105,6 +110,7 @@ export async function invite(
     ...surveys.flatMap((survey) => survey.notes),
     ...new Set(closings.map(({ outcome }) => outcome)),
     ...(existing && isJob ? [`the earlier secrets of ${name} still work. To end them, revoke ${name} first`] : []),
+    ...endedRuns.map((run) => describeEndedRun(name, run)),
     ...addressNotes(location),
   ];
   const credential = isJob ? { secret: tokenOfCode(code) } : { link: linkOfCode(location.consoleHost, code) };

@@ -16,6 +16,7 @@ import type { Observed } from "../../kinds/kind.ts";
 import { timeMs } from "../../kinds/meta/timestamp.ts";
 import { keyBytes } from "../../store/bytes.ts";
 import type { Store } from "../../store/store.ts";
+import { isRunPod } from "../../wherry_api/access/runs.ts";
 import { crashReason } from "../../wherry_api/cluster/event_history.ts";
 import type { KubeletLink } from "../../wherry_api/node/kubelet_request_handler.ts";
 import { historyRecordPrefix, retentionSeconds, storeHistoryRecord } from "./recent_events.ts";
@@ -101,6 +102,7 @@ async function recordCrash(
     // `before` counts the occurrences from earlier Event objects. It is 0 because `count` already covers all crashes.
     before: 0,
     lastLines: await readLastLines(options, { namespace, name, uid }, status, signal).catch(() => []),
+    isRun: isRunPod(metadata),
   };
   await storeHistoryRecord(store, leases, event);
 }

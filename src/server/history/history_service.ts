@@ -8,6 +8,7 @@ import {
   mergeServerCopies,
   type NamespaceIdentity,
   toHistoryEventWithLogLines,
+  withoutRunOutput,
 } from "../../health/history/history_event.ts";
 import type { Rpc } from "../rpc/open_rpc.ts";
 import { readHistory } from "../rpc/server_operations.ts";
@@ -57,7 +58,7 @@ export function historyService(options: HistoryServiceOptions): HistoryService {
       );
       for (const event of peerEvents.filter(isWanted)) addOrMergeEvent(mergedEvents, event, mergeServerCopies);
       const latest = [...mergedEvents.values(), ...findingEvents].sort((a, b) => a.lastMs - b.lastMs).slice(-maxEvents);
-      return latest.map(({ lastLines, ...event }) =>
+      return (query.hidesRuns ? withoutRunOutput(latest) : latest).map(({ lastLines, ...event }) =>
         asEvent(includesLogLines && lastLines ? { ...event, lastLines } : event),
       );
     },

@@ -35,7 +35,7 @@ async function cluster(stack: DisposableStack) {
       parseLogQuery("shop", logSearchParams({ namespace: "shop", ...query })),
       new AbortController().signal,
     );
-  return { nodes, objects, search, restartSecond: () => start("n2", second) };
+  return { nodes, objects, options, search, restartSecond: () => start("n2", second) };
 }
 
 test.each(["oldest", "newest"] as const)("pages from the %s line merge the nodes by time", async (order) => {
@@ -79,6 +79,44 @@ test("a new namespace or app has none of the lines of an earlier one with its na
   for (const query of [{}, { app: "shop" }, { regex: "^2[57]$", context: 9 }])
     expect(textsOf(await search(query))).toEqual(numbers(25, 30));
 });
+
+test.each([
+  ["this", "oldest"],
+  ["an earlier", "oldest"],
+  ["an earlier", "newest"],
+] as const)(
+  "a viewer's search on a node of %s release shows no sign of runs, from the %s line",
+  async (release, order) => {
+    using stack = new DisposableStack();
+    const { nodes, options } = await cluster(stack);
+    const node = stack.use(new TestNode());
+    for (const name of ["n1", "n2"]) nodes.stop(name);
+    nodes.node("n1").handle(searchLogsOperation, (query) => node.search({ ...query, hidesRuns: release === "this" }));
+    const hidden = [
+      { pod: "web-5d9c7b6f84-bbbbb", isRun: true },
+      ...["web-run-x2x2x2x2x2x2", "web-1", "test-https", "debug"].map((pod) => ({ pod })),
+      { app: "", service: "shell", pod: "shell" },
+    ];
+    const shown = [
+      { pod: "bare", isRun: false },
+      ...["web-5d9c7b6f84-x2x2x", "web-tidy-29971234-x2x2x"].map((pod) => ({ pod })),
+      { service: "release", pod: "release-x2x2x" },
+      { app: "", service: "db", pod: "db-0" },
+    ];
+    for (const [at, origin] of [...hidden, ...shown, ...hidden].entries()) {
+      (await node.container(`c${at}`, origin)).write([[(startMs + at) * 1000, `${origin.pod}\n`]]);
+      if (at === hidden.length + 2) node.archive();
+    }
+    const search = (query: Partial<LogQuery>) =>
+      searchCluster(options, { namespace: "shop", order, hidesRuns: true, ...query }, new AbortController().signal);
+    const pods = shown.map(({ pod }) => pod);
+    expect(textsOf(await search({}))).toEqual(pods);
+    const first = await search({ limit: 3 });
+    const pages = [first, await search({ limit: 3, cursor: first.cursor })];
+    expect((order === "oldest" ? pages : pages.toReversed()).flatMap(textsOf)).toEqual(pods);
+    expect(await search({ regex: "bare|debug", limit: 1 })).toMatchObject({ lines: { length: 1 }, cursor: undefined });
+  },
+);
 
 test.each([
   ["../x", "", "namespace"],

@@ -8,8 +8,9 @@ import type { NodeRpcClient } from "../../cluster/rpc/operation.ts";
 import type { Clock } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import { compileRegex, statusesPattern } from "../../health/logs/matcher.ts";
-import type { AppStart, NodePage } from "../../health/logs/node_logs.ts";
+import type { AppStart, NodePage, NodeQuery } from "../../health/logs/node_logs.ts";
 import { cutPage, RequestGroups } from "../../health/logs/page.ts";
+import { searchWithoutRuns } from "../../health/logs/run_output.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
@@ -111,7 +112,7 @@ function unreadable(node: string, error: unknown): LogGap {
 
 export async function searchCluster(
   { client, nodeRpc, clock }: ClusterSearchOptions,
-  { sinceMs, untilMs, cursor, limit = 200, ...filters }: LogQuery,
+  { sinceMs, untilMs, cursor, limit = 200, ...filters }: LogQuery & Pick<NodeQuery, "hidesRuns">,
   signal: AbortSignal,
 ): Promise<LogPage> {
   const [nodes, { starts, namespaceUs }] = await Promise.all([
@@ -134,8 +135,12 @@ export async function searchCluster(
     nodes.items.map(async (node) => {
       const { name } = node.metadata;
       const query = { ...filters, limit, starts, sinceUs: sinceOf(name), untilUs };
-      const timeoutMs = timeoutsMs[isNodeReady(node) ? "ready" : "notReady"];
-      await nodeRpc.call(name, searchLogsOperation, query, { timeoutMs, signal }).then(
+      const deadlineMs = clock.monotonicMs() + timeoutsMs[isNodeReady(node) ? "ready" : "notReady"];
+      const search = (part: NodeQuery) => {
+        const timeoutMs = Math.max(1, Math.round(deadlineMs - clock.monotonicMs()));
+        return nodeRpc.call(name, searchLogsOperation, part, { timeoutMs, signal });
+      };
+      await (query.hidesRuns ? searchWithoutRuns(search, query) : search(query)).then(
         (page) => pages.set(name, page),
         (error: unknown) => gaps.push(unreadable(name, error)),
       );
@@ -161,7 +166,7 @@ export async function searchCluster(
   const groups = new RequestGroups();
   for (const group of [...pages.values()].flatMap((page) => page.groups)) groups.add(group);
   return {
-    lines: lines.map(({ atUs, ...line }) => ({
+    lines: lines.map(({ atUs, isRun: _, ...line }) => ({
       atMs: atUs / 1000,
       ...line,
       request: filters.stream === "requests" ? parseLoggedRequest(line.text) : undefined,

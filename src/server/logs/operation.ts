@@ -17,13 +17,14 @@ export const searchLogsOperation: Operation<NodeQuery, NodePage> = {
     order: z.enum(["newest", "oldest"]).optional(),
     groups: z.boolean().optional(),
     follows: z.boolean().optional(),
+    hidesRuns: z.boolean().optional(),
     starts: z.array(z.object({ app: z.string(), service: text, atUs: z.number() })),
   }),
   result: z.object({
     lines: z.array(
       z.object({
         ...{ atUs: z.number(), app: z.string(), service: z.string(), pod: text, container: text },
-        ...{ text: z.string(), isContext: z.boolean().optional() },
+        ...{ text: z.string(), isContext: z.boolean().optional(), isRun: z.boolean().optional() },
       }),
     ),
     groups: z.array(

@@ -1,5 +1,6 @@
 /** Connects a node's logs to its containers, to the other nodes and to the API. See health/logs/DESIGN.md. */
 import { type Authorizer, authorize } from "../../api/authorization.ts";
+import { hidesValuesFrom } from "../../api/rbac/hidden_values.ts";
 import type { Informer } from "../../client/informer.ts";
 import type { OperationHandlers } from "../../cluster/rpc/operation.ts";
 import { sleep } from "../../env/clock.ts";
@@ -9,6 +10,7 @@ import type { Namespace } from "../../kinds/core/namespace.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { ContainerRuntime, ObservedContainer } from "../../node/container/runtime.ts";
+import { isRunPod } from "../../wherry_api/access/runs.ts";
 import { logsPath } from "../../wherry_api/metrics/logs.ts";
 import type { CallerRoute } from "../api/caller_routes.ts";
 import type { Lifecycle } from "../lifecycle.ts";
@@ -34,7 +36,9 @@ export function logsRoute(options: ClusterSearchOptions, authorizer: Authorizer,
       authorize(authorizer, { identity, ...access, namespace: namespace || undefined });
       if (logs === undefined) throw new StatusError(404, "NotFound", "this server keeps no logs");
       const { parseLogQuery, searchCluster } = await import("./cluster_search.ts");
-      return Response.json(await searchCluster(options, parseLogQuery(namespace, searchParams), signal));
+      const hidesRuns = hidesValuesFrom(authorizer, { identity, namespace });
+      const query = { ...parseLogQuery(namespace, searchParams), hidesRuns };
+      return Response.json(await searchCluster(options, query, signal));
     },
   };
 }
@@ -57,10 +61,11 @@ export function keepingLogs(
     dockerRoot ??= (await runtime.version()).dataDir;
     const { namespace } = pod;
     const neighbours = () => pods.list().flatMap(({ metadata }) => (metadata.namespace === namespace ? metadata : []));
-    const metadata = neighbours().find(({ uid }) => uid === pod.uid) ?? { name: pod.name };
+    const metadata = neighbours().find(({ uid }) => uid === pod.uid);
     const namespaceLabels = namespaces.list().find((one) => one.metadata.name === namespace)?.metadata.labels;
-    const names = appAndServiceOf(metadata, name, neighbours, namespaceLabels);
-    await logs.add(id, { ...names, namespace, pod: pod.name, container: name, createdAtMs }, dockerRoot ?? "unknown");
+    const names = appAndServiceOf(metadata ?? { name: pod.name }, name, neighbours, namespaceLabels);
+    const origin = { ...names, namespace, pod: pod.name, container: name, isRun: metadata && isRunPod(metadata) };
+    await logs.add(id, { ...origin, createdAtMs }, dockerRoot ?? "unknown");
   };
   let adoption: Promise<boolean> | undefined;
   /** Registers the containers from before this start, once. Resolves to false if Docker does not answer. */

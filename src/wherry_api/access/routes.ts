@@ -67,6 +67,21 @@ export interface AccountSummary {
   readonly tokens: number;
 }
 
+/** A container of `run` that is being stopped, because its user may no longer start it. */
+export interface EndedRun {
+  readonly name: string;
+  readonly namespace: string;
+  readonly app?: string | undefined;
+}
+
+/** The response to `DELETE accountsPath/NAME`. Earlier releases omit `endedRuns`. */
+export interface Revocation extends AccountSummary {
+  readonly endedRuns?: readonly EndedRun[] | undefined;
+}
+
+export const describeEndedRun = (user: string, { name, namespace, app = namespace }: EndedRun): string =>
+  `the container ${name}, which ${user} started with run in ${app}, is being stopped`;
+
 /** `GET ownAccountPath`. A user without an account, such as the owner of the admin kubeconfig, has only a name. */
 export interface OwnAccount {
   readonly name: string;

@@ -12,5 +12,8 @@ export const crashReason = "ContainerCrashed";
 /** The annotation with the last log lines of a crashed container. Only users who may read the pod's logs get it. */
 export const lastLinesAnnotation = "wherry.io/last-lines";
 
+/** Is "true" if `run` started the container of those lines, and "false" if not. Earlier releases omit it. */
+export const runOutputAnnotation = "wherry.io/run-output";
+
 /** The reason of an Event that records which user changed which fields of a workload. */
 export const changeEventReason = "Changed";

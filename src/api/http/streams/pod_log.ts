@@ -1,7 +1,9 @@
 import { containerWaitingMessage } from "../../../kinds/core/pod/waiting_container.ts";
-import { badRequest, invalid, isNotFound, type StatusError } from "../../../kinds/meta/status_error.ts";
+import { badRequest, invalid, isNotFound, StatusError } from "../../../kinds/meta/status_error.ts";
 import { isRecord } from "../../../lib/record.ts";
+import { isRunPod } from "../../../wherry_api/access/runs.ts";
 import type { LogRequest } from "../../../wherry_api/node/kubelet_request_handler.ts";
+import { hidesValuesFrom } from "../../rbac/hidden_values.ts";
 import { arrayAt, recordAt, stringAt } from "../codec/json_value.ts";
 import type { HttpOptions } from "../options.ts";
 import { isTrue, type ResourceRequest } from "../resource_routes.ts";
@@ -12,6 +14,11 @@ import { pullStream } from "./pull_stream.ts";
 /** Serves GET pods/log as streamed text. */
 export async function serveLog(options: HttpOptions, resource: ResourceRequest): Promise<Response> {
   const target = await authorizeAndReadPod(options, resource, "get");
+  const reader = { identity: resource.identity, namespace: target.ref.namespace };
+  if (isRunPod(recordAt(target.pod, "metadata")) && hidesValuesFrom(options.authorizer, reader)) {
+    const message = `${target.ref.name} was started with run, so its output may show variables. Ask an admin for the role deploy`;
+    throw new StatusError(403, "Forbidden", message, {});
+  }
   const parameters = resource.url.searchParams;
   const container = chooseContainer(target, parameters.get("container"));
   const request: LogRequest = { pod: target.ref, container, ...logOptions(target.ref.name, parameters) };

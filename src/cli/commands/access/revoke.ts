@@ -1,15 +1,21 @@
 import { Command } from "@commander-js/extra-typings";
 import { z } from "zod";
 import { isNotFound } from "../../../kinds/meta/status_error.ts";
-import { accountsPath } from "../../../wherry_api/access/routes.ts";
+import { accountsPath, describeEndedRun } from "../../../wherry_api/access/routes.ts";
 import { Summary } from "../../access/account_text.ts";
 import type { Cli } from "../../cli.ts";
 import { printable } from "../../output/table.ts";
 import { didYouMean } from "../../suggestions.ts";
 
+const Revocation = Summary.extend({
+  endedRuns: z.array(z.object({ name: z.string(), namespace: z.string(), app: z.string().optional() })).default([]),
+});
+
 export function define(cli: Cli) {
   return new Command()
-    .description("End all access of a person or a job: links, passkeys, sessions, secrets and open streams")
+    .description(
+      "End all access of a person or a job: links, passkeys, sessions, secrets, open streams and run containers",
+    )
     .argument("<name>", "Name, as shown by wherry access list")
     .addHelpText("after", "\nExample:\n  wherry access revoke ada")
     .action(async (name) => {
@@ -21,8 +27,9 @@ export function define(cli: Cli) {
         const names = list.items.map((account) => account.name);
         throw new Error(printable(`nobody named "${name}" has access${didYouMean(name, names)}`));
       });
-      const { name: revoked, access, lastUsedAt } = Summary.parse(response);
+      const { name: revoked, access, lastUsedAt, endedRuns } = Revocation.parse(response);
       await cli.print(`${revoked} no longer has access.`);
+      for (const run of endedRuns) await cli.print(printable(`note: ${describeEndedRun(revoked, run)}`));
       if (lastUsedAt === undefined) return;
       const deployed = access.flatMap(({ role, app }) => (role === "deploy" ? app : []));
       if (deployed.length > 0)

@@ -8,6 +8,7 @@ import type { Observed } from "../../../kinds/kind.ts";
 import { mergePatch } from "../../../kinds/machinery/patch/merge_patch.ts";
 import { parseJson } from "../../../lib/json/text.ts";
 import { isRecord } from "../../../lib/record.ts";
+import { runFieldManager } from "../../../wherry_api/access/runs.ts";
 import type { Cli } from "../../cli.ts";
 import { ExitError, UsageError } from "../../errors.ts";
 import { collect, dryRunOption, outputOption, parseInteger } from "../../flags.ts";
@@ -96,18 +97,18 @@ export function define(cli: Cli) {
       if (flags.expose === true) {
         const ports = [{ port: flags.port, protocol: "TCP", targetPort: flags.port }];
         const service = { metadata: { name }, spec: { ports, selector: labels } };
-        await createObject(cli, serviceKind, service, flags, { fieldManager: "kubectl-run" });
+        await createObject(cli, serviceKind, service, flags, { fieldManager: runFieldManager });
         if (flags.output === "yaml") await cli.print("---");
       }
       const { api, namespace } = await cli.session();
       if (!willAttach) {
-        await createObject(cli, podKind, pod, flags, { fieldManager: "kubectl-run" });
+        await createObject(cli, podKind, pod, flags, { fieldManager: runFieldManager });
         return;
       }
       await api.json({
         method: "POST",
         path: resourcePath(podKind, namespace),
-        query: query({ fieldManager: "kubectl-run" }),
+        query: query({ fieldManager: runFieldManager }),
         body: { ...pod, apiVersion: "v1", kind: "Pod", metadata: { ...pod.metadata, namespace } },
       });
       let code = 1;

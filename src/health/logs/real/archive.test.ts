@@ -242,3 +242,13 @@ test.skipIf(process.getuid?.() !== 0)("a quiet app's lines wait while the disk i
   }
   expect(readdirSync(join(node.paths.directory, "spool"))).toEqual([]);
 });
+
+test("a container that an earlier release has registered is marked at the next start", async () => {
+  using node = new TestNode();
+  (await node.container("bare")).write(numbered(0, 1));
+  expect(await node.texts({ hidesRuns: true })).toEqual([]);
+  using restarted = new TestNode(node.paths);
+  const origin = { namespace: "shop", app: "shop", service: "web", pod: "bare", createdAtMs: 1, isRun: false };
+  await restarted.logs.add("bare", origin, node.root);
+  expect(await node.texts({ hidesRuns: true })).toEqual(["0"]);
+});

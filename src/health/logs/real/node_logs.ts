@@ -1,12 +1,14 @@
 /** The node's side of its logs. It only links and measures files, and starts workers for the rest. */
 import { spawn } from "node:child_process";
 import { existsSync, type Stats, statSync } from "node:fs";
-import { copyFile, link, mkdir, readdir, rename, rm, stat, writeFile } from "node:fs/promises";
+import { copyFile, link, mkdir, readdir, readFile, rename, rm, stat, writeFile } from "node:fs/promises";
 import { setPriority } from "node:os";
 import { dirname, join } from "node:path";
 import { text } from "node:stream/consumers";
 import { type Clock, sleepUntilNextTick } from "../../../env/clock.ts";
 import { describeError, type Log } from "../../../env/log.ts";
+import { tryParseJson } from "../../../lib/json/try_parse.ts";
+import { fieldOf } from "../../../lib/record.ts";
 import type { LogStream } from "../../../wherry_api/metrics/logs.ts";
 import { requestFlushMs } from "../../../wherry_api/metrics/request_files.ts";
 import type { StoredGap } from "../archive_index.ts";
@@ -135,8 +137,9 @@ export class RealNodeLogs implements NodeLogs {
     try {
       await mkdir(spool, { recursive: true, mode: 0o700 });
       const sourcePath = join(spool, sourceFileName);
-      // It is not synced, so it may be empty after a power cut.
-      if (!(await stat(sourcePath).catch(() => undefined))?.size) {
+      const stored = tryParseJson(await readFile(sourcePath, "utf8").catch(() => ""));
+      // It is not synced, so it may be empty after a power cut. One from an earlier release lacks `isRun`.
+      if (stored === undefined || (origin.isRun !== undefined && fieldOf(stored, "isRun") === undefined)) {
         await writeFile(`${spool}.new`, JSON.stringify({ ...origin, path }), { mode: 0o600 });
         await rename(`${spool}.new`, sourcePath);
       }

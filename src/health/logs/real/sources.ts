@@ -161,8 +161,8 @@ export function listSources(paths: LogPaths, nowMs: number, namespace?: string):
     })
     .sort((a, b) => a.file.createdAtMs - b.file.createdAtMs)
     .map(({ id, file }): Source => {
-      const { app, service, pod, container } = file;
-      const origin = { app, service, pod, container };
+      const { app, service, pod, container, isRun } = file;
+      const origin = { app, service, pod, container, isRun };
       const open = () => openContainer(join(spoolOf(paths), id), file, origin);
       return { id, namespace: file.namespace, app, stream: "output", origin, open };
     });

@@ -1,7 +1,13 @@
 /** Lists who has been let in, invites and revokes. */
 import { useState } from "preact/hooks";
-import { type AccountSummary, accountsPath, type Invitation } from "../../../../wherry_api/access/routes.ts";
-import { fetchApi } from "../../api.ts";
+import {
+  type AccountSummary,
+  accountsPath,
+  describeEndedRun,
+  type Invitation,
+  type Revocation,
+} from "../../../../wherry_api/access/routes.ts";
+import { fetchJson } from "../../api.ts";
 import { Age, Failure, TableHead } from "../../components.tsx";
 import { linkTo, usePolled } from "../../hooks.ts";
 import { projectsOf } from "../../model/projects.ts";
@@ -17,19 +23,19 @@ export const useAccounts = () => usePolled<{ readonly items: readonly AccountSum
 export function PeoplePage({ cluster, nowMs }: ViewProps) {
   const accounts = useAccounts();
   const [invitation, setInvitation] = useState<Invitation>();
-  const [revokedName, setRevokedName] = useState<string>();
+  const [revocation, setRevocation] = useState<Revocation>();
   const { run, failure } = useAction();
   const revoke = async (name: string) => {
     if (!(await confirmAction({ title: text.revokeLabel(name), text: text.revokeText, confirmLabel: text.revoke })))
       return;
-    await fetchApi(`${accountsPath}/${encodeURIComponent(name)}`, { method: "DELETE" });
+    const revoked = await fetchJson<Revocation>(`${accountsPath}/${encodeURIComponent(name)}`, { method: "DELETE" });
     if (invitation?.account.name === name) setInvitation(undefined);
-    setRevokedName(name);
+    setRevocation(revoked);
     accounts.refresh();
   };
   const onInvited = (created: Invitation | undefined) => {
     setInvitation(created);
-    setRevokedName(undefined);
+    setRevocation(undefined);
     accounts.refresh();
   };
   const items = accounts.value?.items;
@@ -42,7 +48,14 @@ export function PeoplePage({ cluster, nowMs }: ViewProps) {
         </a>
       </PageHeader>
       <Failure failure={failure ?? accounts.failure} />
-      {revokedName && <Notice tone="good">{text.revoked(revokedName)}</Notice>}
+      {revocation && (
+        <Notice tone="good">
+          {text.revoked(revocation.name)}
+          {revocation.endedRuns?.map((one) => (
+            <p key={`${one.namespace}/${one.name}`}>Note: {describeEndedRun(revocation.name, one)}.</p>
+          ))}
+        </Notice>
+      )}
       {items?.length === 0 && (
         <Empty icon="user" title={text.emptyTitle}>
           <p>{text.emptyHint}</p>

@@ -1,0 +1,28 @@
+/** Recognizes the pods of `wherry run` and `compose run`. See "Runs" in cluster/access/DESIGN.md. */
+import { fieldOf, listAt } from "../../lib/record.ts";
+import { oneOffLabel } from "../deploy/compose_label.ts";
+
+/** The name of the user who started a run. Only admission writes it. */
+export const startedByAnnotation = "wherry.io/started-by";
+
+/** The field manager of `run --image`, as in kubectl. */
+export const runFieldManager = "kubectl-run";
+
+export const isRunPod = (metadata: unknown): boolean =>
+  fieldOf(metadata, "annotations", startedByAnnotation) !== undefined ||
+  fieldOf(metadata, "labels", oneOffLabel) !== undefined ||
+  listAt(metadata, "managedFields").some((entry) => fieldOf(entry, "manager") === runFieldManager);
+
+const suffix = "[bcdfghjklmnpqrstvwxz2456789]{5}";
+/** The middle part is the hash of a Deployment's template, or the minute of a CronJob's run. */
+const nameWithRevision = new RegExp(`.-([4-9bcdf]{6,10}|\\d{8})-${suffix}$`);
+const nameWithSuffix = new RegExp(`^(.+)-${suffix}$`);
+
+/**
+ * Whether a controller generated a pod's name, which is all that earlier releases stored with its output. A word such
+ * as "https" looks like a random suffix, so that counts only after the name of one of `workloads`.
+ */
+export function hasGeneratedName(pod: string, workloads: readonly string[]): boolean {
+  const [, prefix] = nameWithSuffix.exec(pod) ?? [];
+  return nameWithRevision.test(pod) || (prefix !== undefined && workloads.includes(prefix));
+}
