@@ -63,6 +63,7 @@ test("a restarted server answers each route that needs no login, and then still 
     const isAnswered = route.requires === "Nothing" ? status < 400 || status === 404 : status < 500;
     if (status === 0 || !isAnswered) failures.push(`${route.method} ${route.path}: ${status}`);
   }
+  expect(failures).toEqual([]);
 
   const domain = "console.example.test";
   await server.wherry("console", "--host", domain, "--tls", "internal");
@@ -72,8 +73,5 @@ test("a restarted server answers each route that needs no login, and then still 
     const flags = ["-sS", "--noproxy", "*", "--cacert", authority, "--resolve", `${domain}:443:127.0.0.1`];
     return server.inside("curl", ...flags, `https://${domain}/console/`);
   };
-  await eventually(`a certificate for ${domain}`, visit).catch((error: Error) => {
-    failures.push(`${error.message}: ${error.cause}`);
-  });
-  expect(failures).toEqual([]);
+  expect(await eventually(`a certificate for ${domain}`, visit)).toContain("/console/app.js");
 });
