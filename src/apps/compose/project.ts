@@ -1,13 +1,19 @@
-import { isRecord } from "../../lib/record.ts";
+import { fieldOf, isRecord } from "../../lib/record.ts";
 import { ComposeError, MissingFileError } from "./compose_error.ts";
-import { derivedDomainVariables, isCoolifyTemplate, variableAliasesIn } from "./coolify.ts";
+import { derivedDomainVariables, domainOf, isCoolifyTemplate, variableAliasesIn } from "./coolify.ts";
 import { parseEnvFile } from "./env_file.ts";
 import { type InterpolationContext, interpolate, interpolateAll, VariableResolutions } from "./interpolation.ts";
 import { type Directive, mergeMappings } from "./merge.ts";
 import { describePasteMistake } from "./paste_mistakes.ts";
 import { toLongSyntax, withDefaultContexts, type YamlMapping } from "./short_syntax.ts";
 import { templateNameOf } from "./template/header.ts";
-import { type DomainChoice, type MainDomain, mainDomainOf, mainDomainVariables } from "./template/main_domain.ts";
+import {
+  type DomainChoice,
+  declaredDomainOf,
+  type MainDomain,
+  mainDomainOf,
+  mainDomainVariables,
+} from "./template/main_domain.ts";
 import { sharedDefaultsOf } from "./template/shared_defaults.ts";
 import { parseYamlNumber, type YamlNumber } from "./yaml_scalars.ts";
 
@@ -107,7 +113,7 @@ export async function readProject(sources: readonly Source[], options: ProjectOp
   const nameInFile = await readProjectName(sources, { values: inputVariables, onUnset });
   const name = inputVariables.COMPOSE_PROJECT_NAME || nameInFile || directory.slice(directory.lastIndexOf("/") + 1);
   const allText = sources.map(({ text }) => text).join("\n");
-  const mainDomain = mainDomainOf(first.text);
+  const mainDomain = mainDomainOf(first.text) ?? (await unsetDomainOf(first, options.host, inputVariables));
   const fromHost = mainDomainVariables(mainDomain, options, inputVariables);
   const domainVariables = { ...fromHost, ...derivedDomainVariables(allText, { ...inputVariables, ...fromHost }) };
   const environment: Record<string, string> = {
@@ -452,6 +458,13 @@ class Reader {
  * laughs" attack.
  */
 const maxAliasCount = 1_000_000;
+
+/** Returns the file's domain variable that takes its value from `host`. */
+async function unsetDomainOf({ path, text }: Source, host: string | undefined, given: Record<string, string>) {
+  if (!host || !text.includes("SERVICE_")) return undefined;
+  const domain = declaredDomainOf(text, fieldOf((await parse(path, text)).value, "services"), host);
+  return domain && domainOf(domain.variable, given) === undefined ? domain : undefined;
+}
 
 async function parse(path: string, text: string): Promise<{ value: unknown; directives: Directive[] }> {
   const { parseDocument, visit, isScalar, isPair } = await import("yaml");

@@ -5,6 +5,7 @@ import type { BuiltImages, LocalDirectories, MountSource } from "../../apps/comp
 import { variableAliasesIn } from "../../apps/compose/coolify.ts";
 import { parseEnvFile } from "../../apps/compose/env_file.ts";
 import type { Project, ProjectFiles } from "../../apps/compose/project.ts";
+import { mainDomainVariables } from "../../apps/compose/template/main_domain.ts";
 import type { ConvertedApp } from "../../apps/deploy/read/convert.ts";
 import {
   AppDefinition,
@@ -123,10 +124,12 @@ async function usedEnvironment(
   const isUsed = (name: string) =>
     project.referencedVariables?.has(name) || isUsedByServices(services, name) || (name === "HOME" && usesHome);
   const aliases = variableAliasesIn([...texts.values()].join("\n"));
+  const fromHost = mainDomainVariables(project.mainDomain, settings ?? {}, {});
   const isStoredElsewhere = (name: string, value: string) =>
     name === "COMPOSE_PROJECT_NAME" ||
     name in { ...settings?.variables, ...generated } ||
     inDotEnv[name] === value ||
+    fromHost[name] === value ||
     project.environment[aliases.get(name) ?? ""] === value;
   const used = Object.entries(project.environment).flatMap(([name, value]) =>
     value !== undefined && isUsed(name) && !isStoredElsewhere(name, value) ? [[name, value] as const] : [],

@@ -9,6 +9,7 @@ import {
 } from "../../apps/deploy/compose/project_namespace.ts";
 import { DeployError } from "../../apps/deploy/context.ts";
 import { loadOrGenerateValues } from "../../apps/deploy/generated_values.ts";
+import { mainHostOf } from "../../apps/deploy/read/app_project.ts";
 import { databaseVariables } from "../../apps/deploy/read/generated.ts";
 import { appsDeployedFrom, readSettings } from "../../apps/deploy/settings/saved.ts";
 import type { SavedSettings } from "../../apps/deploy/settings/schema.ts";
@@ -151,11 +152,15 @@ export async function withGeneratedValues(cli: Cli, target: TargetWithFiles): Pr
   if (passwords.length === 0 && !texts.some((text) => text.includes("SERVICE_"))) return target;
   const { variablesIn } = await import("../../apps/deploy/read/variables.ts");
   const { api } = await cli.session();
-  const givenVariables = definition.fullProject.environment;
+  const variables = variablesIn(texts, "", mainHostOf(definition.settings));
+  const { environment, mainDomain } = definition.fullProject;
+  // A value that comes from --host gives way to the domain that an earlier deploy has generated.
+  const ofHost = variables.some(({ isSetByHost }) => isSetByHost) ? mainDomain?.names : undefined;
+  const givenVariables = Object.fromEntries(Object.entries(environment).filter(([one]) => !ofHost?.includes(one)));
   const values = await loadOrGenerateValues(
     api,
     { name, namespace },
-    [...passwords, ...variablesIn(texts, "")],
+    [...passwords, ...variables],
     cli.env.random,
     givenVariables,
   );

@@ -1,8 +1,9 @@
-/** Connects a template's first domain variable with the app's main domain, which `--host` sets. */
+/** Connects a Compose file's first domain variable with the app's main domain, which `--host` sets. */
 
-import { isRecord } from "../../../lib/record.ts";
+import { fieldOf, isRecord } from "../../../lib/record.ts";
 import { urlOfHost } from "../../../wherry_api/networking/apps_domain.ts";
 import type { TlsMode } from "../../../wherry_api/networking/tls_annotation.ts";
+import { declaredRoute, isCoolifyTemplate } from "../coolify.ts";
 import { parseDomainText } from "../domain_text.ts";
 import type { YamlMapping } from "../short_syntax.ts";
 import { headerOf, templateNameOf } from "./header.ts";
@@ -15,7 +16,7 @@ export interface MainDomain {
   readonly port: number | undefined;
 }
 
-/** The app's main domain. Only a template's variables depend on it. */
+/** The app's main domain. Only the variables of a `MainDomain` depend on it. */
 export interface DomainChoice {
   readonly host?: string | undefined;
   readonly tls?: TlsMode | undefined;
@@ -29,7 +30,43 @@ const declaration =
 export function mainDomainOf(text: string): MainDomain | undefined {
   const [, variable, id, ownPort] = (templateNameOf(text) && declaration.exec(text.replace(/^[ \t]*#.*/gm, ""))) || [];
   if (variable === undefined) return undefined;
-  const port = Number(ownPort ?? headerOf(text).get("port"));
+  return mainDomainFor(variable, id, ownPort, Number(ownPort ?? headerOf(text).get("port")));
+}
+
+/**
+ * For a file that is not from a template, returns the first domain that `host` can stand for. Unlike a template's, it
+ * is generated if there is no `host`, and a value that it has got stays. `services` is not interpolated.
+ */
+export function declaredDomainOf(text: string, services: unknown, host: string | undefined): MainDomain | undefined {
+  if (templateNameOf(text) !== undefined || !isRecord(services)) return undefined;
+  const wanted = parseDomainText(host ?? "");
+  const isCoolify = isCoolifyTemplate(text);
+  for (const [service, spec] of Object.entries(services))
+    for (const [name, value] of environmentEntries(fieldOf(spec, "environment"))) {
+      const route = declaredRoute(service, name, value, isCoolify);
+      if (route === undefined || route.path.length > 1 || (wanted.service ?? service) !== service) continue;
+      const ownPort = route.port?.toString();
+      if (wanted.port !== undefined && ownPort !== undefined && wanted.port !== ownPort) continue;
+      const id = name.replace(/^SERVICE_[A-Z]+_/, "").slice(0, ownPort === undefined ? undefined : -ownPort.length - 1);
+      return mainDomainFor(name, id, ownPort, Number(ownPort));
+    }
+  return undefined;
+}
+
+function environmentEntries(environment: unknown): (readonly [string, string | null])[] {
+  if (isRecord(environment)) return Object.entries(environment).map(([name, to]) => [name, to === null ? to : `${to}`]);
+  return (Array.isArray(environment) ? environment : []).map((entry) => {
+    const [name = "", value = null] = String(entry).split("=");
+    return [name, value];
+  });
+}
+
+function mainDomainFor(
+  variable: string,
+  id: string | undefined,
+  ownPort: string | undefined,
+  port: number,
+): MainDomain {
   const suffixes = ownPort === undefined ? [id] : [id, `${id}_${ownPort}`];
   const names = suffixes.flatMap((suffix) => [`SERVICE_URL_${suffix}`, `SERVICE_FQDN_${suffix}`]);
   return { variable, names, port: Number.isInteger(port) && port > 0 && port <= 65_535 ? port : undefined };

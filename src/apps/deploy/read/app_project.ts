@@ -1,6 +1,7 @@
 /** Parses an app's Compose files or its Dockerfile. Every entry point uses this, with its own access to the files. */
 
 import { type DockerfileApp, dockerfileProject } from "../../compose/dockerfile_app.ts";
+import { withService } from "../../compose/domain_text.ts";
 import { type Project, type ProjectOptions, readProject, type Source } from "../../compose/project.ts";
 import type { ConversionSettings } from "../settings/schema.ts";
 import type { DeployInput } from "./input.ts";
@@ -14,6 +15,10 @@ export interface AppFiles extends Pick<ProjectOptions, "files" | "environment" |
 }
 
 export type ProjectChoices = Omit<ConversionSettings, "files"> & Pick<DeployInput, "images" | "earlier">;
+
+/** The main domain, with the service that it stays with. */
+export const mainHostOf = ({ host, hostService }: Pick<ProjectChoices, "host" | "hostService"> = {}) =>
+  host && withService(host, hostService);
 
 /** The env files that replace .env, or undefined if .env is read. */
 export const envFilesOf = (
@@ -32,7 +37,7 @@ export function readAppProject(app: AppFiles, name: string | undefined, choices:
     environment: { ...app.environment, ...choices.variables, ...(name && { COMPOSE_PROJECT_NAME: name }) },
     envFiles: envFilesOf(app, choices),
     profiles: choices.profiles ?? [],
-    host: choices.host,
+    host: mainHostOf(choices),
     tls: choices.tls,
     directory,
     files,

@@ -7,7 +7,7 @@ import { withRunningGuests } from "../../compose/selection.ts";
 import type { ServiceBuild } from "../../compose/service_builds.ts";
 import { DeployError } from "../context.ts";
 import { locationOf } from "../location.ts";
-import { type AppFiles, readAppProject } from "./app_project.ts";
+import { type AppFiles, mainHostOf, readAppProject } from "./app_project.ts";
 import { convertApp, readResultOf } from "./convert.ts";
 import { databaseVariables } from "./generated.ts";
 import { type DeployInput, failedRead, type ReadResult, type SourceCode } from "./input.ts";
@@ -46,7 +46,11 @@ export async function readCompose(input: DeployInput, paths: readonly string[]):
   const includedYamlTexts = [...files.texts].flatMap(([path, text]) => (/\.ya?ml$/.test(path) ? [text] : []));
   return {
     ...result,
-    variables: variablesIn([...texts.values(), ...includedYamlTexts], files.texts.get(envFile) ?? "").map((one) =>
+    variables: variablesIn(
+      [...texts.values(), ...includedYamlTexts],
+      files.texts.get(envFile) ?? "",
+      mainHostOf(input),
+    ).map((one) =>
       one.name in (input.environment ?? {}) ? { ...one, isNeeded: false, fallback: undefined, isInEnvFile: true } : one,
     ),
     missingFiles: [...missingRequiredFiles, ...files.missingMounts],

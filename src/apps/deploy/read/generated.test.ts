@@ -33,6 +33,18 @@ async function readIngresses(variables: Record<string, string>, text = template)
   return objects.flatMap(({ object }) => (object.kind === "Ingress" ? [object] : []));
 }
 
+test.each([
+  ["shop.example.com", ["SERVICE_URL_SHOP_3000"]],
+  ["web:3000=shop.example.com", ["SERVICE_URL_SHOP_3000"]],
+  ["web:9000=shop.example.com", []],
+  ["api=shop.example.com", []],
+])("the domain %s sets the variables %j", async (host, names) => {
+  const files = new Map([["compose.yaml", { bytes: Buffer.from(template.replace("SHOP=/api", "API=/api")) }]]);
+  const { variables } = await readInput({ files, defaultProject: "shop", host });
+  expect(variables.flatMap(({ name, isSetByHost }) => (isSetByHost ? name : []))).toEqual(names);
+  expect("SERVICE_URL_SHOP_3000" in generatedValues(variables, random, { domain })).toBe(names.length === 0);
+});
+
 test("rejects a template until its secrets are generated, and then reuses the stored values", async () => {
   const { problem, variables } = await read({ SERVICE_PASSWORD_64_KEY: "" });
   expect(problem).toContain("SERVICE_PASSWORD_64_KEY has no value");

@@ -52,7 +52,8 @@ export function generatedValues(
     userSetNames.has(canonicalVariableName(name)) && (canonicalVariableName(name) !== name || !userValues[name]);
   const values = Object.fromEntries(Object.entries(stored).filter(([name]) => !wouldShadowUserValue(name)));
   const canonicalNamesWithValue = Object.keys(values).map(canonicalVariableName);
-  for (const { name, generate, isPrivate } of variables) {
+  for (const { name, generate, isPrivate, isSetByHost } of variables) {
+    if (isSetByHost) continue;
     if (generate === undefined || isPrivate || userSetNames.has(canonicalVariableName(name)) || values[name]) continue;
     const generator = coolifyGeneratorOf(name);
     if (generator !== undefined && previouslySetNames.includes(name)) continue;

@@ -97,6 +97,10 @@ export interface Variable {
   readonly generate?: "secret" | "user" | "domain" | undefined;
   /** True for a template's further domain that the app works without. None is generated, but a stored one stays. */
   readonly isPrivate?: boolean | undefined;
+  /** True for the domain variable that the app's main domain sets, in a file that is not from a template. */
+  readonly isMainDomain?: boolean | undefined;
+  /** True if the app has that main domain. None is generated then, but a stored one stays. */
+  readonly isSetByHost?: boolean | undefined;
 }
 
 export interface ReadResult {

@@ -1,4 +1,5 @@
-import { isMap, isPair, isScalar, isSeq, parseDocument, visit } from "yaml";
+import { isMap, isPair, isScalar, isSeq, parse, parseDocument, visit } from "yaml";
+import { fieldOf } from "../../../lib/record.ts";
 import { normalizeLineEndings } from "../../../lib/yaml/text.ts";
 import {
   canonicalVariableName,
@@ -10,7 +11,7 @@ import {
 } from "../../compose/coolify.ts";
 import { escapeContent } from "../../compose/interpolation.ts";
 import { templateNameOf } from "../../compose/template/header.ts";
-import { mainDomainOf } from "../../compose/template/main_domain.ts";
+import { declaredDomainOf, mainDomainOf } from "../../compose/template/main_domain.ts";
 import type { Variable } from "./input.ts";
 
 const maxVariables = 500;
@@ -20,9 +21,9 @@ const builtInVariables = ["COMPOSE_PROJECT_NAME", "PWD"];
 
 /**
  * Lists the variables that the Compose files interpolate or pass through to containers, in order of first use. Invalid
- * YAML is tolerated.
+ * YAML is tolerated. `host` is the app's main domain.
  */
-export function variablesIn(texts: readonly string[], envFile: string): Variable[] {
+export function variablesIn(texts: readonly string[], envFile: string, host?: string): Variable[] {
   const inEnvFile = new Set(Array.from(envFile.matchAll(/^[ \t]*(?:export )?(\w+)[ \t]*[=:]/gm), ([, name]) => name));
   const found = new Map<string, Variable>();
   // Coolify is another hosting platform. Its Compose templates use special variables for generated passwords and
@@ -77,6 +78,8 @@ export function variablesIn(texts: readonly string[], envFile: string): Variable
   const domainIds = new Set([...domainVariables].map(canonicalVariableName));
   const domainIdsInEnvFile = new Set([...inEnvFile].map((name = "") => canonicalVariableName(name)));
   const setByHost = texts.flatMap((text) => mainDomainOf(text)?.names ?? []);
+  const [first = ""] = texts;
+  const main = domainVariables.size > 0 ? declaredDomainOf(first, servicesIn(first), host) : undefined;
   return [...found.values()]
     .map((variable) => ({
       ...variable,
@@ -88,8 +91,13 @@ export function variablesIn(texts: readonly string[], envFile: string): Variable
       const id = canonicalVariableName(name);
       if (setByHost.includes(name)) return [];
       if (domainVariables.has(name)) {
+        const isMainDomain = main?.names.includes(name);
         const isPrivate = setByHost.length > 0 && !texts.some((text) => refersToDomain(text, name));
-        const domain = { generate: "domain", ...(isPrivate && { isPrivate }) } as const;
+        const domain = {
+          generate: "domain",
+          ...(isPrivate && { isPrivate }),
+          ...(isMainDomain && { isMainDomain, isSetByHost: Boolean(host) }),
+        } as const;
         return [{ ...variable, isNeeded: false, isInEnvFile: domainIdsInEnvFile.has(id), ...domain }];
       }
       // A Coolify template declares a domain with one variable (such as SERVICE_URL_APP). Omit the related variables
@@ -99,6 +107,14 @@ export function variablesIn(texts: readonly string[], envFile: string): Variable
       return [generate === undefined ? variable : { ...variable, isNeeded: false, generate }];
     })
     .slice(0, maxVariables);
+}
+
+function servicesIn(text: string): unknown {
+  try {
+    return fieldOf(parse(normalizeLineEndings(text), { merge: true, logLevel: "error" }), "services");
+  } catch {
+    return undefined;
+  }
 }
 
 /**

@@ -68,6 +68,21 @@ scenario(
     expect(await shop.mustRun("deploy --template team/wiki --host auto")).toContain("wiki is up to date");
     expect(await shop.levelEnvByService()).toEqual({ web: `http://wiki.${domain}` });
 
+    // In any other file, the first domain variable follows the domain too, unless it has a value already.
+    const hostsOf = (name: string) => shop.mustRun(`get ingress -n ${name} -o jsonpath={..host}`);
+    await shop.deploy({ "compose.yaml": template }, { name: "notes", host: "notes.example.com", tls: "internal" });
+    expect(await hostsOf("notes")).toBe("notes.example.com");
+    expect((await shop.levelEnvByService()).web).toContain("https://notes.example.com");
+    await cluster.writeProjectFiles(projectDir, { "compose.yaml": template });
+    await shop.mustRun("deploy --name memo --host memo.example.com --tls internal");
+    expect(await hostsOf("memo")).toBe("memo.example.com");
+    await shop.mustRun("deploy --name memo --saved-files --host memos.example.com");
+    expect(await hostsOf("memo")).toBe("memos.example.com");
+    await shop.mustRun("deploy --name pad");
+    const generated = await hostsOf("pad");
+    await shop.mustRun("deploy --name pad --host pad.example.com --port 80 --tls internal");
+    expect((await hostsOf("pad")).split(" ").sort()).toEqual([generated, "pad.example.com"].sort());
+
     const url = "https://git.example.com/team/docs.git";
     const unnamed = { "compose.yaml": files["compose.yaml"].replace("name: shop\n", "") };
     cluster.git.push(url, unnamed);

@@ -28,7 +28,9 @@ export function hintOf({ isNeeded, isInEnvFile, generate, isPrivate, fallback = 
   return isNeeded ? texts.noDefaultHint : texts.defaultValueHint(fallback);
 }
 
-export function Variables({ variables: declared, values, canAdd, onChange }: VariablesProps) {
+export function Variables({ variables: all, values, canAdd, onChange }: VariablesProps) {
+  // The field for the app's domain sets this variable.
+  const declared = all.filter(({ isMainDomain, isInEnvFile }) => !isMainDomain || isInEnvFile);
   const [isRevealed, setRevealed] = useState(false);
   const added = Object.keys(values).filter(
     (name) => (canAdd || values[name]) && !declared.some((one) => one.name === name),
