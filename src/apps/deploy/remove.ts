@@ -11,7 +11,7 @@ import { withLock } from "./execute/lock.ts";
 import { deleteGeneratedValues } from "./generated_values.ts";
 import { keyOf, refOf } from "./manifest.ts";
 import type { RemovalRequest } from "./plan/plan.ts";
-import { planRemoval } from "./plan/removal.ts";
+import { keepingDefinitionOfData, planRemoval } from "./plan/removal.ts";
 import { podTemplateOf } from "./plan/usage.ts";
 import type { Preview, PreviewOptions } from "./preview.ts";
 import { observeRemoval } from "./record/observe.ts";
@@ -29,14 +29,15 @@ export async function previewRemoval(context: DeployContext, request: RemovalReq
 /** Performs the removal. Throws DeployError, and changes nothing, if the preview has problems. */
 export async function applyRemoval(
   baseContext: DeployContext,
-  request: RemovalRequest,
+  given: RemovalRequest,
   options: RemovalOptions = {},
 ): Promise<Omit<ApplyResult, "isComplete">> {
   const { context, errors } = withErrorCollection(baseContext);
-  const { namespace, project: name } = request;
+  const { namespace, project: name } = given;
   return withLock(context, name === undefined ? undefined : { namespace, name }, async (lockedContext) => {
     if (name !== undefined) await endPauses(lockedContext, { namespace, name });
-    const checkedPlan = requireApproved(await checkRemoval(lockedContext, request, options), options.digest);
+    const { request, ...checked } = await checkRemoval(lockedContext, given, options);
+    const checkedPlan = requireApproved(checked, options.digest);
     for (const text of checkedPlan.preview.notes) await context.report({ type: "note", text });
     if (name !== undefined && checkedPlan.plan.record !== undefined)
       await recordPodStates(lockedContext, checkedPlan.plan.record.id);
@@ -100,15 +101,15 @@ function mayLeaveDataBehind({ observed: { record } }: CheckedPlan): boolean {
 
 async function checkRemoval(
   context: DeployContext,
-  request: RemovalRequest,
+  given: RemovalRequest,
   options: RemovalOptions,
-): Promise<CheckedPlan> {
-  const { namespace, allow } = request;
-  const observed = await observeRemoval(context.api, request);
+): Promise<CheckedPlan & { readonly request: RemovalRequest }> {
+  const { namespace, allow } = given;
+  const observed = await observeRemoval(context.api, given);
+  const request = keepingDefinitionOfData(observed, given);
   const project = request.project && objectName(request.project);
-  return checkPlan(
-    context,
-    { observed, plan: planRemoval(observed, request), namespace, project },
-    { ...options, allow },
-  );
+  const planned = planRemoval(observed, request);
+  const notes = request === given ? [] : ["the app's variables, passwords and releases stay, because its volumes do"];
+  const plan = { ...planned, notes: [...planned.notes, ...notes] };
+  return { ...(await checkPlan(context, { observed, plan, namespace, project }, { ...options, allow })), request };
 }

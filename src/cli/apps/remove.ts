@@ -101,7 +101,7 @@ function consequences(
   return [
     ...(names.length > 0 ? [`Services to remove: ${names.join(", ")}`] : []),
     volumes ? `Volumes to delete: ${claims.join(", ") || "none"}` : "The volumes, variables and releases stay.",
-    ...(forgets ? ["The variables and releases are deleted, and cannot be brought back."] : []),
+    ...(forgets ? ["The variables, passwords and releases are deleted, and cannot be brought back."] : []),
     ...(forgets && source ? [`The Git source ${source} is deleted, with its credentials.`] : []),
     ...preview.notes.map((note) => `warning: ${note}`),
   ].join("\n");

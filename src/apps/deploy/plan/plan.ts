@@ -226,7 +226,7 @@ export interface RemovalRequest {
   readonly keepsServicesAndConfig?: boolean | undefined;
   /** Keeps the record and the releases even if no volume remains, because they may be the only copy of the files. */
   readonly keepsReleases?: boolean | undefined;
-  /** Whether Wherry forgets the app entirely, by also deleting its record and its stored source files and variables. */
+  /** Also deletes the app's record, saved files, variables and passwords. An app with data needs `volumes` for that. */
   readonly forgets?: boolean | undefined;
   /** The IDs of the hazards that the user has confirmed. */
   readonly allow?: readonly string[] | undefined;

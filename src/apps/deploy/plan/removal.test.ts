@@ -200,6 +200,14 @@ describe("removing a project", () => {
     expect(keptBy(plan)).toEqual({ "Secret password": "the Deployment web uses it" });
   });
 
+  test("`wherry remove` ends the containers of `run`, and `compose down` leaves them", () => {
+    const labels = { ...shopLabels, "compose.wherry.io/one-off": "web" };
+    const objects = [...projectObjects, liveObject("Pod", "web-run", { labels, spec: podSpec({}) })];
+    const endsRun = (request: Partial<RemovalRequest>) =>
+      deletedBy(planShopRemoval(objects, request)).includes("Pod web-run");
+    expect([{ keepsReleases: true }, { forgets: true, volumes: true }, {}].map(endsRun)).toEqual([true, true, false]);
+  });
+
   test("deletes the stored Compose files and a user-created Ingress only when the app is removed permanently (`forgets`)", () => {
     const saved = liveObject("Secret", "wherry-deploy-shop", { labels: { "wherry.io/deployed-files": "shop" } });
     const objects = [...projectObjects, saved, ingress("own", ["web"], {})];

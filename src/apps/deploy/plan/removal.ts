@@ -2,14 +2,14 @@
  * Plans the removal of an app for `compose down`, `delete -f` and the web console. Does no I/O.
  * - The "record" is the stored description of a deployment.
  * - The "saved files" are a copy of the deployment's source files, stored in a Secret.
- * - `request.forgets` makes the removal permanent, which also deletes the saved files.
+ * - `request.forgets` makes the removal permanent, which also deletes the saved files. See `keepingDefinitionOfData`.
  */
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { isPublishedService } from "../../../kinds/core/service/annotations.ts";
 import { replicatedDriver } from "../../../kinds/storage/replicated.ts";
 import { canonicalJson } from "../../../lib/json/fields.ts";
 import { fieldOf } from "../../../lib/record.ts";
-import { composeEnvironmentLabel } from "../../../wherry_api/deploy/compose_label.ts";
+import { composeEnvironmentLabel, oneOffLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import { environmentOwnerLabel, labelValueOf } from "../../../wherry_api/deploy/values_label.ts";
 import { imageVolumeOf } from "../../../wherry_api/storage/image_volumes.ts";
 import { localPathProvisioner } from "../../../wherry_api/storage/local_path.ts";
@@ -27,7 +27,7 @@ import { hazard } from "./comparison.ts";
 import type { Hazard } from "./hazard.ts";
 import type { ClusterSnapshot, KeptObject, LiveObject, Plan, RemovalRequest } from "./plan.ts";
 import { removalSteps } from "./removal_steps.ts";
-import { manualAnnotationsOf } from "./restricted_routes.ts";
+import { manualAnnotationsOf, restrictedRoutesAfterRemoval } from "./restricted_routes.ts";
 import { backendNames, belongsTo, podTemplateOf, referencesObject, scheduledFor, selects } from "./usage.ts";
 
 const labelOf = (object: AnyObject, key: string) => object.metadata?.labels?.[key];
@@ -51,6 +51,16 @@ interface Scope {
 export const noTrashNote = (claim: string) =>
   `the volume ${claim} does not go to the trash. If its reclaim policy is Delete, its data is deleted permanently`;
 
+/** An app is forgotten only together with its volumes, because their data needs its variables and passwords. */
+export function keepingDefinitionOfData(observed: ClusterSnapshot, request: RemovalRequest): RemovalRequest {
+  if (!request.forgets || request.volumes) return request;
+  const scope = scopeOf(observed, request);
+  const hasData =
+    ofKinds(scope.objects, "PersistentVolumeClaim").some((claim) => isClaimInScope(scope, claim)) ||
+    mountsIn(scope.record?.services).some(isWritableBindMount);
+  return hasData ? { ...request, forgets: false, keepsReleases: true } : request;
+}
+
 export function planRemoval(observed: ClusterSnapshot, request: RemovalRequest): Plan {
   const scope = scopeOf(observed, request);
   const claims = request.volumes ? claimsToDelete(scope) : { deleted: [], kept: [] };
@@ -61,6 +71,7 @@ export function planRemoval(observed: ClusterSnapshot, request: RemovalRequest):
   });
   const candidates = [
     ...scope.workloads,
+    ...oneOffContainers(scope),
     ...attached.deleted.filter((one) => reasonToKeepAttachedObject(scope, one) === undefined),
     ...savedFilesSecrets(scope, observed),
     ...claims.deleted,
@@ -75,7 +86,7 @@ export function planRemoval(observed: ClusterSnapshot, request: RemovalRequest):
       .filter(({ object }) => observed.isInFork || !goesToTrash(object))
       .map(({ name }) => noTrashNote(name)),
     kept: [...attached.kept, ...irreplaceable, ...kept, ...claims.kept],
-    record: nextRecord(scope, deleted),
+    record: nextRecord(scope, observed, deleted),
   };
 }
 
@@ -93,6 +104,12 @@ function scopeOf({ objects: all, record }: ClusterSnapshot, request: RemovalRequ
       : eligible.filter((one) => requestedKeys.includes(keyOf(refOf(one))));
   const isEntireProject = project !== undefined && workloads.length === projectWorkloads.length;
   return { request, record, objects, project, workloads, isEntireProject };
+}
+
+/** `wherry remove` ends the containers of `run`, which `compose down` leaves. */
+function oneOffContainers({ request, objects, project }: Scope): LiveObject[] {
+  if (request.workloads !== undefined || !(request.keepsReleases || request.forgets)) return [];
+  return ofKinds(objects, "Pod").filter((one) => projectOf(one) === project && labelOf(one.object, oneOffLabel));
 }
 
 interface Selection {
@@ -322,7 +339,11 @@ function otherProjectProblems(
     .map(({ name }) => `these objects belong to the project ${name}, not ${project}. If you mean it, use -p ${name}`);
 }
 
-function nextRecord(scope: Scope, deleted: readonly LiveObject[]): DeploymentRecord | undefined {
+function nextRecord(
+  scope: Scope,
+  observed: ClusterSnapshot,
+  deleted: readonly LiveObject[],
+): DeploymentRecord | undefined {
   const { request, record, objects } = scope;
   if (record === undefined) return undefined;
   const remaining = objects.filter((one) => !deleted.includes(one));
@@ -352,5 +373,14 @@ function nextRecord(scope: Scope, deleted: readonly LiveObject[]): DeploymentRec
   const staysIpv4 = record.allowsIpv6 !== true && deleted.some(({ object }) => isPublishedService(object));
   const keepsRestrictions = (record.restrictedRoutes !== undefined || staysIpv4) && !request.forgets;
   if (isEmpty && !keepsRestrictions && !request.keepsReleases) return undefined;
-  return { ...record, ...(staysIpv4 && { allowsIpv6: false }), objects: recorded, services };
+  // A later deploy must ask before it serves the remaining data without these restrictions.
+  const keepsApp = request.keepsReleases || mountsIn(services).length > 0;
+  const restrictedRoutes = keepsApp ? restrictedRoutesAfterRemoval(observed, remaining) : [];
+  return {
+    ...record,
+    ...(staysIpv4 && { allowsIpv6: false }),
+    ...(restrictedRoutes.length > 0 && { restrictedRoutes }),
+    objects: recorded,
+    services,
+  };
 }

@@ -1,6 +1,6 @@
 /**
- * Makes a restriction outlive its Ingress. The record keeps the restrictions of the routes that a deploy drops, and the
- * Ingress that serves such a route again gets the annotations that were added by hand.
+ * Makes a restriction outlive its Ingress. The record keeps the restrictions of the routes that a deploy or a removal
+ * drops, and the Ingress that serves such a route again gets the annotations that were added by hand.
  */
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
@@ -11,7 +11,7 @@ import { lastApplied } from "../patch/last_applied.ts";
 import { accessRestrictionTypes, openRoutesOf, routesOf } from "../record/exposure.ts";
 import type { RestrictedRoute } from "../record/record.ts";
 import { findByKindAndName, isKind, targetKey } from "../record/workloads.ts";
-import type { ClusterSnapshot } from "./plan.ts";
+import type { ClusterSnapshot, LiveObject } from "./plan.ts";
 
 /** Limits what a record can add to an Ingress, because the namespace's editors can write the record. */
 const proxyOptions = (annotations: Readonly<Record<string, string>>) =>
@@ -39,8 +39,21 @@ export function closedRoutes({ record, objects }: ClusterSnapshot): RestrictedRo
 
 /** Returns the restricted routes that are closed, or that the bundle takes from their Ingress. */
 export function restrictedRoutesToKeep(observed: ClusterSnapshot, { manifests }: Bundle): RestrictedRoute[] {
+  return [
+    ...leavingRoutes(observed, manifests),
+    ...closedRoutes(observed).map(({ isOfRemoval: _, ...route }) => route),
+  ];
+}
+
+/** As `restrictedRoutesToKeep`, for a removal that leaves only `remaining`. */
+export const restrictedRoutesAfterRemoval = (observed: ClusterSnapshot, remaining: readonly LiveObject[]) => [
+  ...leavingRoutes(observed, remaining).map((route) => ({ ...route, isOfRemoval: true })),
+  ...closedRoutes(observed),
+];
+
+function leavingRoutes(observed: ClusterSnapshot, manifests: readonly LiveObject[]): RestrictedRoute[] {
   const recorded = new Set(observed.record?.objects.map(keyOf));
-  const leaving = observed.objects
+  return observed.objects
     .filter((one) => isKind(one, "Ingress") && recorded.has(targetKey(one)))
     .flatMap(({ name, namespace, object }) => {
       const types = accessRestrictionTypes(object.metadata?.annotations);
@@ -50,7 +63,6 @@ export function restrictedRoutesToKeep(observed: ClusterSnapshot, { manifests }:
         .filter((route) => types.length > 0 && !staying.includes(route))
         .map((route) => ({ route, ingress: name, types, annotations }));
     });
-  return [...leaving, ...closedRoutes(observed)];
 }
 
 /**

@@ -113,7 +113,7 @@ export const remembersVariables = ({
 }: RecordedService) =>
   !isRemoved && (fromEnvFiles.length > 0 || interpolated.some((name) => !defaulted.includes(name)));
 
-/** A route that had restricted access when a deploy dropped it. */
+/** A route that had restricted access when a deploy or a removal dropped it. */
 export const RestrictedRoute = z.object({
   route: z.string(),
   ingress: z.string(),
@@ -121,6 +121,8 @@ export const RestrictedRoute = z.object({
   types: z.array(z.string()),
   /** The proxy's annotations that were added to the Ingress by hand. */
   annotations: z.record(z.string(), z.string()),
+  /** True from the removal of its service until the next deploy, which may serve the same data under another domain. */
+  isOfRemoval: z.optional(z.boolean()),
 });
 export type RestrictedRoute = z.infer<typeof RestrictedRoute>;
 

@@ -88,15 +88,14 @@ const Removal = z
     // If true, a volume is deleted only if its data goes to the trash, from where it can be restored.
     onlyToTrash: z.boolean().optional(),
     // If true, also deletes what the cluster has stored about the project: its uploaded files, its variables and the
-    // record of what was deployed.
+    // record of what was deployed. With `volumes`, this is `wherry remove --volumes`.
     forgets: z.boolean().optional(),
     allow: ConfirmedHazardIds,
     digest: ShortString.optional(),
   })
-  .refine(
-    ({ project, workloads }) => project !== undefined || workloads !== undefined,
-    "expected project or workloads",
-  );
+  .refine(({ project, workloads }) => project !== undefined || workloads !== undefined, "expected project or workloads")
+  // Without either, the request is `wherry remove`.
+  .transform((request) => ({ ...request, keepsReleases: !request.volumes && !request.forgets }));
 /**
  * The maximum number of JSON values in a request. A valid request has about ten per file, and validating far more would
  * block the event loop.

@@ -317,12 +317,13 @@ test("keeps generated variables stable across previews, redeploys and removals",
     expect(await listNames("/api/v1/namespaces/shop/pods")).toEqual([]);
     await runSuccessfully("start");
 
-    // `forgets: true` tells "remove" to also delete the project's stored Compose files. The generated password must
-    // survive the removal, because the volume still exists.
+    // The releases and the generated password stay, because the volume does.
     await runSuccessfully("remove", { forgets: true });
-    expect(await listNames(secretsPath)).toEqual(["wherry-generated-shop"]);
+    expect(await listNames(secretsPath)).toEqual(
+      expect.arrayContaining(["wherry-generated-shop", expect.stringContaining("release")]),
+    );
     expect((await apply(projectWithImage("nginx:1"))).at(-1)).toBe("ok");
-    expect(await listNames(secretsPath)).toEqual(created);
+    expect(await listNames(secretsPath)).toEqual(expect.arrayContaining(created));
     for (const action of ["preview-removal", "remove"]) {
       const request = { namespace: "shop", project: "shop" };
       const response = await send(`/wherry/v1/deploy/${action}`, request, { "impersonate-user": "ann" });

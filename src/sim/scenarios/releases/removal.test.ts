@@ -1,8 +1,11 @@
 /** Tests what remains after a Compose project is removed, and what the commands report about it. */
 import { expect } from "bun:test";
+import type { Hazard } from "../../../apps/deploy/plan/hazard.ts";
 import { deployPath } from "../../../apps/deploy/route/protocol.ts";
 import { composeFile, projectDir, scenario, service } from "../shop.test_support.ts";
 
+// A hash, because bcryptjs reads the real clock, which the simulator forbids.
+const login = `ann:$2b$10$${"a".repeat(53)}`;
 const environment = { PROJECT: "shop", SERVICE: "db", LEVEL: "$LEVEL" };
 const database = composeFile(service("db", { environment, volumes: ["data:/data"] }))["compose.yaml"];
 const filesWithVolume = { "compose.yaml": `${database}\nvolumes: {data: {}}` };
@@ -60,6 +63,42 @@ scenario("access control that was added to a project's Ingress survives a remova
   expect(await cluster.post(`${deployPath}/preview-removal`, request)).toContain(id);
   await cluster.post(`${deployPath}/remove`, { ...request, allow: [id] });
   expect(await shop.mustRun("get ingress -n shop -o name")).not.toContain("routes");
+});
+
+scenario("no removal that keeps the data lets a deploy serve it without its password", async (shop, cluster) => {
+  const web = composeFile(service("web", { expose: [80], volumes: ["data:/data"] }))["compose.yaml"];
+  const files = { "compose.yaml": `${web}\nvolumes: {data: {}}` };
+  await cluster.writeProjectFiles(projectDir, files);
+  await shop.mustRun(`deploy --host shop.example.com --tls internal --password ${login}`);
+  const hazardsOfUpload = async (host: string) => {
+    const request = { files: [{ path: "compose.yaml", text: files["compose.yaml"] }], host, tls: "internal" };
+    const { preview } = JSON.parse(await cluster.post(`${deployPath}/preview`, request));
+    return preview.hazards.map(({ message }: Hazard) => message).join();
+  };
+  const remove = (request: object) =>
+    cluster.post(`${deployPath}/remove`, { namespace: "shop", project: "shop", ...request });
+  for (const removal of [
+    () => shop.mustRun("remove shop --yes"),
+    () => shop.mustRun("compose down"),
+    () => remove({}),
+    () => remove({ forgets: true, volumes: false, onlyToTrash: true }),
+  ]) {
+    await removal();
+    for (const host of ["shop.example.com", "new.example.com"])
+      expect(await hazardsOfUpload(host)).toMatch(new RegExp(`${host} would .* without the password`));
+    await shop.mustRun("deploy --name shop --saved-files");
+    expect(await shop.mustRun("get ingress -n shop -o json")).toContain("auth-secret");
+  }
+  await remove({});
+  expect(await shop.mustRun("deploy --no-password")).toContain("will be reachable without the password");
+  await shop.mustRun(`deploy --password ${login}`);
+
+  // This volume stays, although the request asks to delete it.
+  await shop.mustRun("annotate pvc data -n shop --overwrite volume.kubernetes.io/storage-provisioner=csi.example.com");
+  await remove({ forgets: true, volumes: true, onlyToTrash: true });
+  expect(await hazardsOfUpload("shop.example.com")).toContain("without the password");
+  await shop.mustRun("remove shop --volumes --yes");
+  expect(await hazardsOfUpload("shop.example.com")).toBe("");
 });
 
 scenario(

@@ -81,13 +81,14 @@ const settingsByType: Readonly<Record<string, "passwords" | "allowFrom">> = {
   "allow-list": "allowFrom",
 };
 
+function isRemovedByFlag({ options }: Comparison, type: string, route: string): boolean {
+  const setting = settingsByType[type];
+  const entries = setting && options.settingsChange?.[setting];
+  return entries === null || [everyDomain, route.replace(/\/.*/, "")].some((host) => entries?.[host] === null);
+}
+
 function lostRestrictions(comparison: Comparison): Loss[] {
   const isProject = comparison.bundle.project !== undefined;
-  const isRemovedByFlag = (type: string, route: string) => {
-    const setting = settingsByType[type];
-    const entries = setting && comparison.options.settingsChange?.[setting];
-    return entries === null || [everyDomain, route.replace(/\/.*/, "")].some((host) => entries?.[host] === null);
-  };
   // A domain that only redirects serves nothing that a restriction would protect.
   const onlyRedirects = ({ object }: LiveObject) =>
     isProject && object.metadata?.annotations?.["nginx.ingress.kubernetes.io/permanent-redirect"] !== undefined;
@@ -108,7 +109,7 @@ function lostRestrictions(comparison: Comparison): Loss[] {
       return routes.flatMap((route) =>
         types.map((type): Loss => {
           const isFromSettings = isProject && !manualTypes.includes(type);
-          const isRequested = isFromSettings && isRemovedByFlag(type, route);
+          const isRequested = isFromSettings && isRemovedByFlag(comparison, type, route);
           return { route, type, ingress: manifest.name, isFromSettings, isRequested };
         }),
       );
@@ -116,19 +117,41 @@ function lostRestrictions(comparison: Comparison): Loss[] {
   );
   if (!isProject) return onOldRoutes;
   const served = oldIngresses.filter((one) => !onlyRedirects(one));
-  return [...onOldRoutes, ...ingresses.flatMap((one) => openedBackends(comparison, one, served, isRemovedByFlag))];
+  return [
+    ...onOldRoutes,
+    ...ingresses.flatMap((one) => openedBackends(comparison, one, served)),
+    ...lostSinceRemoval(comparison, ingresses),
+  ];
+}
+
+/** After a removal, each restriction must come back on its route, or on some route if the domains have changed. */
+function lostSinceRemoval(comparison: Comparison, ingresses: readonly Manifest[]): Loss[] {
+  const typesOf = (one: Manifest) => accessRestrictionTypes(annotationsAfter(one, comparison.liveOf(one)));
+  const remainingTypes = comparison.bundle.manifests.filter((one) => isKind(one, "Ingress")).flatMap(typesOf);
+  const added = ingresses.flatMap((one) =>
+    comparison.liveOf(one)
+      ? []
+      : routesOf(one.object).map((route) => ({ route, types: typesOf(one), ingress: one.name })),
+  );
+  const removed = closedRoutes(comparison.observed).filter(({ isOfRemoval }) => isOfRemoval);
+  return removed.flatMap((old) =>
+    old.types.flatMap((type) => {
+      const isFromSettings = !accessRestrictionTypes(old.annotations).includes(type);
+      const isRequested = isFromSettings && isRemovedByFlag(comparison, type, old.route);
+      const same = added.filter(({ route }) => route === old.route);
+      return (same.length > 0 || remainingTypes.includes(type) ? same : added)
+        .filter(({ types }) => !types.includes(type))
+        .map(({ route, ingress }) => ({ route, type, ingress, isFromSettings, isRequested }));
+    }),
+  );
 }
 
 /** Matches the Ingress of a domain that has settings of its own (see read/domain_ingresses.ts). */
 const ownIngressName = /-[0-9a-f]{8}$/;
 
 /** Finds the new, open routes to a service's port that had only protected ones, if the app's settings protected it. */
-function openedBackends(
-  { liveOf }: Comparison,
-  manifest: Manifest,
-  served: readonly LiveObject[],
-  isRemovedByFlag: (type: string, route: string) => boolean,
-): Loss[] {
+function openedBackends(comparison: Comparison, manifest: Manifest, served: readonly LiveObject[]): Loss[] {
+  const { liveOf } = comparison;
   if (accessRestrictionTypes(annotationsAfter(manifest, liveOf(manifest))).length > 0) return [];
   const oldRoutes = served.flatMap(({ name, object }) =>
     backendRoutesOf(object).map((one) => ({
@@ -142,7 +165,7 @@ function openedBackends(
     if (before.some((old) => old.route === route || old.types.length === 0)) return [];
     return before.flatMap((old) =>
       old.types.flatMap((type): Loss[] => {
-        const isRequested = isRemovedByFlag(type, old.route);
+        const isRequested = isRemovedByFlag(comparison, type, old.route);
         if (!isRequested && !(settingsByType[type] && ownIngressName.test(old.name))) return [];
         return [{ route, type, ingress: manifest.name, isFromSettings: true, isRequested, isNew: true }];
       }),
@@ -234,7 +257,8 @@ function returningRouteHazards({ observed, bundle, manifestsToApply, liveOf }: C
       const added = routesIn(manifest.object).filter((route) => !routesIn(live?.object).includes(route));
       const typesAfter = isIngress ? accessRestrictionTypes(annotationsAfter(manifest, live)) : [];
       const lost = (isIngress ? closedRoutes(observed) : restrictedRoutesToKeep(observed, bundle)).filter(
-        ({ route, types }) =>
+        ({ route, types, isOfRemoval }) =>
+          !isOfRemoval &&
           added.some((one) => containsRoute(route, one) || containsRoute(one, route)) &&
           types.some((type) => !typesAfter.includes(type)),
       );
