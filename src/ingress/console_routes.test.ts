@@ -56,6 +56,16 @@ test("the console's host is proxied to the API servers over verified HTTPS", () 
   ]);
 });
 
+test("plain HTTP is never served, and a request that a redirect would send back is told what to set", () => {
+  expect(routeFor(routesOf([consoleIngressIn()]).httpHosts, host, "/console/")).toMatchObject({
+    backends: [],
+    filters: [
+      { type: "redirect", onlyIfPlainHttp: true, marker: "from-http" },
+      { type: "answer", status: 400, body: expect.stringContaining("--ingress-trusted-proxies") },
+    ],
+  });
+});
+
 test("the console returns 503 if the CA is missing or its Ingress is not in kube-system", () => {
   expect(responseFor(routesOf([consoleIngressIn()], { hasCa: false }).httpsHosts, host, "/")).toBe("503");
   expect(responseFor(routesOf([consoleIngressIn("shop")]).httpsHosts, host, "/")).toBe("503");

@@ -5,9 +5,13 @@
 
 import type { Observed } from "../kinds/kind.ts";
 import type { Ingress } from "../kinds/networking/ingress.ts";
-import { consoleHostHeader, consoleServerParameter } from "../wherry_api/networking/console_ingress.ts";
+import {
+  consoleHostHeader,
+  consoleRedirectMarker,
+  consoleServerParameter,
+} from "../wherry_api/networking/console_ingress.ts";
 import type { AnnotationContext } from "./annotations/context.ts";
-import type { HttpBackend, HttpHost, HttpRoute } from "./http_state.ts";
+import type { HttpBackend, HttpFilter, HttpHost, HttpRoute } from "./http_state.ts";
 import type { Report } from "./report.ts";
 import { findServicePort } from "./service_backends.ts";
 
@@ -79,6 +83,33 @@ export function withSignInRoutes(host: HttpHost): HttpHost {
     }));
   };
   return { ...host, routes: host.routes.flatMap((route) => [...signInRoutesOf(route), route]) };
+}
+
+const plainHttpAnswer: HttpFilter = {
+  type: "answer",
+  status: 400,
+  body: `The console needs HTTPS, but a proxy or a tunnel has sent this request to the server over plain HTTP.
+
+Do one of these:
+
+- Make the proxy connect to port 443 of the server, with HTTPS.
+- Start the server with --ingress-trusted-proxies PROXY_ADDRESS, and make the proxy send "X-Forwarded-Proto: https".
+`,
+};
+
+/**
+ * Makes the redirect to HTTPS end in an explanation if a proxy that terminates TLS would send it here again. Such a
+ * request is never served, because only a trusted proxy can vouch for HTTPS.
+ */
+export function withoutRedirectLoop(host: HttpHost): HttpHost {
+  const guarded = (filter: HttpFilter): HttpFilter[] =>
+    filter.type === "redirect" && filter.scheme === "https"
+      ? [{ ...filter, onlyIfPlainHttp: true, marker: consoleRedirectMarker }, plainHttpAnswer]
+      : [filter];
+  const routes = host.routes.map((route) =>
+    route.filters ? { ...route, filters: route.filters.flatMap(guarded) } : route,
+  );
+  return { ...host, routes };
 }
 
 export function reportReservedHosts(

@@ -245,6 +245,8 @@ export type HttpFilter =
       readonly status: number;
       /** True to skip the redirect if the visitor may have used HTTPS to reach a proxy in front of this one. */
       readonly onlyIfPlainHttp?: boolean;
+      /** A query parameter that the redirect adds. A request that has it is not redirected again, so nothing loops. */
+      readonly marker?: string;
     }
   | { readonly type: "rewrite"; readonly host?: string; readonly path?: HttpPathChange }
   /** Sends a copy of the request to another backend, and discards the response. */

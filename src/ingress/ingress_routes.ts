@@ -9,7 +9,7 @@ import { hostTakenReason, shareHostsAnnotation, tooManyRoutesReason } from "../w
 import { routeKindOf } from "../wherry_api/networking/ingress_route.ts";
 import { createClientCertificateEnforcer } from "./annotations/certificate_hosts.ts";
 import { createHostCloser } from "./annotations/closed_hosts.ts";
-import { reportReservedHosts, withConsoleHosts, withSignInRoutes } from "./console_routes.ts";
+import { reportReservedHosts, withConsoleHosts, withoutRedirectLoop, withSignInRoutes } from "./console_routes.ts";
 import type { HostRoute } from "./hosts.ts";
 import type { HttpFilter, HttpHost } from "./http_state.ts";
 import { HostCertificates } from "./ingress_certificates.ts";
@@ -146,7 +146,11 @@ export function ingressRoutes(
     served,
     rejectedUids,
     owners,
-    httpHosts: withConsoleHosts(regularTables.httpHosts, reservedHosts, consoleTables.httpHosts),
+    httpHosts: withConsoleHosts(
+      regularTables.httpHosts,
+      reservedHosts,
+      consoleTables.httpHosts.map(withoutRedirectLoop),
+    ),
     httpsHosts: withConsoleHosts(
       regularTables.httpsHosts,
       reservedHosts,

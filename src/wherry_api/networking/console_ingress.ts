@@ -23,6 +23,9 @@ export const consoleHostHeader = "x-wherry-console-host";
  */
 export const consoleServerParameter = "server";
 
+/** The query parameter that the redirect from HTTP to HTTPS adds. */
+export const consoleRedirectMarker = "from-http";
+
 export const isConsoleIngress = ({ metadata }: Observed<Ingress>): boolean =>
   metadata.namespace === consoleIngressRef.namespace && metadata.name === consoleIngressRef.name;
 

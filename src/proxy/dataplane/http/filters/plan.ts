@@ -13,7 +13,7 @@ import { corsOutcome } from "./cors.ts";
 import { changeRequestHeaders } from "./header_change.ts";
 import { middlewareOutcome } from "./middlewares.ts";
 import { rewriteTarget } from "./path_change.ts";
-import { mayHaveUsedHttps, redirectResponse } from "./redirect.ts";
+import { mayLoop, redirectResponse } from "./redirect.ts";
 
 const isAccessFilter = (filter: HttpFilter): filter is HttpAccessFilter => accessFilterTypes.includes(filter.type);
 
@@ -87,7 +87,7 @@ export class RequestPlan {
         this.responseChanges.push(filter.change);
         break;
       case "redirect":
-        if (filter.onlyIfPlainHttp && mayHaveUsedHttps(request.headers)) break;
+        if (mayLoop(filter, request)) break;
         this.response = redirectResponse(filter, request, client.publicListener, match);
         break;
       case "rewrite":

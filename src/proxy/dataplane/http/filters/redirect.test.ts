@@ -1,5 +1,7 @@
 import { expect, test } from "bun:test";
-import { mayHaveUsedHttps } from "./redirect.ts";
+import type { ClientRequest } from "../interfaces.ts";
+import type { Match } from "../routing/route_table.ts";
+import { mayHaveUsedHttps, mayLoop, redirectResponse } from "./redirect.ts";
 
 test.each<[Record<string, string>, boolean]>([
   [{ referer: "https://a.test/" }, false],
@@ -12,3 +14,16 @@ test.each<[Record<string, string>, boolean]>([
 ])("with the headers %j, the visitor may have used HTTPS: %p", (headers, expected) => {
   expect(mayHaveUsedHttps(Object.entries(headers).flat())).toBe(expected);
 });
+
+test.each(["/console/", "/console/?a=1"])(
+  "a redirect with a marker is not repeated for its own target: %s",
+  (target) => {
+    const redirect = { type: "redirect", scheme: "https", status: 308, marker: "again" } as const;
+    const requestFor = (target: string) => ({ host: "a.test", target, headers: [] }) as unknown as ClientRequest;
+    const listener = { port: 80, portText: "80", isSecure: false };
+    const [, location = ""] = redirectResponse(redirect, requestFor(target), listener, {} as Match<unknown>).headers;
+    const next = location.replace("https://a.test", "");
+    expect(next).toStartWith(target);
+    expect([target, next].map((one) => mayLoop(redirect, requestFor(one)))).toEqual([false, true]);
+  },
+);

@@ -2,6 +2,7 @@ import type { HttpFilter } from "../../../../ingress/http_state.ts";
 import type { LocalResponse } from "../error_pages.ts";
 import type { ClientRequest, PublicListener } from "../interfaces.ts";
 import type { Headers } from "../messages/fields.ts";
+import { queryOf } from "../routing/request_path.ts";
 import type { Match } from "../routing/route_table.ts";
 import { rewriteTarget } from "./path_change.ts";
 
@@ -21,12 +22,18 @@ export function redirectResponse(
   const port = redirect.port ?? (redirect.scheme === undefined ? publicListener.port : defaultPorts[scheme]);
   const portSuffix = port === defaultPorts[scheme] ? "" : `:${port}`;
   const target = redirect.path === undefined ? request.target : rewriteTarget(redirect.path, request.target, match);
+  const marker = redirect.marker === undefined ? "" : `${target.includes("?") ? "&" : "?"}${redirect.marker}`;
   return {
     status: redirect.status,
-    headers: ["location", `${scheme}://${redirect.host ?? request.host}${portSuffix}${target}`],
+    headers: ["location", `${scheme}://${redirect.host ?? request.host}${portSuffix}${target}${marker}`],
     body: "",
   };
 }
+
+/** Whether the redirect may lead to the address that the visitor has asked for. */
+export const mayLoop = ({ onlyIfPlainHttp, marker }: Redirect, { headers, target }: ClientRequest): boolean =>
+  (onlyIfPlainHttp === true && mayHaveUsedHttps(headers)) ||
+  (marker !== undefined && new URLSearchParams(queryOf(target)).has(marker));
 
 const schemeHeaders = ["x-forwarded-proto", "forwarded", "cf-visitor", "cloudfront-forwarded-proto"];
 const proxyHeaders = ["via", "cdn-loop", "x-forwarded-for", "forwarded"];
