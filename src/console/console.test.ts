@@ -51,6 +51,13 @@ async function signIn(instance: ReturnType<typeof createServer>) {
 
 const cookieOf = async (instance: ReturnType<typeof createServer>) => (await signIn(instance)).cookie;
 
+test("a proxy is told not to buffer the page's responses", async () => {
+  const instance = createServer();
+  const { cookie, keyHeader } = await signIn(instance);
+  const { headers } = await instance.send("GET", "/api/v1/pods?watch=true", { cookie, ...keyHeader });
+  expect(headers.get("x-accel-buffering")).toBe("no");
+});
+
 test("the session cookie works only with its session key, and the page's HTML does not contain that key", async () => {
   const instance = createServer();
   const [{ cookie, key, keyHeader }, other] = [await signIn(instance), await signIn(instance)];

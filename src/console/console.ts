@@ -59,8 +59,9 @@ export function withConsole(options: ConsoleOptions): HttpHandler {
     fetch(request, peer) {
       const path = pathOf(request.url);
       if (isConsolePath(path)) return routes.serve(request, path, peer).catch(errorResponse);
-      if (request.headers.has("cookie")) applySession(request, sessionKeyOfRequest(request));
-      return api.fetch(request, peer);
+      if (!request.headers.has("cookie")) return api.fetch(request, peer);
+      applySession(request, sessionKeyOfRequest(request));
+      return api.fetch(request, peer).then(withoutProxyBuffering);
     },
     upgrade(request, peer) {
       if (request.headers.has("cookie")) applySession(request, sessionKeyOfWebSocket(request));
@@ -214,6 +215,12 @@ class ConsoleRoutes {
         : "The cluster rejected this token. It is mistyped, has expired, or belongs to another cluster.";
     throw new StatusError(401, "Unauthorized", problem);
   }
+}
+
+/** Otherwise, nginx would hold back the events of a watch or a deploy until its buffer is full. */
+function withoutProxyBuffering(response: Response): Response {
+  response.headers.set("x-accel-buffering", "no");
+  return response;
 }
 
 function errorResponse(error: unknown): Response {

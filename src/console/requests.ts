@@ -54,7 +54,11 @@ function isSameOrigin({ headers, url }: Request): boolean {
 /** Throws StatusError 403 unless the console's own page has sent the request. */
 export function requireSameOrigin(request: Request): void {
   if (!isSameOrigin(request))
-    throw new StatusError(403, "Forbidden", "Cross-origin sign-in is not allowed. Sign in on the console's page.");
+    throw new StatusError(
+      403,
+      "Forbidden",
+      "Cross-origin sign-in is not allowed. Sign in on the console's page. A proxy in front of it must use HTTPS, and pass on the browser's Host header (in nginx: proxy_set_header Host $http_host).",
+    );
 }
 
 const maxBodyBytes = 64 * 1024;

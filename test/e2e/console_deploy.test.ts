@@ -188,6 +188,16 @@ ui.test("an app's page shows its parts, stops, starts and redeploys it, and a ha
   await page.getByRole("link", { name: "Settings", exact: true }).click();
   await button("Delete").click();
   await ui.confirm("Delete app", "shop");
+  await ui.card("Deleted apps").getByRole("link", { name: "shop" }).click();
+  await button("Bring it back").click();
+  await button("Deploy").click();
+  await shows(page.getByRole("status"), "Deployed.");
+  await replicas("1 1");
+  await page.getByRole("link", { name: "Open the app" }).click();
+  await page.getByRole("link", { name: "Settings", exact: true }).click();
+  await button("Delete").click();
+  await page.getByLabel(/^Also delete/).check();
+  await ui.confirm("Delete app", "shop");
   await page.waitForURL(/#\/apps$/);
   expect(await get("deploy,secrets,services", "-o", "name")).toBe("");
 });

@@ -280,6 +280,7 @@ test("the project is backed up, deleted and restored with its rows and domain (n
   await openTab("Settings");
   await button("Delete").click();
   await shows(page.getByRole("dialog"), "These services are deleted");
+  await page.getByLabel("Also delete the volumes: orders").check();
   await checkView("8 delete");
   await confirm("Delete app", "shop");
   await until("the shop to be gone", async () => !(await visit()).includes("anchor"));

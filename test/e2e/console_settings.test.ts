@@ -2,6 +2,7 @@
 import { expect } from "bun:test";
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
+import { browserOn } from "./support/browser_host.ts";
 import { consoleUnderTest, screens, shows, until } from "./support/console_browser.ts";
 
 const script = 'echo "$GREETING $PASSWORD $API_TOKEN" > /tmp/index.html; exec httpd -f -p 8080 -h /tmp';
@@ -189,7 +190,8 @@ test("a deletion without every permission changes nothing, and a project's volum
 
   await open("project/default/shop/settings");
   await button("Delete").click();
-  await shows(ui.page.getByRole("dialog"), /shop\.example\.com.*to the trash: files/s);
+  await shows(ui.page.getByRole("dialog"), /shop\.example\.com.*Also delete the volumes: files/s);
+  await ui.page.getByLabel("Also delete the volumes").check();
   await checkLayout("delete");
   await confirm("Delete app", "shop");
   await until("the project is gone", async () => (await objects()) === "service/kubernetes");
@@ -235,11 +237,23 @@ test("a volume that the user keeps outlives a StatefulSet that would delete it",
   await ui.page.setViewportSize(screens.desktop);
   await button("Delete app").click();
   expect(await ui.page.getByRole("dialog").textContent()).toContain("The Helm release shop-db stays installed");
-  await ui.page.getByLabel("Move the volumes to the trash: data-db-0").uncheck();
+  expect(await ui.page.getByLabel("Also delete the volumes: data-db-0").isChecked()).toBe(false);
   await confirm("Delete app", "db");
   await ui.page.waitForURL(/#\/apps$/);
   const left = await kubectl(["get", "statefulset/db", "pod/db-0", "--ignore-not-found", "-o", "name"]);
   expect([left, await claim()]).toEqual(["", "Bound"]);
+});
+
+test("over HTTP/1.1, several tabs load and stay up to date with the browser's six connections", async () => {
+  await using cleanup = new AsyncDisposableStack();
+  const browser = cleanup.adopt(await browserOn(ui.host.name, ["--disable-http2"]), (it) => it.close());
+  const first = await ui.newPage(browser);
+  await first.goto(await ui.signInLink());
+  await first.waitForSelector(".facts");
+  const tabs = [first, await first.context().newPage()];
+  for (const tab of tabs) await open("apps", tab);
+  await kubectl(["create", "deployment", "late", "--image=busybox:1.36", "--replicas=0"]);
+  for (const tab of tabs) await tab.getByRole("link", { name: "late", exact: true }).waitFor();
 });
 
 test("under a hostname, the console has a verified certificate and serves the API only to a session", async () => {

@@ -117,6 +117,14 @@ ui.test("a repository is added in the form, a push deploys, and drift and errors
   await git.push("shop", { "compose.yaml": composeFile("fourth") + releaseCommand }, "Migrate");
   await shows(card("Deploy log").getByRole("log"), "migrate | added <i>prices</i>");
   await ui.checkLayout("source log");
+
+  await ui.open("project/shop/shop/settings");
+  await button("Delete").click();
+  await shows(page.getByRole("dialog"), "The Git source shop is paused");
+  await ui.confirm("Delete app", "shop");
+  await card("Deleted apps").getByRole("link", { name: "shop" }).click();
+  await button("Bring it back").click();
+  await until("the app", async () => (await kubectl(["get", "-n", "shop", "deploy", "-o", "name"])) !== "");
   await button("Remove").click();
   await ui.confirm("Remove");
   await shows(page.getByRole("heading"), "No Git sources yet");

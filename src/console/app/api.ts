@@ -120,6 +120,8 @@ async function failureOf(response: Response): Promise<ApiFailure> {
     // The body is not a Status object.
   }
   const isPage = response.headers.get("content-type")?.startsWith("text/html");
+  if (isPage && response.status === 413)
+    return new ApiFailure(413, "A proxy has refused the upload. Raise its limit (in nginx: client_max_body_size).");
   return new ApiFailure(response.status, (!isPage && text) || `The server answered with HTTP ${response.status}.`);
 }
 

@@ -1,5 +1,5 @@
 /**
- * Lists of API objects for the console's views. Each list is kept up to date by a watch for as long as a view uses it.
+ * Lists of API objects for the console's views. Each list is kept up to date for as long as a view uses it.
  */
 
 import { nextBackoffMs } from "../../lib/backoff.ts";
@@ -46,10 +46,25 @@ interface ListOrWatchPayload {
 const minRenderIntervalMs = 250;
 /** The polling interval for resources that cannot be watched, such as metrics. */
 const pollIntervalMs = 5000;
+/** The polling interval that takes the place of watches over HTTP/1.1. */
+const http1PollIntervalMs = 2000;
 const minBackoffMs = 500;
 const maxBackoffMs = 10_000;
 /** How long an unused list is retained, so that the next view need not load it again. */
 const retainMs = 15_000;
+
+/** Over HTTP/1.1, all tabs share six connections, and each watch would keep one. */
+function canWatch(): boolean {
+  const [page] = performance.getEntriesByType("navigation") as PerformanceNavigationTiming[];
+  return /^h[23]/.test(page?.nextHopProtocol ?? "");
+}
+
+/** A tab in the background leaves the connections to the others. */
+async function waitForNextPoll(intervalMs: number): Promise<void> {
+  await new Promise((resolve) => setTimeout(resolve, intervalMs));
+  if (document.hidden)
+    await new Promise((resolve) => document.addEventListener("visibilitychange", resolve, { once: true }));
+}
 
 export class LiveObjects<T extends LiveObject> {
   readonly #path: string;
@@ -94,19 +109,34 @@ export class LiveObjects<T extends LiveObject> {
 
   async #run(signal: AbortSignal): Promise<void> {
     let backoffMs = minBackoffMs;
+    let shownList: string | undefined;
     while (!signal.aborted) {
       try {
         const list = await fetchJson<ListOrWatchPayload>(withStaleRead(this.#path), {
           signal,
           accept: acceptHeaders[this.#format].list,
         });
-        this.#objects.clear();
-        for (const item of this.#itemsOf(list, list.items ?? [])) this.#objects.set(keyOfRow(item), item);
-        this.#notify({ failure: undefined, loaded: true, columns: list.columnDefinitions ?? [] });
+        const items = this.#itemsOf(list, list.items ?? []);
+        const isPolled = !list.metadata.resourceVersion || !canWatch();
+        // A poll that finds no change must not make the views compute everything again.
+        const text = isPolled ? JSON.stringify(items) : undefined;
+        if (text === undefined || text !== shownList || this.#pendingState.failure) {
+          this.#objects.clear();
+          for (const item of items) this.#objects.set(keyOfRow(item), item);
+          this.#notify({ failure: undefined, loaded: true, columns: list.columnDefinitions ?? [] });
+        }
+        shownList = text;
         backoffMs = minBackoffMs;
         const resourceVersion = list.metadata.resourceVersion;
-        if (resourceVersion) await this.#applyWatchEvents(resourceVersion, signal);
-        await new Promise((resolve) => setTimeout(resolve, resourceVersion ? minBackoffMs : pollIntervalMs));
+        if (!resourceVersion) await waitForNextPoll(pollIntervalMs);
+        else if (isPolled) await waitForNextPoll(http1PollIntervalMs);
+        else {
+          // A proxy may cut an idle watch. The next list shows whether the server is still there.
+          await this.#applyWatchEvents(resourceVersion, signal).catch((error: unknown) => {
+            if (error instanceof ApiFailure) throw error;
+          });
+          await new Promise((resolve) => setTimeout(resolve, minBackoffMs));
+        }
       } catch (error) {
         if (signal.aborted) return;
         const failure = error instanceof ApiFailure ? error : new ApiFailure(0, String(error));

@@ -1,6 +1,7 @@
 /** The console's entry point: signs in, then renders the page layout. */
 import { render } from "preact";
 import { useLayoutEffect, useState } from "preact/hooks";
+import { consoleRedirectMarker } from "../../wherry_api/networking/console_ingress.ts";
 import { ApiFailure, loadCurrentUser, whenSignedOut, withRetries } from "./api.ts";
 import { Frame } from "./frame.tsx";
 import { lazyView } from "./lazy.tsx";
@@ -52,6 +53,7 @@ function Console() {
 addEventListener("hashchange", () => {
   if (signInFragment.test(location.hash) || invitationFragment.test(location.hash)) location.reload();
 });
+if (location.search === `?${consoleRedirectMarker}`) history.replaceState(null, "", `/console/${location.hash}`);
 addStyleNonces();
 document.body.replaceChildren();
 const [, invitation] = invitationFragment.exec(location.hash) ?? [];

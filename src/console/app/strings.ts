@@ -108,6 +108,8 @@ export const strings = {
     noOwnApps: "You have no apps at the moment",
     askForInvitation: "The app that you were invited to is gone. Ask its owner for a new invitation.",
     notDeployed: "Not deployed",
+    deletedTitle: "Deleted apps",
+    deletedHint: "Their volumes and settings are kept. Open one to bring it back.",
     scheduled: "Scheduled",
     verdicts: {
       down: "Down",
@@ -186,6 +188,8 @@ export const strings = {
   shell: {
     subtitle: (container: string) => `A shell in the container ${container}.`,
     exited: "The shell has exited.",
+    notOpened:
+      "The shell could not be opened. If the console is behind a proxy, make it pass on WebSockets (the Upgrade and Connection headers).",
     leaveHint: "Press Shift+Tab to leave the shell.",
   },
   browse: {

@@ -5,7 +5,7 @@ import { stateText } from "../../../apps/sources/source_text.ts";
 import { inOwnerWords } from "../../../health/diagnosis/owner_words.ts";
 import { formatBytes } from "../../../lib/byte_size.ts";
 import { useCluster } from "../cluster.ts";
-import { Failure, Search, useShowMore } from "../components.tsx";
+import { Card, Failure, Search, useShowMore } from "../components.tsx";
 import { ForkBadge } from "../fork_badge.tsx";
 import { linkTo } from "../hooks.ts";
 import type { Address } from "../model/addresses.ts";
@@ -14,7 +14,7 @@ import { type ListedApp, listedApps } from "../model/listed_apps.ts";
 import { cpuPercentText } from "../model/metrics/usage.ts";
 import { type OriginCandidates, originOf } from "../model/origins.ts";
 import { verdictOf } from "../model/verdict.ts";
-import { useOrigins } from "../origins.ts";
+import { useDeletedApps, useOrigins } from "../origins.ts";
 import { useAppUsage } from "../pod_usage.ts";
 import type { OwnApp } from "../scope.ts";
 import { strings } from "../strings.ts";
@@ -34,6 +34,7 @@ function AllApps({ cluster, namespace }: ViewProps) {
   const [filter, setFilter] = useState("");
   const apps = listedApps(cluster.apps);
   const matching = apps.filter((app) => searchTextOf(app).includes(filter.trim().toLowerCase()));
+  const deleted = useDeletedApps(namespace, cluster)?.filter(({ id }) => id.name.includes(filter.trim().toLowerCase()));
   const [visibleApps, showMoreButton] = useShowMore(matching, 100);
   return (
     <>
@@ -49,6 +50,18 @@ function AllApps({ cluster, namespace }: ViewProps) {
         </Table>
       )}
       {showMoreButton}
+      {deleted !== undefined && deleted.length > 0 && (
+        <Card title={texts.deletedTitle}>
+          <p class="quiet">{texts.deletedHint}</p>
+          <div class="buttons">
+            {deleted.map(({ id }) => (
+              <a key={`${id.namespace}/${id.name}`} class="button" href={linkTo("project", id.namespace, id.name)}>
+                {id.name} {id.name !== id.namespace && texts.inNamespace(id.namespace)}
+              </a>
+            ))}
+          </div>
+        </Card>
+      )}
     </>
   );
 }

@@ -58,13 +58,17 @@ export function Terminal({ namespace, pod, container }: ShellProps) {
       socket.send(frame);
     };
     const sendSize = () => send(resizeChannel, JSON.stringify({ Width: terminal.cols, Height: terminal.rows }));
-    socket.onopen = sendSize;
+    let closingText: string = strings.shell.notOpened;
+    socket.onopen = () => {
+      closingText = strings.shell.exited;
+      sendSize();
+    };
     socket.onmessage = ({ data }: MessageEvent<ArrayBuffer>) => {
       const bytes = new Uint8Array(data);
       if (bytes[0] === stdout || bytes[0] === stderr) terminal.write(bytes.subarray(1));
       else if (bytes[0] === statusChannel) terminal.write(`\r\n${exitMessageOf(bytes.subarray(1))}\r\n`);
     };
-    socket.onclose = () => terminal.write(`\r\n${strings.shell.exited}\r\n`);
+    socket.onclose = () => terminal.write(`\r\n${closingText}\r\n`);
     terminal.onData((text) => send(stdin, text));
     terminal.onResize(sendSize);
     const resizeObserver = new ResizeObserver(() => fit.fit());

@@ -41,7 +41,7 @@ const Loading = () => <p class="loading">{sharedStrings.loading}</p>;
  * - #/deploy/file/NAMESPACE/NAME/redeploy opens the preview directly. That deploy replaces the pods even if nothing has
  *   changed.
  * - With /pull or /template in its place, the preview is for newer images, or for the template's current files.
- *   /pull-untried also skips the rehearsal.
+ *   /pull-untried also skips the rehearsal. With /back, it is for bringing a deleted app back.
  */
 export function DeployFile({ routeParams: [, savedNamespace = "", savedName, step], namespace, nowMs }: ViewProps) {
   if (savedName) return <EditSavedFiles namespace={savedNamespace} name={savedName} step={step} nowMs={nowMs} />;
@@ -135,7 +135,7 @@ function FileFormView({ initial, readSaved, step, backLink, nowMs, namespaceFilt
         });
     });
   };
-  const opensPreview = ["redeploy", "pull", "pull-untried", "template"].includes(step ?? "");
+  const opensPreview = ["redeploy", "back", "pull", "pull-untried", "template"].includes(step ?? "");
   useEffect(() => void (opensPreview && showPreview(step)), []);
   if (plan !== undefined) {
     // Warn if the deploy would revert changes that were made directly in the cluster. There are two ways to detect

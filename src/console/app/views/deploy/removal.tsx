@@ -1,13 +1,11 @@
-/**
- * The dialog for deleting an app or a project. The server selects the objects to delete in the same way as for `wherry
- * compose down`.
- */
+/** The dialog for deleting an app. It is `wherry remove`, and its checkbox is `--volumes`. */
 import { useState } from "preact/hooks";
 import type { RemovalRequest } from "../../../../apps/deploy/plan/plan.ts";
 import type { Preview } from "../../../../apps/deploy/preview.ts";
-import { savedFilesSecretName, savedSettingsSecretName } from "../../../../apps/deploy/route/protocol.ts";
+import type { Source } from "../../../../apps/sources/source.ts";
 import { linkTo } from "../../hooks.ts";
 import { confirmAction, Notice } from "../../ui/index.ts";
+import { sendSourceRequest } from "../sources/source_api.ts";
 import { confirmationFieldsOf, previewRemoval } from "./deploy_api.ts";
 import { HazardCheckboxes } from "./hazards.tsx";
 import { errorsOf, hasRunSucceeded, startAndFollowRun } from "./run_stream.ts";
@@ -20,8 +18,12 @@ const workloadKinds = ["Deployment", "DaemonSet", "Job", "CronJob"];
 interface Removal {
   readonly name: string;
   readonly request: RemovalRequest;
-  /** The Git source that would re-create the apps, if any. */
-  readonly gitSource?: string | undefined;
+  /** The app's Git source. It is paused, or deleted with the volumes. */
+  readonly source?: Source | undefined;
+  /** True if a release can bring the app back. */
+  readonly hasReleases?: boolean;
+  /** True if only the volumes and settings are left. */
+  readonly isDeleted?: boolean;
   /** The Helm release that would re-create the apps, if any. */
   readonly helmRelease?: string | undefined;
   readonly domains: readonly string[];
@@ -32,8 +34,8 @@ interface RemovalOption {
   readonly preview: Preview;
 }
 
-async function loadRemovalOption(baseRequest: RemovalRequest, deleteVolumes: boolean): Promise<RemovalOption> {
-  const request = { ...baseRequest, volumes: deleteVolumes, onlyToTrash: true };
+async function loadRemovalOption(baseRequest: RemovalRequest, volumes: boolean): Promise<RemovalOption> {
+  const request = { ...baseRequest, volumes, forgets: volumes };
   const preview = await previewRemoval(request);
   if (preview.problems.length > 0) throw new Error(texts.nothingDeleted(preview.problems.join("\n")));
   return { request, preview };
@@ -41,33 +43,23 @@ async function loadRemovalOption(baseRequest: RemovalRequest, deleteVolumes: boo
 
 /** Shows what is deleted, deletes it if the user agrees, and then opens the list of apps. */
 export async function confirmAndRemove(removal: Removal): Promise<void> {
-  const { name, request } = removal;
-  const keepVolumesOption = await loadRemovalOption(request, false);
-  // Previewing the deletion of the volumes can fail, for example if the user may not delete PVCs. In that case, the
-  // only option is to keep the volumes.
-  const trashVolumesOption = await loadRemovalOption(request, true).catch(() => keepVolumesOption);
-  let chosen = trashVolumesOption;
-  const text = (
-    <RemovalEffects
-      {...removal}
-      keepVolumesOption={keepVolumesOption}
-      trashVolumesOption={trashVolumesOption}
-      onChoose={(one) => (chosen = one)}
-    />
-  );
-  const dialog = {
-    title: texts.confirmTitle(name),
-    confirmLabel: texts.confirmLabel,
-    typeToConfirm: name,
-    text,
-  };
+  const { name, request, source, isDeleted = false } = removal;
+  const initial = await loadRemovalOption(request, isDeleted);
+  // A user who may not delete volumes gets no checkbox.
+  const withVolumes = isDeleted ? undefined : await loadRemovalOption(request, true).catch(() => undefined);
+  let chosen = initial;
+  const text = <RemovalEffects {...removal} {...{ initial, withVolumes }} onChoose={(one) => (chosen = one)} />;
+  const dialog = { title: texts.confirmTitle(name), confirmLabel: texts.confirmLabel, typeToConfirm: name, text };
   if (!(await confirmAction(dialog))) return;
   const hashAtStart = location.hash;
+  // The source is paused first and deleted last, so an interrupted deletion can be repeated.
+  if (source !== undefined && source.pausedBy === undefined) await sendSourceRequest("POST", [source.name, "pause"]);
   const events = await startAndFollowRun(
     "remove",
     JSON.stringify({ ...chosen.request, ...confirmationFieldsOf(chosen.preview) }),
   );
   if (hasRunSucceeded(events)) {
+    if (source !== undefined && chosen.request.volumes) await sendSourceRequest("DELETE", [source.name]);
     // Open the app list only if the user is still on the same page.
     if (location.hash === hashAtStart) location.hash = linkTo("apps");
     return;
@@ -78,63 +70,68 @@ export async function confirmAndRemove(removal: Removal): Promise<void> {
 }
 
 interface EffectsProps extends Removal {
-  readonly keepVolumesOption: RemovalOption;
-  /** The option that moves the volumes to the trash. */
-  readonly trashVolumesOption: RemovalOption;
+  readonly initial: RemovalOption;
+  readonly withVolumes: RemovalOption | undefined;
   readonly onChoose: (choice: RemovalOption) => void;
 }
 
-function RemovalEffects({
-  request,
-  gitSource,
-  helmRelease,
-  domains,
-  keepVolumesOption,
-  trashVolumesOption,
-  onChoose,
-}: EffectsProps) {
-  const [choice, setChoice] = useState(trashVolumesOption);
-  const objectsDeletedBy = ({ preview }: RemovalOption) =>
-    preview.changes.flatMap(({ action, object }) => (action === "delete" ? object : []));
-  const volumes = objectsDeletedBy(trashVolumesOption).filter(({ kind }) => kind === claimKind);
+const objectsDeletedBy = ({ preview }: RemovalOption) =>
+  preview.changes.flatMap(({ action, object }) => (action === "delete" ? object : []));
+const volumesDeletedBy = (option: RemovalOption) =>
+  objectsDeletedBy(option).flatMap(({ kind, name }) => (kind === claimKind ? name : []));
+
+function RemovalEffects(props: EffectsProps) {
+  const { request, source, helmRelease, hasReleases, domains, initial, withVolumes, onChoose } = props;
+  const [choice, setChoice] = useState(initial);
+  const isProject = request.project !== undefined;
   const objects = objectsDeletedBy(choice).filter(({ kind }) => kind !== claimKind);
-  const { kept, hazards } = choice.preview;
-  const toggle = () => {
-    const other = choice === trashVolumesOption ? keepVolumesOption : trashVolumesOption;
-    setChoice(other);
-    onChoose(other);
+  const services = objects.flatMap(({ kind, name }) => (workloadKinds.includes(kind) ? name : []));
+  const { kept, hazards, notes } = choice.preview;
+  const trashed = notes.length === 0 ? volumesDeletedBy(choice) : [];
+  const choose = (option: RemovalOption) => {
+    setChoice(option);
+    onChoose(option);
   };
   return (
     <>
-      {gitSource && hazards.length === 0 && <Notice tone="warning">{texts.gitSourceWarning(gitSource)}</Notice>}
       {helmRelease && <Notice tone="warning">{texts.helmWarning(helmRelease)}</Notice>}
       <ul class="effects">
-        <li>
-          {request.project === undefined
-            ? texts.deletedObjects(objects.map(({ kind, name }) => `${kind} ${name}`))
-            : texts.deletedServices(objects.flatMap(({ kind, name }) => (workloadKinds.includes(kind) ? name : [])))}
-        </li>
-        {objects.some(
-          ({ name }) => name.startsWith(savedFilesSecretName("")) || name.startsWith(savedSettingsSecretName("")),
-        ) && <li>{texts.savedFilesWarning}</li>}
+        {!isProject && <li>{texts.deletedObjects(objects.map(({ kind, name }) => `${kind} ${name}`))}</li>}
+        {isProject && services.length > 0 && <li>{texts.deletedServices(services)}</li>}
         {domains.length > 0 && <li>{texts.lostAddresses(domains)}</li>}
-        {kept.map(({ object: { kind, name }, reason }) => (
-          <li key={`${kind}/${name}`}>
-            {strings.review.keptBecause({ kind: kind === claimKind ? texts.volume : kind, name }, reason)}
-          </li>
-        ))}
-        {volumes.length === 0 && <li>{texts.noVolumes}</li>}
+        {kept
+          .filter(({ object }) => !(isProject && object.kind === "Secret"))
+          .map(({ object: { kind, name }, reason }) => (
+            <li key={`${kind}/${name}`}>
+              {strings.review.keptBecause({ kind: kind === claimKind ? texts.volume : kind, name }, reason)}
+            </li>
+          ))}
+        {!choice.request.volumes && <li>{hasReleases ? texts.canComeBack : texts.volumesStay}</li>}
+        {!choice.request.volumes && source && <li>{texts.sourcePaused(source.name)}</li>}
       </ul>
-      <HazardCheckboxes hazards={hazards} />
-      {volumes.length > 0 && (
-        <>
+      {withVolumes && (
+        <p>
           <label class="choice">
-            <input type="checkbox" checked={choice === trashVolumesOption} onChange={toggle} />
-            {texts.trashVolumes(volumes.map(({ name }) => name))}
+            <input
+              type="checkbox"
+              checked={choice === withVolumes}
+              onChange={() => choose(choice === initial ? withVolumes : initial)}
+            />
+            {texts.withVolumes(volumesDeletedBy(withVolumes))}
           </label>
-          <small>{texts.trashHint}</small>
-        </>
+        </p>
       )}
+      {choice.request.volumes && (
+        <Notice tone="warning">
+          <p>{texts.permanent}</p>
+          {source && <p>{texts.sourceDeleted(source.name)}</p>}
+          {trashed.length > 0 && <p>{texts.trashHint(trashed)}</p>}
+          {notes.map((note) => (
+            <p key={note}>{texts.warning(note)}</p>
+          ))}
+        </Notice>
+      )}
+      <HazardCheckboxes hazards={hazards.filter(({ id }) => id !== `owner:source:${source?.name}`)} />
     </>
   );
 }

@@ -216,25 +216,32 @@ export const strings = {
   removal: {
     confirmLabel: "Delete app",
     confirmTitle: (name: string) => `Delete ${name}?`,
-    deletedServices: (names: readonly string[]) =>
-      `These services are deleted, with their settings: ${names.join(", ")}`,
-    deletedObjects: (names: readonly string[]) => `Deleted permanently: ${names.join(", ")}`,
+    deletedServices: (names: readonly string[]) => `These services are deleted: ${names.join(", ")}`,
+    deletedObjects: (names: readonly string[]) => `These objects are deleted: ${names.join(", ")}`,
     lostAddresses: (names: readonly string[]) => `Addresses that stop working: ${names.join(", ")}`,
-    trashVolumes: (names: readonly string[]) => `Move the volumes to the trash: ${names.join(", ")}`,
-    trashHint:
-      "By default, an administrator can restore them for seven days. If the trash is turned off, their data is lost.",
-    savedFilesWarning:
-      "The saved files and variables are deleted too, including any password that you entered and that a kept or restored volume needs.",
+    canComeBack: "Its volumes, variables, passwords and releases stay. You can bring it back under Apps.",
+    volumesStay: "Its volumes stay.",
+    withVolumes: (names: readonly string[]) =>
+      names.length > 0 ? `Also delete the volumes: ${names.join(", ")}` : "Also delete its variables and releases",
+    permanent: "The app cannot be brought back. Its files, variables, passwords and releases are deleted.",
+    trashHint: (names: readonly string[]) =>
+      `These volumes go to the trash: ${names.join(", ")}. Unless that is turned off, an administrator can restore them, by default for seven days.`,
+    warning: (note: string) => `Warning: ${note}.`,
     volume: "The volume",
-    noVolumes: "No volume is deleted.",
-    gitSourceWarning: (name: string) =>
-      `The Git source ${name} creates it again at its next sync. Remove it from the repository, or remove the source.`,
+    sourcePaused: (name: string) => `The Git source ${name} is paused.`,
+    sourceDeleted: (name: string) => `The Git source ${name} is deleted, with its credentials.`,
     helmWarning: (release: string) =>
       `The Helm release ${release} stays installed, and its next upgrade creates the app again.`,
     nothingDeleted: (cause: string) => `Nothing was deleted: ${cause}`,
     failed: "The deletion did not finish",
     resultUnknown: "The server restarted or cannot be reached. Check what is left, and delete it again.",
     close: "Close",
+  },
+  deletedApp: {
+    title: (name: string) => `${name} was deleted`,
+    hint: "Its volumes, variables, passwords and releases are kept.",
+    bringBack: "Bring it back",
+    deleteVolumes: "Delete permanently",
   },
   create: {
     title: "Create an object",

@@ -20,11 +20,10 @@ export function DeleteCard({
       name,
       request: {
         namespace,
-        // The server also deletes what it has stored about the app: its files, its variables and its record.
-        forgets: true,
         ...(isCompose ? { project: id?.name ?? name } : { workloads: apps.map(workloadRef) }),
       },
-      gitSource: sources[0]?.name,
+      source: sources[0],
+      hasReleases: id !== undefined,
       helmRelease: origin === "helm" ? name : undefined,
       domains: externalAddressesOf(apps.filter((app) => !isCompose || projectOf(app).origin === "compose")),
     });

@@ -4,11 +4,13 @@ import { suggestionsFor } from "../../../../lib/suggestions.ts";
 import { linkTo } from "../../hooks.ts";
 import { lazyView } from "../../lazy.tsx";
 import { type Project, projectsOf } from "../../model/projects.ts";
+import { useDeletedApps } from "../../origins.ts";
 import { strings as sharedStrings } from "../../strings.ts";
 import { Empty, Tabs } from "../../ui/index.ts";
 import type { ViewProps } from "../../view_props.ts";
 import { ProjectLogs } from "../app/logs.tsx";
 import { DataTab } from "./data_tab.tsx";
+import { DeletedApp } from "./deleted_app.tsx";
 import { DomainsTab } from "./domains_tab.tsx";
 import { OverviewTab } from "./overview_tab.tsx";
 import { ProjectHeader } from "./project_header.tsx";
@@ -47,8 +49,11 @@ export function ProjectPage(props: ViewProps) {
   const [namespace = "", name = ""] = props.routeParams;
   const projects = projectsOf(cluster.apps);
   const project = projects.find((one) => one.namespace === namespace && (one.name === name || name === ""));
+  const deletedApps = useDeletedApps(namespace, cluster);
   if (project !== undefined) return <ProjectView key={project.key} {...props} project={project} />;
-  if (!cluster.loaded) return <p class="loading">{sharedStrings.loading}</p>;
+  const deleted = deletedApps?.find(({ id }) => id.name === name || name === "");
+  if (deleted !== undefined) return <DeletedApp record={deleted} />;
+  if (deletedApps === undefined) return <p class="loading">{sharedStrings.loading}</p>;
   const similarNames = [name, ...suggestionsFor(name, new Set(projects.map((one) => one.name)))];
   const similar = projects.filter((one) => similarNames.includes(one.name));
   return (
