@@ -22,6 +22,8 @@ export interface AppState extends App {
   /** A state of `wherry status`. Without services, "removed" or "not deployed". */
   readonly health: string;
   readonly workloads: readonly ClusterApp[];
+  /** Those of the whole app, also if a service is selected. */
+  readonly allWorkloads: readonly ClusterApp[];
   readonly urls: readonly string[];
   /** Newest first. */
   readonly releases: readonly Release[];
@@ -68,7 +70,7 @@ async function stateOf(cli: Cli, app: App & Partial<Selection>, reports: readonl
   ];
   const wasDeployed = releases.length === 0 || appliedReleases(releases).length > 0;
   return {
-    ...{ id, record, workloads, releases },
+    ...{ id, record, workloads, allWorkloads: all, releases },
     health: workloads.length > 0 ? appStateOf(workloads) : wasDeployed ? "removed" : "not deployed",
     urls: urlsOfIngresses(workloads.flatMap(({ ingresses }) => ingresses)),
     findings: reports.flatMap(({ findings }) => findings).filter(({ about = "" }) => subjects.includes(about)),

@@ -11,6 +11,7 @@ import { appCommand, serviceCommand, wherryCommand } from "../../health/diagnosi
 import { asSentence, type Diagnosis } from "../../health/diagnosis/diagnosis.ts";
 import { diagnosisForOwner } from "../../health/diagnosis/owner_diagnosis.ts";
 import { type AppOrigin, type OwnedApp, redeployAdvice } from "../../health/diagnosis/redeploy_advice.ts";
+import { withStartAdvice } from "../../health/diagnosis/stopped_services.ts";
 import { imageOfApp } from "../../wherry_api/deploy/image_app.ts";
 import type { Cli } from "../cli.ts";
 import { kindOf } from "../objects/resource_args.ts";
@@ -61,7 +62,10 @@ export async function explainApp(baseCli: Cli, selection: Selection, options: Wh
   const state = await readAppState(cli, selection);
   const { id, health, workloads, releases } = state;
   const diagnosed = await Promise.all(
-    workloads.map(async (workload) => ({ name: workload.name, diagnosis: await diagnoseWorkload(cli, workload) })),
+    workloads.map(async (workload) => ({
+      name: workload.name,
+      diagnosis: withStartAdvice(await diagnoseWorkload(cli, workload), id, state.allWorkloads),
+    })),
   );
   const failing = diagnosed.filter(({ diagnosis }) => diagnosis.causes.length > 0 && diagnosis.health !== "stopped");
   // These are about a release or a domain, and so are the cause of no service.

@@ -1,6 +1,7 @@
 import { query, resourcePath } from "../../client/rest/api_connection.ts";
 import { type AnyObject, findObject, readAnyList, readList } from "../../client/rest/object.ts";
 import { readLines } from "../../client/rest/watch.ts";
+import { linesToRead, logExcerpt } from "../../health/diagnosis/log_excerpt.ts";
 import type { ConfigObject, LastLogLines, Observation, WorkloadView } from "../../health/diagnosis/observation.ts";
 import { containerStatusesOf, isPodFailing, lastTermination } from "../../health/diagnosis/pod_view.ts";
 import { ingressesRoutingTo, servicesOfApp } from "../../health/diagnosis/routing.ts";
@@ -231,8 +232,6 @@ async function readConfigTimestamps(
   return (await Promise.all([...kindsByPath].map(read))).flat();
 }
 
-const tailLineCount = 10;
-
 async function lastLogLinesOf({ api }: Session, pods: readonly Observed<Pod>[]): Promise<LastLogLines[]> {
   const terminatedContainers = pods.flatMap((pod) =>
     containerStatusesOf(pod)
@@ -244,13 +243,14 @@ async function lastLogLinesOf({ api }: Session, pods: readonly Observed<Pod>[]):
     const tail: string[] = [];
     try {
       const path = resourcePath(podKind, pod.namespace, pod.name, "log");
-      const logQuery = query({ container: status.name, previous, tailLines: tailLineCount });
+      const logQuery = query({ container: status.name, previous, tailLines: linesToRead });
       for await (const line of readLines(await api.stream({ method: "GET", path, accept: "*/*", query: logQuery })))
         tail.push(line);
     } catch {
       // The container was removed, or its node is unreachable. The rest of the diagnosis is still useful.
     }
-    return tail.length === 0 ? [] : [{ pod: pod.name, container: status.name, lines: tail }];
+    const lines = logExcerpt(tail);
+    return lines.length === 0 ? [] : [{ pod: pod.name, container: status.name, lines }];
   };
   return (await Promise.all(terminatedContainers.map(read))).flat();
 }

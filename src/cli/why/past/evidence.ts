@@ -8,6 +8,7 @@ import type { Observed } from "../../../kinds/kind.ts";
 import { changeEventReason, crashReason } from "../../../wherry_api/cluster/event_history.ts";
 import { type Incident, incidentIds } from "../../../wherry_api/cluster/incidents.ts";
 import type { LogLine } from "../../../wherry_api/metrics/logs.ts";
+import { checkUserAgent } from "../../../wherry_api/networking/checks.ts";
 
 export interface Step {
   readonly atMs: number;
@@ -28,12 +29,13 @@ const maxErrors = 4;
 /** The most frequent errors. Each service's first comes before any second, so that noise hides no cause. */
 export function summarizeErrors(lines: readonly LogLine[]): LoggedError[] {
   const patternOf = ({ service, text }: LogLine) => `${service} ${text.replace(/[\da-f-]{8,}|\d+/gi, "#")}`;
-  const errors = [...Map.groupBy(lines, patternOf).values()]
+  const own = lines.filter(({ text }) => !text.includes(checkUserAgent));
+  const errors = [...Map.groupBy(own, patternOf).values()]
     .flatMap(([first, ...repeats]) =>
       first ? { atMs: first.atMs, service: first.service, text: first.text, count: 1 + repeats.length } : [],
     )
     .sort((a, b) => b.count - a.count);
-  const firsts = [...Map.groupBy(errors, ({ service }) => service).values()].flatMap((own) => own.slice(0, 1));
+  const firsts = [...Map.groupBy(errors, ({ service }) => service).values()].flatMap((all) => all.slice(0, 1));
   return [...new Set([...firsts, ...errors])].slice(0, maxErrors);
 }
 

@@ -72,6 +72,20 @@ scenario("the daily tasks, with a failing service among them, print no Kubernete
   expect(transcript.join("")).not.toMatch(/ -n |wherry compose/);
 });
 
+scenario("`why` advises starting a stopped service that the site may need", async (shop, cluster) => {
+  const command = "sim listen 0.0.0.0:80 200 sleep 30000 listen 0.0.0.0:80 500";
+  await cluster.writeProjectFiles(projectDir, composeFile(service("web", { expose: [80], command }), service("db")));
+  await shop.mustRun("deploy --host web=shop.example.com");
+  await cluster.sleep(90_000);
+  expect(await shop.mustRun("why shop")).toContain("--probe");
+  await shop.mustRun("stop shop/db");
+  for (const target of ["shop", "shop/web"]) {
+    const text = await shop.mustRun(`why ${target}`);
+    expect(text).toContain("db is stopped, which can cause this. Start it:\n  wherry start shop\n");
+    expect(text).not.toContain("--probe");
+  }
+});
+
 for (const entry of ["a directory", "the console", "Git"])
   scenario(`env and remove keep the variables of an app from ${entry}, until --volumes`, async (shop, cluster) => {
     const files = composeFile(service("web", { environment: { PROJECT: "shop", SERVICE: "web", LEVEL: "$LEVEL" } }));

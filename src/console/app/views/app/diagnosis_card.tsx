@@ -1,10 +1,12 @@
 import { useLayoutEffect, useRef } from "preact/hooks";
 import { diagnose } from "../../../../health/diagnosis/causes/diagnose.ts";
+import type { AppRef } from "../../../../health/diagnosis/command_text.ts";
 import { asSentence, type Cause } from "../../../../health/diagnosis/diagnosis.ts";
 import type { Observation } from "../../../../health/diagnosis/observation.ts";
 import { diagnosisForOwner } from "../../../../health/diagnosis/owner_diagnosis.ts";
 import { projectOf } from "../../../../health/diagnosis/project_of.ts";
 import type { AppOrigin } from "../../../../health/diagnosis/redeploy_advice.ts";
+import { withStartAdvice } from "../../../../health/diagnosis/stopped_services.ts";
 import { Command } from "../../components.tsx";
 import type { App } from "../../model/apps.ts";
 import { strings } from "../../strings.ts";
@@ -14,6 +16,8 @@ import { useLogTail } from "./log_tail.ts";
 interface DiagnosisCardProps {
   readonly app: App;
   readonly observation: Observation;
+  /** The app that the service belongs to, with all of its services. */
+  readonly project?: AppRef & { readonly apps: readonly App[] };
   /** Set on a page with several services. */
   readonly namesService?: boolean;
   /** Where a Compose project's files are (default: in an unknown directory). */
@@ -26,8 +30,9 @@ interface DiagnosisCardProps {
 export function DiagnosisCard(props: DiagnosisCardProps) {
   const { app, observation, namesService, filesOrigin = { type: "directory" }, logsLink, rollbackLink } = props;
   const tail = useLogTail(app, observation.nowMs);
-  const diagnosis = diagnose({ ...observation, lastLogLines: tail?.hasExited ? [tail] : [] });
   const { name, origin } = projectOf(app);
+  const found = diagnose({ ...observation, lastLogLines: tail?.hasExited ? [tail] : [] });
+  const diagnosis = withStartAdvice(found, props.project ?? app, props.project?.apps ?? []);
   const isService = origin === "compose";
   const [cause, ...otherCauses] = (
     isService

@@ -1,4 +1,5 @@
 import { useEffect, useState } from "preact/hooks";
+import { linesToRead, logExcerpt } from "../../../../health/diagnosis/log_excerpt.ts";
 import type { LastLogLines } from "../../../../health/diagnosis/observation.ts";
 import { containerStatusesOf, isContainerFailing, lastTermination } from "../../../../health/diagnosis/pod_view.ts";
 import { fetchApi } from "../../api.ts";
@@ -10,7 +11,6 @@ export interface LogTail extends LastLogLines {
   readonly hasExited: boolean;
 }
 
-const tailLines = 10;
 const timeoutMs = 15_000;
 
 /**
@@ -38,13 +38,13 @@ export function useLogTail({ namespace, status }: App, nowMs: number): LogTail |
     const query = new URLSearchParams({
       container: container.name,
       previous: `${needsPreviousLog}`,
-      tailLines: `${tailLines}`,
+      tailLines: `${linesToRead}`,
     });
     const path = withStaleRead(`${pathOf("v1", "pods", namespace, podName)}/log?${query}`);
     fetchApi(path, { accept: "*/*", signal: AbortSignal.timeout(timeoutMs) })
       .then((response) => response.text())
       .then((text) => {
-        const lines = text.trim() === "" ? [] : text.trimEnd().split("\n");
+        const lines = text.trim() === "" ? [] : logExcerpt(text.trimEnd().split("\n"));
         if (isCurrent) setTail({ pod: podName, container: container.name, lines, hasExited });
       })
       // Ignore errors. The diagnosis is then displayed without the log, and the next refresh tries again.

@@ -105,6 +105,7 @@ function Diagnoses({ project, cluster, nowMs }: ProjectTabProps) {
           <DiagnosisCard
             key={app.uid}
             app={app}
+            project={project}
             observation={observe(app, nowMs)}
             namesService={project.apps.length > 1}
             filesOrigin={filesOriginOf(project)}
