@@ -1,3 +1,5 @@
+import type { KeptRights } from "../wherry_api/access/kept_rights.ts";
+
 /**
  * The transport-independent core of the API server. Both the HTTP layer (http/) and in-process clients call it, and
  * registry/ implements it. It contains all of Kubernetes' object semantics: authorization, decoding against the kind's
@@ -24,6 +26,8 @@ export interface Identity {
   readonly groups: readonly string[];
   readonly uid?: string;
   readonly extra?: Readonly<Record<string, readonly string[]>>;
+  /** Set only by the server, for the requests of a trial. No credential or header can carry it. */
+  readonly keptRights?: KeptRights;
 }
 
 export interface CoreTarget {

@@ -247,6 +247,7 @@ export const registeredKeys: readonly Key[] = [
   ...group("name", "A Secret's type", "editor", [
     ["wherry.io/git-source", "namespace", "Marks a Git source. It is polled only if a server has signed it"],
     ["wherry.io/account", "object", "Marks the account of a person or a job. It counts only in `kube-system`"],
+    ["wherry.io/promised-rollback", "object", "Marks the rights of a release's trial. It counts only in `kube-system`"],
     ["wherry.io/template-repository", "object", "Marks a repository of templates. It counts only in `kube-system`"],
     ["wherry.io/deleted", "object", "Marks the saved objects of a deleted namespace. It counts only in `kube-system`"],
   ]),

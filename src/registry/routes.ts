@@ -172,6 +172,7 @@ export const routes: readonly Route[] = [
     ["GET /wherry/v1/refused-connections", "users", "`list` on `pods`, and `create` on `accounts.wherry` for the other apps' names", "Returns the connections that apps' limits have refused in the last hour"],
     ["GET /wherry/v1/account", "users", "Nothing", "Returns the caller's name, and the apps of the caller's account"],
     ["POST /wherry/v1/account/link", "users", "A person's account", "Returns a link that signs another device in to that account"],
+    ["POST /wherry/v1/end-access", "users", "`delete` on Secrets in the namespace", "Ends the invitations to apps that the caller is removing"],
     ["GET /wherry/v1/accounts", "admins", "`list` on `accounts.wherry`", "Lists the invited people and jobs"],
     ["POST /wherry/v1/accounts", "admins", "`create` on `accounts.wherry`", "Invites a person or a job"],
     ["DELETE /wherry/v1/accounts/:name", "admins", "`delete` on `accounts.wherry`", "Revokes all access of a person or a job"],

@@ -4,6 +4,7 @@ import { endAbandonedPauses } from "../apps/deploy/databases/abandoned_pauses.ts
 import { keepGates } from "../apps/deploy/gate/keeper.ts";
 import { createRecordInformer, publishKeptImages } from "../apps/deploy/releases/publish_images.ts";
 import { monitorTrials } from "../apps/deploy/trial/monitor.ts";
+import { type PromisedRollback, watchAbandonedPromises } from "../apps/deploy/trial/promises.ts";
 import { Client } from "../client/client.ts";
 import type { ControllerMetrics } from "../client/controller_meters.ts";
 import type { NodeRpcClient } from "../cluster/rpc/operation.ts";
@@ -18,6 +19,7 @@ import { WalController } from "../data/volumes/wal/controller.ts";
 import { describeError } from "../env/log.ts";
 import { untilAborted } from "../lib/abort.ts";
 import { formatHexId } from "../store/membership/members_file.ts";
+import { endMarkedBindings } from "./access/ending_bindings.ts";
 import type { AgentHub } from "./agent_hub/agent_hub.ts";
 import { collectAlertFindings, type FindingSources } from "./alerts/alert_findings.ts";
 import { type AlertOptions, runAlerts } from "./alerts/alert_loop.ts";
@@ -131,7 +133,7 @@ export function startAlerts(
  * its pods fail. The others keep their images on all servers, and remove the built images that no release needs.
  */
 export function startReleaseTasks(
-  { core }: ApiServer,
+  api: ApiServer,
   { store, servers }: Datastore,
   clientAs: IdentityClientFactory,
   nodeRpc: NodeRpcClient,
@@ -141,11 +143,17 @@ export function startReleaseTasks(
 ): void {
   const identity = componentIdentity("system:wherry", "system:masters");
   const run = async (term: number, signal: AbortSignal) => {
-    const client = new Client(inProcessTransport(core, identity, "wherry", term));
+    const client = new Client(inProcessTransport(api.core, identity, "wherry", term));
     const options = { client, clock, random, log: log.with({ area: "releases" }) };
     const records = createRecordInformer(options);
     const serverNames = () => [nodeName, ...servers.otherNames()];
+    const resume = async (promise: PromisedRollback) => {
+      const { Trials } = await import("../apps/deploy/route/trials.ts");
+      new Trials({ ...options, clientAs, signal }).resume(promise);
+    };
     await Promise.all([
+      watchAbandonedPromises(options, resume, signal),
+      endMarkedBindings({ ...options, api }, clientAs(identity, { signal }), signal),
       monitorTrials({ ...options, records, api: clientAs(identity, { signal }) }, signal),
       endAbandonedPauses({ ...options, api: clientAs(identity, { signal }) }, signal),
       keepImages({ ...options, nodeRpc, serverNames, api: clientAs(identity, { signal }) }, records, signal),

@@ -40,6 +40,7 @@ import type {
 } from "../core.ts";
 import { RoleEscalation } from "../rbac/escalation.ts";
 import { hidesValuesFrom, withHiddenEvents, withHiddenResponse } from "../rbac/hidden_values.ts";
+import { keptRightsAuthorizer } from "../rbac/kept_rights.ts";
 import { NodeAuthorizer } from "../rbac/node_authorizer.ts";
 import { type NodeIndex, startNodeIndex } from "../rbac/node_index.ts";
 import { watchRoles } from "../rbac/watch_roles.ts";
@@ -130,6 +131,7 @@ export function createApiCore(options: ApiCoreOptions): RunningApiCore {
       new NodeAuthorizer(watchedNodes.index),
       ...(extraNodeAccess ? [extraNodeAccess.authorizer] : []),
       roles.index,
+      keptRightsAuthorizer(clock),
     ],
     loaded,
   );

@@ -5,7 +5,7 @@ import { type ApplyResult, requireApproved, withErrorCollection } from "./apply.
 import type { DeployContext } from "./context.ts";
 import { endPauses } from "./databases/pause.ts";
 import { type CheckedPlan, checkPlan } from "./dry_run.ts";
-import { endAccess } from "./end_access.ts";
+import { endAccess, withoutInvitations } from "./end_access.ts";
 import { Execution } from "./execute/execute.ts";
 import { withLock } from "./execute/lock.ts";
 import { deleteGeneratedValues } from "./generated_values.ts";
@@ -39,20 +39,23 @@ export async function applyRemoval(
     const { request, ...checked } = await checkRemoval(lockedContext, given, options);
     const checkedPlan = requireApproved(checked, options.digest);
     for (const text of checkedPlan.preview.notes) await context.report({ type: "note", text });
-    if (name !== undefined && checkedPlan.plan.record !== undefined)
-      await recordPodStates(lockedContext, checkedPlan.plan.record.id);
-    const execution = new Execution(lockedContext, checkedPlan, options);
-    await execution.prepare();
-    const record = await execution.run();
-    // `request.forgets` means that the removal is permanent: it also deletes the project's saved files, variables and
-    // deployment record.
-    const isFullyRemoved = request.forgets && !request.workloads && record === undefined && errors.length === 0;
-    if (name !== undefined && isFullyRemoved && !mayLeaveDataBehind(checkedPlan))
-      await deleteGeneratedValues(lockedContext.api, { namespace, name });
-    if (errors.length === 0)
-      for (const id of fullyRemovedDeployments(checkedPlan, request)) await deleteReleases(lockedContext.api, id);
-    if (isFullyRemoved) await endAccess(lockedContext, namespace);
-    return { isOk: errors.length === 0, errors, preview: checkedPlan.preview, record };
+    const removed = fullyRemovedDeployments(checkedPlan, request);
+    const apps = request.forgets ? removed.map((id) => id.name) : [];
+    return withoutInvitations(context, { namespace, apps }, async () => {
+      if (name !== undefined && checkedPlan.plan.record !== undefined)
+        await recordPodStates(lockedContext, checkedPlan.plan.record.id);
+      const execution = new Execution(lockedContext, checkedPlan, options);
+      await execution.prepare();
+      const record = await execution.run();
+      // `request.forgets` means that the removal is permanent: it also deletes the project's saved files, variables and
+      // deployment record.
+      const isFullyRemoved = request.forgets && !request.workloads && record === undefined && errors.length === 0;
+      if (name !== undefined && isFullyRemoved && !mayLeaveDataBehind(checkedPlan))
+        await deleteGeneratedValues(lockedContext.api, { namespace, name });
+      if (errors.length === 0) for (const id of removed) await deleteReleases(lockedContext.api, id);
+      if (isFullyRemoved) await endAccess(lockedContext, namespace);
+      return { isOk: errors.length === 0, errors, preview: checkedPlan.preview, record };
+    });
   });
 }
 

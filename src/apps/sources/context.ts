@@ -3,6 +3,7 @@ import type { RestClient } from "../../client/rest/api_connection.ts";
 import type { Clock } from "../../env/clock.ts";
 import type { Log } from "../../env/log.ts";
 import type { Random } from "../../env/random.ts";
+import type { KeptUser } from "../../wherry_api/access/kept_rights.ts";
 import type { Reader } from "../deploy/read/input.ts";
 import type { Git } from "./git/git.ts";
 import type { Definition } from "./stored_source.ts";
@@ -43,11 +44,13 @@ export interface SourceContext {
   /** Parses a repository's files outside the server's process. */
   readonly inputReader: Reader | undefined;
   /** Returns a client that acts as `user`. It sends no requests after `signal` is aborted. */
-  clientAs(user: User, signal: AbortSignal): RestClient;
+  clientAs(user: User | KeptUser, signal: AbortSignal): RestClient;
   /**
    * Marks the source's apps as manually managed. If the source deployed plain manifests, also deletes their release
    * history. Runs with the server's permissions, because the user that the source ran as may no longer exist.
    */
   detachApps(sourceName: string): Promise<void>;
   isAllowed(user: User, permission: Permission): boolean;
+  /** Records the user's present rights, for the trial of a commit. */
+  keepRights(user: User, namespace: string): KeptUser;
 }

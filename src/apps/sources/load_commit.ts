@@ -6,6 +6,7 @@
 import { describeError } from "../../env/log.ts";
 import { isForbidden } from "../../kinds/meta/status_error.ts";
 import { SecretMasker } from "../../lib/secret_masker.ts";
+import type { KeptUser } from "../../wherry_api/access/kept_rights.ts";
 import type { BuiltImages } from "../compose/context.ts";
 import { type Bundle, readInThisProcess } from "../deploy/bundle.ts";
 import { fieldManagerForUser } from "../deploy/change_author.ts";
@@ -22,7 +23,7 @@ import {
 import { mergeSettings, type Settings, settingsOf } from "../deploy/settings/schema.ts";
 import type { Images } from "./builds/stored_builds.ts";
 import { NeedsApproval } from "./commit_check.ts";
-import type { SourceContext } from "./context.ts";
+import type { SourceContext, User } from "./context.ts";
 import { CommitFiles } from "./git/commit_files.ts";
 import { CommitTree } from "./git/commit_tree.ts";
 import type { Commit, FetchedCommit, RemoteRef } from "./git/git.ts";
@@ -64,7 +65,7 @@ export type AttemptContext = DeployContext & { readonly signal: AbortSignal };
  */
 export function createAttemptContext(
   context: SourceContext,
-  { user }: DraftDefinition,
+  { user }: { readonly user: User | KeptUser },
   signal: AbortSignal,
 ): AttemptContext {
   return {

@@ -4,6 +4,7 @@
  */
 
 import { z } from "zod";
+import { KeptUser } from "../../wherry_api/access/kept_rights.ts";
 import { StoredTrial } from "../deploy/releases/release.ts";
 import { Settings, SourcePolicy, settingsChangeShape } from "../deploy/settings/schema.ts";
 import { CommitStatusSummary } from "./commit_status/commit_status.ts";
@@ -279,6 +280,8 @@ export const SourceStatus = z.object({
   /** Identifies the app that this source manages (not a Kubernetes Deployment). It is set at the first poll. */
   deployment: z.object({ type: SourceType, name: z.string(), namespace: z.string() }).optional(),
   trial: Trial.optional(),
+  /** The user as whom `trial` is judged and rolled back. The API does not return it. */
+  trialUser: z.optional(KeptUser),
   rollouts: z.array(Rollout).optional(),
   awaitedJobs: z.array(AwaitedJob).optional(),
   drift: z.array(Drift).default([]),

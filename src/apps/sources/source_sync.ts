@@ -32,6 +32,8 @@ export class SourceSync {
    * the status until the next poll.
    */
   #hasPollFailed = false;
+  /** True if the source's user has lost the right to run it. */
+  #isRefused = false;
   #pollStartedAtMs = 0;
   /** True once this instance has adopted the "legacy" objects, which an older version of Wherry applied. */
   #hasAdoptedLegacyObjects = false;
@@ -93,7 +95,7 @@ export class SourceSync {
 
   /** Checks the workloads between two polls, without contacting the repository. Throws in the same cases as `poll`. */
   async checkHealth(source: StoredSource, signal: AbortSignal): Promise<void> {
-    if (this.#hasPollFailed) return;
+    if (this.#hasPollFailed && !this.#isRefused) return;
     const attempt = createAttemptContext(this.#state.context, source.definition, signal);
     await this.#runAndStoreStatus(source, signal, async () => {
       const [wasProgressing, wasSettled] = [this.isProgressing, this.#isSettled];
@@ -144,9 +146,10 @@ export class SourceSync {
     let error: Failure | undefined;
     try {
       await authorizeSource(this.#state.context, source).catch(async (cause: unknown) => {
-        if (cause instanceof SourceError) await this.cancelBuild("the source may no longer run");
+        if (cause instanceof SourceError) await this.#continueTrialOnly(source, signal);
         throw cause;
       });
+      this.#isRefused = false;
       await work();
     } catch (cause) {
       error = failureOf(cause, this.#state.valuesToMask(source));
@@ -172,6 +175,15 @@ export class SourceSync {
       this.#state.context.log.warn("a Git source failed", { source: source.name, reason: error.reason });
     this.#state.update({ revision, error, applying: undefined });
     await this.#state.store(source);
+  }
+
+  /** A source that may no longer run still makes the rollback that its last apply has promised. */
+  async #continueTrialOnly(source: StoredSource, signal: AbortSignal): Promise<void> {
+    const { context, status } = this.#state;
+    this.#isRefused = true;
+    await this.cancelBuild("the source may no longer run");
+    if (status.trialUser === undefined || !source.hasValidSignature(context.signingKey)) return;
+    await checkWorkloads(this.#state, source, createAttemptContext(context, { user: status.trialUser }, signal));
   }
 
   async #deploy(source: StoredSource, attempt: AttemptContext): Promise<Failure | undefined> {

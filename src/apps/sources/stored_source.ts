@@ -176,7 +176,7 @@ export function toApiSource(stored: StoredSource, checkedAt?: string): Source {
     pausedBy,
     state: stateOf(stored),
     checkedAt: checkedAt ?? status.changedAt,
-    status,
+    status: { ...status, trialUser: undefined },
     webhook: stored.webhook && { lastDelivery: stored.webhook.lastDelivery },
     commitStatus: stored.statusTarget && commitStatusSummary(stored.statusTarget, stored.statusReports),
     previews: stored.previews && previewSummary(stored.previews, stored.previewState),

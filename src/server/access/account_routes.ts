@@ -6,7 +6,7 @@ import { readJson } from "../../api/http/wherry/json_body.ts";
 import { AccountName, summaryOf } from "../../cluster/access/account.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { refusedConnectionsPath } from "../../wherry_api/access/connections.ts";
-import { accessRoles, accountsPath, ownAccountPath } from "../../wherry_api/access/routes.ts";
+import { accessRoles, accountsPath, endAccessPath, ownAccountPath } from "../../wherry_api/access/routes.ts";
 import type { Caller, CallerRoute } from "../api/caller_routes.ts";
 import type { AccessContext } from "./api_location.ts";
 import { deleteBinding, findGoneGrants } from "./bindings.ts";
@@ -73,6 +73,10 @@ export function accountRoutes(context: AccessContext): CallerRoute[] {
         const { readRefusedConnections } = await import("./refused_connections.ts");
         return jsonResponse(200, await readRefusedConnections(context, { namespace, isAdmin }));
       },
+    },
+    {
+      path: endAccessPath,
+      handle: async (request, caller) => (await import("./app_removal.ts")).serveEndAccess(context, request, caller),
     },
     {
       path: ownAccountPath,

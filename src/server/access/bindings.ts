@@ -7,14 +7,14 @@ import { roleBindingKind } from "../../kinds/rbac/role_binding.ts";
 import { rbacGroup } from "../../kinds/rbac/subject.ts";
 import { accessLabel, roleNames } from "../../wherry_api/access/names.ts";
 
-const nameOf = ({ id }: Grant) => `wherry-account-${id}`;
+export const bindingNameOf = ({ id }: Grant) => `wherry-account-${id}`;
 const kindOf = ({ namespace }: Grant) => (namespace === undefined ? clusterRoleBindingKind : roleBindingKind);
 
 export async function createBinding(client: Client, name: string, grant: Grant): Promise<void> {
   const { namespace } = grant;
   await client
     .create(kindOf(grant), {
-      metadata: { name: nameOf(grant), ...(namespace && { namespace }), labels: { [accessLabel]: grant.role } },
+      metadata: { name: bindingNameOf(grant), ...(namespace && { namespace }), labels: { [accessLabel]: grant.role } },
       roleRef: { apiGroup: rbacGroup, kind: "ClusterRole", name: roleNames[grant.role] },
       subjects: [{ apiGroup: rbacGroup, kind: "Group", name: groupOfGrant({ name }, grant) }],
     })
@@ -22,7 +22,19 @@ export async function createBinding(client: Client, name: string, grant: Grant):
 }
 
 export async function deleteBinding(client: Client, grant: Grant): Promise<void> {
-  await client.delete(kindOf(grant), { namespace: grant.namespace, name: nameOf(grant) }).catch(ignoreNotFound);
+  await client.delete(kindOf(grant), { namespace: grant.namespace, name: bindingNameOf(grant) }).catch(ignoreNotFound);
+}
+
+export const endingSelector = `${accessLabel}=ending`;
+
+export async function markAsEnding(client: Client, grant: Grant): Promise<void> {
+  const patch = { metadata: { labels: { [accessLabel]: "ending" } } };
+  await client.patch(
+    kindOf(grant),
+    { namespace: grant.namespace, name: bindingNameOf(grant) },
+    "application/merge-patch+json",
+    patch,
+  );
 }
 
 export async function listBindings(client: Client, labelSelector?: string) {
@@ -33,5 +45,5 @@ export async function listBindings(client: Client, labelSelector?: string) {
 /** Returns a test for grants that have lost their binding, usually together with their namespace. */
 export async function findGoneGrants(client: Client): Promise<(grant: Grant) => boolean> {
   const names = new Set((await listBindings(client, accessLabel)).map(({ metadata }) => metadata.name));
-  return (grant) => !names.has(nameOf(grant));
+  return (grant) => !names.has(bindingNameOf(grant));
 }

@@ -135,7 +135,7 @@ export async function serveApi(
     upgrades: options.upgrades,
     images: options.images,
     runVolumeOperation: rpc.route,
-    routes: withCallerClient([...createCallerRoutes(env, lifecycle, clientAs), ...options.routes], clientAs),
+    routes: withCallerClient([...createCallerRoutes(api, env, lifecycle, clientAs), ...options.routes], clientAs),
     checks: healthChecks({
       store: datastore.store,
       clock,

@@ -11,6 +11,7 @@ import { StatusError } from "../../kinds/meta/status_error.ts";
 import { alertsPath } from "../../wherry_api/cluster/alerts.ts";
 import { appsDomainPath } from "../../wherry_api/networking/apps_domain.ts";
 import type { Lifecycle } from "../lifecycle.ts";
+import type { ApiServer } from "./api_server.ts";
 import type { IdentityClientFactory } from "./identity_client.ts";
 import { componentIdentity } from "./in_process_transport.ts";
 
@@ -36,6 +37,7 @@ export interface CallerRoutesEnv extends Env {
 
 /** Returns the routes. Each route loads its code on first use. */
 export function createCallerRoutes(
+  { admin: client, core }: Pick<ApiServer, "admin" | "core">,
   env: CallerRoutesEnv,
   lifecycle: Lifecycle,
   clientAs: IdentityClientFactory,
@@ -46,7 +48,10 @@ export function createCallerRoutes(
       path: `${deployPath}/:action`,
       handle: async (request, caller) => {
         deployHandler ??= import("./deploy_route.ts").then(({ deployRoute }) =>
-          deployRoute({ ...env, read: env.readDeployInput, signal: lifecycle.stopSignal }),
+          deployRoute(
+            { ...env, client, clientAs, read: env.readDeployInput, signal: lifecycle.stopSignal },
+            core.authorizer,
+          ),
         );
         return (await deployHandler)(request, caller);
       },

@@ -3,9 +3,12 @@
  * progress events are streamed to the client.
  */
 
+import type { Authorizer } from "../../api/authorization.ts";
 import type { Identity } from "../../api/core.ts";
 import { readBody } from "../../api/http/codec/body.ts";
 import { jsonResponse, methodNotAllowed, pathNotFound, streamResponse } from "../../api/http/respond.ts";
+import { withKeptRights } from "../../api/rbac/kept_rights.ts";
+import type { DeploymentId } from "../../apps/deploy/record/record.ts";
 import { maxRequestBytes, operationIdParameter } from "../../apps/deploy/route/protocol.ts";
 import {
   parseAppRequest,
@@ -23,13 +26,17 @@ import { findOwningSource } from "../../apps/sources/owning_source.ts";
 import type { RestClient } from "../../client/rest/api_connection.ts";
 import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
 
-export function deployRoute(options: Omit<DeployServiceOptions, "findSource">) {
+export function deployRoute(options: Omit<DeployServiceOptions, "findSource">, authorizer: Authorizer) {
   const service = new DeployService({ ...options, findSource: findOwningSource });
   const runs = new RunRegistry();
   return async (request: Request, { identity, api }: { readonly identity: Identity; readonly api: RestClient }) => {
     const url = new URL(request.url);
     const action = /([\w-]+)\/?$/.exec(url.pathname)?.[1] ?? "";
-    const caller = { name: identity.name, api };
+    const keepRights = ({ namespace }: DeploymentId) =>
+      authorizer.decide({ identity, verb: "update", group: "", resource: "configmaps", namespace }).allowed
+        ? withKeptRights(authorizer, options.clock, identity, namespace)
+        : undefined;
+    const caller = { name: identity.name, api, keepRights };
     // The client may choose an ID for its run, so that it can reconnect to the run later.
     const runId = url.searchParams.get(operationIdParameter) ?? "";
     if (!/^[\w-]{0,64}$/.test(runId))

@@ -3,6 +3,7 @@
  * Wherry polls and deploys from. The route handlers and the poller are imported on first use.
  */
 
+import { withKeptRights } from "../../api/rbac/kept_rights.ts";
 import type { StatusReporters } from "../../apps/sources/commit_status/reporters.ts";
 import type { SourceContext } from "../../apps/sources/context.ts";
 import type { Poller } from "../../apps/sources/poller.ts";
@@ -65,6 +66,7 @@ export function openSources(
       inputReader: env.readDeployInput,
       detachApps,
       isAllowed: (user, permission) => api.core.authorizer.decide({ identity: user, ...permission }).allowed,
+      keepRights: (user, namespace) => withKeptRights(api.core.authorizer, clock, user, namespace),
     }));
     return sharedContext;
   };

@@ -2,6 +2,7 @@
 
 export const accountsPath = "/wherry/v1/accounts";
 export const ownAccountPath = "/wherry/v1/account";
+export const endAccessPath = "/wherry/v1/end-access";
 export const loginPath = "/wherry/v1/login";
 
 export const accessRoles = ["view", "deploy", "admin"] as const;

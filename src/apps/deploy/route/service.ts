@@ -1,9 +1,7 @@
 /** Implements the deploy API: previews, applies, rollbacks and removals, with concurrency and time limits. */
 
-import type { RestClient } from "../../../client/rest/api_connection.ts";
 import { findObject } from "../../../client/rest/object.ts";
-import type { Clock } from "../../../env/clock.ts";
-import { describeError, type Log } from "../../../env/log.ts";
+import { describeError } from "../../../env/log.ts";
 import type { Random } from "../../../env/random.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { parseGoDurationMs } from "../../../kinds/meta/timestamp.ts";
@@ -56,21 +54,12 @@ import type {
 } from "./protocol.ts";
 import { Run } from "./runs.ts";
 import { joinDigest, splitDigest } from "./seed.ts";
-import { Trials } from "./trials.ts";
+import { type Caller, Trials, type TrialsOptions } from "./trials.ts";
 
-export interface DeployServiceOptions {
-  readonly clock: Clock;
-  readonly log: Log;
+export interface DeployServiceOptions extends TrialsOptions {
   readonly random: Random;
   readonly read?: Reader | undefined;
   readonly findSource: FindOwningSource;
-  /** Aborted when the server stops. */
-  readonly signal: AbortSignal;
-}
-
-export interface Caller {
-  readonly name: string;
-  readonly api: RestClient;
 }
 
 type Variables = Readonly<Record<string, string>>;
@@ -149,8 +138,7 @@ export class DeployService {
       const loaded = await this.#load(context, request, { seed });
       const user = caller.name;
       const variables = { ...loaded.bundle.generated, ...request.variables };
-      const follow: FollowTrial = (trial) =>
-        this.#trials.start({ api: caller.api, report: send }, trial, { via: "console", user, variables });
+      const follow: FollowTrial = (trial) => this.#trials.start(caller, send, trial, { via: "console", variables });
       const isOk = await applyRequest(context, {
         ...loaded,
         user,
@@ -174,10 +162,10 @@ export class DeployService {
   }
 
   /** The stream ends without a conclusion if the server stops, and the client then repeats the request. */
-  trial({ name: user, api }: Caller, request: TrialRequest): Run {
-    this.#trials.requireRoom(user);
+  trial(caller: Caller, request: TrialRequest): Run {
+    this.#trials.requireRoom(caller.name);
     return new Run(this.#options.clock, (send, isClientConnected) =>
-      this.#trials.start({ api, report: send }, request, { via: "cli", user, isClientConnected }).then(
+      this.#trials.start(caller, send, request, { via: "cli", isClientConnected }).then(
         (conclusion) => send({ type: "conclusion", conclusion }),
         (error: unknown) => {
           if (!this.#options.signal.aborted)

@@ -1,6 +1,6 @@
 /**
- * The leader's part in trials, for releases that nobody follows: those of `compose up`, and those whose server has
- * restarted. It only marks them. It never rolls back, because it does not have the deploying user's identity.
+ * The leader's part in trials, for releases that nobody follows, such as those of `compose up`. It only marks them. It
+ * never rolls back, because it does not have the deploying user's identity.
  * It also starts the services that an unfinished or failed deploy has left stopped (../execute/resume.ts).
  */
 import type { Informer } from "../../../client/informer.ts";

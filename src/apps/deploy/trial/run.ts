@@ -133,6 +133,12 @@ class TrialRun {
       ({ ref, object }) => ref.kind === "Job" && includesRef(trial.workloads, ref) && !isFinished(object),
     );
     if (isAbandoned && isMigrating && elapsedMs < timeoutMs) return undefined;
+    if (isAbandoned && current.isAutomatic) {
+      // A rollback whose server has stopped is repeated.
+      const isRestored = (one: Release) =>
+        one.outcome === "deployed" && (one.restores ?? one.number) === current.restores;
+      return this.#fail({ ...trial, fallback: releases.find(isRestored)?.number }, releases, undefined);
+    }
     if (isAbandoned || (isIncomplete && state !== "starting")) return this.#fail(trial, releases, undefined);
     const isOver = (state === "passed" && !isApplying) || trial.workloads.length === 0 || current === undefined;
     if (goal === "passed") {

@@ -97,6 +97,9 @@ export async function applyCommit(
   const nextStep = `Nothing was changed. To accept that, run: wherry source approve ${name} ${shortCommit(commit)}`;
   requireConfirmed([...switchHazards, ...previewResult.hazards], allow, nextStep);
   const { report, fail, flush, finish } = applyLog(state, source, commit, plan);
+  const trialUser = definition.spec.autoRollback
+    ? state.context.keepRights(definition.user, bundle.namespace)
+    : undefined;
   const onChecked = async () => {
     // Check again, because a user may have stopped a service between the first check and taking the deploy lock.
     if (isRetry) await requireNoNewStop(attempt.api, bundle, unfinished.stops);
@@ -160,6 +163,7 @@ export async function applyCommit(
     // A commit that changes nothing leaves the open trial as it is.
     trial:
       result.trial === undefined ? state.status.trial : result.trial.workloads.length > 0 ? result.trial : undefined,
+    trialUser,
     awaitedJobs: expiringJobs(bundle, changes, result.record?.objects ?? [], state.status.awaitedJobs),
     removed: driftOf(name, bundle, changes, []).removed,
     notes: [...loaded.notes, ...notes]

@@ -20,7 +20,7 @@ import { matchesAppliedCommit } from "../commit_match.ts";
 import { driftOf } from "../drift.ts";
 import { checkExpiringJobs, failuresOfDeletedWorkloads } from "../expiring_jobs.ts";
 import { appliedObjects, inventoryAfterRollback } from "../inventory.ts";
-import { type AttemptContext, failureOf } from "../load_commit.ts";
+import { type AttemptContext, createAttemptContext, failureOf } from "../load_commit.ts";
 import type { Failure, Trial } from "../source.ts";
 import { SourceError } from "../source_error.ts";
 import { objectText } from "../source_text.ts";
@@ -31,17 +31,18 @@ import type { SyncState } from "./sync_state.ts";
 export async function checkWorkloads(
   state: SyncState,
   source: StoredSource,
-  attempt: AttemptContext,
+  poll: AttemptContext,
 ): Promise<readonly LiveWorkload[]> {
   const { definition } = source;
-  const { applied, unfinished, deployment: id } = state.status;
+  const { applied, unfinished, deployment: id, trialUser: user } = state.status;
+  const attempt = user === undefined ? poll : createAttemptContext(state.context, { user }, poll.signal);
   let trial = unfinished === undefined ? state.status.trial : undefined;
   const judgement = await advanceTrial(attempt, {
     ...{ id, trial, objects: appliedObjects(state.status), timeoutMs: unattendedTimeoutMs },
     appliedAtMs: applied === undefined ? 0 : Date.parse(applied.at),
     findMoreIssues: (workloads) => findJobIssues(state, attempt, workloads),
     runsAsReleased: async (workloads) => {
-      if (trial?.failure !== undefined) await measureDrift(state, source, attempt, workloads);
+      if (trial?.failure !== undefined) await measureDrift(state, source, poll, workloads);
       return matchesAppliedCommit(state.status);
     },
   });

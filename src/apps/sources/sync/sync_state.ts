@@ -98,7 +98,10 @@ export class SyncState {
   }
 
   update(change: Partial<SourceStatus>): void {
-    this.#status = { ...this.#status, ...change };
+    const status = { ...this.#status, ...change };
+    // The user's rights are kept only while a rollback can follow.
+    const hasTrialEnded = status.trial === undefined || status.trial.failure?.notRolledBack !== undefined;
+    this.#status = hasTrialEnded ? { ...status, trialUser: undefined } : status;
   }
 
   async store(source: StoredSource): Promise<void> {

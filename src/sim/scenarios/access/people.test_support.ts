@@ -25,9 +25,9 @@ export class Job {
     return this.#shop.cluster.writeProjectFiles(Job.#checkout, files);
   }
 
-  run(line: string) {
+  run(line: string, killAfterMs = 600_000) {
     const environment = { WHERRY_ACCESS: this.secret, KUBECONFIG: "/absent" };
-    return this.#shop.cluster.wherry(Job.#checkout, line.split(" "), 600_000, environment);
+    return this.#shop.cluster.wherry(Job.#checkout, line.split(" "), killAfterMs, environment);
   }
 
   async mustRun(line: string): Promise<string> {

@@ -141,6 +141,8 @@ function variantsOf({ server }: AccessCluster, { method, path, listener }: Route
         query: `namespace=${namespace}&id=none`,
         ...(method === "POST" && { body: { namespace, claims: [], needsFailover: false, isDryRun: true } }),
       }));
+    case "end-access":
+      return perNamespace((namespace) => ({ body: { namespace, apps: ["absent"] } }));
     case "holds":
       return perNamespace((namespace) => ({
         setup: projectSetupRequests(namespace, true),

@@ -1,0 +1,58 @@
+/** Ends the invitations to apps that are being removed permanently. See cluster/access/DESIGN.md. */
+import { z } from "zod";
+import { authorize } from "../../api/authorization.ts";
+import { jsonResponse, methodNotAllowed } from "../../api/http/respond.ts";
+import { readJson } from "../../api/http/wherry/json_body.ts";
+import { removalLock } from "../../apps/deploy/end_access.ts";
+import { waitUntilUnlocked } from "../../apps/deploy/execute/lock.ts";
+import { listRecords } from "../../apps/deploy/record/store.ts";
+import type { RestClient } from "../../client/rest/api_connection.ts";
+import type { Grant } from "../../cluster/access/account.ts";
+import type { Caller } from "../api/caller_routes.ts";
+import type { AccessContext } from "./api_location.ts";
+import { bindingNameOf, deleteBinding, findGoneGrants, markAsEnding } from "./bindings.ts";
+
+type Context = Pick<AccessContext, "api" | "clock" | "random">;
+
+const Removal = z.object({ namespace: z.string().min(1), apps: z.array(z.string()).min(1).max(500) });
+
+/** The caller's own invitation is only marked, because the removal still needs its rights. */
+export async function serveEndAccess(context: Context, request: Request, caller: Caller): Promise<Response> {
+  if (request.method !== "POST") throw methodNotAllowed();
+  const { api } = context;
+  const { identity } = caller;
+  const { namespace, apps } = await readJson(request, Removal);
+  authorize(api.core.authorizer, { identity, verb: "delete", group: "", resource: "secrets", namespace });
+  const areLast = (await listRecords(caller.api, namespace)).every(({ id }) => apps.includes(id.name));
+  const isGone = await findGoneGrants(api.admin);
+  const ends = (grant: Grant) =>
+    grant.namespace === namespace && (areLast || apps.includes(grant.app ?? "")) && !isGone(grant);
+  const ending = (await api.accounts.list()).flatMap(({ id, grants }) =>
+    grants.filter(ends).map((grant) => ({ id, grant })),
+  );
+  for (const { id, grant } of ending)
+    await (id === identity.uid ? markAsEnding(api.admin, grant) : endGrant(context, id, grant));
+  return jsonResponse(200, { ended: ending.length });
+}
+
+/** Ends the invitation of a marked binding, as soon as its user's removal has finished or was interrupted. */
+export async function endAfterRemoval(
+  context: Context,
+  client: RestClient,
+  { namespace = "", name }: { readonly namespace?: string | undefined; readonly name: string },
+  signal: AbortSignal,
+): Promise<void> {
+  await waitUntilUnlocked({ api: client, clock: context.clock, signal, report: () => {} }, removalLock(namespace));
+  for (const { id, grants } of await context.api.accounts.list())
+    for (const grant of grants) if (bindingNameOf(grant) === name) await endGrant(context, id, grant);
+}
+
+/** With a new ID, the grant is still listed as removed, but its user loses a group, which ends their open watches. */
+async function endGrant({ api, random }: Context, accountId: string, grant: Grant): Promise<void> {
+  const ended = { ...grant, id: random.bytes(8).toHex() };
+  await api.accounts.update(accountId, (account) => ({
+    ...account,
+    grants: account.grants.map((one) => (one.id === grant.id ? ended : one)),
+  }));
+  await deleteBinding(api.admin, grant);
+}
