@@ -17,6 +17,7 @@ import { externalPortsOf } from "../record/exposure.ts";
 import { hostsOf } from "../settings/domains.ts";
 import { withFailoverMark } from "../settings/failover_mark.ts";
 import { type ConversionSettings, isSet } from "../settings/schema.ts";
+import { withDeclaredServices } from "../settings/service_names.ts";
 import { checkScalable, withReleaseTimeout, withScale } from "../settings/service_settings.ts";
 import { withSyncWritesMark } from "../settings/sync_writes_mark.ts";
 import { settingTable } from "../settings/table.ts";
@@ -33,16 +34,19 @@ export interface ConvertedApp extends ConvertedProject {
 }
 
 /** Adds the settings that stand for keys of a Compose file. */
-export const withServiceSettings = (project: Project, { schedules, scale, releaseTimeout }: ConversionSettings) =>
-  withReleaseTimeout(withScale(withSchedules(project, schedules), scale), releaseTimeout);
+export function withServiceSettings(project: Project, settings: ConversionSettings): Project {
+  const { schedules, scale, releaseTimeout } = withDeclaredServices(settings, project);
+  return withReleaseTimeout(withScale(withSchedules(project, schedules), scale), releaseTimeout);
+}
 
 export async function convertApp(
   project: Project,
   effects: Parameters<typeof projectToObjects>[1],
-  settings: ConversionSettings,
+  given: ConversionSettings,
   options: Pick<ConversionOptions, "isLenient" | "images" | "earlier">,
   previewOf?: PreviewOf,
 ): Promise<ConvertedApp> {
+  const settings = withDeclaredServices(given, project);
   const { variables = {}, probe, requestLog, extendsDotEnv } = settings;
   const addedToDotEnv = extendsDotEnv && Object.keys(variables).length > 0 ? variables : undefined;
   const domainOptions = domainOptionsOf(settings, project);

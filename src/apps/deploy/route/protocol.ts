@@ -155,6 +155,8 @@ export interface Inspection {
   readonly isDockerfileApp?: boolean | undefined;
   readonly unusedFiles?: readonly string[] | undefined;
   readonly readsDotEnv?: boolean | undefined;
+  /** The names of the Compose services. */
+  readonly services?: readonly string[] | undefined;
 }
 
 /** The response to `preview`. If the `preview` field is missing, `problem` gives the reason. */

@@ -323,14 +323,8 @@ export class DeployService {
   }
 }
 
-function inspectionOf({
-  problem,
-  project,
-  variables,
-  missingFiles,
-  unusedFiles,
-  isDockerfileApp,
-  readsDotEnv,
-}: ReadResult): Inspection {
-  return { problem, project, variables, missingFiles, unusedFiles, isDockerfileApp, readsDotEnv };
+function inspectionOf(read: ReadResult): Inspection {
+  const { problem, project, variables, missingFiles, unusedFiles, isDockerfileApp, readsDotEnv } = read;
+  const services = read.services?.map(({ name }) => name);
+  return { problem, project, variables, missingFiles, unusedFiles, isDockerfileApp, readsDotEnv, services };
 }

@@ -1,0 +1,17 @@
+import { expect, test } from "bun:test";
+import { readProject } from "../../compose/project.ts";
+import { withDeclaredServices } from "./service_names.ts";
+
+test("every setting that names a service may spell it as the status does", async () => {
+  const text = "name: shop\nservices: { Mail_Worker: { image: a } }";
+  const project = await readProject([{ path: "/shop/compose.yaml", text }], {
+    ...{ environment: {}, profiles: [], envFiles: [], files: { readText: async () => undefined } },
+  });
+  const settingsFor = (service: string) => ({
+    ...{ host: `${service}:80=a.test`, domains: { "b.test": service, "c.test": "", "d.test": ":81" } },
+    ...{ scale: { [service]: "2", unknown: "1" }, updateOrder: { [service]: "stop-first", "*": "start-first" } },
+    schedules: { [`${service}/tidy`]: "@daily a", "mail-worker": "@daily a" },
+  });
+  for (const spelling of ["mail-worker", "Mail_Worker"])
+    expect(withDeclaredServices(settingsFor(spelling), project)).toEqual(settingsFor("Mail_Worker"));
+});
