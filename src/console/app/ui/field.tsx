@@ -1,5 +1,5 @@
 import { type ComponentChildren, cloneElement, isValidElement } from "preact";
-import { useId } from "preact/hooks";
+import { useState } from "preact/hooks";
 
 interface FieldProps {
   readonly label: string;
@@ -10,9 +10,11 @@ interface FieldProps {
 }
 
 const controlTags: readonly unknown[] = ["input", "select", "textarea"];
+let fieldCount = 0;
 
 export function Field({ label, hint, error, children }: FieldProps) {
-  const id = useId();
+  // useId starts again in a dialog, so a label there would point at a control of the page behind it.
+  const [id] = useState(() => `field-${++fieldCount}`);
   const notesId = `${id}-notes`;
   return (
     <div class="field">
