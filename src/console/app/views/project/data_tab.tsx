@@ -7,7 +7,7 @@ import { Card, TableHead } from "../../components.tsx";
 import { useLiveObjects } from "../../hooks.ts";
 import { pathOf } from "../../model/paths.ts";
 import type { Project } from "../../model/projects.ts";
-import { backupRating, replicaRating, usesVolume } from "../../model/volumes.ts";
+import { backupRating, lacksBackup, replicaRating, usesVolume } from "../../model/volumes.ts";
 import { useBackups } from "../data/backups.tsx";
 import { ListingNotices, RatingBadge, useVolumes } from "../data/volumes.tsx";
 import { DrillsCard } from "../forks/fork_cards.tsx";
@@ -40,6 +40,11 @@ export function DataTab({ project, nowMs }: ProjectTabProps) {
   const databases = project.apps
     .flatMap(({ kind, template }) => (project.origin === "compose" && kind === "Deployment" ? template.containers : []))
     .filter(({ image = "" }) => (engineOf(image) ?? "redis") !== "redis");
+  // If the notice says that nothing has a backup, the cards below do not repeat it.
+  const isNeverSaved =
+    volumes?.[0] !== undefined && volumes.every((one) => one.lastBackupResult === undefined && lacksBackup(one));
+  const { backups: taken = [], problems = [] } = backups.value ?? {};
+  const hasBackupNews = !isNeverSaved || taken.length + problems.length > 0;
   return (
     <>
       {!project.isFork && <NoBackupNotice project={project} overview={backups} volumes={volumes ?? []} />}
@@ -49,7 +54,7 @@ export function DataTab({ project, nowMs }: ProjectTabProps) {
         {volumes?.length === 0 && <p class="quiet">{strings.noVolumes}</p>}
         {volumes?.[0] && (
           <table>
-            <TableHead names={[volume, service, size, backup]} />
+            <TableHead names={[volume, service, size, ...(isNeverSaved ? [] : [backup])]} />
             <tbody>
               {volumes.map((one) => (
                 <tr key={`${one.name} ${one.node}`}>
@@ -59,9 +64,11 @@ export function DataTab({ project, nowMs }: ProjectTabProps) {
                   </td>
                   <td data-name={service}>{one.users.map(({ name }) => name).join(", ") || "–"}</td>
                   <td data-name={size}>{one.usedBytes === undefined ? "–" : formatBytes(one.usedBytes)}</td>
-                  <td data-name={backup}>
-                    <RatingBadge {...backupRating(one, nowMs)} />
-                  </td>
+                  {!isNeverSaved && (
+                    <td data-name={backup}>
+                      <RatingBadge {...backupRating(one, nowMs)} />
+                    </td>
+                  )}
                 </tr>
               ))}
             </tbody>
@@ -74,9 +81,10 @@ export function DataTab({ project, nowMs }: ProjectTabProps) {
           target={{ namespace: project.namespace, app: project.id?.name ?? project.name, service: name }}
           mayTransfer={project.may.openShell === true}
           backups={backups.value?.backups}
+          isNeverSaved={isNeverSaved}
         />
       ))}
-      {!project.isFork && (
+      {!project.isFork && hasBackupNews && (
         <>
           <BackupsCard project={project} overview={backups} />
           <DrillsCard

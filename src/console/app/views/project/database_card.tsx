@@ -99,16 +99,19 @@ interface DatabaseCardProps {
   readonly mayTransfer: boolean;
   /** Undefined unless the user may restore. */
   readonly backups: BackupsOverview["backups"] | undefined;
+  /** True if the page already says that the app has no backup. */
+  readonly isNeverSaved: boolean;
 }
 
-export function DatabaseCard({ target: service, mayTransfer, backups }: DatabaseCardProps) {
+export function DatabaseCard({ target: service, mayTransfer, backups, isNeverSaved }: DatabaseCardProps) {
   const [target, setTarget] = useState(service);
   const [databases, setDatabases] = useState<readonly string[]>([]);
   const { run, isBusy, failure } = useAction();
   const [progress, setProgress] = useState("");
   const [lines, setLines] = useState<readonly string[]>([]);
   const namespace = useNamespace(target.namespace);
-  const status = namespace && walStatusesOf(namespace).find(({ service }) => service === target.service);
+  const own = namespace && walStatusesOf(namespace).find(({ service }) => service === target.service);
+  const status = isNeverSaved && own?.problem === undefined ? undefined : own;
   const start = (action: (facts: DatabaseFacts) => Promise<void>) =>
     run(async () => {
       setProgress("");
