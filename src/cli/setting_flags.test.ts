@@ -15,8 +15,8 @@ import { settingTable, Text } from "../apps/deploy/settings/table.ts";
 import { withChange } from "../apps/sources/definition_change.ts";
 import type { DraftDefinition } from "../apps/sources/load_commit.ts";
 import { defaultSettings, SourceChange, SourceSpec } from "../apps/sources/source.ts";
-import { domainFormOf } from "../console/app/model/deploy/domain_form.ts";
 import { formOf, requestOf } from "../console/app/model/deploy/file_form.ts";
+import { settingsFormOf } from "../console/app/model/deploy/settings_form.ts";
 import { changedFieldsOf, emptyForm } from "../console/app/model/source_form.ts";
 import type { Cli } from "./cli.ts";
 import { describeReusedSettings } from "./deploy/settings.ts";
@@ -93,8 +93,8 @@ describe.each(settingNames)("the setting %s", (name) => {
   if (name === "variables" || name === "profiles") return;
 
   test("is sent only if the console's user edits it", () => {
-    const form = { ...emptyForm, ...domainFormOf(all) };
-    const without = { ...emptyForm, ...domainFormOf({ ...all, [name]: undefined }) };
+    const form = { ...emptyForm, ...settingsFormOf(all) };
+    const without = { ...emptyForm, ...settingsFormOf({ ...all, [name]: undefined }) };
     expect(changedFieldsOf(form, form)).toEqual({});
     expect(changedFieldsOf(form, without)).toMatchObject({ [name]: value });
   });

@@ -259,10 +259,19 @@ ui.test(
     await ui.open("deploy/file");
     await page.getByLabel("Compose file").fill("FROM busybox:1.36\nEXPOSE 80\n");
     await page.getByLabel("Name", { exact: true }).fill("blog");
-    await page.getByLabel("Databases").fill("postgres");
+    await ui.editRow("Add a database", { Database: "postgres" });
+    await ui.editRow("Add a volume", { "Directory in the app": "/srv/files" });
     await page.getByLabel("Release command").fill("./migrate");
-    await page.getByLabel("Scheduled commands").fill("cleanup=0 3 * * * ./cleanup");
-    await page.getByLabel("Failover").selectOption("on");
+    await page.getByText("Access, schedules and other settings").click();
+    await ui.editRow("Schedule a command", { Name: "tidy", Command: "./tidy", "How often": "weekly", Time: "04:30" });
+    await shows(ui.card("Scheduled commands"), "Every Monday at 04:30 (UTC)");
+    await page.getByLabel("New variable").fill("DATABASE_URL");
+    await ui.button("Add variable").click();
+    await page.getByLabel("DATABASE_URL", { exact: true }).fill("mine");
+    await ui.button("Preview").click();
+    const refusal = ui.card("Databases").getByRole("alert");
+    await shows(refusal, "postgres sets DATABASE_URL");
+    expect(await refusal.textContent()).not.toMatch(/ -/);
     await ui.checkLayout("dockerfile");
     await ui.open("browse/v1/configmaps");
     await page.getByRole("link", { name: "Create" }).click();
@@ -313,8 +322,7 @@ ui.test("a template's app shows its login, keeps its name, and opens for a user 
   await ui.open("deploy/file");
   await page.getByLabel("Compose file").fill(fromTemplate);
   await page.getByLabel("OPTIONAL").waitFor();
-  await page.getByLabel("Domain", { exact: true }).fill("web:80=red.example.test");
-  await page.getByLabel("Certificate").selectOption("internal");
+  await ui.editRow("Add a domain", { Domain: "red.example.test", Port: "80", Certificate: "internal" });
   await button("Preview").click();
   await button("Deploy").click();
   await shows(page.getByRole("status"), "Deployed.");
@@ -332,7 +340,7 @@ ui.test("a template's app shows its login, keeps its name, and opens for a user 
   await ui.checkLayout("login");
 
   await page.getByRole("link", { name: "Domains", exact: true }).click();
-  await page.getByLabel("Other domains").fill("other.example.test");
+  await ui.editRow("Add a domain", { Domain: "other.example.test" });
   await button("Preview").click();
   await shows(card("Your changes"), "other.example.test");
   await button("Back").click();
@@ -346,11 +354,12 @@ ui.test("a template's app shows its login, keeps its name, and opens for a user 
   const guest = await ui.signedIn(await ui.kubectl(["create", "token", "guest"]));
   await ui.open("project/node-red/node-red", guest);
   await shows(guest.getByRole("status"), "red.example.test");
-  const tabs = { Variables: "PASSWORD", Domains: "red.example.test", Releases: "Release 1", Settings: "not change it" };
+  const tabs = { Variables: "PASSWORD", Domains: "red.example.test", Releases: "Release 1", Settings: "1 copy" };
   for (const [name, text] of Object.entries(tabs)) {
     await guest.getByRole("link", { name, exact: true }).click();
     await shows(guest.locator(".card"), text);
     expect(await guest.locator("main :is(button:not(.command *), input, textarea, .failure)").count()).toBe(0);
+    expect(await guest.locator("main").textContent()).not.toContain("wherry deploy");
     await ui.checkLayout(`viewer ${name}`, guest);
   }
   expect(await guest.getByRole("link", { name: "Shell" }).count()).toBe(0);

@@ -14,7 +14,7 @@ const ui = consoleUnderTest({
   name: "wherry-cj",
   setUp: ({ server }) => loadPostgresImage(new Docker({ socketPath: server.socket })),
 });
-const { test, button, card, confirm, picture } = ui;
+const { test, button, card, confirm, editRow, picture } = ui;
 
 const compose = `name: shop
 services:
@@ -114,11 +114,13 @@ test("a pasted Compose file is deployed, and gets a domain with TLS", async () =
   await follow("Deploy");
   await page.getByLabel("Compose file").fill(compose);
   await page.getByLabel("DB_PASSWORD").fill("s3cret-word");
-  await page.getByLabel("Domain", { exact: true }).fill(`web=${domain}`);
-  await page.getByLabel("Port").fill("8080");
-  await page.getByLabel("Certificate").selectOption("internal");
-  await button("More domains, redirects and access").click();
-  await page.getByLabel("Redirects").fill(`www.example.com=${domain}`);
+  await editRow("Add a domain", {
+    Domain: `https://${domain}/`,
+    Service: "web",
+    Port: "8080",
+    Certificate: "internal",
+  });
+  await editRow("Add a redirect", { "Redirect from": "www.example.com" });
   await checkWords();
   await button("Preview").click();
   await shows(card("Changes to shop").locator(".services li"), /^db\s*new$/);
@@ -139,7 +141,7 @@ test("a pasted Compose file is deployed, and gets a domain with TLS", async () =
     Variables: "For web, in compose.yaml",
     Domains: /shop\.example\.com.*Ready.*Redirects to shop\.example\.com/,
     Releases: "Release 1",
-    Data: /orders.*Never/,
+    Data: /shop has data and no backup.*orders/,
     Settings: "Update images",
   };
   await page.locator(".tabs a").first().focus();
@@ -180,22 +182,24 @@ test("a variable, a domain and the scale are each a release, and a rollback undo
   await deployEdit(/Added\s*Variable: SPARE.*GREETING: "welcome"/s);
 
   await openTab("Domains");
-  await page.getByLabel("Other domains").fill("admin.example.com");
-  await page.getByLabel("Redirects").fill("www.example.com=other.example.com");
-  await button("Add a password").click();
-  await page.getByLabel("User name").fill("ada");
-  await page.getByLabel("Password", { exact: true }).fill("open-sesame");
-  await page.getByLabel("Protects").fill("admin.example.com");
-  await button("Preview").click();
-  await shows(page.getByRole("alert"), "other.example.com, which is not a domain of the app");
-  await checkView("4 domain form");
-  await page.getByLabel("Redirects").fill(`www.example.com=${domain}`);
-  await deployEdit(/Added\s*Password: admin\.example\.com=ada/);
+  await button("Add a domain").click();
+  await page.getByRole("dialog").getByLabel("Domain", { exact: true }).fill("www.example.com");
+  await confirm("Add");
+  await shows(page.getByRole("dialog").getByRole("alert"), "www.example.com is already in the list");
+  await checkView("4 domain dialog");
+  await confirm("Cancel");
+  await editRow("Add a domain", { Domain: "admin.example.com" });
+  await editRow("Add a password", { "Applies to": "admin.example.com", "User name": "ada", Password: "open-sesame" });
+  await button(`Remove ${domain}`).click();
+  await shows(card("Domains"), /www\.example\.com\s*Removed/);
+  await checkView("4 domain rows");
+  await button(`Undo ${domain}`).click();
+  await deployEdit(/Added\s*Password: ada at admin\.example\.com/);
   await serves("welcome: anchor");
 
   await openTab("Settings");
-  await page.getByLabel("Scale").fill("web=2");
-  await deployEdit(/web=2/);
+  await editRow("Edit web", { Copies: "2" });
+  await deployEdit(/web runs 2 copies/);
   await openTab("Overview");
   await shows(card("Services"), "2 of 2");
 

@@ -63,7 +63,7 @@ test("a domain is added, and either its certificate is issued or the failure is 
   await shows(page.getByRole("alert"), "is not a hostname");
   await page.getByLabel("Domain", { exact: true }).fill("shop.example.com");
   await button("Add domain").click();
-  await shows(page.locator(".domains tr"), /shop\.example\.com.*Ready.*A 192\.0\.2\.11/);
+  await shows(ui.card("Domains"), /shop\.example\.com.*Ready.*192\.0\.2\.11 with an A record/);
   const ca = await kubectl([
     "get",
     "configmap",

@@ -115,8 +115,7 @@ test("a repository goes from its URL to HTTPS, and its build log stays text", as
   await shows(card("Detected"), /A Compose app.*web: built from the repository/s);
   await page.getByLabel("DB_PASSWORD").fill("s3cret-word");
   await page.getByLabel("GREETING").fill("hello");
-  await page.getByLabel("Domain").fill(domain);
-  await page.getByLabel("Certificate").selectOption("internal");
+  await ui.editRow("Add a domain", { Domain: domain, Service: "web", Certificate: "internal" });
   await ui.checkLayout("push detected");
   await button("Deploy").click();
   await shows(card("Build").getByRole("log"), markup);

@@ -160,6 +160,19 @@ export class ConsoleFixture {
     await dialog.getByRole("button", { name: verb, exact: true }).click();
   };
 
+  /** Clicks a button that opens a row's dialog, sets its controls by their labels, and submits it. */
+  readonly editRow = async (opener: string, values: Readonly<Record<string, string>>, page = this.page) => {
+    await this.button(opener, page).click();
+    const dialog = page.getByRole("dialog");
+    for (const [label, value] of Object.entries(values)) {
+      const control = dialog.getByLabel(label, { exact: true });
+      if (await control.evaluate(({ tagName }) => tagName === "SELECT")) await control.selectOption(value);
+      else await control.fill(value);
+    }
+    await dialog.locator("[type=submit]").click();
+    await dialog.waitFor({ state: "detached" });
+  };
+
   /** Runs the stock kubectl as the administrator, and throws if it fails. */
   readonly kubectl = async (args: readonly string[], input?: object): Promise<string> => {
     const options = { input: input === undefined ? "" : JSON.stringify(input), timeoutMs: 2 * timeoutMs };

@@ -1,4 +1,4 @@
-/** The merge rule and the check for the settings of an app's domains. This module does no I/O. */
+/** The merge rule and the check for the settings of an app's domains. The web console imports this file. */
 import { ipFamily } from "../../../lib/ip.ts";
 import { hostnameProblem } from "../../../wherry_api/networking/host_ingress.ts";
 import { backendText, domainTexts, entryText, everyDomain, parseDomainText } from "../../compose/domain_text.ts";
@@ -22,7 +22,7 @@ const maxDomains = 100;
 /** With a cost that the proxy accepts. */
 const bcryptHash = /^\$2[aby]\$(0[4-9]|1[0-7])\$[./A-Za-z\d]{53}$/;
 
-function isAddressOrRange(text: string): boolean {
+export function isAddressOrRange(text: string): boolean {
   const [, address = "", prefixLength = "0"] = /^([^/]+)(?:\/(\d{1,3}))?$/.exec(text) ?? [];
   const family = ipFamily(address);
   return family !== undefined && Number(prefixLength) <= (family === "IPv4" ? 32 : 128);

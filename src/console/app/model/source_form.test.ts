@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { domainFormOf, domainOf } from "./deploy/domain_form.ts";
+import { settingsFormOf, settingsOfForm } from "./deploy/settings_form.ts";
 import { changedFieldsOf, emptyForm, newSourceOf, parseVariables, type SourceForm } from "./source_form.ts";
 
 test("variables are read like a .env file, and a malformed line is reported without its content", () => {
@@ -28,16 +28,13 @@ test("an update request contains only the fields that were edited", () => {
   });
 });
 
-test("a domain can be pasted as a URL, and an empty field removes the domain", () => {
-  const withDomain = { ...emptyForm, host: " https://shop.example.com/", port: "8080" };
-  expect(changedFieldsOf(withDomain, emptyForm)).toEqual({ host: "shop.example.com", port: 8080 });
-  expect(changedFieldsOf(emptyForm, withDomain)).toEqual({ host: null, port: null });
-});
-
 test("an update removes a database or a command only if the user has deleted it", () => {
-  const stored = { ...emptyForm, databases: "postgres, redis:7", releaseCommand: "a", schedules: "a=@daily a" };
+  const databases = { postgres: "", redis: "7" };
+  const stored = { ...emptyForm, databases, releaseCommand: "a", schedules: { a: "@daily a" } };
   expect(changedFieldsOf({ ...stored, ref: "v2" }, stored)).toEqual({ ref: "v2" });
-  expect(changedFieldsOf({ ...stored, databases: "postgres", releaseCommand: "", schedules: "" }, stored)).toEqual({
+  expect(
+    changedFieldsOf({ ...stored, databases: { postgres: "" }, releaseCommand: "", schedules: {} }, stored),
+  ).toEqual({
     databases: { redis: null },
     releaseCommand: null,
     schedules: { a: null },
@@ -53,15 +50,11 @@ test("the form keeps every setting of the domains, and does not send a saved pas
     ...{ redirects: { "www.test": "a.test" }, allowFrom: { "*": "::1,::2", "b.test": "::3" } },
     passwords: { "*": "ann:\nbob:" },
   } as const;
-  const stored = { ...emptyForm, ...domainFormOf(settings) };
-  expect(domainOf(stored)).toEqual(settings);
-  const passwords = [...stored.passwords, { host: "b.test", user: "cy", hash: "h" }];
-  expect(changedFieldsOf({ ...stored, passwords, redirects: "" }, stored)).toEqual({
+  const stored = { ...emptyForm, ...settingsFormOf(settings) };
+  expect(settingsOfForm(stored)).toEqual(settings);
+  const passwords = { ...stored.passwords, "b.test": "cy:h" };
+  expect(changedFieldsOf({ ...stored, passwords, redirects: {} }, stored)).toEqual({
     passwords: { "b.test": "cy:h" },
     redirects: { "www.test": null },
-  });
-  expect(changedFieldsOf({ ...stored, host: "" }, stored)).toEqual({
-    host: "api:81=b.test",
-    domains: { "b.test": null },
   });
 });

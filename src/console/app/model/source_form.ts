@@ -3,7 +3,7 @@
  */
 
 import type { Credentials, NewSource, Source, SourceChange } from "../../../apps/sources/source.ts";
-import { domainFormOf, domainOf } from "./deploy/domain_form.ts";
+import { settingsFormOf, settingsOfForm } from "./deploy/settings_form.ts";
 import { editedFields } from "./edited_fields.ts";
 
 export const emptyForm = {
@@ -20,7 +20,7 @@ export const emptyForm = {
   ca: "",
   sshKey: "",
   knownHosts: "",
-  ...domainFormOf({}),
+  ...settingsFormOf({}),
   prune: false,
   autoRollback: true,
   rehearse: false,
@@ -41,7 +41,7 @@ export function sourceFormValuesOf({ spec }: Source): SourceForm {
     autoRollback,
     rehearse: spec.rehearse === true,
     buildsNamedImages,
-    ...domainFormOf(spec),
+    ...settingsFormOf(spec),
     interval: `${spec.intervalSeconds}`,
     profiles: spec.profiles.join(", "),
   };
@@ -86,7 +86,7 @@ function settingsOf(form: SourceForm) {
     autoRollback: form.autoRollback,
     rehearse: form.rehearse,
     buildsNamedImages: form.buildsNamedImages,
-    ...domainOf(form),
+    ...settingsOfForm(form),
     profiles: form.profiles.split(/[\s,]+/).filter((profile) => profile !== ""),
     variables: parseVariables(form.variables),
     credentials: Object.fromEntries(
@@ -104,9 +104,9 @@ const editsOf = (before: object, after: object) =>
  * while the form was open.
  */
 export function changedFieldsOf(form: SourceForm, initial: SourceForm): SourceChange {
-  const before: Record<string, unknown> = domainOf(initial);
+  const before: Record<string, unknown> = settingsOfForm(initial);
   // Of a map, only the edited entries are sent, because the form lacks the hashes of saved passwords.
-  const settings = Object.entries(editsOf(before, domainOf(form))).map(([name, value]) => [
+  const settings = Object.entries(editsOf(before, settingsOfForm(form))).map(([name, value]) => [
     name,
     typeof (value ?? before[name]) === "object" ? editsOf(Object(before[name]), Object(value)) : value,
   ]);

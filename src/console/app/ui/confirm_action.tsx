@@ -1,6 +1,7 @@
-import { type ComponentChildren, render } from "preact";
+import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
 import { strings } from "../strings.ts";
+import { showDialog } from "./dialog.ts";
 import { Field } from "./field.tsx";
 
 export interface Confirmation {
@@ -16,21 +17,9 @@ export interface Confirmation {
 }
 
 /** Opens a modal dialog. Resolves to false if the user cancels, presses Escape or navigates to another page. */
-export function confirmAction(confirmation: Confirmation): Promise<boolean> {
-  const dialog = document.body.appendChild(document.createElement("dialog"));
-  const cancel = () => dialog.close();
-  dialog.ariaLabel = confirmation.title;
-  render(<ConfirmationForm {...confirmation} close={(result) => dialog.close(result)} />, dialog);
-  addEventListener("hashchange", cancel);
-  dialog.showModal();
-  return new Promise((resolve) => {
-    dialog.onclose = () => {
-      removeEventListener("hashchange", cancel);
-      render(null, dialog);
-      dialog.remove();
-      resolve(dialog.returnValue === "confirmed");
-    };
-  });
+export async function confirmAction(confirmation: Confirmation): Promise<boolean> {
+  const result = await showDialog(confirmation.title, (close) => <ConfirmationForm {...confirmation} close={close} />);
+  return result === "confirmed";
 }
 
 interface ConfirmationFormProps extends Confirmation {

@@ -1,10 +1,10 @@
 import { expect, test } from "bun:test";
 import { editedRequest, sourceChangeOf } from "./app_edit.ts";
 import { changedPartsOf, settingChangesOf } from "./change_words.ts";
-import { domainFormOf } from "./domain_form.ts";
+import { settingsFormOf } from "./settings_form.ts";
 
-const before = domainFormOf({ host: "shop.example.com" });
-const settings = { before, after: { ...before, scale: "web=2" } };
+const before = settingsFormOf({ host: "shop.example.com" });
+const settings = { before, after: { ...before, scale: { web: "2" } } };
 
 test("an edit keeps what another deploy has changed meanwhile, and a variable that is empty", () => {
   const files = [{ path: "compose.yaml", text: "services: {}" }];
@@ -33,6 +33,18 @@ test("a preview names a changed variable once", () => {
     { action: "delete", text: "Variable: B" },
     { action: "create", text: "Domain: shop.example.com" },
   ]);
+});
+
+test.each([
+  ["Domain: api:3000=api.test", "Domain: api.test opens api on port 3000"],
+  ["Redirect: www.test=a.test", "Redirect: www.test to a.test"],
+  ["Password: a.test=ada:***", "Password: ada at a.test"],
+  ["Scale: web=2", "Scale: web runs 2 copies"],
+  ["Schedule: web/tidy=30 3 * * 1 ./tidy a=b", "Schedule: tidy in web. Every Monday at 03:30 (UTC): ./tidy a=b"],
+  ["Volume: data:/var/lib/app", "Volume: /var/lib/app, kept in data"],
+  ["Release command: A=1 ./migrate", "Release command: A=1 ./migrate"],
+])("a preview shows %s without the flag's syntax", (text, words) => {
+  expect(settingChangesOf([{ sign: "+", text }])).toEqual([{ action: "create", text: words }]);
 });
 
 test("a release names what it has changed, and a first release nothing", () => {

@@ -3,11 +3,11 @@ import type { DeployRequest } from "../../../../apps/deploy/route/protocol.ts";
 import type { SourceChange } from "../../../../apps/sources/source.ts";
 import { editedFields } from "../edited_fields.ts";
 import { changedFieldsOf, emptyForm } from "../source_form.ts";
-import type { DomainForm } from "./domain_form.ts";
 import { formOf, requestOf } from "./file_form.ts";
+import type { SettingsForm } from "./settings_form.ts";
 
 export interface AppEdit {
-  readonly settings?: { readonly before: DomainForm; readonly after: DomainForm };
+  readonly settings?: { readonly before: SettingsForm; readonly after: SettingsForm };
   /** Null removes a variable. */
   readonly variables?: Readonly<Record<string, string | null>>;
   /** Only for saved files. */

@@ -11,9 +11,9 @@ import {
   savedSettingsSecretName,
 } from "../../../../apps/deploy/route/protocol.ts";
 import { withEdits } from "../edited_fields.ts";
-import { type DomainForm, domainFormOf, domainOf } from "./domain_form.ts";
+import { type SettingsForm, settingsFormOf, settingsOfForm } from "./settings_form.ts";
 
-export interface FileForm extends DomainForm {
+export interface FileForm extends SettingsForm {
   /**
    * The files to deploy. The file with an empty path holds pasted text, and is named compose.yaml, manifest.yaml or
    * Dockerfile, depending on its contents.
@@ -46,7 +46,7 @@ export const emptyFileForm: FileForm = {
   name: "",
   namespace: "",
   profiles: "",
-  ...domainFormOf({}),
+  ...settingsFormOf({}),
   buildsNamedImages: false,
   prune: false,
   noCache: false,
@@ -120,7 +120,7 @@ export function requestOf(
     profiles: form.profiles.split(/[\s,]+/).filter(Boolean),
     name: form.name.trim(),
     namespace: form.namespace.trim(),
-    ...domainOf(form),
+    ...settingsOfForm(form),
     ...(form.buildsNamedImages ? { buildsNamedImages: true } : {}),
     ...(form.rehearse === undefined ? {} : { rehearse: form.rehearse }),
     ...(form.pull ? { pull: true } : {}),
@@ -142,7 +142,7 @@ export const revertsChanges = (preview: Pick<Preview, "changes"> | undefined): b
 
 export function formOf(request: DeployRequest): FileForm {
   const { files, variables = {}, name = "", namespace = "", profiles = [], buildsNamedImages = false } = request;
-  const settings = { name, namespace, profiles: profiles.join(", "), buildsNamedImages, ...domainFormOf(request) };
+  const settings = { name, namespace, profiles: profiles.join(", "), buildsNamedImages, ...settingsFormOf(request) };
   const { saved, paths, rehearse } = request;
   return { files, variables, ...settings, saved, paths, rehearse, prune: false, noCache: false };
 }

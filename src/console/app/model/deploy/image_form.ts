@@ -2,7 +2,7 @@
 
 import type { DeployRequest } from "../../../../apps/deploy/route/protocol.ts";
 import { imageAppFiles, isImageReference } from "../../../../wherry_api/deploy/image_app.ts";
-import { domainFormOf, domainOf } from "./domain_form.ts";
+import { hostnameOf, settingsOfForm } from "./settings_form.ts";
 
 export const emptyImageForm = {
   image: "",
@@ -62,12 +62,18 @@ export function imageFormErrors(form: ImageForm): ImageFormErrors {
 
 /** Returns the request of `wherry deploy --image`. The form must have no errors. */
 export function requestOfImageForm(form: ImageForm): DeployRequest {
-  const { host, port, databases, releaseCommand } = form;
-  const volumes = form.mountPath.trim() && `data:${form.mountPath.trim()}`;
-  const tls = form.tls === "internal" ? "internal" : "";
+  const [host, mountPath] = [hostnameOf(form.host), form.mountPath.trim()];
+  const settings = settingsOfForm({
+    host,
+    port: Number(form.port),
+    tls: host && form.tls === "internal" ? "internal" : undefined,
+    databases: form.databases ? { [form.databases]: "" } : {},
+    volumes: mountPath ? { [mountPath]: "data" } : {},
+    releaseCommand: form.releaseCommand,
+  });
   return {
     ...imageAppFiles(form.image.trim()),
-    ...domainOf({ ...domainFormOf({}), host, port, tls, databases, volumes, releaseCommand }),
+    ...settings,
     name: appNameOf(form),
     variables: Object.fromEntries(parseEnvironment(form.environment).values),
   };

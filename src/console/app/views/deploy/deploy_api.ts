@@ -105,3 +105,7 @@ export async function readNewerTemplate(files: DeployRequest["files"]): Promise<
   if (template?.files === undefined) throw new Error(strings.file.noTemplate);
   return movedToTemplate(files, template.files).files;
 }
+
+/** Returns why the files cannot be deployed, or undefined if they can. */
+export const problemOf = ({ preview, problem = "" }: PreviewResponse): string | undefined =>
+  preview === undefined ? problem : preview.problems.join("\n") || undefined;

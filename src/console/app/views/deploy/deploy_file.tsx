@@ -5,7 +5,6 @@ import type { AppRequest, Inspection } from "../../../../apps/deploy/route/proto
 import { updatesOf } from "../../../../wherry_api/deploy/updates.ts";
 import { Card, Failure } from "../../components.tsx";
 import { linkTo } from "../../hooks.ts";
-import { domainFormOf } from "../../model/deploy/domain_form.ts";
 import {
   emptyFileForm,
   type FileForm,
@@ -16,19 +15,21 @@ import {
   requestOf,
   revertsChanges,
 } from "../../model/deploy/file_form.ts";
+import { type SettingsForm, settingsFormOf } from "../../model/deploy/settings_form.ts";
 import { parseRecord } from "../../model/origins.ts";
 import { useRecordConfigMaps } from "../../origins.ts";
 import { strings as sharedStrings } from "../../strings.ts";
 import { Field, Icon, Notice, useAction } from "../../ui/index.ts";
 import type { ViewProps } from "../../view_props.ts";
+import { AllSettings } from "../app_settings/cards.tsx";
+import { useRowProblem } from "../app_settings/editor.ts";
 import { useNamespace } from "../forks/fork_banner.tsx";
-import { inspectFiles, previewFiles, readNewerTemplate, readSavedRequest } from "./deploy_api.ts";
-import { AddressFields, ServiceFields } from "./domain_fields.tsx";
+import { inspectFiles, previewFiles, problemOf, readNewerTemplate, readSavedRequest } from "./deploy_api.ts";
 import { FileEditor } from "./file_editor.tsx";
 import { PreviewButton, plainTextInputProps } from "./preview_button.tsx";
 import { type Plan, Review } from "./review.tsx";
 import { strings } from "./strings.ts";
-import { lacksValue, Variables } from "./variables.tsx";
+import { lacksValue, placeholdersFor, Variables } from "./variables.tsx";
 
 const { file: texts } = strings;
 const typingPauseMs = 600;
@@ -81,7 +82,7 @@ interface FileFormProps extends StepProps {
 function FileFormView({ initial, readSaved, step, backLink, nowMs, namespaceFilter }: FileFormProps) {
   const [form, setForm] = useState(initial);
   const [selectedIndex, setSelectedIndex] = useState(0);
-  const [inspection, setInspection] = useInspection(form);
+  const [inspection, setInspection, services] = useInspection(form);
   const [problems, setProblems] = useState<readonly string[]>([]);
   const [hasNewVariables, setHasNewVariables] = useState(false);
   const [plan, setPlan] = useState<Plan>();
@@ -89,6 +90,7 @@ function FileFormView({ initial, readSaved, step, backLink, nowMs, namespaceFilt
   const hasClusterDrifted = useHasClusterDrifted(plan === undefined ? readSaved : undefined);
   const rehearsesNewImages = updatesOf(useNamespace(initial.namespace)).some(({ schedule }) => schedule);
   const action = useAction();
+  const rowProblem = useRowProblem(form);
   const textarea = useRef<HTMLTextAreaElement>(null);
   /** The saved version on which the user's edits are based. */
   const base = useRef(initial);
@@ -101,6 +103,7 @@ function FileFormView({ initial, readSaved, step, backLink, nowMs, namespaceFilt
   const showPreview = (purpose?: string) => {
     const recreate = purpose === "redeploy" || undefined;
     setProblems([]);
+    rowProblem.clear();
     void action.run(async () => {
       // Merge the edits into the latest saved files, because another user may have deployed while the form was open.
       const latest = (await readSaved?.()) ?? base.current;
@@ -115,7 +118,7 @@ function FileFormView({ initial, readSaved, step, backLink, nowMs, namespaceFilt
       const request = requestOf(merged);
       if (request === undefined) throw new Error(texts.noFiles);
       const response = await previewFiles({ ...request, recreate });
-      const { preview, problem = "", variables, servicesToBuild } = response;
+      const { preview, variables, servicesToBuild } = response;
       const usedVariables = response.isDockerfileApp || response.readsDotEnv ? undefined : variables;
       const wasShown = (name: string) => inspection?.variables.some((one) => one.name === name);
       // The saved files have been deployed without the variables that they lack.
@@ -126,8 +129,14 @@ function FileFormView({ initial, readSaved, step, backLink, nowMs, namespaceFilt
       setInspection(response);
       setHasNewVariables(foundNewVariables);
       setIsUpgrade(preview?.hazards.some(({ id }) => id.endsWith(":version")) === true);
-      if (preview === undefined || preview.problems.length > 0) setProblems(preview?.problems ?? [problem]);
-      else if (!foundNewVariables || recreate)
+      const refusal = problemOf(response);
+      if (refusal !== undefined) {
+        const edit = { before: latest, after: merged, isDockerfileApp: inspection?.isDockerfileApp === true };
+        const previewWith = async (settings: SettingsForm) =>
+          problemOf(await previewFiles(requestOf({ ...merged, ...settings }) ?? request));
+        const message = await rowProblem.locate(edit, refusal, previewWith);
+        setProblems(message === refusal && preview ? preview.problems : [message]);
+      } else if (preview !== undefined && (!foundNewVariables || recreate))
         setPlan({
           request: { ...request, ...requestOf(merged, usedVariables, latest.variables), recreate },
           preview,
@@ -211,9 +220,18 @@ function FileFormView({ initial, readSaved, step, backLink, nowMs, namespaceFilt
         }
       />
       {!backLink && (
-        <Card title={texts.domains}>
-          <AddressFields values={form} onChange={update} isExpanded={step === "domains"} />
-        </Card>
+        <AllSettings
+          editor={{
+            ...{
+              values: form,
+              onChange: (change) => update(settingsFormOf({ ...form, ...change })),
+              problem: rowProblem.problem,
+            },
+            services: services.map((name) => ({ name })),
+            isDockerfileApp: inspection?.isDockerfileApp === true,
+          }}
+          isSourceCode={!form.files.some((one) => /(docker|container)file/i.test(fileName(one)))}
+        />
       )}
       <Card title={texts.project}>
         <div class="fields">
@@ -233,14 +251,6 @@ function FileFormView({ initial, readSaved, step, backLink, nowMs, namespaceFilt
             </Field>
           )}
         </div>
-        {!backLink && (
-          <ServiceFields
-            values={form}
-            onChange={update}
-            isDockerfileApp={inspection?.isDockerfileApp}
-            isSourceCode={!form.files.some((one) => /(docker|container)file/i.test(fileName(one)))}
-          />
-        )}
         <label class="choice">
           <input
             type="checkbox"
@@ -309,15 +319,22 @@ export function useHasClusterDrifted(readSaved: (() => Promise<FileForm>) | unde
  */
 function useInspection(form: FileForm) {
   const [inspection, setInspection] = useState<Inspection>();
+  // A refused preview does not list the services, and they are needed to correct it.
+  const [services, setServices] = useState<readonly string[]>([]);
   const queue = useRef<Promise<unknown>>(Promise.resolve());
   useEffect(() => {
-    const request = requestOf({ ...form, ...domainFormOf({}) });
+    const request = requestOf({ ...form, ...settingsFormOf({}) });
     if (request === undefined) return setInspection(undefined);
     let isCurrent = true;
     const inspect = async () => {
       // Ignore failures here, because the user's own preview reports them.
       const result = isCurrent && (await inspectFiles(request).catch(() => undefined));
-      if (result && isCurrent) setInspection(result);
+      if (!result || !isCurrent) return;
+      setInspection(result);
+      const variables = { ...placeholdersFor(result.variables), ...request.variables };
+      const needsValues = result.services === undefined && result.variables.some(lacksValue);
+      const complete = needsValues ? await inspectFiles({ ...request, variables }).catch(() => undefined) : result;
+      if (isCurrent) setServices(complete?.services ?? []);
     };
     const timer = setTimeout(() => {
       queue.current = queue.current.then(inspect);
@@ -327,7 +344,7 @@ function useInspection(form: FileForm) {
       clearTimeout(timer);
     };
   }, [form.files, form.profiles, form.buildsNamedImages]);
-  return [inspection, setInspection] as const;
+  return [inspection, setInspection, services] as const;
 }
 
 /** Links to the saved files of the apps that are not from Git. */

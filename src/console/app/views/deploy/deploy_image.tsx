@@ -12,6 +12,7 @@ import {
 } from "../../model/deploy/image_form.ts";
 import { Field, useAction } from "../../ui/index.ts";
 import type { ViewProps } from "../../view_props.ts";
+import { strings as appSettingsStrings } from "../app_settings/strings.ts";
 import { previewFiles } from "./deploy_api.ts";
 import { DomainHint } from "./domain_hint.tsx";
 import { findAppLink } from "./existing_app.ts";
@@ -110,7 +111,7 @@ export function DeployImage({ cluster, nowMs }: ViewProps) {
           <Field label={texts.mountPath} hint={texts.mountPathHint} error={errors.mountPath}>
             <input {...plainTextInputProps} {...inputProps("mountPath")} placeholder="/data" />
           </Field>
-          <Field label={strings.domain.releaseCommand} hint={strings.domain.releaseCommandHint}>
+          <Field {...appSettingsStrings.options.releaseCommand}>
             <input {...plainTextInputProps} {...inputProps("releaseCommand")} />
           </Field>
         </div>

@@ -22,13 +22,8 @@ export function DomainHint({ text, host, onChange }: DomainHintProps) {
   );
 }
 
-export function TlsOptions({ host }: Pick<DomainHintProps, "host">) {
+export function tlsOptionsOf(host: string): [mode: string, title: string][] {
   const { auto, autoName, internal } = strings.image.tlsModes;
   const isAutomatic = host.trim() === autoHost || addressInHost(host.trim()) !== undefined;
-  return (
-    <>
-      <option value="auto">{isAutomatic ? autoName : auto}</option>
-      <option value="internal">{internal}</option>
-    </>
-  );
+  return Object.entries({ auto: isAutomatic ? autoName : auto, internal });
 }

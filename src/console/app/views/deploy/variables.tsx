@@ -94,3 +94,7 @@ function NewVariable({ add }: { readonly add: (name: string) => void }) {
     </div>
   );
 }
+
+/** Files that lack a required variable cannot be read. With these values they can, which tells their services. */
+export const placeholdersFor = (variables: readonly Variable[]): Record<string, string> =>
+  Object.fromEntries(variables.filter(lacksValue).map(({ name }) => [name, "1"]));

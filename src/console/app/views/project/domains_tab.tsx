@@ -1,23 +1,20 @@
 import { useState } from "preact/hooks";
-import { Card } from "../../components.tsx";
-import { AddressFields } from "../deploy/domain_fields.tsx";
+import { domainsOf } from "../../model/settings/domains.ts";
+import { AccessCard } from "../app_settings/access.tsx";
+import { DomainOptions } from "../app_settings/options.tsx";
 import { AddDomain } from "../settings/add_domain.tsx";
-import { useTlsSecrets } from "../settings/certificates.tsx";
+import { routesOf, useTlsSecrets } from "../settings/certificates.tsx";
 import { DomainsCard } from "../settings/domains_tab.tsx";
 import { SaveBar } from "../settings/form_parts.tsx";
 import { EditElsewhere } from "./edit_elsewhere.tsx";
 import { strings } from "./strings.ts";
-import { useEdit } from "./use_edit.tsx";
 import type { ProjectTabProps } from "./use_project.ts";
 import { useSettingsForm } from "./use_settings_form.ts";
-
-const { domains: texts } = strings;
 
 export function DomainsTab(props: ProjectTabProps) {
   const { project, nowMs } = props;
   const { namespace, apps, may } = project;
-  const { settings, fieldProps, unsavedCount, discard } = useSettingsForm(project);
-  const { showPreview, review, action } = useEdit(project, nowMs, discard);
+  const { editor, review, saveBar } = useSettingsForm(project, nowMs);
   if (review) return review;
   return (
     <>
@@ -26,6 +23,7 @@ export function DomainsTab(props: ProjectTabProps) {
         apps={apps}
         hasSettings={project.origin === "compose"}
         canEdit={may.operate === true}
+        editor={project.isEditable ? editor : undefined}
         nowMs={nowMs}
       >
         <EditElsewhere
@@ -35,18 +33,13 @@ export function DomainsTab(props: ProjectTabProps) {
         />
       </DomainsCard>
       {project.isEditable && (
-        <div>
-          <Card title={settings.before.host ? texts.edit : texts.add}>
-            <AddressFields {...fieldProps} isExpanded={settings.before.host !== ""} />
-          </Card>
-          <SaveBar
-            {...{ unsavedCount, action, discard }}
-            saveLabel={strings.preview}
-            save={() => showPreview({ settings })}
-          />
-        </div>
+        <>
+          <AccessCard editor={editor} served={domainsOf(routesOf(apps)).map(({ host }) => host)} />
+          <DomainOptions editor={editor} />
+        </>
       )}
       {project.origin === "compose" && may.operate && may.readSecrets && <OwnCertificate {...props} />}
+      <SaveBar {...saveBar} save={() => saveBar.save()} />
     </>
   );
 }

@@ -3,9 +3,9 @@ import { imageAppFiles, imageOfApp, isImageReference } from "../../../../wherry_
 import { Card, Failure } from "../../components.tsx";
 import { linkTo } from "../../hooks.ts";
 import { confirmAction, Field, Icon, useAction } from "../../ui/index.ts";
+import { RunSettings } from "../app_settings/cards.tsx";
 import { useBackups } from "../data/backups.tsx";
 import { EditSavedFiles } from "../deploy/deploy_file.tsx";
-import { ServiceFields } from "../deploy/domain_fields.tsx";
 import { plainTextInputProps } from "../deploy/preview_button.tsx";
 import { ForkCards } from "../forks/fork_cards.tsx";
 import { SaveBar } from "../settings/form_parts.tsx";
@@ -13,27 +13,22 @@ import { sendSourceRequest } from "../sources/source_api.ts";
 import { SourceLine, StateNotice } from "../sources/source_parts.tsx";
 import { DeleteCard } from "./delete_card.tsx";
 import { EditElsewhere } from "./edit_elsewhere.tsx";
+import { RunningSettings, SetInFiles } from "./running_settings.tsx";
 import { strings } from "./strings.ts";
 import { UpdatesCard } from "./updates.tsx";
-import { useEdit } from "./use_edit.tsx";
 import type { ProjectDetails, ProjectTabProps } from "./use_project.ts";
 import { useSettingsForm } from "./use_settings_form.ts";
 
 const { settings: texts } = strings;
 
 /** A further part of the URL is a step of `EditSavedFiles`, such as "files" or "pull". */
-export function SettingsTab({ project, params: [step], nowMs }: ProjectTabProps) {
+export function SettingsTab({ project, params: [step], cluster, nowMs }: ProjectTabProps) {
   const { namespace, saved, id } = project;
-  const form = useSettingsForm(project);
   const savedImage = saved && imageOfApp(saved.files);
   const [typedImage, setTypedImage] = useState<string>();
   const newImage = typedImage?.trim() === savedImage ? undefined : typedImage?.trim();
   const isImageValid = newImage === undefined || isImageReference(newImage);
-  const discard = () => {
-    form.discard();
-    setTypedImage(undefined);
-  };
-  const { showPreview, review, action } = useEdit(project, nowMs, discard);
+  const { editor, review, saveBar } = useSettingsForm(project, nowMs, () => setTypedImage(undefined));
   if (step && saved)
     return (
       <div class="deploy">
@@ -46,21 +41,13 @@ export function SettingsTab({ project, params: [step], nowMs }: ProjectTabProps)
       </div>
     );
   if (review) return review;
-  const isDockerfileApp =
-    project.editedSource?.isDockerfileApp ??
-    (saved &&
-      !saved.files.some(
-        ({ path, text = "" }) => /\.ya?ml$/.test(path) && /^\W*(services|include|apiVersion)\b/m.test(text),
-      ));
-  const save = () =>
-    showPreview({ settings: form.settings, files: newImage === undefined ? undefined : () => imageAppFiles(newImage) });
   return (
     <>
       {savedImage === undefined && <SourceCard project={project} />}
       {project.isEditable && (
         <div>
-          <Card title={texts.title}>
-            {savedImage !== undefined && (
+          {savedImage !== undefined && (
+            <div class="card">
               <Field label={texts.image} error={isImageValid ? undefined : texts.badImage}>
                 <input
                   {...plainTextInputProps}
@@ -68,21 +55,22 @@ export function SettingsTab({ project, params: [step], nowMs }: ProjectTabProps)
                   onInput={({ currentTarget }) => setTypedImage(currentTarget.value)}
                 />
               </Field>
+            </div>
+          )}
+          <RunSettings editor={editor} isImageApp={savedImage !== undefined}>
+            {!editor.isDockerfileApp && (
+              <SetInFiles project={project} cluster={cluster} scheduled={Object.keys(editor.before?.schedules ?? {})} />
             )}
-            <ServiceFields
-              {...form.fieldProps}
-              isDockerfileApp={isDockerfileApp}
-              isImageApp={savedImage !== undefined}
-            />
-          </Card>
+          </RunSettings>
           <SaveBar
-            {...{ action, discard, save }}
-            unsavedCount={form.unsavedCount + Number(newImage !== undefined)}
+            {...saveBar}
+            save={() => saveBar.save(newImage === undefined ? undefined : () => imageAppFiles(newImage))}
+            unsavedCount={saveBar.unsavedCount + Number(newImage !== undefined)}
             isValid={isImageValid}
-            saveLabel={strings.preview}
           />
         </div>
       )}
+      {!project.isEditable && project.origin === "compose" && <RunningSettings project={project} cluster={cluster} />}
       {!project.isFork && id?.type === "compose" && <UpdatesCard project={project} app={id.name} nowMs={nowMs} />}
       {!project.isFork && <Forks project={project} nowMs={nowMs} />}
       {project.may.remove && <DeleteCard project={project} />}

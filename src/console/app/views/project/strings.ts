@@ -75,6 +75,8 @@ export const strings = {
     none: "No variables yet.",
     noNames: "None",
     generated: "Wherry has generated this value.",
+    fromDatabase: (database: string) => `Set by Wherry, to connect to ${database}`,
+    isFromDatabase: (name: string) => `${name} belongs to a database of this app. Remove that under Settings first`,
     hiddenValue: "Hidden. Type a new value to replace it",
     unused: (name: string) => `Has no effect until the Compose file refers to \${${name}}`,
     inFile: (service: string, path: string) => `For ${service}, in ${path.slice(path.lastIndexOf("/") + 1)}`,
@@ -84,7 +86,6 @@ export const strings = {
     pasteHint: "Existing variables are changed, and the others are added. Nothing is removed.",
     byService: "Which service gets which variables",
   },
-  domains: { add: "Add a domain", edit: "Edit domains" },
   noReleases: "This app has no releases. Each deploy of a Compose file, a Dockerfile or an image adds one.",
   shell: {
     title: (service: string) => `Shell in ${service}`,
@@ -93,7 +94,6 @@ export const strings = {
     notRunningHint: "A shell needs a running service. The Overview tab says what is wrong.",
   },
   settings: {
-    title: "How it runs",
     image: "Image",
     badImage: "Enter an image, such as nginx:1.27",
     source: "Source",
@@ -116,7 +116,8 @@ export const strings = {
     pullSource: (source: string) =>
       `The newest commit of ${source} is deployed with the newest images and base images.`,
     automatic: (schedule: string, summary: string) => `Automatic, on the schedule "${schedule}": ${summary}.`,
-    manual: "This app keeps its images until you update them. An administrator can schedule rehearsed updates:",
+    manual: "This app keeps its images until they are updated.",
+    howToSchedule: "An administrator can schedule rehearsed updates on the command line",
     templateDiffers: (name: string, notes: readonly string[]) =>
       `The template ${name} has changed, or this app's files were edited. ${["Moving to the template replaces them", ...notes].join("; ")}.`,
     previewTemplate: "Preview the template's version",

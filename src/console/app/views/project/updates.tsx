@@ -52,13 +52,16 @@ export function UpdatesCard({ project, app, nowMs }: UpdatesProps) {
     <Card title={texts.title} actions={(source ?? saved) && button}>
       <Failure failure={failure} />
       <p>{report ? texts.automatic(report.schedule ?? "", report.summary) : texts.manual}</p>
-      {!report && hasPulledImage && (
-        <Command
-          line={wherryCommand(
-            ["deploy", "--name", app, "--saved-files", "--auto-update", "@daily"],
-            namespace === app ? undefined : namespace,
-          )}
-        />
+      {!report && hasPulledImage && project.may.operate && (
+        <details class="footnote">
+          <summary>{texts.howToSchedule}</summary>
+          <Command
+            line={wherryCommand(
+              ["deploy", "--name", app, "--saved-files", "--auto-update", "@daily"],
+              namespace === app ? undefined : namespace,
+            )}
+          />
+        </details>
       )}
       {report && (source ?? saved) && (
         <label class="choice">
@@ -69,7 +72,7 @@ export function UpdatesCard({ project, app, nowMs }: UpdatesProps) {
       {report?.problems.map(({ id, severity, finding, command }) => (
         <Notice key={id} tone={severity === "high" ? "bad" : "warning"}>
           <p>{finding}</p>
-          <Command line={command} />
+          {project.may.operate && <Command line={command} />}
         </Notice>
       ))}
       {saved && <NewerTemplate files={saved.files} link={project.linkTo("settings", "template")} />}

@@ -4,11 +4,12 @@ import { useState } from "preact/hooks";
 import type { Preview } from "../../../../apps/deploy/preview.ts";
 import type { DeployRequest } from "../../../../apps/deploy/route/protocol.ts";
 import type { Source, SourceChange } from "../../../../apps/sources/source.ts";
+import { ApiFailure } from "../../api.ts";
 import { Failure } from "../../components.tsx";
 import { type AppEdit, editedRequest, sourceChangeOf } from "../../model/deploy/app_edit.ts";
 import { formOf } from "../../model/deploy/file_form.ts";
 import { Notice, useAction } from "../../ui/index.ts";
-import { previewFiles, readSavedRequest } from "../deploy/deploy_api.ts";
+import { previewFiles, problemOf, readSavedRequest } from "../deploy/deploy_api.ts";
 import { useHasClusterDrifted } from "../deploy/deploy_file.tsx";
 import { HazardCheckboxes } from "../deploy/hazards.tsx";
 import { Changes, type Plan, Review, ReviewButtons, useFocusAtTop } from "../deploy/review.tsx";
@@ -32,16 +33,18 @@ export function useEdit(project: ProjectDetails, nowMs: number, onDeployed: () =
   // The edit is put on top of the newest release, because another user may have deployed meanwhile.
   const readLatest = (): Promise<DeployRequest> => readSavedRequest(namespace, saved?.name ?? "");
   const hasDrifted = useHasClusterDrifted(saved && !plan ? async () => formOf(await readLatest()) : undefined);
-  const showPreview = async (edit: AppEdit) => {
+  const planOf = async (edit: AppEdit): Promise<Plan | SourcePlan> => {
     if (source !== undefined) {
       const change = { ...sourceChangeOf(edit), keepUser: true };
-      return setPlan({ source, change, preview: await previewSourceChange(source.name, change) });
+      return { source, change, preview: await previewSourceChange(source.name, change) };
     }
     const request = editedRequest(await readLatest(), edit);
-    const { preview, problem, servicesToBuild } = await previewFiles(request);
-    if (preview === undefined || preview.problems.length > 0) throw new Error(preview?.problems.join("\n") ?? problem);
-    setPlan({ request, preview, servicesToBuild });
+    const response = await previewFiles(request);
+    const { preview, servicesToBuild } = response;
+    if (preview === undefined || preview.problems.length > 0) throw new ApiFailure(422, problemOf(response) ?? "");
+    return { request, preview, servicesToBuild };
   };
+  const showPreview = async (edit: AppEdit) => setPlan(await planOf(edit));
   const onBack = () => setPlan(undefined);
   const review: VNode | undefined =
     plan &&
@@ -50,7 +53,7 @@ export function useEdit(project: ProjectDetails, nowMs: number, onDeployed: () =
     ) : (
       <Review {...plan} revertsClusterChanges={hasDrifted} nowMs={nowMs} onBack={onBack} onDeployed={onDeployed} />
     ));
-  return { showPreview, review: review && <div class="deploy">{review}</div>, action: useAction() };
+  return { planOf, showPreview, review: review && <div class="deploy">{review}</div>, action: useAction() };
 }
 
 interface SourceReviewProps extends SourcePlan {

@@ -1,20 +1,46 @@
 import { useState } from "preact/hooks";
-import { type DomainForm, domainFormOf } from "../../model/deploy/domain_form.ts";
+import type { AppEdit } from "../../model/deploy/app_edit.ts";
+import { editedEntries, type SettingsForm, settingsFormOf } from "../../model/deploy/settings_form.ts";
 import { editedFields } from "../../model/edited_fields.ts";
+import { type Editor, refusalOf, servicesOf, useRowProblem } from "../app_settings/editor.ts";
+import { strings } from "./strings.ts";
+import { useEdit } from "./use_edit.tsx";
 import type { ProjectDetails } from "./use_project.ts";
 
-/** The app's settings as a form. A field that the user has not edited follows the newest release. */
-export function useSettingsForm({ editedSource, saved }: ProjectDetails) {
-  const [edits, setEdits] = useState<Partial<DomainForm>>({});
-  const before = domainFormOf(editedSource?.spec ?? saved ?? {});
+const isDockerfileAppOf = ({ editedSource, saved }: ProjectDetails): boolean =>
+  editedSource?.isDockerfileApp ??
+  saved?.files.every(
+    ({ path, text = "" }) => !(/\.ya?ml$/.test(path) && /^\W*(services|include|apiVersion)\b/m.test(text)),
+  ) ??
+  false;
+
+/**
+ * The app's settings as a form, with its preview. A setting that the user has not edited follows the newest release.
+ * `onDiscard` clears the tab's other fields.
+ */
+export function useSettingsForm(project: ProjectDetails, nowMs: number, onDiscard?: () => void) {
+  const [edits, setEdits] = useState<SettingsForm>({});
+  const before = settingsFormOf(project.editedSource?.spec ?? project.saved ?? {});
   const after = { ...before, ...edits };
-  return {
-    settings: { before, after },
-    fieldProps: {
-      values: after,
-      onChange: (change: Partial<DomainForm>) => setEdits((old) => ({ ...old, ...change })),
-    },
-    unsavedCount: Object.keys(editedFields(before, after)).length,
-    discard: () => setEdits({}),
+  const { problem, locate, clear } = useRowProblem(after);
+  const discard = () => {
+    setEdits({});
+    onDiscard?.();
   };
+  const { planOf, showPreview, review, action } = useEdit(project, nowMs, discard);
+  const isDockerfileApp = isDockerfileAppOf(project);
+  const editor: Editor = {
+    ...{ before, values: after, problem, isDockerfileApp, services: servicesOf(project.apps) },
+    onChange: (change) => setEdits(editedFields(before, settingsFormOf({ ...after, ...change }))),
+  };
+  const save = async (files?: AppEdit["files"]) => {
+    const editWith = (settings: SettingsForm) => ({ settings: { before, after: settingsFormOf(settings) }, files });
+    clear();
+    await showPreview(editWith(after)).catch(async (error: unknown) => {
+      const preview = (settings: SettingsForm) => planOf(editWith(settings)).then(() => undefined);
+      throw new Error(await locate({ before, after, isDockerfileApp }, refusalOf(error), preview));
+    });
+  };
+  const unsavedCount = editedEntries(before, after).length;
+  return { editor, review, saveBar: { action, discard, save, unsavedCount, saveLabel: strings.preview } };
 }

@@ -1,10 +1,12 @@
 import { useEffect, useState } from "preact/hooks";
+import { databasesOf } from "../../../../apps/compose/databases.ts";
 import type { Inspection } from "../../../../apps/deploy/route/protocol.ts";
 import { Card } from "../../components.tsx";
 import { looksSecret } from "../../model/settings/environment.ts";
 import type * as FileVariables from "../../model/settings/file_variables.ts";
 import { containersOf } from "../../model/settings/workload.ts";
 import { strings as sharedStrings } from "../../strings.ts";
+import { strings as appSettingsStrings } from "../app_settings/strings.ts";
 import { inspectFiles } from "../deploy/deploy_api.ts";
 import { hintOf } from "../deploy/variables.tsx";
 import { AddRow, SaveBar, ValueRow } from "../settings/form_parts.tsx";
@@ -115,8 +117,12 @@ function Editor({ project, nowMs }: ProjectTabProps) {
     project.apps.some(({ template }) =>
       containersOf(template).some(({ env }) => env?.some((one) => one.name === name && !one.valueFrom)),
     );
-  const nameProblem = (name: string) =>
-    !/^[A-Za-z_][\w.-]*$/.test(name) ? texts.badName(name) : isFixedInGit(name) ? texts.fixedInGit(name) : undefined;
+  const databases = databasesOf((source?.spec ?? saved)?.databases);
+  const nameProblem = (name: string) => {
+    if (!/^[A-Za-z_][\w.-]*$/.test(name)) return texts.badName(name);
+    if (databases.some(([, { urlVariable }]) => urlVariable === name)) return texts.isFromDatabase(name);
+    return isFixedInGit(name) ? texts.fixedInGit(name) : undefined;
+  };
   const paste = (pasted: Readonly<Record<string, string>>) => {
     let all = edits;
     for (const [name, value] of Object.entries(pasted)) {
@@ -143,8 +149,17 @@ function Editor({ project, nowMs }: ProjectTabProps) {
     <div>
       <Card title={strings.tabs.variables} actions={pasteButton}>
         {isPasting && <PasteForm paste={paste} hint={texts.pasteHint} />}
-        {rows.length === 0 && <p class="quiet">{texts.none}</p>}
+        {rows.length + databases.length === 0 && <p class="quiet">{texts.none}</p>}
         <ul class="value-rows">
+          {databases.map(([service, { urlVariable, url }]) => (
+            <li key={urlVariable} class="value-row">
+              <div>
+                <span class="mono">{urlVariable}</span>
+                <small>{texts.fromDatabase(appSettingsStrings.databases.titleOf(service))}</small>
+              </div>
+              <span class="masked mono">{url.replace(/\$\{\w+\}/, "\u2022".repeat(6))}</span>
+            </li>
+          ))}
           {rows.map(({ key, name, value, note, isSet }) => {
             const edit = edits.get(key);
             return (

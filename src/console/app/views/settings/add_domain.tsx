@@ -98,7 +98,7 @@ export function AddDomain({ app, cluster, secretNames, isOnlyForOwnCertificate =
     <form onSubmit={submit}>
       {children}
       <div class="fields">
-        <Field label={texts.columns.host} error={errors.host}>
+        <Field label={texts.host} error={errors.host}>
           <input {...noTextAssistance} {...inputProps("host")} required inputMode="url" placeholder="app.example.com" />
         </Field>
         <Field label={texts.port} hint={texts.portHint}>
@@ -149,8 +149,10 @@ export function AddDomain({ app, cluster, secretNames, isOnlyForOwnCertificate =
   const nearby = cluster.objects.ingresses.filter(({ metadata }) => metadata.namespace === app.namespace);
   const isProtected = isProtectedProject(app.metadata.labels?.[composeProjectLabel], nearby);
   return (
-    <details class="card" onToggle={({ currentTarget }) => setOpen(currentTarget.open)}>
-      <summary>{texts.addOwnTitle}</summary>
+    <details class="card fold" onToggle={({ currentTarget }) => setOpen(currentTarget.open)}>
+      <summary>
+        <b>{texts.addOwnTitle}</b>
+      </summary>
       <p class="quiet">{isProtected ? texts.addOwnProtected : texts.addOwnHint}</p>
       {isOpen && !isProtected && form}
     </details>

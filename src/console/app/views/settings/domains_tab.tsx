@@ -4,13 +4,17 @@ import type { Observed } from "../../../../kinds/kind.ts";
 import type { Ingress } from "../../../../kinds/networking/ingress.ts";
 import { composeProjectLabel } from "../../../../wherry_api/deploy/compose_label.ts";
 import { applyChange, fetchJson } from "../../api.ts";
-import { Card, Command, Failure, TableHead } from "../../components.tsx";
+import { Card, Command, Failure } from "../../components.tsx";
 import type { App } from "../../model/apps.ts";
 import { originOf } from "../../model/origins.ts";
 import { type Domain, withoutDomain } from "../../model/settings/domains.ts";
 import { useOrigins } from "../../origins.ts";
 import { Badge, confirmAction, useAction } from "../../ui/index.ts";
 import type { AppTabProps } from "../app/tab_props.ts";
+import { DomainButtons, domainRows } from "../app_settings/domains.tsx";
+import type { Editor } from "../app_settings/editor.ts";
+import { type Row, Rows } from "../app_settings/rows.tsx";
+import { strings as appSettingsStrings } from "../app_settings/strings.ts";
 import { AddDomain } from "./add_domain.tsx";
 import {
   CertificateNotices,
@@ -29,7 +33,6 @@ const { domains: texts } = strings;
 const tones = {
   none: "neutral",
   checking: "neutral",
-  unknown: "neutral",
   pending: "warning",
   ready: "good",
   failing: "bad",
@@ -59,11 +62,13 @@ interface DomainsCardProps {
   /** Whether the app has settings, which its domains normally come from. */
   readonly hasSettings: boolean;
   readonly canEdit: boolean;
+  /** Adds the domains of the settings, also those that are not deployed yet, and their buttons. */
+  readonly editor?: Editor | undefined;
   readonly nowMs: number;
   readonly children?: ComponentChildren;
 }
 
-export function DomainsCard({ namespace, apps, hasSettings, canEdit, nowMs, children }: DomainsCardProps) {
+export function DomainsCard({ namespace, apps, hasSettings, canEdit, editor, nowMs, children }: DomainsCardProps) {
   const domains = useDomainStatuses(namespace, apps, nowMs);
   const { run, failure } = useAction();
   const origins = useOrigins(namespace);
@@ -72,31 +77,34 @@ export function DomainsCard({ namespace, apps, hasSettings, canEdit, nowMs, chil
     const { source, record } = originOf(origins, { kind: "Ingress", namespace, name: metadata.name });
     return (metadata.labels?.[composeProjectLabel] ?? source ?? record) !== undefined;
   };
+  const served = domains.map(({ host }) => host);
+  const settingRows = editor ? domainRows(editor, served) : [];
+  const isSetting = (domain: Domain) => isDeployed(domain) && settingRows.some(({ name }) => name === domain.host);
+  const rows: Row[] = [
+    ...settingRows.map((row) => {
+      const live = domains.find((domain) => domain.host === row.name && isSetting(domain));
+      return { ...(live && statusOf(live)), ...row };
+    }),
+    ...domains
+      .filter((domain) => !isSetting(domain))
+      .map((domain) => ({
+        ...statusOf(domain),
+        ...{ key: domain.key, name: domain.host },
+        detail: [...detailsOf(domain), isDeployed(domain) ? editor && texts.inFiles : hasSettings && texts.separate]
+          .filter(Boolean)
+          .join(" · "),
+        remove: isDeployed(domain) || !canEdit ? undefined : () => run(() => removeDomain(routesOf(apps), domain)),
+      })),
+  ];
+  const addresses = [...new Set(domains.flatMap(({ ingress }) => addressesOf(ingress)))];
   return (
-    <Card title={texts.title}>
-      {domains.length === 0 ? (
-        <p>{texts.none}</p>
-      ) : (
-        <table class="domains">
-          <TableHead names={Object.values(texts.columns)} />
-          <tbody>
-            {domains.map((domain) => (
-              <DomainRow
-                key={domain.key}
-                domain={domain}
-                state={domain.state}
-                isSeparate={hasSettings && !isDeployed(domain)}
-                remove={
-                  isDeployed(domain) || !canEdit ? undefined : () => run(() => removeDomain(routesOf(apps), domain))
-                }
-              />
-            ))}
-          </tbody>
-        </table>
-      )}
+    <Card title={texts.title} actions={editor && <DomainButtons editor={editor} served={served} />}>
+      <Rows rows={rows} editor={editor} empty={editor ? appSettingsStrings.domains.none : texts.none} />
       <CertificateNotices domains={domains} canRetry={canEdit} />
       <Failure failure={failure} />
-      {domains.length > 0 && <p class="quiet footnote">{texts.dnsHint}</p>}
+      {domains.length > 0 && (
+        <p class="quiet footnote">{addresses.length > 0 ? texts.dnsHint(addresses) : texts.noAddress}</p>
+      )}
       {domains.some(({ ingress }) => tlsModeOf(ingress) === "internal") && (
         <details class="footnote">
           <summary>{texts.trustCaHint}</summary>
@@ -109,75 +117,43 @@ export function DomainsCard({ namespace, apps, hasSettings, canEdit, nowMs, chil
 }
 
 /** A Compose service's "-image-port" Service has a placeholder for the port. */
-const backendText = (service: Domain["paths"][number]["backend"]["service"]) =>
-  /^(.+)-image-port$/.exec(service?.name ?? "")?.[1] ??
-  `${service?.name}:${service?.port?.name || service?.port?.number}`;
+function routeText({ path = "/", backend: { service } }: Domain["paths"][number]): string {
+  const { name = "", port } = service ?? {};
+  const own = /^(.+)-image-port$/.exec(name)?.[1];
+  const text = appSettingsStrings.domains.route(own ?? name, own ? "" : `${port?.name || port?.number}`);
+  return path === "/" ? text : `${text} at ${path}`;
+}
 
 const addressesOf = ({ status }: Observed<Ingress>) =>
   status?.loadBalancer?.ingress?.flatMap(({ ip }) => ip ?? []) ?? [];
 
-interface DomainRowProps {
-  readonly domain: Domain;
-  readonly state: DomainStatus["state"];
-  /** True if the app has settings, and the domain is not among them. */
-  readonly isSeparate: boolean;
-  readonly remove: (() => void) | undefined;
-}
-
-function DomainRow({ domain: { host, ingress, paths }, state, isSeparate, remove }: DomainRowProps) {
-  const addresses = addressesOf(ingress);
+function detailsOf({ ingress, paths }: Domain) {
   const option = (name: string) => ingress.metadata.annotations?.[`nginx.ingress.kubernetes.io/${name}`];
   const redirect = option("permanent-redirect")?.replace(/^\S*?:\/\/|\$request_uri$/g, "");
   const ranges = option("allowlist-source-range");
-  return (
-    <tr>
-      <td>
-        {host.startsWith("*") ? (
-          host
-        ) : (
-          <a href={`${state === "none" ? "http" : "https"}://${host}`} target="_blank" rel="noreferrer">
-            {host}
-          </a>
-        )}
-        {option("auth-type") && <small>{texts.hasPassword}</small>}
-        {ranges && <small>{texts.onlyFrom(ranges)}</small>}
-        {isSeparate && <small>{texts.separate}</small>}
-        {remove && (
-          <button type="button" class="quiet danger" aria-label={`${texts.remove} ${host}`} onClick={remove}>
-            {texts.remove}
-          </button>
-        )}
-      </td>
-      <td data-name={texts.columns.backend}>
-        <div>
-          {redirect && texts.redirectsTo(redirect)}
-          {!redirect &&
-            paths.map(({ path = "/", backend: { service } }) => (
-              <div key={path}>
-                {backendText(service)} {path !== "/" && <span class="quiet">{path}</span>}
-              </div>
-            ))}
-        </div>
-      </td>
-      <td data-name={texts.columns.certificate}>
-        <span role="status">
-          <Badge tone={tones[state]}>{texts.states[state]}</Badge>{" "}
-          {state !== "none" && <span class="quiet">{texts.issuers[tlsModeOf(ingress) ?? "own"]}</span>}
-        </span>
-      </td>
-      <td data-name={texts.columns.dns}>
-        <div>
-          {addresses.length === 0 && <span class="quiet">{texts.noAddress}</span>}
-          {addresses.map((address) => (
-            <div key={address} class="mono">
-              {texts.dnsRecord(address)}
-            </div>
-          ))}
-        </div>
-      </td>
-    </tr>
-  );
+  return [
+    ...(redirect ? [appSettingsStrings.domains.redirectsTo(redirect)] : paths.map(routeText)),
+    option("auth-type") && texts.hasPassword,
+    ranges && texts.onlyFrom(ranges),
+  ];
 }
+
+/** The parts of a row that only a served domain has: its link and its certificate. */
+const statusOf = ({ host, ingress, state }: DomainStatus): Pick<Row, "title" | "status"> => ({
+  title: host.startsWith("*") ? (
+    host
+  ) : (
+    <a href={`${state === "none" ? "http" : "https"}://${host}`} target="_blank" rel="noreferrer">
+      {host}
+    </a>
+  ),
+  status: (
+    <>
+      {state !== "none" && <span class="quiet">{texts.issuers[tlsModeOf(ingress) ?? "own"]}</span>}{" "}
+      {state !== "unknown" && <Badge tone={tones[state]}>{texts.states[state]}</Badge>}
+    </>
+  ),
+});
 
 async function removeDomain(app: Pick<App, "services">, { host, ingress }: Domain): Promise<void> {
   if (!(await confirmAction({ title: texts.removeTitle(host), text: texts.removeText, confirmLabel: texts.remove })))

@@ -34,7 +34,7 @@ interface ValueRowProps {
   readonly onUndo: () => void;
 }
 
-const tones = { new: "good", changed: "info", removed: "bad" } as const;
+export const changeTones = { new: "good", changed: "info", removed: "bad" } as const;
 
 /** One key or variable with its value. A masked value is not put in the DOM until the user reveals it. */
 export function ValueRow({
@@ -53,7 +53,7 @@ export function ValueRow({
   return (
     <li class="value-row">
       <div>
-        <span class="mono">{name}</span> {state && <Badge tone={tones[state]}>{texts.states[state]}</Badge>}
+        <span class="mono">{name}</span> {state && <Badge tone={changeTones[state]}>{texts.states[state]}</Badge>}
         {note && <small>{note}</small>}
       </div>
       {state === "removed" ? (

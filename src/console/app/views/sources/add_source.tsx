@@ -1,13 +1,14 @@
 import { useState } from "preact/hooks";
-import type { SourceInspection } from "../../../../apps/sources/source.ts";
+import type { NewSource, SourceInspection } from "../../../../apps/sources/source.ts";
 import { nameFromUrl, objectText } from "../../../../apps/sources/source_text.ts";
 import { Card, Failure } from "../../components.tsx";
 import { linkTo } from "../../hooks.ts";
-import { domainFormOf } from "../../model/deploy/domain_form.ts";
+import { type SettingsForm, settingsFormOf } from "../../model/deploy/settings_form.ts";
 import { emptyForm, newSourceOf, type SourceForm } from "../../model/source_form.ts";
 import { Field, Notice, useAction } from "../../ui/index.ts";
-import { DomainFields } from "../deploy/domain_fields.tsx";
-import { Variables } from "../deploy/variables.tsx";
+import { AllSettings } from "../app_settings/cards.tsx";
+import { refusalOf } from "../app_settings/editor.ts";
+import { lacksValue, placeholdersFor, Variables } from "../deploy/variables.tsx";
 import { inspectSource, saveSource } from "./source_api.ts";
 import { SourceFields, useSourceForm } from "./source_fields.tsx";
 import { CommitLine } from "./source_parts.tsx";
@@ -16,6 +17,13 @@ import { strings } from "./strings.ts";
 /** Returns a key that changes whenever an edit to the form requires the repository to be inspected again. */
 const inspectionKeyOf = ({ url, ref, path, profiles, name, namespace, buildsNamedImages }: SourceForm) =>
   JSON.stringify([url, ref, path, profiles, name, namespace, buildsNamedImages]);
+
+async function inspectWithServices(request: NewSource): Promise<SourceInspection> {
+  const inspection = await inspectSource(request);
+  if (inspection.services.length > 0 || !inspection.variables.some(lacksValue)) return inspection;
+  const { services } = await inspectSource({ ...request, variables: placeholdersFor(inspection.variables) });
+  return { ...inspection, services };
+}
 
 /**
  * The form for adding a Git source (a repository that the cluster deploys from). The first submit inspects the
@@ -33,17 +41,27 @@ export function AddSource({ namespace }: { readonly namespace: string | undefine
   // `detected` is the type of project found in the repository: "compose", "dockerfile" or "manifests".
   const isTypeDetected = inspection?.detected !== undefined;
   const showsDomainAndVariables = isTypeDetected && inspection.detected !== "manifests";
+  const isDockerfileApp = inspection?.detected === "dockerfile";
   const submit = (event: SubmitEvent) => {
     event.preventDefault();
     void run(async () => {
       // Send only the visible fields, because hidden ones may have been filled in for another repository.
-      const values = showsDomainAndVariables ? form.values : { ...form.values, ...domainFormOf({}), variables: "" };
+      const values = showsDomainAndVariables ? form.values : { ...form.values, ...settingsFormOf({}), variables: "" };
       const visibleVariables = Object.entries(variables).filter(([name]) =>
         inspection?.variables.some((one) => one.name === name),
       );
-      const request = newSourceOf(values, namespace, Object.fromEntries(visibleVariables));
-      if (!isTypeDetected) return setLastInspection({ key, result: await inspectSource(request) });
-      const source = await saveSource("POST", [], request);
+      const requestWith = (settings: SettingsForm) =>
+        newSourceOf({ ...values, ...settings }, namespace, Object.fromEntries(visibleVariables));
+      const request = requestWith({});
+      if (!isTypeDetected) return setLastInspection({ key, result: await inspectWithServices(request) });
+      const source = await saveSource("POST", [], request).catch(async (error: unknown) => {
+        const refusal = refusalOf(error);
+        const problemWith = async (settings: SettingsForm) => (await inspectSource(requestWith(settings))).problem;
+        const problem = await problemWith({}).catch(refusalOf);
+        const edit = { before: emptyForm, after: values, isDockerfileApp };
+        const message = problem && (await form.locate(edit, problem, problemWith));
+        throw new Error(message && message !== problem ? message : refusal);
+      });
       if (source) location.hash = linkTo("sources", source.name);
     });
   };
@@ -70,16 +88,12 @@ export function AddSource({ namespace }: { readonly namespace: string | undefine
             values={variables}
             onChange={(name, value) => setVariables((before) => ({ ...before, [name]: value }))}
           />
-          <Card title={strings.settings}>
-            <DomainFields
-              values={form.values}
-              onChange={form.set}
-              isDockerfileApp={inspection.detected === "dockerfile"}
-            />
+          <AllSettings editor={form.editorOf(inspection.services, isDockerfileApp)} />
+          <div class="card">
             <Field label={inspection.variables[0] ? text.otherVariables : text.variables} hint={text.variablesHint}>
               <textarea {...form.inputProps("variables")} rows={3} />
             </Field>
-          </Card>
+          </div>
         </>
       )}
       <Failure failure={failure} />

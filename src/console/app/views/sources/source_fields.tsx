@@ -3,15 +3,18 @@
 import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
 import type { Source } from "../../../../apps/sources/source.ts";
+import { type SettingsForm, settingsFormOf } from "../../model/deploy/settings_form.ts";
+import { editedFields } from "../../model/edited_fields.ts";
 import { credentialFieldsFor, type SourceForm } from "../../model/source_form.ts";
 import { Field } from "../../ui/index.ts";
+import { AllSettings } from "../app_settings/cards.tsx";
+import { type Editor, type Service, useRowProblem } from "../app_settings/editor.ts";
 import { Choice } from "../data/choice.tsx";
-import { DomainFields } from "../deploy/domain_fields.tsx";
 import { strings } from "./strings.ts";
 
 const checkboxKeys = ["prune", "autoRollback", "rehearse", "buildsNamedImages"] as const;
 
-type TextKey = Exclude<keyof SourceForm, (typeof checkboxKeys)[number] | "keepCredentials" | "passwords">;
+type TextKey = Exclude<keyof SourceForm, (typeof checkboxKeys)[number] | "keepCredentials" | keyof SettingsForm>;
 
 /** The form's state. A field that the user has not edited shows the current value from `stored`. */
 export function useSourceForm(stored: SourceForm) {
@@ -28,18 +31,25 @@ export function useSourceForm(stored: SourceForm) {
       onInput: ({ currentTarget }: { readonly currentTarget: { readonly value: string } }) =>
         set({ [key]: currentTarget.value }),
     }) as const;
-  return { values, set, inputProps, reset: () => setEdits({}) };
+  const { problem, locate } = useRowProblem(values);
+  const editorOf = (services: readonly Service[], isDockerfileApp = false): Editor => ({
+    ...{ values, services, isDockerfileApp, problem },
+    onChange: (change) => set(editedFields(settingsFormOf(values), settingsFormOf({ ...values, ...change }))),
+  });
+  return { values, set, inputProps, editorOf, locate, reset: () => setEdits({}) };
 }
 
 interface SourceFieldsProps {
   readonly form: ReturnType<typeof useSourceForm>;
   /** The source that is being edited. Undefined in the "add" form. */
   readonly source?: Source;
+  /** The services of that source's app. */
+  readonly services?: readonly Service[];
   /** Additional fields under "More options". */
   readonly children?: ComponentChildren;
 }
 
-function VariablesField({ form, source }: Required<Omit<SourceFieldsProps, "children">>) {
+function VariablesField({ form, source }: Required<Pick<SourceFieldsProps, "form" | "source">>) {
   const text = strings.form;
   const stored = source.variables.join(", ");
   return (
@@ -49,7 +59,7 @@ function VariablesField({ form, source }: Required<Omit<SourceFieldsProps, "chil
   );
 }
 
-export function SourceFields({ form, source, children }: SourceFieldsProps) {
+export function SourceFields({ form, source, services = [], children }: SourceFieldsProps) {
   const { values, set, inputProps } = form;
   const text = strings.form;
   const credentialFields = credentialFieldsFor(values.url);
@@ -64,7 +74,7 @@ export function SourceFields({ form, source, children }: SourceFieldsProps) {
         </Field>
       </div>
       {source && source.type !== "manifests" && (
-        <DomainFields values={values} onChange={set} isDockerfileApp={source.isDockerfileApp} />
+        <AllSettings editor={form.editorOf(services, source.isDockerfileApp)} />
       )}
       {source && <VariablesField form={form} source={source} />}
       {credentialFields.length > 0 && (

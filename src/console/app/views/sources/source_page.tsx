@@ -5,11 +5,13 @@ import { projectOf } from "../../../../health/diagnosis/project_of.ts";
 import { AppStatus, Card, Command, Failure } from "../../components.tsx";
 import { linkTo, usePolled } from "../../hooks.ts";
 import type { App } from "../../model/apps.ts";
+import type { SettingsForm as SettingValues } from "../../model/deploy/settings_form.ts";
 import { originOf } from "../../model/origins.ts";
 import { linkToProject, projectsOf } from "../../model/projects.ts";
 import { changedFieldsOf, sourceFormValuesOf } from "../../model/source_form.ts";
 import { confirmAction, Field, Icon, PageHeader, useAction } from "../../ui/index.ts";
 import type { ViewProps } from "../../view_props.ts";
+import { refusalOf, servicesOf } from "../app_settings/editor.ts";
 import { AddressLink, linkToApp } from "../apps.tsx";
 import { Choice } from "../data/choice.tsx";
 import { confirmHazards } from "../deploy/hazards.tsx";
@@ -17,7 +19,7 @@ import { usePermissions } from "../project/use_project.ts";
 import { Releases, ReleaseTitle } from "../releases/releases.tsx";
 import { useReleases } from "../releases/use_releases.ts";
 import { BuildCard, DeployLogCard } from "./build_log.tsx";
-import { confirmTakeOver, saveSource, sendSourceRequest, sourcePath } from "./source_api.ts";
+import { confirmTakeOver, previewSourceChange, saveSource, sendSourceRequest, sourcePath } from "./source_api.ts";
 import { SourceFields, useSourceForm } from "./source_fields.tsx";
 import { ago, CommitLine, Commits, StateBadge, StateNotice, useCurrentRollback } from "./source_parts.tsx";
 import { strings } from "./strings.ts";
@@ -115,7 +117,12 @@ export function SourcePage({ routeParams: [name = "", subpage], cluster, nowMs }
         <>
           <WebhookCard key={name} source={source} nowMs={nowMs} onChanged={refresh} />
           <CommitStatusCard source={source} nowMs={nowMs} onChanged={refresh} />
-          <Settings source={source} isOpen={subpage !== undefined} onSaved={refresh} />
+          <Settings
+            source={source}
+            apps={appsOfSource(source, cluster.apps)}
+            isOpen={subpage !== undefined}
+            onSaved={refresh}
+          />
         </>
       )}
     </>
@@ -255,6 +262,7 @@ function TextList({ items }: { readonly items: readonly string[] }) {
 
 interface SettingsProps {
   readonly source: Source;
+  readonly apps: readonly App[];
   readonly onSaved: () => void;
 }
 
@@ -275,7 +283,7 @@ function Settings({ isOpen, ...props }: SettingsProps & { readonly isOpen: boole
   );
 }
 
-function SettingsForm({ source, onSaved }: SettingsProps) {
+function SettingsForm({ source, apps, onSaved }: SettingsProps) {
   const savedValues = sourceFormValuesOf(source);
   const form = useSourceForm(savedValues);
   const { values } = form;
@@ -283,9 +291,19 @@ function SettingsForm({ source, onSaved }: SettingsProps) {
   const submit = (event: SubmitEvent) => {
     event.preventDefault();
     void run(async () => {
-      const change = changedFieldsOf(values, savedValues);
       const takeOverFields = await confirmTakeOver(source);
-      if (!takeOverFields || !(await saveSource("PATCH", [source.name], { ...change, ...takeOverFields }))) return;
+      if (!takeOverFields) return;
+      const requestWith = (settings: SettingValues) => ({
+        ...changedFieldsOf({ ...values, ...settings }, savedValues),
+        ...takeOverFields,
+      });
+      const saved = await saveSource("PATCH", [source.name], requestWith({})).catch(async (error: unknown) => {
+        const edit = { before: savedValues, after: values, isDockerfileApp: source.isDockerfileApp === true };
+        const preview = (settings: SettingValues) =>
+          previewSourceChange(source.name, requestWith(settings)).then(() => undefined);
+        throw new Error(await form.locate(edit, refusalOf(error), preview));
+      });
+      if (!saved) return;
       form.reset();
       onSaved();
     });
@@ -300,7 +318,7 @@ function SettingsForm({ source, onSaved }: SettingsProps) {
           {strings.keepCredentials}
         </Choice>
       )}
-      <SourceFields form={form} source={source} />
+      <SourceFields form={form} source={source} services={servicesOf(apps)} />
       <Failure failure={failure} />
       <div class="buttons">
         <button type="submit" class="primary" disabled={isBusy}>

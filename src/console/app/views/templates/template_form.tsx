@@ -11,7 +11,7 @@ import type { App } from "../../model/apps.ts";
 import { isSensitiveVariableName } from "../../model/deploy/image_form.ts";
 import { Field, Notice, useAction } from "../../ui/index.ts";
 import { inspectFiles, previewFiles } from "../deploy/deploy_api.ts";
-import { DomainHint, TlsOptions } from "../deploy/domain_hint.tsx";
+import { DomainHint, tlsOptionsOf } from "../deploy/domain_hint.tsx";
 import { findAppLink } from "../deploy/existing_app.ts";
 import { PreviewButton, plainTextInputProps } from "../deploy/preview_button.tsx";
 import { type Plan, Review } from "../deploy/review.tsx";
@@ -155,7 +155,11 @@ export function TemplateForm({ template, apps, nowMs }: TemplateFormProps) {
           <div class="fields">
             <Field label={deployStrings.image.tls}>
               <select {...inputProps("tls")}>
-                <TlsOptions host={form.host} />
+                {tlsOptionsOf(form.host).map(([mode, title]) => (
+                  <option key={mode} value={mode}>
+                    {title}
+                  </option>
+                ))}
               </select>
             </Field>
           </div>

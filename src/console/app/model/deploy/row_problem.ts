@@ -1,0 +1,41 @@
+/** Finds the row that has caused a refusal. The server's answer is only a text, so each edit is left out in turn. */
+import { type Entry, editedEntries, type SettingsForm, withoutEdit } from "./settings_form.ts";
+
+export interface RowProblem {
+  readonly entry: Entry;
+  readonly text: string;
+}
+
+export interface RefusedEdit {
+  readonly before: SettingsForm;
+  readonly after: SettingsForm;
+  readonly isDockerfileApp: boolean;
+}
+
+/** Returns undefined if no edit has a part in `problem`. `problemOf` previews other settings. */
+export async function findRowProblem(
+  { before, after, isDockerfileApp }: RefusedEdit,
+  problem: string,
+  problemOf: (settings: SettingsForm) => Promise<string | undefined>,
+): Promise<RowProblem | undefined> {
+  const text = withoutFlags(problem);
+  // If two rows are wrong, leaving out the first one only reveals the second.
+  let suspect: RowProblem | undefined;
+  for (const entry of editedEntries(before, after)) {
+    const remaining = await problemOf(withoutEdit(before, after, entry, isDockerfileApp));
+    if (remaining === undefined) return { entry, text };
+    if (remaining !== problem) suspect ??= { entry, text };
+  }
+  return suspect;
+}
+
+/** Keeps the failure and its cause, and drops advice about flags, unless only the command line can do the job. */
+function withoutFlags(message: string): string {
+  const [first = "", ...advice] = message.split(/(?<=[.:]) /);
+  const failure = first.replace(/--([a-z-]+) ([^\s=]+)(=\S+)?/g, (_, flag: string, word: string) =>
+    flag === "with" ? word : `${flag.replaceAll("-", " ")} ${word}`,
+  );
+  const isKept = (part: string) => /\bRun wherry /.test(part) || !/ --?[a-z]|as in \S+=/.test(part);
+  const text = [failure, ...advice.filter(isKept)].join(" ");
+  return text.replace(/[.:]?$/, ".");
+}
