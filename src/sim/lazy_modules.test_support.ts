@@ -1,12 +1,19 @@
 import { readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 
+let loaded: Promise<void> | undefined;
+
 /**
  * Preloads the modules that servers and commands import on first use. Virtual time keeps advancing while a module is
  * read from disk. Without preloading, a simulation's timing would depend on whether an earlier simulation had already
  * loaded the module.
  */
-export async function loadLazyModules(): Promise<void> {
+export function loadLazyModules(): Promise<void> {
+  loaded ??= importLazyModules();
+  return loaded;
+}
+
+async function importLazyModules(): Promise<void> {
   const sourceDir = join(import.meta.dirname, "..");
   const runsInSimulation = (path: string) => !/\/(real|process)\/|\.test(_support)?\.ts$/.test(path);
   await import("yaml");
