@@ -44,6 +44,9 @@ function installed(program: string): boolean {
   );
 }
 
+/** The tests start these servers themselves. Their units would take ports that a node needs, such as 80 and 2380. */
+const serverUnits: Readonly<Record<string, string>> = { nginx: "nginx", "etcd-server": "etcd", knot: "knot", postgresql: "postgresql" };
+
 /** Installs the distribution's packages for any missing programs. Throws with apt-get's output if that fails. */
 export function installMissing(programs: Readonly<Record<string, string>>, report: (line: string) => void): void {
   const missing = Object.entries(programs).filter(([program]) => !installed(program));
@@ -52,11 +55,16 @@ export function installMissing(programs: Readonly<Record<string, string>>, repor
   report(`installing ${packages.join(" ")} (missing: ${missing.map(([program]) => program).join(", ")})`);
   const env = { ...process.env, DEBIAN_FRONTEND: "noninteractive" };
   const apt = (...args: string[]) => spawnSync("apt-get", args, { env, encoding: "utf8", maxBuffer: 64 << 20 });
+  const units = existsSync("/run/systemd/system") ? packages.flatMap((name) => serverUnits[name] ?? []) : [];
+  const systemctl = (...args: string[]) => units.length > 0 && spawnSync("systemctl", [...args, ...units]);
+  systemctl("mask", "--runtime");
   let result = apt("install", "-y", "--no-install-recommends", ...packages);
   if (result.status !== 0) {
     apt("update");
     result = apt("install", "-y", "--no-install-recommends", ...packages);
   }
+  systemctl("unmask", "--runtime");
+  systemctl("disable");
   if (result.status !== 0) throw new Error(`Cannot install ${packages.join(" ")}: ${result.stderr || result.stdout}`);
 }
 
@@ -67,6 +75,12 @@ export const nodeDependencies: Readonly<Record<string, string>> = {
   nsenter: "util-linux",
   iptables: "iptables",
 };
+
+export function installDocker(report: (line: string) => void): void {
+  installMissing({ dockerd: "docker.io", ...nodeDependencies }, report);
+  // A separate step, because docker-cli exists only since Debian 13. Before that, docker.io has the command.
+  installMissing({ containerd: "containerd", docker: "docker-cli" }, report);
+}
 
 /**
  * A killed daemon leaves its PID file. If any process or thread has since got that number, dockerd refuses to start,
@@ -88,9 +102,7 @@ export async function ensureDocker(
     throw new Error(
       `Docker is not responding at DOCKER_HOST (${dockerHost}): start it, or unset DOCKER_HOST to use the local daemon`,
     );
-  installMissing({ dockerd: "docker.io", containerd: "containerd", ...nodeDependencies }, report);
-  // A separate step, because docker-cli exists only since Debian 13. Before that, docker.io has the command.
-  installMissing({ docker: "docker-cli" }, report);
+  installDocker(report);
   if (existsSync("/run/systemd/system")) spawnSync("systemctl", ["start", "docker"]);
   for (let tries = 0; tries < 20; tries++) {
     if (await isDockerRunning()) return { startedHere: false, pid: undefined, stop: async () => undefined };

@@ -1,6 +1,6 @@
 /** The test runner behind `./scripts/test.sh`. See `usage` in test_runner/options.ts. */
 import { join } from "node:path";
-import { parseOptions, UsageError, usage } from "./test_runner/options.ts";
+import { parseOptions, rejectResumeInCi, UsageError, usage } from "./test_runner/options.ts";
 import { runParts } from "./test_runner/parts.ts";
 import { checkRelease } from "./test_runner/release_check/main.ts";
 
@@ -8,6 +8,7 @@ const root = join(import.meta.dirname, "..");
 
 async function main(args: readonly string[]): Promise<{ text: string; isSuccess: boolean }> {
   if (args.includes("--help") || args.includes("-h")) return { text: usage, isSuccess: true };
+  rejectResumeInCi(args, process.env);
   if (args.includes("all")) return checkRelease(root, args.toSpliced(args.indexOf("all"), 1));
   return runParts(root, parseOptions(args));
 }

@@ -1,13 +1,12 @@
 /**
- * Runs a command in a network namespace with a temporary Docker daemon that has the test images:
+ * Runs a command as the test runner does, on a temporary host with its own network and Docker:
  * `bun test/with_docker.ts newest|installed COMMAND...`. The host's own daemon and network are not changed.
  */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import Docker from "dockerode";
-import { DockerRelease, dockerdCommand } from "../scripts/docker_releases.ts";
-import { loadTestImages } from "../scripts/test_images.ts";
-import { DockerInNamespace } from "./e2e/support/docker_in_namespace.ts";
+import { DockerRelease } from "../scripts/docker_releases.ts";
+import { downloadForTests } from "../scripts/test_runner/downloads.ts";
+import { createSandbox } from "../scripts/test_runner/sandbox.ts";
 
 const [name, ...command] = process.argv.slice(2);
 const { data: release } = DockerRelease.safeParse(name);
@@ -16,18 +15,13 @@ if (release === undefined || command.length === 0) {
   process.exit(2);
 }
 
-const host = await DockerInNamespace.create(`wherry-d${process.pid}`);
+await downloadForTests(["e2e"]);
+const sandbox = await createSandbox(release);
 try {
-  await host.startDocker(dockerdCommand(release));
-  const docker = new Docker({ socketPath: host.socket });
-  await loadTestImages(docker);
-  const { ServerVersion, Driver } = await docker.info();
-  console.log(`Docker ${ServerVersion}, storage driver ${Driver}`);
-  const env = { ...process.env, DOCKER_HOST: `unix://${host.socket}`, WHERRY_TEST_DOCKER: release };
-  const child = spawn("nsenter", [`--net=/var/run/netns/${host.name}`, ...command], { env, stdio: "inherit" });
-  for (const signal of ["SIGINT", "SIGTERM"] as const) process.on(signal, () => child.kill(signal));
+  const [program = "", ...args] = sandbox.enter(command);
+  const child = spawn(program, args, { stdio: "inherit" });
   await once(child, "exit");
   process.exitCode = child.exitCode ?? 1;
 } finally {
-  await host.destroy();
+  await sandbox.destroy();
 }

@@ -76,7 +76,7 @@ const [runs, seconds, restSeconds, megabytes] = [
   count("megabytes"),
 ];
 if (![undefined, "push", "readme"].includes(values.only)) usageError(`--only "${values.only}" must be push or readme`);
-const composePath = (await installedCompose()) ?? usageError("Docker Compose cannot be installed");
+const composePath = installedCompose() ?? usageError("Docker Compose cannot be installed");
 process.env.PATH = pathForBuilds();
 const host = await DockerInNamespace.create(`wbenchd${process.pid.toString(36)}`);
 const git = await GitServer.start({ networkNamespace: host.name });

@@ -1,10 +1,10 @@
 /** The command line of `./scripts/test.sh`. */
 
-export const usage = `Usage: ./scripts/test.sh [PART...] [--since=REF] [--serial] [--strict]
+export const usage = `Usage: ./scripts/test.sh [PART...] [--since=REF] [--serial] [--strict] [--resume] [--save-times]
        ./scripts/test.sh all [--list] [--only=NAME[,NAME...]] [--resume]
 
 Without a PART, runs what CI runs: check, unit, sim and e2e. This needs root, and installs Docker and other Debian
-packages if they are missing.
+packages if they are missing. The tests get their own network and Docker, so they can run beside the demo.
 
 Parts:
   changed   Run check, and the unit tests that need neither root nor Docker and that your changes can affect
@@ -18,19 +18,22 @@ Parts:
   long      Run the other seeds; or only long-fleet, long-volumes or long-deploys
 
 Options:
-  --since=REF  Run only the test files that the changes since a commit or branch can affect, including uncommitted
-               changes (default for "changed": HEAD)
-  --serial     Run one unit or end-to-end test process at a time
-  --strict     Retry nothing, and fail on a skip that scripts/test_runner/allowed_skips.ts does not list
+  --since=REF   Run only the test files that the changes since a commit or branch can affect, including uncommitted
+                changes (default for "changed": HEAD)
+  --serial      Run one unit or end-to-end test process at a time
+  --strict      Retry nothing, and fail on a skip that scripts/test_runner/allowed_skips.ts does not list
+  --resume      Continue the last run of the same parts: leave out the steps that have passed on the same source
+  --save-times  Store each file's time in scripts/test_runner/times.json, by which later runs order the files
 
 Unit, property and fault-injection tests are never retried. At most two end-to-end files are retried in a run.
-The last line is "N passed, N failed, N skipped". The slowest steps, skips, retries and failures are listed above it.
+The last line is "N passed, N failed, N skipped". The slowest steps, skips, files that ran no test, retries and
+failures are listed above it.
 
 "all" runs everything that judges a release, which takes hours. It needs root and Debian, retries nothing, and fails on
 an unlisted skip. It writes a table to dist/release-check.md, and a log for each of its parts to dist/release-check/.
   --list       Print the names of its parts
   --only=NAME  Run only these parts
-  --resume     Leave out the parts that have passed on the same source`;
+  --resume     Leave out the parts, scenarios and seeds that have passed on the same source`;
 
 /** A failure that the message explains completely, so that no stack is printed. */
 export class UsageError extends Error {}
@@ -45,6 +48,8 @@ export interface Options {
   readonly since: string | undefined;
   readonly isSerial: boolean;
   readonly isStrict: boolean;
+  readonly isResume: boolean;
+  readonly savesTimes: boolean;
 }
 
 function partsNamed(name: string): readonly Part[] {
@@ -55,7 +60,7 @@ function partsNamed(name: string): readonly Part[] {
 }
 
 export function parseOptions(args: readonly string[]): Options {
-  const named = args.filter((arg) => !/^--(serial$|strict$|since=)/.test(arg)).flatMap(partsNamed);
+  const named = args.filter((arg) => !/^--(serial$|strict$|resume$|save-times$|since=)/.test(arg)).flatMap(partsNamed);
   const parts = new Set<Part>(named.length === 0 ? ciParts : named);
   const since = args.find((arg) => arg.startsWith("--since="))?.slice("--since=".length);
   return {
@@ -63,5 +68,13 @@ export function parseOptions(args: readonly string[]): Options {
     since: since ?? (parts.has("changed") ? "HEAD" : undefined),
     isSerial: args.includes("--serial"),
     isStrict: args.includes("--strict"),
+    isResume: args.includes("--resume"),
+    savesTimes: args.includes("--save-times"),
   };
+}
+
+/** CI judges a commit by one complete run. */
+export function rejectResumeInCi(args: readonly string[], env: NodeJS.ProcessEnv): void {
+  if (args.includes("--resume") && !["", "0", "false"].includes(env.CI ?? ""))
+    throw new UsageError(`--resume is not allowed in CI (CI=${env.CI}), which must run every test: leave it out`);
 }

@@ -1,28 +1,33 @@
 /** Runs the parts that the command line names, and overlaps them where they cannot disturb each other. */
+import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { describeError } from "../../src/env/log.ts";
-import { installMissing } from "../docker.ts";
-import { ensureGo } from "../kubernetes_api/go.ts";
 import { affectedTests } from "./affected.ts";
 import { skipFailures } from "./allowed_skips.ts";
-import { otherDockerRuns, runEndToEnd } from "./end_to_end.ts";
-import { changedSince, repositoryAt } from "./git_changes.ts";
+import { changedSince, describeSource, repositoryAt } from "./git_changes.ts";
+import { installedDockerSteps, runInLanes } from "./lanes.ts";
 import { longParts, type Options, UsageError } from "./options.ts";
+import { inspectHost, obstaclesOf } from "./preflight.ts";
 import { runTasks } from "./processes.ts";
+import { Progress, progressVariable } from "./progress.ts";
 import { isQuick } from "./quick_files.ts";
 import { ciSeeds, fleet, longSeeds } from "./seeds.ts";
 import { selectFiles } from "./suites.ts";
 import { slowestSteps, summary, total } from "./tally.ts";
 import { findTestFiles, type TestFile, type TestKind } from "./test_files.ts";
-import { onTestHost } from "./test_host.ts";
-import { bun, cores, log, type Step, TestRun } from "./test_run.ts";
-
-/** Loading the modules takes about a second for each process, so one process runs several files. */
-const filesPerBatch = 20;
+import { bun, cores, log, longestFirst, type Step, TestRun } from "./test_run.ts";
+import { testVariablesIn } from "./test_variables.ts";
+import { batchesOf, saveTimes } from "./times.ts";
 
 const ofKind = (files: readonly TestFile[], kind: TestKind) => files.filter((file) => file.kind === kind);
-const tasksOf = (run: TestRun, steps: readonly Step[], idle = false) =>
-  steps.map((step) => () => run.step(step, { idle }));
+
+/** Each process spends seconds on loading and compiling modules, so one process runs several files. */
+const batchLimits = { unit: [20, 60], sim: [20, 120], soak: [1, 0], e2e: [1, 0] } as const;
+
+function stepsOf(run: TestRun, files: readonly TestFile[], kind: TestKind, options = { quick: false }): Step[] {
+  const [size, maxSeconds] = batchLimits[kind];
+  return batchesOf(ofKind(files, kind), size, maxSeconds).map((batch) => run.stepFor(batch, options));
+}
 
 function filesSince(root: string, ref: string | undefined): TestFile[] {
   const files = findTestFiles(root);
@@ -33,90 +38,117 @@ function filesSince(root: string, ref: string | undefined): TestFile[] {
   }
 }
 
+/** Each combination of parts has its own file, so that a short run in between does not erase a long one's. */
+function openProgress(root: string, { parts, isResume, isStrict }: Options): Progress | undefined {
+  const ofReleaseCheck = process.env[progressVariable];
+  delete process.env[progressVariable];
+  const name = [...[...parts].sort(), ...(isStrict ? ["strict"] : [])].join("-");
+  const path = ofReleaseCheck ?? join(root, "node_modules", ".cache", `test-progress-${name}.jsonl`);
+  const variables = testVariablesIn(process.env).map((variable) => `${variable}=${process.env[variable]}`);
+  const source = () => [describeSource(root), ...variables].join(" ");
+  try {
+    const progress = new Progress(path, source, isResume || ofReleaseCheck !== undefined);
+    if (progress.earlierCount > 0) log(`resuming: ${progress.earlierCount} steps have passed on this source`);
+    else if (isResume) log("nothing to resume: no step of these parts has passed on this source");
+    return progress;
+  } catch (error) {
+    if (isResume) throw new UsageError(`cannot resume: ${describeError(error)}`);
+    if (existsSync(join(root, ".git"))) log(`this run cannot be resumed: ${describeError(error)}`);
+    return undefined;
+  }
+}
+
 function checkTasks(run: TestRun) {
   const installed = (path: string) => join(run.root, "node_modules", path);
   // Type checkers repeat part of each other's work, so more of them pay off only if cores are idle.
   const checkers = `${Math.ceil(cores / 2)}`;
-  return tasksOf(run, [
+  return run.tasks([
     { name: "types", command: [installed(".bin/tsc"), "--noEmit", "--checkers", checkers] },
     { name: "format and lint", command: [installed(`@biomejs/cli-linux-${process.arch}/biome`), "check", "."] },
     { name: "import and style rules", command: [bun, "scripts/tidy.ts"] },
   ]);
 }
 
-const soak = (run: TestRun, files: readonly TestFile[]) => runTasks(run.batchTasks(ofKind(files, "soak"), 1), 1);
+const soak = (run: TestRun, files: readonly TestFile[]) => runTasks(run.tasks(stepsOf(run, files, "soak")), 1);
 
 async function changed(run: TestRun, files: readonly TestFile[]): Promise<void> {
   const { since, isSerial } = run.options;
   const [unit, sim, e2e] = (["unit", "sim", "e2e"] as const).map((kind) => ofKind(files, kind).length);
   log(`the changes since ${since} can affect ${unit} unit, ${sim} simulator and ${e2e} end-to-end test files`);
   // Small batches, so that the files nearest to the change report first.
-  const tasks = [...run.batchTasks(ofKind(files, "unit"), 8, { quick: true }), ...checkTasks(run)];
-  await runTasks(tasks, isSerial ? 1 : 2 * cores);
+  const steps = batchesOf(ofKind(files, "unit"), 8, 20).map((batch) => run.stepFor(batch, { quick: true }));
+  await runTasks([...run.tasks(steps), ...checkTasks(run)], isSerial ? 1 : 2 * cores);
   if (sim || e2e) log(`to run the other affected tests: sudo ./scripts/test.sh --since=${since}`);
 }
 
 async function quick(run: TestRun, files: readonly TestFile[]): Promise<void> {
   log("quick run: leaves out the end-to-end tests, long simulations, and tests that need root or Docker");
-  const tasks = [
-    ...checkTasks(run),
-    ...tasksOf(run, [fleet("light", "1..1")]),
-    ...run.batchTasks(ofKind(files, "sim").filter(isQuick), 10, { quick: true }),
-    ...run.batchTasks(ofKind(files, "unit").filter(isQuick), filesPerBatch, { quick: true }),
-  ];
+  const steps = (["sim", "unit"] as const).flatMap((kind) =>
+    stepsOf(run, files.filter(isQuick), kind, { quick: true }),
+  );
+  const tasks = [...checkTasks(run), ...run.tasks([fleet("light", "1..1"), ...longestFirst(steps)])];
   // One process more than cores, because many unit tests wait for sockets and timers.
   await Promise.all([runTasks(tasks, run.options.isSerial ? 1 : cores + 1), soak(run, files)]);
 }
 
 /** Simulations use virtual time, so they can run at idle priority alongside the other tests. */
-function simulate(run: TestRun, files: readonly TestFile[]): Promise<void> {
-  const seeds = run.options.parts.has("sim") && files.length > 0 ? ciSeeds : [];
-  return runTasks([...run.batchTasks(files, 6, { idle: true }), ...tasksOf(run, seeds, true)], 2);
+async function simulate(run: TestRun, files: readonly TestFile[]): Promise<void> {
+  if (ofKind(files, "sim").length === 0) return;
+  // The seeds are the shortest steps.
+  const steps = [...longestFirst(stepsOf(run, files, "sim")), ...(run.options.parts.has("sim") ? ciSeeds : [])];
+  await runTasks(run.tasks(steps, { idle: true }), cores);
+  log("the simulations have ended");
 }
 
-function installChromium(): void {
-  try {
-    installMissing({ chromium: "chromium" }, log);
-  } catch (error) {
-    log(`the console's browser tests will be skipped: ${describeError(error)}`);
-  }
-}
-
-async function privilegedTests(run: TestRun, files: readonly TestFile[], isHostDaemonNewest: boolean): Promise<void> {
-  const { parts, isSerial } = run.options;
-  const selected = selectFiles(files, parts);
-  const unit = ofKind(selected, "unit");
-  if (unit.length > 0 && !ensureGo()) log("the comparisons with Kubernetes' Go modules will be skipped: Go is missing");
-  await run.step({ name: "test images", command: [bun, "scripts/test_images.ts"] });
-  await runTasks(run.batchTasks(unit, filesPerBatch), isSerial ? 1 : cores);
-  const runs = [
-    ...ofKind(selected, "e2e").map((file) => ({ file })),
-    ...otherDockerRuns(run, files, isHostDaemonNewest),
+async function privilegedTests(run: TestRun, files: readonly TestFile[], checked: Promise<void>): Promise<void> {
+  const selected = selectFiles(files, run.options.parts);
+  const all = [
+    ...stepsOf(run, selected, "unit"),
+    ...stepsOf(run, selected, "e2e"),
+    ...installedDockerSteps(run, files),
   ];
-  if (runs.length === 0) return;
-  installChromium();
-  await runEndToEnd(run, runs);
+  const steps = longestFirst(run.remaining(all));
+  if (steps.length === 0) return;
+  const kinds = new Set(steps.flatMap(({ files = [] }) => files.map(({ kind }) => kind)));
+  // A resumed run repeats these, because it cannot know that their results are still there.
+  const preparations = [
+    { name: "downloads", command: [bun, "scripts/test_runner/downloads.ts", ...kinds] },
+    ...(kinds.has("e2e") ? [{ name: "build", command: ["./scripts/build.sh"] }] : []),
+  ];
+  for (const step of preparations) {
+    const outcome = await run.attempt(step);
+    run.outcomes.push(outcome);
+    if (outcome.failed.length > 0) return log("the unit and end-to-end tests cannot run");
+  }
+  await checked;
+  // One lane more than cores, because these tests spend much of their time waiting.
+  await runInLanes(run, steps, run.options.isSerial ? 1 : cores + 1);
 }
 
 export async function runParts(root: string, options: Options): Promise<{ text: string; isSuccess: boolean }> {
   const { parts } = options;
-  const run = new TestRun(root, options);
+  const isPrivileged = (["unit", "e2e", "slow", "release"] as const).some((part) => parts.has(part));
+  const obstacles = isPrivileged ? obstaclesOf(await inspectHost()) : [];
+  if (obstacles.length > 0) return { text: obstacles.map((text) => `error: ${text}`).join("\n"), isSuccess: false };
+  // The demo advises exporting it, and no test may reach that node.
+  delete process.env.KUBECONFIG;
+
   const files = filesSince(root, options.since);
+  const run = new TestRun(root, options, openProgress(root, options));
   const selected = selectFiles(files, parts);
   if (parts.has("changed")) await changed(run, files);
   if (parts.has("quick")) await quick(run, files);
-  const background = [simulate(run, ofKind(selected, "sim")), soak(run, selected)];
-  if (parts.has("check")) await runTasks(checkTasks(run), cores);
-  if ((["unit", "e2e", "slow", "release"] as const).some((part) => parts.has(part)))
-    await onTestHost((isStartedHere) => privilegedTests(run, files, isStartedHere)).catch((error: unknown) => {
-      run.outcomes.push({ passed: 0, failed: [describeError(error)], skipped: [] });
-    });
-  await Promise.all(background);
+  const checked = runTasks(parts.has("check") ? checkTasks(run) : [], cores);
+  const privileged = (isPrivileged ? privilegedTests(run, files, checked) : checked).catch((error: unknown) => {
+    run.outcomes.push({ passed: 0, failed: [describeError(error)], skipped: [], empty: [] });
+  });
+  await Promise.all([checked, privileged, simulate(run, selected), soak(run, selected)]);
   const longSteps = longParts.flatMap((part) => (parts.has(part) ? longSeeds[part] : []));
-  await runTasks(tasksOf(run, longSteps), 2);
+  await runTasks(run.tasks(longSteps), cores);
+  if (options.savesTimes) saveTimes(run.fileSeconds, findTestFiles(root));
 
-  const { passed, failed, skipped } = total(run.outcomes);
-  const outcome = { passed, skipped, failed: options.isStrict ? [...failed, ...skipFailures(skipped)] : failed };
-  const text = `${slowestSteps(run.timings)}\n${summary(outcome, run.retried)}`;
-  return { text, isSuccess: outcome.failed.length === 0 && passed > 0 };
+  const outcome = total(run.outcomes);
+  const failed = [...outcome.failed, ...(options.isStrict ? skipFailures(outcome.skipped) : [])];
+  const text = `${slowestSteps(run.timings)}\n${summary({ ...outcome, failed }, run.retried)}`;
+  return { text, isSuccess: failed.length === 0 && outcome.passed > 0 };
 }

@@ -1,11 +1,12 @@
 /** Child processes of a test run. Their output is collected, so that steps can overlap without mixing their lines. */
-import { spawn } from "node:child_process";
 
 export interface Result {
   readonly code: number | null;
   /** Standard output and standard error, interleaved. */
   readonly output: string;
   readonly seconds: number;
+  /** Includes the children that the process has waited for. */
+  readonly cpuSeconds: number;
 }
 
 /**
@@ -15,25 +16,16 @@ export interface Result {
 const atIdlePriority =
   '{ echo 19 >/proc/self/autogroup; } 2>/dev/null; exec setpriv --pdeathsig KILL chrt --idle 0 "$@"';
 
-/** Never rejects: a command that cannot start has the code `null`. With `idle`, it uses only spare CPU time. */
-export function run(command: readonly string[], options: { cwd: string; idle: boolean }): Promise<Result> {
+/** The code is `null` if a signal has ended the command. With `idle`, it uses only spare CPU time. */
+export async function run(command: readonly string[], options: { cwd: string; idle: boolean }): Promise<Result> {
   const { cwd, idle } = options;
-  const [program = "", ...args] = idle ? ["sh", "-c", atIdlePriority, "sh", ...command] : command;
   const startedAt = performance.now();
-  return new Promise((resolve) => {
-    const child = spawn(program, args, { cwd, detached: idle, stdio: ["ignore", "pipe", "pipe"] });
-    let output = "";
-    for (const stream of [child.stdout, child.stderr])
-      stream.setEncoding("utf8").on("data", (text: string) => {
-        output += text;
-      });
-    const finish = (code: number | null) => resolve({ code, output, seconds: (performance.now() - startedAt) / 1000 });
-    child.on("error", (error) => {
-      output += `${error.message}\n`;
-      finish(null);
-    });
-    child.on("close", finish);
-  });
+  // The shell reports a command that cannot start.
+  const script = `exec 2>&1; ${idle ? atIdlePriority : 'exec "$@"'}`;
+  const child = Bun.spawn(["sh", "-c", script, "sh", ...command], { cwd, env: process.env, detached: idle });
+  const [output] = await Promise.all([new Response(child.stdout).text(), child.exited]);
+  const cpuSeconds = Number(child.resourceUsage()?.cpuTime.total ?? 0) / 1e6;
+  return { code: child.exitCode, output, seconds: (performance.now() - startedAt) / 1000, cpuSeconds };
 }
 
 /** Starts the tasks in order, at most `limit` at a time. */

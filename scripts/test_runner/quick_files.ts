@@ -1,5 +1,6 @@
 /** Chooses the files of the quick run, which must stay under five minutes on two cores. The full run has all files. */
 import type { TestFile } from "./test_files.ts";
+import { secondsOf } from "./times.ts";
 
 /** Most simulator files take from ten seconds to minutes. Only these short ones are in the quick run. */
 export const quickSimulations = [
@@ -25,20 +26,9 @@ export const quickSimulations = [
   "src/sim/workloads/store/history.test.ts",
 ];
 
-/** These take over ten seconds each: they simulate a fault at every step or weeks of time, or restart whole servers. */
-export const longUnitTests = [
-  "src/apps/deploy/execute/execute.test.ts",
-  "src/apps/deploy/route/route.test.ts",
-  "src/control/ingress/certificates.test.ts",
-  "src/server/api/api_failover.test.ts",
-  "src/server/process/restored.test.ts",
-  "src/server/process/up.test.ts",
-  "src/server/process/witness.test.ts",
-  "src/store/etcd/client/faults.test.ts",
-  "src/store/membership/member_crash.test.ts",
-  "src/store/recovery/corruption.test.ts",
-  "src/store/recovery/crash.test.ts",
-];
+const maxUnitSeconds = 10;
 
-export const isQuick = ({ path, kind }: TestFile): boolean =>
-  kind === "sim" ? quickSimulations.includes(path) : kind !== "e2e" && !longUnitTests.includes(path);
+export const isQuick = (file: TestFile): boolean =>
+  file.kind === "sim"
+    ? quickSimulations.includes(file.path)
+    : file.kind === "unit" && secondsOf(file) <= maxUnitSeconds;

@@ -43,8 +43,21 @@ export const ciSeeds: readonly Step[] = [
   orders("2"),
 ];
 
+/** Short ranges, because `--resume` repeats an interrupted step. */
+function ranges(first: number, last: number, size: number): string[] {
+  const starts = Array.from({ length: Math.ceil((last - first + 1) / size) }, (_, index) => first + index * size);
+  return starts.map((start) => `${start}..${Math.min(start + size - 1, last)}`);
+}
+
 export const longSeeds: Readonly<Record<(typeof longParts)[number], readonly Step[]>> = {
-  "long-fleet": [fleet("light", "2..105"), fleet("light", "106..200"), fleet("heavy", "8..10")],
-  "long-volumes": [sequences("volume", "16..1000"), sequences("volume", "1001..2000"), orders("1,3..100")],
-  "long-deploys": [sequences("deploy", "5..300"), sequences("tenant", "3..100"), failoverScenarios, shutdownScenarios],
+  "long-fleet": [fleet("heavy", "8..10"), ...ranges(2, 200, 20).map((seeds) => fleet("light", seeds))],
+  "long-volumes": [
+    ...ranges(16, 2000, 100).map((seeds) => sequences("volume", seeds)),
+    ...["1", ...ranges(3, 100, 20)].map(orders),
+  ],
+  "long-deploys": [
+    ...[failoverScenarios, shutdownScenarios],
+    ...ranges(5, 300, 50).map((seeds) => sequences("deploy", seeds)),
+    ...ranges(3, 100, 50).map((seeds) => sequences("tenant", seeds)),
+  ],
 };

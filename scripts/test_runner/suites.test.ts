@@ -1,9 +1,11 @@
 import { expect, test } from "bun:test";
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { skipFailures } from "./allowed_skips.ts";
-import { installedDockerSuite } from "./end_to_end.ts";
-import { parseOptions } from "./options.ts";
-import { leavesOutSlowTests, longestFiles, releaseSuite, selectFiles, slowFiles } from "./suites.ts";
+import { installedDockerSuite } from "./lanes.ts";
+import { parseOptions, rejectResumeInCi } from "./options.ts";
+import { longSeeds } from "./seeds.ts";
+import { leavesOutSlowTests, releaseSuite, selectFiles, slowFiles, usesRegistries } from "./suites.ts";
 import { findTestFiles } from "./test_files.ts";
 
 const files = findTestFiles(join(import.meta.dirname, "..", ".."));
@@ -18,7 +20,7 @@ test("every test file runs completely in CI, in slow or in release", () => {
 });
 
 test("the lists name files that exist", () => {
-  const listed = [releaseSuite, longestFiles, Object.keys(slowFiles), ...Object.values(installedDockerSuite)].flat();
+  const listed = [releaseSuite, usesRegistries, Object.keys(slowFiles), ...Object.values(installedDockerSuite)].flat();
   expect(listed.filter((path) => !files.some((file) => file.path === path))).toEqual([]);
 });
 
@@ -31,6 +33,26 @@ test("an unknown part or option is rejected, and long stands for its three parts
   expect(() => parseOptions(["units"])).toThrow('unknown part "units"');
   expect(() => parseOptions(["unit", "--strictly"])).toThrow('unknown option "--strictly"');
   expect([...parseOptions(["long", "--strict"]).parts]).toEqual(["long-fleet", "long-volumes", "long-deploys"]);
+});
+
+test("every file of CI runs in a sandbox", () => {
+  expect(pathsOf().filter((path) => usesRegistries.includes(path))).toEqual([]);
+});
+
+test("CI never resumes", () => {
+  expect(() => rejectResumeInCi(["all", "--resume"], { CI: "true" })).toThrow("not allowed in CI");
+  expect(() => rejectResumeInCi(["--resume"], {})).not.toThrow();
+  expect(readFileSync(join(import.meta.dirname, "../../.ci/run"), "utf8")).toEndWith("exec ./scripts/test.sh\n");
+});
+
+test("the ranges of the long runs have each seed once", () => {
+  const seeds = longSeeds["long-volumes"]
+    .filter(({ command }) => command.includes("--volumes"))
+    .flatMap(({ command }) => {
+      const [first = 0, last = 0] = `${command.at(-1)}`.split("..").map(Number);
+      return Array.from({ length: last - first + 1 }, (_, index) => first + index);
+    });
+  expect(seeds).toEqual(Array.from({ length: 1985 }, (_, index) => 16 + index));
 });
 
 test("a skip is allowed only if it is listed, and not in the part that must run the test", () => {

@@ -53,5 +53,5 @@ export function selectFiles(files: readonly TestFile[], parts: ReadonlySet<Part>
 export const leavesOutSlowTests = (file: TestFile, parts: ReadonlySet<Part>): boolean =>
   file.hasSlowTests && !parts.has("slow") && partOf(file) !== "release";
 
-/** These start first, so that no lane is left alone with a long file at the end. */
-export const longestFiles = endToEnd("systemd", "shop", "compose_commands", "upgrade", "builds", "three_nodes");
+/** These install packages or build images from them, so they cannot run in a sandbox. CI runs none of them. */
+export const usesRegistries = endToEnd("packages", "systemd", "tutorial");

@@ -1,6 +1,7 @@
 /** Counts the results of a test run, and writes its summary. */
 import { stripVTControlCharacters } from "node:util";
 import type { Result } from "./processes.ts";
+import type { TestFile } from "./test_files.ts";
 
 export interface Outcome {
   readonly passed: number;
@@ -8,15 +9,17 @@ export interface Outcome {
   readonly failed: readonly string[];
   /** One line for each skipped test. By convention, its name gives the reason: "(needs etcd)". */
   readonly skipped: readonly string[];
+  /** One line for each file that ran no test. */
+  readonly empty: readonly string[];
 }
 
 /** A command that passes or fails as a whole. */
 export function stepOutcome(name: string, { code }: Result): Outcome {
-  return code === 0 ? { passed: 1, failed: [], skipped: [] } : { passed: 0, failed: [name], skipped: [] };
+  return { passed: code === 0 ? 1 : 0, failed: code === 0 ? [] : [name], skipped: [], empty: [] };
 }
 
 /** A run of `bun test`. A crash, or an error outside any test, counts as one failure. */
-export function suiteOutcome(name: string, result: Result): Outcome {
+export function suiteOutcome(name: string, result: Pick<Result, "code" | "output">): Outcome {
   const { code } = result;
   const output = stripVTControlCharacters(result.output);
   const failed: string[] = [];
@@ -38,7 +41,18 @@ export function suiteOutcome(name: string, result: Result): Outcome {
   // A test that calls process.exit(0) would otherwise hide every test after it.
   if (failed.length === 0 && passed === undefined) failed.push(`${name}: bun test exited before its summary`);
   // Bun reports the hooks of a skipped `describe` as unnamed tests.
-  return { passed: Number(passed ?? 0), failed, skipped: skipped.filter((test) => !test.endsWith("(unnamed)")) };
+  const named = skipped.filter((test) => !test.endsWith("(unnamed)"));
+  return { passed: Number(passed ?? 0), failed, skipped: named, empty: [] };
+}
+
+/** Reads Bun's JUnit report, in which a test that has run has no `<skipped>` element. A filtered test has one. */
+export function filesWithoutTests(files: readonly TestFile[], report: string): string[] {
+  const ran = new Set(
+    [...report.matchAll(/<testcase [^>]*file="([^"]+)"[^>]*>(?!\s*<skipped)/g)].map(([, path]) => path),
+  );
+  return files
+    .filter(({ path }) => !ran.has(path))
+    .map(({ path, hasSlowTests }) => `${path}${hasSlowTests ? ' (the part "slow" runs its slow tests)' : ""}`);
 }
 
 export function total(outcomes: readonly Outcome[]): Outcome {
@@ -46,6 +60,7 @@ export function total(outcomes: readonly Outcome[]): Outcome {
     passed: outcomes.reduce((sum, { passed }) => sum + passed, 0),
     failed: outcomes.flatMap(({ failed }) => failed),
     skipped: outcomes.flatMap(({ skipped }) => skipped),
+    empty: outcomes.flatMap(({ empty }) => empty),
   };
 }
 
@@ -76,6 +91,7 @@ export function slowestSteps(timings: readonly Timing[]): string {
 export function summary(outcome: Outcome, retried: readonly string[]): string {
   return [
     ...skipLines(outcome.skipped),
+    ...outcome.empty.map((file) => `RAN NO TEST: ${file}`).sort(),
     ...retried.map((test) => `RETRIED: ${test}`),
     ...outcome.failed.map((test) => `FAILED: ${test}`),
     counts(outcome),

@@ -18,8 +18,6 @@ export interface TestFile {
   readonly hasSlowTests: boolean;
   /** False for unit tests, and for any file that searches for counterexamples: a second run could hide one. */
   readonly mayRetry: boolean;
-  /** Runs its nodes only in network namespaces with their own Docker daemons, so it can overlap with another file. */
-  readonly isIsolated: boolean;
 }
 
 /** A pattern for `bun test -t` that excludes names containing "(needs root", "(needs Docker" or "(needs Go". */
@@ -39,9 +37,6 @@ export function classify(path: string, source: string): TestFile {
     hasProperties,
     hasSlowTests: source.includes("(slow)"),
     mayRetry: kind === "e2e" && !hasProperties && !/\brunFaults\b/.test(source),
-    isIsolated:
-      /\b(DockerInNamespace|SystemdHost|consoleUnderTest|RealCluster)\b/.test(source) &&
-      !/\bNodeUnderTest\b/.test(source),
   };
 }
 

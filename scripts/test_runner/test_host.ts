@@ -3,7 +3,7 @@ import { ensureDocker, installMissing, nodeDependencies } from "../docker.ts";
 import { dockerdCommand, selectedRelease } from "../docker_releases.ts";
 import { log } from "./test_run.ts";
 
-const testPrograms = {
+export const testPrograms = {
   ...nodeDependencies,
   "/usr/include/fcntl.h": "libc6-dev",
   "/usr/aarch64-linux-gnu/include/fcntl.h": "libc6-dev-arm64-cross",
@@ -28,15 +28,14 @@ const testPrograms = {
   zstd: "zstd",
 };
 
-/** Runs `work` with Docker and the tests' Debian packages. Stops Docker afterwards, if it has started it. */
-export async function onTestHost<T>(work: (isDockerStartedHere: boolean) => Promise<T>): Promise<T> {
+/** Runs `work` with the host's Docker and the tests' Debian packages. Stops Docker afterwards, if it has started it. */
+export async function onTestHost<T>(work: () => Promise<T>): Promise<T> {
   // A separate data root keeps the newest release from migrating the installed Docker's data.
   const newest = () => [...dockerdCommand("newest"), "--data-root=/var/lib/wherry-test-docker"];
   const daemon = await ensureDocker(log, selectedRelease() === "newest" ? newest : undefined);
-  if (!daemon.startedHere) log("tests on the host's network use the Docker daemon that is already running");
   try {
     installMissing(testPrograms, log);
-    return await work(daemon.startedHere);
+    return await work();
   } finally {
     await daemon.stop();
   }

@@ -1,11 +1,17 @@
 /** Runs the steps of one invocation of the runner, prints each in one piece, and collects their results. */
+import { randomUUID } from "node:crypto";
+import { existsSync, mkdirSync, readFileSync, rmSync } from "node:fs";
 import { availableParallelism } from "node:os";
-import type { DockerRelease } from "../docker_releases.ts";
+import { join } from "node:path";
+import { z } from "zod";
+import { skipFailures } from "./allowed_skips.ts";
 import type { Options } from "./options.ts";
 import { type Result, run } from "./processes.ts";
+import type { Progress } from "./progress.ts";
 import { leavesOutSlowTests } from "./suites.ts";
-import { counts, type Outcome, stepOutcome, suiteOutcome, type Timing } from "./tally.ts";
+import { counts, filesWithoutTests, type Outcome, stepOutcome, suiteOutcome, type Timing } from "./tally.ts";
 import { type TestFile, type TestKind, unprivilegedTests, withoutSlowTests } from "./test_files.ts";
+import { totalSeconds } from "./times.ts";
 
 export const bun = process.execPath;
 export const cores = Math.min(availableParallelism(), 8);
@@ -18,20 +24,32 @@ const retainPages = ["MIMALLOC_PURGE_DELAY=-1", "MIMALLOC_ALLOW_THP=1", "MIMALLO
  * and the end-to-end tests run with it, as a release does.
  */
 const withoutFtl = ["env", "BUN_JSC_useFTLJIT=0"];
-export const simulationEnv = [...withoutFtl, ...retainPages];
+/** A simulation allocates quickly and keeps little, so it needs a tenth less CPU time with fewer collections. */
+const collectRarely = ["BUN_JSC_largeHeapSize=400000000", "BUN_GC_TIMER_DISABLE=1"];
+export const simulationEnv = [...withoutFtl, ...retainPages, ...collectRarely];
 const envByKind: Record<TestKind, readonly string[]> = { unit: withoutFtl, sim: simulationEnv, soak: [], e2e: [] };
+
+const BunTimings = z.object({ files: z.record(z.string(), z.number()) });
 
 export interface Step {
   readonly name: string;
   readonly command: readonly string[];
+  /** The files of a run of `bun test`. Any other command passes or fails as a whole. */
+  readonly files?: readonly TestFile[];
+  /** The expected time, by which steps are ordered. */
+  readonly seconds?: number;
 }
 
-export interface FileOptions {
+export interface StepOptions {
   readonly idle?: boolean;
-  readonly quick?: boolean;
-  /** Runs the files in a network namespace, with a temporary daemon of this release. */
-  readonly docker?: DockerRelease | undefined;
+  /** Returns the command that runs the step's command on another host. */
+  readonly enter?: ((command: readonly string[]) => readonly string[]) | undefined;
 }
+
+export const longestFirst = <T extends Step>(steps: readonly T[]): T[] =>
+  steps.toSorted((a, b) => (b.seconds ?? 0) - (a.seconds ?? 0));
+
+const progressKey = ({ name, command }: Step) => `${name}: ${command.join(" ")}`;
 
 export class TestRun {
   readonly root: string;
@@ -40,52 +58,89 @@ export class TestRun {
   /** The first failures of the files that were retried. */
   readonly retried: string[] = [];
   readonly timings: Timing[] = [];
+  /** The seconds of each file whose step has passed. */
+  readonly fileSeconds = new Map<string, number>();
+  readonly #progress: Progress | undefined;
 
-  constructor(root: string, options: Options) {
+  constructor(root: string, options: Options, progress?: Progress) {
     this.root = root;
     this.options = options;
+    this.#progress = progress;
   }
 
-  /** Resolves to whether the step has passed. */
-  async step({ name, command }: Step, { idle = false } = {}): Promise<boolean> {
-    const result = await run(command, { cwd: this.root, idle });
-    this.outcomes.push(this.#report(name, result, stepOutcome(name, result), idle));
-    return result.code === 0;
-  }
-
-  /** Runs files of one kind in one process. The caller records the outcome, because it may retry them first. */
-  async runFiles(batch: readonly TestFile[], options: FileOptions = {}): Promise<Outcome> {
-    const { idle = false, quick = false, docker } = options;
-    const paths = batch.map(({ path }) => path);
-    const subject = paths.length === 1 ? `${paths[0]}` : `${paths.length} files from ${paths[0]}`;
-    const name = docker === undefined ? subject : `${subject} on the ${docker} Docker`;
-    const daemon = docker === undefined ? [] : [bun, "test/with_docker.ts", docker];
-    const kind = batch[0]?.kind ?? "unit";
+  /** The step that runs files of one kind in one process. A quick one leaves out the tests that need root or Docker. */
+  stepFor(files: readonly TestFile[], { quick = false } = {}): Step {
+    const paths = files.map(({ path }) => path);
+    const kind = files[0]?.kind ?? "unit";
     // Long enough for a busy host; a test that hangs still fails.
     const timeout = ["--timeout", kind === "sim" ? "1800000" : "120000"];
-    const isPartial = batch.some((file) => leavesOutSlowTests(file, this.options.parts));
+    const isPartial = files.some((file) => leavesOutSlowTests(file, this.options.parts));
     const pattern = (quick ? unprivilegedTests : "") + (isPartial ? withoutSlowTests : "");
     const filter = pattern === "" ? [] : ["--pass-with-no-tests", "-t", pattern];
-    const seeds = quick ? ["env", "SEEDS=1..4"] : [];
-    const prefix = [...daemon, ...seeds, ...envByKind[kind]];
-    const command = [...prefix, bun, "test", ...timeout, ...filter, ...paths.map((path) => `./${path}`)];
-    const result = await run(command, { cwd: this.root, idle });
-    return this.#report(name, result, suiteOutcome(name, result), idle);
+    const prefix = [...(quick ? ["env", "SEEDS=1..4"] : []), ...envByKind[kind]];
+    return {
+      name: paths.length === 1 ? `${paths[0]}` : `${paths.length} files from ${paths[0]}`,
+      command: [...prefix, bun, "test", ...timeout, ...filter, ...paths.map((path) => `./${path}`)],
+      files,
+      seconds: totalSeconds(files),
+    };
   }
 
-  /** The batches do not depend on timing, so a file always follows the same files in its process. */
-  batchTasks(files: readonly TestFile[], size: number, options: FileOptions = {}): (() => Promise<void>)[] {
-    return Array.from({ length: Math.ceil(files.length / size) }, (_, index) => async () => {
-      this.outcomes.push(await this.runFiles(files.slice(index * size, (index + 1) * size), options));
+  /** Counts the steps that have passed in the run that this one resumes, and returns the others. */
+  remaining<T extends Step>(steps: readonly T[]): T[] {
+    return steps.filter((step) => {
+      const earlier = this.#progress?.earlier(progressKey(step));
+      if (earlier !== undefined) this.outcomes.push(earlier);
+      return earlier === undefined;
     });
   }
 
+  /** The tasks that run the remaining steps, and count them. */
+  tasks(steps: readonly Step[], options: StepOptions = {}): (() => Promise<void>)[] {
+    return this.remaining(steps).map((step) => async () => this.finish(step, await this.attempt(step, options)));
+  }
+
+  finish(step: Step, outcome: Outcome): void {
+    this.outcomes.push(outcome);
+    const hasUnlistedSkips = this.options.isStrict && skipFailures(outcome.skipped).length > 0;
+    if (outcome.failed.length === 0 && !hasUnlistedSkips) this.#progress?.recordPass(progressKey(step), outcome);
+  }
+
+  /** Runs and prints a step, but does not count it, because the caller may retry it first. */
+  async attempt({ name, command, files }: Step, options: StepOptions = {}): Promise<Outcome> {
+    const { idle = false, enter = (same) => same } = options;
+    if (files === undefined) {
+      const result = await run(enter(command), { cwd: this.root, idle });
+      return this.#report(name, result, stepOutcome(name, result), idle);
+    }
+    // Not in /tmp, which a sandbox does not share.
+    const directory = join(this.root, "node_modules", ".cache", "test-reports", randomUUID());
+    const [junit, timings] = [join(directory, "junit.xml"), join(directory, "timings.json")];
+    const reports = ["--reporter=junit", `--reporter-outfile=${junit}`, `--timings=${timings}`, "--update-timings"];
+    mkdirSync(directory, { recursive: true });
+    const result = await run(enter([...command, ...reports]), { cwd: this.root, idle });
+    const [report, times] = [junit, timings].map((path) => (existsSync(path) ? readFileSync(path, "utf8") : undefined));
+    rmSync(directory, { recursive: true });
+    const outcome = suiteOutcome(name, result);
+    if (outcome.failed.length > 0) return this.#report(name, result, outcome, idle);
+    // A step at idle priority spends most of its time waiting for a CPU.
+    const share = idle ? result.cpuSeconds / result.seconds : 1;
+    for (const [path, ms] of Object.entries(times === undefined ? {} : BunTimings.parse(JSON.parse(times)).files))
+      this.fileSeconds.set(path, (share * ms) / 1000);
+    // A short run leaves out whole files by design.
+    const empty = this.#isShort ? [] : filesWithoutTests(files, report ?? "");
+    return this.#report(name, result, { ...outcome, empty }, idle);
+  }
+
+  get #isShort(): boolean {
+    return this.options.parts.has("quick") || this.options.parts.has("changed");
+  }
+
   /** A short run prints a step's output only if the step failed. */
-  #report(name: string, { output, seconds }: Result, outcome: Outcome, isIdle: boolean): Outcome {
-    log(`${name}: ${counts(outcome)} in ${Math.round(seconds)} s`);
-    this.timings.push({ name: isIdle ? `${name}, at idle priority` : name, seconds });
-    const isShort = this.options.parts.has("quick") || this.options.parts.has("changed");
-    if (output.trim() !== "" && (outcome.failed.length > 0 || !isShort)) console.log(output.trimEnd());
+  #report(name: string, { output, seconds, cpuSeconds }: Result, outcome: Outcome, isIdle: boolean): Outcome {
+    log(`${name}: ${counts(outcome)} in ${Math.round(seconds)} s, with ${Math.round(cpuSeconds)} s of CPU time`);
+    this.timings.push(isIdle ? { name: `${name} (CPU time)`, seconds: cpuSeconds } : { name, seconds });
+    if (output.trim() !== "" && (outcome.failed.length > 0 || !this.#isShort)) console.log(output.trimEnd());
     return outcome;
   }
 }

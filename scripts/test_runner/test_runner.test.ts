@@ -3,10 +3,13 @@ import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { readConfigureGlobal } from "fast-check";
+import { obstaclesOf } from "./preflight.ts";
 import { run } from "./processes.ts";
-import { isQuick, longUnitTests, quickSimulations } from "./quick_files.ts";
+import { isQuick, quickSimulations } from "./quick_files.ts";
 import { slowestSteps, suiteOutcome, summary } from "./tally.ts";
 import { classify, findTestFiles, unprivilegedTests, withoutSlowTests } from "./test_files.ts";
+import { longestFirst } from "./test_run.ts";
+import { batchesOf, totalSeconds } from "./times.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "wherry-test-runner-"));
 afterAll(() => rmSync(directory, { recursive: true }));
@@ -43,7 +46,7 @@ test("a quick run leaves out the tests that need root or Docker, and their hooks
     test("y", () => {});
   });`;
   const source = `${needs("root and nft")} ${needs("Docker")} test("z (needs etcd)", () => {});`;
-  expect(await outcomeOf(source, "-t", unprivilegedTests)).toEqual({ passed: 1, failed: [], skipped: [] });
+  expect(await outcomeOf(source, "-t", unprivilegedTests)).toEqual({ passed: 1, failed: [], skipped: [], empty: [] });
 });
 
 test("CI leaves out slow tests and groups without counting a skip, also in a quick run", async () => {
@@ -51,7 +54,7 @@ test("CI leaves out slow tests and groups without counting a skip, also in a qui
     test("z (slow)", () => { throw new Error("ran"); });
     test("a slow reader", () => {});
     test("w (needs root)", () => {});`;
-  expect(await outcomeOf(source, "-t", withoutSlowTests)).toEqual({ passed: 2, failed: [], skipped: [] });
+  expect(await outcomeOf(source, "-t", withoutSlowTests)).toEqual({ passed: 2, failed: [], skipped: [], empty: [] });
   expect(await outcomeOf(source, "-t", unprivilegedTests + withoutSlowTests)).toMatchObject({ passed: 1, failed: [] });
 });
 
@@ -61,9 +64,8 @@ test("the ten slowest steps are listed, the slowest first", () => {
   expect(lines).toStartWith("Slowest steps:\n   110 s  step 11\n   100 s  step 10\n");
 });
 
-test("the quick run's lists name files that exist, and a new file is in it unless it is a simulation", () => {
-  const listed = [...quickSimulations, ...longUnitTests];
-  expect(listed.filter((path) => !existsSync(join(import.meta.dirname, "../..", path)))).toEqual([]);
+test("the quick run's list names files that exist, and a new file is in it unless it is a simulation", () => {
+  expect(quickSimulations.filter((path) => !existsSync(join(import.meta.dirname, "../..", path)))).toEqual([]);
   expect(["src/a.test.ts", "src/sim/a.test.ts"].map((path) => isQuick(classify(path, "")))).toEqual([true, false]);
 });
 
@@ -83,21 +85,49 @@ test("test files are found in any directory except generated ones", () => {
   expect(findTestFiles(root).map(({ path, kind }) => [path, kind])).toEqual(expected);
 });
 
-test("an end-to-end file that may use the host's network is not isolated", () => {
-  const isIsolated = (source: string) => classify("e2e/a.test.ts", source).isIsolated;
-  expect(["DockerInNamespace", "DockerInNamespace NodeUnderTest", ""].map(isIsolated)).toEqual([true, false, false]);
-});
-
 test("only end-to-end files that do not search for counterexamples may be retried", () => {
   const mayRetry = (source: string) => classify("e2e/a.test.ts", source).mayRetry;
   expect(["", 'import fc from "fast-check"', "runFaults"].map(mayRetry)).toEqual([true, false, false]);
   expect(classify("src/a.test.ts", "").mayRetry).toBe(false);
 });
 
-test("end-to-end files that start their own Docker daemons are recognised in this repository", () => {
+test("the test of real store faults is never retried", () => {
   const files = findTestFiles(join(import.meta.dirname, "..", ".."));
-  expect(files.find(({ path }) => path === "test/e2e/three_nodes.test.ts")?.isIsolated).toBe(true);
   expect(files.find(({ path }) => path === "test/e2e/store_faults.test.ts")?.mayRetry).toBe(false);
+});
+
+test("batches keep the files' order, a long file runs alone, and the longest batch starts first", () => {
+  const times = { a: 1, b: 1, c: 1, d: 50, e: 4, f: 4, g: 4 };
+  const files = Object.keys(times).map((path) => classify(path, ""));
+  const steps = batchesOf(files, 2, 10, times).map((batch) => ({
+    name: batch.map(({ path }) => path).join(""),
+    command: [],
+    seconds: totalSeconds(batch, times),
+  }));
+  expect(longestFirst(steps).map(({ name }) => name)).toEqual(["d", "ef", "g", "ab", "c"]);
+});
+
+test("each obstacle on the host is named with its value", () => {
+  const fit = {
+    isRoot: true,
+    architecture: "x64",
+    namespaceError: undefined,
+    installedFiles: [],
+    hasOtherRun: false,
+    freeDiskBytes: 50e9,
+    availableMemoryBytes: 8e9,
+  };
+  expect(obstaclesOf(fit)).toEqual([]);
+  for (const [fact, text] of [
+    [{ isRoot: false, namespaceError: "not permitted" }, "need root"],
+    [{ architecture: "arm64" }, "this host is arm64"],
+    [{ namespaceError: "not permitted" }, "namespaces (not permitted)"],
+    [{ installedFiles: ["/etc/wherry/node"] }, "installed on this host (/etc/wherry/node)"],
+    [{ hasOtherRun: true }, "another run"],
+    [{ freeDiskBytes: 2e9 }, "2.0 GB free"],
+    [{ availableMemoryBytes: 5e8 }, "0.5 GB of memory"],
+  ] as const)
+    expect(obstaclesOf({ ...fit, ...fact })).toEqual([expect.stringContaining(text)]);
 });
 
 test("property tests have a fixed seed", () => {

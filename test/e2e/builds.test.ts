@@ -19,7 +19,7 @@ setDefaultTimeout(600_000);
 
 const [serverIp, agentIp, outsideIp] = ["192.0.2.11", "192.0.2.12", "192.0.2.20"];
 const secret = "correct-horse-battery";
-const compose = await installedCompose();
+const compose = installedCompose();
 const [registry, registryPassword] = [`${outsideIp}:5000`, "made-for-the-test"];
 let network: TestNetwork;
 let server: DockerInNamespace;

@@ -12,7 +12,7 @@ import { UserShell } from "./support/user_shell.ts";
 
 setDefaultTimeout(900_000);
 
-const compose = await installedCompose();
+const compose = installedCompose();
 let host: DockerInNamespace;
 let shell: UserShell;
 let services: SshdAndRegistry;

@@ -106,7 +106,7 @@ const stacks: Readonly<Record<string, Stack>> = {
 };
 
 const fixtures = join(import.meta.dirname, "..", "fixtures", "compose", "stacks");
-const compose = await installedCompose();
+const compose = installedCompose();
 let network: TestNetwork;
 let testHost: DockerInNamespace;
 let shell: UserShell;

@@ -14,7 +14,7 @@ import { projectToObjects } from "../../src/apps/compose/objects.ts";
 import { readProject } from "../../src/apps/compose/project.ts";
 import { installedCompose } from "./support/docker_compose.ts";
 
-const compose = await installedCompose();
+const compose = installedCompose();
 
 const directory = await mkdtemp(join(tmpdir(), "wherry-compose-values-"));
 afterAll(() => rm(directory, { recursive: true, force: true }));

@@ -14,7 +14,7 @@ const baseImage = "busybox:1.36";
 const seeds = seedsFromEnvironment("WHERRY_TEST_DEPLOY_SEQUENCES") ?? [5];
 const concurrency = Number(process.env.WHERRY_TEST_DEPLOY_CONCURRENCY ?? 6);
 const timeoutMs = 600_000 + seeds.length * 60_000;
-const compose = await installedCompose();
+const compose = installedCompose();
 let host: DockerInNamespace;
 
 beforeAll(async () => {

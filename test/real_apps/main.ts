@@ -9,6 +9,7 @@ import { existsSync } from "node:fs";
 import { mkdir } from "node:fs/promises";
 import { join } from "node:path";
 import { pathForBuilds } from "../../scripts/docker_releases.ts";
+import { runScenario } from "../../scripts/test_runner/progress.ts";
 import { describeError } from "../../src/env/log.ts";
 import { DockerInNamespace } from "../e2e/support/docker_in_namespace.ts";
 import { executable } from "../e2e/support/node_under_test.ts";
@@ -121,7 +122,7 @@ function named(name: string): Readonly<typeof all> {
 const names = process.argv.slice(2);
 const chosen = names.length > 0 ? names.filter((name) => name !== "database").flatMap(named) : all;
 if (!existsSync(executable)) exitWithUsage(`Cannot find ${executable}: run ./scripts/build.sh first`);
-for (const one of chosen) if (!("make" in one || (await check(one)))) process.exitCode = 1;
+for (const one of chosen) if (!("make" in one || (await runScenario(one.name, () => check(one))))) process.exitCode = 1;
 const projects = chosen.filter((one) => "make" in one);
 if (projects.length > 0 && !(await onNewServer(frameworksCheck(projects)))) process.exitCode = 1;
 // It takes hours, so it runs only by its name.

@@ -9,11 +9,13 @@ import {
   openSync,
   readFileSync,
   renameSync,
+  rmSync,
   writeFileSync,
 } from "node:fs";
 import { join } from "node:path";
 import { describeError } from "../../../src/env/log.ts";
 import { describeSource } from "../git_changes.ts";
+import { progressVariable } from "../progress.ts";
 import { onTestHost } from "../test_host.ts";
 import { log } from "../test_run.ts";
 import { runCheck } from "./check.ts";
@@ -29,6 +31,8 @@ const timedOutCode = 124;
 interface PartContext {
   readonly root: string;
   readonly logPath: string;
+  /** The scenarios of this part that have passed. */
+  readonly progressPath: string;
   readonly interrupted: AbortSignal;
 }
 
@@ -53,10 +57,10 @@ async function runLogged(command: readonly string[], env: NodeJS.ProcessEnv, con
 }
 
 async function failuresOfRun(part: ReleasePart, context: PartContext): Promise<string[]> {
-  const env = installTools(part.tools);
+  const env = { ...installTools(part.tools), [progressVariable]: context.progressPath };
   const run = async () => {
     const code = await runLogged(part.command, env, context);
-    return failuresOf(part, { code, output: readFileSync(context.logPath, "utf8"), seconds: 0 });
+    return failuresOf(part, { code, output: readFileSync(context.logPath, "utf8") });
   };
   if (!part.needsServer) return run();
   return onTestHost(async () => {
@@ -102,8 +106,11 @@ export async function checkRelease(root: string, args: readonly string[]) {
       renameSync(`${resultsPath}.new`, resultsPath);
       writeFileSync(`${directory}.md`, `${report(names, results)}\n`);
     },
-    runPart: (name, logName) =>
-      runPart(name, { root, logPath: join(directory, logName), interrupted: interruption.signal }),
+    runPart(name, logName) {
+      const progressPath = join(directory, `${name}.progress.jsonl`);
+      if (!options.isResume) rmSync(progressPath, { force: true });
+      return runPart(name, { root, logPath: join(directory, logName), progressPath, interrupted: interruption.signal });
+    },
   });
   return {
     text: `\n${report(names, results)}${stopped === undefined ? "" : `\nerror: ${stopped}`}`,

@@ -64,7 +64,7 @@ export const releaseParts: readonly ReleasePart[] = [
   runner("unit", "go"),
   runner("sim"),
   runner("e2e", "micromamba"),
-  runner("slow", "micromamba", "postgresql"),
+  runner("slow", "micromamba"),
   script("failover", imageTools),
   script("gateway-conformance", ["go"]),
   script("three-servers", ["chromium", ...imageTools]),

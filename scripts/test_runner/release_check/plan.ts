@@ -55,7 +55,10 @@ export const withAttempt = (results: Results, name: string, attempt: Attempt): R
 export const logName = (name: string, attempt: number): string => `${name}${attempt > 1 ? `.${attempt}` : ""}.log`;
 
 /** Empty if the part has passed. */
-export function failuresOf({ name, isBunTest }: Pick<ReleasePart, "name" | "isBunTest">, result: Result): string[] {
+export function failuresOf(
+  { name, isBunTest }: Pick<ReleasePart, "name" | "isBunTest">,
+  result: Pick<Result, "code" | "output">,
+): string[] {
   if (isBunTest) {
     const { passed, failed, skipped } = suiteOutcome(name, result);
     const failures = [...failed, ...skipFailures(skipped, name)];

@@ -110,8 +110,7 @@ third failed; its log is dist/release-check/third.2.log
 });
 
 test("a part fails if it skips its own tests or runs none, although Bun exits with 0", () => {
-  const failures = (name: string, output: string) =>
-    failuresOf({ name, isBunTest: true }, { code: 0, output, seconds: 1 });
+  const failures = (name: string, output: string) => failuresOf({ name, isBunTest: true }, { code: 0, output });
   const output = "test/e2e/upgrade.test.ts:\n(skip) the slower cases (needs UPGRADE_TEST=full) > a\n 3 pass\n 1 skip\n";
   expect(failures("upgrade-8bff029", output)).toEqual([]);
   expect(failures("upgrade-b3c983a", output)).toEqual([expect.stringMatching(/^skipped: .*slower cases/)]);
@@ -119,8 +118,7 @@ test("a part fails if it skips its own tests or runs none, although Bun exits wi
 });
 
 test("a script is judged by its exit code, and its own lines name the failures", () => {
-  const failures = (code: number, output: string) =>
-    failuresOf({ name: "x", isBunTest: false }, { code, output, seconds: 1 });
+  const failures = (code: number, output: string) => failuresOf({ name: "x", isBunTest: false }, { code, output });
   expect(failures(0, "ok gitea: deploy\n")).toEqual([]);
   expect(failures(1, "FAILED gitea: update\nFAILED: a.test.ts: b\n")).toEqual(["gitea: update", "a.test.ts: b"]);
   expect(failures(2, "")).toEqual(["exited with 2"]);

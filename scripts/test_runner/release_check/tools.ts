@@ -3,10 +3,12 @@ import { execFileSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { delimiter, dirname, join } from "node:path";
 import { cacheDirectory } from "../../cache_directory.ts";
+import { condaProgram } from "../../conda_forge.ts";
 import { installMissing } from "../../docker.ts";
 import { ensureGo, findGo } from "../../kubernetes_api/go.ts";
 import { UsageError } from "../options.ts";
 import { log } from "../test_run.ts";
+import { testVariablesIn } from "../test_variables.ts";
 
 /** How a part's tests find a tool. */
 interface Location {
@@ -31,15 +33,9 @@ function micromamba(): Location {
   }
 }
 
-/** Returns the directory of the program. */
 function fromCondaForge(program: string): string {
-  const prefix = join(cacheDirectory, `conda-${program}`);
-  if (!existsSync(join(prefix, "bin", program))) {
-    micromamba();
-    log(`installing ${program} from conda-forge`);
-    execFileSync("micromamba", ["create", "-y", "-q", "-p", prefix, "-c", "conda-forge", program], installOptions);
-  }
-  return join(prefix, "bin");
+  micromamba();
+  return condaProgram(program);
 }
 
 function goProgram(): string {
@@ -62,27 +58,19 @@ function pebble(): Location {
 
 const installers = {
   chromium: () => debian({ chromium: "chromium" }),
-  coredns: () => ({ variables: { COREDNS: join(fromCondaForge("coredns"), "coredns") } }),
+  coredns: () => ({ variables: { COREDNS: fromCondaForge("coredns") } }),
   go: () => ({ directory: dirname(goProgram()) }),
   "image builders": () => debian({ debootstrap: "debootstrap", jq: "jq", pip3: "python3-pip", xz: "xz-utils" }),
   micromamba,
   pebble,
-  postgresql: () => debian({ pg_ctlcluster: "postgresql" }),
-  traefik: () => ({ directory: fromCondaForge("traefik") }),
+  traefik: () => ({ directory: dirname(fromCondaForge("traefik")) }),
 } satisfies Record<string, () => Location>;
 
 export type Tool = keyof typeof installers;
 
-/** Variables that select a part's cases, shorten it, or replace what it tests. A part sets those that it needs. */
-const testVariables = [
-  ...["ETCD_BESIDE_SEEDS", "FROM", "KUBECTL_RELEASES", "LEGO", "NO_LOAD", "ONLY", "REWRITE", "SEEDS", "SOAK_SECONDS"],
-  ...["UPGRADE_FROM", "UPGRADE_TEST", "WHERRY_EXECUTABLE"],
-];
-const changesTests = (name: string) => testVariables.includes(name) || name.startsWith("WHERRY_TEST_");
-
 /** Throws if a variable would let a part pass with less than its whole work. */
 export function checkEnvironment(env: NodeJS.ProcessEnv): void {
-  const names = Object.keys(env).filter(changesTests);
+  const names = testVariablesIn(env);
   if (names.length > 0)
     throw new UsageError(
       `the environment would change what the release check tests. First run: unset ${names.join(" ")}`,

@@ -3,23 +3,12 @@ import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { AwsV4Signer } from "aws4fetch";
+import { optionalCondaProgram } from "../../../scripts/conda_forge.ts";
 import type { S3Access } from "../../../src/data/backup/s3.ts";
 import { freePort } from "../../../src/env/real/real.test_support.ts";
-import { capture, eventually, must } from "./command.ts";
+import { eventually, must } from "./command.ts";
 
-async function fetchedWeed(): Promise<string | null> {
-  const prefix = join(tmpdir(), "wherry-seaweedfs");
-  const found = () => Bun.which("weed", { PATH: join(prefix, "bin") });
-  if (found() === null && Bun.which("micromamba") !== null) {
-    const create = ["create", "-y", "-p", prefix, "-c", "conda-forge", "seaweedfs"];
-    await capture("micromamba", create, { timeoutMs: 120_000 }).catch(console.warn);
-  }
-  return found();
-}
-
-export const weed = Bun.which("weed") ?? (await fetchedWeed());
-if (weed === null)
-  console.warn("skipped: backups in a bucket (micromamba install -c conda-forge seaweedfs brings weed)");
+export const weed = Bun.which("weed") ?? optionalCondaProgram("weed", "seaweedfs");
 
 const keys = { accessKeyId: "harbour", secretAccessKey: "a secret of the test" };
 

@@ -2,6 +2,7 @@
 import { existsSync } from "node:fs";
 import { cp, mkdir, rename, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
+import { runScenario } from "../../../scripts/test_runner/progress.ts";
 import { settingsLabel } from "../../../src/apps/deploy/settings/saved.ts";
 import { describeError } from "../../../src/env/log.ts";
 import { must } from "../../e2e/support/command.ts";
@@ -83,6 +84,22 @@ async function checkFramework(host: DockerInNamespace, owner: Owner, framework: 
   await docker("stop", "-t", "3600", ...ids.trim().split("\n"));
 }
 
+async function checkAndRemove(host: DockerInNamespace, owner: Owner, framework: Framework): Promise<boolean> {
+  const startMs = performance.now();
+  try {
+    await checkFramework(host, owner, framework);
+    const seconds = Math.round((performance.now() - startMs) / 1000);
+    console.log(`ok ${framework.name}: builds, serves, updates and stops (${seconds} s)`);
+    return true;
+  } catch (error) {
+    console.error(`FAILED ${framework.name}\n${describeError(error)}`);
+    return false;
+  } finally {
+    await owner.run("compose", "down", "--volumes");
+    await owner.run("delete", "secrets", "-n", app, "-l", settingsLabel);
+  }
+}
+
 /** The projects share one server, on which a build has the memory that it would have on a host with 2 GB. */
 export const frameworksCheck = (chosen: readonly Framework[]) => ({
   images: {},
@@ -93,19 +110,8 @@ export const frameworksCheck = (chosen: readonly Framework[]) => ({
     await mkdir(join(host.directory, app));
     await owner.mustRun("create", "namespace", app);
     let haveAllPassed = true;
-    for (const framework of chosen) {
-      const startMs = performance.now();
-      try {
-        await checkFramework(host, owner, framework);
-        const seconds = Math.round((performance.now() - startMs) / 1000);
-        console.log(`ok ${framework.name}: builds, serves, updates and stops (${seconds} s)`);
-      } catch (error) {
-        console.error(`FAILED ${framework.name}\n${describeError(error)}`);
-        haveAllPassed = false;
-      }
-      await owner.run("compose", "down", "--volumes");
-      await owner.run("delete", "secrets", "-n", app, "-l", settingsLabel);
-    }
+    for (const framework of chosen)
+      if (!(await runScenario(framework.name, () => checkAndRemove(host, owner, framework)))) haveAllPassed = false;
     return haveAllPassed;
   },
 });

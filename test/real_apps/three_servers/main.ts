@@ -5,6 +5,7 @@ import { loadavg, tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { previousRelease } from "../../../scripts/earlier_releases.ts";
+import { runScenario } from "../../../scripts/test_runner/progress.ts";
 import { executable } from "../../e2e/support/node_under_test.ts";
 import { cleanUpOnInterrupt } from "../interrupt.ts";
 import { databaseClusterStages, databaseStages } from "./database.ts";
@@ -88,7 +89,7 @@ if (keep === undefined && down) usageError("--down needs --keep DIR");
 for (const path of [executable, process.env.FROM ?? executable])
   if (!existsSync(path)) usageError(`cannot find ${path}`);
 
-for (const { name, stages } of chosen) {
+async function runOnHosts(name: string, stages: Stages): Promise<boolean> {
   const directory = keep === undefined ? mkdtempSync(join(tmpdir(), "wherry-three-")) : resolve(keep, name);
   mkdirSync(directory, { recursive: true });
   const entries = readdirSync(directory);
@@ -97,7 +98,11 @@ for (const { name, stages } of chosen) {
   const lab = new Lab(directory);
   lab.saveNotes();
   const destroy = keep === undefined ? cleanUpOnInterrupt(() => lab.destroy()) : undefined;
-  if (!down && !(await runStages(name, stages, lab, until))) process.exitCode = 1;
+  const hasPassed = down === true || (await runStages(name, stages, lab, until));
   if (destroy !== undefined) await destroy();
   else if (down) await lab.destroy();
+  return hasPassed;
 }
+
+for (const { name, stages } of chosen)
+  if (!(await runScenario(name, () => runOnHosts(name, stages)))) process.exitCode = 1;
