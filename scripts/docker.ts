@@ -45,7 +45,12 @@ function installed(program: string): boolean {
 }
 
 /** The tests start these servers themselves. Their units would take ports that a node needs, such as 80 and 2380. */
-const serverUnits: Readonly<Record<string, string>> = { nginx: "nginx", "etcd-server": "etcd", knot: "knot", postgresql: "postgresql" };
+const serverUnits: Readonly<Record<string, string>> = {
+  nginx: "nginx",
+  "etcd-server": "etcd",
+  knot: "knot",
+  postgresql: "postgresql",
+};
 
 /** Installs the distribution's packages for any missing programs. Throws with apt-get's output if that fails. */
 export function installMissing(programs: Readonly<Record<string, string>>, report: (line: string) => void): void {
