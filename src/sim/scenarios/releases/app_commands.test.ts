@@ -107,7 +107,9 @@ for (const entry of ["a directory", "the console", "Git"])
     expect(await shop.mustRun("env shop --values")).toMatch(/^LEVEL +web +second\nPROJECT/m);
     expect(await shop.releaseOutcomes()).toEqual(["2 deployed", "1 deployed"]);
     expect(await shop.mustRun("env shop TYPO=1\n2\u009b")).toMatch(/note: .*TYPO/);
-    expect(await shop.mustRun("env shop --values")).toMatch(/^TYPO +- +"1\\n2\\u009b"$/m);
+    // Only a Git source itself has the value of a variable that no service uses.
+    const typo = entry === "Git" ? /^TYPO +- +<unknown>$/m : /^TYPO +- +"1\\n2\\u009b"$/m;
+    expect(await shop.mustRun("env shop --values")).toMatch(typo);
     expect(await shop.mustRun("env shop SERVICE=other")).toContain("web keeps the value of SERVICE");
 
     cluster.typedInput = "\n";
