@@ -49,6 +49,7 @@ interface HostOptions {
   /** How far the command's wall clock is ahead of the node's. */
   readonly clockOffsetMs?: number;
   readonly httpRelay?: CliEnv["httpRelay"] | undefined;
+  readonly commandRunner?: CliEnv["commandRunner"] | undefined;
 }
 
 const throwUnavailable = (): never => {
@@ -90,6 +91,7 @@ export async function runWherry(
     clockOffsetMs = 0,
     stalledUntilMs,
     httpRelay,
+    commandRunner,
     ...options
   }: CommandOptions & HostOptions = {},
 ): Promise<CommandResult> {
@@ -110,6 +112,7 @@ export async function runWherry(
         stallMs() > 0 ? sleep(sim.clock, stallMs()).then(() => client.fetch(...args)) : client.fetch(...args),
     },
     ...(httpRelay && { httpRelay }),
+    ...(commandRunner && { commandRunner }),
     hostRoutes: async () => node.routes,
     restic: node.restic,
     restoreFiles: node.restoreFiles,

@@ -101,7 +101,7 @@ export async function loadServices(
       return { ...read, project: target.name, parsed, converted, images };
     },
     stored: async ({ parsed, converted, images }) => ({
-      definition: saved?.stored ?? (await collector.definitionOf(definition, parsed, converted, images)),
+      definition: saved?.stored ?? (await collector.definitionOf(target, parsed, converted, images)),
       ...(all && { settings: { all } }),
     }),
     variables: settings?.variables ?? {},

@@ -17,6 +17,7 @@ import {
 } from "../../apps/deploy/settings/definition.ts";
 import { listAt } from "../../lib/record.ts";
 import type { ProjectDefinition } from "./definition.ts";
+import type { TargetWithFiles } from "./target.ts";
 
 const isBelow = (directory: string, path: string) => `${path}/`.startsWith(posix.join(directory, "/"));
 
@@ -49,7 +50,12 @@ export class DefinitionCollector {
     };
   }
 
-  async definitionOf(local: ProjectDefinition, project: Project, converted: ConvertedApp, images: BuiltImages) {
+  async definitionOf(
+    { definition: local, repository }: TargetWithFiles,
+    project: Project,
+    converted: ConvertedApp,
+    images: BuiltImages,
+  ) {
     const { dockerfile } = project;
     const texts = new Map([...local.readTexts, ...this.#texts]);
     let root = local.root ?? project.directory;
@@ -94,6 +100,7 @@ export class DefinitionCollector {
       origin: {
         root,
         directory: project.directory,
+        repository,
         node: this.#node,
         texts: outside,
         mounts,

@@ -53,6 +53,8 @@ export interface TargetWithFiles extends TargetProject {
   /** The numbers of `up --scale`, which override the files and the settings. */
   readonly replicas?: ReadonlyMap<string, number> | undefined;
   readonly definition: ProjectDefinition;
+  /** See `HostOrigin.repository`. */
+  readonly repository?: string | undefined;
 }
 
 export interface ProjectObject {

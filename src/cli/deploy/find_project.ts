@@ -37,6 +37,7 @@ import { readUserFile } from "../read_file.ts";
 import { printableLines } from "../sources/source_details.ts";
 import { type DetectedFiles, detectAppType } from "./detect.ts";
 import { reviewDomainChange, withNamedHost } from "./domain_change.ts";
+import { identifyRepository } from "./repository.ts";
 import {
   type DeployRequest,
   describeReusedSettings,
@@ -107,7 +108,9 @@ export async function findProject(
     (variable) => !Object.hasOwn(settings.variables, variable),
   );
   const newVariables = Object.keys(request.change.variables ?? {});
-  return withGeneratedValues(cli, { name, namespace, definition, flags: { newVariables, removedVariables } });
+  const flags = { newVariables, removedVariables };
+  const repository = await identifyRepository(cli, request.directory);
+  return { ...(await withGeneratedValues(cli, { name, namespace, definition, flags })), repository };
 }
 
 export async function readWithoutSettings(

@@ -9,6 +9,7 @@ import { realLocalFiles } from "../../env/real/fs/local_files.ts";
 import { realCommandRunner } from "../../env/real/host/command_runner.ts";
 import type { Cli } from "../cli.ts";
 import { IgnoredFiles } from "./ignored_files.ts";
+import { identifyRepository } from "./repository.ts";
 
 const base = mkdtempSync(`${tmpdir()}/wherry-ignored-`);
 afterAll(() => rmSync(base, { recursive: true }));
@@ -63,3 +64,17 @@ test.each([[["init -q"]], [["init -q shop"]]])(
     expect((await ignoredIn(`${root}/shop`, ["secret", "code"])).found).toEqual(["secret"]);
   },
 );
+
+test("a checkout is identified by its first commit and its subdirectory", async () => {
+  const commit = (message: string) => `-c user.name=a -c user.email=a@example.com commit --allow-empty -m ${message}`;
+  const root = checkout(files, ...forceAdd, commit("first"));
+  // Safe cast: only these effects are used.
+  const cli = { env: { files: realLocalFiles, commandRunner: realCommandRunner } } as unknown as Cli;
+  const identify = (directory: string) => identifyRepository(cli, directory);
+  const shop = await identify(`${root}/apps/shop`);
+  expect(shop).toMatch(/^[0-9a-f]{40,}:apps\/shop$/);
+  expect(await identify(`${checkout({}, `clone file://${root} .`, commit("second"))}/apps/shop`)).toBe(shop);
+  expect(await identify(`${checkout(files, ...forceAdd, commit("other"))}/apps/shop`)).not.toBe(shop);
+  for (const unknown of [checkout({}), checkout({}, "init"), checkout({}, `clone --depth 1 file://${root} .`)])
+    expect(await identify(unknown)).toBeUndefined();
+});

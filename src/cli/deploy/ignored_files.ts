@@ -22,6 +22,7 @@ export class IgnoredFiles {
   readonly #cli: Cli;
   readonly #project: string;
   readonly #rulesByDirectory = new Map<string, Rules>();
+  #hasRules = false;
 
   constructor(cli: Cli, project: string) {
     this.#cli = cli;
@@ -39,6 +40,12 @@ export class IgnoredFiles {
     return this.has(posix.join(directory, "\0"));
   }
 
+  /** False if no `.gitignore` is at or above any of the paths, or of those that were asked about before. */
+  async hasRulesFor(paths: readonly string[]): Promise<boolean> {
+    for (const path of paths) await this.#rulesIn(path);
+    return this.#hasRules;
+  }
+
   async #rulesIn(directory: string): Promise<Rules> {
     const known = this.#rulesByDirectory.get(directory);
     if (known !== undefined) return known;
@@ -53,6 +60,7 @@ export class IgnoredFiles {
     if ((await kindOf(".gitignore")) === "file") {
       const text = Buffer.from(await files.readFile(posix.join(directory, ".gitignore"))).toString();
       found.rules.add(posix.relative(found.top, directory), text);
+      this.#hasRules = true;
     }
     this.#rulesByDirectory.set(directory, found);
     return found;

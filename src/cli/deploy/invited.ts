@@ -7,14 +7,14 @@ import { invitedApps } from "../access/own_role.ts";
 import type { Cli } from "../cli.ts";
 import { resolveTarget } from "../compose/target.ts";
 import { printable } from "../output/table.ts";
-import { absolutePath } from "../path.ts";
 import { ignoredEnvFilesIn } from "./context_env_files.ts";
 import { privateFilesOf, withDeployedEnv } from "./deployed_env.ts";
 import type { DetectedFiles } from "./detect.ts";
 import { findProject, readWithoutSettings } from "./find_project.ts";
 import { IgnoredFiles } from "./ignored_files.ts";
 import { findInvitedApp } from "./invited_app.ts";
-import { KeptMounts, replacePrefix } from "./kept_mounts.ts";
+import { isAboutMounts, KeptMounts } from "./kept_mounts.ts";
+import { readLiveFiles } from "./live_files.ts";
 import { deployProject } from "./project.ts";
 import type { DeployedApp } from "./report.ts";
 import type { DeployRequest } from "./settings.ts";
@@ -40,20 +40,22 @@ export async function deployAsInvited(
 
   const { isDockerfileApp } = deployed.settings;
   const deployer = isDockerfileApp ? cli : await withDeployedEnv(cli, { name, deployed, isJob }, lookedUp, find);
-  const target = await find(deployer);
+  const found = await find(deployer);
+  // A job's checkout is usually too shallow to name its repository.
+  const target = { ...found, repository: found.repository ?? deployed.origin?.repository };
   const { fullProject } = target.definition;
   const { directory } = fullProject;
   const ignored = new IgnoredFiles(cli, directory);
   const { allow = [] } = request;
-  const replaces = allow.filter((one) => one.startsWith(replacePrefix));
+  const { services = [] } = (await readRecord(api, id)) ?? {};
   const privateFiles = [...privateFilesOf(fullProject)];
   const mountSources = new KeptMounts(deployer, {
-    ...{ app: name, deployed, directory, ignored, isJob },
+    ...{ app: name, deployed, directory, ignored, isJob, allow },
     privateFiles: privateFiles.map(([path]) => path),
-    mounts: (await readRecord(api, id))?.services.flatMap(({ mounts }) => mounts) ?? [],
-    replaces: replaces.map((one) => absolutePath(directory, one.slice(replacePrefix.length))),
+    mounts: services.flatMap(({ name: service, mounts }) => mounts.map((mount) => ({ ...mount, service }))),
+    readLive: (mount, isFile) => readLiveFiles(cli, target, mount, isFile),
   });
-  const otherAllows = allow.filter((one) => !replaces.includes(one));
+  const otherAllows = allow.filter((one) => !isAboutMounts(one));
   return deployProject({ ...deployer, mountSources }, target, { ...request, allow: otherAllows }, async (builds) => {
     const declared = privateFiles.flatMap(([path, { format }]) => (format === "secret" ? [] : path));
     const envFiles = await ignoredEnvFilesIn(cli, builds, ignored, declared);

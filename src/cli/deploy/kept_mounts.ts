@@ -2,41 +2,36 @@
 import { posix } from "node:path";
 import type { LocalDirectories, LocalFile, MountSource } from "../../apps/compose/context.ts";
 import { digestOfFiles } from "../../apps/compose/files_as_objects.ts";
-import type { Mount } from "../../apps/compose/mounts.ts";
 import { placeholderFilePattern } from "../../apps/compose/volumes/binds.ts";
-import { DeployError } from "../../apps/deploy/context.ts";
-import { TreeFiles } from "../../apps/deploy/read/tree_files.ts";
-import { type AppDefinition, toFileTree } from "../../apps/deploy/settings/definition.ts";
 import { isWithin } from "../../wherry_api/storage/host_paths.ts";
 import type { Cli } from "../cli.ts";
 import { localDirectories, readLocalFiles } from "../compose/files.ts";
-import { ask, canAskAboutHazards } from "../hazard_prompt.ts";
+import { acceptsHazards, ask, canAskAboutHazards } from "../hazard_prompt.ts";
 import { printable } from "../output/table.ts";
 import { absolutePath } from "../path.ts";
 import { shellQuote } from "../ssh.ts";
-import type { IgnoredFiles } from "./ignored_files.ts";
+import { byPath, DeployedFiles, type DeployedInput, filesOf } from "./deployed_files.ts";
+import type { ServiceMount } from "./live_files.ts";
 
-export const replacePrefix = "replace:";
+const [replacePrefix, copyPrefix] = ["replace:", "copy:"];
+
+/** Whether `KeptMounts`, and not the planner, answers to this value of `--allow`. */
+export const isAboutMounts = (id: string) => id.startsWith(replacePrefix) || id.startsWith(copyPrefix);
 
 /** The app as it runs, and who deploys it from where. */
-export interface MountsInput {
+export interface MountsInput extends DeployedInput {
   readonly app: string;
-  readonly deployed: AppDefinition;
-  readonly mounts: readonly Mount[];
-  readonly directory: string;
-  readonly ignored: IgnoredFiles;
   readonly isJob: boolean;
   /** The env files and secret files. `withDeployedEnv` chooses between the two versions of those, and says so. */
   readonly privateFiles: readonly string[];
-  /** The absolute paths of `--allow replace:PATH`. */
-  readonly replaces: readonly string[];
+  readonly allow: readonly string[];
 }
 
 /** The app's and the deployer's version of a mount's source. */
 interface Versions {
   readonly source: string;
   /** The app's mounts of the source. */
-  readonly mounts: readonly Mount[];
+  readonly mounts: readonly ServiceMount[];
   /** The paths of the deployer's files, relative to the source. */
   readonly own: readonly string[];
   readonly stored: MountSource | undefined;
@@ -45,22 +40,23 @@ interface Versions {
 }
 
 /**
- * `withheld` is a kept directory that may be a build's output. `omitted` and `added` have no deployed version. `copied`
- * is a directory that leaves the server.
+ * `withheld` is a kept directory that may be a build's output. `omitted` and `added` have no deployed version. `data`
+ * is a directory, and `detached` a file, that the app can write on the server.
  */
-type Outcome = "kept" | "withheld" | "replaced" | "omitted" | "added" | "copied";
+type Outcome = "kept" | "withheld" | "replaced" | "omitted" | "added" | "data" | "detached";
 
-const filesOf = (source: MountSource | undefined) => (Array.isArray(source?.files) ? source.files : []);
 const isSame = (a: MountSource["files"] | undefined, b: MountSource["files"] | undefined) =>
   typeof a === "object" && typeof b === "object" && digestOfFiles(a) === digestOfFiles(b);
-/** The order of `LocalFiles.walk`. Another order would restart the service. */
-const byPath = (a: LocalFile, b: LocalFile) => (a.path.replaceAll("/", "\0") < b.path.replaceAll("/", "\0") ? -1 : 1);
+/** Leaves out what differs between two checkouts of one commit, such as the effect of a umask. */
+const asInGit = (files: readonly LocalFile[]) =>
+  files.flatMap((file) => (placeholderFilePattern.test(file.path) ? [] : { ...file, mode: file.mode & 0o100 }));
 
 export class KeptMounts implements LocalDirectories {
   readonly nodeName: LocalDirectories["nodeName"];
   readonly #cli: Cli;
   readonly #input: MountsInput;
   readonly #own: LocalDirectories;
+  readonly #deployed: DeployedFiles;
   /** A deploy converts its files several times, and decides once. */
   readonly #answers = new Map<string, Promise<MountSource | undefined>>();
   readonly #outcomes = new Map<string, Outcome>();
@@ -69,6 +65,7 @@ export class KeptMounts implements LocalDirectories {
     this.#cli = cli;
     this.#input = input;
     this.#own = localDirectories(cli);
+    this.#deployed = new DeployedFiles(input);
     this.nodeName = this.#own.nodeName;
   }
 
@@ -79,30 +76,35 @@ export class KeptMounts implements LocalDirectories {
   }
 
   async #decide(source: string): Promise<MountSource | undefined> {
-    const { directory, ignored } = this.#input;
-    const mounts = this.#input.mounts.filter(
-      ({ identity }) => identity?.type === "path" && absolutePath(directory, identity.source) === source,
-    );
+    const { ignored } = this.#input;
+    const mounts = this.#deployed.mountsOf(source);
     const [onServer] = mounts.flatMap(({ backing }) =>
       backing.type === "hostPath" && backing.node !== undefined ? { node: backing.node, path: backing.path } : [],
     );
     const isVolume = mounts.some(({ backing, isWritable }) => backing.type === "claim" && isWritable);
     if (isVolume || (onServer?.path === source && onServer.node === (await this.nodeName())))
       return this.#own.read(source);
-    const stored = await this.#readStored(source);
     const ownKind = await this.#cli.env.files.kindOf(source);
+    let stored = await this.#deployed.readStored(source);
+    const isFile = (ownKind ?? stored?.kind) === "file";
+    if (this.#deployed.isNew(source) && (!isFile || (await ignored.has(source))))
+      stored = await this.#readCurrent(source, stored, isFile);
     const isDirectory = ownKind !== "file" && (stored?.kind ?? ownKind) === "directory";
     const own = ownKind === (isDirectory ? "directory" : "file") ? await this.#listOwn(source, isDirectory) : [];
-    const all = isDirectory ? [...new Set([...own, ...filesOf(stored).map(({ path }) => path)])] : [""];
-    const unversioned = new Set<string>();
-    for (const path of all) if (await ignored.has(posix.join(source, path))) unversioned.add(path);
+    const all = isDirectory ? [...own, ...filesOf(stored).map(({ path }) => path)] : [""];
+    const unversioned = await this.#ignoredAmong(source, all);
     const hasCode = all.some((path) => !unversioned.has(path) && !placeholderFilePattern.test(path));
     // Docker has created a directory that the server lacked at the last deploy.
     const current = stored ?? (onServer && ({ kind: "directory", files: "tooLarge" } as const));
     const kept = current && { ...current, keptAs: onServer ?? ("copy" as const) };
     const versions = { source, mounts, own, stored, kept };
+    if (!hasCode && onServer && kept?.kind === "directory" && mounts.some(({ isWritable }) => isWritable)) {
+      if (own.some((path) => !placeholderFilePattern.test(path))) this.#outcomes.set(source, "data");
+      return kept;
+    }
     if (!hasCode && (!isDirectory || (await ignored.coversAllOf(source)))) return this.#choose(versions, isDirectory);
-    return isDirectory && (hasCode || unversioned.size > 0) ? this.#mix(versions, unversioned) : this.#own.read(source);
+    const isMixed = isDirectory && (hasCode || unversioned.size > 0 || onServer !== undefined);
+    return isMixed ? this.#mix(versions) : this.#own.read(source);
   }
 
   /** Decides about a file or a directory that is ignored as a whole. */
@@ -113,14 +115,15 @@ export class KeptMounts implements LocalDirectories {
       return this.#own.read(source);
     }
     const files = hasCopy ? await readLocalFiles(this.#cli, source) : undefined;
-    const isData = files === "tooLarge" && mounts.some(({ isWritable }) => isWritable);
-    if (files === undefined || isData || isSame(files, stored?.files)) {
+    const isWritable = mounts.some((one) => one.isWritable);
+    if (files === undefined || (files === "tooLarge" && isWritable) || isSame(files, stored?.files)) {
       this.#outcomes.set(source, "kept");
       return kept;
     }
     const replaces = this.#input.isJob || this.#isAllowed(source) || (isDirectory && (await this.#asks(source)));
+    const replaced = isWritable && typeof kept?.keptAs === "object" ? "detached" : "replaced";
     if (!this.#input.privateFiles.includes(source))
-      this.#outcomes.set(source, replaces ? "replaced" : isDirectory ? "withheld" : "kept");
+      this.#outcomes.set(source, replaces ? replaced : isDirectory ? "withheld" : "kept");
     if (!replaces) return kept;
     // The deployer's host may be a server, where the app may not mount their checkout.
     const replacement = await this.#own.read(source);
@@ -128,31 +131,57 @@ export class KeptMounts implements LocalDirectories {
   }
 
   /** Decides about each file of a directory that has code too. */
-  async #mix({ source, mounts, own, stored, kept }: Versions, unversioned: ReadonlySet<string>) {
-    const files = await this.#merge(source, filesOf(stored), new Set(own), unversioned);
+  async #mix({ source, mounts, own, stored, kept }: Versions) {
+    let merged = await this.#merge(source, filesOf(stored), new Set(own));
     const wasOnServer = typeof kept?.keptAs === "object";
+    const isWritable = mounts.some((one) => one.isWritable);
+    const isComparable = wasOnServer && stored?.files !== "tooLarge" && merged.files !== "tooLarge";
+    const staysInPlace = isComparable && isSame(asInGit(filesOf(merged)), asInGit(filesOf(stored)));
+    if (isComparable && !staysInPlace && !isWritable)
+      merged = await this.#merge(source, filesOf(await this.#readCurrent(source, stored, false)), new Set(own));
+    const { files, outcomes } = merged;
+    for (const [path, outcome] of outcomes)
+      if (outcome === "replaced" || outcome === "withheld" || !this.#outcomes.has(path))
+        this.#outcomes.set(path, outcome);
+    if (staysInPlace) return kept;
     if (stored?.files === "tooLarge" && files !== "tooLarge") {
       if (files.every(({ path }) => placeholderFilePattern.test(path))) return kept;
       if (this.#isAllowed(source)) this.#outcomes.set(source, "replaced");
       // The planner protects a writable mount.
-      else if (wasOnServer && !mounts.some(({ isWritable }) => isWritable))
+      else if (wasOnServer && !isWritable)
         throw new Error(
           printable(
             `nothing was changed, because ${this.#input.app} mounts ${this.#nameOf(source)} from the server, where it has more files than yours, and too many to keep in a copy. To replace them all, add ${this.#flagFor(source)}`,
           ),
         );
     }
-    if (unversioned.size === 0) return this.#own.read(source);
-    if (isSame(files, stored?.files)) return kept;
-    if (wasOnServer && filesOf(stored).some(({ path }) => unversioned.has(path) && !placeholderFilePattern.test(path)))
-      this.#outcomes.set(source, "copied");
+    if (outcomes.size === 0) return this.#own.read(source);
     return { kind: "directory", files, keptAs: "copy" } as const;
   }
 
+  /** Returns the app's files for a copy of `source`. Throws if it may lack some, unless the user accepts that. */
+  async #readCurrent(source: string, stored: MountSource | undefined, isFile: boolean) {
+    if (this.#isAllowed(source)) return stored;
+    const { current, loss } = await this.#deployed.readCurrent(source, stored, isFile);
+    if (loss === undefined || this.#allowed(copyPrefix).includes(source)) return current;
+    const text = printable(`${this.#nameOf(source)} would become a copy of the server's files, which ${loss}`);
+    const flag = printable(this.#flagFor(source, copyPrefix));
+    if (await acceptsHazards(this.#cli, [{ id: flag, text }])) return current;
+    throw new Error(
+      `nothing was changed, because ${text}. To keep the server's files, deploy there. To go ahead anyway, add: ${flag}`,
+    );
+  }
+
+  async #ignoredAmong(source: string, paths: readonly string[]): Promise<Set<string>> {
+    const found = new Set<string>();
+    for (const path of paths) if (await this.#input.ignored.has(posix.join(source, path))) found.add(path);
+    return found;
+  }
+
   /** Returns the deployer's code in the directory `source`, with the app's version of each other file. */
-  async #merge(source: string, stored: readonly LocalFile[], own: Set<string>, unversioned: ReadonlySet<string>) {
-    const [kept, skipped] = [[] as LocalFile[], new Set<string>()];
-    for (const path of unversioned) {
+  async #merge(source: string, stored: readonly LocalFile[], own: Set<string>) {
+    const [kept, skipped, outcomes] = [[] as LocalFile[], new Set<string>(), new Map<string, Outcome>()];
+    for (const path of await this.#ignoredAmong(source, [...own, ...stored.map((one) => one.path)])) {
       const [file, theirs] = [posix.join(source, path), stored.find((one) => one.path === path)];
       const mine = theirs && own.has(path) ? await readLocalFiles(this.#cli, file) : undefined;
       const isUnchanged = isSame(mine, theirs && [{ ...theirs, path: "" }]);
@@ -164,11 +193,11 @@ export class KeptMounts implements LocalDirectories {
       while (posix.dirname(named) !== source && (await this.#input.ignored.coversAllOf(posix.dirname(named))))
         named = posix.dirname(named);
       const isWithheld = named !== file && own.has(path) && !isUnchanged;
-      if (replaces || isWithheld) this.#outcomes.set(named, replaces ? "replaced" : "withheld");
-      else if (!this.#outcomes.has(named)) this.#outcomes.set(named, theirs ? "kept" : "omitted");
+      if (replaces || isWithheld) outcomes.set(named, replaces ? "replaced" : "withheld");
+      else if (!outcomes.has(named)) outcomes.set(named, theirs ? "kept" : "omitted");
     }
     const files = own.size === 0 ? kept : await readLocalFiles(this.#cli, source, skipped, kept);
-    return files === "tooLarge" ? files : files.toSorted(byPath);
+    return { kind: "directory", files: files === "tooLarge" ? files : files.toSorted(byPath), outcomes } as const;
   }
 
   async #listOwn(source: string, isDirectory: boolean): Promise<string[]> {
@@ -176,17 +205,6 @@ export class KeptMounts implements LocalDirectories {
     const paths: string[] = [];
     for await (const { type, path } of this.#cli.env.files.walk(source)) if (type === "file") paths.push(path);
     return paths;
-  }
-
-  async #readStored(source: string): Promise<MountSource | undefined> {
-    const { files, origin, paths: [first = ""] = [] } = this.#input.deployed;
-    const tree = new TreeFiles(toFileTree(files), origin);
-    const directory = origin?.directory ?? posix.join(tree.root, posix.dirname(first));
-    const path = posix.join(directory, this.#nameOf(source));
-    return tree.read(origin?.mounts[path] === undefined && origin?.mounts[source] ? source : path).catch((error) => {
-      if (error instanceof DeployError) return undefined;
-      throw error;
-    });
   }
 
   async #asks(source: string): Promise<boolean> {
@@ -197,16 +215,20 @@ export class KeptMounts implements LocalDirectories {
 
   #nameOf = (path: string) => posix.relative(this.#input.directory, path) || ".";
   #isAllowed = (path: string) =>
-    !this.#input.privateFiles.includes(path) && this.#input.replaces.some((one) => isWithin(path, one));
+    !this.#input.privateFiles.includes(path) && this.#allowed(replacePrefix).some((one) => isWithin(path, one));
+  #allowed = (prefix: string) =>
+    this.#input.allow.flatMap((id) =>
+      id.startsWith(prefix) ? absolutePath(this.#input.directory, id.slice(prefix.length)) : [],
+    );
 
-  #flagFor(path: string): string {
-    const id = replacePrefix + this.#nameOf(path);
+  #flagFor(path: string, prefix = replacePrefix): string {
+    const id = prefix + this.#nameOf(path);
     return `--allow ${/^[\w:./@+-]+$/.test(id) ? id : shellQuote(id)}`;
   }
 
   /** Describes what `read` has decided so far. */
   notes(): string[] {
-    const { app, ignored, replaces } = this.#input;
+    const { app, ignored } = this.#input;
     const pathsOf = (...wanted: Outcome[]) =>
       [...this.#outcomes].flatMap(([path, outcome]) => (wanted.includes(outcome) ? path : []));
     const note = (paths: readonly string[], text: (names: string) => string) =>
@@ -215,7 +237,7 @@ export class KeptMounts implements LocalDirectories {
       `To deploy yours, add ${pathsOf(outcome)
         .map((path) => this.#flagFor(path))
         .join(" ")}`;
-    const unused = replaces.filter(
+    const unused = this.#allowed(replacePrefix).filter(
       (one) => ![...this.#outcomes.keys()].some((to) => isWithin(to, one) || isWithin(one, to)),
     );
     return [
@@ -226,9 +248,13 @@ export class KeptMounts implements LocalDirectories {
         (names) => `${app} does not get your ${names}, which Git ignores. ${hint("omitted")}`,
       ),
       ...note(
-        pathsOf("copied"),
+        pathsOf("data"),
+        (names) => `${app} keeps its data in ${names} on the server, so this checkout's files there are not deployed`,
+      ),
+      ...note(
+        pathsOf("detached"),
         (names) =>
-          `the ignored files in ${names} are kept as they were at the last deploy. If they were edited on the server since, deploy there again`,
+          `${app} can write to its ${names} on the server. If this deploy goes ahead, a read-only copy of this checkout's replaces it. To keep the app's, deploy without yours`,
       ),
       ...note(pathsOf("replaced"), (names) => `this deploy replaces the app's ${names} with this checkout's`),
       ...note(pathsOf("added"), (names) => `${app} has no ${names} yet, so it gets this checkout's, which Git ignores`),

@@ -24,6 +24,8 @@ const HostOrigin = z.object({
   root: z.string(),
   /** The Compose project's directory. */
   directory: z.string(),
+  /** The first commit of the Git repository, and the deployed directory's path in it, as "COMMIT:PATH". */
+  repository: z.string().optional(),
   /** Set if the host is a node. */
   node: z.string().optional(),
   /** The text files outside `root`, by absolute path. */

@@ -10,10 +10,14 @@ const clone = { host: "laptop", project: "clone" } as const;
 const onServer = { host: "node", project: "shop" } as const;
 
 /** Without WHERRY_ACCESS, a job's token stands for a person's login. */
-function colleagueOf(cluster: SimCluster, { secret }: Job) {
+function colleagueOf(cluster: SimCluster, { secret }: Job, nameFlags = ["--name", "shop"]) {
   return async (files: Files, flags: readonly string[] = [], expectedCode = 0): Promise<string> => {
     await cluster.writeProjectFiles(clone, files);
-    const { code, stdout, stderr } = await cluster.wherry(clone, ["deploy", "--token", secret, ...flags], 600_000);
+    const { code, stdout, stderr } = await cluster.wherry(
+      clone,
+      ["deploy", "--token", secret, ...nameFlags, ...flags],
+      600_000,
+    );
     expect(code, stdout + stderr).toBe(expectedCode);
     return stderr;
   };
@@ -124,8 +128,13 @@ scenario(
     await job.mustRun("deploy --saved-files");
     expect(await shop.containerIds()).toEqual(containers);
 
-    const notes = await colleague({ ...code("2", state), "html/db.php": "development" });
-    expect(notes).toContain("the ignored files in html are kept as they were at the last deploy");
+    await job.checkOut({ ...code("1", state), "state.php": "pipeline" });
+    expect(await job.mustFail("deploy")).toMatch(/If this deploy goes ahead, .* --allow data:web:\/state.php/s);
+
+    // The simulator has no exec, so the files that the app has now cannot be read.
+    const changed = { ...code("2", state), "html/db.php": "development" };
+    expect(await colleague(changed, [], 1)).toContain("add: --allow copy:html");
+    expect(await colleague(changed, ["--allow", "copy:html"])).not.toContain("matches no hazard");
     expect(await mounted(shop, "/www/index", "/www/db.php")).toEqual(["2", "production"]);
     const [{ mounts = [] } = {}] = (await shop.deploymentRecord("shop", "project.shop")).services;
     expect(mounts.map(({ backing }) => (backing.type === "hostPath" ? backing.path : backing.type))).toEqual([
@@ -137,25 +146,44 @@ scenario(
   },
 );
 
-scenario("a checkout needs no --name if it fits one app, and a build's env files are named", async (shop, cluster) => {
-  const files = (level: number) => ({
-    Dockerfile: `FROM base\nENV PROJECT=shop SERVICE=web\nENV LEVEL=${level}\nEXPOSE 80`,
-    ".gitignore": ".env*\n!.env.example",
-    ".dockerignore": ".env.test",
-  });
-  const envFiles = { ".env": "", ".env.example": "", ".env.test": "", "api/.env.local": "" };
-  await cluster.writeProjectFiles(projectDir, { ...files(1), ...envFiles });
-  expect(await shop.mustRun("deploy")).not.toContain("the build gets");
-  const colleague = colleagueOf(cluster, await Job.invite(shop, "ada --app shop --role deploy"));
-  expect(await colleague({ Dockerfile: "FROM base\nEXPOSE 81" }, [], 1)).toContain("add --name shop");
-  cluster.typedInput = "n\n";
-  expect(await colleague(files(2), [], 1)).toContain("Deploy this directory as shop?");
-  cluster.typedInput = undefined;
-  expect(await colleague({ ...files(2), ...envFiles })).toContain(
-    "the build gets this checkout's .env, api/.env.local,",
-  );
-  expect(await shop.levelEnvByService()).toEqual({ web: "2" });
-  await shop.mustRun("deploy --name staging");
-  await Job.invite(shop, "ada --app staging --role deploy");
-  await colleague(files(1), [], 1);
-});
+scenario(
+  "a checkout needs no --name in its app's repository, and a build's env files are named",
+  async (shop, cluster) => {
+    const files = (level: number) => ({
+      Dockerfile: `FROM base\nENV PROJECT=shop SERVICE=web\nENV LEVEL=${level}\nEXPOSE 80`,
+      ".gitignore": ".env*\n!.env.example",
+      ".dockerignore": ".env.test",
+      ".git/HEAD": "",
+    });
+    let firstCommit: string | undefined = "a1";
+    cluster.clientPrograms = {
+      start: (_, args) => ({
+        output: (async function* () {
+          if (args.includes("rev-parse")) yield Buffer.from(`${firstCommit === undefined}\n`);
+          if (args.includes("rev-list")) yield Buffer.from(`${firstCommit}\n`);
+        })(),
+        exited: Promise.resolve({ code: 0, stderr: "" }),
+      }),
+    };
+    const envFiles = { ".env": "", ".env.example": "", ".env.test": "", "api/.env.local": "" };
+    await cluster.writeProjectFiles(projectDir, { ...files(1), ...envFiles });
+    expect(await shop.mustRun("deploy")).not.toContain("the build gets");
+    const job = await Job.invite(shop, "ada --app shop --role deploy");
+    const colleague = colleagueOf(cluster, job, []);
+    // Neither another repository nor a shallow clone selects the app, although the files are the same.
+    for (firstCommit of ["b2", undefined]) expect(await colleague(files(1), [], 1)).toContain("add --name shop");
+    await job.checkOut(files(3));
+    await job.mustRun("deploy");
+    firstCommit = "a1";
+    expect(await colleague({ ...files(2), ...envFiles })).toContain(
+      "the build gets this checkout's .env, api/.env.local,",
+    );
+    expect(await shop.levelEnvByService()).toEqual({ web: "2" });
+    firstCommit = "b2";
+    expect(await colleague(files(2), [], 1)).toContain("add --name shop");
+    firstCommit = "a1";
+    await shop.mustRun("deploy --name staging");
+    await Job.invite(shop, "ada --app staging --role deploy");
+    await colleague(files(1), [], 1);
+  },
+);

@@ -1,5 +1,7 @@
 /** Simulates a server, a laptop and a Git server for the randomized deploy tests. */
+
 import { sleep } from "../../../env/clock.ts";
+import type { CommandRunner } from "../../../env/command_runner.ts";
 import type { HttpRelay } from "../../../env/http.ts";
 import type { EndpointAddress, Listener } from "../../../proxy/state.ts";
 import { type CommandResult, runWherry } from "../../command_line.ts";
@@ -36,6 +38,7 @@ export class SimCluster implements DeployCluster {
   clientClockOffsetMs = 0;
   /** Handles the HTTP requests that the CLI forwards, such as requests to a pod's proxy subresource. */
   clientRelay: HttpRelay | undefined;
+  clientPrograms: CommandRunner | undefined;
   /** If set, commands have a terminal, on which this is typed. */
   typedInput: string | undefined;
   #clientsStalledUntilMs = 0;
@@ -110,6 +113,7 @@ export class SimCluster implements DeployCluster {
       environment,
       clockOffsetMs: this.clientClockOffsetMs,
       httpRelay: this.clientRelay,
+      commandRunner: this.clientPrograms,
       stalledUntilMs: () => this.#clientsStalledUntilMs,
     });
   }

@@ -1,0 +1,139 @@
+import { afterAll, expect, test } from "bun:test";
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname } from "node:path";
+import { realDisk } from "../../env/real/fs/disk.ts";
+import { realLocalFiles } from "../../env/real/fs/local_files.ts";
+import type { Cli } from "../cli.ts";
+import { filesOf } from "./deployed_files.ts";
+import { IgnoredFiles } from "./ignored_files.ts";
+import { KeptMounts } from "./kept_mounts.ts";
+
+const base = mkdtempSync(`${tmpdir()}/wherry-kept-`);
+afterAll(() => rmSync(base, { recursive: true }));
+
+type Texts = Record<string, string>;
+
+interface Deploy {
+  /** The source that the app mounts from the server, and its files at the last deploy. "" is the source itself. */
+  readonly mounted: string;
+  readonly stored: Texts | "writable";
+  /** Its files now, where null is a link. Absent if they cannot be read. */
+  readonly live?: Record<string, string | null>;
+  readonly own: Texts;
+  /** The source in the deployer's Compose file, if it is another. */
+  readonly source?: string;
+  readonly isJob?: boolean;
+  readonly allow?: readonly string[];
+  /** What the deployer types on their terminal. */
+  readonly answer?: string;
+}
+
+async function deploy({ mounted, stored, live, own, source = mounted, isJob = false, allow = [], answer }: Deploy) {
+  const directory = mkdtempSync(`${base}/`);
+  for (const [path, text] of Object.entries(own)) {
+    mkdirSync(dirname(`${directory}/${path}`), { recursive: true });
+    writeFileSync(`${directory}/${path}`, text);
+  }
+  const terminal = {
+    ...{ inputIsTerminal: answer !== undefined, outputIsTerminal: true, writeError() {}, setRaw() {} },
+    input: () => [Buffer.from(`${answer}\n`)],
+  };
+  const env = { disk: realDisk, files: realLocalFiles, terminal, runningNodeDataDir: async () => undefined };
+  // Safe cast: only these effects are used.
+  const cli = { env, flags: { asksAboutHazards: true } } as unknown as Cli;
+  const [path, isWritable] = [`/srv/shop/${mounted}`, stored === "writable"];
+  const files = isWritable
+    ? "tooLarge"
+    : Object.entries(stored).map(([path, text]) => ({ path, mode: 0o644, base64: btoa(text) }));
+  const kind = mounted.includes(".") ? "file" : "directory";
+  const origin = { root: "/srv/shop", directory: "/srv/shop", node: "n1", texts: {} };
+  const mounts = new KeptMounts(cli, {
+    ...{ app: "shop", directory, isJob, allow, privateFiles: [], ignored: new IgnoredFiles(cli, directory) },
+    deployed: {
+      files: [],
+      settings: {},
+      origin: { ...origin, mounts: { [path]: { kind, files, isEditable: false } } },
+    },
+    mounts: [
+      {
+        ...{ service: "web", path: "/mounted", isWritable },
+        identity: { type: "path", source: `./${mounted}` },
+        backing: { type: "hostPath", node: "n1", path },
+      },
+    ],
+    async readLive() {
+      if (live === undefined) throw new Error("web is not running");
+      return Object.entries(live).map(([path, text]) => ({
+        path,
+        mode: 0o644,
+        bytes: text === null ? undefined : Buffer.from(text),
+      }));
+    },
+  });
+  const read = await mounts.read(`${directory}/${source}`);
+  const copy = Object.fromEntries(filesOf(read).map(({ path, bytes }) => [path, Buffer.from(bytes).toString()]));
+  return { result: typeof read?.keptAs === "object" ? "in place" : copy, notes: mounts.notes().join("\n") };
+}
+
+const rules = { ".gitignore": "*.local\ndata/\n" };
+const changed = { mounted: "etc", stored: { routes: "1", "db.local": "old" }, own: { ...rules, "etc/routes": "2" } };
+
+test.each([false, true])("an unchanged directory stays on the server (job: %p)", async (isJob) => {
+  for (const code of [{ routes: "1" }, { ".gitkeep": "" }] as Texts[]) {
+    const own = Object.fromEntries(Object.entries(code).map(([path, text]) => [`etc/${path}`, text]));
+    expect((await deploy({ mounted: "etc", stored: code, own: { ...rules, ...own }, isJob })).result).toBe("in place");
+  }
+});
+
+test("a changed directory gets the ignored files that the server has now", async () => {
+  const live = { routes: "edited", "db.local": "rotated", "smtp.local": "added" };
+  const expected = { ...live, routes: "2" };
+  for (const stored of [{ ...changed.stored, "gone.local": "deleted" }, { routes: "1" }] as Texts[]) {
+    const { result, notes } = await deploy({ ...changed, stored, live, own: { ...changed.own, "etc/smtp.local": "" } });
+    expect([result, notes]).toEqual([expected, "shop keeps its own etc/smtp.local, etc/db.local, which Git ignores"]);
+  }
+});
+
+test.each([
+  [undefined, "web is not running"],
+  [{ "db.local": "old", "key.local": null }, "links: etc/key.local"],
+])("a copy that may lack an ignored file needs consent (%p)", async (live, reason) => {
+  const risky = { ...changed, ...(live && { live }) };
+  for (const refused of [risky, { ...risky, isJob: true }, { ...risky, answer: "n" }])
+    await expect(deploy(refused)).rejects.toThrow(new RegExp(`${reason}.* --allow copy:etc$`));
+  for (const consent of [{ allow: ["copy:etc"] }, { answer: "y" }])
+    expect((await deploy({ ...risky, ...consent })).result).toEqual({ routes: "2", "db.local": "old" });
+});
+
+test("without a .gitignore, the server's files are not needed", async () => {
+  expect((await deploy({ ...changed, own: { "etc/routes": "2" } })).result).toEqual({ routes: "2" });
+});
+
+test.each([
+  ["etc", "etc/db.local", "db.local", (text: string): Texts => ({ "": text })],
+  ["etc/db.local", "etc", "", (text: string): Texts => ({ routes: "2", "db.local": text })],
+])("a mount of %s supplies the ignored file to a new mount of %s", async (mounted, source, name, expected) => {
+  const moved = { mounted, source, stored: { [name]: "old" }, own: { ...changed.own, "etc/db.local": "development" } };
+  expect((await deploy({ ...moved, live: { [name]: "rotated" } })).result).toEqual(expected("rotated"));
+  expect((await deploy({ ...moved, allow: [`copy:${source}`] })).result).toEqual(expected("old"));
+});
+
+test.each(["data/", "*.db"])("a writable directory stays on the server if %s is ignored", async (rule) => {
+  const own = { ".gitignore": rule, "data/app.db": "development" };
+  for (const deployer of [{ answer: "y" }, { isJob: true }])
+    expect(await deploy({ mounted: "data", stored: "writable", own, ...deployer })).toEqual({
+      result: "in place",
+      notes: expect.stringContaining("keeps its data in data"),
+    });
+});
+
+test("a job is not promised that its copy replaces a writable file on the server", async () => {
+  const { notes } = await deploy({
+    mounted: "a.local",
+    stored: "writable",
+    own: { ...rules, "a.local": "" },
+    isJob: true,
+  });
+  expect(notes).toMatch(/^shop can write to its a.local on the server. If this deploy goes ahead, .* without yours$/);
+});
