@@ -20,7 +20,7 @@ interface Entry {
   readonly addresses: readonly string[];
 }
 
-function haveCommonNetwork(one: DnsService, other: DnsService): boolean {
+export function haveCommonNetwork(one: DnsService, other: DnsService): boolean {
   const isSameNamespace = one.namespace === other.namespace;
   return (one.networks ?? []).some((network) =>
     other.networks?.some(

@@ -44,6 +44,7 @@ function withHiddenValues(value: unknown): unknown {
     if (Array.isArray(field) && (key === "command" || key === "args")) return [hidden];
     if (Array.isArray(field) && (key === "env" || key === "httpHeaders"))
       return field.map((entry) => (isRecord(entry) && !entry.valueFrom ? { ...entry, value: hidden } : entry));
+    if (key === "ephemeralContainerStatuses") return withoutTerminationMessages(field);
     if (!isRecord(field)) return withHiddenValues(field);
     if (key === "httpGet" && String(field.path).includes("?")) return withHiddenValues({ ...field, path: hidden });
     if (key === "status" && isRunPod(value.metadata)) return withoutTerminationMessages(withHiddenValues(field));

@@ -2,7 +2,7 @@ import { resourcePath } from "../../client/rest/api_connection.ts";
 import { readList } from "../../client/rest/object.ts";
 import { networkPolicyKind } from "../../kinds/networking/network_policy.ts";
 import { roleBindingKind } from "../../kinds/rbac/role_binding.ts";
-import { fieldOf } from "../../lib/record.ts";
+import { fieldOf, listAt } from "../../lib/record.ts";
 import { accessLabel, limitsPolicyName } from "../../wherry_api/access/names.ts";
 import { endAccessPath } from "../../wherry_api/access/routes.ts";
 import type { DeployContext } from "./context.ts";
@@ -31,6 +31,7 @@ export async function withoutInvitations<T>(
   return withLock(context, isInvited ? removalLock(namespace) : undefined, async () => {
     const result = await api.json({ method: "POST", path: endAccessPath, body }).catch(ignoreForbiddenOrNotFound);
     if (fieldOf(result, "ended")) await report(endedNote);
+    for (const text of listAt(result, "notes")) await report({ type: "note", text: String(text) });
     return remove();
   });
 }

@@ -11,11 +11,24 @@ export const invitedApps = (session: Promise<Session>) =>
     () => [],
   );
 
+type AppRef = { readonly name: string; readonly namespace?: string | undefined };
+
+const invitationEnded = (app: string) =>
+  new Error(printable(`you no longer have an invitation to ${app}. Ask an admin for a new one`));
+
+/** Returns the user's roles for the app. Throws if their invitation has ended with its removal. */
+export async function checkOwnRoles(cli: Cli, app: AppRef): Promise<string[]> {
+  const invitations = (await invitedApps(cli.session())).filter((one) =>
+    app.namespace === undefined ? one.app === app.name : one.namespace === app.namespace,
+  );
+  const roles = invitations.flatMap(({ role, isGone }) => (isGone ? [] : role));
+  if (invitations.length > 0 && roles.length === 0) throw invitationEnded(app.name);
+  return roles;
+}
+
 /** Stops a command before it has printed steps that it may not take. */
-export async function requireRoleDeploy(cli: Cli, app: { readonly name: string; readonly namespace?: string }) {
-  const roles = (await invitedApps(cli.session()))
-    .filter((one) => (app.namespace === undefined ? one.app === app.name : one.namespace === app.namespace))
-    .map(({ role }) => role);
+export async function requireRoleDeploy(cli: Cli, app: AppRef) {
+  const roles = await checkOwnRoles(cli, app);
   if (roles.length > 0 && !roles.includes("deploy"))
     throw new Error(printable(`you may only view ${app.name}. Ask an admin for the role deploy`));
 }
@@ -24,8 +37,10 @@ export async function requireRoleDeploy(cli: Cli, app: { readonly name: string; 
 export async function withOwnRole(error: unknown, session: Promise<Session> | undefined, command: string) {
   if (!(error instanceof StatusError && isForbidden(error) && / cannot \w+ (resource|path) /.test(error.message)))
     return error;
-  const apps = session ? await invitedApps(session) : [];
-  if (apps.length === 0) return error;
+  const all = session ? await invitedApps(session) : [];
+  const apps = all.filter(({ isGone }) => !isGone);
+  if (all.length === 0) return error;
+  if (apps.length === 0) return invitationEnded(all.map(({ app }) => app).join(" or "));
   const own = apps.find(({ role }) => role === "deploy");
   const nextStep =
     command === "deploy" && own && !apps.some(({ namespace }) => error.message.includes(`namespace "${namespace}"`))

@@ -11,6 +11,7 @@ import { findObject, readAnyList } from "../../client/rest/object.ts";
 import { type AppRef, namespaceToName } from "../../health/diagnosis/command_text.ts";
 import { deploymentKind } from "../../kinds/apps/deployment.ts";
 import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
+import { checkOwnRoles } from "../access/own_role.ts";
 import type { Cli } from "../cli.ts";
 import { printable } from "../output/table.ts";
 import { listSourcesOrEmpty } from "../sources/source_api.ts";
@@ -73,13 +74,14 @@ export async function listApps(cli: Cli): Promise<App[]> {
   return (await withoutForks(cli, await visibleApps(cli))).toSorted((a, b) => (keyOf(a) < keyOf(b) ? -1 : 1));
 }
 
-/** Returns undefined if no app has the name. Throws if it is ambiguous. */
+/** Returns undefined if no app has the name. Throws if it is ambiguous, or if the invitation to it has ended. */
 export async function lookUpApp(cli: Cli, name: string): Promise<App | undefined> {
   const apps = await visibleApps(cli, name);
   const named = apps.filter((app) => [app.id.name, `${app.id.type}/${app.id.name}`, sourceNameOf(app)].includes(name));
   // Hints know a project only by its label.
   const found = named.length > 0 ? named : apps.filter(({ id }) => objectName(id.name) === name);
   const matches = await withoutForks(cli, found, name);
+  if (matches.length === 0) await checkOwnRoles(cli, { name });
   const matchesIn = (namespace: string | undefined) => matches.filter(({ id }) => id.namespace === namespace);
   const own = matchesIn(ownNamespaceOf(name));
   const current = matchesIn((await cli.session()).namespace);

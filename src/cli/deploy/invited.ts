@@ -3,7 +3,7 @@ import { posix } from "node:path";
 import { readRecord } from "../../apps/deploy/record/store.ts";
 import { readSettings } from "../../apps/deploy/settings/saved.ts";
 import { readDefinition } from "../../apps/deploy/settings/stored_definition.ts";
-import { invitedApps } from "../access/own_role.ts";
+import { invitedApps, requireRoleDeploy } from "../access/own_role.ts";
 import type { Cli } from "../cli.ts";
 import { resolveTarget } from "../compose/target.ts";
 import { printable } from "../output/table.ts";
@@ -30,6 +30,7 @@ export async function deployAsInvited(
   if (meant) return deployAsInvited(cli, { ...request, name: meant }, detected);
   const find = (one: Cli) => findProject(one, request, detected);
   const { name, namespace } = await resolveTarget(cli, lookedUp);
+  await requireRoleDeploy(cli, { name, namespace });
   const { api } = await cli.session();
   const id = { type: "compose", name, namespace } as const;
   const deployed = await readDefinition(api, id);

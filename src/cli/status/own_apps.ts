@@ -26,7 +26,8 @@ export async function inReadableNamespaces<T>(cli: Cli, read: (namespace: string
   return Promise.all([read(undefined)]).catch(async (error: unknown) => {
     if (!isForbidden(error)) throw error;
     const invited = cli.flags.namespace === undefined ? await invitedApps(cli.session()) : [];
-    const namespaces = invited.length > 0 ? invited.map(({ namespace }) => namespace) : [session.namespace];
+    const own = invited.flatMap(({ namespace, isGone }) => (isGone ? [] : namespace));
+    const namespaces = own.length > 0 ? own : [session.namespace];
     return Promise.all([...new Set(namespaces)].map(read));
   });
 }

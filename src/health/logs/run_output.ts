@@ -1,11 +1,13 @@
-/** Keeps the output of `run` out of a viewer's search. */
+/** Keeps the output of `run` and `debug` out of a viewer's search. */
 import { hasGeneratedName } from "../../wherry_api/access/runs.ts";
 import { maxLogPageLines } from "../../wherry_api/metrics/logs.ts";
 import type { LineOrigin, NodePage, NodeQuery } from "./node_logs.ts";
 import { cutPage } from "./page.ts";
 
-export function mayBeRunOutput({ app, service, pod, isRun }: LineOrigin): boolean {
+export function mayBeRunOutput({ app, service, pod, container = "", isRun }: LineOrigin): boolean {
   if (isRun !== undefined || pod === undefined) return isRun === true;
+  // These are the names that `wherry debug` and `kubectl debug` choose.
+  if (/^debugger(-\w+)?$/.test(container)) return true;
   // Outside a Compose project, the service is the pod's controller, or else the pod itself.
   return app === "" ? service === pod : !hasGeneratedName(pod, [service]);
 }

@@ -3,14 +3,14 @@ import { z } from "zod";
 import { authorize } from "../../api/authorization.ts";
 import { jsonResponse, methodNotAllowed } from "../../api/http/respond.ts";
 import { readJson } from "../../api/http/wherry/json_body.ts";
-import { AccountName, summaryOf } from "../../cluster/access/account.ts";
+import { AccountName, type Grant, summaryOf } from "../../cluster/access/account.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { refusedConnectionsPath } from "../../wherry_api/access/connections.ts";
 import { accessRoles, accountsPath, endAccessPath, ownAccountPath } from "../../wherry_api/access/routes.ts";
 import type { Caller, CallerRoute } from "../api/caller_routes.ts";
 import type { AccessContext } from "./api_location.ts";
 import { deleteBinding, findGoneGrants } from "./bindings.ts";
-import { endRuns } from "./end_runs.ts";
+import { endRuns, findUnknownRuns } from "./end_runs.ts";
 
 const InviteBody = z.strictObject({
   name: AccountName,
@@ -57,9 +57,10 @@ export function accountRoutes(context: AccessContext): CallerRoute[] {
           throw new StatusError(404, "NotFound", `nobody named ${JSON.stringify(name)} has access`, {});
         for (const grant of account.grants) await deleteBinding(api.admin, grant);
         const endedRuns = await endRuns(api.admin, account, []);
+        const unknownRuns = await findUnknownRuns(api.admin, account);
         await accounts.delete(account);
         log.info("access was revoked", { user: account.name, by: caller.identity.name });
-        return jsonResponse(200, { ...summaryOf(account, clock.now()), endedRuns });
+        return jsonResponse(200, { ...summaryOf(account, clock.now()), endedRuns, unknownRuns });
       },
     },
     {
@@ -83,7 +84,12 @@ export function accountRoutes(context: AccessContext): CallerRoute[] {
       async handle(request, { identity }) {
         if (request.method !== "GET") throw methodNotAllowed();
         const account = await accounts.ofUser(identity);
-        return jsonResponse(200, { name: identity.name, account: account && summaryOf(account, clock.now()) });
+        // Unlike a list of the bindings, the authorizer needs no quorum.
+        const isGone = ({ role, namespace }: Grant) => {
+          const verb = role === "view" ? "list" : "create";
+          return !api.core.authorizer.decide({ identity, verb, group: "", resource: "pods", namespace }).allowed;
+        };
+        return jsonResponse(200, { name: identity.name, account: account && summaryOf(account, clock.now(), isGone) });
       },
     },
     {

@@ -8,9 +8,11 @@ import { waitUntilUnlocked } from "../../apps/deploy/execute/lock.ts";
 import { listRecords } from "../../apps/deploy/record/store.ts";
 import type { RestClient } from "../../client/rest/api_connection.ts";
 import type { Grant } from "../../cluster/access/account.ts";
+import { describeEndedRun } from "../../wherry_api/access/routes.ts";
 import type { Caller } from "../api/caller_routes.ts";
 import type { AccessContext } from "./api_location.ts";
 import { bindingNameOf, deleteBinding, findGoneGrants, markAsEnding } from "./bindings.ts";
+import { endRuns } from "./end_runs.ts";
 
 type Context = Pick<AccessContext, "api" | "clock" | "random">;
 
@@ -32,7 +34,7 @@ export async function serveEndAccess(context: Context, request: Request, caller:
   );
   for (const { id, grant } of ending)
     await (id === identity.uid ? markAsEnding(api.admin, grant) : endGrant(context, id, grant));
-  return jsonResponse(200, { ended: ending.length });
+  return jsonResponse(200, { ended: ending.length, notes: await endRunsIn(context, namespace, ends) });
 }
 
 /** Ends the invitation of a marked binding, as soon as its user's removal has finished or was interrupted. */
@@ -45,6 +47,20 @@ export async function endAfterRemoval(
   await waitUntilUnlocked({ api: client, clock: context.clock, signal, report: () => {} }, removalLock(namespace));
   for (const { id, grants } of await context.api.accounts.list())
     for (const grant of grants) if (bindingNameOf(grant) === name) await endGrant(context, id, grant);
+  await endRunsIn(context, namespace);
+}
+
+/** Goes by the grants that are left, so that a repeated removal ends what an interrupted one has missed. */
+async function endRunsIn({ api }: Context, namespace: string, isEnding?: (grant: Grant) => boolean): Promise<string[]> {
+  const isGone = await findGoneGrants(api.admin);
+  const notes: string[] = [];
+  for (const account of await api.accounts.list()) {
+    if (!account.grants.some((grant) => grant.role === "deploy" && grant.namespace === namespace)) continue;
+    const kept = account.grants.filter((grant) => !isGone(grant) && !isEnding?.(grant));
+    for (const run of await endRuns(api.admin, account, kept, namespace))
+      notes.push(describeEndedRun(account.name, run));
+  }
+  return notes;
 }
 
 /** With a new ID, the grant is still listed as removed, but its user loses a group, which ends their open watches. */

@@ -1,12 +1,14 @@
 /** Finds what an app's limits would close if they applied now. See "An invitation" in cluster/access/DESIGN.md. */
 import { isFinished } from "../../apps/deploy/execute/stopped.ts";
 import type { LiveObject } from "../../apps/deploy/plan/plan.ts";
+import { podTemplateOf } from "../../apps/deploy/plan/usage.ts";
 import { variablesOf } from "../../apps/deploy/record/variables.ts";
 import { containersOf } from "../../apps/deploy/record/workloads.ts";
+import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { listAt } from "../../lib/record.ts";
 import type { Limits } from "../../wherry_api/access/limits.ts";
 import type { AccessContext } from "./api_location.ts";
-import { askNodes, readClusterObjects } from "./connection_survey.ts";
+import { askNodes, cachedRead, readClusterObjects } from "./connection_survey.ts";
 import { type Closed, Destinations } from "./destinations.ts";
 import { recentConnectionsOperation } from "./operations.ts";
 
@@ -30,7 +32,8 @@ export async function findClosings(
     apps: [app],
   } = limits;
   const cluster = await readClusterObjects(context.api.admin);
-  const destinations = new Destinations(limits, cluster);
+  const { items: namespaces } = await context.api.admin.list(namespaceKind, cachedRead);
+  const destinations = new Destinations(limits, { ...cluster, namespaces });
   const { items, unaskedFor } = await askNodes(context, cluster, recentConnectionsOperation, { namespace });
   const recent = items
     .flatMap((connection) => destinations.ofConnection(connection))
@@ -59,17 +62,28 @@ export function namedByVariables(
       listAt(object, "metadata", "ownerReferences").length === 0 && !(kind.kind === "Pod" && isFinished(object)),
   );
   const variables = current.flatMap(({ object, namespace }) =>
-    containersOf(object).flatMap((container) => [...variablesOf(container, namespace, objects)]),
+    containersOf(object).flatMap((container) => {
+      const own = [...variablesOf(container, namespace, objects)];
+      // A host's port is often in a variable of its own.
+      const numbers = own.flatMap(([, value = ""]) => (/^\d+$/.test(value) ? value : []));
+      const searches = listAt(podTemplateOf(object), "spec", "dnsConfig", "searches");
+      return own.map(([name, value = ""]) => ({ name, value, numbers, searches }));
+    }),
   );
-  return variables.flatMap(([name, value = ""]) => {
+  return variables.flatMap(({ name, value, numbers, searches }) => {
     const holding = (what: string) => (one: Closed) => ({ ...one, evidence: `the variable ${name} ${what} ${one.to}` });
-    return [...value.toLowerCase().matchAll(/([\w.-]+)(?::(\d+))?/g)].flatMap(([, word = "", port]) => {
+    // A URL's scheme and user, as in postgres://postgres@db, may be another app's name by chance.
+    const text = value.toLowerCase().replace(/\w{1,20}:\/\/([^\s/@]{0,256}@)?/g, " ");
+    return [...text.matchAll(/([\w.-]+)(?::(\d+))?/g)].flatMap(([, word = "", port]) => {
       const host = word.replace(/\.$/, "");
-      if (!host.includes(".")) return [];
+      const internal = [host, ...searches.map((domain) => `${host}.${domain}`)]
+        .flatMap((one) => destinations.ofInternalHost(one, clusterDomain))
+        .map(holding("holds an internal address of"));
+      if (!host.includes(".")) return internal;
       return [
-        ...destinations.ofInternalHost(host, clusterDomain).map(holding("holds an internal address of")),
+        ...internal,
         ...destinations.ofDomain(host, port).map(holding("holds a domain that also leads to")),
-        ...destinations.ofServerPort(host, port).map(holding("holds the address of")),
+        ...destinations.ofServerPorts(host, port ? [port] : numbers).map(holding("holds the address of")),
       ];
     });
   });

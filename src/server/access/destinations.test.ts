@@ -1,10 +1,13 @@
 import { expect, test } from "bun:test";
+import type { LiveObject } from "../../apps/deploy/plan/plan.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
+import { dnsAliasesAnnotation, networksAnnotation } from "../../kinds/core/service/annotations.ts";
 import type { Service } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { Ingress } from "../../kinds/networking/ingress.ts";
 import { namespaceAccess, networkAccess, publishedPortAccess } from "../../wherry_api/access/limits.ts";
 import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
+import { namedByVariables } from "./closings.ts";
 import { type Closed, Destinations } from "./destinations.ts";
 
 const object = <T>(namespace: string, name: string, spec: object, status: object = {}, project = namespace) => {
@@ -15,6 +18,11 @@ const object = <T>(namespace: string, name: string, spec: object, status: object
   };
   return { metadata: { namespace, name, labels }, spec, status } as unknown as Observed<T>;
 };
+const onNetwork = (namespace: string, name: string, clusterIP: string, network: string, aliases = "") => {
+  const service = object<Service>(namespace, name, { clusterIP, selector: { name } });
+  const annotations = { [networksAnnotation]: network, [dnsAliasesAnnotation]: aliases };
+  return { ...service, metadata: { ...service.metadata, annotations } };
+};
 const published = [{ port: 587 }, { port: 53, protocol: "UDP" }];
 const objects = {
   pods: [
@@ -23,8 +31,10 @@ const objects = {
     object<Pod>("shop", "ended", { containers: [] }, { podIP: "10.42.0.3", phase: "Succeeded" }),
   ],
   services: [
-    object<Service>("shop", "web", { clusterIP: "10.43.0.2" }),
-    object<Service>("mail", "relay", { clusterIP: "10.43.0.3", selector: { name: "relay" } }),
+    onNetwork("shop", "web", "10.43.0.2", "shop_default"),
+    onNetwork("mail", "relay", "10.43.0.3", "shared:shop_default", "smtp,web,smtp.example"),
+    onNetwork("mail", "queue", "10.43.0.5", "mail_default"),
+    object<Service>("shop", "outbox", { type: "ExternalName", externalName: "queue.mail.svc.cluster.local" }),
     object<Service>(
       "mail",
       "relay-published",
@@ -75,24 +85,40 @@ test("a published port opens only itself, and an app or its network opens all of
   expect(openers(networkAccess("mail"))).toEqual(["", "", ""]);
 });
 
+const openerOfVariables = (containers: readonly string[], dnsConfig = {}) => {
+  const envOf = (values: string) => values.split(" ").map((value, at) => ({ name: `V${at}`, value }));
+  const spec = { dnsConfig, containers: containers.map((values) => ({ name: "main", env: envOf(values) })) };
+  const pod = {
+    kind: { kind: "Pod" },
+    namespace: "shop",
+    object: { apiVersion: "v1", kind: "Pod", spec },
+  } as unknown as LiveObject;
+  return argumentsOf(namedByVariables(allowing(), [pod], "cluster.local"));
+};
+
 test.each([
-  ["relay.mail", undefined, "mail"],
-  ["relay.mail.svc.cluster.local", "25", "mail"],
-  ["10.43.0.3", undefined, "mail"],
-  ["db-0.db.data.svc", undefined, "'connections to the namespace data'"],
-  ["mail.example", "587", "mail:587"],
-  ["mail.example", undefined, "mail:587,mail:53/udp,mail:26"],
-  ["192.0.2.1", "587", "mail:587"],
-  ["host.docker.internal", "587", "mail:587"],
-  ...["web.shop", "shop.example", "data.example", "kubernetes.default.svc", "relay.mail.example", "192.0.2.1"].map(
-    (host): [string, undefined, string] => [host, undefined, ""],
-  ),
-])("a variable with the host %s and the port %p needs the allowance %p", (host, port, expected) => {
-  const destinations = allowing();
-  const closed = [
-    ...destinations.ofInternalHost(host, "cluster.local"),
-    ...destinations.ofDomain(host, port),
-    ...destinations.ofServerPort(host, port),
-  ];
-  expect(argumentsOf(closed)).toBe(expected);
+  ...["relay.mail", "relay.mail.svc.cluster.local:25", "10.43.0.3", "smtp.mail.svc"].map((one) => [one, "mail"]),
+  ...["relay", "smtp://user@relay:25", "SMTP", "outbox"].map((one) => [one, "mail"]),
+  ["db-0.db.data.svc", "'connections to the namespace data'"],
+  ["mail.example:587", "mail:587"],
+  ["mail.example", "mail:587,mail:53/udp,mail:26"],
+  ...["192.0.2.1", "host.docker.internal"].flatMap((host) => [
+    [`${host}:587`, "mail:587"],
+    [`${host} 587`, "mail:587"],
+    [`${host}:5432 587`, ""],
+    [`${host} 5432`, ""],
+  ]),
+  ["host.docker.internal 26", "mail:26"],
+  ...["web.shop", "shop.example", "data.example", "kubernetes.default.svc", "relay.mail.example"].map((one) => [
+    one,
+    "",
+  ]),
+  ...["web", "queue", "smtp://relay:secret@web", "smtp.example", "198.51.100.1 587"].map((one) => [one, ""]),
+])("a container with the variables %s needs the allowance %p", (values = "", expected = "") => {
+  expect(openerOfVariables([values])).toBe(expected);
+});
+
+test("a name counts with the pod's search domains, and a port only in the host's container", () => {
+  expect(openerOfVariables(["queue"], { searches: ["mail.svc.cluster.local"] })).toBe("mail");
+  expect(openerOfVariables(["host.docker.internal", "587"])).toBe("");
 });

@@ -1,6 +1,8 @@
 /** Finds which app an address or a name leads to, and whether an app's limits close it. This module does no I/O. */
+import type { DnsService } from "../../dns/cluster_records.ts";
 import { namespaceToName, wherryCommand } from "../../health/diagnosis/command_text.ts";
 import { serviceSelects } from "../../health/diagnosis/routing.ts";
+import type { Namespace } from "../../kinds/core/namespace.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Service } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
@@ -16,6 +18,7 @@ import {
   publishedPortAccess,
 } from "../../wherry_api/access/limits.ts";
 import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
+import { internalNames } from "./internal_names.ts";
 import type { Connection } from "./operations.ts";
 
 type Owner = Observed<Pod> | Observed<Service>;
@@ -24,6 +27,8 @@ export interface ClusterObjects {
   readonly pods: readonly Observed<Pod>[];
   readonly services: readonly Observed<Service>[];
   readonly ingresses: readonly Observed<Ingress>[];
+  /** Only names need them, because a fork shares no network. */
+  readonly namespaces?: readonly Observed<Namespace>[];
 }
 
 /** Something that the limits close. */
@@ -55,6 +60,7 @@ export class Destinations {
   readonly #objects: ClusterObjects;
   readonly #pods: ReadonlyMap<string, Observed<Pod>>;
   readonly #publishers: readonly Owner[];
+  #names: ReadonlyMap<string, DnsService> | undefined;
 
   constructor(limits: Limits, objects: ClusterObjects) {
     this.#limits = limits;
@@ -83,11 +89,11 @@ export class Destinations {
 
   /** Empty unless `host` is an internal name or address of another app. */
   ofInternalHost(host: string, clusterDomain: string): Closed[] {
-    const name = host.replace(`.svc.${clusterDomain}`, ".svc").replace(/\.svc$/, "");
-    const named = this.#objects.services.find(({ metadata, spec }) => {
-      const own = `${metadata.name}.${metadata.namespace}`;
-      return name === own || (spec.clusterIP === "None" && name.replace(/^[^.]+\./, "") === own);
-    });
+    const first = this.#lookUp(host, clusterDomain);
+    const found = first?.alias === undefined ? first : this.#lookUp(first.alias, clusterDomain);
+    const named = this.#objects.services.find(
+      ({ metadata }) => metadata.name === found?.name && metadata.namespace === found.namespace,
+    );
     const owner = named ?? this.#at(host);
     // The nodes themselves serve these two.
     const isOfNodes = /^(default\/kubernetes|kube-system\/kube-dns)$/;
@@ -109,17 +115,25 @@ export class Destinations {
     );
   }
 
-  /** The published port that `host` and `portNumber` name, if `host` is a server. */
-  ofServerPort(host: string, portNumber: string | undefined): Closed[] {
-    return this.#objects.services
-      .filter(({ status }) =>
-        status.loadBalancer?.ingress?.some(({ ip }) => [ip, "host.docker.internal"].includes(host)),
-      )
-      .flatMap((service) =>
-        serverPortsOf(service)
-          .filter((port) => port.startsWith(`${portNumber}/`))
-          .flatMap((port) => this.#closed(service, port, { isPublished: true })),
+  /** The published ports among `portNumbers`, if `host` is a server. */
+  ofServerPorts(host: string, portNumbers: readonly string[]): Closed[] {
+    const addressesOf = (owner: Owner) =>
+      isPod(owner) ? [owner.status.hostIP] : (owner.status.loadBalancer?.ingress ?? []).map(({ ip }) => ip);
+    return this.#publishers
+      .filter((owner) => host === "host.docker.internal" || addressesOf(owner).includes(host))
+      .flatMap((owner) =>
+        serverPortsOf(owner)
+          .filter((port) => portNumbers.some((number) => port.startsWith(`${number}/`)))
+          .flatMap((port) => this.#closed(owner, port, { isPublished: true })),
       );
+  }
+
+  #lookUp(host: string, clusterDomain: string): DnsService | undefined {
+    this.#names ??= internalNames(this.#limits.namespace, { namespaces: [], ...this.#objects });
+    const name = host.replace(`.svc.${clusterDomain}`, ".svc").replace(/\.svc$/, "");
+    // The pods of a headless Service have names below its own.
+    const parent = this.#names.get(/^[^.]+\.(.+\..+)/.exec(name)?.[1] ?? "");
+    return this.#names.get(name) ?? (parent?.addresses ? undefined : parent);
   }
 
   #at(address: string): Owner | undefined {

@@ -95,6 +95,7 @@ test.each([
     const hidden = [
       { pod: "web-5d9c7b6f84-bbbbb", isRun: true },
       ...["web-run-x2x2x2x2x2x2", "web-1", "test-https", "debug"].map((pod) => ({ pod })),
+      ...["debugger", "debugger-2"].map((container) => ({ pod: "web-5d9c7b6f84-ccccc", container })),
       { app: "", service: "shell", pod: "shell" },
     ];
     const shown = [

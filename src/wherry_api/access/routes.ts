@@ -55,7 +55,7 @@ export interface Invitation {
 export interface AccountSummary {
   readonly name: string;
   readonly isJob: boolean;
-  /** `isGone` is set if the app's namespace was deleted, which has ended that access. */
+  /** `isGone` is set if the app was removed permanently, which has ended that access. */
   readonly access: readonly (Access & { readonly isGone?: boolean | undefined })[];
   readonly invitedBy: string;
   readonly createdAt: string;
@@ -75,13 +75,18 @@ export interface EndedRun {
   readonly app?: string | undefined;
 }
 
-/** The response to `DELETE accountsPath/NAME`. Earlier releases omit `endedRuns`. */
+/** The response to `DELETE accountsPath/NAME`. Earlier releases omit the runs. */
 export interface Revocation extends AccountSummary {
   readonly endedRuns?: readonly EndedRun[] | undefined;
+  /** Runs in the user's apps that go on, because their starter was not recorded. */
+  readonly unknownRuns?: readonly EndedRun[] | undefined;
 }
 
 export const describeEndedRun = (user: string, { name, namespace, app = namespace }: EndedRun): string =>
   `the container ${name}, which ${user} started with run in ${app}, is being stopped`;
+
+export const describeUnknownRun = (user: string, { name, namespace, app = namespace }: EndedRun): string =>
+  `the container ${name} still runs in ${app}, and who started it is not known. If it was ${user}, run: wherry delete pod ${name} -n ${namespace}`;
 
 /** `GET ownAccountPath`. A user without an account, such as the owner of the admin kubeconfig, has only a name. */
 export interface OwnAccount {

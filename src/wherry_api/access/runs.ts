@@ -13,6 +13,11 @@ export const isRunPod = (metadata: unknown): boolean =>
   fieldOf(metadata, "labels", oneOffLabel) !== undefined ||
   listAt(metadata, "managedFields").some((entry) => fieldOf(entry, "manager") === runFieldManager);
 
+/** An ephemeral container, which `debug` adds to an app's pod, prints what its user asks for, as a run does. */
+export const isRunContainer = (pod: unknown, container: string): boolean =>
+  isRunPod(fieldOf(pod, "metadata")) ||
+  listAt(pod, "spec", "ephemeralContainers").some((one) => fieldOf(one, "name") === container);
+
 const suffix = "[bcdfghjklmnpqrstvwxz2456789]{5}";
 /** The middle part is the hash of a Deployment's template, or the minute of a CronJob's run. */
 const nameWithRevision = new RegExp(`.-([4-9bcdf]{6,10}|\\d{8})-${suffix}$`);

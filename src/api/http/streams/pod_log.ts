@@ -1,7 +1,7 @@
 import { containerWaitingMessage } from "../../../kinds/core/pod/waiting_container.ts";
 import { badRequest, invalid, isNotFound, StatusError } from "../../../kinds/meta/status_error.ts";
 import { isRecord } from "../../../lib/record.ts";
-import { isRunPod } from "../../../wherry_api/access/runs.ts";
+import { isRunContainer } from "../../../wherry_api/access/runs.ts";
 import type { LogRequest } from "../../../wherry_api/node/kubelet_request_handler.ts";
 import { hidesValuesFrom } from "../../rbac/hidden_values.ts";
 import { arrayAt, recordAt, stringAt } from "../codec/json_value.ts";
@@ -15,12 +15,12 @@ import { pullStream } from "./pull_stream.ts";
 export async function serveLog(options: HttpOptions, resource: ResourceRequest): Promise<Response> {
   const target = await authorizeAndReadPod(options, resource, "get");
   const reader = { identity: resource.identity, namespace: target.ref.namespace };
-  if (isRunPod(recordAt(target.pod, "metadata")) && hidesValuesFrom(options.authorizer, reader)) {
-    const message = `${target.ref.name} was started with run, so its output may show variables. Ask an admin for the role deploy`;
-    throw new StatusError(403, "Forbidden", message, {});
-  }
   const parameters = resource.url.searchParams;
   const container = chooseContainer(target, parameters.get("container"));
+  if (isRunContainer(target.pod, container) && hidesValuesFrom(options.authorizer, reader)) {
+    const message = `the container ${container} of ${target.ref.name} was started with run or debug, so its output may show variables. Ask an admin for the role deploy`;
+    throw new StatusError(403, "Forbidden", message, {});
+  }
   const request: LogRequest = { pod: target.ref, container, ...logOptions(target.ref.name, parameters) };
   // An unscheduled pod has an empty log.
   if (target.nodeName === "") return textResponse(200, "");

@@ -4,9 +4,9 @@ import { isForbidden, isNotFound } from "../../../kinds/meta/status_error.ts";
 import { listAt } from "../../../lib/record.ts";
 import { ownAccountPath } from "../../../wherry_api/access/routes.ts";
 
-const OwnApp = z.object({ role: z.string(), app: z.string(), namespace: z.string() });
+const OwnApp = z.object({ role: z.string(), app: z.string(), namespace: z.string(), isGone: z.optional(z.boolean()) });
 
-/** The apps to which the caller was invited. Such a user cannot list namespaces. Empty for all other users. */
+/** The apps to which the caller was invited, even if removed since. Empty for all other users. */
 export async function ownApps(api: RestClient): Promise<z.infer<typeof OwnApp>[]> {
   const own = await api.json({ method: "GET", path: ownAccountPath }).catch((error: unknown) => {
     if (!isForbidden(error) && !isNotFound(error)) throw error;

@@ -1,15 +1,14 @@
 import { Command } from "@commander-js/extra-typings";
 import { z } from "zod";
 import { isNotFound } from "../../../kinds/meta/status_error.ts";
-import { accountsPath, describeEndedRun } from "../../../wherry_api/access/routes.ts";
+import { accountsPath, describeEndedRun, describeUnknownRun } from "../../../wherry_api/access/routes.ts";
 import { Summary } from "../../access/account_text.ts";
 import type { Cli } from "../../cli.ts";
 import { printable } from "../../output/table.ts";
 import { didYouMean } from "../../suggestions.ts";
 
-const Revocation = Summary.extend({
-  endedRuns: z.array(z.object({ name: z.string(), namespace: z.string(), app: z.string().optional() })).default([]),
-});
+const Runs = z.array(z.object({ name: z.string(), namespace: z.string(), app: z.string().optional() })).default([]);
+const Revocation = Summary.extend({ endedRuns: Runs, unknownRuns: Runs });
 
 export function define(cli: Cli) {
   return new Command()
@@ -27,9 +26,10 @@ export function define(cli: Cli) {
         const names = list.items.map((account) => account.name);
         throw new Error(printable(`nobody named "${name}" has access${didYouMean(name, names)}`));
       });
-      const { name: revoked, access, lastUsedAt, endedRuns } = Revocation.parse(response);
+      const { name: revoked, access, lastUsedAt, endedRuns, unknownRuns } = Revocation.parse(response);
       await cli.print(`${revoked} no longer has access.`);
       for (const run of endedRuns) await cli.print(printable(`note: ${describeEndedRun(revoked, run)}`));
+      for (const run of unknownRuns) await cli.warn(printable(`note: ${describeUnknownRun(revoked, run)}`));
       if (lastUsedAt === undefined) return;
       const deployed = access.flatMap(({ role, app }) => (role === "deploy" ? app : []));
       if (deployed.length > 0)

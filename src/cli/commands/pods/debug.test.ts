@@ -10,7 +10,7 @@ const pod = {
 };
 const respond: Responder = ({ method, path: requestPath, body }) => {
   if (requestPath === "/api/v1/nodes/boat") return { metadata: { name: "boat" } };
-  if (method === "POST" && requestPath === podsPath)
+  if (method === "POST" && requestPath === `${podsPath}?fieldManager=kubectl-run`)
     return { ...(body as object), metadata: { name: "node-debugger-boat-x" } };
   return requestPath.startsWith(`${podsPath}/web`) ? pod : undefined;
 };

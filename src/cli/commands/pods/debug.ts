@@ -1,9 +1,10 @@
 import { Command, Option } from "@commander-js/extra-typings";
-import { resourcePath } from "../../../client/rest/api_connection.ts";
+import { query, resourcePath } from "../../../client/rest/api_connection.ts";
 import { anyObject, readObject } from "../../../client/rest/object.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
 import { type Pod, podKind } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
+import { runFieldManager } from "../../../wherry_api/access/runs.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { collect } from "../../flags.ts";
@@ -150,7 +151,9 @@ async function debugNode(
       containers: [{ ...container, volumeMounts: [{ name: "host-root", mountPath: "/host" }] }],
     },
   };
-  const created = anyObject(await api.json({ method: "POST", path: resourcePath(podKind, namespace), body }));
+  // As a run, its output is hidden from viewers.
+  const asRun = { query: query({ fieldManager: runFieldManager }), body };
+  const created = anyObject(await api.json({ method: "POST", path: resourcePath(podKind, namespace), ...asRun }));
   const pod = created.metadata?.name ?? "";
   await report(`Creating debugging pod ${pod} with container ${container.name} on node ${node}.`);
   return { namespace, pod, container: container.name };

@@ -1,7 +1,7 @@
 /** Tests what outlasts an invitation, which is a promised rollback, and what ends one, which is its app's removal. */
 import { expect } from "bun:test";
 import { deployPath } from "../../../apps/deploy/route/protocol.ts";
-import { composeFile, projectDir, type Shop, scenario, service } from "../shop.test_support.ts";
+import { composeFile, image, projectDir, type Shop, scenario, service } from "../shop.test_support.ts";
 import { Job } from "./people.test_support.ts";
 
 const level = (LEVEL: string, fields: object = {}) =>
@@ -120,6 +120,8 @@ scenario("an invited user's removal ends all invitations, even if it is interrup
   for (const [name, remove] of Object.entries(removals)) {
     const job = await Job.invite(shop, `${name} --app shop --role deploy`);
     const other = await Job.invite(shop, `not-${name} --app shop --role deploy`);
+    for (const [at, one] of [job, other].entries())
+      await one.mustRun(`run tool-${at} --image ${image} --command -- sim sleep 86400000`);
     const watching = [job, other].map((one) => one.run("get deployments -n shop --watch -o json"));
     await cluster.sleep(1000);
     await remove(job);
@@ -131,6 +133,7 @@ scenario("an invited user's removal ends all invitations, even if it is interrup
       expect(stdout).not.toContain(`after-${name}`);
     }
     expect(await shop.mustRun("get rolebindings -n shop -o name")).toBe("");
+    expect(await shop.mustRun("get pods -n shop -o name")).not.toContain("tool-");
   }
   expect(await shop.mustRun("access list")).toMatch(/^interrupted .*deploy shop \(removed\)/m);
 });

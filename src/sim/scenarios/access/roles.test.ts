@@ -541,12 +541,22 @@ scenario("an invitation ends with its app, and so does a followed log with the i
   expect(await following).toMatchObject({ code: 1, stderr: expect.stringContaining("revoked") });
   await shop.mustRun("scale deployment web -n shop --replicas 2");
   await cluster.sleep(5000);
+  const viewer = await Job.invite(shop, "cem --app shop --app blog --role view");
   await shop.mustRun("remove shop --yes");
   await ada.mustRun("releases shop");
   expect(await shop.mustRun("remove shop --yes --volumes")).toContain("invitations to the app have ended");
   await cluster.sleep(5000);
   await shop.mustRun("deploy --name shop");
-  await ada.mustFail("env shop --values");
+  const ended = "error: you no longer have an invitation to shop. Ask an admin for a new one\n";
+  await ada.checkOut(composeFile(service("web")));
+  for (const line of ["env shop --values", "deploy", "status"]) expect(await ada.mustFail(line), line).toBe(ended);
+  expect(await viewer.mustFail("logs shop")).toBe(ended);
+  for (const line of ["logs blog", "status"]) await viewer.mustRun(line);
+  for (const project of ["shop", "clone"]) {
+    const checkout = { host: "laptop", project } as const;
+    await cluster.writeProjectFiles(checkout, composeFile(service("web")));
+    expect((await cluster.wherry(checkout, ["deploy", "--token", ada.secret], 600_000)).stderr, project).toBe(ended);
+  }
   const eve = await Job.invite(shop, "eve --app shop --role view");
   const history = "/wherry/v1/history?namespace=shop";
   expect(await shop.mustRun(`get --raw ${history}`)).toContain("changed replicas");

@@ -28,6 +28,15 @@ scenario("a viewer gets no output of a run, and a user's runs end with their rig
   }
   expect(await viewer.mustRun("logs pod/bare")).toContain("no-run");
   expect(await bob.mustRun("get pod plain -o jsonpath={.status}")).toContain("hunter2");
+  const [web] = (await shop.mustRun("get pods -n shop -l !compose.wherry.io/one-off -o name")).match(/web-\S+/) ?? [];
+  const ephemeralContainers = [{ ...container, name: "look", command: crash("hunter2") }];
+  const patch = JSON.stringify({ spec: { ephemeralContainers } });
+  await shop.mustRun(`patch pod ${web} -n shop --subresource ephemeralcontainers -p ${patch}`);
+  await cluster.sleep(5000);
+  expect(await bob.mustRun(`logs pod/${web} -c look`)).toContain("hunter2");
+  expect(await bob.mustRun(`get pod ${web} -o jsonpath={.status}`)).toContain("hunter2");
+  expect(await viewer.mustFail(`logs pod/${web} -c look`)).toContain("or debug");
+  await viewer.mustRun(`logs pod/${web}`);
   const history = `get --raw ${historyPath}?namespace=shop`;
   expect((await bob.mustRun(history)).match(/hunter2/g)).toHaveLength(2);
   for (const line of [history, "get pods -o json"]) expect(await viewer.mustRun(line)).toContain("no-run");
@@ -56,4 +65,14 @@ scenario("a viewer gets no output of a run, and a user's runs end with their rig
   );
   expect(await running()).toEqual(["of-owner"]);
   await shop.mustRun("get pod bare -n shop");
+
+  // Like a run from before the upgrade, the owner's `run --image` has no recorded starter.
+  await shop.mustRun(`run of-nobody -n shop --image ${image} --command -- ${wait}`);
+  await Job.invite(shop, "cem --app shop --role deploy --force");
+  const dan = await Job.invite(shop, "dan --app shop --role deploy --force");
+  expect(await shop.mustRun("access revoke eve")).not.toContain("of-nobody");
+  expect((await shop.run("access revoke cem")).stderr.match(/delete pod \S+/g)).toEqual(["delete pod of-nobody"]);
+  await dan.mustRun(`run of-dan --image ${image} --command -- ${wait}`);
+  expect(await shop.mustRun("remove shop --yes --volumes")).toContain("of-dan, which dan started with run");
+  expect(await running()).toEqual(["of-nobody"]);
 });

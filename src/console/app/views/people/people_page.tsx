@@ -4,6 +4,7 @@ import {
   type AccountSummary,
   accountsPath,
   describeEndedRun,
+  describeUnknownRun,
   type Invitation,
   type Revocation,
 } from "../../../../wherry_api/access/routes.ts";
@@ -53,6 +54,9 @@ export function PeoplePage({ cluster, nowMs }: ViewProps) {
           {text.revoked(revocation.name)}
           {revocation.endedRuns?.map((one) => (
             <p key={`${one.namespace}/${one.name}`}>Note: {describeEndedRun(revocation.name, one)}.</p>
+          ))}
+          {revocation.unknownRuns?.map((one) => (
+            <p key={`${one.namespace}/${one.name}`}>Note: {describeUnknownRun(revocation.name, one)}</p>
           ))}
         </Notice>
       )}
