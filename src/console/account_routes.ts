@@ -19,7 +19,9 @@ export class AccountRoutes {
 
   /** Loads the WebAuthn library on first use. */
   passkeys(): Promise<Passkeys> {
-    this.#passkeys ??= import("./passkeys.ts").then(({ Passkeys }) => new Passkeys(this.#options));
+    this.#passkeys ??= import("../lib/polyfills/reflect_metadata.ts")
+      .then(() => import("./passkeys.ts"))
+      .then(({ Passkeys }) => new Passkeys(this.#options));
     return this.#passkeys;
   }
 

@@ -1,8 +1,9 @@
 /**
- * Installs the `Reflect` metadata functions. Import this file first in every module that uses `@peculiar/x509`, also
- * through another package. Without them that library fails to load, and the process never tries to load it again.
+ * Installs the `Reflect` metadata functions. Without them `@peculiar/x509` fails to load, and the process never tries
+ * to load it again.
  *
- * Importing the package directly is not enough, because the bundler would run it after the chunks that modules share.
- * This file is part of those chunks. `test/e2e/fresh_process.test.ts` checks the order in the executable.
+ * A module that uses that library, also through another package, imports this file first. That orders the two in the
+ * executable, which `test/e2e/fresh_process.test.ts` checks. From source, Bun runs CommonJS packages in the order in
+ * which it has read them, so the code that loads such a module also awaits this file beforehand.
  */
 import "reflect-metadata";

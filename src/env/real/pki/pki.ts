@@ -9,7 +9,10 @@ import { createStubRequest } from "./stub_request.ts";
  * memory and is not needed once a node has its certificates.
  */
 export function realPki(clock: Clock, random: Random): Pki {
-  const loadIssuer = async () => (await import("./certificates.ts")).certificateIssuer(clock, random);
+  const loadIssuer = async () => {
+    await import("../../../lib/polyfills/reflect_metadata.ts");
+    return (await import("./certificates.ts")).certificateIssuer(clock, random);
+  };
   return {
     createCa: async (commonName, validDays) => (await loadIssuer()).createCa(commonName, validDays),
     issue: async (ca, request) => (await loadIssuer()).issue(ca, request),
