@@ -25,6 +25,7 @@ export const testPrograms = {
   script: "bsdutils",
   shellcheck: "shellcheck",
   unzip: "unzip",
+  xz: "xz-utils",
   zstd: "zstd",
 };
 

@@ -375,7 +375,9 @@ async function runOnBoth(args: readonly string[], input = ""): Promise<string> {
     const options = { env: { ETCDCTL_API: "3" }, input };
     const { code, stdout, stderr } = await capture("etcdctl", ["--endpoints", url, ...args], options);
     const error = /^Error: .*$/m.exec(stderr)?.[0];
-    return { args, code, stdout: maskIds(stdout).replaceAll(url, "URL"), error: error?.replaceAll(url, "URL") };
+    // etcdctl 3.5 prints the result of a health check here, with its duration.
+    const output = maskIds(stdout.replace(/took = \S+/, "took = TIME")).replaceAll(url, "URL");
+    return { args, code, stdout: output, error: error?.replaceAll(url, "URL") };
   };
   const [theirs, ours] = await Promise.all([run(etcd), run(wherry)]);
   expect(ours).toEqual(theirs);
@@ -477,7 +479,9 @@ async function postToBoth(path: string, body: string): Promise<unknown> {
     const type = response.headers.get("content-type");
     let result: unknown = text;
     try {
-      result = JSON.parse(text);
+      // Wherry repeats an error's message in "error", as etcd 3.4 does. Debian's etcd 3.5 leaves that out.
+      const { error, ...rest } = JSON.parse(text);
+      result = error === undefined || error === rest.message ? rest : { error, ...rest };
     } catch {
       // The body is not JSON, so it is compared as text.
     }
