@@ -1,6 +1,7 @@
 /** Merges the flags of `wherry deploy` with the settings saved by earlier deploys. Does no I/O. */
 
 import type { PolicyChange } from "../../apps/deploy/route/protocol.ts";
+import { hasEntry } from "../../apps/deploy/settings/entry_keys.ts";
 import type { ConversionSettings, SavedSettings } from "../../apps/deploy/settings/schema.ts";
 import {
   appKindOf,
@@ -76,7 +77,7 @@ export function describeReusedSettings(settings: SavedSettings, { change, files 
     if (!isRecord(value)) return change[name] === undefined ? settingTexts(settingTable[name], value) : [];
     const given =
       name === "updateOrder" && settings.isDockerfileApp ? withNamedWeb(Object(change[name])) : change[name];
-    const entries = Object.entries(value).filter(([key]) => !Object.hasOwn(Object(given), key));
+    const entries = Object.entries(value).filter(([key]) => !hasEntry(name, given, key));
     return name === "schedules"
       ? entries.map(([key]) => key)
       : settingTexts(settingTable[name], Object.fromEntries(entries));
@@ -102,7 +103,7 @@ export function unsavedSettingNotes(saved: ConversionSettings | undefined, chang
   const unsavedKeys = (name: SettingName) => {
     const [entries, savedEntries] = [change[name], saved?.[name]];
     return Object.entries(isRecord(entries) ? entries : {}).flatMap(([key, value]) =>
-      value === null && !(isRecord(savedEntries) && Object.hasOwn(savedEntries, key)) ? key : [],
+      value === null && !hasEntry(name, savedEntries, key) ? key : [],
     );
   };
   return settingNames.flatMap((name) => {

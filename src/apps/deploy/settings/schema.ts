@@ -9,6 +9,7 @@ import { equalJson } from "../../../lib/json/fields.ts";
 import { DeployError } from "../context.ts";
 import { commandsProblem, databasesProblem } from "./added_services.ts";
 import { domainSettingsProblem, withDomainEdits } from "./domains.ts";
+import { hasEntry } from "./entry_keys.ts";
 import { scaleProblem } from "./service_settings.ts";
 import { type AppKind, policyTable, type SettingDefinition, settingTable, Text, Values } from "./table.ts";
 import { updateOrderProblem, withNamedWeb } from "./update_order.ts";
@@ -137,7 +138,9 @@ export function mergeSettings(before: Settings | undefined, requested: SettingsC
   const mergedValue = (name: SettingName) => {
     const [earlier, value] = [normalised(name, before?.[name]), normalised(name, change[name])];
     if (!isMap(value)) return value === undefined ? earlier : (value ?? undefined);
-    const entries = Object.entries({ ...(isMap(earlier) ? earlier : {}), ...value });
+    const kept = isMap(earlier) ? earlier : {};
+    const respelled = Object.keys(kept).filter((old) => hasEntry(name, value, old));
+    const entries = Object.entries({ ...kept, ...Object.fromEntries(respelled.map((key) => [key, null])), ...value });
     return Object.fromEntries(entries.filter(([, entry]) => entry !== null));
   };
   const merged: AppSettings = Object.fromEntries(settingNames.map((name) => [name, mergedValue(name)]));

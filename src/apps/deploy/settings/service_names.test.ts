@@ -1,5 +1,6 @@
 import { expect, test } from "bun:test";
 import { readProject } from "../../compose/project.ts";
+import { mergeSettings } from "./schema.ts";
 import { withDeclaredServices } from "./service_names.ts";
 
 test("every setting that names a service may spell it as the status does", async () => {
@@ -14,4 +15,15 @@ test("every setting that names a service may spell it as the status does", async
   });
   for (const spelling of ["mail-worker", "Mail_Worker"])
     expect(withDeclaredServices(settingsFor(spelling), project)).toEqual(settingsFor("Mail_Worker"));
+});
+
+test.each([
+  ["mail-worker", "mail_worker"],
+  ["mail_worker", "mail-worker"],
+])("an entry for %s is replaced and removed as %s", (stored, given) => {
+  const entries = <T>(service: string, value: T) => ({
+    ...{ scale: { [service]: value }, updateOrder: { [service]: value }, schedules: { [`${service}/tidy`]: value } },
+  });
+  expect(mergeSettings(entries(stored, "1"), entries(given, "2"), "compose")).toEqual(entries(given, "2"));
+  expect(mergeSettings(entries(stored, "1"), entries(given, null), "compose")).toEqual({});
 });

@@ -1,0 +1,19 @@
+/** Compares the keys of settings, in which "mail-worker" and "mail_worker" are one service. */
+import { isRecord } from "../../../lib/record.ts";
+import { objectName } from "../../compose/names.ts";
+import type { settingTable } from "./table.ts";
+
+type SettingName = keyof typeof settingTable;
+
+const serviceInKey: Partial<Record<SettingName, RegExp>> = {
+  scale: /^[a-z\d].*/i,
+  updateOrder: /^[a-z\d].*/i,
+  schedules: /^[a-z\d][^/]*(?=\/)/i,
+};
+
+/** Whether the entries of a setting have the key, however they spell a service in it. */
+export function hasEntry(setting: SettingName, entries: unknown, key: string): boolean {
+  const service = serviceInKey[setting];
+  const normalised = (text: string) => (service ? text.replace(service, objectName) : text);
+  return isRecord(entries) && Object.keys(entries).map(normalised).includes(normalised(key));
+}
