@@ -29,6 +29,10 @@ export function failureTexts(target: Target | Manifest, failure: unknown): strin
   const withLocation = (field: string | undefined, text: string) =>
     `${"lines" in target && target.lines !== undefined ? `${locationOf(target, field)}: ` : ""}${target.kind.kind} ${target.name}: ${text}`;
   if (!(error instanceof StatusError)) return [withLocation("", describeError(error))];
+  const [, reason] = error.reason === "Forbidden" ? error.message.split(`"${target.name}" is forbidden: `) : [];
+  // The owner of a Compose app has written no Ingress, and the reason names the domain.
+  if (reason)
+    return [target.kind.kind === "Ingress" && !("lines" in target && target.lines) ? reason : withLocation("", reason)];
   const causes = error.reason === "Invalid" ? (error.details?.causes ?? []) : [];
   const unknownFields = Array.from(error.message.matchAll(/unknown field "([^"]+)"/g), ([, field]) => field);
   if (unknownFields.length > 0)
