@@ -3,13 +3,12 @@
  * pods' specs, and any variable can be part of a command, a label or a config file.
  */
 import { fieldOf, isRecord } from "../../lib/record.ts";
-import { accountsGroup } from "../../wherry_api/access/names.ts";
+import { accountsGroup, hidden } from "../../wherry_api/access/names.ts";
 import { isRunPod } from "../../wherry_api/access/runs.ts";
 import { parseRouters, routersAnnotation } from "../../wherry_api/networking/routers.ts";
 import type { Authorizer } from "../authorization.ts";
 import type { CoreEvent, CoreResponse, CoreTarget, Identity } from "../core.ts";
 
-export const hidden = "(hidden)";
 const harmlessAnnotation =
   /^(compose\.)?wherry\.io\/(?!(backup-.*|drill)-command$)|^(deployment|batch|pv|volume(\.beta)?)\.kubernetes\.io\/|^kubectl\.kubernetes\.io\/(restartedAt|default-container)$|^kubernetes\.io\/ingress\.class$/;
 

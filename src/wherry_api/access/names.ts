@@ -20,3 +20,6 @@ export const isLimitsPolicy = ({ metadata }: Named): boolean => metadata?.name =
 
 export const isAccessObject = (object: unknown): boolean =>
   fieldOf(object, "metadata", "labels", accessLabel) !== undefined;
+
+/** What an account that may not read Secrets gets in place of a value. */
+export const hidden = "(hidden)";

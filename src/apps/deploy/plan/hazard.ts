@@ -28,6 +28,8 @@ export interface Hazard {
    * anyway.
    */
   readonly remedy: string;
+  /** Set if a Dockerfile app's settings drop a database, or the volume at `path`. The data is not deleted. */
+  readonly dropped?: { readonly service: string; readonly path?: string };
 }
 
 export const hazardText = ({ message, remedy }: Hazard): string => `${message}. ${remedy}`;

@@ -43,14 +43,15 @@ export function addedDatabaseHazards(comparison: Comparison): Hazard[] {
   const hasData = (service: RecordedService) => isDatabase(service) && service.mounts.length > 0;
   const removals = droppedServices(comparison)
     .filter(hasData)
-    .map(({ name }) =>
-      hazard(
+    .map(({ name }) => ({
+      ...hazard(
         "data",
         [name],
         `${name} would be removed, so the app would no longer have its data. The volume stays, and --with ${name} brings it back`,
         `To keep it, deploy with --with ${name}`,
       ),
-    );
+      dropped: { service: name },
+    }));
   const { bundle, options, changes } = comparison;
   const restored = bundle.copyOf === "release" && !options.isAutomaticRollback && bundle.definition?.settings.databases;
   const databases = changes.filter(({ next }) => bundle.isDockerfileApp || Object.hasOwn(restored || {}, next.name));

@@ -416,3 +416,16 @@ test.each([
   const { hazards } = planDeploy({ ...(await observe(cluster.api, bundle)), hostPathHasFiles }, bundle);
   expect(hazards.map(({ id }) => id)).toEqual([...expected]);
 });
+
+test.each([
+  [true, { service: "db", path: "/data" }],
+  [false, undefined],
+])(
+  "a removed volume is marked as a dropped setting only in a Dockerfile app (%p)",
+  async (isDockerfileApp, dropped) => {
+    const cluster = new Cluster();
+    await cluster.deploy(withNamedVolume);
+    const bundle = { ...(await cluster.bundle(withoutVolumes)), isDockerfileApp };
+    expect(planDeploy(await observe(cluster.api, bundle), bundle).hazards.map((one) => one.dropped)).toEqual([dropped]);
+  },
+);

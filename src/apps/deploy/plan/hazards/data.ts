@@ -183,7 +183,11 @@ function lostMountHazard(comparison: Comparison, change: ServiceChange, old: Rec
   const subject = isRenamed ? `${name} seems to replace ${serviceDisplayName(bundle, before)}, which` : name;
   const currentStorage = `${describeBacking(old.backing)}${old.subPath ? ` (${old.subPath})` : ""}`;
   const message = `${subject} uses ${currentStorage} at ${old.path}, and ${isRenamed ? `${name} ` : ""}would ${describeOutcome(comparison, change, old, mount)}`;
-  return dataHazard(comparison, change, old.path, message, remedy(comparison, change, old, mount));
+  const isSetting = bundle.isDockerfileApp && !isRenamed && old.identity !== undefined && hasStandaloneStorage;
+  return {
+    ...dataHazard(comparison, change, old.path, message, remedy(comparison, change, old, mount)),
+    ...(isSetting && !mount?.omitsFiles && { dropped: { service: name, path: old.path } }),
+  };
 }
 
 function isClaimMissing(comparison: Comparison, change: ServiceChange, claim: string): boolean {

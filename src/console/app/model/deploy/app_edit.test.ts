@@ -59,3 +59,11 @@ test("a release names what it has changed, and a first release nothing", () => {
     "domains",
   ]);
 });
+
+test("a preview names a domain once if its route changes", () => {
+  const lines = [
+    { sign: "-", text: "Domain: a.test" },
+    { sign: "+", text: "Domain: web:80=a.test" },
+  ] as const;
+  expect(settingChangesOf(lines)).toEqual([{ action: "change", text: "Domain: a.test opens web on port 80" }]);
+});

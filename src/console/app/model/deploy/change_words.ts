@@ -34,10 +34,12 @@ function inWords(line: string): string {
   return words ? `${title}: ${words}` : line.replace(/^(Volume: )([^:]+):(\/[^:]*)/, "$1$3, kept in $2");
 }
 
-/** Lines such as "Variable: NAME=***" differ only in what is masked, so a removed and an added one are one change. */
+/** A removed and an added line for the same variable, password or domain are one change. */
 export function settingChangesOf(lines: readonly DiffLine[]): SettingChange[] {
   const changed = lines.filter(({ sign }) => sign !== " ");
-  return [...Map.groupBy(changed, ({ text }) => text.replace(/[=:]\*\*\*$/, ""))].map(([text, same]) => {
+  const unmasked = ({ text }: DiffLine) => text.replace(/[=:]\*\*\*$/, "");
+  return [...Map.groupBy(changed, (line) => unmasked(line).replace(/^(Domain: ).*=/, "$1"))].map(([key, same]) => {
+    const text = same.filter(({ sign }) => sign === "+" || same.length === 1).map(unmasked)[0] ?? key;
     const [isAdded, isRemoved] = ["+", "-"].map((sign) => same.some((line) => line.sign === sign));
     return { action: isAdded && isRemoved ? "change" : isAdded ? "create" : "delete", text: inWords(text) };
   });

@@ -96,7 +96,22 @@ test.each([
   ["wherry-settings-shop", false],
   ["shop-env", true],
 ])("a change to the Secret %s reverts what runs: %p", (name, reverts) => {
-  const change = { action: "change", object: { kind: "Secret", name }, fields: [{}] };
+  const change = { action: "change", object: { kind: "Secret", name }, fields: [{ path: "data.A" }] };
+  // Safe cast: only these fields are read.
+  expect(revertsChanges({ changes: [change] } as unknown as Preview)).toBe(reverts);
+});
+
+test.each([
+  ["spec.replicas", "0", false],
+  ["spec.suspend", "true", false],
+  ["spec.replicas", "3", true],
+  ["spec.template.spec.containers[web].image", "a", true],
+])("starting a stopped app whose %s is %s reverts what runs: %p", (path, before, reverts) => {
+  const fields = [
+    { path: "metadata.annotations.compose.wherry.io/stopped", before: "1" },
+    { path, before },
+  ];
+  const change = { action: "change", object: { kind: "Deployment", name: "web" }, fields };
   // Safe cast: only these fields are read.
   expect(revertsChanges({ changes: [change] } as unknown as Preview)).toBe(reverts);
 });

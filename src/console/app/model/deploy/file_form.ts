@@ -3,6 +3,7 @@
  * pure.
  */
 
+import type { FieldChange } from "../../../../apps/deploy/field_diff.ts";
 import type { Preview } from "../../../../apps/deploy/preview.ts";
 import {
   type DeployRequest,
@@ -10,6 +11,7 @@ import {
   type RequestFile,
   savedSettingsSecretName,
 } from "../../../../apps/deploy/route/protocol.ts";
+import { stoppedKey } from "../../../../wherry_api/deploy/compose_label.ts";
 import { withEdits } from "../edited_fields.ts";
 import { type SettingsForm, settingsFormOf, settingsOfForm } from "./settings_form.ts";
 
@@ -129,15 +131,18 @@ export function requestOf(
   };
 }
 
+const undoesStop = ({ path, before }: FieldChange) =>
+  path.endsWith(stoppedKey) || ["spec.replicas=0", "spec.suspend=true"].includes(`${path}=${before}`);
+
 /**
  * Whether a redeploy would revert edits that were made directly in the cluster. Pass a preview of the previous deploy's
  * unmodified files. If that preview changes an existing object, the object must have been edited since. The
- * saved settings do not count, because nothing runs from them.
+ * saved settings do not count, because nothing runs from them. Nor does a stop, because the preview says "starts".
  */
 export const revertsChanges = (preview: Pick<Preview, "changes"> | undefined): boolean =>
   preview?.changes.some(
     ({ action, fields, object }) =>
-      action !== "create" && fields.length > 0 && !object.name.startsWith(savedSettingsSecretName("")),
+      action !== "create" && !fields.every(undoesStop) && !object.name.startsWith(savedSettingsSecretName("")),
   ) === true;
 
 export function formOf(request: DeployRequest): FileForm {

@@ -8,6 +8,7 @@ import {
   type SettingsForm,
   settingsFormOf,
   settingsOfForm,
+  unusedVolumeName,
   withDomain,
   withEntry,
   withMainDomain,
@@ -93,4 +94,17 @@ test("a refusal is traced to its row, and loses its advice for the command line"
   expect(await find({ web: "2", db: "2" })).toEqual(atDb);
   expect(await find({ cache: "2", web: "2", db: "2" })).toEqual(atDb);
   expect(await find({ web: "2" }, async () => "the file is not YAML")).toBeUndefined();
+});
+
+test.each([
+  ["/d", "d-3"],
+  ["/uploads", "uploads-2"],
+  ["/my/files", "my-files-2"],
+  ["/postgres/data", "postgres-data-2"],
+  ["/cache", "cache"],
+  ["/config", "config"],
+])("a new volume at %s gets the unused name %s", (path, name) => {
+  const deployed = { volumes: { "/app/uploads": "uploads", "/cache": "cache" } };
+  const edited = { volumes: { "/data": "d", "/a": "d-2:ro", "/b": "My_Files", "/c": "./config", "/e": "" } };
+  expect(unusedVolumeName([deployed, edited], path)).toBe(name);
 });

@@ -2,7 +2,9 @@
  * An app's settings, other than its variables and profiles, while the user edits them. The form holds them as they are
  * stored, so a value that is not edited cannot change. The functions here are pure.
  */
+import { databaseNames, databaseVolume } from "../../../../apps/compose/databases.ts";
 import { backendText, domainTexts, entryText, parseDomainText } from "../../../../apps/compose/domain_text.ts";
+import { objectName } from "../../../../apps/compose/names.ts";
 import { withDomainEdits } from "../../../../apps/deploy/settings/domains.ts";
 import type { AppSettings } from "../../../../apps/deploy/settings/schema.ts";
 
@@ -62,6 +64,18 @@ export function withEntry(form: SettingsForm, name: ListName, key: string, value
     entry[0] !== key ? [entry] : value === undefined ? [] : [[newKey, value]],
   );
   return withList(form, name, entries);
+}
+
+/** Names a volume after its path. The name of a volume at another path, in any of `forms`, would share its files. */
+export function unusedVolumeName(forms: readonly SettingsForm[], path: string): string {
+  const taken = forms
+    .flatMap((form) => [...listOf(form, "volumes")])
+    .flatMap(([at, text]) => (at === path ? [] : (/^\w[^:]*/.exec(text) ?? [])))
+    .concat(databaseNames.map(databaseVolume))
+    .map(objectName);
+  let name = objectName(path);
+  for (let number = 2; taken.includes(name); number++) name = objectName(`${objectName(path).slice(0, 58)}-${number}`);
+  return name;
 }
 
 const protections = ["passwords", "allowFrom"] as const;

@@ -39,9 +39,15 @@ export const RunSettings = ({
   </>
 );
 
+interface AllSettingsProps extends EditorProps, BuildProps {
+  /** The variable that gets a generated name unless the app has a domain. */
+  readonly domainVariable?: string | undefined;
+}
+
 /** All settings, for the Deploy page and a Git source. What a first deploy seldom needs is folded away. */
-export function AllSettings(props: EditorProps & BuildProps) {
+export function AllSettings({ domainVariable, ...props }: AllSettingsProps) {
   const { editor } = props;
+  const noDomains = domainVariable ? strings.domains.generated(domainVariable) : strings.domains.none;
   const { passwords, allowFrom, scale, updateOrder, schedules } = settingsOfForm(editor.values);
   const changed = [
     (passwords ?? allowFrom) !== undefined && strings.access.title,
@@ -51,7 +57,7 @@ export function AllSettings(props: EditorProps & BuildProps) {
   return (
     <>
       <Card title={strings.domains.title} actions={<DomainButtons editor={editor} />}>
-        <Rows rows={domainRows(editor)} editor={editor} empty={strings.domains.none} />
+        <Rows rows={domainRows(editor)} editor={editor} empty={noDomains} />
       </Card>
       <DockerfileCards editor={editor} />
       <Fold title={strings.otherSettings} changed={changed} hasProblem={editor.problem !== undefined}>

@@ -1,5 +1,6 @@
 /** What the lists and controls of an app's settings share, on every page that has them. */
 import { useState } from "preact/hooks";
+import { engineOf, hasContinuousBackupMark } from "../../../../wherry_api/deploy/databases.ts";
 import { ApiFailure } from "../../api.ts";
 import type { App } from "../../model/apps.ts";
 import { findRowProblem, type RefusedEdit, type RowProblem } from "../../model/deploy/row_problem.ts";
@@ -11,6 +12,8 @@ export interface Service {
   /** Undefined unless the service is deployed. */
   readonly copies?: number | undefined;
   readonly isOneShot?: boolean;
+  /** Undefined unless the service is a deployed PostgreSQL. */
+  readonly hasContinuousBackup?: boolean | undefined;
 }
 
 export interface Editor {
@@ -32,8 +35,12 @@ export interface EditorProps {
 export const servicesOf = (apps: readonly App[]): Service[] =>
   apps
     .filter(({ kind }) => kind !== "CronJob")
-    .flatMap(({ kind, replicas, template }) =>
-      template.containers.map(({ name }) => ({ name, copies: replicas, isOneShot: kind === "Job" })),
+    .flatMap(({ kind, metadata, replicas, template }) =>
+      template.containers.map(({ name, image }) => ({
+        ...{ name, copies: replicas, isOneShot: kind === "Job" },
+        ...(kind === "Deployment" &&
+          engineOf(image) === "postgres" && { hasContinuousBackup: hasContinuousBackupMark({ metadata }) }),
+      })),
     );
 
 export const problemAt = ({ problem }: Pick<Editor, "problem">, ...entries: readonly Entry[]) =>

@@ -102,7 +102,7 @@ export function MoreSettings({ editor, isImageApp, isSourceCode }: EditorProps &
             onChange({ failover: value !== "" || undefined, syncWrites: value === "sync" || undefined })
           }
         />
-        <Select {...bind(editor, "continuousBackup")} options={texts.continuousBackup.options} />
+        <ContinuousBackup editor={editor} />
         {(!isDockerfileApp || valueAt(values, order) !== undefined) && (
           <Select
             {...texts.order}
@@ -124,6 +124,27 @@ export function MoreSettings({ editor, isImageApp, isSourceCode }: EditorProps &
       </div>
       {(isBuilt || rows.length > 0) && <BuildArguments editor={editor} />}
     </Fold>
+  );
+}
+
+/** Without the setting, a deployed database stays as it runs, so the control shows that. */
+function ContinuousBackup({ editor }: EditorProps) {
+  const { values, before, services, isDockerfileApp } = editor;
+  const control = bind(editor, "continuousBackup");
+  const states = services.flatMap(({ hasContinuousBackup }) => hasContinuousBackup ?? []);
+  const mayHavePostgres = isDockerfileApp
+    ? listOf(values, "databases").has("postgres")
+    : states.length > 0 || services.every(({ copies }) => copies === undefined);
+  if (!mayHavePostgres && control.value === "") return null;
+  if (states.length === 0) return <Select {...control} options={texts.continuousBackup.options} />;
+  const running = states.includes(true) ? "on" : "off";
+  return (
+    <Select
+      {...control}
+      options={texts.continuousBackup.options.filter(([value]) => value !== "")}
+      value={control.value || running}
+      onChange={(value) => control.onChange(value === running && !before?.continuousBackup ? "" : value)}
+    />
   );
 }
 

@@ -1,8 +1,7 @@
 /** The rows of a Dockerfile app's databases and volumes. A Compose app has them in its file. */
 import { databaseNames, databasesOf } from "../../../../apps/compose/databases.ts";
-import { objectName } from "../../../../apps/compose/names.ts";
 import { Card } from "../../components.tsx";
-import { listOf, withEntry } from "../../model/deploy/settings_form.ts";
+import { listOf, unusedVolumeName, withEntry } from "../../model/deploy/settings_form.ts";
 import { editRow, Select, Text } from "./controls.tsx";
 import type { Editor, EditorProps } from "./editor.ts";
 import { AddButton, Rows, rowsOf } from "./rows.tsx";
@@ -66,7 +65,7 @@ function mountOf(text: string) {
   return { kind: /^[./]/.test(source) ? "directory" : "volume", source, mode };
 }
 
-async function editVolume({ values, onChange }: Editor, path?: string): Promise<void> {
+async function editVolume({ values, before = {}, onChange }: Editor, path?: string): Promise<void> {
   const all = listOf(values, "volumes");
   const initial = { path: path ?? "", ...mountOf(all.get(path ?? "") ?? "") };
   const draft = await editRow({
@@ -103,7 +102,7 @@ async function editVolume({ values, onChange }: Editor, path?: string): Promise<
   const newPath = draft.path.trim();
   // A volume that has no name keeps none, because a name would make it another volume.
   const staysNameless = path !== undefined && initial.source === "" && draft.mode === "";
-  const source = draft.source.trim() || (staysNameless ? "" : objectName(newPath));
+  const source = draft.source.trim() || (staysNameless ? "" : unusedVolumeName([before, values], newPath));
   onChange(withEntry(values, "volumes", path ?? newPath, draft.mode ? `${source}:${draft.mode}` : source, newPath));
 }
 

@@ -22,6 +22,8 @@ export const strings = {
   domains: {
     title: "Domains",
     none: "No domains yet. Add one to put the app on the web.",
+    generated: (variable: string) =>
+      `No domains yet, so the app goes on the web under a generated name, for ${variable}. Add a domain to use your own.`,
     add: "Add a domain",
     addRedirect: "Add a redirect",
     host: "Domain",
@@ -89,7 +91,8 @@ export const strings = {
     gives: (variable = "") => `The app connects with the variable ${variable}`,
     type: "Database",
     version: "Version",
-    versionHint: (tag = "") => `Leave it empty for version ${tag.replace(/-.*/, "")}.`,
+    versionHint: (tag = "") =>
+      `Leave it empty for version ${tag.replace(/-.*/, "")}. If the app had this database before, its data keeps its version.`,
     keptHint: "Leave it empty to keep the version that the data has.",
     badVersion: "Enter a version, such as 17.",
   },
@@ -185,7 +188,7 @@ export const strings = {
     continuousBackup: {
       label: "Continuous backup",
       hint: "For PostgreSQL: restore any second of the last week. A change restarts the database.",
-      options: Object.entries({ "": "As it is; on for a database added here", on: "On", off: "Off" }),
+      options: Object.entries({ "": "Automatic: on for a database added here", on: "On", off: "Off" }),
     },
     order: { label: "During an update", hint: "For each service that has no choice of its own." },
     procfile: {

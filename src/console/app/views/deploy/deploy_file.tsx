@@ -230,6 +230,9 @@ function FileFormView({ initial, readSaved, step, backLink, nowMs, namespaceFilt
             services: services.map((name) => ({ name })),
             isDockerfileApp: inspection?.isDockerfileApp === true,
           }}
+          domainVariable={
+            inspection?.variables.find((one) => one.isMainDomain && !one.isInEnvFile && !form.variables[one.name])?.name
+          }
           isSourceCode={!form.files.some((one) => /(docker|container)file/i.test(fileName(one)))}
         />
       )}

@@ -13,12 +13,12 @@ export function HazardCheckboxes({ hazards }: { readonly hazards: Hazards }) {
   return (
     <Notice tone="bad">
       <strong>{strings.review.hazardsWarning}</strong>
-      {hazards.map(({ id, message, remedy }) => (
+      {hazards.map(({ id, message, remedy, dropped }) => (
         <label key={id} class="choice hazard">
           <input type="checkbox" required />
           <span>
-            {message}
-            <small>{remedy}</small>
+            {dropped ? strings.review.dropped(dropped) : message}
+            <small>{dropped ? strings.review.undoHint : remedy}</small>
           </span>
         </label>
       ))}

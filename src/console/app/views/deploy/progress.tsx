@@ -2,7 +2,7 @@ import type { Preview } from "../../../../apps/deploy/preview.ts";
 import type { ApplyEvent } from "../../../../apps/deploy/route/protocol.ts";
 import { inOwnerWords } from "../../../../health/diagnosis/owner_words.ts";
 import { useCluster } from "../../cluster.ts";
-import { Card, HealthBadge } from "../../components.tsx";
+import { AppStatus, Card } from "../../components.tsx";
 import type { App } from "../../model/apps.ts";
 import { linkToProject } from "../../model/projects.ts";
 import { Icon, Notice } from "../../ui/index.ts";
@@ -121,7 +121,7 @@ function DeployedApps({ apps, domains }: { readonly apps: readonly App[]; readon
       <ul class="deploy-changes">
         {apps.map((app) => (
           <li key={`${app.namespace}/${app.typeName}/${app.name}`} class="row">
-            <HealthBadge health={app.health} />
+            <AppStatus app={app} />
             <a href={linkToApp(app)}>{app.name}</a>
             {app.addresses.map(
               ({ text, url }) =>

@@ -57,10 +57,14 @@ export function Review(props: ReviewProps) {
   const topElement = useFocusAtTop(events === undefined);
   const deploy = async (event: SubmitEvent) => {
     event.preventDefault();
+    const isConfirmed = (name: string) =>
+      preview.hazards.some(({ dropped }) => dropped?.service === name && dropped.path === undefined);
     // A Compose project's other objects follow from its files and settings, so only its services need a question.
     const removed =
       preview.project !== undefined && preview.services !== undefined
-        ? preview.services.flatMap(({ action, name, text }) => (action === "delete" ? `${name}: ${text}` : []))
+        ? preview.services.flatMap(({ action, name, text }) =>
+            action === "delete" && !isConfirmed(name) ? `${name}: ${text}` : [],
+          )
         : preview.changes.filter(({ action }) => action === "delete" || action === "replace").map(titleOf);
     const confirmation = {
       title: texts.confirmTitle,

@@ -105,6 +105,11 @@ export const strings = {
       "The saved files or variables differ from what runs. If the app was changed in another way, for example with wherry compose up, this deploy reverts that change.",
     hazardsTitle: "Deploy anyway?",
     hazardsWarning: "This would lose or expose something. Confirm each item to continue.",
+    dropped: ({ service, path }: { readonly service: string; readonly path?: string }) =>
+      path === undefined
+        ? `The app would no longer have the database ${service}. Its data stays, and returns if you add it again.`
+        : `${service} would no longer have the files that are now in ${path}. They are not deleted.`,
+    undoHint: "To keep using this data, go back and undo the change.",
     keptBecause: ({ kind, name }: { readonly kind: string; readonly name: string }, reason: string) =>
       `${kind} ${name} is kept, because ${reason}.`,
     actions: {

@@ -1,7 +1,9 @@
 import type { ComponentChildren } from "preact";
+import { declaredRoute } from "../../../../apps/compose/coolify.ts";
 import { retryOnConflict } from "../../../../client/retry_on_conflict.ts";
 import type { Observed } from "../../../../kinds/kind.ts";
 import type { Ingress } from "../../../../kinds/networking/ingress.ts";
+import { hidden } from "../../../../wherry_api/access/names.ts";
 import { composeProjectLabel } from "../../../../wherry_api/deploy/compose_label.ts";
 import { applyChange, fetchJson } from "../../api.ts";
 import { Card, Command, Failure } from "../../components.tsx";
@@ -77,6 +79,12 @@ export function DomainsCard({ namespace, apps, hasSettings, canEdit, editor, now
     const { source, record } = originOf(origins, { kind: "Ingress", namespace, name: metadata.name });
     return (metadata.labels?.[composeProjectLabel] ?? source ?? record) !== undefined;
   };
+  const variablesOf = ({ ingress }: Domain) =>
+    apps
+      .filter(({ ingresses }) => ingresses.some(({ metadata }) => metadata.uid === ingress.metadata.uid))
+      .flatMap(({ template }) => template.containers)
+      .flatMap(({ name: service, env = [] }) => env.filter(({ name }) => declaredRoute(service, name, null, true)))
+      .map(({ name }) => name);
   const served = domains.map(({ host }) => host);
   const settingRows = editor ? domainRows(editor, served) : [];
   const isSetting = (domain: Domain) => isDeployed(domain) && settingRows.some(({ name }) => name === domain.host);
@@ -90,7 +98,10 @@ export function DomainsCard({ namespace, apps, hasSettings, canEdit, editor, now
       .map((domain) => ({
         ...statusOf(domain),
         ...{ key: domain.key, name: domain.host },
-        detail: [...detailsOf(domain), isDeployed(domain) ? editor && texts.inFiles : hasSettings && texts.separate]
+        detail: [
+          ...detailsOf(domain),
+          isDeployed(domain) ? editor && texts.inFiles(variablesOf(domain)) : hasSettings && texts.separate,
+        ]
           .filter(Boolean)
           .join(" · "),
         remove: isDeployed(domain) || !canEdit ? undefined : () => run(() => removeDomain(routesOf(apps), domain)),
@@ -132,9 +143,11 @@ function detailsOf({ ingress, paths }: Domain) {
   const redirect = option("permanent-redirect")?.replace(/^\S*?:\/\/|\$request_uri$/g, "");
   const ranges = option("allowlist-source-range");
   return [
-    ...(redirect ? [appSettingsStrings.domains.redirectsTo(redirect)] : paths.map(routeText)),
+    ...(redirect
+      ? [redirect === hidden ? texts.redirects : appSettingsStrings.domains.redirectsTo(redirect)]
+      : paths.map(routeText)),
     option("auth-type") && texts.hasPassword,
-    ranges && texts.onlyFrom(ranges),
+    ranges && (ranges === hidden ? texts.isLimited : texts.onlyFrom(ranges)),
   ];
 }
 

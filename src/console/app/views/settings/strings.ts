@@ -138,7 +138,13 @@ export const strings = {
     },
     hasPassword: "Needs a password",
     onlyFrom: (ranges: string) => `Only from ${ranges.replaceAll(",", ", ")}`,
-    inFiles: "Set in the Compose file or by a variable",
+    // A viewer may not see these values.
+    redirects: "Redirects",
+    isLimited: "Limited by IP address",
+    inFiles: (variables: readonly string[]) =>
+      variables.length === 0
+        ? "Set in the Compose file"
+        : `Set by ${variables.join(" or ")}. To change it, set that under Variables`,
     separate: "Not in the app's settings, so its releases, password and allow-list do not cover it",
     pending: (host: string) => `The certificate for ${host} is pending:`,
     beingOrdered: "it is being ordered.",
