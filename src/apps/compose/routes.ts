@@ -68,10 +68,10 @@ function coolifyRoutes(
     const { hosts, isPlainHttp } = domain;
     if (hosts.join() === noDomain) return [];
     const path = `${domain.path}${declared.path}`.replace(/\/+$/, "") || "/";
-    // In a template, the app's own domain has the route for all paths, and decides on the certificate.
-    const own = project.mainDomain && domains.find(({ host }) => hosts.join() === host);
-    if (own && path === "/") return [];
-    const tls = own ? own.tls : isPlainHttp ? undefined : "auto";
+    // The app's own domain decides on the certificate. If it sets the variable, it also has the route for all paths.
+    const own = domains.find(({ host }) => hosts.join() === host);
+    if (own && project.mainDomain && path === "/") return [];
+    const tls = own && (project.mainDomain || own.tls) ? own.tls : isPlainHttp ? undefined : "auto";
     const unsupportedReason =
       hosts.every(isHostname) && /^[\w./~-]+$/.test(path) ? undefined : `${name} is not a hostname or a URL`;
     return [{ hosts, path, port: declared.port, tls, unsupportedReason }];

@@ -10,23 +10,20 @@ import { secretKind } from "../../kinds/core/secret.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
 import { isRecord } from "../../lib/record.ts";
 import { addressDomainOf } from "../../wherry_api/networking/apps_domain.ts";
+import { canonicalVariableName, domainOf } from "../compose/coolify.ts";
 import { objectName } from "../compose/names.ts";
 import { DeployError } from "./context.ts";
 import { describeRbacDenial } from "./failure_text.ts";
 import { deleteObject } from "./objects.ts";
 import { generatedValues, withGenerated } from "./read/generated.ts";
 import type { ReadResult, Variable } from "./read/input.ts";
+import { domainsOf } from "./record/exposure.ts";
 import { ignoreForbiddenOrNotFound, readRecord } from "./record/store.ts";
 import { generatedValuesLabel, generatedValuesSecret } from "./route/protocol.ts";
 import { readAppsDomain } from "./settings/auto_host.ts";
+import { objectsOfLastRelease, type ProjectRef, settingsAmong } from "./settings/saved.ts";
 
 type Values = Readonly<Record<string, string>>;
-
-export interface ProjectRef {
-  /** The project name as the user wrote it, not the normalized label value. */
-  readonly name: string;
-  readonly namespace: string;
-}
 
 const secretTargetOf = ({ name, namespace }: ProjectRef) => ({
   kind: secretKind,
@@ -83,10 +80,29 @@ export async function loadOrGenerateValues(
   ]);
   return generatedValues(variables, random, {
     userValues,
-    stored: valuesOf(secret),
+    stored: await withoutReplacedDomain(api, project, variables, valuesOf(secret)),
     domain: appsDomain?.domain,
     previouslySetNames: deployedVariableNames,
   });
+}
+
+/**
+ * A generated name gives way to a main domain. It stays only if the last release had both, as earlier versions allowed.
+ * The name remains in the Secret, for a rollback and for the removal of the main domain.
+ */
+async function withoutReplacedDomain(api: RestClient, project: ProjectRef, all: readonly Variable[], stored: Values) {
+  const ofHost = all.flatMap(({ name, isSetByHost }) => (isSetByHost ? name : []));
+  const ids = ofHost.map(canonicalVariableName);
+  const names = Object.keys(stored).filter((name) => ids.includes(canonicalVariableName(name)));
+  // If another port has a name of its own, the variable would fall back to that name.
+  const hasOtherPort = all.some(({ name, isSetByHost }) => !isSetByHost && ids.includes(canonicalVariableName(name)));
+  if (names.length !== 1 || hasOtherPort) return stored;
+  const [name = ""] = names;
+  const objects = await objectsOfLastRelease(api, project).catch(ignoreForbiddenOrNotFound);
+  const isServed = objects?.flatMap(domainsOf).includes(domainOf(name, stored)?.hosts[0] ?? "");
+  if (objects === undefined || (isServed && settingsAmong(objects, project)?.host)) return stored;
+  const { [name]: _, ...others } = stored;
+  return others;
 }
 
 const placeholderRandom: Random = { bytes: (length) => new Uint8Array(length), fraction: () => 0 };

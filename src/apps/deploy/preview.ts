@@ -17,8 +17,9 @@ import { planDeploy } from "./plan/deploy.ts";
 import type { ClusterSnapshot } from "./plan/plan.ts";
 import { areSameInputs, inputsOf, type PlanInputs } from "./plan_inputs.ts";
 import type { Preview, PreviewOptions } from "./preview_types.ts";
+import { domainsOf } from "./record/exposure.ts";
 import { observe } from "./record/observe.ts";
-import { editsOf } from "./settings/edits.ts";
+import { editsOf, keptDomainNotes } from "./settings/edits.ts";
 import { readDefinition } from "./settings/stored_definition.ts";
 
 export type { Change, Preview, PreviewOptions } from "./preview_types.ts";
@@ -35,7 +36,10 @@ export async function preview(context: DeployContext, bundle: Bundle, options: P
 export async function withEdits(api: RestClient, bundle: Bundle, result: Preview): Promise<Preview> {
   const [id, { definition }] = [deploymentIdOf(bundle), bundle];
   const current = id && definition && (await readDefinition(api, id));
-  return current && definition ? { ...result, edits: editsOf(current, definition) } : result;
+  if (!current || !definition) return result;
+  const served = bundle.manifests.flatMap(({ object }) => domainsOf(object));
+  const notes = [...result.notes, ...keptDomainNotes(current, definition, served)];
+  return { ...result, notes, edits: editsOf(current, definition) };
 }
 
 /** A checked plan, with what it was computed from. */

@@ -6,7 +6,6 @@
 import type { BuiltImages } from "../../apps/compose/context.ts";
 import { readInThisProcess } from "../../apps/deploy/bundle.ts";
 import { databaseImagesIn } from "../../apps/deploy/compose/earlier_choices.ts";
-import type { ProjectRef } from "../../apps/deploy/generated_values.ts";
 import { appFilesOf } from "../../apps/deploy/read/compose.ts";
 import { selectInput } from "../../apps/deploy/read/select.ts";
 import { generateFor } from "../../apps/deploy/read/source_code.ts";
@@ -16,7 +15,7 @@ import { readReleases } from "../../apps/deploy/releases/ledger.ts";
 import { appliedReleases } from "../../apps/deploy/releases/release.ts";
 import { loadRequest, savedRequestOf, toDeployInput } from "../../apps/deploy/route/load_request.ts";
 import type { DeployRequest } from "../../apps/deploy/route/protocol.ts";
-import { readSettings } from "../../apps/deploy/settings/saved.ts";
+import { type ProjectRef, readSettings } from "../../apps/deploy/settings/saved.ts";
 import { readDefinition as readSavedDefinition } from "../../apps/deploy/settings/stored_definition.ts";
 import type { Cli } from "../cli.ts";
 import { deployContext } from "../deploy_context.ts";

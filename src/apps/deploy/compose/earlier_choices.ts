@@ -14,14 +14,13 @@ import type { EarlierChoices } from "../../compose/context.ts";
 import { isAddedDatabase } from "../../compose/databases.ts";
 import type { ServiceInfo } from "../../compose/mounts.ts";
 import { objectName } from "../../compose/names.ts";
-import type { ProjectRef } from "../generated_values.ts";
 import { openRoutesOf, routesOf } from "../record/exposure.ts";
 import { LiveObjects } from "../record/live_objects.ts";
 import type { DeploymentRecord } from "../record/record.ts";
 import { mergeRoutePorts, routePortsOf } from "../record/route_ports.ts";
 import { readRecord } from "../record/store.ts";
 import { containersOf, projectOf } from "../record/workloads.ts";
-import { readSettings } from "../settings/saved.ts";
+import { type ProjectRef, readSettings } from "../settings/saved.ts";
 
 interface Converted {
   readonly objects: readonly AnyObject[];

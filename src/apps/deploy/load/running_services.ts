@@ -6,9 +6,9 @@ import { deploymentKind } from "../../../kinds/apps/deployment.ts";
 import { jobKind } from "../../../kinds/batch/job.ts";
 import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import { objectName } from "../../compose/names.ts";
-import type { ProjectRef } from "../generated_values.ts";
 import { LiveObjects } from "../record/live_objects.ts";
 import { recordedServicesOf } from "../record/services.ts";
+import type { ProjectRef } from "../settings/saved.ts";
 
 /** Returns the services' object names, including those of stopped services. */
 export async function deployedServiceNames(

@@ -5,9 +5,14 @@ import { findObject } from "../../../client/rest/object.ts";
 import { isForbidden } from "../../../kinds/meta/status_error.ts";
 import { isGeneratedPath } from "../../compose/source_code/generated_dockerfile.ts";
 import { type Bundle, resolveBundle } from "../bundle.ts";
-import type { ProjectRef } from "../generated_values.ts";
 import type { ReadResult } from "../read/input.ts";
-import { parseSettingsSecret, settingsPath, settingsSecret, withoutRolledBackSettings } from "../settings/saved.ts";
+import {
+  type ProjectRef,
+  parseSettingsSecret,
+  settingsPath,
+  settingsSecret,
+  withoutRolledBackSettings,
+} from "../settings/saved.ts";
 import type { ConversionSettings, SavedSettings } from "../settings/schema.ts";
 import { isSet, settingNames, settingsOf } from "../settings/schema.ts";
 import { settingTable } from "../settings/table.ts";

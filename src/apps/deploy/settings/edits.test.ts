@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import type { AppDefinition } from "./definition.ts";
-import { editsOf } from "./edits.ts";
+import { editsOf, keptDomainNotes } from "./edits.ts";
 
 type Texts = Record<string, string>;
 const definition = (texts: Texts, settings: AppDefinition["settings"] = {}): AppDefinition => ({
@@ -57,4 +57,17 @@ test("settings show variables and passwords by name, and no difference between e
 test("a large change is cut short", () => {
   const numbers = (first: number) => Array.from({ length: 50_000 }, (_, at) => first + 2 * at).join("\n");
   expect(linesOf(definition({ a: numbers(0) }), definition({ a: numbers(1) }))).toHaveLength(202);
+});
+
+test("a removed domain that a variable still serves names the variable", () => {
+  const variables = { SERVICE_URL_WEB: "https://a.test" };
+  const [before, after] = [definition({}, { host: "a.test", variables }), definition({}, { variables })];
+  expect(keptDomainNotes(before, after, ["a.test"]).join()).toContain("because the variable SERVICE_URL_WEB sets it");
+  expect([keptDomainNotes(before, after, []), keptDomainNotes(before, before, ["a.test"])]).toEqual([[], []]);
+});
+
+test("a domain that becomes the main one is named", () => {
+  const before = definition({}, { host: "a.test", domains: { "b.test": "" } });
+  const after = definition({}, { host: "b.test", domains: { "a.test": "" } });
+  expect(linesOf(before, after)).toContain("+Main domain: b.test");
 });

@@ -1,10 +1,12 @@
 /** Compares two definitions of an app line by line, for a preview. This module does no I/O. */
 import { type DiffLine, lineDiff } from "../../../lib/line_diff.ts";
 import { imageOfApp } from "../../../wherry_api/deploy/image_app.ts";
+import { domainOf } from "../../compose/coolify.ts";
 import { domainTexts, perDomainText, withService } from "../../compose/domain_text.ts";
 import type { Edit } from "../preview_types.ts";
 import { databaseText } from "./added_service_text.ts";
 import type { AppDefinition, StoredFile } from "./definition.ts";
+import { hostsOf } from "./domains.ts";
 import { type AppSettings, type SettingName, settingNames, settingsOf } from "./schema.ts";
 import { flagWords, settingTable } from "./table.ts";
 import { volumeText } from "./volume_text.ts";
@@ -14,6 +16,8 @@ const [maxFilesWithLines, maxLines, maxLineLength] = [20, 200, 500];
 /** Lists the changed settings, and then the changed files. */
 export function editsOf(before: AppDefinition, after: AppDefinition): Edit[] {
   const settings = shown(lineDiff(settingLines(before), settingLines(after), 0), maskSetting);
+  const [main = ""] = hostsOf(after.settings);
+  if (hostsOf(before.settings).indexOf(main) > 0) settings.push({ sign: "+", text: `Main domain: ${main}` });
   // An image is shown as a setting, because its owner has written no file.
   const [oldFiles = [], newFiles = []] = [before, after].map(({ files }) => (imageOfApp(files) ? [] : files));
   const [old, wanted] = [oldFiles, newFiles].map((files) => new Map(files.map((file) => [file.path, file])));
@@ -40,6 +44,19 @@ export function editsOf(before: AppDefinition, after: AppDefinition): Edit[] {
       return { path, action, lines: shown(lines, isEnvFile ? maskVariable : maskCredentials) };
     });
   return [...(settings.length > 0 ? [{ action: "changed", lines: settings } as const] : []), ...files];
+}
+
+/** Names what still serves a domain that has left the settings. `served` are the hostnames after the deploy. */
+export function keptDomainNotes(before: AppDefinition, after: AppDefinition, served: readonly string[]): string[] {
+  const values = { ...after.environment, ...after.settings.variables };
+  const remaining = [...hostsOf(after.settings), ...Object.keys(after.settings.redirects ?? {})];
+  return hostsOf(before.settings)
+    .filter((host) => served.includes(host) && !remaining.includes(host))
+    .map((host) => {
+      const variable = Object.keys(values).find((name) => domainOf(name, values)?.hosts.includes(host));
+      const origin = variable ? `the variable ${variable}` : "the Compose file or a variable";
+      return `${host} stays online, because ${origin} sets it too. To take it offline, remove it there`;
+    });
 }
 
 const linesOf = (file: StoredFile | undefined) => (file?.text ? file.text.replace(/\r?\n$/, "").split(/\r?\n/) : []);

@@ -6,13 +6,12 @@ import type { RestClient } from "../../../client/rest/api_connection.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
 import { isRecord } from "../../../lib/record.ts";
 import type { DeployContext } from "../context.ts";
-import type { ProjectRef } from "../generated_values.ts";
 import type { DeploymentId } from "../record/record.ts";
 import { ignoreForbiddenOrNotFound } from "../record/store.ts";
 import { readPendingSettings, writePendingSettings } from "../releases/content.ts";
 import { readReleases, updateRelease, updateReleases } from "../releases/ledger.ts";
 import { appliedReleases, type Release } from "../releases/release.ts";
-import { readSettings, settingsOfRelease } from "./saved.ts";
+import { type ProjectRef, readSettings, settingsOfRelease } from "./saved.ts";
 import { changedSettings, SavedSettings } from "./schema.ts";
 import { settingTable } from "./table.ts";
 

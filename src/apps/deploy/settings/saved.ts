@@ -5,19 +5,24 @@
  */
 
 import { type RestClient, resourcePath } from "../../../client/rest/api_connection.ts";
-import { findObject, readAnyList } from "../../../client/rest/object.ts";
+import { type AnyObject, findObject, readAnyList } from "../../../client/rest/object.ts";
 import { secretKind } from "../../../kinds/core/secret.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import { composeProjectLabel } from "../../../wherry_api/storage/image_volumes.ts";
 import type { ComposedObject } from "../../compose/context.ts";
 import { objectName } from "../../compose/names.ts";
 import { findFork } from "../fork/find.ts";
-import type { ProjectRef } from "../generated_values.ts";
 import { ignoreForbiddenOrNotFound, readRecord } from "../record/store.ts";
 import { readContent } from "../releases/content.ts";
 import { readReleases } from "../releases/ledger.ts";
 import { savedSettingsSecretName } from "../route/protocol.ts";
 import { SavedSettings } from "./schema.ts";
+
+export interface ProjectRef {
+  /** The project name as the user wrote it, not the normalized label value. */
+  readonly name: string;
+  readonly namespace: string;
+}
 
 export const settingsLabel = "wherry.io/settings";
 const settingsKey = "settings.json";
@@ -82,14 +87,21 @@ export async function withoutRolledBackSettings(
  * the project has data.
  */
 async function settingsOfLastRelease(api: RestClient, project: ProjectRef): Promise<SavedSettings | undefined> {
+  return settingsAmong(await objectsOfLastRelease(api, project), project);
+}
+
+export async function objectsOfLastRelease(api: RestClient, project: ProjectRef) {
   const id = { type: "compose", ...project } as const;
   const release = (await readReleases(api, id)).find(({ isSaved }) => isSaved);
-  return release && settingsOfRelease(api, project, release.number);
+  return release && (await readContent(api, id, release.number))?.objects;
 }
+
+export const settingsAmong = (objects: readonly AnyObject[] | undefined, project: ProjectRef) =>
+  parseSettingsSecret(objects?.find(({ metadata }) => metadata?.name === secretName(project.name)));
 
 export async function settingsOfRelease(api: RestClient, project: ProjectRef, number: number) {
   const content = await readContent(api, { ...project, type: "compose" }, number);
-  return parseSettingsSecret(content?.objects.find(({ metadata }) => metadata.name === secretName(project.name)));
+  return settingsAmong(content?.objects, project);
 }
 
 /** Lists the apps that were deployed from the directory. Without `namespace`, searches all but forks. */

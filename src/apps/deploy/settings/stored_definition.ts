@@ -6,7 +6,6 @@ import { secretKind } from "../../../kinds/core/secret.ts";
 import { tryParseJson } from "../../../lib/json/try_parse.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import { BuiltImage } from "../../builds/protocol.ts";
-import type { ProjectRef } from "../generated_values.ts";
 import type { ObjectRef } from "../manifest.ts";
 import { limits } from "../read/input.ts";
 import type { DeploymentId } from "../record/record.ts";
@@ -16,6 +15,7 @@ import { readReleases } from "../releases/ledger.ts";
 import { appliedReleases } from "../releases/release.ts";
 import { savedFilesSecretName, savedObjectsKey, savedRequestKey } from "../route/protocol.ts";
 import { AppDefinition } from "./definition.ts";
+import type { ProjectRef } from "./saved.ts";
 import { AppSettings, settingsOf } from "./schema.ts";
 
 /** The fields of the deploy request that earlier versions saved. */

@@ -68,7 +68,7 @@ scenario(
     expect(await shop.mustRun("deploy --template team/wiki --host auto")).toContain("wiki is up to date");
     expect(await shop.levelEnvByService()).toEqual({ web: `http://wiki.${domain}` });
 
-    // In any other file, the first domain variable follows the domain too, unless it has a value already.
+    // In any other file, the first domain variable follows the domain too.
     const hostsOf = (name: string) => shop.mustRun(`get ingress -n ${name} -o jsonpath={..host}`);
     await shop.deploy({ "compose.yaml": template }, { name: "notes", host: "notes.example.com", tls: "internal" });
     expect(await hostsOf("notes")).toBe("notes.example.com");
@@ -81,6 +81,13 @@ scenario(
     await shop.mustRun("deploy --name pad");
     const generated = await hostsOf("pad");
     await shop.mustRun("deploy --name pad --host pad.example.com --port 80 --tls internal");
+    expect(await shop.mustRun("deploy --name pad")).toContain("pad is up to date");
+    expect(await hostsOf("pad")).toBe("pad.example.com");
+    await shop.mustRun("deploy --name pad --host pad.example.com- --allow blank:web:SERVICE_URL_WEB_80");
+    expect(await hostsOf("pad")).toBe(generated);
+    // A release that has both, as those of earlier versions do, keeps both.
+    await shop.mustRun(`deploy --name pad --host pad.example.com --tls internal -e SERVICE_URL_WEB_80=${generated}`);
+    await shop.mustRun("deploy --name pad -e SERVICE_URL_WEB_80- --allow blank:web:SERVICE_URL_WEB_80");
     expect((await hostsOf("pad")).split(" ").sort()).toEqual([generated, "pad.example.com"].sort());
 
     const url = "https://git.example.com/team/docs.git";
