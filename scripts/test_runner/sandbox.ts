@@ -49,7 +49,8 @@ export async function createSandbox(release: DockerRelease): Promise<Sandbox> {
   const namespaces = ["nsenter", `--target=${pid}`, "--mount", "--net", "--uts", "--ipc", "--pid"];
   const enter = (command: readonly string[]) => [
     ...[...namespaces, ...environment, `--chdir=${root}`, `WHERRY_TEST_DOCKER=${release}`],
-    ...command,
+    // The shell stays, because a process whose parent is outside the sandbox would have the parent 0.
+    ...["sh", "-c", '"$@"; exit', "sh", ...command],
   ];
   const images = await run(enter([process.execPath, "scripts/test_images.ts"]), { cwd: root, idle: false });
   if (images.code === 0) return { enter, destroy };

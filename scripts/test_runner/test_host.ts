@@ -16,6 +16,7 @@ export const testPrograms = {
   git: "git",
   h2load: "nghttp2-client",
   lego: "lego",
+  "mkfs.ext4": "e2fsprogs",
   nginx: "nginx",
   openssl: "openssl",
   pg_ctlcluster: "postgresql",

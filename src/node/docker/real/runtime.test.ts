@@ -212,8 +212,10 @@ describe.skipIf(!isDockerAvailable)("a real runtime (needs Docker)", () => {
       const { id, output } = await runContainer(runtime, sandboxId, pod, orphanScript);
       expect(output).toBe("pause\n");
       await runtime.stopContainer(sandboxId, 10);
-      const { sandboxes } = await runtime.list();
-      expect(sandboxes[0]?.state).toBe("exited");
+      // Docker updates its list a moment after a stop has returned.
+      const state = async () => (await runtime.list()).sandboxes[0]?.state;
+      for (let tries = 0; tries < 100 && (await state()) === "running"; tries++) await Bun.sleep(100);
+      expect(await state()).toBe("exited");
       await runtime.removeContainer(id);
       await runtime.removePodSandbox(sandboxId);
     });
