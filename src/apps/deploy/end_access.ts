@@ -5,10 +5,13 @@ import { roleBindingKind } from "../../kinds/rbac/role_binding.ts";
 import { fieldOf, listAt } from "../../lib/record.ts";
 import { accessLabel, limitsPolicyName } from "../../wherry_api/access/names.ts";
 import { endAccessPath } from "../../wherry_api/access/routes.ts";
+import { startedByAnnotation } from "../../wherry_api/access/runs.ts";
 import type { DeployContext } from "./context.ts";
+import type { CheckedPlan } from "./dry_run.ts";
 import { type LockId, withLock } from "./execute/lock.ts";
 import { ownApps } from "./record/own_apps.ts";
 import { ignoreForbiddenOrNotFound, listRecords } from "./record/store.ts";
+import { isActive, isTopLevelWorkload, targetKey } from "./record/workloads.ts";
 
 const endedNote = { type: "note", text: "the invitations to the app have ended" } as const;
 
@@ -36,18 +39,37 @@ export async function withoutInvitations<T>(
   });
 }
 
+/** Invited users' runs are not among them, because they end with the invitations. */
+function workloadsLeftBy({ observed, plan }: CheckedPlan): string[] {
+  const deleted = plan.steps.flatMap((step) => (step.type === "delete" ? targetKey(step.target) : []));
+  return observed.objects
+    .filter((one) => isTopLevelWorkload(one) && isActive(one) && !deleted.includes(targetKey(one)))
+    .filter(({ object }) => object.metadata?.annotations?.[startedByAnnotation] === undefined)
+    .map(({ kind, name }) => `${kind.kind.toLowerCase()}/${name}`);
+}
+
 /**
  * Ends the limits of a namespace whose last app is removed permanently, and the invitations that a server of an earlier
  * release has left. Only an administrator can, because the limits also confine whatever an invited user leaves behind.
  */
-export async function endAccess({ api, report }: DeployContext, namespace: string): Promise<void> {
+export async function endAccess(
+  { api, report }: DeployContext,
+  namespace: string,
+  removal: CheckedPlan,
+): Promise<void> {
   const end = async () => {
     const bindings = await readList(api, roleBindingKind, namespace, { labelSelector: accessLabel });
     if ((await listRecords(api, namespace)).length > 0) return;
     for (const { metadata } of bindings)
       await api.json({ method: "DELETE", path: resourcePath(roleBindingKind, namespace, metadata.name) });
     if (bindings.length > 0) await report(endedNote);
-    await api.json({ method: "DELETE", path: resourcePath(networkPolicyKind, namespace, limitsPolicyName) });
+    const path = resourcePath(networkPolicyKind, namespace, limitsPolicyName);
+    const left = workloadsLeftBy(removal).join(" ");
+    await api.json({ method: left === "" ? "DELETE" : "GET", path });
+    if (left === "") return;
+    const command = `wherry delete -n ${namespace} ${left} networkpolicy/${limitsPolicyName}`;
+    const text = `the app's limits stay, because something else still runs under them. To end both, run: ${command}`;
+    await report({ type: "note", text });
   };
   await end().catch(ignoreForbiddenOrNotFound);
 }

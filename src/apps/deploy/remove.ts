@@ -53,7 +53,7 @@ export async function applyRemoval(
       if (name !== undefined && isFullyRemoved && !mayLeaveDataBehind(checkedPlan))
         await deleteGeneratedValues(lockedContext.api, { namespace, name });
       if (errors.length === 0) for (const id of removed) await deleteReleases(lockedContext.api, id);
-      if (isFullyRemoved) await endAccess(lockedContext, namespace);
+      if (isFullyRemoved) await endAccess(lockedContext, namespace, checkedPlan);
       return { isOk: errors.length === 0, errors, preview: checkedPlan.preview, record };
     });
   });

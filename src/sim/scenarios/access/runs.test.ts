@@ -73,6 +73,13 @@ scenario("a viewer gets no output of a run, and a user's runs end with their rig
   expect(await shop.mustRun("access revoke eve")).not.toContain("of-nobody");
   expect((await shop.run("access revoke cem")).stderr.match(/delete pod \S+/g)).toEqual(["delete pod of-nobody"]);
   await dan.mustRun(`run of-dan --image ${image} --command -- ${wait}`);
-  expect(await shop.mustRun("remove shop --yes --volumes")).toContain("of-dan, which dan started with run");
+  const removal = await shop.mustRun("remove shop --yes --volumes");
+  expect(removal).toContain("of-dan, which dan started with run");
   expect(await running()).toEqual(["of-nobody"]);
+
+  // What is left may be an invited user's, so it keeps its limits.
+  const command = /limits stay.*run: wherry (delete -n shop pod\/of-nobody networkpolicy\/\S+)/.exec(removal)?.[1];
+  expect(await shop.mustRun("get networkpolicies -n shop -o name")).toContain("limits");
+  await shop.mustRun(`${command}`);
+  expect(await shop.mustRun("get networkpolicies -n shop -o name")).not.toContain("limits");
 });
