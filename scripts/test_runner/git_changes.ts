@@ -26,10 +26,12 @@ export function repositoryAt(root: string): Repository {
   };
 }
 
-/** The commit, followed by a hash of the uncommitted changes if there are any. */
+/** The commit, followed by a hash of the uncommitted changes if there are any. The stored times affect no result. */
 export function describeSource(root: string): string {
   const commit = execFileSync("git", ["rev-parse", "--short=9", "HEAD"], { cwd: root, encoding: "utf8" }).trim();
-  const changed = changedSince(root, "HEAD").sort();
+  const changed = changedSince(root, "HEAD")
+    .filter((path) => path !== "scripts/test_runner/times.json")
+    .sort();
   if (changed.length === 0) return commit;
   const hash = createHash("sha256");
   for (const path of changed) {

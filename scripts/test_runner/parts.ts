@@ -2,12 +2,13 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { describeError } from "../../src/env/log.ts";
+import { cacheDirectory } from "../cache_directory.ts";
 import { affectedTests } from "./affected.ts";
 import { skipFailures } from "./allowed_skips.ts";
 import { changedSince, describeSource, repositoryAt } from "./git_changes.ts";
 import { installedDockerSteps, runInLanes } from "./lanes.ts";
 import { longParts, type Options, UsageError } from "./options.ts";
-import { inspectHost, obstaclesOf } from "./preflight.ts";
+import { checkHost } from "./preflight.ts";
 import { runTasks } from "./processes.ts";
 import { Progress, progressVariable } from "./progress.ts";
 import { isQuick } from "./quick_files.ts";
@@ -34,21 +35,25 @@ function filesSince(root: string, ref: string | undefined): TestFile[] {
   try {
     return ref === undefined ? files : affectedTests(files, changedSince(root, ref), repositoryAt(root));
   } catch (error) {
-    throw new UsageError(`cannot list the changes since "${ref}": ${describeError(error)}`);
+    throw new UsageError(`cannot list the changes since "${ref}": ${describeError(error).split("\nusage:")[0]}`);
   }
 }
+
+/** In the user's own cache, because after a run with sudo, only root may write to the clone's. */
+const stateDirectory = (root: string): string => join(cacheDirectory, `tests-${Bun.hash(root).toString(16)}`);
 
 /** Each combination of parts has its own file, so that a short run in between does not erase a long one's. */
 function openProgress(root: string, { parts, isResume, isStrict }: Options): Progress | undefined {
   const ofReleaseCheck = process.env[progressVariable];
   delete process.env[progressVariable];
   const name = [...[...parts].sort(), ...(isStrict ? ["strict"] : [])].join("-");
-  const path = ofReleaseCheck ?? join(root, "node_modules", ".cache", `test-progress-${name}.jsonl`);
+  const path = ofReleaseCheck ?? join(stateDirectory(root), `progress-${name}.jsonl`);
   const variables = testVariablesIn(process.env).map((variable) => `${variable}=${process.env[variable]}`);
   const source = () => [describeSource(root), ...variables].join(" ");
   try {
     const progress = new Progress(path, source, isResume || ofReleaseCheck !== undefined);
-    if (progress.earlierCount > 0) log(`resuming: ${progress.earlierCount} steps have passed on this source`);
+    if (progress.earlierCount > 0)
+      log(`resuming after the steps that have passed on this source: ${progress.earlierCount}`);
     else if (isResume) log("nothing to resume: no step of these parts has passed on this source");
     return progress;
   } catch (error) {
@@ -62,8 +67,9 @@ function checkTasks(run: TestRun) {
   const installed = (path: string) => join(run.root, "node_modules", path);
   // Type checkers repeat part of each other's work, so more of them pay off only if cores are idle.
   const checkers = `${Math.ceil(cores / 2)}`;
+  const buildInfo = ["--tsBuildInfoFile", join(stateDirectory(run.root), "types.tsbuildinfo")];
   return run.tasks([
-    { name: "types", command: [installed(".bin/tsc"), "--noEmit", "--checkers", checkers] },
+    { name: "types", command: [installed(".bin/tsc"), "--noEmit", "--checkers", checkers, ...buildInfo] },
     { name: "format and lint", command: [installed(`@biomejs/cli-linux-${process.arch}/biome`), "check", "."] },
     { name: "import and style rules", command: [bun, "scripts/tidy.ts"] },
   ]);
@@ -128,13 +134,13 @@ async function privilegedTests(run: TestRun, files: readonly TestFile[], checked
 export async function runParts(root: string, options: Options): Promise<{ text: string; isSuccess: boolean }> {
   const { parts } = options;
   const isPrivileged = (["unit", "e2e", "slow", "release"] as const).some((part) => parts.has(part));
-  const obstacles = isPrivileged ? obstaclesOf(await inspectHost()) : [];
-  if (obstacles.length > 0) return { text: obstacles.map((text) => `error: ${text}`).join("\n"), isSuccess: false };
+  const refusal = isPrivileged ? await checkHost({ keepsLock: true }) : undefined;
+  if (refusal !== undefined) return { text: refusal, isSuccess: false };
   // The demo advises exporting it, and no test may reach that node.
   delete process.env.KUBECONFIG;
 
   const files = filesSince(root, options.since);
-  const run = new TestRun(root, options, openProgress(root, options));
+  const run = new TestRun(root, options, stateDirectory(root), openProgress(root, options));
   const selected = selectFiles(files, parts);
   if (parts.has("changed")) await changed(run, files);
   if (parts.has("quick")) await quick(run, files);
@@ -147,8 +153,9 @@ export async function runParts(root: string, options: Options): Promise<{ text: 
   await runTasks(run.tasks(longSteps), cores);
   if (options.savesTimes) saveTimes(run.fileSeconds, findTestFiles(root));
 
+  if (run.outcomes.length === 0) log("no test file of these parts was selected");
   const outcome = total(run.outcomes);
   const failed = [...outcome.failed, ...(options.isStrict ? skipFailures(outcome.skipped) : [])];
-  const text = `${slowestSteps(run.timings)}\n${summary({ ...outcome, failed }, run.retried)}`;
+  const text = `${run.timings.length > 0 ? slowestSteps(run.timings) : ""}\n${summary({ ...outcome, failed }, run.retried)}`;
   return { text, isSuccess: failed.length === 0 && outcome.passed > 0 };
 }

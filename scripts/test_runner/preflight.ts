@@ -40,11 +40,15 @@ export function obstaclesOf(host: HostFacts): string[] {
   ].filter((obstacle) => obstacle !== false);
 }
 
-/** An abstract socket, which this process holds until it exits. */
-function lockHost(): Promise<boolean> {
+/** The lock is an abstract socket, so it ends with this process. */
+function lockHost(keepsLock: boolean): Promise<boolean> {
   return new Promise((resolve) => {
     const lock = createServer().once("error", () => resolve(false));
-    lock.listen({ path: "\0wherry-test-run" }, () => resolve(true)).unref();
+    lock.listen({ path: "\0wherry-test-run" }, () => {
+      if (keepsLock) lock.unref();
+      else lock.close();
+      resolve(true);
+    });
   });
 }
 
@@ -54,19 +58,20 @@ function namespaceError(): string | undefined {
   return status === 0 ? undefined : (error?.message ?? stderr.trim());
 }
 
-/** Also keeps other runs from starting until this process exits. */
-export async function inspectHost(): Promise<HostFacts> {
+/** Resolves to the errors to print, if any. With `keepsLock`, no other run can start until this process exits. */
+export async function checkHost({ keepsLock }: { readonly keepsLock: boolean }): Promise<string | undefined> {
   const { bavail, bsize } = statfsSync("/var/tmp");
   const availableKibibytes = Number(/^MemAvailable: +(\d+)/m.exec(readFileSync("/proc/meminfo", "utf8"))?.[1]);
-  return {
+  const obstacles = obstaclesOf({
     isRoot: process.getuid?.() === 0,
     architecture: process.arch,
     namespaceError: namespaceError(),
     installedFiles: [nodeService, witnessService]
       .flatMap(({ pointerFile, defaultDataDir }) => [pointerFile, `${defaultDataDir}/pki`])
       .filter((path) => existsSync(path)),
-    hasOtherRun: !(await lockHost()),
+    hasOtherRun: !(await lockHost(keepsLock)),
     freeDiskBytes: bavail * bsize,
     availableMemoryBytes: availableKibibytes * 1024,
-  };
+  });
+  return obstacles.length === 0 ? undefined : obstacles.map((text) => `error: ${text}`).join("\n");
 }

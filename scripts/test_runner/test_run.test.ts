@@ -27,7 +27,7 @@ afterEach(() => {
 
 /** Runs the steps a, b and c, of which b fails until the file "fixed" exists. Returns those that have run. */
 async function runSteps(isResume: boolean, afterEachStep = () => {}) {
-  const run = new TestRun(root, parseOptions([]), new Progress(join(root, "progress"), () => source, isResume));
+  const run = new TestRun(root, parseOptions([]), root, new Progress(join(root, "progress"), () => source, isResume));
   const steps = ["a", "b", "c"].map((name) => ({
     name,
     command: ["sh", "-c", `printf ${name} >>ran; [ ${name} != b ] || [ -e fixed ]`],
@@ -85,7 +85,7 @@ test("a file that runs no test is reported, and each file's time is measured", a
     writeFileSync(join(root, path), `import { describe, test } from "bun:test";\n${text}`);
     return classify(path, text);
   });
-  const run = new TestRun(root, parseOptions([]));
+  const run = new TestRun(root, parseOptions([]), root);
   await runTasks(run.tasks([run.stepFor(files)]), 1);
   expect(summary(total(run.outcomes), []).split("\n")).toEqual([
     "SKIPPED: skipped.test.ts: a (needs etcd)",

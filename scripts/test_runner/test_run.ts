@@ -60,9 +60,12 @@ export class TestRun {
   readonly timings: Timing[] = [];
   /** The seconds of each file whose step has passed. */
   readonly fileSeconds = new Map<string, number>();
+  readonly #reportsDirectory: string;
   readonly #progress: Progress | undefined;
 
-  constructor(root: string, options: Options, progress?: Progress) {
+  /** A sandbox must be able to write to `reportsDirectory`. */
+  constructor(root: string, options: Options, reportsDirectory: string, progress?: Progress) {
+    this.#reportsDirectory = reportsDirectory;
     this.root = root;
     this.options = options;
     this.#progress = progress;
@@ -113,8 +116,7 @@ export class TestRun {
       const result = await run(enter(command), { cwd: this.root, idle });
       return this.#report(name, result, stepOutcome(name, result), idle);
     }
-    // Not in /tmp, which a sandbox does not share.
-    const directory = join(this.root, "node_modules", ".cache", "test-reports", randomUUID());
+    const directory = join(this.#reportsDirectory, randomUUID());
     const [junit, timings] = [join(directory, "junit.xml"), join(directory, "timings.json")];
     const reports = ["--reporter=junit", `--reporter-outfile=${junit}`, `--timings=${timings}`, "--update-timings"];
     mkdirSync(directory, { recursive: true });

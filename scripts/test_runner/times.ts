@@ -10,8 +10,8 @@ const Times = z.record(z.string(), z.number());
 /** Seconds by path. For a simulation they are CPU seconds, because it waits for nothing else. */
 export const storedTimes = Times.parse(JSON.parse(readFileSync(storedPath, "utf8")));
 
-/** For a new file. */
-const typicalSeconds = { unit: 0.5, sim: 10, soak: 130, e2e: 30 } as const;
+/** For a file without a stored time. An end-to-end file may be long, so it starts early. */
+const typicalSeconds = { unit: 0.5, sim: 10, soak: 130, e2e: 120 } as const;
 
 export const secondsOf = ({ path, kind }: TestFile, times = storedTimes): number => times[path] ?? typicalSeconds[kind];
 
