@@ -41,10 +41,17 @@ export async function withOwnRole(error: unknown, session: Promise<Session> | un
   const apps = all.filter(({ isGone }) => !isGone);
   if (all.length === 0) return error;
   if (apps.length === 0) return invitationEnded(all.map(({ app }) => app).join(" or "));
-  const own = apps.find(({ role }) => role === "deploy");
-  const nextStep =
-    command === "deploy" && own && !apps.some(({ namespace }) => error.message.includes(`namespace "${namespace}"`))
-      ? `To deploy this directory as ${own.app}, add --name ${own.app}`
-      : "Ask an admin to do this";
-  return new Error(printable(`you may only ${apps.map(({ role, app }) => `${role} ${app}`).join(", ")}. ${nextStep}`));
+  const appsWith = (wanted: string) => apps.flatMap(({ role, app }) => (role === wanted ? app : []));
+  const rights = [...new Set(apps.map(({ role }) => role))].map((role) => `${role} ${listOf(appsWith(role), "and")}`);
+  const own = appsWith("deploy");
+  const isOtherApp = !apps.some(({ namespace }) => error.message.includes(`namespace "${namespace}"`));
+  const naming =
+    own.length === 1
+      ? `To deploy this directory as ${own[0]}, add --name ${own[0]}`
+      : `If this directory is one of those apps, add --name APP, where APP is ${listOf(own, "or")}`;
+  const nextStep = command === "deploy" && own.length > 0 && isOtherApp ? naming : "Ask an admin to do this";
+  return new Error(printable(`you may only ${rights.join(", and ")}. ${nextStep}`));
 }
+
+const listOf = (names: readonly string[], conjunction: string) =>
+  names.length === 1 ? names.join("") : `${names.slice(0, -1).join(", ")} ${conjunction} ${names.at(-1)}`;
