@@ -21,6 +21,7 @@ import { type ConvertedApp, convertApp, readResultOf } from "../../apps/deploy/r
 import { withRelativePaths } from "../../apps/deploy/read/tree_files.ts";
 import { isComposeWorkloadKind } from "../../apps/deploy/record/workloads.ts";
 import { withReplicas } from "../../apps/deploy/settings/service_settings.ts";
+import { readDefinition } from "../../apps/deploy/settings/stored_definition.ts";
 import { resourcePath } from "../../client/rest/api_connection.ts";
 import { readList } from "../../client/rest/object.ts";
 import { inOwnerWords } from "../../health/diagnosis/owner_words.ts";
@@ -85,6 +86,12 @@ export async function loadServices(
     return { ...currentImages(await history, builds), ...saved?.images };
   };
   const all = saved ? saved.settings : settings;
+  // The Compose commands do not ask Git, and a shallow clone cannot name its repository.
+  const withRepository = async () => {
+    if (target.repository !== undefined) return target;
+    const deployed = await readDefinition(api, { type: "compose", name: target.name, namespace });
+    return { ...target, repository: deployed?.origin?.repository };
+  };
   const app = await loadApp(api, {
     // The command has parsed the project with its variables already, to select the services.
     async read({ running = [], earlier }) {
@@ -101,7 +108,7 @@ export async function loadServices(
       return { ...read, project: target.name, parsed, converted, images };
     },
     stored: async ({ parsed, converted, images }) => ({
-      definition: saved?.stored ?? (await collector.definitionOf(target, parsed, converted, images)),
+      definition: saved?.stored ?? (await collector.definitionOf(await withRepository(), parsed, converted, images)),
       ...(all && { settings: { all } }),
     }),
     variables: settings?.variables ?? {},

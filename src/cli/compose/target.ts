@@ -99,6 +99,10 @@ export async function projectExists(cli: Cli, project: Parameters<typeof listObj
 export async function findTargetFromFiles(cli: Cli, flags: ProjectFlags): Promise<TargetWithFiles> {
   const files = await findSources(cli, flags);
   if (files === undefined) return withSavedFiles(cli, await findTarget(cli, flags), flags);
+  return withLocalFiles(cli, files);
+}
+
+export async function withLocalFiles(cli: Cli, files: ProjectSources): Promise<TargetWithFiles> {
   const target = await resolveTargetWithSettings(cli, files);
   await warnAboutOverriddenVariables(cli, files, target.definition.settings);
   return withGeneratedValues(cli, target);

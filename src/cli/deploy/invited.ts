@@ -1,10 +1,10 @@
 /** Deploys an invited user's checkout: their code, with the configuration that the app runs with. */
 import { posix } from "node:path";
 import { readRecord } from "../../apps/deploy/record/store.ts";
-import { readSettings } from "../../apps/deploy/settings/saved.ts";
 import { readDefinition } from "../../apps/deploy/settings/stored_definition.ts";
-import { invitedApps, requireRoleDeploy } from "../access/own_role.ts";
+import { requireRoleDeploy } from "../access/own_role.ts";
 import type { Cli } from "../cli.ts";
+import { isCreatorsDirectory } from "../compose/invited.ts";
 import { resolveTarget } from "../compose/target.ts";
 import { printable } from "../output/table.ts";
 import { ignoredEnvFilesIn } from "./context_env_files.ts";
@@ -29,21 +29,18 @@ export async function deployAsInvited(
   const meant = request.name === undefined && !isJob && (await findInvitedApp(cli, request.directory, lookedUp));
   if (meant) return deployAsInvited(cli, { ...request, name: meant }, detected);
   const find = (one: Cli) => findProject(one, request, detected);
-  const { name, namespace } = await resolveTarget(cli, lookedUp);
+  const app = await resolveTarget(cli, lookedUp);
+  const { name, namespace } = app;
   await requireRoleDeploy(cli, { name, namespace });
   const { api } = await cli.session();
   const id = { type: "compose", name, namespace } as const;
   const deployed = await readDefinition(api, id);
-  // An admin who has created the app has its real files.
-  const isAdmin = (await invitedApps(cli.session())).length === 0;
-  if (deployed === undefined || (isAdmin && (await readSettings(api, id))?.directories[0] === request.directory))
+  if (deployed === undefined || (await isCreatorsDirectory(cli, app, request.directory)))
     return deployProject(cli, await find(cli), request);
 
   const { isDockerfileApp } = deployed.settings;
   const deployer = isDockerfileApp ? cli : await withDeployedEnv(cli, { name, deployed, isJob }, lookedUp, find);
-  const found = await find(deployer);
-  // A job's checkout is usually too shallow to name its repository.
-  const target = { ...found, repository: found.repository ?? deployed.origin?.repository };
+  const target = await find(deployer);
   const { fullProject } = target.definition;
   const { directory } = fullProject;
   const ignored = new IgnoredFiles(cli, directory);

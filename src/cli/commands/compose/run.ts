@@ -12,6 +12,7 @@ import { builderOption } from "../../compose/builds/builder.ts";
 import { serviceSpec } from "../../compose/canonical_form.ts";
 import { projectFiles } from "../../compose/files.ts";
 import { allowOption } from "../../compose/hazards.ts";
+import { findRunTarget } from "../../compose/invited.ts";
 import { composeCommand } from "../../compose/project_flags.ts";
 import { oneOffPod, oneOffPolicy } from "../../compose/run/pod.ts";
 import { prepareRun } from "../../compose/run/prepare.ts";
@@ -23,7 +24,7 @@ import {
   StartError,
   waitUntilStarted,
 } from "../../compose/run/session.ts";
-import { findTargetFromFiles, type TargetWithFiles } from "../../compose/target.ts";
+import type { TargetWithFiles } from "../../compose/target.ts";
 import { pullOption } from "../../compose/up_images.ts";
 import { ExitError, UsageError } from "../../errors.ts";
 import { collect } from "../../flags.ts";
@@ -87,7 +88,7 @@ export function define(cli: Cli) {
     const args = commandArgs[0] === "--" ? commandArgs.slice(1) : commandArgs;
     const user: unknown = command.getOptionValue("runAs");
     const runFlags = { ...flags, user: typeof user === "string" ? user : undefined };
-    return runOneOff(cli, () => findTargetFromFiles(cli, flags), service, args, runFlags);
+    return runOneOff(cli, () => findRunTarget(cli, flags), service, args, runFlags);
   });
 }
 

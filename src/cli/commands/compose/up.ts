@@ -19,6 +19,7 @@ import {
 } from "../../compose/deployment.ts";
 import { allowOption } from "../../compose/hazards.ts";
 import { warnOfDockerProject } from "../../compose/import/docker_project.ts";
+import { noteReplacedConfiguration } from "../../compose/invited.ts";
 import { dockerHostsIfAllReachable } from "../../compose/node_images.ts";
 import { composeCommand, parseCount } from "../../compose/project_flags.ts";
 import { awaitWorkloads } from "../../compose/readiness.ts";
@@ -163,6 +164,7 @@ export function define(cli: Cli) {
         ? await planAnonymousVolumeRenewal(cli, deployment, workloadsWithNewVolumes, flags.allow)
         : undefined;
     const printNotes = async () => {
+      await noteReplacedConfiguration(cli, plan);
       if (cli.flags.namespace === undefined && target.namespace !== plan.converted.dedicatedNamespace)
         await cli.warn(
           `note: the project ${target.name} stays in the namespace ${target.namespace}, which has its data`,

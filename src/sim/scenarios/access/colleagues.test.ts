@@ -59,6 +59,18 @@ scenario("a colleague keeps the mounted files that Git ignores, and a job's repl
     expect(notes).toMatch(/keeps its own dist, .* --allow replace:dist\n/);
     expect(notes).toMatch(/does not get your conf\/debug.ini, .* --allow replace:conf\/debug.ini\n/);
   }
+  const compose = async (line: string) => {
+    const args = ["compose", "--token", job.secret, "-p", "shop", ...line.split(" ")];
+    const { code: exitCode, stderr } = await cluster.wherry(clone, args, 600_000);
+    expect(exitCode, stderr).toBe(0);
+    return stderr;
+  };
+  const ran = await compose("run -d --name once web sim exit 0");
+  expect([await hasCopyOf("development"), await hasCopyOf("production")]).toEqual([0, 4]);
+  expect(ran).toContain("that shop was deployed with, not with yours");
+  await shop.mustRun("delete pod once -n shop");
+  const [, replacedByUp = ""] = /in place of the app's (.*)\. To keep/.exec(await compose("up --dry-run")) ?? [];
+  expect(replacedByUp.split(", ").sort()).toEqual(["KEY", "conf/db.ini", "dist/index", "settings.php", "site.ini"]);
   await job.checkOut(code("1"));
   expect(await job.mustRun("deploy")).toContain("keeps its own settings.php, conf/db.ini, dist, site.ini");
   expect(await shop.containerIds()).toEqual(containers);
@@ -172,6 +184,9 @@ scenario(
     const colleague = colleagueOf(cluster, job, []);
     // Neither another repository nor a shallow clone selects the app, although the files are the same.
     for (firstCommit of ["b2", undefined]) expect(await colleague(files(1), [], 1)).toContain("add --name shop");
+    // Nor does the app forget its repository if Git gives the owner no answer.
+    await cluster.writeProjectFiles(projectDir, files(4));
+    await shop.mustRun("deploy");
     await job.checkOut(files(3));
     await job.mustRun("deploy");
     firstCommit = "a1";
@@ -184,6 +199,8 @@ scenario(
     firstCommit = "a1";
     await shop.mustRun("deploy --name staging");
     await Job.invite(shop, "ada --app staging --role deploy");
-    await colleague(files(1), [], 1);
+    expect(await colleague(files(1), [], 1)).toContain(
+      "you may only deploy shop and staging. If this directory is one of those apps, add --name APP, where APP is shop or staging\n",
+    );
   },
 );

@@ -1,0 +1,87 @@
+/** Guards an app's configuration against the files of an invited user who runs `compose run` or `compose up`. */
+import { posix } from "node:path";
+import { readRecord } from "../../apps/deploy/record/store.ts";
+import { type AppDefinition, toFileTree } from "../../apps/deploy/settings/definition.ts";
+import { readSettings } from "../../apps/deploy/settings/saved.ts";
+import { readDefinition } from "../../apps/deploy/settings/stored_definition.ts";
+import { invitedApps, requireRoleDeploy } from "../access/own_role.ts";
+import type { Cli } from "../cli.ts";
+import { privateFilesOf } from "../deploy/deployed_env.ts";
+import { IgnoredFiles } from "../deploy/ignored_files.ts";
+import { printable } from "../output/table.ts";
+import { findSources, readForLookup } from "./definition.ts";
+import type { ComposeDeployment } from "./deployment.ts";
+import type { ProjectFlags } from "./project_flags.ts";
+import {
+  findTargetFromFiles,
+  resolveTarget,
+  type TargetProject,
+  type TargetWithFiles,
+  withLocalFiles,
+  withSavedFiles,
+} from "./target.ts";
+
+const idOf = ({ name, namespace }: TargetProject) => ({ type: "compose", name, namespace }) as const;
+
+/** Whether an invited user is an admin who has created the app in `directory`, and so has its real files. */
+export async function isCreatorsDirectory(cli: Cli, app: TargetProject, directory: string): Promise<boolean> {
+  const isAdmin = (await invitedApps(cli.session())).length === 0;
+  return isAdmin && (await readSettings((await cli.session()).api, idOf(app)))?.directories[0] === directory;
+}
+
+async function isColleaguesCheckout(cli: Cli, target: TargetWithFiles): Promise<boolean> {
+  const { api, isInvited } = await cli.session();
+  if (!isInvited || (await isCreatorsDirectory(cli, target, target.definition.fullProject.directory))) return false;
+  return (await readRecord(api, idOf(target))) !== undefined;
+}
+
+/** A run deploys what its container needs, so an invited user's files only select the app. */
+export async function findRunTarget(cli: Cli, flags: ProjectFlags): Promise<TargetWithFiles> {
+  const files = await findSources(cli, flags);
+  if (files === undefined) return findTargetFromFiles(cli, flags);
+  const { api, isInvited } = await cli.session();
+  const app = isInvited ? await resolveTarget(cli, await readForLookup(cli, files)) : undefined;
+  if (app === undefined || !(await isColleaguesCheckout(cli, app))) return withLocalFiles(cli, files);
+  await requireRoleDeploy(cli, app);
+  if ((await readDefinition(api, idOf(app))) === undefined)
+    throw new Error(
+      `nothing was run, because ${app.name} has no saved files, and yours would replace its configuration. Use wherry exec, or ask its owner to deploy it again`,
+    );
+  await cli.warn(`note: this runs with the files and values that ${app.name} was deployed with, not with yours`);
+  return withSavedFiles(cli, app, flags);
+}
+
+/** Names the variables, and the files that are not code, in which an invited user's `up` differs from the app. */
+export async function noteReplacedConfiguration(cli: Cli, { target, bundle }: ComposeDeployment): Promise<void> {
+  const own = bundle.definition;
+  if (target.definition.saved || own?.origin === undefined || !(await isColleaguesCheckout(cli, target))) return;
+  const deployed = await readDefinition((await cli.session()).api, idOf(target));
+  if (deployed === undefined) return;
+  const { fullProject } = target.definition;
+  const { directory, environment } = fullProject;
+  const ignored = new IgnoredFiles(cli, directory);
+  const privateFiles = new Set([`${directory}/.env`, ...privateFilesOf(fullProject).keys()]);
+  const names = Object.entries(deployed.environment ?? {}).flatMap(([name, value]) =>
+    environment[name] === value ? [] : name,
+  );
+  const ownFiles = contentsOf(own);
+  for (const [path, content] of contentsOf(deployed)) {
+    const file = posix.join(directory, path);
+    if (ownFiles.get(path) !== content && (privateFiles.has(file) || (await ignored.has(file)))) names.push(path);
+  }
+  const note = `compose up uses your files and values, in place of the app's ${names.join(", ")}. To keep those, use wherry deploy`;
+  if (names.length > 0) await cli.warn(printable(`note: ${note}`));
+}
+
+/** Returns each stored file in Base64, by its path from the project's directory. */
+function contentsOf({ files, origin }: AppDefinition): Map<string, string> {
+  const { root = "/", directory = "/", mounts = {} } = origin ?? {};
+  const contents = new Map<string, string>();
+  const add = (base: string, path: string, base64: string) =>
+    contents.set(posix.relative(directory, posix.join(base, path)), base64);
+  for (const [path, { bytes }] of toFileTree(files)) add(root, path, Buffer.from(bytes).toString("base64"));
+  for (const [source, mount] of Object.entries(mounts))
+    for (const { path, base64 } of mount.files === "tooLarge" ? [] : mount.files)
+      if (base64 !== undefined) add(source, path, base64);
+  return contents;
+}
