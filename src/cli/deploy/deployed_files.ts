@@ -24,6 +24,14 @@ export const filesOf = (source: MountSource | undefined): readonly LocalFile[] =
 export const byPath = (a: LocalFile, b: LocalFile) =>
   a.path.replaceAll("/", "\0") < b.path.replaceAll("/", "\0") ? -1 : 1;
 const overlap = (a: string, b: string) => isWithin(a, b) || isWithin(b, a);
+const causeOf = (error: unknown) => describeError(error).split("\n")[0] ?? "";
+
+export const linksLoss = (links: readonly string[]) =>
+  links.length === 0 ? undefined : `cannot hold these links: ${links.join(", ")}`;
+export function unreadLoss(cause: string, stored: MountSource | undefined): string {
+  const which = stored?.files === "tooLarge" ? "there" : "that was added or edited there since the last deploy";
+  return `would lack any ignored file ${which}. The files cannot be read now: ${cause}`;
+}
 
 /** Returns those of the files, by absolute path, that are at or below `source`. */
 function sourceOf(source: string, all: ReadonlyMap<string, Omit<LocalFile, "path">>): MountSource | undefined {
@@ -61,8 +69,32 @@ export class DeployedFiles {
     return sourceOf(path, all);
   }
 
+  /** Returns the files of a directory that is mounted from the server, or why no service can read them. */
+  async readOnServer(source: string): Promise<{ live?: readonly LiveFile[]; cause?: string }> {
+    let failure = {};
+    for (const mount of this.mountsOf(source).filter(({ backing }) => backing.type === "hostPath"))
+      try {
+        return { live: await this.#input.readLive(mount, false) };
+      } catch (error) {
+        failure = { cause: causeOf(error) };
+      }
+    return failure;
+  }
+
+  /** Whether another mount covers the file `path` of `source` in every service. */
+  isHidden = (source: string, path: string) =>
+    this.mountsOf(source).every((outer) =>
+      this.#input.mounts.some(
+        (inner) =>
+          inner.service === outer.service &&
+          inner.path.startsWith(`${outer.path}/`) &&
+          isWithin(posix.join(outer.path, path), inner.path),
+      ),
+    );
+
   /**
-   * Returns `stored` with the ignored files that the server has now. `loss` says what a copy of the result would lack.
+   * Returns `stored` for a new mount, with the ignored files that the server has now. `loss` says what a copy of the
+   * result would lack.
    */
   async readCurrent(source: string, stored: MountSource | undefined, isFile: boolean) {
     const { ignored, readLive, directory } = this.#input;
@@ -74,8 +106,7 @@ export class DeployedFiles {
     const mounts = new Map(this.#input.mounts.map((mount) => [this.#sourceOf(mount) ?? "", mount]));
     // An inner mount is read last, because it hides that part of the outer one.
     for (const [from, mount] of [...mounts].sort(([a], [b]) => a.length - b.length)) {
-      const isRelevant = this.isNew(source) ? from !== "" && overlap(from, source) : from === source;
-      if (!isRelevant || mount.backing.type !== "hostPath") continue;
+      if (from === "" || !overlap(from, source) || mount.backing.type !== "hostPath") continue;
       const isFileMount = (await this.#readTree(this.#storedPath(from)))?.kind === "file";
       // A writable directory is data, which is never copied.
       if (mount.isWritable && !isFileMount && !isFile) continue;
@@ -83,9 +114,7 @@ export class DeployedFiles {
       try {
         live = await readLive(mount, isFileMount);
       } catch (error) {
-        const cause = describeError(error).split("\n")[0];
-        const loss = `would lack any ignored file that was added or edited there since the last deploy. The files cannot be read now: ${cause}`;
-        return { current: stored, loss };
+        return { current: stored, loss: unreadLoss(causeOf(error), stored) };
       }
       for (const path of [...all.keys()]) if (isWithin(path, from) && (await ignored.has(path))) all.delete(path);
       for (const { path: name, mode, bytes } of live) {
@@ -95,8 +124,7 @@ export class DeployedFiles {
         else all.set(path, { mode, bytes });
       }
     }
-    const loss = links.size === 0 ? undefined : `cannot hold these links: ${[...links].join(", ")}`;
-    return { current: sourceOf(source, all), loss };
+    return { current: sourceOf(source, all), loss: linksLoss([...links]) };
   }
 
   #sourceOf = ({ identity }: ServiceMount) =>

@@ -17,7 +17,7 @@ type Texts = Record<string, string>;
 interface Deploy {
   /** The source that the app mounts from the server, and its files at the last deploy. "" is the source itself. */
   readonly mounted: string;
-  readonly stored: Texts | "writable";
+  readonly stored: Texts | "writable" | "large";
   /** Its files now, where null is a link. Absent if they cannot be read. */
   readonly live?: Record<string, string | null>;
   readonly own: Texts;
@@ -43,9 +43,10 @@ async function deploy({ mounted, stored, live, own, source = mounted, isJob = fa
   // Safe cast: only these effects are used.
   const cli = { env, flags: { asksAboutHazards: true } } as unknown as Cli;
   const [path, isWritable] = [`/srv/shop/${mounted}`, stored === "writable"];
-  const files = isWritable
-    ? "tooLarge"
-    : Object.entries(stored).map(([path, text]) => ({ path, mode: 0o644, base64: btoa(text) }));
+  const files =
+    typeof stored === "string"
+      ? "tooLarge"
+      : Object.entries(stored).map(([path, text]) => ({ path, mode: 0o644, base64: btoa(text) }));
   const kind = mounted.includes(".") ? "file" : "directory";
   const origin = { root: "/srv/shop", directory: "/srv/shop", node: "n1", texts: {} };
   const mounts = new KeptMounts(cli, {
@@ -72,6 +73,8 @@ async function deploy({ mounted, stored, live, own, source = mounted, isJob = fa
     },
   });
   const read = await mounts.read(`${directory}/${source}`);
+  const isTooLarge = read?.files === "tooLarge" && typeof read.keptAs !== "object";
+  if (isTooLarge) throw new Error("the planner refuses a copy that is too large");
   const copy = Object.fromEntries(filesOf(read).map(({ path, bytes }) => [path, Buffer.from(bytes).toString()]));
   return { result: typeof read?.keptAs === "object" ? "in place" : copy, notes: mounts.notes().join("\n") };
 }
@@ -136,4 +139,77 @@ test("a job is not promised that its copy replaces a writable file on the server
     isJob: true,
   });
   expect(notes).toMatch(/^shop can write to its a.local on the server. If this deploy goes ahead, .* without yours$/);
+});
+
+const inTheme = (files: Texts) => ({
+  ".gitignore": "license.php\ndist/\n",
+  ...Object.fromEntries(Object.entries(files).map(([path, text]) => [`theme/${path}`, text])),
+});
+const code = { "style.css": "1" };
+const unversioned = { "license.php": "key", "dist/a.js": "a" };
+const theme = {
+  mounted: "theme",
+  stored: { ...code, ...unversioned },
+  live: { ...code, ...unversioned },
+  own: inTheme(code),
+};
+
+test.each<Texts>([{ "style.css": "bad" }, { "bad.php": "" }])(
+  "a change on the server can be reverted (%p)",
+  async (change) => {
+    const live = { ...theme.live, ...change };
+    const { result, notes } = await deploy({ ...theme, live });
+    expect(result).toEqual(theme.live);
+    expect(notes.includes("no longer see the server's theme/bad.php")).toBe("bad.php" in change);
+    expect((await deploy({ ...theme, live, own: inTheme({ ...code, ...change }) })).result).toBe("in place");
+  },
+);
+
+test.each([theme.stored, "writable", "large"] as const)(
+  "a directory that cannot be read is named (%p)",
+  async (stored) => {
+    const unread = { mounted: "theme", stored, own: theme.own };
+    expect(await deploy(unread)).toEqual({
+      result: "in place",
+      notes: expect.stringMatching(/^your theme is not deployed: .*web is not running.* --allow copy:theme/),
+    });
+    expect((await deploy({ ...unread, allow: ["copy:theme"] })).result).toMatchObject(code);
+  },
+);
+
+test("a writable directory stays until its code changes, and then keeps its ignored files", async () => {
+  const writable = { ...theme, stored: "writable", live: { ...theme.live, "cache.css": "" } } as const;
+  expect(await deploy(writable)).toEqual({
+    result: "in place",
+    notes: expect.stringContaining("keeps theme/cache.css"),
+  });
+  const { result, notes } = await deploy({ ...writable, own: inTheme({ "style.css": "2" }) });
+  expect(result).toEqual({ "style.css": "2", ...unversioned });
+  expect(notes).toMatch(/no longer see the server's theme\/cache.css.*keeps its own theme\/license.php, theme\/dist/s);
+});
+
+test.each([
+  [{ isJob: true }, "dist/b.js"],
+  [{ answer: "y" }, "dist/b.js"],
+  [{ allow: ["replace:theme/dist"] }, "dist/b.js"],
+  [{ answer: "n" }, "dist/a.js"],
+  [{}, "dist/a.js"],
+])("an ignored directory in a mount is kept or replaced as a whole (%p)", async (deployer, bundle) => {
+  const { result } = await deploy({ ...theme, ...deployer, own: inTheme({ "style.css": "2", "dist/b.js": "b" }) });
+  expect(Object.keys(result)).toEqual([bundle, "license.php", "style.css"]);
+});
+
+test("a job's ignored directory is compared with the server's", async () => {
+  const dist = { mounted: "theme/dist", stored: { "a.js": "a" }, own: inTheme({ "dist/a.js": "a" }), isJob: true };
+  expect((await deploy({ ...dist, live: { "a.js": "edited" } })).result).toEqual({ "a.js": "a" });
+  expect((await deploy({ ...dist, live: { "a.js": "a" } })).result).toBe("in place");
+});
+
+test("a directory that is too large to copy stays in place, and cannot be changed", async () => {
+  const files = { ...code, "screenshot.png": "x".repeat(200_000) };
+  const large = { mounted: "theme", stored: "large", live: { ...files, ...unversioned } } as const;
+  expect((await deploy({ ...large, own: inTheme(files) })).result).toBe("in place");
+  await expect(deploy({ ...large, own: inTheme({ ...files, "style.css": "2" }) })).rejects.toThrow(
+    /theme\/style.css differs .* too large .* on the server, such as with git pull/,
+  );
 });

@@ -1,7 +1,6 @@
 /** Gives an invited user's deploy the app's own version of each mounted file that is not code. See DESIGN.md. */
 import { posix } from "node:path";
 import type { LocalDirectories, LocalFile, MountSource } from "../../apps/compose/context.ts";
-import { digestOfFiles } from "../../apps/compose/files_as_objects.ts";
 import { placeholderFilePattern } from "../../apps/compose/volumes/binds.ts";
 import { isWithin } from "../../wherry_api/storage/host_paths.ts";
 import type { Cli } from "../cli.ts";
@@ -10,8 +9,8 @@ import { acceptsHazards, ask, canAskAboutHazards } from "../hazard_prompt.ts";
 import { printable } from "../output/table.ts";
 import { absolutePath } from "../path.ts";
 import { shellQuote } from "../ssh.ts";
-import { byPath, DeployedFiles, type DeployedInput, filesOf } from "./deployed_files.ts";
-import type { ServiceMount } from "./live_files.ts";
+import { byPath, DeployedFiles, type DeployedInput, filesOf, linksLoss, unreadLoss } from "./deployed_files.ts";
+import type { LiveFile, ServiceMount } from "./live_files.ts";
 
 const [replacePrefix, copyPrefix] = ["replace:", "copy:"];
 
@@ -41,15 +40,13 @@ interface Versions {
 
 /**
  * `withheld` is a kept directory that may be a build's output. `omitted` and `added` have no deployed version. `data`
- * is a directory, and `detached` a file, that the app can write on the server.
+ * is a directory, and `detached` a file, that the app can write on the server. `dropped` and `left` are files that only
+ * the server has, although Git does not ignore them: a copy lacks the former, and the latter stay in place.
  */
-type Outcome = "kept" | "withheld" | "replaced" | "omitted" | "added" | "data" | "detached";
+type Outcome = "kept" | "withheld" | "replaced" | "omitted" | "added" | "data" | "detached" | "dropped" | "left";
 
-const isSame = (a: MountSource["files"] | undefined, b: MountSource["files"] | undefined) =>
-  typeof a === "object" && typeof b === "object" && digestOfFiles(a) === digestOfFiles(b);
-/** Leaves out what differs between two checkouts of one commit, such as the effect of a umask. */
-const asInGit = (files: readonly LocalFile[]) =>
-  files.flatMap((file) => (placeholderFilePattern.test(file.path) ? [] : { ...file, mode: file.mode & 0o100 }));
+const isContent = (path: string) => !placeholderFilePattern.test(path);
+const maxNames = 10;
 
 export class KeptMounts implements LocalDirectories {
   readonly nodeName: LocalDirectories["nodeName"];
@@ -60,6 +57,8 @@ export class KeptMounts implements LocalDirectories {
   /** A deploy converts its files several times, and decides once. */
   readonly #answers = new Map<string, Promise<MountSource | undefined>>();
   readonly #outcomes = new Map<string, Outcome>();
+  /** The directories that stay on the server although their files could not be read, and why. */
+  readonly #unchecked = new Map<string, string>();
 
   constructor(cli: Cli, input: MountsInput) {
     this.#cli = cli;
@@ -93,30 +92,31 @@ export class KeptMounts implements LocalDirectories {
     const own = ownKind === (isDirectory ? "directory" : "file") ? await this.#listOwn(source, isDirectory) : [];
     const all = isDirectory ? [...own, ...filesOf(stored).map(({ path }) => path)] : [""];
     const unversioned = await this.#ignoredAmong(source, all);
-    const hasCode = all.some((path) => !unversioned.has(path) && !placeholderFilePattern.test(path));
+    const hasCode = all.some((path) => !unversioned.has(path) && isContent(path));
     // Docker has created a directory that the server lacked at the last deploy.
     const current = stored ?? (onServer && ({ kind: "directory", files: "tooLarge" } as const));
     const kept = current && { ...current, keptAs: onServer ?? ("copy" as const) };
     const versions = { source, mounts, own, stored, kept };
     if (!hasCode && onServer && kept?.kind === "directory" && mounts.some(({ isWritable }) => isWritable)) {
-      if (own.some((path) => !placeholderFilePattern.test(path))) this.#outcomes.set(source, "data");
+      if (own.some(isContent)) this.#outcomes.set(source, "data");
       return kept;
     }
     if (!hasCode && (!isDirectory || (await ignored.coversAllOf(source)))) return this.#choose(versions, isDirectory);
     const isMixed = isDirectory && (hasCode || unversioned.size > 0 || onServer !== undefined);
-    return isMixed ? this.#mix(versions) : this.#own.read(source);
+    return isMixed ? this.#mix(versions, hasCode) : this.#own.read(source);
   }
 
   /** Decides about a file or a directory that is ignored as a whole. */
   async #choose({ source, mounts, own, stored, kept }: Versions, isDirectory: boolean) {
-    const hasCopy = own.some((path) => !placeholderFilePattern.test(path));
+    const hasCopy = own.some(isContent);
     if (stored === undefined && mounts.length === 0) {
       if (hasCopy) this.#outcomes.set(source, "added");
       return this.#own.read(source);
     }
-    const files = hasCopy ? await readLocalFiles(this.#cli, source) : undefined;
+    const { live } = hasCopy && isDirectory ? await this.#deployed.readOnServer(source) : {};
     const isWritable = mounts.some((one) => one.isWritable);
-    if (files === undefined || (files === "tooLarge" && isWritable) || isSame(files, stored?.files)) {
+    const isLargeData = hasCopy && isWritable && (await readLocalFiles(this.#cli, source)) === "tooLarge";
+    if (!hasCopy || isLargeData || !(await this.#findDifference(source, own, live ?? filesOf(stored)))) {
       this.#outcomes.set(source, "kept");
       return kept;
     }
@@ -131,45 +131,99 @@ export class KeptMounts implements LocalDirectories {
   }
 
   /** Decides about each file of a directory that has code too. */
-  async #mix({ source, mounts, own, stored, kept }: Versions) {
-    let merged = await this.#merge(source, filesOf(stored), new Set(own));
-    const wasOnServer = typeof kept?.keptAs === "object";
-    const isWritable = mounts.some((one) => one.isWritable);
-    const isComparable = wasOnServer && stored?.files !== "tooLarge" && merged.files !== "tooLarge";
-    const staysInPlace = isComparable && isSame(asInGit(filesOf(merged)), asInGit(filesOf(stored)));
-    if (isComparable && !staysInPlace && !isWritable)
-      merged = await this.#merge(source, filesOf(await this.#readCurrent(source, stored, false)), new Set(own));
-    const { files, outcomes } = merged;
+  async #mix({ source, mounts, own, stored, kept }: Versions, hasCode: boolean) {
+    const { live, cause } = hasCode || own.some(isContent) ? await this.#deployed.readOnServer(source) : {};
+    const theirs = live ?? filesOf(stored);
+    const ignored = await this.#ignoredAmong(source, [...own, ...theirs.map(({ path }) => path)]);
+    const { files, links, outcomes } = await this.#merge(source, theirs, own, ignored);
     for (const [path, outcome] of outcomes)
       if (outcome === "replaced" || outcome === "withheld" || !this.#outcomes.has(path))
         this.#outcomes.set(path, outcome);
-    if (staysInPlace) return kept;
-    if (stored?.files === "tooLarge" && files !== "tooLarge") {
-      if (files.every(({ path }) => placeholderFilePattern.test(path))) return kept;
-      if (this.#isAllowed(source)) this.#outcomes.set(source, "replaced");
-      // The planner protects a writable mount.
-      else if (wasOnServer && !isWritable)
-        throw new Error(
-          printable(
-            `nothing was changed, because ${this.#input.app} mounts ${this.#nameOf(source)} from the server, where it has more files than yours, and too many to keep in a copy. To replace them all, add ${this.#flagFor(source)}`,
-          ),
-        );
+    const copy = { kind: "directory", files, keptAs: "copy" } as const;
+    const replaces = [...outcomes.values()].includes("replaced");
+    const isUnknown = live === undefined && stored?.files === "tooLarge";
+    if (typeof kept?.keptAs !== "object") {
+      if (isUnknown && files !== "tooLarge" && !files.some(({ path }) => isContent(path))) return kept;
+      return outcomes.size === 0 ? this.#own.read(source) : copy;
     }
-    if (outcomes.size === 0) return this.#own.read(source);
-    return { kind: "directory", files, keptAs: "copy" } as const;
+
+    const isCode = (path: string) =>
+      !ignored.has(path) &&
+      isContent(path) &&
+      !/(^|\/)\.git(\/|$)/.test(path) &&
+      !this.#deployed.isHidden(source, path);
+    const [ownCode, theirCode] = [own.filter(isCode), theirs.filter(({ path, bytes }) => bytes && isCode(path))];
+    const known = new Set([...own, ...filesOf(stored).map(({ path }) => path)]);
+    const markUnknown = (outcome: Outcome) => {
+      for (const { path } of theirCode) if (!known.has(path)) this.#outcomes.set(posix.join(source, path), outcome);
+    };
+    const wantsCopy = this.#isAllowed(source) || this.#allowed(copyPrefix).includes(source);
+    // The app may have written the files that only the server has.
+    const mayBeData = !wantsCopy && mounts.some(({ isWritable }) => isWritable);
+    const compared = mayBeData ? theirCode.filter(({ path }) => known.has(path)) : theirCode;
+    const difference = hasCode && !isUnknown ? await this.#findDifference(source, ownCode, compared) : undefined;
+    if (!replaces && difference === undefined && !(wantsCopy && cause !== undefined)) {
+      if (hasCode && cause !== undefined) this.#unchecked.set(source, cause);
+      if (hasCode) markUnknown("left");
+      return kept;
+    }
+    if (files === "tooLarge") throw await this.#tooLargeError(source, difference, mounts);
+    if (this.#isAllowed(source)) this.#outcomes.set(source, "replaced");
+    else if (cause === undefined) await this.#acceptLoss(source, linksLoss(links.map(this.#nameOf)));
+    else if (await this.#input.ignored.hasRulesFor([source])) await this.#acceptLoss(source, unreadLoss(cause, stored));
+    markUnknown("dropped");
+    return copy;
   }
 
-  /** Returns the app's files for a copy of `source`. Throws if it may lack some, unless the user accepts that. */
+  async #tooLargeError(
+    source: string,
+    difference: string | undefined,
+    [mount]: readonly ServiceMount[],
+  ): Promise<Error> {
+    const name = this.#nameOf(source);
+    const differs = difference === undefined ? "" : `your ${this.#nameOf(difference)} differs from the server's, and `;
+    const fits = (await readLocalFiles(this.#cli, source)) !== "tooLarge";
+    const replace = fits
+      ? `. To deploy only your files, without the app's ignored ones, add ${this.#flagFor(source)}`
+      : "";
+    return new Error(
+      printable(
+        `nothing was changed, because ${differs}${name}, which ${this.#input.app} mounts from the server, is too large to deploy as a copy (over 150 kB or 500 files). Have the same change made on the server, such as with git pull, and deploy again. Or remove the mount, and build the files into the image with "COPY ${name} ${mount?.path}"${replace}`,
+      ),
+    );
+  }
+
+  /** Returns the app's files for a new mount of `source`. */
   async #readCurrent(source: string, stored: MountSource | undefined, isFile: boolean) {
     if (this.#isAllowed(source)) return stored;
     const { current, loss } = await this.#deployed.readCurrent(source, stored, isFile);
-    if (loss === undefined || this.#allowed(copyPrefix).includes(source)) return current;
+    await this.#acceptLoss(source, loss);
+    return current;
+  }
+
+  /** Throws if a copy of `source` may lack some of the app's files, unless the user accepts that. */
+  async #acceptLoss(source: string, loss: string | undefined): Promise<void> {
+    if (loss === undefined || this.#allowed(copyPrefix).includes(source)) return;
     const text = printable(`${this.#nameOf(source)} would become a copy of the server's files, which ${loss}`);
     const flag = printable(this.#flagFor(source, copyPrefix));
-    if (await acceptsHazards(this.#cli, [{ id: flag, text }])) return current;
+    if (await acceptsHazards(this.#cli, [{ id: flag, text }])) return;
     throw new Error(
       `nothing was changed, because ${text}. To keep the server's files, deploy there. To go ahead anyway, add: ${flag}`,
     );
+  }
+
+  /** Returns a file in which the deployer's `paths` differ from `theirs`. Like Git, it ignores most of the mode. */
+  async #findDifference(source: string, paths: readonly string[], theirs: readonly LiveFile[]) {
+    const [own, theirFiles] = [new Set(paths), new Map(theirs.map((file) => [file.path, file]))];
+    for (const path of new Set([...own, ...theirFiles.keys()].filter(isContent))) {
+      const [file, { mode = 0, bytes } = {}] = [posix.join(source, path), theirFiles.get(path)];
+      if (!own.has(path) || bytes === undefined) return file;
+      for await (const mine of this.#cli.env.files.walk(file)) {
+        if (mine.size !== bytes.length || ((mine.mode ^ mode) & 0o100) !== 0) return file;
+        if (!Buffer.concat(await Array.fromAsync(mine.read())).equals(bytes)) return file;
+      }
+    }
+    return undefined;
   }
 
   async #ignoredAmong(source: string, paths: readonly string[]): Promise<Set<string>> {
@@ -178,26 +232,48 @@ export class KeptMounts implements LocalDirectories {
     return found;
   }
 
-  /** Returns the deployer's code in the directory `source`, with the app's version of each other file. */
-  async #merge(source: string, stored: readonly LocalFile[], own: Set<string>) {
-    const [kept, skipped, outcomes] = [[] as LocalFile[], new Set<string>(), new Map<string, Outcome>()];
-    for (const path of await this.#ignoredAmong(source, [...own, ...stored.map((one) => one.path)])) {
-      const [file, theirs] = [posix.join(source, path), stored.find((one) => one.path === path)];
-      const mine = theirs && own.has(path) ? await readLocalFiles(this.#cli, file) : undefined;
-      const isUnchanged = isSame(mine, theirs && [{ ...theirs, path: "" }]);
-      const replaces = !isUnchanged && (this.#isAllowed(file) || (this.#input.isJob && own.has(path)));
-      if (!replaces) skipped.add(path);
-      if (!replaces && theirs) kept.push(theirs);
-      // An ignored subdirectory is named once.
-      let named = file;
-      while (posix.dirname(named) !== source && (await this.#input.ignored.coversAllOf(posix.dirname(named))))
-        named = posix.dirname(named);
-      const isWithheld = named !== file && own.has(path) && !isUnchanged;
-      if (replaces || isWithheld) outcomes.set(named, replaces ? "replaced" : "withheld");
-      else if (!outcomes.has(named)) outcomes.set(named, theirs ? "kept" : "omitted");
+  /** Returns the deployer's code in the directory `source`, with the chosen version of each ignored file. */
+  async #merge(source: string, all: readonly LiveFile[], own: readonly string[], ignored: ReadonlySet<string>) {
+    const [kept, skipped, outcomes] = [[] as LiveFile[], new Set<string>(), new Map<string, Outcome>()];
+    const [ownPaths, theirFiles] = [new Set(own), new Map(all.map((file) => [file.path, file]))];
+    for (const [unit, paths] of await this.#unitsOf(source, own, ignored)) {
+      const [mine, theirs] = [
+        paths.filter((path) => ownPaths.has(path)),
+        paths.flatMap((path) => theirFiles.get(path) ?? []),
+      ];
+      const [named, isDirectory] = [posix.join(source, unit), !ignored.has(unit)];
+      const differs = (await this.#findDifference(source, mine, theirs)) !== undefined;
+      const isOffered = differs && mine.some(isContent);
+      const replacesAll =
+        isOffered && (this.#input.isJob || this.#isAllowed(named) || (isDirectory && (await this.#asks(named))));
+      const replaces = (path: string) => replacesAll || (differs && this.#isAllowed(posix.join(source, path)));
+      for (const path of paths) if (!replaces(path)) skipped.add(path);
+      for (const file of theirs) if (!replaces(file.path)) kept.push(file);
+      const unreplaced = isOffered && isDirectory ? "withheld" : theirs.length > 0 ? "kept" : "omitted";
+      outcomes.set(named, paths.some(replaces) ? "replaced" : unreplaced);
     }
-    const files = own.size === 0 ? kept : await readLocalFiles(this.#cli, source, skipped, kept);
-    return { kind: "directory", files: files === "tooLarge" ? files : files.toSorted(byPath), outcomes } as const;
+    const links = kept.flatMap(({ path, bytes }) => (bytes === undefined ? posix.join(source, path) : []));
+    const others = kept.flatMap(({ bytes, ...file }): LocalFile[] => (bytes === undefined ? [] : [{ ...file, bytes }]));
+    const files = own.length === 0 ? others : await readLocalFiles(this.#cli, source, skipped, others);
+    return { files: files === "tooLarge" ? files : files.toSorted(byPath), links, outcomes } as const;
+  }
+
+  /** Groups the ignored paths by what is kept or replaced as one: a directory that is ignored as a whole, or a file. */
+  async #unitsOf(source: string, own: readonly string[], ignored: ReadonlySet<string>) {
+    const code = own.filter((path) => !ignored.has(path) && isContent(path));
+    const isWhole = async (directory: string) =>
+      directory !== "." &&
+      (await this.#input.ignored.coversAllOf(posix.join(source, directory))) &&
+      !code.some((path) => path.startsWith(`${directory}/`));
+    const units = new Map<string, string[]>();
+    for (const path of ignored) {
+      let unit = path;
+      while (await isWhole(posix.dirname(unit))) unit = posix.dirname(unit);
+      const paths = units.get(unit) ?? [];
+      paths.push(path);
+      units.set(unit, paths);
+    }
+    return units;
   }
 
   async #listOwn(source: string, isDirectory: boolean): Promise<string[]> {
@@ -240,7 +316,24 @@ export class KeptMounts implements LocalDirectories {
     const unused = this.#allowed(replacePrefix).filter(
       (one) => ![...this.#outcomes.keys()].some((to) => isWithin(to, one) || isWithin(one, to)),
     );
+    const shortNote = (paths: readonly string[], text: (names: string) => string) =>
+      note(paths.slice(0, maxNames), (names) =>
+        text(paths.length > maxNames ? `${names} and ${paths.length - maxNames} more` : names),
+      );
     return [
+      ...[...this.#unchecked].map(
+        ([path, cause]) =>
+          `your ${this.#nameOf(path)} is not deployed: ${app} keeps the one on the server, which may differ and cannot be read (${cause}). To deploy yours as a copy, which may lack the server's ignored files, add ${this.#flagFor(path, copyPrefix)}`,
+      ),
+      ...shortNote(
+        pathsOf("dropped"),
+        (names) => `${app} will no longer see the server's ${names}, which this checkout lacks`,
+      ),
+      ...shortNote(
+        pathsOf("left"),
+        (names) =>
+          `${app} keeps ${names} on the server, which this checkout lacks, because the app may have written it`,
+      ),
       ...note(pathsOf("kept"), (names) => `${app} keeps its own ${names}, which Git ignores`),
       ...note(pathsOf("withheld"), (names) => `${app} keeps its own ${names}, which Git ignores. ${hint("withheld")}`),
       ...note(

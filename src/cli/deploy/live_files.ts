@@ -18,7 +18,7 @@ export interface LiveFile {
 }
 
 const timeoutMs = 60_000;
-const maxArchiveBytes = 16 * 1024 * 1024;
+const maxArchiveBytes = 128 * 1024 * 1024;
 
 /** Throws if the files cannot be read completely. */
 export async function readLiveFiles(cli: Cli, app: TargetProject, { service, path }: ServiceMount, isFile: boolean) {
@@ -42,7 +42,7 @@ export async function readLiveFiles(cli: Cli, app: TargetProject, { service, pat
   } finally {
     timer.cancel();
   }
-  if (size > maxArchiveBytes) throw new Error("they are too large");
+  if (size > maxArchiveBytes) throw new Error(`they are larger than ${maxArchiveBytes / 2 ** 20} MiB`);
 
   const innerMounts = (specOf(running)?.volumeMounts ?? []).flatMap(({ mountPath }) =>
     mountPath.startsWith(`${path}/`) ? mountPath : [],
