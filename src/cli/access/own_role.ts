@@ -55,3 +55,5 @@ export async function withOwnRole(error: unknown, session: Promise<Session> | un
 
 const listOf = (names: readonly string[], conjunction: string) =>
   names.length === 1 ? names.join("") : `${names.slice(0, -1).join(", ")} ${conjunction} ${names.at(-1)}`;
+
+export const isCiJob = (cli: Cli): boolean => Boolean(cli.env.environment.WHERRY_ACCESS);

@@ -4,7 +4,7 @@ import { readRecord } from "../../apps/deploy/record/store.ts";
 import { type AppDefinition, toFileTree } from "../../apps/deploy/settings/definition.ts";
 import { readSettings } from "../../apps/deploy/settings/saved.ts";
 import { readDefinition } from "../../apps/deploy/settings/stored_definition.ts";
-import { invitedApps, requireRoleDeploy } from "../access/own_role.ts";
+import { invitedApps, isCiJob, requireRoleDeploy } from "../access/own_role.ts";
 import type { Cli } from "../cli.ts";
 import { privateFilesOf } from "../deploy/deployed_env.ts";
 import { IgnoredFiles } from "../deploy/ignored_files.ts";
@@ -35,12 +35,15 @@ async function isColleaguesCheckout(cli: Cli, target: TargetWithFiles): Promise<
   return (await readRecord(api, idOf(target))) !== undefined;
 }
 
-/** A run deploys what its container needs, so an invited user's files only select the app. */
+/**
+ * A run deploys what its container needs, so a colleague's files only select the app. A job's are used, as by its
+ * deploy, because a pipeline runs the migration of the code that it is about to deploy.
+ */
 export async function findRunTarget(cli: Cli, flags: ProjectFlags): Promise<TargetWithFiles> {
   const files = await findSources(cli, flags);
   if (files === undefined) return findTargetFromFiles(cli, flags);
   const { api, isInvited } = await cli.session();
-  const app = isInvited ? await resolveTarget(cli, await readForLookup(cli, files)) : undefined;
+  const app = isInvited && !isCiJob(cli) ? await resolveTarget(cli, await readForLookup(cli, files)) : undefined;
   if (app === undefined || !(await isColleaguesCheckout(cli, app))) return withLocalFiles(cli, files);
   await requireRoleDeploy(cli, app);
   if ((await readDefinition(api, idOf(app))) === undefined)

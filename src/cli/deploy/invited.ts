@@ -2,7 +2,7 @@
 import { posix } from "node:path";
 import { readRecord } from "../../apps/deploy/record/store.ts";
 import { readDefinition } from "../../apps/deploy/settings/stored_definition.ts";
-import { requireRoleDeploy } from "../access/own_role.ts";
+import { isCiJob, requireRoleDeploy } from "../access/own_role.ts";
 import type { Cli } from "../cli.ts";
 import { isCreatorsDirectory } from "../compose/invited.ts";
 import { resolveTarget } from "../compose/target.ts";
@@ -25,7 +25,7 @@ export async function deployAsInvited(
   detected: DetectedFiles,
 ): Promise<DeployedApp | undefined> {
   const lookedUp = await readWithoutSettings(cli, request, detected);
-  const isJob = Boolean(cli.env.environment.WHERRY_ACCESS);
+  const isJob = isCiJob(cli);
   const meant = request.name === undefined && !isJob && (await findInvitedApp(cli, request.directory, lookedUp));
   if (meant) return deployAsInvited(cli, { ...request, name: meant }, detected);
   const find = (one: Cli) => findProject(one, request, detected);

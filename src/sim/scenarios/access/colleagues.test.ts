@@ -71,6 +71,9 @@ scenario("a colleague keeps the mounted files that Git ignores, and a job's repl
   await shop.mustRun("delete pod once -n shop");
   const [, replacedByUp = ""] = /in place of the app's (.*)\. To keep/.exec(await compose("up --dry-run")) ?? [];
   expect(replacedByUp.split(", ").sort()).toEqual(["KEY", "conf/db.ini", "dist/index", "settings.php", "site.ini"]);
+  await job.checkOut({ ...code("1"), ...own("production") });
+  expect(await job.mustRun("compose -p shop run -d --name once web sim exit 0")).not.toContain("not with yours");
+  await shop.mustRun("delete pod once -n shop");
   await job.checkOut(code("1"));
   expect(await job.mustRun("deploy")).toContain("keeps its own settings.php, conf/db.ini, dist, site.ini");
   expect(await shop.containerIds()).toEqual(containers);
