@@ -6,6 +6,7 @@ import { readSettings } from "../../apps/deploy/settings/saved.ts";
 import { readDefinition } from "../../apps/deploy/settings/stored_definition.ts";
 import { invitedApps, isCiJob, requireRoleDeploy } from "../access/own_role.ts";
 import type { Cli } from "../cli.ts";
+import { withAppConfiguration } from "../deploy/app_configuration.ts";
 import { privateFilesOf } from "../deploy/deployed_env.ts";
 import { IgnoredFiles } from "../deploy/ignored_files.ts";
 import { printable } from "../output/table.ts";
@@ -35,18 +36,30 @@ async function isColleaguesCheckout(cli: Cli, target: TargetWithFiles): Promise<
   return (await readRecord(api, idOf(target))) !== undefined;
 }
 
+/** `job` is set for a CI job: the command line that converts its files, and what that has kept or replaced. */
+export type RunTarget = TargetWithFiles & { readonly job?: { readonly deployer: Cli; notes(): string[] } };
+
 /**
- * A run deploys what its container needs, so a colleague's files only select the app. A job's are used, as by its
+ * A run deploys what its container needs, so a colleague's files only select the app. A job's are read as by its
  * deploy, because a pipeline runs the migration of the code that it is about to deploy.
  */
-export async function findRunTarget(cli: Cli, flags: ProjectFlags): Promise<TargetWithFiles> {
+export async function findRunTarget(cli: Cli, flags: ProjectFlags): Promise<RunTarget> {
   const files = await findSources(cli, flags);
   if (files === undefined) return findTargetFromFiles(cli, flags);
   const { api, isInvited } = await cli.session();
-  const app = isInvited && !isCiJob(cli) ? await resolveTarget(cli, await readForLookup(cli, files)) : undefined;
-  if (app === undefined || !(await isColleaguesCheckout(cli, app))) return withLocalFiles(cli, files);
+  if (!isInvited) return withLocalFiles(cli, files);
+  const lookedUp = await readForLookup(cli, files);
+  const app = await resolveTarget(cli, lookedUp);
+  if (!(await isColleaguesCheckout(cli, app))) return withLocalFiles(cli, files);
   await requireRoleDeploy(cli, app);
-  if ((await readDefinition(api, idOf(app))) === undefined)
+  const deployed = await readDefinition(api, idOf(app));
+  if (isCiJob(cli)) {
+    if (deployed === undefined) return withLocalFiles(cli, files);
+    const find = async (one: Cli) => withLocalFiles(one, (await findSources(one, flags)) ?? files);
+    const { deployer, target, mountSources } = await withAppConfiguration(cli, deployed, app, lookedUp, find, []);
+    return { ...target, job: { deployer, notes: () => mountSources.notes() } };
+  }
+  if (deployed === undefined)
     throw new Error(
       `nothing was run, because ${app.name} has no saved files, and yours would replace its configuration. Use wherry exec, or ask its owner to deploy it again`,
     );

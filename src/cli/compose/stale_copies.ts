@@ -22,7 +22,9 @@ export async function noteStaleCopies(
 ): Promise<void> {
   const { name, namespace, definition } = target;
   if (definition === undefined) return;
-  const { api } = await cli.session();
+  const { api, isInvited } = await cli.session();
+  // Their settings files differ on purpose, and `up` would put those into production.
+  if (isInvited) return;
   const directories = localDirectories(cli);
   const { services = [] } = (await readRecord(api, { type: "compose", name, namespace })) ?? {};
   for (const service of services)

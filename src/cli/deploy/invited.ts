@@ -1,20 +1,18 @@
 /** Deploys an invited user's checkout: their code, with the configuration that the app runs with. */
 import { posix } from "node:path";
-import { readRecord } from "../../apps/deploy/record/store.ts";
 import { readDefinition } from "../../apps/deploy/settings/stored_definition.ts";
 import { isCiJob, requireRoleDeploy } from "../access/own_role.ts";
 import type { Cli } from "../cli.ts";
 import { isCreatorsDirectory } from "../compose/invited.ts";
 import { resolveTarget } from "../compose/target.ts";
 import { printable } from "../output/table.ts";
+import { withAppConfiguration } from "./app_configuration.ts";
 import { ignoredEnvFilesIn } from "./context_env_files.ts";
-import { privateFilesOf, withDeployedEnv } from "./deployed_env.ts";
+import { privateFilesOf } from "./deployed_env.ts";
 import type { DetectedFiles } from "./detect.ts";
 import { findProject, readWithoutSettings } from "./find_project.ts";
-import { IgnoredFiles } from "./ignored_files.ts";
 import { findInvitedApp } from "./invited_app.ts";
-import { isAboutMounts, KeptMounts } from "./kept_mounts.ts";
-import { readLiveFiles } from "./live_files.ts";
+import { isAboutMounts } from "./kept_mounts.ts";
 import { deployProject } from "./project.ts";
 import type { DeployedApp } from "./report.ts";
 import type { DeployRequest } from "./settings.ts";
@@ -38,23 +36,20 @@ export async function deployAsInvited(
   if (deployed === undefined || (await isCreatorsDirectory(cli, app, request.directory)))
     return deployProject(cli, await find(cli), request);
 
-  const { isDockerfileApp } = deployed.settings;
-  const deployer = isDockerfileApp ? cli : await withDeployedEnv(cli, { name, deployed, isJob }, lookedUp, find);
-  const target = await find(deployer);
+  const { allow = [] } = request;
+  const { deployer, target, mountSources, ignored } = await withAppConfiguration(
+    cli,
+    deployed,
+    app,
+    lookedUp,
+    find,
+    allow,
+  );
   const { fullProject } = target.definition;
   const { directory } = fullProject;
-  const ignored = new IgnoredFiles(cli, directory);
-  const { allow = [] } = request;
-  const { services = [] } = (await readRecord(api, id)) ?? {};
   const privateFiles = [...privateFilesOf(fullProject)];
-  const mountSources = new KeptMounts(deployer, {
-    ...{ app: name, deployed, directory, ignored, isJob, allow },
-    privateFiles: privateFiles.map(([path]) => path),
-    mounts: services.flatMap(({ name: service, mounts }) => mounts.map((mount) => ({ ...mount, service }))),
-    readLive: (mount, isFile) => readLiveFiles(cli, target, mount, isFile),
-  });
   const otherAllows = allow.filter((one) => !isAboutMounts(one));
-  return deployProject({ ...deployer, mountSources }, target, { ...request, allow: otherAllows }, async (builds) => {
+  return deployProject(deployer, target, { ...request, allow: otherAllows }, async (builds) => {
     const declared = privateFiles.flatMap(([path, { format }]) => (format === "secret" ? [] : path));
     const envFiles = await ignoredEnvFilesIn(cli, builds, ignored, declared);
     const names = envFiles.map((path) => posix.relative(directory, path)).join(", ");

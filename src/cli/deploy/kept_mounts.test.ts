@@ -27,9 +27,12 @@ interface Deploy {
   readonly allow?: readonly string[];
   /** What the deployer types on their terminal. */
   readonly answer?: string;
+  /** The path of a volume of the same service. */
+  readonly volumeAt?: string;
 }
 
-async function deploy({ mounted, stored, live, own, source = mounted, isJob = false, allow = [], answer }: Deploy) {
+async function deploy(given: Deploy) {
+  const { mounted, stored, live, own, source = mounted, isJob = false, allow = [], answer, volumeAt = "/data" } = given;
   const directory = mkdtempSync(`${base}/`);
   for (const [path, text] of Object.entries(own)) {
     mkdirSync(dirname(`${directory}/${path}`), { recursive: true });
@@ -58,10 +61,11 @@ async function deploy({ mounted, stored, live, own, source = mounted, isJob = fa
     },
     mounts: [
       {
-        ...{ service: "web", path: "/mounted", isWritable },
+        ...{ service: "web", path: "/www/mounted", isWritable },
         identity: { type: "path", source: `./${mounted}` },
         backing: { type: "hostPath", node: "n1", path },
       },
+      { service: "web", path: volumeAt, isWritable: true, backing: { type: "claim", name: "data" } },
     ],
     async readLive() {
       if (live === undefined) throw new Error("web is not running");
@@ -210,6 +214,18 @@ test("a directory that is too large to copy stays in place, and cannot be change
   const large = { mounted: "theme", stored: "large", live: { ...files, ...unversioned } } as const;
   expect((await deploy({ ...large, own: inTheme(files) })).result).toBe("in place");
   await expect(deploy({ ...large, own: inTheme({ ...files, "style.css": "2" }) })).rejects.toThrow(
-    /theme\/style.css differs .* too large .* on the server, such as with git pull/,
+    /theme\/style.css differs .* too large .* on the server, such as with git pull.*COPY/,
   );
+  // A volume around the mount would hide the image's files.
+  await expect(deploy({ ...large, own: inTheme({ ...files, "style.css": "2" }), volumeAt: "/www" })).rejects.toThrow(
+    /and deploy again$/,
+  );
+});
+
+test("an ignored directory that the app lacks is left out without a question", async () => {
+  const own = inTheme({ ...code, "dist/a.js": "a" });
+  expect(await deploy({ mounted: "theme", stored: code, live: code, own, answer: "y" })).toEqual({
+    result: "in place",
+    notes: expect.stringContaining("does not get your theme/dist"),
+  });
 });

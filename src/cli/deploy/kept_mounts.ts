@@ -186,9 +186,16 @@ export class KeptMounts implements LocalDirectories {
     const replace = fits
       ? `. To deploy only your files, without the app's ignored ones, add ${this.#flagFor(source)}`
       : "";
+    // A volume around the mount would hide the files that the image has there.
+    const isCovered = this.#input.mounts.some(
+      ({ service, path }) => service === mount?.service && mount.path.startsWith(`${path}/`),
+    );
+    const build = isCovered
+      ? ""
+      : `. Or remove the mount, and build the files into the image with "COPY ${name} ${mount?.path}"`;
     return new Error(
       printable(
-        `nothing was changed, because ${differs}${name}, which ${this.#input.app} mounts from the server, is too large to deploy as a copy (over 150 kB or 500 files). Have the same change made on the server, such as with git pull, and deploy again. Or remove the mount, and build the files into the image with "COPY ${name} ${mount?.path}"${replace}`,
+        `nothing was changed, because ${differs}${name}, which ${this.#input.app} mounts from the server, is too large to deploy as a copy (over 150 kB or 500 files). Have the same change made on the server, such as with git pull, and deploy again${build}${replace}`,
       ),
     );
   }
@@ -244,12 +251,13 @@ export class KeptMounts implements LocalDirectories {
       const [named, isDirectory] = [posix.join(source, unit), !ignored.has(unit)];
       const differs = (await this.#findDifference(source, mine, theirs)) !== undefined;
       const isOffered = differs && mine.some(isContent);
+      const isAsked = isDirectory && theirs.length > 0;
       const replacesAll =
-        isOffered && (this.#input.isJob || this.#isAllowed(named) || (isDirectory && (await this.#asks(named))));
+        isOffered && (this.#input.isJob || this.#isAllowed(named) || (isAsked && (await this.#asks(named))));
       const replaces = (path: string) => replacesAll || (differs && this.#isAllowed(posix.join(source, path)));
       for (const path of paths) if (!replaces(path)) skipped.add(path);
       for (const file of theirs) if (!replaces(file.path)) kept.push(file);
-      const unreplaced = isOffered && isDirectory ? "withheld" : theirs.length > 0 ? "kept" : "omitted";
+      const unreplaced = isOffered && isAsked ? "withheld" : theirs.length > 0 ? "kept" : "omitted";
       outcomes.set(named, paths.some(replaces) ? "replaced" : unreplaced);
     }
     const links = kept.flatMap(({ path, bytes }) => (bytes === undefined ? posix.join(source, path) : []));

@@ -12,7 +12,7 @@ import { builderOption } from "../../compose/builds/builder.ts";
 import { serviceSpec } from "../../compose/canonical_form.ts";
 import { projectFiles } from "../../compose/files.ts";
 import { allowOption } from "../../compose/hazards.ts";
-import { findRunTarget } from "../../compose/invited.ts";
+import { findRunTarget, type RunTarget } from "../../compose/invited.ts";
 import { composeCommand } from "../../compose/project_flags.ts";
 import { oneOffPod, oneOffPolicy } from "../../compose/run/pod.ts";
 import { prepareRun } from "../../compose/run/prepare.ts";
@@ -24,10 +24,10 @@ import {
   StartError,
   waitUntilStarted,
 } from "../../compose/run/session.ts";
-import type { TargetWithFiles } from "../../compose/target.ts";
 import { pullOption } from "../../compose/up_images.ts";
 import { ExitError, UsageError } from "../../errors.ts";
 import { collect } from "../../flags.ts";
+import { printable } from "../../output/table.ts";
 import type { StreamOptions } from "../../streams/container_stream.ts";
 
 const unsupportedFlags = {
@@ -97,7 +97,7 @@ type RunFlags = ReturnType<ReturnType<typeof createRunCommand>["opts"]>;
 /** Runs `args` in a new container of the service. The flags are checked before `findTarget` is called. */
 export async function runOneOff(
   cli: Cli,
-  findTarget: () => Promise<TargetWithFiles>,
+  findTarget: () => Promise<RunTarget>,
   service: string,
   args: readonly string[],
   flags: { readonly [Name in keyof RunFlags]?: RunFlags[Name] | undefined },
@@ -123,7 +123,7 @@ export async function runOneOff(
   }
   if (serviceFlags.ports?.some(({ published }) => !published))
     throw new UsageError("--publish needs the port on the node too, as in 8080:80, because Wherry does not choose one");
-  const { workload, policy, ...placement } = await prepareRun(cli, target, project, {
+  const { workload, policy, ...placement } = await prepareRun(target.job?.deployer ?? cli, target, project, {
     ...{ service, build: flags.build, pull: flags.pull, quietPull: flags.quietPull, allow: flags.allow },
     builder: flags.builder,
     quietBuild: flags.quietBuild,
@@ -132,7 +132,9 @@ export async function runOneOff(
     volumes: serviceFlags.volumes ?? [],
     ports: ((flags.servicePorts ? spec.ports : serviceFlags.ports) ?? []).filter(({ published }) => published),
     prunes: flags.removeOrphans,
+    guardsMountedFiles: target.job !== undefined,
   });
+  for (const note of target.job?.notes() ?? []) await cli.warn(printable(`note: ${note}`));
   const container = objectName(service);
   const name = objectName(flags.name ?? `${container.slice(0, 46)}-run-${nameSuffix(random, 12)}`);
   const stdin = flags.interactive !== false;

@@ -11,15 +11,18 @@ import { fitToFork } from "../../../apps/deploy/fork/fit_bundle.ts";
 import { withExactImages } from "../../../apps/deploy/images/annotation.ts";
 import { resolveImages } from "../../../apps/deploy/images/resolve.ts";
 import type { Manifest } from "../../../apps/deploy/manifest.ts";
+import { encodedFilesOf } from "../../../apps/deploy/plan/copied_files.ts";
 import { planDeploy } from "../../../apps/deploy/plan/deploy.ts";
 import { type Hazard, hazardText } from "../../../apps/deploy/plan/hazard.ts";
+import type { ClusterSnapshot } from "../../../apps/deploy/plan/plan.ts";
 import { isReleaseCommand } from "../../../apps/deploy/plan/release_command.ts";
 import { reuseExistingVolumes } from "../../../apps/deploy/plan/reuse_volumes.ts";
-import { dependenciesOf, referencesObject, selects } from "../../../apps/deploy/plan/usage.ts";
+import { dependenciesOf, podTemplateOf, referencesObject, selects } from "../../../apps/deploy/plan/usage.ts";
 import { isolatesDirection } from "../../../apps/deploy/record/exposure.ts";
 import { observe } from "../../../apps/deploy/record/observe.ts";
 import type { RecordedMount } from "../../../apps/deploy/record/record.ts";
 import { serviceCommand } from "../../../health/diagnosis/command_text.ts";
+import { equalJson } from "../../../lib/json/fields.ts";
 import type { Cli } from "../../cli.ts";
 import { deployContext, questionOf } from "../../deploy_context.ts";
 import { ExitError, UsageError } from "../../errors.ts";
@@ -52,6 +55,8 @@ export interface RunRequest extends ImageFlags {
   readonly ports: readonly PortSpec[];
   readonly prunes: boolean | undefined;
   readonly allow: readonly string[] | undefined;
+  /** Whether it is a hazard to change a file that a deployed service mounts. */
+  readonly guardsMountedFiles: boolean;
 }
 
 const dependencyTimeoutMs = 3_600_000;
@@ -119,6 +124,8 @@ async function planRun(cli: Cli, fullDeployment: ComposeDeployment, request: Run
     (await listContainers(cli, target)).some((item) => item.name === name && item.state === "running");
   if (request.runsDefaultCommand && writableMount !== undefined && (await isRunning()))
     hazards.push(secondWriterHazard(target, service, writableMount.path));
+  if (request.guardsMountedFiles && changesMountedFile(observed, fullDeployment, plannedManifests))
+    hazards.push(mountedFileHazard(service));
   const remainingHazards = unconfirmedHazards(hazards, allow);
   if (
     plan.problems.length > 0 ||
@@ -188,6 +195,25 @@ async function planRun(cli: Cli, fullDeployment: ComposeDeployment, request: Run
     ports,
   };
 }
+
+/** No trial would judge such a change, and yet the next deploy would take it for the version to roll back to. */
+function changesMountedFile(observed: ClusterSnapshot, { workloads }: ComposeDeployment, planned: readonly Manifest[]) {
+  const volumes = workloads.flatMap(({ object }) => podTemplateOf(object)?.spec?.volumes ?? []);
+  const mounted = volumes.flatMap(({ secret, configMap }) => secret?.secretName ?? configMap?.name ?? []);
+  return planned.some((manifest) => {
+    const { kind } = manifest.kind;
+    const isCopy = ["Secret", "ConfigMap"].includes(kind) && mounted.includes(manifest.name);
+    const live = isCopy ? liveObject(observed, manifest) : undefined;
+    return live !== undefined && !equalJson(encodedFilesOf({ ...live, kind }), encodedFilesOf(manifest.object));
+  });
+}
+
+const mountedFileHazard = (service: string): Hazard => ({
+  id: `data:${objectName(service)}:run`,
+  kind: "data",
+  message: "this run would replace files that the app's running services mount, and no rollback would undo that",
+  remedy: "Deploy first, or make the command a release command",
+});
 
 const secondWriterHazard = (app: TargetWithFiles, service: string, path: string): Hazard => ({
   id: `writer:${objectName(service)}:run`,

@@ -71,10 +71,15 @@ scenario("a colleague keeps the mounted files that Git ignores, and a job's repl
   await shop.mustRun("delete pod once -n shop");
   const [, replacedByUp = ""] = /in place of the app's (.*)\. To keep/.exec(await compose("up --dry-run")) ?? [];
   expect(replacedByUp.split(", ").sort()).toEqual(["KEY", "conf/db.ini", "dist/index", "settings.php", "site.ini"]);
-  await job.checkOut({ ...code("1"), ...own("production") });
-  expect(await job.mustRun("compose -p shop run -d --name once web sim exit 0")).not.toContain("not with yours");
-  await shop.mustRun("delete pod once -n shop");
+  const once = "compose -p shop run -d --name once web sim exit 0";
+  for (const changed of [code("bad"), { ...code("1"), "site.ini": "stand-in" }]) {
+    await job.checkOut(changed);
+    expect(await job.mustFail(once)).toMatch(/would replace files that the app's running .*--allow data:web:run/s);
+  }
   await job.checkOut(code("1"));
+  expect(await job.mustRun(once)).toContain("keeps its own settings.php, conf/db.ini, dist, site.ini");
+  expect([await live(), await hasCopyOf("production")]).toEqual([["1", "production", undefined, "production"], 4]);
+  await shop.mustRun("delete pod once -n shop");
   expect(await job.mustRun("deploy")).toContain("keeps its own settings.php, conf/db.ini, dist, site.ini");
   expect(await shop.containerIds()).toEqual(containers);
 
@@ -91,6 +96,8 @@ scenario("a colleague keeps the mounted files that Git ignores, and a job's repl
   const notes = await colleague(rebuilt, ["--allow", "replace:dist", "--allow", "replace:typo"]);
   expect(notes).toMatch(/replaces the app's dist .*shop has no new.ini yet.*replaces nothing at typo/s);
   expect(await live()).toEqual(["3", "production", undefined, "built"]);
+
+  expect(await compose("restart web")).not.toContain("compose up");
 
   await job.checkOut({ ...code("4"), ...own("pipeline"), "site.ini": "production" });
   const replaced = await job.mustRun("deploy");
