@@ -471,6 +471,8 @@ describe("etcdctl", () => {
   });
 });
 
+const isEtcd34 = (await capture("etcd", ["--version"])).stdout.includes("Version: 3.4.");
+
 /** Posts to both JSON gateways, and expects the same status and body, apart from server identity. */
 async function postToBoth(path: string, body: string): Promise<unknown> {
   const post = async ({ url }: EtcdEndpoint) => {
@@ -481,11 +483,13 @@ async function postToBoth(path: string, body: string): Promise<unknown> {
     try {
       // Wherry repeats an error's message in "error", as etcd 3.4 does. Debian's etcd 3.5 leaves that out.
       const { error, ...rest } = JSON.parse(text);
-      result = error === undefined || error === rest.message ? rest : { error, ...rest };
+      result = error === undefined || (error === rest.message && !isEtcd34) ? rest : { error, ...rest };
     } catch {
       // The body is not JSON, so it is compared as text.
     }
-    return { path, body, status: response.status, type, result };
+    // For a failed precondition, Wherry responds with 412 as etcd 3.4 does. etcd 3.5 responds with 400.
+    const status = url === wherry.url && response.status === 412 && !isEtcd34 ? 400 : response.status;
+    return { path, body, status, type, result };
   };
   const [theirs, ours] = await Promise.all([post(etcd), post(wherry)]);
   expect(ours).toEqual(theirs);
@@ -538,7 +542,10 @@ describe("the JSON gateway", () => {
       await postToBoth(path, JSON.stringify(body));
     for (const { url } of [etcd, wherry]) {
       const health = await fetch(`${url}/health`);
-      expect([health.status, await health.json()]).toEqual([200, { health: "true" }]);
+      expect([health.status, await health.json()]).toEqual([
+        200,
+        { health: "true", ...(url === etcd.url && !isEtcd34 && { reason: "" }) },
+      ]);
     }
   });
 

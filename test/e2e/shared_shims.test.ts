@@ -6,7 +6,13 @@ import { describeError } from "../../src/env/log.ts";
 import { sharedShimCount } from "../../src/node/docker/shim_groups.ts";
 import { eventually, must } from "./support/command.ts";
 import { DockerInNamespace } from "./support/docker_in_namespace.ts";
-import { containerdPrograms, installPrograms, newerDocker, startContainerd } from "./support/newer_docker.ts";
+import {
+  containerdPrograms,
+  installPrograms,
+  newerDocker,
+  nextContainerd,
+  startContainerd,
+} from "./support/newer_docker.ts";
 
 const newer = await newerDocker().catch((error: unknown) => console.error(describeError(error)) ?? undefined);
 const timeoutMs = 120_000;
@@ -122,7 +128,7 @@ describe.skipIf(newer === undefined)("shared shims (needs Debian 13's Docker)", 
   test("an upgrade of containerd restarts nothing, and new pods get the new shim", async () => {
     const before = await running(names);
     await containerd?.stop();
-    await installPrograms(host, containerdPrograms, newer);
+    await installPrograms(host, containerdPrograms, await nextContainerd());
     containerd = await startContainerd(host);
     await eventually("exec through the old shim", () => kubectl("exec", second, "--", "true"), timeoutMs);
     // The shim outlives the container whose directory it was started in.

@@ -11,6 +11,14 @@ export const containerdPrograms = ["containerd", "containerd-shim-runc-v2"];
 /** Resolves with a directory that has Debian 13's dockerd 26.1 and containerd 1.7. */
 export const newerDocker = async (): Promise<string> => debianDocker("trixie");
 
+/** Resolves with a directory that has a later containerd than the installed one. */
+export async function nextContainerd(): Promise<string> {
+  const versionOf = (program: string) => must(program, ["--version"]);
+  const trixie = debianDocker("trixie");
+  const isInstalled = (await versionOf("containerd")) === (await versionOf(join(trixie, "containerd")));
+  return isInstalled ? debianDocker("forky") : trixie;
+}
+
 /** Copies programs into the host's `bin`, as a package upgrade does. Without `from`, they are the installed ones. */
 export async function installPrograms(host: DockerInNamespace, names: readonly string[], from?: string): Promise<void> {
   const bin = join(host.directory, "bin");
