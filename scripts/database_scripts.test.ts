@@ -3,7 +3,7 @@ import { expect, test } from "bun:test";
 import { isServingScript, newScript, oldScript } from "../src/apps/deploy/databases/upgrade_job.ts";
 import { replayCommand } from "../src/data/volumes/wal/replay/script.ts";
 import * as walCommands from "../src/data/volumes/wal/scripts.ts";
-import { postgresScripts } from "../src/server/databases/postgres.ts";
+import { postgresScripts } from "../src/data/databases/postgres.ts";
 import { databaseCommand, shellScripts } from "../src/wherry_api/deploy/database_clients.ts";
 
 const commands: Readonly<Record<string, readonly string[]>> = {

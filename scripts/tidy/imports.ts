@@ -39,6 +39,7 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
   deploy: ["client", "builds", "compose", "diagnosis", "inventory", "kinds", "env"],
   sources: ["builds", "client", "compose", "deploy", "diagnosis", "kinds", "env"],
   forks: ["backup", "client", "compose", "deploy", "inventory", "rpc", "volumes", "kinds", "env"],
+  databases: ["deploy", "diagnosis", "kinds", "env"],
   templates: ["client", "compose", "deploy", "sources", "kinds", "env"],
   upgrade: ["client", "installation", "kinds", "env"],
   volumes: ["backup", "client", "control", "deploy", "inventory", "node", "rpc", "kinds", "env"],

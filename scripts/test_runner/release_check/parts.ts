@@ -54,7 +54,7 @@ export const releaseParts: readonly ReleasePart[] = [
   {
     ...tests(
       "mariadb",
-      ["src/server/databases/mariadb"],
+      ["src/data/databases/mariadb"],
       ["image builders"],
       "MARIADB_IMAGE=localhost:5000/mariadb:10",
     ),

@@ -5,6 +5,10 @@ import type { Client } from "../../client/client.ts";
 import { readList } from "../../client/rest/object.ts";
 import { takeInventory } from "../../cluster/inventory/inventory.ts";
 import type { NodeRpcClient } from "../../cluster/rpc/operation.ts";
+import { execWith } from "../../data/databases/container.ts";
+import type { OpenDatabase } from "../../data/databases/engine.ts";
+import { MariaDb } from "../../data/databases/mariadb.ts";
+import { Postgres } from "../../data/databases/postgres.ts";
 import { volumeRoomOperation } from "../../data/volumes/listing/volume_room.ts";
 import { serviceCommand } from "../../health/diagnosis/command_text.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
@@ -19,10 +23,6 @@ import type { KubeletLookup } from "../../wherry_api/node/kubelet_request_handle
 import type { ApiServer } from "../api/api_server.ts";
 import type { Caller } from "../api/caller_routes.ts";
 import type { ServerEnv } from "../server_env.ts";
-import { type Exec, execWith } from "./container.ts";
-import type { DatabaseEngine } from "./engine.ts";
-import { MariaDb } from "./mariadb.ts";
-import { Postgres } from "./postgres.ts";
 
 export interface DatabaseRouteOptions {
   readonly core: Pick<ApiServer["core"], "authorizer" | "connect">;
@@ -32,15 +32,6 @@ export interface DatabaseRouteOptions {
   readonly nodeRpc: NodeRpcClient;
   readonly env: Pick<ServerEnv, "clock" | "random" | "log" | "collectTransferGarbage">;
   readonly stopSignal: AbortSignal;
-}
-
-export interface OpenDatabase {
-  readonly target: DatabaseTarget;
-  /** The signal closes the commands. */
-  exec(signal: AbortSignal): Exec;
-  engine(signal: AbortSignal): DatabaseEngine;
-  /** The least room among the service's volumes. Undefined if its node does not say. */
-  roomBytes(): Promise<number | undefined>;
 }
 
 export async function openDatabase(

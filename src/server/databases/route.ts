@@ -1,4 +1,4 @@
-/** Serves `/wherry/v1/databases/ACTION`. See DESIGN.md. */
+/** Serves `/wherry/v1/databases/ACTION`. See data/databases/DESIGN.md. */
 import { z } from "zod";
 import { authorize } from "../../api/authorization.ts";
 import { readBody } from "../../api/http/codec/body.ts";
@@ -9,6 +9,10 @@ import { withEventLoopYield } from "../../apps/deploy/route/event_loop.ts";
 import type { ApplyEvent } from "../../apps/deploy/route/protocol.ts";
 import { Run, RunRegistry } from "../../apps/deploy/route/runs.ts";
 import { downloadFrames } from "../../cluster/rpc/handlers.ts";
+import { endOf } from "../../data/databases/container.ts";
+import { busyError, loadedName, type OpenDatabase } from "../../data/databases/engine.ts";
+import { inspectExisting, loadBeside, swapIn } from "../../data/databases/import.ts";
+import { Upload } from "../../data/databases/upload.ts";
 import { flushCommand } from "../../data/volumes/wal/scripts.ts";
 import { describeError } from "../../env/log.ts";
 import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
@@ -16,11 +20,7 @@ import { childAbortController } from "../../lib/abort.ts";
 import { pieceBytes } from "../../wherry_api/deploy/database_api.ts";
 import type { Caller, CallerRoute } from "../api/caller_routes.ts";
 import { eventStream } from "../forks/event_stream.ts";
-import { endOf } from "./container.ts";
-import { busyError, loadedName } from "./engine.ts";
-import { inspectExisting, loadBeside, swapIn } from "./import.ts";
-import { type DatabaseRouteOptions, type OpenDatabase, openDatabase } from "./open_database.ts";
-import { Upload } from "./upload.ts";
+import { type DatabaseRouteOptions, openDatabase } from "./open_database.ts";
 
 const Name = z.string().regex(/^[a-z0-9][a-z0-9_.-]{0,252}$/i);
 const Target = z.object({

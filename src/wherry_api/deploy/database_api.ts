@@ -1,4 +1,4 @@
-/** The route that runs a database's own programs in its container. See server/databases/DESIGN.md. */
+/** The route that runs a database's own programs in its container. See data/databases/DESIGN.md. */
 import * as z from "zod/mini";
 
 export const databasesPath = "/wherry/v1/databases";

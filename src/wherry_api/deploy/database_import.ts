@@ -1,4 +1,4 @@
-/** The client's side of an import, for the CLI and the console. See server/databases/DESIGN.md. */
+/** The client's side of an import, for the CLI and the console. See data/databases/DESIGN.md. */
 import * as z from "zod/mini";
 import { formatBytes } from "../../lib/byte_size.ts";
 import { concatBytes } from "../../lib/bytes.ts";

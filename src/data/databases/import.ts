@@ -13,8 +13,7 @@ import { formatBytes } from "../../lib/byte_size.ts";
 import { decompressed, detectCompression, peek } from "../../protocols/compression.ts";
 import type { DatabaseFacts, DatabaseTarget } from "../../wherry_api/deploy/database_api.ts";
 import type { Chunks } from "./container.ts";
-import { type DatabaseEngine, isPostgresArchive, loadedName, SwapUnknownError } from "./engine.ts";
-import type { OpenDatabase } from "./open_database.ts";
+import { type DatabaseEngine, isPostgresArchive, loadedName, type OpenDatabase, SwapUnknownError } from "./engine.ts";
 
 /** The running database shares the volume. */
 const minRoomBytes = 512 * 2 ** 20;

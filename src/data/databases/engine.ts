@@ -1,5 +1,5 @@
-import type { DatabaseFacts, Settled } from "../../wherry_api/deploy/database_api.ts";
-import type { Chunks } from "./container.ts";
+import type { DatabaseFacts, DatabaseTarget, Settled } from "../../wherry_api/deploy/database_api.ts";
+import type { Chunks, Exec } from "./container.ts";
 
 /** What the route needs from PostgreSQL and MariaDB. `loaded` is the name of the database that an import loads. */
 export interface DatabaseEngine {
@@ -13,6 +13,15 @@ export interface DatabaseEngine {
   /** Returns whether `kept` stays, because it has tables. Throws SwapUnknownError, or else only if nothing changed. */
   swap(loaded: string, database: string, kept: string): Promise<boolean>;
   settle(loaded: string): Promise<Settled>;
+}
+
+export interface OpenDatabase {
+  readonly target: DatabaseTarget;
+  /** The signal closes the commands. */
+  exec(signal: AbortSignal): Exec;
+  engine(signal: AbortSignal): DatabaseEngine;
+  /** The least room among the service's volumes. Undefined if its node does not say. */
+  roomBytes(): Promise<number | undefined>;
 }
 
 export const loadedName = (id: string) => `wherry_import_${id}`;

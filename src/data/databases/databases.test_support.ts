@@ -14,11 +14,11 @@ import { realCommandRunner } from "../../env/real/host/command_runner.ts";
 import { clusterHttpClient } from "../../env/real/http/client.ts";
 import { realHttpServer } from "../../env/real/http/server.ts";
 import { realRandom } from "../../env/real/random.ts";
+import { withCallerClient } from "../../server/api/caller_routes.ts";
+import { identityClient } from "../../server/api/identity_client.ts";
+import { componentIdentity, inProcessTransport } from "../../server/api/in_process_transport.ts";
+import { databaseRoute } from "../../server/databases/lazy_route.ts";
 import type { ContainerStream, KubeletLink } from "../../wherry_api/node/kubelet_request_handler.ts";
-import { withCallerClient } from "../api/caller_routes.ts";
-import { identityClient } from "../api/identity_client.ts";
-import { componentIdentity, inProcessTransport } from "../api/in_process_transport.ts";
-import { databaseRoute } from "./lazy_route.ts";
 
 export function startProcess([program = "", ...args]: readonly string[], env = process.env): ContainerStream {
   const child = spawn(program, args, { env, cwd: "/" });
