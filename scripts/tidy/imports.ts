@@ -33,6 +33,7 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
   diagnosis: ["inventory", "kinds", "env"],
   history: ["kinds", "env"],
   logs: ["kinds", "env"],
+  series: ["client", "diagnosis", "logs", "node", "proxy", "rpc", "kinds", "env"],
   alerts: ["client", "diagnosis", "inventory", "kinds", "env"],
   builds: ["client", "node", "policy", "rpc", "kinds", "env"],
   compose: ["kinds"],

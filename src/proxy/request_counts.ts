@@ -1,4 +1,4 @@
-/** The requests that the proxy counts for the apps' series (server/series/DESIGN.md). */
+/** The requests that the proxy counts for the apps' series (health/series/DESIGN.md). */
 
 /** The requests to one Service, within one minute of the wall clock. */
 export interface RequestCounts {

@@ -1,10 +1,12 @@
 /** Asks the nodes to check domains and ports. A node that cannot answer, such as an older one, gives no checks. */
 
 import type { CheckService } from "../../api/check_service.ts";
+import { appDates } from "../../apps/deploy/record/app_dates.ts";
 import type { Client } from "../../client/client.ts";
 import type { NodeRpcClient } from "../../cluster/rpc/operation.ts";
 import type { Clock } from "../../env/clock.ts";
 import { serviceSelects } from "../../health/diagnosis/routing.ts";
+import { VisitorErrors } from "../../health/series/visitor_errors.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { type Pod, podKind } from "../../kinds/core/pod.ts";
 import { type Service, serviceKind } from "../../kinds/core/service.ts";
@@ -16,7 +18,6 @@ import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
 import { imagePortsOf } from "../../wherry_api/deploy/image_ports.ts";
 import type { DomainCheck } from "../../wherry_api/networking/checks.ts";
 import { isNodeReady } from "../../wherry_api/node/node_ready.ts";
-import { VisitorErrors } from "../series/visitor_errors.ts";
 import { checkDomainsOperation, checkPortsOperation } from "./operations.ts";
 
 export interface ClusterCheckOptions {
@@ -33,7 +34,7 @@ const maxPortsPerPod = 100;
 const maxNodesAsked = 3;
 
 export function clusterChecks({ client, nodeRpc, nodeName, clock }: ClusterCheckOptions): CheckService {
-  const visitorErrors = new VisitorErrors({ client, nodeRpc, clock });
+  const visitorErrors = new VisitorErrors({ client, nodeRpc, clock, apps: appDates({ client, clock }) });
   return {
     /** One node sends the requests. Another is asked only if a port is taken, because it may be free there. */
     async domains({ pod, ...given }) {

@@ -2,16 +2,18 @@
 
 import { z } from "zod";
 import type { StatsService } from "../../api/stats_service.ts";
+import { objectName } from "../../apps/compose/names.ts";
+import { appDates } from "../../apps/deploy/record/app_dates.ts";
 import type { Client } from "../../client/client.ts";
 import type { NodeRpcClient } from "../../cluster/rpc/operation.ts";
 import { abortAfter } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
+import { readAppSeries } from "../../health/series/cluster_series.ts";
 import { findClosedRoutes } from "../../ingress/closed_routes.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { formatTimeSeriesQuery, legacyForecastPath, legacyTimeSeriesPath } from "../../wherry_api/metrics/forecast.ts";
 import type { KubeletLookup } from "../../wherry_api/node/kubelet_request_handler.ts";
 import { readClusterCertificates } from "../alerts/alert_findings.ts";
-import { readAppSeries } from "../series/cluster_series.ts";
 import { authorizingReader } from "./checked_reader.ts";
 
 export interface ClusterStatsOptions extends Pick<Env, "clock" | "pki"> {
@@ -82,7 +84,8 @@ export function clusterStats(options: ClusterStatsOptions): StatsService {
       );
       return { nodes: reports.map(({ report }) => report), silent };
     },
-    appSeries: (query) => readAppSeries(options, query),
+    appSeries: (query) =>
+      readAppSeries({ ...options, apps: appDates(options) }, { ...query, app: query.app && objectName(query.app) }),
     // "Closed routes" are Ingresses that return 503 because their access control cannot be enforced.
     closedRoutes: (check) => findClosedRoutes(authorizingReader(options.client, check), undefined, options.clock.now()),
   };

@@ -1,9 +1,9 @@
 import { expect, test } from "bun:test";
+import type { Row } from "../../health/series/rows.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { VirtualClock } from "../../sim/clock.ts";
 import type { KubeletLink } from "../../wherry_api/node/kubelet_request_handler.ts";
-import type { Row } from "../series/rows.ts";
 import { NodeStatsRecorder } from "./node_stats.ts";
 
 const [minuteMs, gigabyte] = [60_000, 1e9];

@@ -4,6 +4,7 @@
  */
 
 import { type Clock, sleep } from "../../env/clock.ts";
+import { type NodeSeries, restartCountOf } from "../../health/series/node_series.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { DiskStats, FileSystemStats } from "../../node/metrics/disk_stats.ts";
@@ -19,7 +20,6 @@ import {
 } from "../../wherry_api/metrics/forecast.ts";
 import { type UsageTimeSeries, usageTimeSeriesPath } from "../../wherry_api/metrics/usage_report.ts";
 import type { KubeletLink } from "../../wherry_api/node/kubelet_request_handler.ts";
-import { type NodeSeries, restartCountOf } from "../series/node_series.ts";
 import { DayCounts, minutesPerDay } from "./day_counts.ts";
 import { DiskGrowth } from "./disk_growth.ts";
 

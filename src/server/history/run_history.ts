@@ -1,4 +1,5 @@
 import type { HistoryService } from "../../api/history_service.ts";
+import { appDates } from "../../apps/deploy/record/app_dates.ts";
 import { History } from "../../health/history/history.ts";
 import { incidentDays } from "../../wherry_api/cluster/incidents.ts";
 import type { ApiServer } from "../api/api_server.ts";
@@ -6,7 +7,6 @@ import type { Config } from "../config/config.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { Datastore } from "../members/membership.ts";
 import type { Rpc } from "../rpc/open_rpc.ts";
-import { createdMs as readCreatedMs } from "../series/cluster_series.ts";
 import type { ServerEnv } from "../server_env.ts";
 import { historyService } from "./history_service.ts";
 import { IncidentService } from "./incidents/incident_service.ts";
@@ -52,7 +52,7 @@ export function runHistory(
     lifecycle.trackTask("record of lost quorums", recordLostQuorum(cluster, incidents, env.clock, stopSignal));
   const shared = { namespaces: () => readNamespaces(api.admin), rpc };
   const clusterSize = () => ({ servers: 1 + servers.otherNames().length, hasAgents: hasAgents() });
-  const createdMs = readCreatedMs.bind(undefined, { client: api.admin, clock: env.clock });
+  const { createdMs } = appDates({ client: api.admin, clock: env.clock });
   const incidentService = new IncidentService({
     ...shared,
     createdMs,

@@ -5,6 +5,7 @@ import { Informer } from "../../client/informer.ts";
 import type { Fence } from "../../data/volumes/fencing/fence.ts";
 import { setUpImageVolumeTrash } from "../../data/volumes/trash/image_volumes.ts";
 import type { NodeTrash } from "../../data/volumes/trash/node_trash.ts";
+import type { NodeSeries } from "../../health/series/node_series.ts";
 import type { HttpState } from "../../ingress/http_state.ts";
 import type { Namespace } from "../../kinds/core/namespace.ts";
 import { type Pod, podKind } from "../../kinds/core/pod.ts";
@@ -35,7 +36,6 @@ import { checkReserved } from "../config/capacity_flags.ts";
 import type { Config } from "../config/config.ts";
 import { NodeStatsRecorder } from "../console/node_stats.ts";
 import type { Lifecycle } from "../lifecycle.ts";
-import type { NodeSeries } from "../series/node_series.ts";
 import type { ServerEnv } from "../server_env.ts";
 import type { NodeAccess } from "./node_access.ts";
 

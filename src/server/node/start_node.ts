@@ -33,7 +33,6 @@ import type { Lifecycle } from "../lifecycle.ts";
 import { keepingLogs, serveLogs } from "../logs/start_logs.ts";
 import { appFlushOperation, dataAgeOn } from "../output_gate/app_flush.ts";
 import type { Rpc } from "../rpc/open_rpc.ts";
-import { startSeries } from "../series/start_series.ts";
 import type { ServerEnv } from "../server_env.ts";
 import { NodeShutdown } from "../shutdown/node_shutdown.ts";
 import { connectedServer } from "../tunnel/agent_protocol.ts";
@@ -44,6 +43,7 @@ import { serveConnections } from "./serve_connections.ts";
 import { servePrefetch } from "./serve_prefetch.ts";
 import { startKubelet, startLocalStorage, startNodeStats, watchNodePods } from "./start_kubelet.ts";
 import { announceAddresses, serveProxyHealth, startProxy } from "./start_proxy.ts";
+import { startSeries } from "./start_series.ts";
 
 export interface RunningNode {
   readonly kubelet: KubeletLink;

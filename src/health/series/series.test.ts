@@ -1,4 +1,6 @@
 import { expect, test } from "bun:test";
+import { appDates } from "../../apps/deploy/record/app_dates.ts";
+import type { Client } from "../../client/client.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { silentLog } from "../../proxy/dataplane/http/ingress_proxy.test_support.ts";
@@ -87,7 +89,8 @@ function setUp() {
     return { steps: await node.series.steps(selection, new AbortController().signal) };
   };
   const client = { list: async ({ kind }: { kind: string }) => ({ items: objects[kind] }) };
-  const sources = { clock, client, nodeRpc: { call } } as unknown as SeriesSources;
+  const apps = appDates({ client: client as unknown as Client, clock });
+  const sources = { clock, client, nodeRpc: { call }, apps } as unknown as SeriesSources;
   const read = (lengthMs: number, query: Partial<AppSeriesQuery> = {}) =>
     clock.complete(
       readAppSeries(sources, { namespace: "shop", app: "shop", fromMs: startMs, toMs: startMs + lengthMs, ...query }),

@@ -1,16 +1,10 @@
 /** Sums up an app's series over all nodes. Works without quorum. */
 
-import { objectName } from "../../apps/compose/names.ts";
-import { projectOfNamespace } from "../../apps/compose/namespace.ts";
-import { projectRecordName } from "../../apps/deploy/record/keys.ts";
 import type { Client } from "../../client/client.ts";
 import { callAll } from "../../cluster/rpc/call_all.ts";
 import type { NodeRpcClient } from "../../cluster/rpc/operation.ts";
 import type { Clock } from "../../env/clock.ts";
-import { configMapKind } from "../../kinds/core/config_map.ts";
-import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
-import { timeMs } from "../../kinds/meta/timestamp.ts";
 import { percentileMs } from "../../proxy/request_counts.ts";
 import {
   type AppSeries,
@@ -26,20 +20,26 @@ export interface SeriesSources {
   readonly client: Client;
   readonly nodeRpc: NodeRpcClient;
   readonly clock: Clock;
+  /** `app` is the value of the project's label. */
+  readonly apps: {
+    /** Rows from before this time belong to an earlier namespace or app with the same name. */
+    createdMs(namespace: string, app: string | undefined): Promise<number>;
+    /** The releases that were applied, newest first. */
+    releases(namespace: string, app: string): Promise<readonly { readonly number: number; readonly at: string }[]>;
+  };
 }
 
 export const fromCache = { resourceVersion: "0" };
 const nodeTimeoutMs = 8000;
 
 export async function readAppSeries(sources: SeriesSources, query: AppSeriesQuery): Promise<AppSeries> {
-  const { client, nodeRpc, clock } = sources;
-  const { namespace, names, toMs } = query;
-  const app = query.app && objectName(query.app);
+  const { client, nodeRpc, clock, apps } = sources;
+  const { namespace, app, names, toMs } = query;
   const stepMinutes = stepMinutesOf(query, clock.now());
   const stepMs = stepMinutes * minuteMs;
   const firstStep = Math.floor(query.fromMs / stepMs);
   const steps = Array.from({ length: Math.ceil(toMs / stepMs) - firstStep }, (): Totals[] => []);
-  const fromMs = Math.max(firstStep * stepMs, await createdMs(sources, namespace, app));
+  const fromMs = Math.max(firstStep * stepMs, await apps.createdMs(namespace, app));
   const selection = { namespace, app, names, fromMs, toMs: (firstStep + steps.length) * stepMs, stepMs };
   const nodes = (await client.list(nodeKind, fromCache)).items;
   const silent = new Set(nodes.map(({ metadata }) => metadata.name));
@@ -77,26 +77,4 @@ function stepMinutesOf({ fromMs, toMs, stepMinutes = 1 }: AppSeriesQuery, nowMs:
   const minutes = Math.max(stepMinutes, Math.ceil((toMs - fromMs) / minuteMs / (maxSeriesSteps - 1)));
   const hasMinutes = fromMs >= (Math.floor(nowMs / dayMs) - seriesRetentionDays.minutes) * dayMs;
   return minutes <= 60 && hasMinutes ? minutes : Math.ceil(minutes / 60) * 60;
-}
-
-/** Returns the ConfigMap with a Compose project's record. `app` is the value of the project's label. */
-export async function findRecord({ client }: Pick<SeriesSources, "client">, namespace: string, app: string) {
-  const { items } = await client.list(configMapKind, { ...fromCache, namespace });
-  return items.find(({ metadata }) => metadata.name === projectRecordName(app));
-}
-
-/** Rows from before this time belong to an earlier namespace or app with the same name. */
-export async function createdMs(
-  sources: Omit<SeriesSources, "nodeRpc">,
-  namespace: string,
-  app: string | undefined,
-): Promise<number> {
-  const { items } = await sources.client.list(namespaceKind, fromCache);
-  const found = items.find(({ metadata }) => metadata.name === namespace);
-  if (found === undefined) return sources.clock.now();
-  // An app's own namespace stays when the app is removed.
-  const { labels = {}, annotations = {} } = found.metadata;
-  const owner = app || projectOfNamespace({ labels, annotations });
-  const record = owner ? await findRecord(sources, namespace, objectName(owner)) : undefined;
-  return Math.max(...[found, record].map((object) => timeMs(object?.metadata.creationTimestamp) ?? 0));
 }

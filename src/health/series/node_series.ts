@@ -1,12 +1,12 @@
 /** Records the series of one node: the requests that its proxy has counted, and its pods' usage and restarts. */
 import { type Clock, sleepUntilNextTick, withinTime } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
-import { workloadNameOf } from "../../health/logs/origin.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { ContainerSample } from "../../node/metrics/usage_history.ts";
 import type { RequestCounts } from "../../proxy/request_counts.ts";
 import { composeProjectLabel, oneOffLabel, scheduledForLabel } from "../../wherry_api/deploy/compose_label.ts";
+import { workloadNameOf } from "../logs/origin.ts";
 import { recentMs, type SeriesSelection } from "./operations.ts";
 import { addTotals, dayMs, hourMs, minuteMs, type Row, RowSums, type Totals } from "./rows.ts";
 import type { SeriesFiles } from "./series_files.ts";

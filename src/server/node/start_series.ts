@@ -1,13 +1,13 @@
 import type { Informer } from "../../client/informer.ts";
 import type { OperationHandlers } from "../../cluster/rpc/operation.ts";
+import { NodeSeries } from "../../health/series/node_series.ts";
+import { recentRequestsOperation, seriesOperation } from "../../health/series/operations.ts";
+import { SeriesFiles } from "../../health/series/series_files.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { ProxyLink } from "../../proxy/state.ts";
 import type { Config } from "../config/config.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { ServerEnv } from "../server_env.ts";
-import { NodeSeries } from "./node_series.ts";
-import { recentRequestsOperation, seriesOperation } from "./operations.ts";
-import { SeriesFiles } from "./series_files.ts";
 
 interface SeriesDependencies {
   readonly handlers: OperationHandlers;

@@ -1,14 +1,13 @@
 /** Finds the Services whose visitors get unusually many errors, although their checks pass. See DESIGN.md. */
-import { releasesKey } from "../../apps/deploy/record/keys.ts";
 import { callAll } from "../../cluster/rpc/call_all.ts";
-import { serviceSelects } from "../../health/diagnosis/routing.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import { serviceKind } from "../../kinds/core/service.ts";
 import { timeMs } from "../../kinds/meta/timestamp.ts";
 import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
 import type { AppSeries } from "../../wherry_api/metrics/app_series.ts";
 import { type DomainCheck, isFailedCheck } from "../../wherry_api/networking/checks.ts";
-import { findRecord, fromCache, readAppSeries, type SeriesSources } from "./cluster_series.ts";
+import { serviceSelects } from "../diagnosis/routing.ts";
+import { fromCache, readAppSeries, type SeriesSources } from "./cluster_series.ts";
 import { recentMs, recentRequestsOperation } from "./operations.ts";
 import { addTotals, dayMs, hourMs, minuteMs, type Row, type Totals } from "./rows.ts";
 
@@ -109,10 +108,7 @@ export class VisitorErrors {
 
   /** The newest release, if it was deployed in the hour before `atMs`. */
   async #releaseBefore({ namespace, app }: Row, atMs: number): Promise<number | undefined> {
-    const record = app ? await findRecord(this.#sources, namespace, app) : undefined;
-    if (record === undefined) return undefined;
-    const { appliedReleases, parseReleases } = await import("../../apps/deploy/releases/release.ts");
-    const release = appliedReleases(parseReleases(record.data?.[releasesKey])).find(({ at }) => Date.parse(at) <= atMs);
+    const release = (await this.#sources.apps.releases(namespace, app)).find(({ at }) => Date.parse(at) <= atMs);
     return release && Date.parse(release.at) > atMs - hourMs ? release.number : undefined;
   }
 }
