@@ -17,6 +17,8 @@ import { runBackupSchedule } from "../data/volumes/backup/scheduler/scheduler.ts
 import { DeletionRecorder } from "../data/volumes/trash/deletion_recorder.ts";
 import { WalController } from "../data/volumes/wal/controller.ts";
 import { describeError } from "../env/log.ts";
+import { IncidentStore } from "../health/incidents/incident_store.ts";
+import { recordFindings } from "../health/incidents/record_findings.ts";
 import { untilAborted } from "../lib/abort.ts";
 import { formatHexId } from "../store/membership/members_file.ts";
 import { endMarkedBindings } from "./access/ending_bindings.ts";
@@ -32,8 +34,6 @@ import type { Config } from "./config/config.ts";
 import { streamBackupArchive } from "./datastore/backup_archive.ts";
 import { reportUnsupportedSchedule } from "./datastore/unsupported_schedule.ts";
 import type { DrillStarter } from "./drills/open_drills.ts";
-import { IncidentStore } from "./history/incidents/incident_store.ts";
-import { recordFindings } from "./history/incidents/record_findings.ts";
 import { tryoutTraffic } from "./holds/tryout_traffic.ts";
 import { keepImages } from "./images/keep_images.ts";
 import { runWhileLeader } from "./leadership.ts";

@@ -10,11 +10,11 @@ import { releasesKey } from "../../apps/deploy/record/keys.ts";
 import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
 import type { HistoryEvent } from "../../health/history/history_event.ts";
+import { storeHistoryRecord } from "../../health/history/recent_events.ts";
+import { IncidentStore } from "../../health/incidents/incident_store.ts";
 import { fieldOf, isRecord } from "../../lib/record.ts";
 import type { Store } from "../../store/store.ts";
 import { changeEventReason } from "../../wherry_api/cluster/event_history.ts";
-import { IncidentStore } from "./incidents/incident_store.ts";
-import { storeHistoryRecord } from "./recent_events.ts";
 
 const workloadResources = new Set(["deployments.apps", "statefulsets.apps", "daemonsets.apps", "cronjobs.batch"]);
 const maxFields = 8;
@@ -24,7 +24,7 @@ export function createChangeRecorder(store: Store, { clock, log }: Pick<Env, "cl
   const incidents = new IncidentStore(store, clock);
   return ({ kind, identity: { name: user } }, old, updated) => {
     if (kind.kind === "ConfigMap" && fieldOf(old, "data", releasesKey) !== fieldOf(updated, "data", releasesKey))
-      import("./incidents/record_releases.ts")
+      import("./record_releases.ts")
         .then(({ recordReleases }) => recordReleases(incidents, old, updated, clock.now()))
         .catch((error: unknown) => log.debug("cannot record a release", { error: describeError(error) }));
     if (!workloadResources.has(`${kind.plural}.${kind.group}`) || isSystemComponent(user)) return;

@@ -11,6 +11,7 @@ import { describeError } from "../../env/log.ts";
 import { terminationText } from "../../health/diagnosis/exit_code.ts";
 import { containerStatusesOf, lastTermination, type ReadonlyContainerStatus } from "../../health/diagnosis/pod_view.ts";
 import type { HistoryEvent } from "../../health/history/history_event.ts";
+import { historyRecordPrefix, retentionSeconds, storeHistoryRecord } from "../../health/history/recent_events.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { timeMs } from "../../kinds/meta/timestamp.ts";
@@ -19,7 +20,6 @@ import type { Store } from "../../store/store.ts";
 import { isRunPod } from "../../wherry_api/access/runs.ts";
 import { crashReason } from "../../wherry_api/cluster/event_history.ts";
 import type { KubeletLink } from "../../wherry_api/node/kubelet_request_handler.ts";
-import { historyRecordPrefix, retentionSeconds, storeHistoryRecord } from "./recent_events.ts";
 
 export interface CrashLogOptions extends Pick<Env, "clock" | "log"> {
   readonly pods: Informer<Pod>;

@@ -10,9 +10,9 @@ import {
   toHistoryEventWithLogLines,
   withoutRunOutput,
 } from "../../health/history/history_event.ts";
+import type { IncidentService } from "../../health/incidents/incident_service.ts";
 import type { Rpc } from "../rpc/open_rpc.ts";
 import { readHistory } from "../rpc/server_operations.ts";
-import type { IncidentService } from "./incidents/incident_service.ts";
 
 export interface HistoryServiceOptions {
   readonly history: History;

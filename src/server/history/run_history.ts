@@ -1,6 +1,11 @@
 import type { HistoryService } from "../../api/history_service.ts";
 import { appDates } from "../../apps/deploy/record/app_dates.ts";
 import { History } from "../../health/history/history.ts";
+import { readNamespaces, readRecentEvents } from "../../health/history/recent_events.ts";
+import { IncidentService } from "../../health/incidents/incident_service.ts";
+import { IncidentStore } from "../../health/incidents/incident_store.ts";
+import { recordLostQuorum } from "../../health/incidents/record_lost_quorum.ts";
+import { recordStops } from "../../health/incidents/record_stops.ts";
 import { incidentDays } from "../../wherry_api/cluster/incidents.ts";
 import type { ApiServer } from "../api/api_server.ts";
 import type { Config } from "../config/config.ts";
@@ -9,11 +14,6 @@ import type { Datastore } from "../members/membership.ts";
 import type { Rpc } from "../rpc/open_rpc.ts";
 import type { ServerEnv } from "../server_env.ts";
 import { historyService } from "./history_service.ts";
-import { IncidentService } from "./incidents/incident_service.ts";
-import { IncidentStore } from "./incidents/incident_store.ts";
-import { recordLostQuorum } from "./incidents/record_lost_quorum.ts";
-import { recordStops } from "./incidents/record_stops.ts";
-import { readNamespaces, readRecentEvents } from "./recent_events.ts";
 
 /** The incidents' share of `--history-maxsize`. */
 const incidentShare = 1 / 8;

@@ -1,7 +1,6 @@
 /** The RPC operations that servers call on each other. They are available even if the kubelet is disabled. */
 import { z } from "zod";
 import { EncryptionKeys } from "../../api/cluster_service.ts";
-import { HistoryEvent } from "../../health/history/history_event.ts";
 import type { Event } from "../../kinds/core/event_versions.ts";
 import type { Observed } from "../../kinds/kind.ts";
 
@@ -15,15 +14,6 @@ export const readHistory = {
   request: z.object({ namespace: z.string().optional(), sinceMs: z.number() }),
   // The items are not validated again, because the other server built them from validated entries.
   result: z.object({ items: z.array(z.custom<Observed<Event>>((item) => typeof item === "object")) }),
-} as const;
-
-/** Returns the incidents that have ended, from the called server's own history. */
-export const readIncidentsOperation = {
-  name: "incidents",
-  allowed: "servers",
-  isAlwaysAvailable: true,
-  request: readHistory.request,
-  result: z.object({ items: z.array(HistoryEvent) }),
 } as const;
 
 /** Describes an image that the called server can provide. Fails with 404 if it does not offer the image. */

@@ -1,13 +1,13 @@
 /** Records the start and the end of each finding. It keeps no state of its own, so a new leader just continues. */
 
-import type { Client } from "../../../client/client.ts";
-import type { Clock } from "../../../env/clock.ts";
-import { keyOf } from "../../../health/alerts/plan.ts";
-import type { Finding } from "../../../health/diagnosis/finding.ts";
-import type { FindingId } from "../../../health/diagnosis/findings/finding_catalog.ts";
-import { slackMs } from "../../../health/diagnosis/past.ts";
-import { incidentEntry, keyOfEntry } from "../../../health/history/incident_entries.ts";
-import { readNamespaces } from "../recent_events.ts";
+import type { Client } from "../../client/client.ts";
+import type { Clock } from "../../env/clock.ts";
+import { keyOf } from "../alerts/plan.ts";
+import type { Finding } from "../diagnosis/finding.ts";
+import type { FindingId } from "../diagnosis/findings/finding_catalog.ts";
+import { slackMs } from "../diagnosis/past.ts";
+import { incidentEntry, keyOfEntry } from "../history/incident_entries.ts";
+import { readNamespaces } from "../history/recent_events.ts";
 import type { IncidentStore } from "./incident_store.ts";
 
 export interface RecordOptions {

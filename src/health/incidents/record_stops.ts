@@ -1,13 +1,16 @@
 /** Records when this server did not run. If all servers are off, nobody else can. */
 
 import { z } from "zod";
-import { sleep } from "../../../env/clock.ts";
-import { describeError } from "../../../env/log.ts";
-import { incidentEntry } from "../../../health/history/incident_entries.ts";
-import type { ServerEnv } from "../../server_env.ts";
+import { sleep } from "../../env/clock.ts";
+import type { Env } from "../../env/env.ts";
+import { describeError } from "../../env/log.ts";
+import type { ContainerRuntime } from "../../node/container/runtime.ts";
+import { incidentEntry } from "../history/incident_entries.ts";
 import type { IncidentStore } from "./incident_store.ts";
 
-export interface StopOptions extends Pick<ServerEnv, "clock" | "disk" | "log" | "readHostInfo" | "containerRuntime"> {
+export interface StopOptions extends Pick<Env, "clock" | "disk" | "log"> {
+  readonly readHostInfo: () => Promise<{ readonly bootId: string }>;
+  readonly containerRuntime: (clusterUid: string) => Pick<ContainerRuntime, "list">;
   readonly incidents: IncidentStore;
   readonly directory: string;
   readonly nodeName: string;

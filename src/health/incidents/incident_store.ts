@@ -1,14 +1,14 @@
 /** Keeps incidents in the store: an open one until it ends, and then for an hour, while the servers copy it to disk. */
 
-import { TtlLeases } from "../../../api/registry/storage/ttl_leases.ts";
-import type { Client } from "../../../client/client.ts";
-import type { Clock } from "../../../env/clock.ts";
-import type { RecentEvents } from "../../../health/history/history.ts";
-import { HistoryEvent } from "../../../health/history/history_event.ts";
-import { keyBytes } from "../../../store/bytes.ts";
-import type { ClusterStore } from "../../../store/cluster.ts";
-import type { Store } from "../../../store/store.ts";
-import { retentionSeconds, withNamespaceUids } from "../recent_events.ts";
+import { TtlLeases } from "../../api/registry/storage/ttl_leases.ts";
+import type { Client } from "../../client/client.ts";
+import type { Clock } from "../../env/clock.ts";
+import { keyBytes } from "../../store/bytes.ts";
+import type { ClusterStore } from "../../store/cluster.ts";
+import type { Store } from "../../store/store.ts";
+import type { RecentEvents } from "../history/history.ts";
+import { HistoryEvent } from "../history/history_event.ts";
+import { retentionSeconds, withNamespaceUids } from "../history/recent_events.ts";
 
 const prefix = "/wherry/incidents/";
 const keyOf = (state: "open" | "ended", uid: string) => keyBytes(`${prefix}${state}/${uid}`);

@@ -7,12 +7,12 @@
 import { objectKey } from "../../api/registry/storage/keys.ts";
 import type { TtlLeases } from "../../api/registry/storage/ttl_leases.ts";
 import type { Client } from "../../client/client.ts";
-import type { RecentEvents } from "../../health/history/history.ts";
-import { HistoryEvent, type NamespaceIdentity, toHistoryEvent } from "../../health/history/history_event.ts";
 import { eventKind } from "../../kinds/core/event.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { keyBytes } from "../../store/bytes.ts";
 import type { KeyValue, Store } from "../../store/store.ts";
+import type { RecentEvents } from "./history.ts";
+import { HistoryEvent, type NamespaceIdentity, toHistoryEvent } from "./history_event.ts";
 
 /**
  * The key prefix of both kinds of records. It is followed by POD-UID/CONTAINER for a crash, or by

@@ -1,9 +1,9 @@
 /** Records the periods in which no server can have had a quorum, as when one of two is lost. */
 
-import { type Clock, sleepUntilNextTick } from "../../../env/clock.ts";
-import { incidentEntry } from "../../../health/history/incident_entries.ts";
-import type { ClusterStore } from "../../../store/cluster.ts";
-import { incidentIds } from "../../../wherry_api/cluster/incidents.ts";
+import { type Clock, sleepUntilNextTick } from "../../env/clock.ts";
+import type { ClusterStore } from "../../store/cluster.ts";
+import { incidentIds } from "../../wherry_api/cluster/incidents.ts";
+import { incidentEntry } from "../history/incident_entries.ts";
 import type { IncidentStore } from "./incident_store.ts";
 
 type Cluster = Pick<ClusterStore, "status" | "members" | "connections">;

@@ -1,16 +1,12 @@
 /** Answers for the incidents of all servers, because a server that was down or has joined later lacks some. */
 
-import type { History } from "../../../health/history/history.ts";
-import { belongsTo, type HistoryEvent, type NamespaceIdentity } from "../../../health/history/history_event.ts";
-import {
-  type ClusterSize,
-  incidentOf,
-  periodsWithoutLeader,
-  startAndEndEvents,
-} from "../../../health/history/incident_entries.ts";
-import { type IncidentList, type IncidentQuery, incidentIds } from "../../../wherry_api/cluster/incidents.ts";
-import type { Rpc } from "../../rpc/open_rpc.ts";
-import { readIncidentsOperation } from "../../rpc/server_operations.ts";
+import { z } from "zod";
+import type { GroupCall } from "../../cluster/rpc/call_all.ts";
+import type { NodeRpcServer } from "../../cluster/rpc/handlers.ts";
+import { type IncidentList, type IncidentQuery, incidentIds } from "../../wherry_api/cluster/incidents.ts";
+import type { History } from "../history/history.ts";
+import { belongsTo, HistoryEvent, type NamespaceIdentity } from "../history/history_event.ts";
+import { type ClusterSize, incidentOf, periodsWithoutLeader, startAndEndEvents } from "../history/incident_entries.ts";
 import type { IncidentStore } from "./incident_store.ts";
 
 export interface IncidentServiceOptions {
@@ -19,8 +15,17 @@ export interface IncidentServiceOptions {
   readonly namespaces: () => Promise<ReadonlyMap<string, NamespaceIdentity>>;
   readonly createdMs: (namespace: string, app: string | undefined) => Promise<number>;
   readonly clusterSize: () => ClusterSize;
-  readonly rpc: Pick<Rpc, "handlers" | "callServers">;
+  readonly rpc: { readonly handlers: NodeRpcServer; readonly callServers: GroupCall };
 }
+
+/** Returns the incidents that have ended, from the called server's own history. */
+export const readIncidentsOperation = {
+  name: "incidents",
+  allowed: "servers",
+  isAlwaysAvailable: true,
+  request: z.object({ namespace: z.string().optional(), sinceMs: z.number() }),
+  result: z.object({ items: z.array(HistoryEvent) }),
+} as const;
 
 const peerTimeoutMs = 2000;
 const maxEntries = 5000;

@@ -1,13 +1,13 @@
 /** Records each release as it changes, because an app's own list has only the last ten. */
 
-import type { StoredObject } from "../../../api/registry/object.ts";
-import { releasesKey } from "../../../apps/deploy/record/keys.ts";
-import { parseRecord } from "../../../apps/deploy/record/store.ts";
-import { releaseIncidents } from "../../../apps/deploy/releases/incidents.ts";
-import { parseReleases } from "../../../apps/deploy/releases/release.ts";
-import { incidentEntry } from "../../../health/history/incident_entries.ts";
-import { fieldOf } from "../../../lib/record.ts";
-import type { IncidentStore } from "./incident_store.ts";
+import type { StoredObject } from "../../api/registry/object.ts";
+import { releasesKey } from "../../apps/deploy/record/keys.ts";
+import { parseRecord } from "../../apps/deploy/record/store.ts";
+import { releaseIncidents } from "../../apps/deploy/releases/incidents.ts";
+import { parseReleases } from "../../apps/deploy/releases/release.ts";
+import { incidentEntry } from "../../health/history/incident_entries.ts";
+import type { IncidentStore } from "../../health/incidents/incident_store.ts";
+import { fieldOf } from "../../lib/record.ts";
 
 /** `old` and `updated` are two versions of the ConfigMap of a deployment record. */
 export async function recordReleases(
