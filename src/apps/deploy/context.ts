@@ -1,5 +1,6 @@
 import type { RestClient } from "../../client/rest/api_connection.ts";
 import type { Clock } from "../../env/clock.ts";
+import type { FailureCode } from "./failure_code.ts";
 import type { ObjectRef } from "./manifest.ts";
 import type { Hazard } from "./plan/hazard.ts";
 import type { HostFirewall } from "./plan/plan.ts";
@@ -37,6 +38,8 @@ export type DeployEvent =
   | {
       readonly type: "note" | "progress" | "error";
       readonly text: string;
+      /** A note's code, or an error's FailureCode. Undefined for progress, and from a server of an earlier release. */
+      readonly code?: string | undefined;
       /** True for an error that follows from a failed Job, which a trial reports too. */
       readonly isFailedJob?: true;
       /** True for a line that a release command has printed. */
@@ -55,6 +58,12 @@ export type DeployEvent =
 /** The input is invalid or a check failed, and nothing was changed. */
 export class DeployError extends Error {
   override readonly name = "DeployError";
+  readonly code: FailureCode;
+
+  constructor(message: string, code: FailureCode = "Invalid") {
+    super(message);
+    this.code = code;
+  }
 }
 
 /**
@@ -66,7 +75,7 @@ export class HazardError extends DeployError {
   readonly hazards: readonly Hazard[];
 
   constructor(message: string, hazards: readonly Hazard[]) {
-    super(message);
+    super(message, "Hazard");
     this.hazards = hazards;
   }
 }

@@ -170,7 +170,13 @@ class DryRun {
       project,
       changes,
       services: bundle && serviceOutcomes(observed, plan, bundle, checkedSteps),
-      notes: [...new Set([...(bundle?.notes ?? []), ...plan.notes, ...[...this.#warnings].sort()])],
+      notes: [
+        ...new Set([
+          ...(bundle?.notes ?? []),
+          ...plan.notes.map((one) => (typeof one === "string" ? one : one.text)),
+          ...[...this.#warnings].sort(),
+        ]),
+      ],
       problems: [...problems.keys()],
       problemKinds: [...problems.values()],
       hazards: plan.hazards,

@@ -16,7 +16,7 @@ test.each<[string, AppVersion[], string[]]>([
   ["again if it returns", [withLogging, plain, withLogging], ["logging"]],
 ])("a note is shown %s", async (_, history, keys) => {
   const { notes } = await planAfter(history);
-  expect(notes.map((note) => /^services\.web\.(\w+)/.exec(note)?.[1])).toEqual(keys);
+  expect(notes.map((note) => /^services\.web\.(\w+)/.exec(String(note))?.[1])).toEqual(keys);
 });
 
 test("a rollback neither repeats nor forgets a note", async () => {

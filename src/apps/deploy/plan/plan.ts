@@ -7,6 +7,7 @@
 
 import type { AnyObject } from "../../../client/rest/object.ts";
 import type { ClaimToConvert } from "../../../wherry_api/deploy/failover.ts";
+import type { Note } from "../../../wherry_api/deploy/note.ts";
 import type { EndedFork } from "../../../wherry_api/storage/fork.ts";
 import type { Original } from "../../../wherry_api/storage/namespace_copy.ts";
 import type { Mount } from "../../compose/mounts.ts";
@@ -132,7 +133,7 @@ export interface Plan {
   readonly hazards: readonly Hazard[];
   /** Problems that block the deploy, and that no confirmation overrides. */
   readonly problems: readonly string[];
-  readonly notes: readonly string[];
+  readonly notes: readonly (Note | string)[];
   /** Undefined unless the deploy converts volumes or turns failover or `--sync-writes` on. */
   readonly failover?: FailoverPlan | undefined;
   readonly upgrades?: readonly Upgrade[] | undefined;

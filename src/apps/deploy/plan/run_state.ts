@@ -52,7 +52,8 @@ export type RunStep =
   /** Starts the workload, after waiting for its `depends_on` conditions and for old pods to stop using its volumes. */
   | { readonly type: "start"; readonly target: LiveObject; readonly replacesPods: boolean };
 
-export interface RunPlan extends Pick<Plan, "hazards" | "problems" | "notes"> {
+export interface RunPlan extends Pick<Plan, "hazards" | "problems"> {
+  readonly notes: readonly string[];
   /**
    * The steps, grouped in dependency order. A step waits only for related steps in earlier groups (see
    * execute/run_groups.ts).

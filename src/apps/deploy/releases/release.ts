@@ -116,6 +116,8 @@ export const Release = z.object({
   failure: z.optional(boundedString(maxFailureLength)),
   /** As `failure`, for a release that was not applied completely. */
   applyFailure: z.optional(boundedString(maxFailureLength)),
+  /** The FailureCode of a failed release. It is a string, because a later version of Wherry may know more codes. */
+  failureCode: z.optional(boundedString(60)),
   /** Why a failed release was not rolled back, as a clause that follows "because". */
   notRolledBack: z.optional(boundedString(maxFailureLength)),
   /** The services that a failed deploy did not get to, and that therefore keep their previous version. */

@@ -1,4 +1,5 @@
 /** What a deploy asks of its trial, and what it is told. */
+import type { FailureCode } from "../failure_code.ts";
 import type { ObjectRef } from "../manifest.ts";
 import type { DeploymentId } from "../record/record.ts";
 
@@ -33,6 +34,8 @@ export type Conclusion =
   | {
       readonly outcome: "failed";
       readonly message: string;
+      /** Undefined from a server of an earlier release. */
+      readonly code?: FailureCode | undefined;
       /** True if a newer deploy came first, so that the release was never judged. */
       readonly isReplaced?: boolean | undefined;
       /** Set if no fault was found in the app: the client has stalled, or has the errors of an incomplete apply. */

@@ -140,7 +140,8 @@ export function withVerdict(
   if (issue === undefined) {
     if (!isOnTrial(current) || (current.failure !== undefined && !mayRecover)) return releases;
     const passed = { outcome: "deployed", onTrial: undefined, failure: undefined, notRolledBack: undefined } as const;
-    return releases.map((one) => ({ ...one, ...(one === current && passed), trial: undefined }));
+    const recovered = { ...passed, failureCode: undefined };
+    return releases.map((one) => ({ ...one, ...(one === current && recovered), trial: undefined }));
   }
   const failure = failureText(issue).slice(0, maxFailureLength);
   // The releases since the fallback share the trial, and none of them has passed it.
@@ -148,8 +149,9 @@ export function withVerdict(
   return releases.map((one) => {
     if (!isAffected(one)) return one;
     // Only a release that was applied completely gets `failure`, which lets it recover and be restored.
-    if (one.outcome === "deployed") return { ...one, outcome: "failed", failure };
-    return { ...one, outcome: "failed", applyFailure: one.failure ? undefined : (one.applyFailure ?? failure) };
+    if (one.outcome === "deployed") return { ...one, outcome: "failed", failure, failureCode: issue.code };
+    const applyFailure = one.failure ? undefined : (one.applyFailure ?? failure);
+    return { ...one, outcome: "failed", applyFailure, failureCode: one.failureCode ?? issue.code };
   });
 }
 

@@ -4,6 +4,7 @@ import { hasProblem } from "../../../health/diagnosis/diagnosis.ts";
 import { humanDuration } from "../../../lib/duration.ts";
 import { builtImagePrefix } from "../../../wherry_api/deploy/built_images.ts";
 import { isStopped } from "../execute/stopped.ts";
+import type { FailureCode } from "../failure_code.ts";
 import { keyOf, type ObjectRef } from "../manifest.ts";
 import { lastApplied } from "../patch/last_applied.ts";
 import type { Change } from "../preview.ts";
@@ -25,6 +26,7 @@ export interface Trial extends StoredTrial {
 export interface RolloutIssue {
   readonly object: ObjectRef;
   readonly isFailing: boolean;
+  readonly code?: FailureCode | undefined;
   readonly message: string;
   /** True if a Job or a pod has failed and will not be retried. */
   readonly isFinal?: boolean | undefined;

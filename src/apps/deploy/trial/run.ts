@@ -196,7 +196,7 @@ class TrialRun {
       return { outcome: "failed", message, logLines: [], cause: "incomplete" } as const;
     }
     const logLines = await lastLogLines(this.#context, issue.object, this.#options.variables ?? {});
-    return { outcome: "failed", message: failureText(issue), logLines } as const;
+    return { outcome: "failed", code: issue.code, message: failureText(issue), logLines } as const;
   }
 
   /** An incomplete apply is rolled back even if its pods run, because it may have left a port or a domain closed. */
