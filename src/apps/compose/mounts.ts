@@ -61,6 +61,9 @@ export const Mount = z.object({
 });
 export type Mount = z.infer<typeof Mount>;
 
+export const writesToVolume = (mounts: readonly Mount[], imageVolumes: readonly string[] = []): boolean =>
+  imageVolumes.length > 0 || mounts.some(({ isWritable, backing }) => isWritable || backing.type === "claim");
+
 /** Information about a service that cannot be derived from the converted objects. */
 export interface ServiceInfo {
   /** The name of the service's container. */

@@ -4,8 +4,9 @@
  */
 
 import * as z from "zod/mini";
+import { describeService, ServiceDescription } from "../../../wherry_api/deploy/service_description.ts";
 import { RoutePort } from "../../compose/deployed_route.ts";
-import { Backing, DataIdentity, Mount } from "../../compose/mounts.ts";
+import { Backing, DataIdentity, Mount, writesToVolume } from "../../compose/mounts.ts";
 
 export { recordKey, recordLabel } from "./keys.ts";
 
@@ -73,6 +74,8 @@ export const RecordedService = z.object({
   /** The workload's namespace. */
   namespace: z.optional(z.string()),
   image: z.string(),
+  /** Earlier releases did not store it, so read it with `descriptionOf`. */
+  description: z.optional(ServiceDescription),
   mounts: z.array(RecordedMount),
   /** Published ports, such as "0.0.0.0:8080/tcp". */
   ports: z.array(z.string()),
@@ -103,6 +106,9 @@ export const RecordedService = z.object({
   isRemoved: z.optional(z.boolean()),
 });
 export type RecordedService = z.infer<typeof RecordedService>;
+
+export const descriptionOf = ({ description, image, mounts }: RecordedService): ServiceDescription =>
+  description ?? describeService({}, { image }, {}, writesToVolume(mounts));
 
 /** Whether the entry lets a later deploy notice a lost variable. It then outlives the service's workload. */
 export const remembersVariables = ({

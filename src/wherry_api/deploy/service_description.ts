@@ -1,0 +1,92 @@
+/** What a service is. See "Descriptions" in apps/deploy/DESIGN.md. Pure. */
+import * as z from "zod/mini";
+import { fieldOf, listAt } from "../../lib/record.ts";
+import { oneOffLabel } from "./compose_label.ts";
+import { engines, lookUpImage, postgresOfTag, serverProgramsOf } from "./database_table.ts";
+import { archiveArgs } from "./databases.ts";
+import { PostgresImage, reportedImageOf, serverCommandIn } from "./postgres_image.ts";
+
+export const ServiceDescription = z.object({
+  /** Set if `wherry db` works with it. An engine of a later release is read as none. */
+  engine: z.catch(z.optional(z.enum(engines)), undefined),
+  /** True if its command starts the engine's server. An image that is named after an engine may run only a client. */
+  isServer: z.optional(z.boolean()),
+  /** PostgreSQL's version, if it is known. The distribution "debian" stands for any of its releases. */
+  major: z.optional(z.int()),
+  distribution: z.optional(z.string()),
+  /** True if it is a database or another store, or writes to a volume. */
+  holdsData: z.optional(z.boolean()),
+  isOneShot: z.optional(z.boolean()),
+  /** The language for which Wherry has generated its Dockerfile, such as "node" or "static". */
+  recipe: z.optional(z.string()),
+  /** What was read from its image. It is kept, because the image may be gone when it is next needed. */
+  postgresImage: z.optional(PostgresImage),
+});
+export type ServiceDescription = z.infer<typeof ServiceDescription>;
+
+/** The facts that a service's objects do not show. */
+export type KnownFacts = Pick<ServiceDescription, "postgresImage" | "recipe">;
+
+export interface ContainerView {
+  readonly image?: string | undefined;
+  readonly command?: readonly string[] | undefined;
+  readonly args?: readonly string[] | undefined;
+  readonly volumeMounts?: readonly { readonly mountPath?: string | undefined }[] | undefined;
+}
+
+/** Describes a container of a live pod, or of a live workload with the pods of its namespace. */
+export const describeLive = (object: unknown, container: ContainerView, pods?: readonly unknown[]) =>
+  describeService(object, container, { postgresImage: reportedImageOf(object, container.image ?? "", pods) });
+
+/** `object` is the container's pod or workload. `writesToVolume` comes from those who have resolved its mounts. */
+export function describeService(
+  object: unknown,
+  container: ContainerView,
+  { postgresImage, recipe }: KnownFacts = {},
+  writesToVolume = false,
+): ServiceDescription {
+  const named = lookUpImage(container.image);
+  const isOneShot =
+    [object, ...listAt(object, "metadata", "ownerReferences")].some((one) => /Job$/.test(`${fieldOf(one, "kind")}`)) ||
+    fieldOf(object, "metadata", "labels", oneOffLabel) !== undefined;
+  const engine = named.engine ?? (!isOneShot && runsPostgres(container, postgresImage) ? "postgres" : undefined);
+  const version = postgresImage?.major === undefined ? postgresOfTag(String(container.image)) : postgresImage;
+  return {
+    ...(engine && { engine }),
+    ...(!isOneShot && serverCommandOf(container, { engine, postgresImage }) && { isServer: true }),
+    ...(engine === "postgres" && version.major !== undefined && { major: version.major }),
+    ...(engine === "postgres" && version.distribution && { distribution: version.distribution }),
+    ...((engine || writesToVolume || named.likelyPorts.length > 0) && { holdsData: true }),
+    ...(isOneShot && { isOneShot }),
+    ...(recipe && { recipe }),
+    ...(postgresImage && { postgresImage }),
+  };
+}
+
+/** The planner reads manifests before the API server has validated them. */
+const wordsOf = ({ command = [], args = [] }: ContainerView) => [command, args].flat().map(String);
+
+/** Returns the server's command as the entrypoint runs it. Undefined if the container starts another program. */
+export function serverCommandOf(
+  container: ContainerView,
+  { engine, postgresImage }: Pick<ServiceDescription, "engine" | "postgresImage">,
+): string[] | undefined {
+  const words = wordsOf(container);
+  const ofImage = words.length === 0 && postgresImage?.command?.length ? postgresImage.command : undefined;
+  return engine && serverCommandIn(ofImage ?? words, serverProgramsOf(engine));
+}
+
+function runsPostgres(container: ContainerView, image: PostgresImage | undefined): boolean {
+  const words = wordsOf(container);
+  // Only a deploy that has recognized the server adds these.
+  if (archiveArgs.every((one) => words.includes(one))) return true;
+  if (image === undefined) return false;
+  if (serverCommandIn(words, ["postgres"]) === undefined)
+    return words.some((script) => /(\bexec|docker-entrypoint\.sh) +postgres(\s|$)/.test(script));
+  if (container.command?.length || words[0] === "postgres") return true;
+  // Earlier releases did not read the image's command. A backup job mounts no data directory.
+  const mountsData = listAt(container, "volumeMounts").some((one) =>
+    /^\/var\/lib\/postgresql(\/|$)/.test(`${fieldOf(one, "mountPath")}`),
+  );
+  return image.command ? image.command.length > 0 : mountsData || lookUpImage(container.image).family === "postgres";
+}
