@@ -88,7 +88,7 @@ describe.skipIf(image === "")("dumps and imports (needs MARIADB_IMAGE) (slow)", 
     if (image.startsWith("localhost:5000/"))
       execFileSync(`${import.meta.dirname}/../../../test/real_apps/images/build.sh`, ["mariadb"], { stdio: "inherit" });
     const flags = variables.map((one) => `--env=MARIADB_${one}`);
-    execFileSync("docker", ["run", "--detach", "--network=none", `--name=${container}`, ...flags, image]);
+    execFileSync("docker", ["run", "--detach", "--network=none", `--name=${container}`, ...flags, image, "--log-bin"]);
     await untilListening();
     shop = await startShop("mariadb:10", (command) => startProcess(inContainer(command)));
     reset("new");

@@ -82,9 +82,12 @@ export class MariaDb implements DatabaseEngine {
     if (isPostgresArchive(head)) throw new Error("the dump is from PostgreSQL, but this is MariaDB");
     const password = this.#random.bytes(24).toHex();
     await this.#discardEarlier();
-    const collations = await this.#query(`${await this.#createSql(loaded, database)}
+    const [[needsSuper] = [], ...collations] = await this.#query(`${await this.#createSql(loaded, database)}
       CREATE USER ${loaded}@localhost IDENTIFIED BY '${password}'; GRANT ALL ON ${loaded}.* TO ${loaded}@localhost;
+      SELECT @@log_bin AND NOT @@log_bin_trust_function_creators;
       SELECT collation_name FROM information_schema.collations;`);
+    // With a binary log, no other user may create a trigger or a function. This right ends with the user.
+    if (needsSuper === "1") await this.#query(`GRANT SUPER ON *.* TO ${loaded}@localhost;`);
     const rules = mariadbRules(collations.flat());
     const filter = new SqlFilter(rules);
     const sql = filter.apply(chunks, `DELIMITER ;\nSELECT '${loaded}', @@in_transaction;\n`);

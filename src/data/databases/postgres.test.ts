@@ -57,6 +57,7 @@ describe.skipIf(!existsSync(`${bin}/initdb`))("dumps and imports (needs PostgreS
     sql(
       `CREATE TABLE orders (id serial PRIMARY KEY, note text);
       INSERT INTO orders (note) SELECT 'new' FROM generate_series(1, 500);
+      ALTER DATABASE source SET timezone = 'Europe/Berlin';
       CREATE VIEW recent AS SELECT * FROM orders WHERE id > 400;
       CREATE FUNCTION total() RETURNS bigint AS $$ SELECT count(*) FROM public.orders; $$ LANGUAGE sql;
       SELECT lo_from_bytea(0, 'picture');
@@ -121,8 +122,11 @@ describe.skipIf(!existsSync(`${bin}/initdb`))("dumps and imports (needs PostgreS
     ],
     ["--inserts in xz (slow)", () => run(["xz", "-0"], dumpOfSource("--inserts"))],
     ["pg_dumpall --clean (slow)", () => run(inContainer("source", "exec pg_dumpall -c --exclude-database=app"))],
-  ])("imports a dump: %s", async (_, dump) => {
-    expect(await shop.import(dump())).toMatchObject({ code: 0 });
+  ])("imports a dump: %s", async (name, dump) => {
+    const result = await shop.import(dump());
+    expect(result).toMatchObject({ code: 0 });
+    // Without --create, a plain dump has no settings.
+    if (!name.includes("--inserts")) expect(result.err).toContain("settings for its database are left out: timezone");
     expect(rows()).toBe("500 new");
     expect(rows(/app_before\w+/.exec(databases())?.[0])).toBe("1 old");
   });
@@ -215,6 +219,8 @@ Ada' $$ LANGUAGE sql;`);
     ["CREATE TABLE t (); BEGIN; CREATE TABLE u ();", "inside a transaction"],
     ["SELECT 1;", "the dump has no tables"],
     ["CREATE TABLE t (); CREATE POLICY p ON t TO anon USING (true);", 'in wherry db shell: CREATE ROLE "anon"'],
+    ["CREATE TABLE t (id uuid REFERENCES auth.users);", 'pg_dump -n public -n "auth"'],
+    ["CREATE TABLE t (embedding public.vector(3));", "--with pgvector"],
     ["dump.sql\0", "zip or tar archive"],
   ])("%j changes nothing (slow)", async (dump, message) => {
     expect(await shop.import(dump)).toMatchObject({ code: 1, err: expect.stringContaining(message) });
@@ -287,6 +293,15 @@ Ada' $$ LANGUAGE sql;`);
       expect(rows(last === "COMMIT" ? "app_before_1" : loaded)).toBe(last === "COMMIT" ? "1 old" : "500 new");
     },
   );
+
+  test("TimescaleDB in any database of the server refuses an import", async () => {
+    sql("CREATE EXTENSION citext; UPDATE pg_extension SET extname = 'timescaledb' WHERE extname = 'citext'", "source");
+    const [result, facts] = [await shop.import("CREATE TABLE t ();"), await new Postgres(exec, undefined).inspect()];
+    sql("DROP EXTENSION timescaledb", "source");
+    expect(facts.extensions).toEqual([{ name: "timescaledb", database: "source" }]);
+    expect(result).toMatchObject({ code: 1, err: expect.stringContaining("the database source has TimescaleDB") });
+    expectUnchanged();
+  });
 
   test("the owner's archiver is found in the files (slow)", async () => {
     sql("ALTER SYSTEM SET archive_command = 'wal-g wal-push %p'");

@@ -4,6 +4,7 @@ import { describeError } from "../../env/log.ts";
 import { peek } from "../../protocols/compression.ts";
 import { DatabaseFacts } from "../../wherry_api/deploy/database_api.ts";
 import { databaseCommand } from "../../wherry_api/deploy/database_clients.ts";
+import { lackedExtensionAdvice, timescale, timescaleImportProblem } from "../../wherry_api/deploy/extensions.ts";
 import { type Chunks, type Exec, endOf, markEnd, textOf, untilEndMark } from "./container.ts";
 import {
   busyError,
@@ -24,12 +25,19 @@ const literal = (text: string) => `E'${text.replace(/['\\]/g, "$&$&")}'`;
 /** Neither a database's own settings nor its objects change what these sessions do. */
 const options = "-c statement_timeout=0 -c default_transaction_read_only=off -c client_min_messages=error";
 const psql = "psql -XqAtw -v ON_ERROR_STOP=1";
-/** `cat` reads what follows the last table, so that the input's end is checked too. */
-const restore = `pg_restore -f - && cat >/dev/null && ${markEnd}`;
+/** `--create` prints the database's settings. `cat` reads what follows the last table, so that the end is checked too. */
+const restore = `pg_restore --create -f - && cat >/dev/null && ${markEnd}`;
 
 export const postgresScripts = {
   query: `own=$PGDATABASE; export PGDATABASE="$1" PGCLIENTENCODING=UTF8
 PGOPTIONS="${options} -c search_path=pg_catalog" exec ${psql} -v own="$own"`,
+  extensions: `export PGCLIENTENCODING=UTF8 PGOPTIONS="${options} -c search_path=pg_catalog"
+names=$(${psql} -d template1 -c "SELECT datname FROM pg_database
+  WHERE datallowconn AND datconnlimit <> -2 AND datname !~ '$1'") || exit
+printf '%s\\n' "$names" | while IFS= read -r name; do
+  PGDATABASE=$name ${psql} -c "SELECT json_build_object('name', extname, 'database', current_database())
+    FROM pg_extension WHERE extname <> 'plpgsql'" || exit
+done`,
   dump: `pg_dump -w --format="$1" && ${markEnd}`,
   load: `PGDATABASE="$1" PGOPTIONS="${options} $2" exec ${psql} -f -`,
   restore,
@@ -56,6 +64,8 @@ const oidOf = (database: string) => `(SELECT oid FROM pg_database WHERE datname 
 const Server = z.object({
   roles: z.record(z.string(), z.boolean()),
   settings: z.array(z.string()),
+  ownSettings: z.array(z.string()),
+  availableExtensions: z.array(z.string()),
   isBusy: z.boolean(),
 });
 
@@ -77,8 +87,17 @@ export class Postgres implements DatabaseEngine {
       'ownArchiver', (SELECT max(nullif(setting, '')) FROM (SELECT DISTINCT ON (lower(name)) setting FROM pg_file_settings
         WHERE lower(name) IN ('archive_command', 'archive_library') ORDER BY lower(name), seqno DESC) last)))
       FROM pg_database, pg_database_size(oid) bytes WHERE datallowconn AND NOT datistemplate AND datconnlimit <> -2;`);
-    const facts = DatabaseFacts.parse(JSON.parse(json));
-    return { ...facts, hasTables: facts.databases.includes(facts.database) && (await this.#hasTables(facts.database)) };
+    const extensions = await textOf(this.#run("extensions", [loadedPattern])).then(
+      (lines) => lines.match(/^\{.*/gm)?.map((line): unknown => JSON.parse(line)) ?? [],
+      () => undefined,
+    );
+    const facts = DatabaseFacts.parse({ ...JSON.parse(json), extensions });
+    const withTimescale = facts.extensions?.find(({ name }) => name === timescale);
+    return {
+      ...facts,
+      hasTables: facts.databases.includes(facts.database) && (await this.#hasTables(facts.database)),
+      importProblem: withTimescale && timescaleImportProblem(`the database ${withTimescale.database}`),
+    };
   }
 
   dump(isCustom: boolean): Chunks {
@@ -89,6 +108,8 @@ export class Postgres implements DatabaseEngine {
     const json = await this.#query(`SELECT json_build_object(
       'roles', (SELECT json_object_agg(rolname, rolsuper) FROM pg_roles),
       'settings', (SELECT json_agg(lower(name)) FROM pg_settings),
+      'ownSettings', ARRAY(SELECT unnest(setconfig) FROM pg_db_role_setting WHERE setdatabase = ${oidOf(database)}),
+      'availableExtensions', ARRAY(SELECT name FROM pg_available_extensions),
       'isBusy', EXISTS (SELECT FROM pg_stat_activity WHERE datname ~ '${loadedPattern}' AND usename IS NOT NULL));`);
     const server = Server.parse(JSON.parse(json));
     if (server.isBusy) throw busyError();
@@ -110,8 +131,11 @@ export class Postgres implements DatabaseEngine {
     const mayCreate = (await this.#query(`SELECT ${mayCreateIn(appRole)} FROM ${publicSchema};`, database)) === "t";
     await this.#query((mayCreate ? allowCreateSql(appRole) : "") + finishSql(loaded, database, owner), loaded);
     const missing = [...rules.missingRoles].join(", ");
+    const dropped = [...rules.droppedSettings].join(", ");
+    const toKeep = `To keep one, run this in wherry db shell: ALTER DATABASE ${postgresIdentifier(database)} SET NAME TO VALUE`;
     return [
       ...(filter.isCheckable ? [] : [uncheckedNote]),
+      ...(dropped === "" ? [] : [`the dump's settings for its database are left out: ${dropped}. ${toKeep}`]),
       ...(missing === ""
         ? []
         : [
@@ -226,8 +250,16 @@ async function* wholeTar(archive: Chunks): Chunks {
 
 function explainLoadError(error: unknown): never {
   const text = describeError(error).replace(/^psql:<stdin>:(\d+): ERROR: +/, "line $1 of the dump: ");
-  const role = /: role (".*") does not exist$/m.exec(text)?.[1];
-  throw new Error(role === undefined ? text : `${text}. Create it first, in wherry db shell: CREATE ROLE ${role};`);
+  const [, kind = "", name = ""] = /: (role|schema|type) (".*") does not exist$/m.exec(text) ?? [];
+  const advice = {
+    role: `Create it first, in wherry db shell: CREATE ROLE ${name};`,
+    schema: `The dump refers to that schema, but lacks it. Dump it too, as in: pg_dump -n public -n ${name}. If it has extensions, create those first instead, in wherry db shell: CREATE SCHEMA ${name}; CREATE EXTENSION NAME SCHEMA ${name};`,
+    type:
+      /[".]vector"$/.test(name) &&
+      `${lackedExtensionAdvice("vector")}. Then run this in wherry db shell: CREATE EXTENSION vector;`,
+  }[kind];
+  // psql follows some errors with the statement's line, and a caret.
+  throw new Error(advice ? `${text.replace(/\nLINE .*/s, "")}. ${advice}` : text);
 }
 
 const discardSql = (pattern: string) => String.raw`

@@ -1,4 +1,5 @@
 /** Removes from a PostgreSQL dump what belongs to the host that it came from. */
+import { lackedExtensionAdvice, timescale, timescaleImportProblem } from "../../wherry_api/deploy/extensions.ts";
 import {
   DumpedDatabases,
   fromBytes,
@@ -13,6 +14,9 @@ export interface PostgresServer {
   /** Whether each role is a superuser. */
   readonly roles: Readonly<Record<string, boolean>>;
   readonly settings: readonly string[];
+  /** The current database's own settings, as NAME=VALUE. */
+  readonly ownSettings: readonly string[];
+  readonly availableExtensions: readonly string[];
   /** Creates the current database's extensions, in one line. */
   readonly extensionsSql: string;
 }
@@ -33,16 +37,39 @@ const grant = new RegExp(`^(?:GRANT|REVOKE|ALTER DEFAULT PRIVILEGES(?: FOR ROLE 
 const ownerAtEnd = new RegExp(` OWNER TO (${name}) ?;$`, "i");
 const granteesAtEnd = new RegExp(`^.* (?:TO|FROM) (${name}(?:, ?${name})*)(?: WITH GRANT OPTION)? ?;$`, "i");
 const needsSuperuser = /^CREATE (?:EXTENSION|EVENT TRIGGER|FOREIGN DATA WRAPPER) .*;$/i;
+const databaseSetting = new RegExp(`^ALTER (?:ROLE ${name} IN )?DATABASE ${name} SET (${name}) TO (.*);$`, "i");
+const extensionName = new RegExp(`^CREATE EXTENSION (?:IF NOT EXISTS )?(${name})`, "i");
+const unquoted = (text: string) => text.replace(/['" ]/g, "").toLowerCase();
 const onlyRowsProblem =
   "the dump has rows, but does not create their table. An import replaces the whole database. To add rows, pipe the SQL to wherry db shell";
 
 /** The sets fill while the dump is read. */
 interface PostgresRules extends Rules {
   readonly missingRoles: Set<string>;
+  /** The dump's settings for its database, unless the current one has them too. */
+  readonly droppedSettings: Set<string>;
   /** This server's roles that the dump names. */
   readonly namedRoles: Set<string>;
   /** This server's superusers that own one of the dump's tables. */
   readonly owningSuperusers: Set<string>;
+}
+
+/** PostgreSQL 17.12 gives columns this option. Other versions dump it, and reject it. */
+const columnMarker = / SET \((?:[^()]*, ?)?pg_attver ?=[^()]*\) ?;$/;
+
+function withoutColumnMarker(statement: string): string {
+  const at = statement.lastIndexOf("(") + 1;
+  const options = statement.slice(at, statement.lastIndexOf(")")).split(",");
+  const others = options.filter((one) => !one.trim().startsWith("pg_attver"));
+  return others.length === 0 ? "" : `${statement.slice(0, at)}${others.join()});`;
+}
+
+function requireExtension({ availableExtensions }: PostgresServer, extension: string): void {
+  if (extension === timescale) throw new Error(timescaleImportProblem("the dump"));
+  if (availableExtensions.includes(extension)) return;
+  throw new Error(
+    `the dump needs the extension ${extension}, which the database's image lacks. ${lackedExtensionAdvice(extension)}`,
+  );
 }
 
 export function postgresRules(server: PostgresServer): PostgresRules {
@@ -52,6 +79,7 @@ export function postgresRules(server: PostgresServer): PostgresRules {
   let hasTable = false;
   const isSuperuser = new Map(Object.entries(roles).map(([role, flag]) => [toBytes(role), flag]));
   const [missingRoles, namedRoles, owningSuperusers] = [new Set<string>(), new Set<string>(), new Set<string>()];
+  const droppedSettings = new Set<string>();
   const databases = new DumpedDatabases();
   let isBeforeObjects = false;
   const roleOf = (text: string) =>
@@ -66,6 +94,7 @@ export function postgresRules(server: PostgresServer): PostgresRules {
   return {
     engine: "postgres",
     missingRoles,
+    droppedSettings,
     namedRoles,
     owningSuperusers,
     comment(line) {
@@ -79,8 +108,13 @@ export function postgresRules(server: PostgresServer): PostgresRules {
     rewrite(statement) {
       if (statement.startsWith("INSERT ")) return statement;
       const words = withSingleSpaces(statement);
+      const [, key, value] = databaseSetting.exec(words) ?? [];
+      const isKept = (one: string) => unquoted(toBytes(one)) === unquoted(`${key}=${value}`);
+      if (key && droppedSettings.size < 20 && !server.ownSettings.some(isKept))
+        droppedSettings.add(fromBytes(unquoted(key).slice(0, 63)));
       if (ofOtherHost.test(words) || (isBeforeObjects && cleaning.test(words))) return "";
       const end = words.slice(-300);
+      if (/^ALTER /i.test(words) && columnMarker.test(end)) return withoutColumnMarker(statement);
       const owner = /^ALTER /i.test(words) ? ownerAtEnd.exec(end)?.[1] : undefined;
       if (owner !== undefined) {
         const role = roleOf(owner);
@@ -98,7 +132,11 @@ export function postgresRules(server: PostgresServer): PostgresRules {
       hasTable ||= /^CREATE (?:\w+ )?TABLE /i.test(words);
       if (!hasTable && /^COPY /i.test(words)) throw new Error(onlyRowsProblem);
       const repeatable = statement.replace(/^CREATE\s+(SCHEMA|EXTENSION)(?=\s+(?!IF\s)\S)/i, "$& IF NOT EXISTS");
-      if (/^CREATE EXTENSION /i.test(words)) extensionsSql = "";
+      const extension = extensionName.exec(words)?.[1];
+      if (extension !== undefined) {
+        requireExtension(server, fromBytes(roleOf(extension).slice(0, 63)));
+        extensionsSql = "";
+      }
       if (needsSuperuser.test(words)) {
         // The load's own role hands its objects to the database's owner, who must not own these.
         const herokuSchema = /\bheroku_ext\b/.test(statement) ? "CREATE SCHEMA IF NOT EXISTS heroku_ext; " : "";

@@ -7,6 +7,8 @@ const postgres = () =>
   postgresRules({
     roles: { app: false, reader: false, Café: false, postgres: true },
     settings: ["statement_timeout"],
+    ownSettings: ['search_path="$user", public'],
+    availableExtensions: ["citext", "uuid-ossp"],
     extensionsSql: "",
   });
 const mariadb = () => mariadbRules(["utf8mb4_general_ci"]);
@@ -188,4 +190,26 @@ describe("MariaDB's rules", () => {
     const dump = "USE `a`; CREATE TABLE t (a int); USE `b`; CREATE TABLE t (a int);";
     await expect(filtered(mariadb(), dump)).rejects.toThrow("several databases, a and b");
   });
+});
+
+test.each([
+  ["ALTER TABLE ONLY public.t ALTER COLUMN a SET (pg_attver=155445224);", ""],
+  [`ALTER FOREIGN TABLE ONLY t ALTER COLUMN "a (b)" SET (pg_attver='1');`, ""],
+  ["ALTER TABLE t ALTER COLUMN a SET (n_distinct=5, pg_attver=1);", "ALTER TABLE t ALTER COLUMN a SET (n_distinct=5);"],
+  ["ALTER TABLE t ALTER COLUMN a SET (pg_attver=1,n_distinct=5);", "ALTER TABLE t ALTER COLUMN a SET (n_distinct=5);"],
+  ["ALTER TABLE t ADD CHECK (pg_attver = 1);", "ALTER TABLE t ADD CHECK (pg_attver = 1);"],
+])("%s loses only the column's marker", async (dump, expected) => expect(await text(postgres(), dump)).toBe(expected));
+
+test.each([
+  ["CREATE EXTENSION IF NOT EXISTS vector WITH SCHEMA public;", "--with pgvector"],
+  ['create extension "postgis";', "needs the extension postgis"],
+  ["CREATE EXTENSION TimescaleDB;", "timescaledb_pre_restore()"],
+])("%s is refused with the way forward", (dump, advice) => expect(text(postgres(), dump)).rejects.toThrow(advice));
+
+test("the settings of a dump's database are named, unless the current one has them", async () => {
+  const rules = postgres();
+  const dump = `ALTER DATABASE shop SET "TimeZone" TO 'Europe/Berlin'; ALTER DATABASE shop SET search_path TO '$user', 'public';
+    ALTER ROLE app IN DATABASE "my shop" SET work_mem TO '8MB';`;
+  expect(await text(rules, dump)).toBe("");
+  expect([...rules.droppedSettings]).toEqual(["timezone", "work_mem"]);
 });

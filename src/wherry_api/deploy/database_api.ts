@@ -39,6 +39,8 @@ export const DatabaseFacts = z.object({
   hasTables: z.boolean(),
   /** Why no import is possible. */
   importProblem: z.optional(z.string()),
+  /** PostgreSQL's, in all of its databases. Absent if one of those has not answered. */
+  extensions: z.optional(z.array(z.object({ name: z.string(), database: z.string() }))),
   walLevel: z.optional(z.string()),
   /** The `archive_command` or `archive_library` in PostgreSQL's configuration files, even if an argument hides it. */
   ownArchiver: z.optional(z.string()),

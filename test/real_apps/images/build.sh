@@ -84,7 +84,8 @@ finish() {
   echo "built $PREFIX/$1"
 }
 
-all=(postgres postgres-next postgres-majors mariadb wordpress gitea node-red python mediawiki mosquitto redis fastapi rails php languages)
+all=(postgres postgres-next postgres-majors pgvector mariadb wordpress gitea node-red python mediawiki mosquitto redis
+  fastapi rails php languages)
 [ $# -gt 0 ] || set -- "${all[@]}"
 for name; do
   [[ " ${all[*]} " == *" $name "* ]] || { echo "unknown image \"$name\": choose from ${all[*]}" >&2; exit 2; }

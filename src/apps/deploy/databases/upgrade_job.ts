@@ -6,6 +6,7 @@ import { fieldOf } from "../../../lib/record.ts";
 import { composeSettingsAnnotation, composeSettingsOf } from "../../../wherry_api/deploy/compose_settings.ts";
 import { pauseAnnotation } from "../../../wherry_api/deploy/databases.ts";
 import { exactImageOf, templateOf } from "../../../wherry_api/deploy/exact_images.ts";
+import { timescale } from "../../../wherry_api/deploy/extensions.ts";
 import { isWithin } from "../../../wherry_api/storage/host_paths.ts";
 import { escapeVariableReferences } from "../../compose/environment.ts";
 import type { Manifest } from "../manifest.ts";
@@ -71,13 +72,19 @@ copy() {
   skipped=$(old -c "SELECT 'the database ' || datname || ', which accepts no connections' FROM pg_database
     WHERE NOT datallowconn AND datname <> 'template0' UNION SELECT 'the prepared transaction ' || gid FROM pg_prepared_xacts")
   [ -z "$skipped" ] || fail "a dump would lack $skipped"
+  old -c 'SELECT datname FROM pg_database WHERE datallowconn' | while IFS= read -r name; do
+    found=$(PGDATABASE=$name psql -XAtq -h ${sharedPath} -p 5998 -c "SELECT 1 FROM pg_extension WHERE extname = '${timescale}'")
+    [ -z "$found" ] || fail "the database $name has TimescaleDB, which only an upgrade by hand can copy"
+  done
   role=$(new -c 'SELECT quote_ident(current_user)')
   # Without --clean, the databases postgres and template1 would lose their owners, grants and settings.
   pg_dumpall -h ${sharedPath} -p 5998 -l template1 --clean --if-exists | {
     while IFS= read -r line && [ "$line" != "CREATE ROLE $role;" ]; do
       [ "$line" = "DROP ROLE IF EXISTS $role;" ] || printf '%s\n' "$line"
     done
-    cat
+    # PostgreSQL 17.12 gives columns an option that other versions reject. Rows pass unchanged.
+    LC_ALL=C sed -E -e '/^COPY .* FROM stdin;$/,/^\\\.$/b' -e '/^ALTER .* SET \(.*pg_attver=.*\);$/!b' \
+      -e '/\(pg_attver=[^,]*$/d' -e 's/, pg_attver=[^,)]*|pg_attver=[^,)]*, //'
   } | new -o /dev/null
   vacuumdb -q -p 5999 --all --analyze-only
   known=$(new -c 'SELECT lower(name) FROM pg_settings')

@@ -89,12 +89,18 @@ async function prepare(sql: string) {
   return { root, query, upgrade, serve };
 }
 
+const marking = "ALTER TABLE ONLY t ALTER COLUMN a SET (pg_attver=1);";
+
 withPostgres("the copy has the databases, roles, extensions and settings (needs PostgreSQL)", async () => {
   const { root, query, upgrade } = await prepare(String.raw`
     CREATE ROLE reader LOGIN; CREATE ROLE owner; CREATE DATABASE second OWNER owner; CREATE EXTENSION pg_trgm;
     CREATE TABLE orders (id serial PRIMARY KEY, note text); GRANT SELECT ON orders TO reader;
     INSERT INTO orders (note) SELECT 'CREATE ROLE "App";' FROM generate_series(1, 1000);
     CREATE TABLE lines AS SELECT note FROM orders;
+    CREATE TABLE marked AS SELECT '${marking}' AS a; CREATE TABLE tuned (b int, c int);
+    UPDATE pg_attribute SET attoptions = '{pg_attver=1}' WHERE attrelid = 'marked'::regclass AND attnum = 1;
+    UPDATE pg_attribute SET attoptions = '{n_distinct=5,pg_attver=1}' WHERE attrelid = 'tuned'::regclass AND attnum = 1;
+    UPDATE pg_attribute SET attoptions = '{pg_attver=1,n_distinct=6}' WHERE attrelid = 'tuned'::regclass AND attnum = 2;
     ALTER SYSTEM SET log_line_prefix = 'it''s \ %m '; ALTER DATABASE postgres SET work_mem = '7MB';
     CREATE DATABASE archive; ALTER DATABASE archive SET default_transaction_read_only = on;
     \! echo 'max_connections = 37' >>PGDATA/postgresql.conf; echo '# the owner' >>PGDATA/pg_hba.conf
@@ -104,6 +110,8 @@ withPostgres("the copy has the databases, roles, extensions and settings (needs 
   expect(await query("new", "SELECT count(*), max(note), similarity('a', 'a') FROM orders", "reader")).toBe(
     '1000|CREATE ROLE "App";|1',
   );
+  const options = "SELECT attoptions FROM pg_attribute WHERE attoptions IS NOT NULL ORDER BY attnum";
+  expect(await query("new", `TABLE marked; ${options}`)).toBe(`${marking}\n{n_distinct=5}\n{n_distinct=6}`);
   const facts = String.raw`SELECT count(*), nextval('orders_id_seq') FROM lines; SHOW max_connections; SHOW log_line_prefix;
     SHOW fsync; SELECT reltuples FROM pg_class WHERE relname = 'orders';
     \c second
@@ -125,6 +133,11 @@ withPostgres("the copy has the databases, roles, extensions and settings (needs 
 
 withPostgres.each([
   ["a database that a dump would skip", "CREATE DATABASE shut ALLOW_CONNECTIONS false", "would lack the database shut"],
+  [
+    "TimescaleDB",
+    "CREATE EXTENSION citext; UPDATE pg_extension SET extname = 'timescaledb' WHERE extname = 'citext'",
+    "App has TimescaleDB",
+  ],
   [
     "a statement that fails in the new version",
     "CREATE TABLE t AS SELECT 1 AS n; ALTER TABLE t ADD CHECK (current_setting('port') <> '5999')",
