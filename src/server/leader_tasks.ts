@@ -1,6 +1,6 @@
 /** The tasks that run only on the leader. */
 
-import { endAbandonedPauses } from "../apps/deploy/databases/abandoned_pauses.ts";
+import { endAbandonedStops } from "../apps/deploy/execute/abandoned_stops.ts";
 import { keepGates } from "../apps/deploy/gate/keeper.ts";
 import { createRecordInformer, publishKeptImages } from "../apps/deploy/releases/publish_images.ts";
 import { monitorTrials } from "../apps/deploy/trial/monitor.ts";
@@ -155,7 +155,7 @@ export function startReleaseTasks(
       watchAbandonedPromises(options, resume, signal),
       endMarkedBindings({ ...options, api }, clientAs(identity, { signal }), signal),
       monitorTrials({ ...options, records, api: clientAs(identity, { signal }) }, signal),
-      endAbandonedPauses({ ...options, api: clientAs(identity, { signal }) }, signal),
+      endAbandonedStops({ ...options, records, api: clientAs(identity, { signal }) }, signal),
       keepImages({ ...options, nodeRpc, serverNames, api: clientAs(identity, { signal }) }, records, signal),
       keepGates(
         { ...options, traffic: tryoutTraffic({ client, nodeRpc, clock }, signal), api: clientAs(identity, { signal }) },

@@ -11,17 +11,17 @@ import type { Pod } from "../../../kinds/core/pod.ts";
 import { serviceKind } from "../../../kinds/core/service.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { listAt } from "../../../lib/record.ts";
-import { composeProjectLabel, lastImagesAnnotation } from "../../../wherry_api/deploy/compose_label.ts";
+import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import { databaseRequest, Settled } from "../../../wherry_api/deploy/database_api.ts";
 import { engineOf, type Pause, pauseAnnotation, pauseOf } from "../../../wherry_api/deploy/databases.ts";
 import { closedAnnotation } from "../../../wherry_api/networking/closed_service.ts";
 import { objectName } from "../../compose/names.ts";
 import { type DeployContext, DeployError } from "../context.ts";
 import { deleteAndWait } from "../execute/deletion.ts";
-import { waitForRuns } from "../execute/one_shots.ts";
 import { awaitOutcome } from "../execute/outcome.ts";
-import { patchWorkload, waitUntilStopped } from "../execute/run_steps.ts";
-import { startPatch, stopPatch } from "../execute/stopped.ts";
+import { patchWorkload } from "../execute/run_steps.ts";
+import { stopWriters } from "../execute/stop_writers.ts";
+import { startPatch } from "../execute/stopped.ts";
 import { refOf, type Target } from "../manifest.ts";
 import { deleteObject } from "../objects.ts";
 import { hasExited } from "../plan/exited.ts";
@@ -81,7 +81,7 @@ export async function withPause<T>(
   const run = async () => {
     await write(undefined, "preparing");
     const pauseAndWork = async () => {
-      await stopWriters(context, observed, own, database, stopped);
+      await stopApp(context, observed, own, database, stopped);
       return work({ update: (state, edit) => write("preparing", state, edit) });
     };
     const result = await pauseAndWork().catch(async (error: unknown) => {
@@ -105,36 +105,34 @@ function mustStop(observed: ClusterSnapshot, one: LiveObject): boolean {
   return isService && isActive(one) && !isDatabase(one.object) && !hasExited(observed, one.object);
 }
 
-async function stopWriters(
+/** Closes the app's Services once its scheduled commands have ended, and then stops its services. */
+async function stopApp(
   context: DeployContext,
   { objects }: ClusterSnapshot,
   own: readonly LiveObject[],
   database: LiveObject,
   stopped: readonly LiveObject[],
 ): Promise<void> {
-  // The schedules come first, so that the services keep serving while a run ends.
-  const schedules = stopped.filter((one) => isKind(one, "CronJob"));
-  for (const one of schedules) await patchWorkload(context, one, stopPatch(one.object));
-  for (const one of own) if (isKind(one, "CronJob")) await waitForRuns(context, one);
-  for (const service of objects.filter((one) => isKind(one, "Service")))
-    if (own.some(({ object }) => selects(service.object, object)))
-      await annotate(context, service, closedAnnotation, database.name);
-  await stopAll(context, stopped);
+  const beforeServices = async () => {
+    for (const service of objects.filter((one) => isKind(one, "Service")))
+      if (own.some(({ object }) => selects(service.object, object)))
+        await annotate(context, service, closedAnnotation, database.name);
+    await reportStop(context, stopped);
+  };
+  await stopWriters(context, stopped, {
+    awaitedSchedules: own.filter((one) => isKind(one, "CronJob")),
+    beforeServices,
+  });
+}
+
+async function reportStop(context: DeployContext, workloads: readonly LiveObject[]): Promise<void> {
+  const names = workloads.filter((one) => !isKind(one, "CronJob")).map(({ name }) => name);
+  if (names.length > 0) await context.report({ type: "progress", text: `stopping ${names.join(", ")}` });
 }
 
 /** Resolves when the workloads' pods are gone. */
-export async function stopAll(context: DeployContext, workloads: readonly LiveObject[]): Promise<void> {
-  const services = workloads.filter((one) => !isKind(one, "CronJob"));
-  if (services.length > 0)
-    await context.report({ type: "progress", text: `stopping ${services.map(({ name }) => name).join(", ")}` });
-  for (const one of services) {
-    const patch = stopPatch(one.object);
-    // With the images of an earlier `stop`, this would count as a user's stop (releases/stops.ts).
-    const annotations = { ...patch?.metadata?.annotations, [lastImagesAnnotation]: null };
-    await patchWorkload(context, one, { ...patch, metadata: { annotations } });
-  }
-  for (const one of services) await waitUntilStopped(context, one);
-}
+export const stopAll = (context: DeployContext, workloads: readonly LiveObject[]): Promise<void> =>
+  stopWriters(context, workloads, { beforeServices: () => reportStop(context, workloads) });
 
 const annotate = (context: DeployContext, target: Target, key: string, value: string | null) =>
   patchWorkload(context, target, { metadata: { annotations: { [key]: value } } });

@@ -35,7 +35,7 @@ export class LockLostError extends Error {
 /** The holder has stalled, and since then only the leader has had the lock. The work can be repeated. */
 export class LockExpiredError extends LockLostError {}
 
-/** The leader, while it starts the services of a deploy whose lock has expired (resume.ts). */
+/** The leader, while it starts the services of a deploy whose lock has expired (abandoned_stops.ts). */
 export const resumeHolderIdentity = "resume";
 
 /**

@@ -2,9 +2,7 @@
  * Keeps a one-shot service, such as a migration, away from the old version of the services that write to its volumes.
  * Docker Compose stops every changed service before it starts any. Here only these writers stop early.
  */
-import { readAnyList } from "../../../client/rest/object.ts";
 import { describeError } from "../../../env/log.ts";
-import { jobKind } from "../../../kinds/batch/job.ts";
 import {
   lastImagesAnnotation,
   scheduledForLabel,
@@ -18,17 +16,14 @@ import { hasExited, podsOwnedBy } from "../plan/exited.ts";
 import type { LiveObject } from "../plan/plan.ts";
 import { overlapsVersions } from "../plan/rolling_updates.ts";
 import { runningApp, servesBesideCommand } from "../plan/sql_databases.ts";
-import { isOwnedBy } from "../plan/usage.ts";
 import { mountsOfWorkload, overlapsData } from "../record/services.ts";
 import { isActive, isKind, projectOf } from "../record/workloads.ts";
 import { waitForObject } from "../wait.ts";
 import { holdRequests } from "./hold.ts";
 import { resumeAfterSteps } from "./resume.ts";
-import { patchWorkload } from "./run_steps.ts";
-import { isFinished, stepsThatStopped, stopPatch } from "./stopped.ts";
+import { stopWriters } from "./stop_writers.ts";
+import { isFinished, stepsThatStopped } from "./stopped.ts";
 import { stopTimeoutMs } from "./writers.ts";
-
-const scheduledRunMinutes = 5;
 
 export class OldWriters {
   readonly #context: DeployContext;
@@ -74,49 +69,35 @@ export class OldWriters {
       const old = { ...manifest, object: liveObject(observed, manifest) ?? {} };
       const isMeantToRun = isActive(old) || stepsThatStopped(old.object).length > 0;
       const mustStop = manifest !== workload && replacesPods && sharesData(old) && !keepsRunning(manifest);
-      return mustStop && isMeantToRun ? [{ manifest, old }] : [];
+      return mustStop && isMeantToRun ? [{ ...old, manifest }] : [];
     });
-    const schedules = writers.filter(({ old }) => isKind(old, "CronJob"));
-    const services = writers.filter((one) => !schedules.includes(one));
-    // The schedules come first, so that the services keep serving while a run ends.
-    const oldSchedules = schedules.filter((one) => !this.#isApplied(one.manifest));
-    for (const { manifest, old } of oldSchedules) await this.#stop(manifest, old, workload);
     const removedSchedules = this.#checked.plan.steps.flatMap((step) =>
       step.type === "delete" && isKind(step.target, "CronJob") && sharesData(step.target) && !keepsRunning(step.target)
         ? [step.target]
         : [],
     );
-    for (const old of [...oldSchedules.map((one) => one.old), ...removedSchedules])
-      await waitForRuns(this.#context, old);
-    for (const { manifest, old } of services.filter((one) => !this.#isApplied(one.manifest)))
-      await this.#stop(manifest, old, workload);
-    for (const pod of services.flatMap(({ old }) => podsOwnedBy(observed, old.object))) {
-      const isGone = await waitForObject(
-        this.#context,
-        pod,
-        stopTimeoutMs(pod.object),
-        (now) => !now || isFinished(now),
-      );
-      if (!isGone)
+    const unreplaced = writers.filter(({ manifest }) => !this.#isApplied(manifest));
+    await stopWriters(this.#context, unreplaced, {
+      awaitedSchedules: removedSchedules,
+      prepare: (old) => this.#prepareStop(old.manifest, old, workload),
+    });
+    // A writer that was replaced already may still have old pods.
+    for (const pod of writers.flatMap((old) => (unreplaced.includes(old) ? [] : podsOwnedBy(observed, old.object))))
+      if (!(await waitForObject(this.#context, pod, stopTimeoutMs(pod.object), (now) => !now || isFinished(now))))
         throw new Error(
           `it was not applied, because the pod ${pod.name} has not stopped and still uses its data. Its node may be down. For details, run: wherry get pods -o wide -n ${pod.namespace}`,
         );
-    }
   }
 
-  async #stop(writer: Manifest, old: LiveObject, oneShot: Manifest): Promise<void> {
+  async #prepareStop(writer: Manifest, old: LiveObject, oneShot: Manifest): Promise<Record<string, string>> {
     const text = `stopping ${old.name} before ${oneShot.name} uses its data`;
     if (!this.#stopped.has(writer) && isActive(old)) await this.#context.report({ type: "progress", text });
     const earlier = this.#stopped.get(writer) ?? stepsThatStopped(old.object);
     const steps = [...new Set([...earlier, `${oneShot.kind.kind}/${oneShot.name}`])];
-    const patch = stopPatch(old.object);
-    // Without the images of an earlier `stop`, this does not count as a user's stop (releases/stops.ts).
-    const marks = { [lastImagesAnnotation]: stoppedByDeploy, [stoppedForAnnotation]: steps.join() };
-    const annotations = { ...patch?.metadata?.annotations, ...marks };
     await this.#beforeStop?.(writer);
     await holdRequests(this.#context, this.#checked, writer);
-    await patchWorkload(this.#context, old, { ...patch, metadata: { annotations } });
     this.#stopped.set(writer, steps);
+    return { [lastImagesAnnotation]: stoppedByDeploy, [stoppedForAnnotation]: steps.join() };
   }
 
   /** What a user who interrupts the deploy now must know. */
@@ -144,22 +125,5 @@ export class OldWriters {
       );
       if (text !== undefined) await this.#context.report({ type: "error", text });
     }
-  }
-}
-
-/** Waits for the unfinished runs of a schedule. */
-export async function waitForRuns(context: DeployContext, { namespace, name, object }: LiveObject): Promise<void> {
-  const runs = (await readAnyList(context.api, jobKind, namespace, {})).items.filter(
-    (job) => !isFinished(job) && isOwnedBy(job, object),
-  );
-  for (const { metadata } of runs) {
-    const run = { kind: jobKind, namespace, name: metadata?.name ?? "" };
-    const end = `wherry delete job/${run.name} -n ${namespace} --cascade=foreground`;
-    const text = `waiting for the scheduled command ${name} to end, for up to ${scheduledRunMinutes} minutes. To end it now, run: ${end}`;
-    await context.report({ type: "progress", text });
-    if (!(await waitForObject(context, run, scheduledRunMinutes * 60_000, (now) => !now || isFinished(now))))
-      throw new Error(
-        `it was not applied, because the scheduled command ${name} still uses its data. Deploy again when that has ended, or end it with: ${end}`,
-      );
   }
 }

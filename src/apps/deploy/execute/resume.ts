@@ -1,7 +1,6 @@
 /** Starts the services that a deploy has stopped for a one-shot step (one_shots.ts), and has not replaced. */
 import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { findObject } from "../../../client/rest/object.ts";
-import { sleep } from "../../../env/clock.ts";
 import { objectName } from "../../compose/names.ts";
 import type { DeployContext } from "../context.ts";
 import type { Target } from "../manifest.ts";
@@ -11,12 +10,9 @@ import { readWorkloads } from "../readiness/workloads.ts";
 import type { DeploymentId } from "../record/record.ts";
 import { isKind, projectOf } from "../record/workloads.ts";
 import { listWorkloads } from "../releases/pods.ts";
-import { resumeHolderIdentity, waitUntilUnlocked, withLock } from "./lock.ts";
 import { patchWorkload } from "./run_steps.ts";
 import { startPatch, stepsThatStopped } from "./stopped.ts";
 import { waitForOldVolumeWriters } from "./writers.ts";
-
-const pollMs = 3000;
 
 /** Returns the name of a step that the service was stopped for, and that may still use its data. */
 async function findRunningStep({ api, clock }: DeployContext, { namespace, object }: LiveObject) {
@@ -48,24 +44,19 @@ export async function resumeAfterSteps(context: DeployContext, target: Target): 
   return undefined;
 }
 
-/** Waits for the app's deploy to end or die, and resolves when none of its services is left stopped for a step. */
-export async function resumeAbandoned(context: DeployContext, id: DeploymentId): Promise<void> {
-  await waitUntilUnlocked(context, id);
-  for (; ; await sleep(context.clock, pollMs, context.signal)) {
-    context.signal?.throwIfAborted();
-    const stopped = (await listWorkloads(context.api, id.namespace)).objects.filter(
-      (one) =>
-        // A ReplicaSet has a copy of its Deployment's annotations.
-        !isKind(one, "ReplicaSet") &&
-        stepsThatStopped(one.object).length > 0 &&
-        objectName(projectOf(one) ?? "") === objectName(id.name),
-    );
-    if (stopped.length === 0) return;
-    const steps = await Promise.all(stopped.map((one) => findRunningStep(context, one)));
-    if (!steps.includes(undefined)) continue;
-    const resume = async (locked: DeployContext) => {
-      for (const one of stopped) await resumeAfterSteps(locked, one);
-    };
-    await withLock({ ...context, holder: resumeHolderIdentity }, id, resume, { takesOver: false });
-  }
+/** Returns the app's services that a deploy has stopped, each with whether its steps have ended. */
+export async function findStoppedForSteps(
+  context: DeployContext,
+  id: Pick<DeploymentId, "namespace" | "name">,
+): Promise<{ readonly service: LiveObject; readonly mayStart: boolean }[]> {
+  const stopped = (await listWorkloads(context.api, id.namespace)).objects.filter(
+    (one) =>
+      // A ReplicaSet has a copy of its Deployment's annotations.
+      !isKind(one, "ReplicaSet") &&
+      stepsThatStopped(one.object).length > 0 &&
+      objectName(projectOf(one) ?? "") === objectName(id.name),
+  );
+  return Promise.all(
+    stopped.map(async (service) => ({ service, mayStart: (await findRunningStep(context, service)) === undefined })),
+  );
 }
