@@ -1,11 +1,11 @@
 import { abortAfter } from "../../../env/clock.ts";
+import { withShortStacks } from "../../../health/diagnosis/stack_frames.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import type { DeployContext } from "../context.ts";
 import type { ObjectRef } from "../manifest.ts";
 import { findByKindAndName } from "../record/workloads.ts";
 import { maskedLog } from "../releases/pod_logs.ts";
 import { containerStatuses, currentPodsOf, listWorkloads } from "../releases/pods.ts";
-import { withShortStacks } from "./stack_frames.ts";
 
 const [linesRead, maxLineLength, timeoutMs] = [1000, 300, 5000];
 
