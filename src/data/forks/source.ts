@@ -170,6 +170,8 @@ export async function openForkSource(
   const snapshots = repository === undefined ? [] : await snapshotsIn(context, repository);
   return {
     ...{ name, path: `${to}/${name}`, repository, bases, archive: opened?.backup, lacksKeyFile: opened?.lacksKeyFile },
+    // Without its archive, a fork takes the app as it is now.
+    hasLiveObjects: opened?.backup === undefined,
     backup: { manifest: { created: parseBackupName(name)?.created ?? "" } },
     manifests: manifests ?? new Map(),
     snapshots: snapshots.filter(({ tags }) => !isAlone || tags.includes(`backup=${name}`)),

@@ -74,12 +74,13 @@ export function define(cli: Cli) {
       const scheduleKey = schedule && isSameDestination(schedule.to, to) ? schedule.encryption : undefined;
       const key = hasKey ? undefined : scheduleKey;
       if (key !== undefined) await cli.warn(`Backing up to ${to}, with the key of the schedule`);
-      // The schedule's own archives have the lighter key derivation, and the console can open no other.
-      const encryption =
-        key === undefined
-          ? await lowerWorkFactorOnSmallHost(await readEncryptionKey(cli, flags), cli.env.memoryBytes, cli.warn)
-          : withLowWorkFactor(key);
-      if (scheduleKey !== undefined && keyText(scheduleKey) !== keyText(encryption))
+      const chosen = key ?? (await readEncryptionKey(cli, flags));
+      const isOfSchedule = scheduleKey !== undefined && keyText(scheduleKey) === keyText(chosen);
+      // The schedule's own archives have the lighter key derivation, and the server can open no other.
+      const encryption = isOfSchedule
+        ? withLowWorkFactor(chosen)
+        : await lowerWorkFactorOnSmallHost(chosen, cli.env.memoryBytes, cli.warn);
+      if (scheduleKey !== undefined && !isOfSchedule)
         await cli.warn(
           `warning: this backup has another key than the schedule's. Keep both: a restore from ${to} needs the key of the newest backup`,
         );

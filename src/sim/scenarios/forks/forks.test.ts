@@ -82,6 +82,29 @@ scenario("a crashing fork is no problem of the cluster, and cannot roll back wit
   expect((await shop.run("rollback shop --with-data -n copy")).stderr).toContain("copy is a fork");
 });
 
+scenario(
+  "without the archive's key, a fork gets that backup's data of a volume that came back",
+  async (shop, cluster) => {
+    const web = service("web", { environment: { PROJECT: "shop", SERVICE: "web" }, volumes: ["data:/data"] });
+    await cluster.writeProjectFiles(onServer, {
+      "compose.yaml": JSON.stringify({ services: web, volumes: { data: {} } }),
+    });
+    await mustRunIn(cluster, onServer, "deploy");
+    const [original] = await cluster.containers("shop");
+    await original?.write("/data/rows", "one");
+    await shop.mustRun("backup schedule @weekly --to /mnt/backups");
+    await cluster.sleep(120_000);
+    await original?.write("/data/rows", "two");
+    await mustRunIn(cluster, onServer, "backup now --recipient age1other");
+    await shop.mustRun("remove shop --volumes --yes");
+    await cluster.sleep(60_000);
+    await mustRunIn(cluster, onServer, "deploy --allow data:web");
+    const [recreated] = await cluster.containers("shop");
+    await shop.mustRun("fork shop copy --at 0s");
+    expect(await (await copiesOf(cluster, recreated ?? { id: "" }))[0]?.read("/data/rows")).toBe("two");
+  },
+);
+
 scenario("a fork without data starts empty, and is deleted when it expires", async (shop, cluster) => {
   const original = await deployOriginal(shop, cluster);
   await shop.mustRun("fork shop copy --no-data --ttl 2m");
