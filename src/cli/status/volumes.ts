@@ -7,6 +7,7 @@ import { readReplicationLagMs } from "../../data/volumes/listing/replication_lag
 import type { Finding } from "../../health/diagnosis/finding.ts";
 import type { ClusterSnapshot } from "../../health/diagnosis/findings/cluster_findings.ts";
 import { failoverFindings } from "../../health/diagnosis/storage/failovers.ts";
+import { heldVolumeFindings } from "../../health/diagnosis/storage/held_volumes.ts";
 import { protectionFindings } from "../../health/diagnosis/storage/protection_findings.ts";
 import { volumeFindings } from "../../health/diagnosis/storage/volume_problems.ts";
 import { listVolumeProtections, type VolumeProtection } from "../../health/diagnosis/storage/volume_protection.ts";
@@ -49,9 +50,11 @@ type Input = Pick<
   "nowMs" | "nodes" | "pods" | "volumes" | "claims" | "backups" | "backupObjects" | "servers" | "nodeStorage"
 >;
 
-/** Returns the findings of high and medium severity. */
+/** Returns the findings of high and medium severity. A restore is shown at once, because Ctrl-C may have cut it. */
 export const volumeProblemsOf = (input: Input) =>
-  [...volumeFindings(input), ...protectionFindings(input)].filter(({ severity }) => severity !== "low");
+  [...heldVolumeFindings(input, 0), ...volumeFindings(input), ...protectionFindings(input)].filter(
+    ({ severity }) => severity !== "low",
+  );
 
 export async function readVolumesReport(cli: Cli, input: Input): Promise<VolumesReport> {
   const cluster = await connectVolumeCluster(cli);

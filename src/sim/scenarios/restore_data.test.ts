@@ -6,6 +6,7 @@ import { restoreCluster } from "../../cli/backup/restore_cluster.ts";
 import { createRestoreContext } from "../../cli/backup/restore_context.ts";
 import type { Cli } from "../../cli/cli.ts";
 import { httpConnection } from "../../cli/client/http_connection.ts";
+import { volumeProblemsOf } from "../../cli/status/volumes.ts";
 import { readArchive } from "../../data/backup/archive.ts";
 import type { ResticRepository, Snapshot } from "../../data/volumes/backup/restic.ts";
 import { tagsOf } from "../../data/volumes/backup/tags.ts";
@@ -324,6 +325,15 @@ test("an in-place restore of a PVC survives a failure and a power cut", async ()
     // The hold's `finish` field is the command that completes the interrupted restore.
     expect(heldVolume && holdOf(heldVolume)?.finish).toBe(
       `wherry restore /backups/${archive} --namespace shop --volume data-db-0 --in-place`,
+    );
+    const volumesNow = heldVolume ? [heldVolume] : [];
+    expect(
+      volumeProblemsOf({ nowMs: sim.clock.now(), nodes: [], pods: [], volumes: volumesNow, claims: [] } as never),
+    ).toContainEqual(
+      expect.objectContaining({
+        finding: "a restore of the volume shop/data-db-0 is unfinished",
+        command: expect.stringContaining("--volume data-db-0 --in-place"),
+      }),
     );
     await complete(restore(true));
     expect(await watchPodData(30_000, ({ length }) => length > 0)).toEqual(["shop/db-0 a0"]);

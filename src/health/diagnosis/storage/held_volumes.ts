@@ -22,7 +22,10 @@ function heldVolumes({ pods, volumes = [] }: Pick<StorageState, "pods" | "volume
     const { namespace, name } = volume.spec.claimRef ?? {};
     if (hold === undefined || namespace === undefined || name === undefined) return [];
     const about = `${namespace}/${name}`;
-    const summary = `the volume of the PVC ${about} is held because ${hold.reason}`;
+    const summary =
+      hold.operation === "restore"
+        ? `a restore of the volume ${about} is unfinished`
+        : `the volume ${about} is held because ${hold.reason}`;
     return [
       {
         hold,
@@ -94,11 +97,12 @@ function causeOf({ hold, summary }: { readonly hold: VolumeHold; readonly summar
 
 /**
  * Reports holds that have lasted too long. A volume's hold is reported even if no pod is waiting for the volume,
- * because the hold may have deleted standalone pods, which are re-created only when it is released.
+ * because the hold may have deleted standalone pods, which are re-created only when it is released. `restoreMs` is
+ * the age at which a restore is reported.
  */
-export function heldVolumeFindings(state: StorageState): Finding[] {
+export function heldVolumeFindings(state: StorageState, restoreMs = overdueAfterMs): Finding[] {
   const paths = heldPaths(state)
-    .filter(({ sinceMs }) => state.nowMs - sinceMs >= overdueAfterMs)
+    .filter(({ sinceMs }) => state.nowMs - sinceMs >= restoreMs)
     .map(
       ({ path, summary, finish }): Finding => ({
         id: "VolumeHeld",
@@ -111,7 +115,10 @@ export function heldVolumeFindings(state: StorageState): Finding[] {
       }),
     );
   const volumes = heldVolumes(state)
-    .filter(({ hold }) => state.nowMs - (timeMs(hold.since) ?? 0) >= overdueAfterMs)
+    .filter(
+      ({ hold }) =>
+        state.nowMs - (timeMs(hold.since) ?? 0) >= (hold.operation === "restore" ? restoreMs : overdueAfterMs),
+    )
     .map(
       ({ hold, about, summary, isUsedByPods }): Finding => ({
         id: "VolumeHeld",
