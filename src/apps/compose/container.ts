@@ -150,7 +150,8 @@ function pullPolicy(
 ): string {
   if (policy === "never") return "Never";
   if (!/^(always|daily|weekly|every_.*)$/.test(policy)) return "IfNotPresent";
-  if (policy !== "always") note(`services.${service}.pull_policy: the image is pulled at every deploy`);
+  if (policy !== "always")
+    note`PulledAtEveryDeploy: services.${service}.pull_policy: the image is pulled at every deploy`;
   return "Always";
 }
 
@@ -165,7 +166,7 @@ function resourcesOf({ note }: ConversionContext, service: string, spec: Service
   const quotaCpus = quota > 0 ? String(quota / (period || 100_000)) : undefined;
   const resourceLimits = toResourceList(limits?.cpus ?? spec.cpus ?? quotaCpus, limits?.memory ?? spec.mem_limit);
   if (resourceLimits.memory !== undefined)
-    note(`${where}.mem_limit: unlike in Docker, the container cannot swap beyond its limit`);
+    note`NoSwap: ${where}.mem_limit: unlike in Docker, the container cannot swap beyond its limit`;
   // Default each request to 0. Compose reserves nothing, but Kubernetes would reserve the full limit if there were no
   // request.
   const reserved = toResourceList(reservations?.cpus, reservations?.memory ?? spec.mem_reservation);
@@ -195,9 +196,7 @@ function healthCommand(
       containsCredential ? `eval "$${environment.storeInSecret(line)}"` : escapeVariableReferences(line),
     ];
   if (containsCredential)
-    context.note(
-      `${where} contains a password that users who can read the workload will see. Use CMD-SHELL to hide it`,
-    );
+    context.note`PasswordInHealthCheck: ${where} contains a password that users who can read the workload will see. Use CMD-SHELL to hide it`;
   return args.map(escapeVariableReferences);
 }
 
@@ -239,7 +238,8 @@ function securityContextOf(
     else if (key === "apparmor") {
       if (value !== "docker-default") securityContext.appArmorProfile = { type: "Localhost", localhostProfile: value };
     } else if (key === "label" && labelField !== undefined) seLinuxOptions[labelField] = labelValue;
-    else if (key !== "seccomp") note(`${where} is not supported and is ignored: Docker's default applies`);
+    else if (key !== "seccomp")
+      note`IgnoredSecurityOption: ${where} is not supported and is ignored: Docker's default applies`;
     else if (value !== "builtin")
       reject(`${where} is not supported, and the default profile may allow more. Remove it to use the default profile`);
   }

@@ -1,3 +1,4 @@
+import type { NoteTag } from "../../wherry_api/deploy/note.ts";
 import type { TlsMode } from "../../wherry_api/networking/tls_annotation.ts";
 import type { RoutePort } from "./deployed_route.ts";
 import type { Project } from "./project.ts";
@@ -99,7 +100,7 @@ export interface ConversionContext {
    */
   readonly composeNamesByObject: Map<string, string>;
   /** Adds a note for the user about a difference from Docker Compose. */
-  readonly note: (text: string) => void;
+  readonly note: NoteTag;
   /**
    * Reports an unsupported setting that cannot be ignored without losing data or weakening security. The project is
    * then not applied.

@@ -1,7 +1,9 @@
 /** Writes the Compose file that a Dockerfile and its settings stand for, and reads it as any other. */
+
 import { posix } from "node:path";
 import { releaseCommandAnnotation, releaseTimeoutAnnotation } from "../../wherry_api/deploy/compose_label.ts";
 import { imageOfDockerfile } from "../../wherry_api/deploy/image_app.ts";
+import { type Note, noteOf } from "../../wherry_api/deploy/note.ts";
 import { parseCommand } from "./command_line.ts";
 import { ComposeError } from "./compose_error.ts";
 import type { BuiltImages, EarlierChoices } from "./context.ts";
@@ -13,6 +15,7 @@ import { likelyHttpPort } from "./route_port.ts";
 import { schedulesKey } from "./schedules.ts";
 import {
   hasGeneratedHeading,
+  hasStageFrom,
   isGeneratedPath,
   isGeneratedSite,
   isPublicVariable,
@@ -54,7 +57,7 @@ export interface DockerfileApp extends DomainOptions {
   /** Set if there is a Procfile beside the Dockerfile. */
   readonly procfileText?: string | undefined;
   /** What the caller has noticed about the source code. */
-  readonly notes?: readonly string[] | undefined;
+  readonly notes?: readonly Note[] | undefined;
 }
 
 type Values = Readonly<Record<string, string>>;
@@ -204,7 +207,7 @@ function buildArgsOf({ dockerfile, buildArgs, variables = {} }: DockerfileApp) {
   if (!hasGeneratedHeading(dockerfile.text)) return buildArgs;
   const declared = namesAfter("ARG", dockerfile);
   const isPassed = (name: string) =>
-    declared.includes(name) || (isPublicVariable(name) && dockerfile.text.includes("FROM node:"));
+    declared.includes(name) || (isPublicVariable(name) && hasStageFrom("node", dockerfile.text));
   return {
     ...Object.fromEntries(
       Object.keys(variables)
@@ -265,7 +268,7 @@ function mountOf(app: DockerfileApp, target: string, text: string) {
   };
 }
 
-function notesOn(app: DockerfileApp): string[] {
+function notesOn(app: DockerfileApp): Note[] {
   const { variables = {}, volumes = {} } = app;
   const buildArgs = buildArgsOf(app) ?? {};
   const ports = candidatePorts(app);
@@ -275,20 +278,20 @@ function notesOn(app: DockerfileApp): string[] {
     ...(app.notes ?? []),
     app.procfileText !== undefined &&
       !usesProcfile(app.dockerfile.path, app) &&
-      "the Procfile is not used, because there is a Dockerfile. To run its lines as services, add --procfile",
+      noteOf`UnusedProcfile: the Procfile is not used, because there is a Dockerfile. To run its lines as services, add --procfile`,
     ports.length > 1 &&
-      `the image exposes ${ports.join(", ")}. The app uses ${portOf(app)}; choose another with --port`,
+      noteOf`ChosenPort: the image exposes ${ports.join(", ")}. The app uses ${portOf(app)}; choose another with --port`,
     !app.host &&
-      'the app has no domain, so visitors cannot reach it. Add one with --host, in "wherry deploy" or "wherry source set"',
+      noteOf`NoDomain: the app has no domain, so visitors cannot reach it. Add one with --host, in "wherry deploy" or "wherry source set"`,
     app.hasEnvFile === true &&
-      !(isGeneratedSite(app.dockerfile.text) && !app.dockerfile.text.includes("FROM node:")) &&
+      !(isGeneratedSite(app.dockerfile.text) && !hasStageFrom("node", app.dockerfile.text)) &&
       Object.keys(variables).every((one) => passwordVariables.includes(one)) &&
-      ".env is not read without a Compose file. Give the app its variables, for example with --env-file .env",
+      noteOf`UnreadDotEnv: .env is not read without a Compose file. Give the app its variables, for example with --env-file .env`,
     unsetArgs.length > 0 &&
-      `variables do not reach the build. To set ARG ${unsetArgs.join(", ")} too, use --build-arg ${unsetArgs[0]}=VALUE`,
+      noteOf`UnsetBuildArguments: variables do not reach the build. To set ARG ${unsetArgs.join(", ")} too, use --build-arg ${unsetArgs[0]}=VALUE`,
     unshared !== undefined &&
       Boolean(app.releaseCommand || app.schedules) &&
-      `release and scheduled commands do not see the data in the image's VOLUME ${unshared}. To share it, add --volume ${unshared}`,
+      noteOf`ImageVolumesNotShared: release and scheduled commands do not see the data in the image's VOLUME ${unshared}. To share it, add --volume ${unshared}`,
   ].filter((note) => note !== false);
 }
 

@@ -63,7 +63,7 @@ export class Environment {
       ...project.environment,
     };
     const noteUnsetVariable = (variable: string) =>
-      note(`the variable ${variable} is not set, so an empty string is used`);
+      note`UnsetVariable: the variable ${variable} is not set, so an empty string is used`;
     const environment = new Environment(context, service);
     const resolutions = environment.#resolutions;
     resolutions.addAll(project.variableUses?.get(`services.${service}`));

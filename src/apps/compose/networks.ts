@@ -123,9 +123,7 @@ export function networkPoliciesOf(
   };
   const isServiceIsolated = isIsolated(context, service, spec);
   if (isServiceIsolated && peers.length > 0)
-    context.note(
-      `services.${service}.networks: an internal network blocks other hosts, but not DNS queries or connections to the service's own node`,
-    );
+    context.note`InternalNetwork: services.${service}.networks: an internal network blocks other hosts, but not DNS queries or connections to the service's own node`;
   const ingress = [
     { from: [...peers, nonComposePods] },
     ...(publishedPorts.length === 0 ? [] : [{ ports: publishedPorts }]),

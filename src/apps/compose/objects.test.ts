@@ -1,6 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { isRecord } from "../../lib/record.ts";
 import { composeSettingsOf } from "../../wherry_api/deploy/compose_settings.ts";
+import { textsOf } from "../../wherry_api/deploy/note.ts";
 import type { ComposedObject, LocalFile } from "./context.ts";
 import { projectToObjects } from "./objects.ts";
 import { readProject } from "./project.ts";
@@ -57,7 +58,7 @@ async function convertFile(text: string, { files = {}, node, mode = 0o644 }: Con
     const { template } = find("Deployment", name).spec as { readonly template: object };
     return composeSettingsOf(template)?.containers[name];
   };
-  return { objects, notes, services, find, pod, container, settings };
+  return { objects, notes: textsOf(notes), services, find, pod, container, settings };
 }
 
 const errorOf = (text: string) =>
@@ -240,7 +241,7 @@ services:
   expect(notes).toEqual([
     "services.my_web.logging is not supported and is ignored: the node stores container logs; read them with wherry logs",
     "services.my_web.cpuset is not supported and is ignored: containers cannot be pinned to CPUs",
-    expect.stringContaining("a port with a host IP is published on the node that runs the pod"),
+    expect.stringContaining("a port with a host IP is published on the server that runs the container"),
   ]);
   expect(await errorOf("services: {web: {image: a, prots: []}}")).toContain(
     "services.web.prots: the Compose specification has no",

@@ -1,3 +1,4 @@
+import { type Note, type NoteTag, noteOf, uniqueNotes } from "../../wherry_api/deploy/note.ts";
 import { composeProjectLabel } from "../../wherry_api/storage/image_volumes.ts";
 import { ComposeError, MissingFileError } from "./compose_error.ts";
 import type {
@@ -38,7 +39,7 @@ export interface ConvertedProject {
   /** The object names of all services in the Compose files, including services in inactive profiles. */
   readonly declared: readonly string[];
   /** Notes on how the converted project behaves differently than it would under Docker Compose. */
-  readonly notes: readonly string[];
+  readonly notes: readonly Note[];
   /** Images that must be built before the objects are applied. */
   readonly builds: readonly ServiceBuild[];
   /** The project's main domain. Set only if `ConversionOptions.host` was given. */
@@ -78,8 +79,8 @@ export async function projectToObjects(
   }: ConversionOptions = {},
 ): Promise<ConvertedProject> {
   const project = withCoolifyExtensions(originalProject);
-  const notes = new Set([...project.notes, ...ignoredProjectKeyNotes(project)]);
-  const note = (text: string) => void notes.add(text);
+  const notes = [...project.notes, ...ignoredProjectKeyNotes(project)];
+  const note: NoteTag = (...template) => void notes.push(noteOf(...template));
   const specs = new Map(
     Object.entries(project.services).map(([name, definition]) => [name, readService(name, definition, note)]),
   );
@@ -135,7 +136,7 @@ export async function projectToObjects(
         return labelError ? { ...one, labelError } : one;
       }),
     declared: [...names.values(), ...Object.keys(project.inactiveServices ?? {}).map(objectName)],
-    notes: mergeSimilarNotes([...notes]),
+    notes: mergeSimilarNotes(uniqueNotes(notes)),
     builds: serviceBuilds(context),
     domain: domainOptions.host ? context.domains[0] : undefined,
     isDockerfileApp: project.dockerfile !== undefined,
@@ -153,17 +154,13 @@ async function withLabelFiles(files: ProjectFiles, spec: ServiceSpec): Promise<S
 }
 
 /** Merges identical notes about several services into one note. */
-function mergeSimilarNotes(notes: readonly string[]): string[] {
-  const counts = new Map<string, { readonly first: string; count: number }>();
-  for (const note of notes) {
-    const textWithoutService = note.replace(/^services\.[^.]+\./, "");
-    const entry = counts.get(textWithoutService);
-    if (entry === undefined) counts.set(textWithoutService, { first: note, count: 1 });
-    else entry.count++;
-  }
-  return [...counts.values()].map(({ first, count }) =>
-    count === 1 ? first : `${first} (also applies to ${count - 1} other service${count === 2 ? "" : "s"})`,
-  );
+function mergeSimilarNotes(notes: readonly Note[]): Note[] {
+  const groups = Map.groupBy(notes, ({ text }) => text.replace(/^services\.[^.]+\./, ""));
+  return [...groups.values()].flatMap(([first, ...others]) => {
+    if (first === undefined || others.length === 0) return first ?? [];
+    const text = `${first.text} (also applies to ${others.length} other service${others.length === 1 ? "" : "s"})`;
+    return { ...first, text, values: [first, ...others].flatMap(({ values = [] }) => values) };
+  });
 }
 
 /** Returns the services that have their own pod, in dependency order. Throws ComposeError for a dependency cycle. */

@@ -120,15 +120,11 @@ function checkLinuxNamespaces(
   if (sharesMainServicePod && (spec.ports ?? []).length > 0)
     throw new ComposeError(`${where}.ports cannot be used with network_mode: ${mode}. Publish them in that service`);
   if (sharesMainServicePod)
-    note(
-      `${where} runs as a container in the pod of the service whose network it uses, and is replaced and scaled with it`,
-    );
+    note`SharedNetwork: ${where} runs beside the service whose network it uses, and is replaced and scaled with it`;
   if (sharesMainServicePod && mainSpec.network_mode === "none")
-    note(`${where}.network_mode: the services have no network, except that they can connect to their own node`);
+    note`NoNetwork: ${where}.network_mode: the services have no network, except that they can connect to their own node`;
   if (sharesMainServicePod && mainSpec.cap_add?.some((name) => /NET_ADMIN$/i.test(name)))
-    note(
-      `${where}.network_mode: other services and the DNS server are outside the pod's subnet, in the Service CIDR (default: 10.43.0.0/16). If a VPN routes or filters all traffic, exempt that range`,
-    );
+    note`VpnRange: ${where}.network_mode: other services and the DNS server are outside the container's subnet, in the Service CIDR (default: 10.43.0.0/16). If a VPN routes or filters all traffic, exempt that range`;
   if (userNamespaceMode !== "" && userNamespaceMode !== "host")
     reject(`${where}.userns_mode: user namespaces are not supported. Remove the key`);
   if (sharesMainServicePod && spec.runtime !== undefined && spec.runtime !== mainSpec.runtime)
@@ -138,7 +134,8 @@ function checkLinuxNamespaces(
     const isSupported =
       ["", "private", "shareable"].includes(value) ||
       (sharesMainServicePod ? value === mode || value === mainSpec[key] : value === "host");
-    if (!isSupported) note(`${where}.${key}: ${value} is not supported and is ignored: it needs the same network_mode`);
+    if (!isSupported)
+      note`IgnoredNamespaceMode: ${where}.${key}: ${value} is not supported and is ignored: it needs the same network_mode`;
     if (sharesMainServicePod && mainSpec[key] === "host" && value !== "host")
       reject(
         `${where} would share the host's ${key} namespace with the service whose network it uses. Set ${key}: host in both or in neither`,
@@ -147,11 +144,12 @@ function checkLinuxNamespaces(
 }
 
 function hostnameFieldsOf({ note }: ConversionContext, service: string, { hostname, domainname }: ServiceSpec): Fields {
-  if (domainname) note(`services.${service}.domainname is used only for DNS; the container's domain name is not set`);
+  if (domainname)
+    note`DomainName: services.${service}.domainname is used only for DNS; the container's domain name is not set`;
   if (!hostname) return {};
   const validHostname = hostname.toLowerCase().replaceAll("_", "-");
   if (validHostname !== hostname)
-    note(`services.${service}.hostname: the container's own hostname is ${validHostname}`);
+    note`ChangedHostname: services.${service}.hostname: the container's own hostname is ${validHostname}`;
   return validHostname.includes(".") ? { hostnameOverride: validHostname } : { hostname: validHostname };
 }
 
@@ -170,6 +168,6 @@ function dnsConfigOf({ dns, dns_search: searches, dns_opt: dnsOptions }: Service
 
 function runtimeClassOf({ note }: ConversionContext, service: string, { runtime }: ServiceSpec): string | undefined {
   if (!runtime || runtime === "runc") return undefined;
-  note(`services.${service}.runtime: the pod starts only if there is a RuntimeClass named ${runtime}`);
+  note`NeedsRuntimeClass: services.${service}.runtime: the container starts only if there is a RuntimeClass named ${runtime}`;
   return runtime;
 }

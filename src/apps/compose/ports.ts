@@ -17,24 +17,25 @@ export const hasSpecificHostIp = ({ host_ip: ip = "" }: PortSpec) => !["", "0.0.
 
 export function portsOf(context: ConversionContext, service: string, spec: ServiceSpec): Ports {
   const { ports = [] } = spec;
-  const note = (text: string) => context.note(`services.${service}.ports: ${text}`);
+  const { note } = context;
+  const where = `services.${service}.ports`;
   const noPorts = { loadBalancerPorts: [], hostPorts: [], ipv4OnlyPorts: [] };
   if (ports.length === 0) return noPorts;
   if (spec.network_mode === "host") {
-    note("they are ignored with network_mode: host, as in Docker");
+    note`PortsOnHostNetwork: ${where}: they are ignored with network_mode: host, as in Docker`;
     return noPorts;
   }
   if (isIsolated(context, service, spec)) {
-    note("they are not published, as in Docker, because the service has no network that is not internal");
+    note`PortsOnInternalNetwork: ${where}: they are not published, as in Docker, because the service has no network that is not internal`;
     return noPorts;
   }
   const publishable = ports.filter((port) => {
     const { published, target, host_ip: ip = "" } = port;
     const isIpv6 = hasSpecificHostIp(port) && ip.includes(":");
     if (published === undefined || published === 0)
-      note(`${target} is reachable only from other services. To publish it on the servers, use "${target}:${target}"`);
+      note`PortNotPublished: ${where}: ${target} is reachable only from other services. To publish it on the servers, use "${target}:${target}"`;
     else if (isIpv6)
-      note(`${published} is not published on ${ip}, because a port cannot be bound to a single IPv6 address`);
+      note`PortOnIpv6Address: ${where}: ${published} is not published on ${ip}, because a port cannot be bound to a single IPv6 address`;
     return Boolean(published) && !isIpv6;
   });
   // A port that is listed for both IPv4 and IPv6 is published once.

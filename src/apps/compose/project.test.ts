@@ -1,5 +1,7 @@
 // biome-ignore-all lint/suspicious/noTemplateCurlyInString: they are the variables of compose files
+
 import { describe, expect, test } from "bun:test";
+import { textsOf } from "../../wherry_api/deploy/note.ts";
 import { parseEnvFile } from "./env_file.ts";
 import { interpolate } from "./interpolation.ts";
 import { readProject } from "./project.ts";
@@ -68,7 +70,7 @@ test("variables come from the shell, then from .env; defaults may be nested", as
   const { services, notes } = await readTestProject(files, { TAG: "2" });
   expect(services.web).toEqual({ image: "shop:2", command: ["a b", "none", "$HOME", ""] });
   expect(notes).toEqual([]);
-  expect((await readTestProject({ "compose.yaml": "services: {web: {image: $GONE}}" })).notes).toEqual([
+  expect(textsOf((await readTestProject({ "compose.yaml": "services: {web: {image: $GONE}}" })).notes)).toEqual([
     "the variable GONE is not set, so an empty string is used",
   ]);
   expect(await errorOf({ "compose.yaml": "services: {web: {image: '${TAG:?set a tag}'}}" })).toContain(
@@ -172,7 +174,7 @@ services: {web: {environment: {<<: *shared}, secrets: [{source: s, mode: 0440}]}
     environment: { ID: "1234567890123456789", LONG: "123456789012345678901234", DAY: "2024-01-02", VERSION: "1.1" },
     secrets: [{ source: "s", mode: 0o440 }],
   });
-  expect(notes).toEqual([
+  expect(textsOf(notes)).toEqual([
     "the variable word is not set, so an empty string is used",
     "services.web.environment.VERSION: YAML reads 1.10 as the number 1.1; quote it to keep it as written",
   ]);

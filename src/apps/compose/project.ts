@@ -1,4 +1,5 @@
 import { fieldOf, isRecord } from "../../lib/record.ts";
+import { type Note, noteOf, uniqueNotes } from "../../wherry_api/deploy/note.ts";
 import { ComposeError, MissingFileError } from "./compose_error.ts";
 import { derivedDomainVariables, domainOf, isCoolifyTemplate, variableAliasesIn } from "./coolify.ts";
 import { parseEnvFile } from "./env_file.ts";
@@ -85,7 +86,7 @@ export interface Project {
   readonly isCoolify?: boolean;
   /** Set if the files are from a template that declares a domain. */
   readonly mainDomain?: MainDomain | undefined;
-  readonly notes: readonly string[];
+  readonly notes: readonly Note[];
 }
 
 export const credentialNamePattern = /PASS|SECRET|TOKEN|KEY|AUTH|CREDENTIAL|_PWD?$|DSN|(DATABASE|DB|REDIS)_UR[LI]/i;
@@ -96,11 +97,13 @@ export async function readProject(sources: readonly Source[], options: ProjectOp
   const [first] = sources;
   if (first === undefined) throw new ComposeError("no Compose file was given");
   const directory = options.directory ?? directoryOf(first.path);
-  const notes = new Set<string>();
+  const notes: Note[] = [];
   const unset = new Set<string>();
   const onUnset = (variable: string) => void unset.add(variable);
   const onNumberRewritten = (where: string, { source, text }: YamlNumber) =>
-    void notes.add(`${where}: YAML reads ${source} as the number ${text}; quote it to keep it as written`);
+    void notes.push(
+      noteOf`YamlNumber: ${where}: YAML reads ${source} as the number ${text}; quote it to keep it as written`,
+    );
   const shellVariables = withoutUndefined(options.environment);
   const dotEnv: Record<string, string> = {};
   for (const path of options.envFiles ?? [`${directory}/.env`]) {
@@ -177,14 +180,14 @@ export async function readProject(sources: readonly Source[], options: ProjectOp
     referencedVariables,
     substitutedTexts,
     credentials: [...credentials],
-    notes: [...(unset.size > 0 ? [unsetVariablesNote([...unset])] : []), ...notes],
+    notes: [...(unset.size > 0 ? [unsetVariablesNote([...unset])] : []), ...uniqueNotes(notes)],
   };
 }
 
 const unsetVariablesNote = (names: readonly string[]) =>
   names.length === 1
-    ? `the variable ${names[0]} is not set, so an empty string is used`
-    : `the variables ${names.join(", ")} are not set, so empty strings are used`;
+    ? noteOf`UnsetVariable: the variable ${names[0]} is not set, so an empty string is used`
+    : noteOf`UnsetVariable: the variables ${names.join(", ")} are not set, so empty strings are used`;
 
 /**
  * Returns the top-level `name` from the last file that has one. The name is read before everything else, because the

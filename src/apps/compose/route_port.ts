@@ -47,8 +47,6 @@ export function chooseRoutePort(
   const port = choose();
   const others = (declared.length > 0 ? declared : imagePorts).filter((one) => one !== port && mayServeHttp(one));
   if (others.length > 0)
-    note(
-      `the domain of ${service} uses ${port === undefined ? "the port that the image exposes" : `port ${port}`}, not ${others.join(" or ")}. To choose another, ${howToChoose}`,
-    );
+    note`ChosenPort: the domain of ${service} uses ${port === undefined ? "the port that the image exposes" : `port ${port}`}, not ${others.join(" or ")}. To choose another, ${howToChoose}`;
   return port;
 }

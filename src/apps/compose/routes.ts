@@ -60,9 +60,7 @@ function coolifyRoutes(
     if (declared === undefined) return [];
     const domain = domainOf(name, project.environment);
     if (domain === undefined) {
-      note(
-        `services.${service}.environment: ${name} has no value, so the service gets no domain from it. To publish the service, set it to a hostname`,
-      );
+      note`EmptyDomainVariable: services.${service}.environment: ${name} has no value, so the service gets no domain from it. To publish the service, set it to a hostname`;
       return [];
     }
     const { hosts, isPlainHttp } = domain;
@@ -117,9 +115,7 @@ export function routesOf(context: ConversionContext, service: string, spec: Serv
   const name = objectNames.get(mainServiceOf(specs, service));
   const parsedRoutes = routesInFile(context, service, spec);
   if (hasStreamRouter(labelsOf(spec)))
-    note(
-      `services.${service}.labels: Traefik's TCP and UDP routers and their middlewares have no effect. To publish such a port, list it under "ports:"`,
-    );
+    note`IgnoredTcpRouter: services.${service}.labels: Traefik's TCP and UDP routers and their middlewares have no effect. To publish such a port, list it under "ports:"`;
   for (const { host, port, tls } of domains) {
     const bypass = parsedRoutes.some((route) => route.unsupportedReason) ? undefined : bypassReason(host, parsedRoutes);
     if (bypass !== undefined)
@@ -138,7 +134,7 @@ export function routesOf(context: ConversionContext, service: string, spec: Serv
   // other services' images.
   const canUseImagePort = mainServiceOf(specs, service) === service;
   if (parsedRoutes.length === 0 && labelsOf(spec).get("traefik.enable") === "true" && !hasStreamRouter(labelsOf(spec)))
-    note(`services.${service}.labels: no router has a rule, so the service gets no domain. Add a rule, or use --host`);
+    note`NoRouterRule: services.${service}.labels: no router has a rule, so the service gets no domain. Add a rule, or use --host`;
   const isCoolify = context.project.mainDomain !== undefined || coolifyRoutes(context, service, spec).length > 0;
   const routes = withServiceMiddlewares(context, { service, spec, isCoolify }, parsedRoutes).map((route) => {
     const deployed = context.earlier.routes.find(
@@ -167,7 +163,8 @@ export function routesOf(context: ConversionContext, service: string, spec: Serv
     );
   const reason = [...new Set(unsupportedRoutes.map(({ unsupportedReason }) => unsupportedReason))].join("; ");
   // A project with its own proxy gets no domain from Wherry, whatever its labels say.
-  if (proxyService !== undefined) note(`services.${service}.labels: no Ingress is created, because ${reason}`);
+  if (proxyService !== undefined)
+    note`LabelsNotRouted: services.${service}.labels: no Ingress is created, because ${reason}`;
   else refuseLabels(context, service, routes, reason);
   return [];
 }
@@ -184,7 +181,7 @@ function refuseLabels(context: ConversionContext, service: string, routes: reado
   const where = `services.${service}.labels`;
   const subject = addresses.map((address) => address.replace(/\/$/, "")).join(", ") || service;
   if (addresses.length === 0 ? isExposed() : addresses.every(isExposed))
-    context.note(`${where}: another Ingress serves ${subject} without these labels, because ${reason}`);
+    context.note`LabelsNotApplied: ${where}: another Ingress serves ${subject} without these labels, because ${reason}`;
   else
     context.labelErrors.set(
       name,
@@ -206,9 +203,7 @@ function isServedByHand({ earlier, objectNames, note }: ConversionContext, servi
     ),
   );
   if (found !== undefined)
-    note(
-      `services.${service}.labels: no Ingress is created, because the Ingress ${found.ingress} serves ${found.route.replace(/\/$/, "")}, without these labels' middlewares. To use the labels, run "wherry delete ingress ${found.ingress} -n ${found.namespace}", and deploy again`,
-    );
+    note`ServedByHand: services.${service}.labels: no Ingress is created, because the route ${found.ingress} serves ${found.route.replace(/\/$/, "")}, without these labels' middlewares. To use the labels, run "wherry delete ingress ${found.ingress} -n ${found.namespace}", and deploy again`;
   return found !== undefined;
 }
 
@@ -229,10 +224,8 @@ export function ingressesOf(
   const entries = routes.flatMap(({ hosts, ...route }) => hosts.map((host) => ({ ...route, host })));
   const modeOf = (host: string) =>
     (["auto", "internal"] as const).find((tls) => entries.some((one) => one.host === host && one.tls === tls));
-  const tlsNotes = entries.flatMap(({ host, tls, tlsNote }) =>
-    tlsNote !== undefined && modeOf(host) === tls ? `services.${service}.labels: ${host} ${tlsNote}` : [],
-  );
-  for (const text of new Set(tlsNotes)) note(text);
+  for (const { host, tls, tlsNote } of entries)
+    if (tlsNote !== undefined && modeOf(host) === tls) note`LabelTls: services.${service}.labels: ${host} ${tlsNote}`;
   const redirectOf = (host: string) => {
     const own = entries.filter((one) => one.host === host);
     if (own.some(({ http }) => http === "redirect")) return true;

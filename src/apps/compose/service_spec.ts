@@ -1,7 +1,8 @@
 import { z } from "zod";
+import type { NoteTag } from "../../wherry_api/deploy/note.ts";
 import { ComposeError } from "./compose_error.ts";
 import type { YamlMapping } from "./short_syntax.ts";
-import { adviceByUnsupportedKey, ignoredKeyNotes } from "./unsupported.ts";
+import { adviceByUnsupportedKey, ignoredKeys } from "./unsupported.ts";
 
 /**
  * Lenient scalar schemas. After YAML parsing and interpolation, a number or a boolean may be a string, and vice versa.
@@ -211,21 +212,23 @@ const ServiceSpec = z.object(fields);
 export type ServiceSpec = z.infer<typeof ServiceSpec>;
 
 /**
- * Validates a service's definition and returns its spec. Calls `warn` with the reason for each unsupported key. Throws
+ * Validates a service's definition and returns its spec. Makes a note for each unsupported key. Throws
  * ComposeError for an invalid value, or for a key that is not in the Compose specification.
  */
-export function readService(name: string, service: YamlMapping, warn: (text: string) => void): ServiceSpec {
+export function readService(name: string, service: YamlMapping, note: NoteTag): ServiceSpec {
   for (const key of Object.keys(service)) {
     if (key in fields || key.startsWith("x-") || service[key] === null) continue;
     const reason = adviceByUnsupportedKey[key];
     if (reason === undefined)
       throw new ComposeError(`services.${name}.${key}: the Compose specification has no such key`);
-    warn(`services.${name}.${key} is not supported and is ignored: ${reason}`);
+    note`IgnoredKey: services.${name}.${key} is not supported and is ignored: ${reason}`;
   }
   const parsed = ServiceSpec.safeParse(service, { reportInput: true });
   if (parsed.success) {
-    if (parsed.data.platform) warn(`services.${name}.platform selects no image: a node prefers its own platform`);
-    for (const text of ignoredKeyNotes(service, parsed.data)) warn(`services.${name}.${text}`);
+    if (parsed.data.platform)
+      note`IgnoredPlatform: services.${name}.platform selects no image: a server prefers its own platform`;
+    for (const [key, advice] of ignoredKeys(service, parsed.data))
+      note`IgnoredKey: services.${name}.${key} is not supported and is ignored: ${advice}`;
     return parsed.data;
   }
   const [issue] = parsed.error.issues;

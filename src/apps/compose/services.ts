@@ -54,7 +54,7 @@ export function networkObjectsOf(
     (one) => !serviceNames.includes(one),
   );
   for (const alias of aliases.filter((one) => !isDnsAlias(one)))
-    note(`services.${service}: ${alias} is not a valid DNS name, so other services must use ${name}`);
+    note`InvalidAlias: services.${service}: ${alias} is not a valid DNS name, so other services must use ${name}`;
   const networks = networkNames(context, service, spec);
   noteDnsDifferences(context, service, spec);
   const clusterIpService = (serviceName: string): ComposedObject => ({
@@ -110,9 +110,7 @@ export function networkObjectsOf(
   };
   const usesImagePort = routes.some(([, memberRoutes]) => memberRoutes.some(targetsPortByName));
   if (usesImagePort && !context.domains.some((one) => one.service === service))
-    note(
-      `services.${service}.labels: no port is given, so requests go to the lowest port that the image exposes, except ports such as SSH's`,
-    );
+    note`LowestPort: services.${service}.labels: no port is given, so requests go to the lowest port that the image exposes, except ports such as SSH's`;
   const publicPorts = [...loadBalancerPorts, ...hostPorts.filter((port) => !isLoopback(port))].map(
     ({ target, protocol }) => ({
       port: target,
@@ -154,9 +152,7 @@ function noteDnsDifferences(context: ConversionContext, service: string, spec: S
     for (const [other, otherSpec] of specs) {
       const isShared = other !== service && [other, ...aliasesOf(context, other, otherSpec)].includes(alias);
       if (isShared && (other === alias || networksOf(other, otherSpec) !== networksOf(service, spec)))
-        note(
-          `services.${service}: ${alias} is also a name of ${other}, and it does not depend on the client's networks or links as in Docker. Use distinct names`,
-        );
+        note`SharedAlias: services.${service}: ${alias} is also a name of ${other}, and it does not depend on the client's networks or links as in Docker. Use distinct names`;
     }
 }
 

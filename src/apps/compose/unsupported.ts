@@ -1,6 +1,7 @@
 /** Compose keys that Kubernetes or Wherry does not support, with advice for each. Every ignored key is reported. */
 
 import { isRecord } from "../../lib/record.ts";
+import { type Note, noteOf } from "../../wherry_api/deploy/note.ts";
 import type { Project } from "./project.ts";
 import type { YamlMapping } from "./short_syntax.ts";
 
@@ -69,20 +70,19 @@ const unknownKeyAdvice = "the key is unknown";
 const isReportableKey = (key: string, value: unknown) => value !== null && value !== undefined && !key.startsWith("x-");
 
 /**
- * Returns a note for each nested key that schema validation dropped, that is, each key in `original` but not in
- * `parsed`.
+ * Returns the path of each nested key that is in `original` but not in `parsed`, and the advice for it.
  */
-export function ignoredKeyNotes(original: unknown, parsed: unknown, path: readonly string[] = []): string[] {
+export function ignoredKeys(original: unknown, parsed: unknown, path: readonly string[] = []): [string, string][] {
   if (Array.isArray(original) && Array.isArray(parsed))
-    return original.flatMap((one, at) => ignoredKeyNotes(one, parsed[at], path));
+    return original.flatMap((one, at) => ignoredKeys(one, parsed[at], path));
   if (!isRecord(original) || !isRecord(parsed)) return [];
-  return Object.entries(original).flatMap(([key, value]) => {
-    if (key in parsed) return ignoredKeyNotes(value, parsed[key], [...path, key]);
+  return Object.entries(original).flatMap(([key, value]): [string, string][] => {
+    if (key in parsed) return ignoredKeys(value, parsed[key], [...path, key]);
     if (path.length === 0 || !isReportableKey(key, value)) return [];
     const [first = ""] = path;
     const pathWithoutNames = ["depends_on", "networks"].includes(first) ? `${first}.${key}` : [...path, key].join(".");
     const advice = nestedKeyAdvice.find(([pattern]) => pattern.test(pathWithoutNames))?.[1] ?? unknownKeyAdvice;
-    return [`${[...path, key].join(".")} is not supported and is ignored: ${advice}`];
+    return [[[...path, key].join("."), advice]];
   });
 }
 
@@ -99,7 +99,7 @@ const sections = {
 } as const;
 
 /** Notes for ignored keys outside `services`. */
-export function ignoredProjectKeyNotes(project: Project): string[] {
+export function ignoredProjectKeyNotes(project: Project): Note[] {
   const isDefaultDriver = (key: string, value: unknown) =>
     key === "driver" && ["local", "default", "bridge", "overlay"].includes(String(value));
   const notesFor = (sectionName: keyof typeof sections, name: string, entry: YamlMapping) => {
@@ -108,7 +108,7 @@ export function ignoredProjectKeyNotes(project: Project): string[] {
       .filter(
         ([key, value]) => isReportableKey(key, value) && !supportedKeys.includes(key) && !isDefaultDriver(key, value),
       )
-      .map(([key]) => `${sectionName}.${name}.${key} is not supported and is ignored: ${advice}`);
+      .map(([key]) => noteOf`IgnoredKey: ${sectionName}.${name}.${key} is not supported and is ignored: ${advice}`);
   };
   return [
     ...(["volumes", "configs", "secrets", "networks"] as const).flatMap((sectionName) =>
@@ -117,10 +117,12 @@ export function ignoredProjectKeyNotes(project: Project): string[] {
     ...Object.entries(project.networks)
       .filter(([, { external }]) => Boolean(external) && external !== "false")
       .map(
-        ([name]) => `networks.${name} connects to other projects in this cluster, but not to plain Docker containers`,
+        ([name]) =>
+          noteOf`ExternalNetwork: networks.${name} connects to other projects in this cluster, but not to plain Docker containers`,
       ),
     ...project.otherKeys.map(
-      (key) => `${key} is not supported and is ignored: ${adviceByUnsupportedKey[key] ?? unknownKeyAdvice}`,
+      (key) =>
+        noteOf`IgnoredKey: ${key} is not supported and is ignored: ${adviceByUnsupportedKey[key] ?? unknownKeyAdvice}`,
     ),
   ];
 }

@@ -116,7 +116,7 @@ export async function workloadOf(
     warnIfUsesDockerDns(context, `services.${podService}.environment or command`, text);
     if (!isJob) noteLostFiles(context, info);
     else if (podServiceSpec.restart === "on-failure")
-      context.note(`services.${podService}.restart: the service is retried at most 6 times`);
+      context.note`RetryLimit: services.${podService}.restart: the service is retried at most 6 times`;
     configTexts.push(text);
   }
   // Add a placeholder hostPath volume, so that Pod Security admission sees that the pod needs host access.
@@ -148,7 +148,7 @@ export async function workloadOf(
     hostPorts.some(hasSpecificHostIp) || Object.values(settings).some(({ deviceRequests }) => deviceRequests);
   const node = podVolumes.node ?? (needsLocalNode && !hasPlacement ? await context.directories.nodeName() : undefined);
   if (node === undefined && hostPorts.some(hasSpecificHostIp))
-    context.note(`services.${service}.ports: a port with a host IP is published on the node that runs the pod`);
+    context.note`HostIpPort: services.${service}.ports: a port with a host IP is published on the server that runs the container`;
   const nodeSelector = { ...fieldIfSet("kubernetes.io/hostname", node), ...placementSelector(context, service, spec) };
   const template = {
     metadata: { labels: { ...labels, ...networkLabels(context, service, spec) }, annotations },
@@ -187,9 +187,7 @@ export async function workloadOf(
   // replacement.
   const order = spec.deploy?.update_config?.order ?? (replicas > 1 ? "start-first" : "stop-first");
   if (mustNotOverlap && spec.deploy?.update_config?.order === "start-first")
-    context.note(
-      `services.${service}.deploy.update_config: the old pod stops first, because it has a volume or a host port. If two versions can share the volume, deploy with --update-order ${service}=start-first`,
-    );
+    context.note`StopsFirst: services.${service}.deploy.update_config: the old container stops first, because it has a volume or a host port. If two versions can share the volume, deploy with --update-order ${service}=start-first`;
   const strategy = mustNotOverlap || order === "stop-first" ? { strategy: { type: "Recreate" } } : {};
   return workload("apps/v1", "Deployment", { replicas, selector, ...strategy });
 }
@@ -211,7 +209,7 @@ function dependenciesOf(
           `${where}: a service that shares a network cannot be waited for until it completes. Give it its own network`,
         );
       else if (dependencyMainService === mainService && dependency !== mainService && condition === "service_healthy")
-        note(`${where}: both run in the pod of ${mainService}, so they start together`);
+        note`StartTogether: ${where}: both use the network of ${mainService}, so they start together`;
       // Several dependencies can refer to the same workload. "service_started" is the weakest condition, so it never
       // replaces a condition that is already set.
       const shouldSetCondition =
@@ -225,13 +223,11 @@ function dependenciesOf(
 /** Warns about a Dockerfile app that has nowhere to keep files. A Compose file's author has chosen what to keep. */
 function noteLostFiles({ note, project }: ConversionContext, { imageVolumes, mounts }: ServiceInfo) {
   if (project.dockerfile === undefined || imageVolumes?.length || mounts.some(({ isWritable }) => isWritable)) return;
-  if (isGeneratedSite(project.dockerfile.text) || project.notes?.some((one) => one.includes("outside a volume")))
+  if (isGeneratedSite(project.dockerfile.text) || project.notes?.some(({ code }) => code === "SqliteOutsideVolume"))
     return;
   // Only a built image's VOLUME paths are known here.
   const where = imageOfDockerfile(project.dockerfile.text) ? " outside the image's VOLUME paths" : "";
-  note(
-    `the app has no volume, so the files that it writes${where} are lost when it restarts. To keep a directory, add --volume PATH`,
-  );
+  note`NoVolume: the app has no volume, so the files that it writes${where} are lost when it restarts. To keep a directory, add --volume PATH`;
 }
 
 /** Decides whether a container of a Deployment or a DaemonSet is restarted after it exits. */
@@ -246,10 +242,11 @@ function exitPolicy(
   if (runsToCompletion(context, service, spec)) return { staysExited: "always" };
   if (policy && !policy.startsWith("on-failure")) return {};
   if (spec.deploy?.mode === "global") {
-    context.note(`${where}: a global service is restarted whenever it exits`);
+    context.note`GlobalRestart: ${where}: a global service is restarted whenever it exits`;
     return {};
   }
-  if (policy?.includes(":")) context.note(`${where}: the service is restarted after every failure, without a limit`);
+  if (policy?.includes(":"))
+    context.note`NoRetryLimit: ${where}: the service is restarted after every failure, without a limit`;
   return { staysExited: "on-success" };
 }
 
@@ -283,9 +280,7 @@ function placementSelector(
     else if (key !== "") selector[key.slice("labels.".length)] = value;
     // Role constraints are ignored without a note, because control plane nodes also run pods.
     else if (!/^node\.role\s*==/.test(constraint))
-      note(
-        `services.${service}.deploy.placement: "${constraint}" is not supported and is ignored: set affinity in the Deployment`,
-      );
+      note`IgnoredConstraint: services.${service}.deploy.placement: "${constraint}" is not supported and is ignored: set affinity in the Deployment`;
   }
   return selector;
 }

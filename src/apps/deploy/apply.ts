@@ -7,9 +7,11 @@ import { configMapKind } from "../../kinds/core/config_map.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import type { AnyKind } from "../../kinds/kind.ts";
 import { isAlreadyExists, isForbidden } from "../../kinds/meta/status_error.ts";
+import { equalJson } from "../../lib/json/fields.ts";
 import { hasFailoverMark } from "../../wherry_api/deploy/failover.ts";
+import { type Note, noteOf } from "../../wherry_api/deploy/note.ts";
 import { type Bundle, implicitNamespace } from "./bundle.ts";
-import { type DeployContext, DeployError, type DeployEvent, HazardError } from "./context.ts";
+import { type DeployContext, DeployError, type DeployEvent, type ErrorEvent, HazardError } from "./context.ts";
 import { endPauses } from "./databases/pause.ts";
 import type { CheckedPlan } from "./dry_run.ts";
 import { type ExecuteOptions, Execution } from "./execute/execute.ts";
@@ -18,6 +20,7 @@ import { withLock } from "./execute/lock.ts";
 import { isLoadBalancerService, reportHostAndPortConflicts, reportOutcomes } from "./execute/outcome.ts";
 import { waitForOldPodsToStop } from "./execute/rollout.ts";
 import { reportStandbyObstacles } from "./execute/standby_notes.ts";
+import { errorEventOf } from "./failure_text.ts";
 import { storeValues } from "./generated_values.ts";
 import { keyOf, type Manifest, refOf, type Target } from "./manifest.ts";
 import { createObject, deleteObject } from "./objects.ts";
@@ -62,7 +65,7 @@ export interface ApplyResult {
   /** Whether a volume could not be converted after the apply. The command fails, but the release is not rolled back. */
   readonly hasConversionFailed?: boolean;
   /** The errors, which were also reported as events. */
-  readonly errors: readonly string[];
+  readonly errors: readonly ErrorEvent[];
   readonly preview: Preview;
   /**
    * The stored deployment record, which lists the applied objects with their UIDs. After a failure, it also lists the
@@ -115,8 +118,9 @@ export async function convertPlannedVolumes(context: DeployContext, approved: Ap
   };
   let plan = approved;
   for (let count = 0; plan.plan.failover?.conversions.length; count++) {
-    if (count === maxConversions) throw new DeployError('the volumes are still not replicated. Run "wherry doctor"');
-    for (const text of plan.preview.notes) if (!hasNote(conversionEvents, text)) await report({ type: "note", text });
+    if (count === maxConversions)
+      throw new DeployError('the volumes are still not replicated. Run "wherry doctor"', "ConversionFailed");
+    for (const note of plan.preview.codedNotes ?? []) if (!hasNote(conversionEvents, note)) await report(note);
     await convertVolumes({ ...context, report }, plan.bundle.namespace, plan.plan.failover);
     // The approved plan has passed its check, and the conversion has made its digest stale.
     const next = await approvePlan(context, plan.bundle, { ...plan.options, digest: undefined }).catch((error) =>
@@ -127,11 +131,10 @@ export async function convertPlannedVolumes(context: DeployContext, approved: Ap
   return plan;
 }
 
-const hasNote = (events: readonly DeployEvent[], text: string) =>
-  events.some((one) => one.type === "note" && one.text === text);
+const hasNote = (events: readonly DeployEvent[], note: Note) => events.some((one) => equalJson(one, note));
 
 async function failAfterConversion({ report }: DeployContext, error: unknown): Promise<never> {
-  await report({ type: "note", text: "the volumes are converted. To finish the deploy, run it again" });
+  await report(noteOf`VolumesConverted: the volumes are converted. To finish the deploy, run it again`);
   throw error;
 }
 
@@ -146,7 +149,7 @@ export async function applyPlan(given: DeployContext, plan: ApprovedPlan, onRele
   const recording: DeployContext = {
     ...given,
     report: (event) => {
-      if (event.type === "note" && hasNote(conversionEvents, event.text)) return;
+      if (event.type === "note" && hasNote(conversionEvents, event)) return;
       recorder?.events.push(event);
       return given.report(event);
     },
@@ -175,7 +178,7 @@ export async function applyPlan(given: DeployContext, plan: ApprovedPlan, onRele
     const release = await recorder?.finish(isComplete ? "deployed" : "failed");
     return { isOk, isComplete, hasConversionFailed, errors: allErrors, preview, record, trial, release };
   } catch (error) {
-    recorder?.events.push({ type: "error", text: describeError(error) });
+    recorder?.events.push(errorEventOf(error));
     await recorder?.finish("unfinished");
     if (plan.conversionEvents !== undefined) return failAfterConversion(given, error);
     throw error;
@@ -225,7 +228,7 @@ async function executePlan(
   const execution = new Execution({ ...context, report }, checked, { ...options, beforePodsGo });
   const startRelease = async () => (await recorder?.start(checked)) && onRelease?.(recorder?.trial?.release);
 
-  for (const text of preview.notes) await context.report({ type: "note", text });
+  for (const note of preview.codedNotes ?? []) await context.report(note);
   if (name !== undefined) await storeValues(context.api, { namespace, name }, generated);
   await options.onChecked?.(preview);
   for (const one of createdNamespaces) await context.report({ type: "object", object: refOf(one), action: "created" });
@@ -267,11 +270,14 @@ const lastOfEach = (manifests: readonly Manifest[]) => [
   ...new Map(manifests.map((one) => [keyOf(refOf(one)), one])).values(),
 ];
 
-/** Wraps the context so that the text of each reported error is also collected in `errors`. */
-export function withErrorCollection(baseContext: DeployContext): { context: DeployContext; errors: readonly string[] } {
-  const errors: string[] = [];
+/** Wraps the context so that each reported error is also collected in `errors`. */
+export function withErrorCollection(baseContext: DeployContext): {
+  context: DeployContext;
+  errors: readonly ErrorEvent[];
+} {
+  const errors: ErrorEvent[] = [];
   const report: DeployContext["report"] = (event) => {
-    if (event.type === "error") errors.push(event.text);
+    if (event.type === "error") errors.push(event);
     return baseContext.report(event);
   };
   return { context: { ...baseContext, report }, errors };
@@ -286,10 +292,14 @@ export function requireApproved<Plan extends CheckedPlan>(checked: Plan, digest:
   const { problems } = preview;
   if (problems.length > 0) {
     const message = `nothing was changed, because${problems.length === 1 ? " " : ":\n  "}${problems.join("\n  ")}`;
-    throw unconfirmed.length > 0 ? new HazardError(message, unconfirmed) : new DeployError(message);
+    if (unconfirmed.length > 0) throw new HazardError(message, unconfirmed);
+    throw new DeployError(message, preview.problemKinds?.includes("forbidden") ? "Forbidden" : "Invalid");
   }
   if (digest !== undefined && digest !== preview.digest)
-    throw new DeployError("nothing was changed, because the preview is out of date. Review the changes again");
+    throw new DeployError(
+      "nothing was changed, because the preview is out of date. Review the changes again",
+      "Conflict",
+    );
   return checked;
 }
 
@@ -339,10 +349,9 @@ async function withNamespaces<T>(
   } catch (error) {
     for (const [manifest, uid] of uids)
       await deleteNamespaceIfUnused(context, manifest, uid).catch((cause: unknown) =>
-        context.report({
-          type: "note",
-          text: `the empty namespace ${manifest.name} was created and cannot be deleted: ${describeError(cause)}`,
-        }),
+        context.report(
+          noteOf`NamespaceLeft: the empty namespace ${manifest.name} was created and cannot be deleted: ${describeError(cause)}`,
+        ),
       );
     throw error;
   }

@@ -8,6 +8,7 @@ import { allKinds } from "../../kinds/all.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { KindRegistry } from "../../kinds/registry.ts";
 import type { ExactImage } from "../../wherry_api/deploy/exact_images.ts";
+import { type Note, noteOf } from "../../wherry_api/deploy/note.ts";
 import type { ServiceInfo } from "../compose/mounts.ts";
 import { objectName } from "../compose/names.ts";
 import { projectNamespace, projectNamespaceObject } from "../compose/namespace.ts";
@@ -82,9 +83,9 @@ export interface Bundle {
    * The notes on a project's Compose files. The plan has only those that the previous deploy did not have. Undefined if
    * this deploy shows none, and must not forget those that were shown.
    */
-  readonly fileNotes?: readonly string[] | undefined;
+  readonly fileNotes?: readonly Note[] | undefined;
   /** Notes that are shown at every deploy. */
-  readonly notes: readonly string[];
+  readonly notes: readonly Note[];
 }
 
 /** The kinds that other objects may need in order to be created. They are applied first, in this order. */
@@ -155,7 +156,7 @@ export async function resolveBundle(
     return { namespace, manifests: manifests.toSorted(byPrerequisites), services, declared, notes: readResult.notes };
   const isInOtherNamespace = !requestedNamespace && namespace !== projectNamespace(project);
   const notes = isInOtherNamespace
-    ? [`the project ${project} already runs in the namespace ${namespace}, and stays there`]
+    ? [noteOf`KeptNamespace: the project ${project} already runs in the namespace ${namespace}, and stays there`]
     : [];
   return {
     namespace,

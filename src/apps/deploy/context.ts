@@ -1,5 +1,6 @@
 import type { RestClient } from "../../client/rest/api_connection.ts";
 import type { Clock } from "../../env/clock.ts";
+import type { Note } from "../../wherry_api/deploy/note.ts";
 import type { FailureCode } from "./failure_code.ts";
 import type { ObjectRef } from "./manifest.ts";
 import type { Hazard } from "./plan/hazard.ts";
@@ -34,14 +35,19 @@ export interface DeployContext {
   readonly signal?: AbortSignal | undefined;
 }
 
+export interface ErrorEvent {
+  readonly type: "error";
+  readonly code: FailureCode;
+  readonly text: string;
+}
+
+/** The notes and errors of a server of an earlier release have no code. */
 export type DeployEvent =
+  | Note
+  | ErrorEvent
   | {
-      readonly type: "note" | "progress" | "error";
+      readonly type: "progress";
       readonly text: string;
-      /** A note's code, or an error's FailureCode. Undefined for progress, and from a server of an earlier release. */
-      readonly code?: string | undefined;
-      /** True for an error that follows from a failed Job, which a trial reports too. */
-      readonly isFailedJob?: true;
       /** True for a line that a release command has printed. */
       readonly isOutput?: true;
       /** True for the progress of a rehearsal. */

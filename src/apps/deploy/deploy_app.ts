@@ -165,7 +165,7 @@ async function apply(context: DeployContext, app: App, plan: ApprovedPlan, start
   const report: DeployContext["report"] = (event) => {
     if (event.type === "object") applied.push(event);
     // The trial's conclusion is the error then, and has the Job's last output too.
-    const isRepeated = event.type === "error" && event.isFailedJob && app.trial !== undefined;
+    const isRepeated = event.type === "error" && event.code === "JobFailed" && app.trial !== undefined;
     return context.report(isRepeated ? { type: "progress", text: event.text } : event);
   };
   const attempt = (signal = context.signal, current = plan): Promise<ApplyResult> =>
@@ -235,9 +235,9 @@ function prepareTrial({ trial, options }: App, bundle: Bundle) {
     if (first?.outcome === "failed" && first.cause === "stalled") start(release);
     const conclusion = await following;
     if (trial === undefined || isComplete) return conclusion;
-    const message = errors[0] ?? failedApplyText;
-    if (conclusion?.outcome !== "failed") return { outcome: "failed", message, logLines: [] };
-    return conclusion.cause === "incomplete" ? { ...conclusion, message } : conclusion;
+    const { code = "ApplyFailed", text: message = failedApplyText } = errors[0] ?? {};
+    if (conclusion?.outcome !== "failed") return { outcome: "failed", code, message, logLines: [] };
+    return conclusion.cause === "incomplete" ? { ...conclusion, code, message } : conclusion;
   };
   return { start, conclude, detach: () => detached.abort() };
 }

@@ -2,6 +2,7 @@
  * Checks the steps of a deploy plan with server-side dry runs and access reviews, and determines what each step would
  * change.
  */
+
 import { resourcePath } from "../../client/rest/api_connection.ts";
 import { type AnyObject, anyObject, findObject } from "../../client/rest/object.ts";
 import { podKind } from "../../kinds/core/pod.ts";
@@ -15,6 +16,7 @@ import {
 import { equalJson } from "../../lib/json/fields.ts";
 import { fieldOf } from "../../lib/record.ts";
 import { composeEnvironmentLabel } from "../../wherry_api/deploy/compose_label.ts";
+import { noteOf, textsOf, uniqueNotes } from "../../wherry_api/deploy/note.ts";
 import { type Bundle, implicitNamespace, prerequisiteKinds } from "./bundle.ts";
 import { omitUnchangedVariables } from "./compose/environment_diff.ts";
 import { describeMissingPermissions, type Permission, permissionsToMonitorStartup } from "./compose/permissions.ts";
@@ -165,18 +167,15 @@ class DryRun {
         ? []
         : { target: targetOf(step), change, after, replacesPods: decision?.replacesPods };
     });
+    const warnings = [...this.#warnings].sort().map((text) => noteOf`ServerWarning: ${text}`);
+    const notes = uniqueNotes([...(bundle?.notes ?? []), ...plan.notes, ...warnings]);
     const preview: Preview = {
       namespace,
       project,
       changes,
       services: bundle && serviceOutcomes(observed, plan, bundle, checkedSteps),
-      notes: [
-        ...new Set([
-          ...(bundle?.notes ?? []),
-          ...plan.notes.map((one) => (typeof one === "string" ? one : one.text)),
-          ...[...this.#warnings].sort(),
-        ]),
-      ],
+      notes: textsOf(notes),
+      codedNotes: notes,
       problems: [...problems.keys()],
       problemKinds: [...problems.values()],
       hazards: plan.hazards,

@@ -6,6 +6,7 @@ import { fieldOf, listAt } from "../../lib/record.ts";
 import { accessLabel, limitsPolicyName } from "../../wherry_api/access/names.ts";
 import { endAccessPath } from "../../wherry_api/access/routes.ts";
 import { startedByAnnotation } from "../../wherry_api/access/runs.ts";
+import { noteOf } from "../../wherry_api/deploy/note.ts";
 import type { DeployContext } from "./context.ts";
 import type { CheckedPlan } from "./dry_run.ts";
 import { type LockId, withLock } from "./execute/lock.ts";
@@ -13,7 +14,7 @@ import { ownApps } from "./record/own_apps.ts";
 import { ignoreForbiddenOrNotFound, listRecords } from "./record/store.ts";
 import { isActive, isTopLevelWorkload, targetKey } from "./record/workloads.ts";
 
-const endedNote = { type: "note", text: "the invitations to the app have ended" } as const;
+const endedNote = noteOf`InvitationsEnded: the invitations to the app have ended`;
 
 /** An invited user who removes an app keeps their rights while they hold this lock. */
 export const removalLock = (namespace: string): LockId => ({ namespace, name: "wherry-removal" });
@@ -34,7 +35,7 @@ export async function withoutInvitations<T>(
   return withLock(context, isInvited ? removalLock(namespace) : undefined, async () => {
     const result = await api.json({ method: "POST", path: endAccessPath, body }).catch(ignoreForbiddenOrNotFound);
     if (fieldOf(result, "ended")) await report(endedNote);
-    for (const text of listAt(result, "notes")) await report({ type: "note", text: String(text) });
+    for (const text of listAt(result, "notes")) await report({ type: "note", code: "AccessEnded", text: String(text) });
     return remove();
   });
 }
@@ -69,7 +70,7 @@ export async function endAccess(
     if (left === "") return;
     const command = `wherry delete -n ${namespace} ${left} networkpolicy/${limitsPolicyName}`;
     const text = `the app's limits stay, because something else still runs under them. To end both, run: ${command}`;
-    await report({ type: "note", text });
+    await report({ type: "note", code: "LimitsStay", text });
   };
   await end().catch(ignoreForbiddenOrNotFound);
 }

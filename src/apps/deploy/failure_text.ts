@@ -1,5 +1,7 @@
 import { describeError } from "../../env/log.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
+import { DeployError, type ErrorEvent } from "./context.ts";
+import type { FailureCode } from "./failure_code.ts";
 import { locationOf } from "./location.ts";
 import type { Manifest, Target } from "./manifest.ts";
 import { ApplyFailed } from "./objects.ts";
@@ -46,4 +48,37 @@ export function failureTexts(target: Target | Manifest, failure: unknown): strin
   if (causes.length > 0)
     return causes.map(({ field, message = "" }) => withLocation(field, field ? `${field}: ${message}` : message));
   return [withLocation(/struct field \w*\.(\S+)/.exec(error.message)?.[1], error.message)];
+}
+
+/** By `Error.name`, because most of these classes belong to other modules. */
+const codesByError: Readonly<Record<string, FailureCode>> = {
+  ComposeError: "Invalid",
+  UsageError: "Invalid",
+  BuildFailed: "BuildFailed",
+  RehearsalError: "RehearsalFailed",
+  LockLostError: "Replaced",
+  StoppedError: "Conflict",
+  ConnectionFailed: "Unreachable",
+  AbortError: "Interrupted",
+  TimeoutError: "Interrupted",
+};
+
+/** The code of anything that a deploy throws. */
+export function failureCodeOf(error: unknown, otherwise: FailureCode = "ApplyFailed"): FailureCode {
+  if (error instanceof StatusError) {
+    if (error.code === 401 || error.code === 403) return "Forbidden";
+    return error.code === 409 ? "Conflict" : error.code < 429 ? "Invalid" : "Unreachable";
+  }
+  if (!(error instanceof Error)) return otherwise;
+  return error instanceof DeployError
+    ? error.code
+    : (codesByError[error.name] ?? failureCodeOf(error.cause, otherwise));
+}
+
+export function errorEventOf(error: unknown, otherwise?: FailureCode): ErrorEvent {
+  return {
+    type: "error",
+    code: failureCodeOf(error, otherwise),
+    text: describeRbacDenial(error) ?? describeError(error),
+  };
 }

@@ -5,6 +5,7 @@
 
 import { isDeepStrictEqual } from "node:util";
 import type { RestClient } from "../../client/rest/api_connection.ts";
+import { noteOf, textsOf } from "../../wherry_api/deploy/note.ts";
 import type { Bundle } from "./bundle.ts";
 import type { DeployContext } from "./context.ts";
 import { archiverProblems } from "./databases/checks.ts";
@@ -38,8 +39,8 @@ export async function withEdits(api: RestClient, bundle: Bundle, result: Preview
   const current = id && definition && (await readDefinition(api, id));
   if (!current || !definition) return result;
   const served = bundle.manifests.flatMap(({ object }) => domainsOf(object));
-  const notes = [...result.notes, ...keptDomainNotes(current, definition, served)];
-  return { ...result, notes, edits: editsOf(current, definition) };
+  const notes = [...(result.codedNotes ?? []), ...keptDomainNotes(current, definition, served)];
+  return { ...result, notes: textsOf(notes), codedNotes: notes, edits: editsOf(current, definition) };
 }
 
 /** A checked plan, with what it was computed from. */
@@ -78,7 +79,11 @@ export async function checkBundle(
   const { problems = [], notes = [] } =
     (planned.failover && (await requestConversion(context, bundle.namespace, planned.failover, true))) ?? {};
   const refusals = planned.problems.length > 0 ? planned.problems : await archiverProblems(context, bundle, planned);
-  const plan = { ...planned, problems: [...problems, ...refusals], notes: [...planned.notes, ...notes] };
+  const plan = {
+    ...planned,
+    problems: [...problems, ...refusals],
+    notes: [...planned.notes, ...notes.map((text) => noteOf`Conversion: ${text}`)],
+  };
   const { namespace, project } = bundle;
   return {
     ...(await checkPlan(context, { observed, plan, bundle, namespace, project }, options)),

@@ -1,5 +1,7 @@
 /** The input and output types of a deploy preview. A "hazard" is a risky change that the user must confirm. */
+
 import type { DiffLine } from "../../lib/line_diff.ts";
+import type { Note } from "../../wherry_api/deploy/note.ts";
 import type { FieldChange } from "./field_diff.ts";
 import type { Manifest, ObjectRef } from "./manifest.ts";
 import type { Hazard } from "./plan/hazard.ts";
@@ -51,6 +53,8 @@ export interface Preview {
   /** The differences from the newest release's files and settings. Only `withEdits` sets it. */
   readonly edits?: readonly Edit[] | undefined;
   readonly notes: readonly string[];
+  /** The same notes with their codes. Undefined from a server of an earlier release. */
+  readonly codedNotes?: readonly Note[] | undefined;
   /** Missing permissions, invalid objects and unconfirmed hazards. The deploy proceeds only if this list is empty. */
   readonly problems: readonly string[];
   /** The kind of each of `problems`, in their order. Undefined from a server of an earlier release. */

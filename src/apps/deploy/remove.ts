@@ -1,5 +1,6 @@
 /** Removes a Compose project or individual apps, for `compose down`, `delete -f` and the web console. */
 
+import { noteOf } from "../../wherry_api/deploy/note.ts";
 import { objectName } from "../compose/names.ts";
 import { type ApplyResult, requireApproved, withErrorCollection } from "./apply.ts";
 import type { DeployContext } from "./context.ts";
@@ -38,7 +39,7 @@ export async function applyRemoval(
     if (name !== undefined) await endPauses(lockedContext, { namespace, name });
     const { request, ...checked } = await checkRemoval(lockedContext, given, options);
     const checkedPlan = requireApproved(checked, options.digest);
-    for (const text of checkedPlan.preview.notes) await context.report({ type: "note", text });
+    for (const note of checkedPlan.preview.codedNotes ?? []) await context.report(note);
     const removed = fullyRemovedDeployments(checkedPlan, request);
     const apps = request.forgets ? removed.map((id) => id.name) : [];
     return withoutInvitations(context, { namespace, apps }, async () => {
@@ -112,7 +113,10 @@ async function checkRemoval(
   const request = keepingDefinitionOfData(observed, given);
   const project = request.project && objectName(request.project);
   const planned = planRemoval(observed, request);
-  const notes = request === given ? [] : ["the app's variables, passwords and releases stay, because its volumes do"];
+  const notes =
+    request === given
+      ? []
+      : [noteOf`SettingsStay: the app's variables, passwords and releases stay, because its volumes do`];
   const plan = { ...planned, notes: [...planned.notes, ...notes] };
   return { ...(await checkPlan(context, { observed, plan, namespace, project }, { ...options, allow })), request };
 }

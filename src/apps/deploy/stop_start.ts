@@ -64,7 +64,7 @@ export function changeRunState(
     await endPauses(context, { namespace, name });
     if (!isStop) await requireNoDataRollback(context, { type: "compose", name, namespace }, request.allow);
     const { groups, awaitableWorkloads, schedules, notes } = await planRunStateOrThrow(context, request);
-    for (const text of notes) await context.report({ type: "note", text });
+    for (const note of notes) await context.report(note);
     if (isStop) await recordPodStates(context, { type: "compose", name, namespace });
     const workloadsToStart = groups.flat().flatMap(({ type, target }) => (type === "start" ? [target] : []));
     const images = (await imagesFor?.(workloadsToStart)) ?? new Map<string, string>();

@@ -1,6 +1,7 @@
 /**
  * Reports what Wherry would deploy from a Git repository, so that the user can check before adding it as a Git source.
  */
+import { textsOf } from "../../wherry_api/deploy/note.ts";
 import { objectName } from "../compose/names.ts";
 import { DeployError } from "../deploy/context.ts";
 import { refOf } from "../deploy/manifest.ts";
@@ -45,7 +46,7 @@ async function describeCommit({ fetched: { commit }, readResult, convert }: Open
       namespace: bundle.namespace,
       services: bundle.services.map(({ name }) => ({ name, isBuilt: builtNames.includes(name) })),
       objects: bundle.manifests.map(refOf),
-      notes: [...notes, ...(bundle.fileNotes ?? []), ...bundle.notes],
+      notes: [...notes, ...textsOf([...(bundle.fileNotes ?? []), ...bundle.notes])],
     };
   } catch (error) {
     if (!(error instanceof DeployError)) throw error;

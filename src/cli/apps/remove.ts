@@ -1,7 +1,7 @@
 /** `wherry remove`. See "Removal" in DESIGN.md. */
 
 import type { RemovalRequest } from "../../apps/deploy/plan/plan.ts";
-import { noTrashNote } from "../../apps/deploy/plan/removal.ts";
+import { skipsTrash } from "../../apps/deploy/plan/removal.ts";
 import type { Preview } from "../../apps/deploy/preview.ts";
 import { ignoreForbiddenOrNotFound } from "../../apps/deploy/record/store.ts";
 import { appCommand, namespaceToName, wherryCommand } from "../../health/diagnosis/command_text.ts";
@@ -52,7 +52,7 @@ export async function removeApp(cli: Cli, selection: Selection, flags: RemoveFla
   // The line below covers the saved variables.
   await printKeptObjects(cli, { ...result, kept: result.kept.filter(({ object }) => object.kind !== "Secret") });
   for (const { name } of deletedObjectsOf(result).filter(isClaim))
-    if (!result.notes.includes(noTrashNote(name)))
+    if (!skipsTrash(result, name))
       await cli.warn(`note: to get the volume back, run: ${wherryCommand(["undelete", "pvc", name], id.namespace)}`);
   await cli.print(`Removed ${subject}`);
   if (service !== undefined) await cli.warn("The next deploy creates it again, unless you remove it from the files.");

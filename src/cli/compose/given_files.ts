@@ -1,7 +1,9 @@
 /** Reads the Compose files among the `-f` arguments of `apply`, `delete` and the other kubectl commands. */
+
 import { ComposeError } from "../../apps/compose/compose_error.ts";
 import type { ComposedObject } from "../../apps/compose/context.ts";
 import type { Source } from "../../apps/compose/project.ts";
+import { textsOf } from "../../wherry_api/deploy/note.ts";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
 import { absolutePath } from "../path.ts";
@@ -55,7 +57,7 @@ export async function readComposeObjects(
       const project = await (await definition.withName(definition.givenName)).enabledProject();
       const { objects, notes, services } = await convertProject(cli, project, { isLenient });
       const labelErrors = services.flatMap(({ labelError }) => labelError ?? []);
-      for (const note of isOffline ? [...notes, ...labelErrors] : []) await cli.warn(`note: ${note}`);
+      for (const note of isOffline ? [...textsOf(notes), ...labelErrors] : []) await cli.warn(`note: ${note}`);
       for (const object of objects) onConverted?.(object);
       return { objects, namespace };
     }

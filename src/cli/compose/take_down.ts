@@ -5,7 +5,7 @@ import type { DeployContext } from "../../apps/deploy/context.ts";
 import { refOf } from "../../apps/deploy/manifest.ts";
 import { removeAndWait } from "../../apps/deploy/objects.ts";
 import type { RemovalRequest } from "../../apps/deploy/plan/plan.ts";
-import { noTrashNote } from "../../apps/deploy/plan/removal.ts";
+import { skipsTrash } from "../../apps/deploy/plan/removal.ts";
 import { gracePeriodProblems } from "../../apps/deploy/plan/run_state.ts";
 import type { Preview } from "../../apps/deploy/preview.ts";
 import { ignoreForbiddenOrNotFound } from "../../apps/deploy/record/store.ts";
@@ -91,7 +91,7 @@ export async function takeDown(cli: Cli, target: TargetProject, options: DownOpt
   preview = await performRemoval(await composeContext(cli), request, options.graceSeconds);
   await printKeptObjects(cli, preview);
   for (const { name } of deletedObjectsOf(preview).filter(isClaim))
-    if (!preview.notes.includes(noTrashNote(name)))
+    if (!skipsTrash(preview, name))
       await cli.warn(`note: to get the volume back from the trash, run: wherry undelete pvc ${name} -n ${namespace}`);
   const keptOrphans =
     requestedServices.length > 0

@@ -32,6 +32,6 @@ export async function withNamedHost(
   flags: SettingsChange,
 ): Promise<SettingsChange> {
   const { change, notes } = await withAutoHost((await cli.session()).api, app, before, flags);
-  for (const note of notes) await cli.warn(`note: ${note}`);
+  for (const { text } of notes) await cli.warn(`note: ${text}`);
   return change;
 }

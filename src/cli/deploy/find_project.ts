@@ -85,7 +85,7 @@ export async function findProject(
   const definition = await readDefinition(cli, files.sources, files.options, name);
   const origin = generated ? "its source code" : definition.paths.map(baseName).join(", ");
   await cli.warn(`Deploying ${name} from ${origin}${toNamespaceText(target)}`);
-  for (const line of generated?.summary ?? []) await cli.warn(printableLines(line));
+  for (const { text } of generated?.summary ?? []) await cli.warn(printableLines(text));
   // A fork saves the original's domains, and does not serve them.
   const reused = describeReusedSettings(settings, request).filter((flag) => !fork || !/^--(host|redirect) /.test(flag));
   if (reused.length > 0)
@@ -102,7 +102,7 @@ export async function findProject(
     );
   for (const note of [...domainNotes, ...unsavedSettingNotes(saved, request.change)])
     await cli.warn(printableLines(note));
-  for (const note of detected.notes) await cli.warn(`note: ${note}. To deploy other files, name them with -f`);
+  for (const { text } of detected.notes) await cli.warn(`note: ${text}. To deploy other files, name them with -f`);
   if (!settings.isDockerfileApp) await warnAboutOverriddenVariables(cli, files, settings);
   const removedVariables = Object.keys({ ...deployed?.variables, ...request.change.variables }).filter(
     (variable) => !Object.hasOwn(settings.variables, variable),

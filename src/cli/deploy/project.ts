@@ -14,6 +14,7 @@ import { resourcePath } from "../../client/rest/api_connection.ts";
 import { findObject } from "../../client/rest/object.ts";
 import { describeError } from "../../env/log.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";
+import { textsOf } from "../../wherry_api/deploy/note.ts";
 import type { Cli } from "../cli.ts";
 import { buildInCluster } from "../compose/builds/cluster.ts";
 import { recordBuilds } from "../compose/builds/history.ts";
@@ -66,7 +67,7 @@ export async function deployProject(
       isBuilt(one.name) && one.keepsRunning ? { ...one, text: `${one.text}, unless the build changes its image` } : one,
     );
     const { notes } = await resolvePolicy(await deployContext(cli), preBuildPlan.bundle, request.policy);
-    await printChanges(cli, { ...preview, services, notes: [...preview.notes, ...buildNotes, ...notes] });
+    await printChanges(cli, { ...preview, services, notes: [...preview.notes, ...buildNotes, ...textsOf(notes)] });
     return undefined;
   }
   let images: BuiltServices["images"] = {};

@@ -138,7 +138,7 @@ export async function swapIn(
     });
     isSwapped = true;
     await report({ type: "progress", text: `replaced the database ${facts.database} with the dump` });
-    if (isKept) await report({ type: "note", text: keptText(target, kept) });
+    if (isKept) await report({ type: "note", code: "OldDatabaseKept", text: keptText(target, kept) });
   };
   const pause = { type: "import", id, database: facts.database } as const;
   await withLock(context, app, (locked) => withPause(locked, app, target.service, pause, () => swap(locked)), {

@@ -44,7 +44,7 @@ export function objectsForFork(
     if (each.plural === "persistentvolumeclaims" && imageVolumeOf(original)) return [];
     const moved = withoutHostMounts(anyObject(movedToNamespace(each, from, namespace).object));
     const { object, added, notes: own } = rewriteForFork(withoutLastApplied(moved), { namespace, fork });
-    for (const note of own) notes.add(note);
+    for (const { text } of own) notes.add(text);
     if (object === undefined) return [];
     // The next deploy compares its rewritten objects with this, and then finds no change.
     const applied = lastApplied(moved);

@@ -124,10 +124,10 @@ export function databaseHandler(options: DatabaseRouteOptions): CallerRoute["han
       const onProgress = (text: string) => send({ type: "progress", text });
       try {
         for (const text of await loadBeside(database, id, upload.chunks(), { clock, signal, stopSignal, onProgress }))
-          send({ type: "note", text });
+          send({ type: "note", code: "ImportWarning", text });
         send({ type: "done", isOk: true });
       } catch (error) {
-        send({ type: "error", text: `nothing was changed: ${describeError(error)}` });
+        send({ type: "error", code: "ImportFailed", text: `nothing was changed: ${describeError(error)}` });
         send({ type: "done", isOk: false });
       } finally {
         loadingServices.delete(serviceKey);
@@ -166,7 +166,7 @@ export function databaseHandler(options: DatabaseRouteOptions): CallerRoute["han
         const api = withEventLoopYield(caller.api, clock, stopSignal);
         const context = { api, clock, report, signal: stopSignal, manager: fieldManagerForUser(user, "deploy") };
         await swapIn(context, database, id).catch((error: unknown) =>
-          report({ type: "error", text: describeError(error) }),
+          report({ type: "error", code: "ImportFailed", text: describeError(error) }),
         );
         env.log.info("a database import has ended", { area: "databases", user, ...database.target, isOk });
         send({ type: "done", isOk });

@@ -65,7 +65,7 @@ export async function updateNextApp(options: UpdaterOptions, namespaces: readonl
   };
   const api = withEventLoopYield(clientAs(identity, { userAgent: bindingName, signal }), clock, signal);
   const report = (event: DeployEvent) => {
-    if (event.type === "object" || event.isOutput) return;
+    if (event.type === "object" || (event.type === "progress" && event.isOutput)) return;
     log[event.type === "progress" ? "debug" : "info"]("an automatic update reports", { ...id, text: event.text });
   };
   const context = { api, clock, signal, manager: bindingName, report, unattended: { forkApi, admit } };

@@ -1,10 +1,24 @@
-/** Something that a user should know. Code decides by `code` and `about`, so that the text is free to change. */
+/** Something that a user should know. Its code and its values identify it, so that its wording is free to change. */
 export interface Note {
+  readonly type: "note";
   /** A stable name in PascalCase, such as "NoTrash". */
   readonly code: string;
   readonly text: string;
-  /** Tells notes with one code apart: the service, volume or value that the note is about. */
-  readonly about?: string | undefined;
+  /** What the text was filled in with, in its order. */
+  readonly values?: readonly string[] | undefined;
 }
 
-export const noteOf = (code: string, text: string, about?: string): Note => ({ code, text, about });
+/** The template starts with the code, which is not part of the text: noteOf`NoTrash: ${name} is deleted for good`. */
+export function noteOf([first = "", ...rest]: readonly string[], ...values: readonly unknown[]): Note {
+  const [, code = "", start = first] = /^(\w+): (.*)$/s.exec(first) ?? [];
+  return { type: "note", code, text: String.raw({ raw: [start, ...rest] }, ...values), values: values.map(String) };
+}
+
+/** Takes a template as `noteOf` does, and keeps the note. */
+export type NoteTag = (...template: Parameters<typeof noteOf>) => void;
+
+export const textsOf = (notes: readonly Note[]): string[] => notes.map(({ text }) => text);
+
+export const uniqueNotes = (notes: readonly Note[]): Note[] => [
+  ...new Map(notes.map((one) => [one.text, one])).values(),
+];

@@ -12,7 +12,11 @@ export const generatedHeading = `${mark} While this line is first, Wherry leaves
 /** Also true for a copy that the owner has saved and edited. */
 export const hasGeneratedHeading = (text: string): boolean => text.replace(/^\uFEFF/, "").startsWith(mark);
 
-export const isGeneratedSite = (text: string): boolean => hasGeneratedHeading(text) && text.includes("\nFROM nginx:");
+/** Reads the FROM instructions, because the owner may have edited the file. */
+export const hasStageFrom = (repository: string, text: string): boolean =>
+  [...text.matchAll(/^[ \t]*FROM(?:[ \t]+--\S+)*[ \t]+([^\s:@]+)/gim)].some(([, name]) => name === repository);
+
+export const isGeneratedSite = (text: string): boolean => hasGeneratedHeading(text) && hasStageFrom("nginx", text);
 
 /** Precedes a CMD that comes from --start-command. */
 export const startCommandComment = "# From --start-command ";

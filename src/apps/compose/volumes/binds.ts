@@ -36,9 +36,7 @@ export async function mountBind(
   const identity = pathIdentity(context, source);
   const where = `services.${service}.volumes: ${source}`;
   if (source.endsWith("/docker.sock"))
-    context.note(
-      `${where} shows the node's containers, but without the names, labels and networks that Compose gives them`,
-    );
+    context.note`DockerSocket: ${where} shows the server's containers, but without the names, labels and networks that Compose gives them`;
   if (isSystemPath(source)) return collector.add({ hostPath: { path: source } }, mountFields);
   const localNode = await context.directories.nodeName();
   // Earlier releases mounted everything below /usr/src in this form, and another form would restart those services.
@@ -100,16 +98,12 @@ export async function mountBind(
   const staysData =
     !isFile && isWritten && identity.type === "path" && context.earlier.dataSources.includes(identity.source);
   if (staysData && (hasContent || localSource?.files === "tooLarge"))
-    context.note(
-      `${where} stays the volume that holds the app's data, so the files of this directory are not deployed`,
-    );
+    context.note`BindStaysVolume: ${where} stays the volume that holds the app's data, so the files of this directory are not deployed`;
   if (files !== undefined && hasContent && !staysData) {
     if (readOnly !== true)
-      context.note(`${where} is copied to the cluster with its current content, and is mounted read-only`);
+      context.note`BindCopied: ${where} is copied to the cluster with its current content, and is mounted read-only`;
     if (files.some(({ mode }) => (mode & 0o004) === 0))
-      context.note(
-        `${where} is copied to the cluster, so it is owned by root and readable by all users of the container`,
-      );
+      context.note`BindOwnedByRoot: ${where} is copied to the cluster, so it is owned by root and readable by all users of the container`;
     return mountCopy(files);
   }
   if (isFile) return collector.recordMount(volume, identity, { type: "none" }, { omitsFiles: true });
@@ -142,7 +136,7 @@ export function propagationOf(
   if (!/shared|slave/.test(mode)) return {};
   if (mode.endsWith("shared") && specs.get(service)?.privileged === true) return { mountPropagation: "Bidirectional" };
   if (mode.endsWith("shared"))
-    note(`services.${service}.volumes: mounts below ${target} reach the host only with privileged: true`);
+    note`MountPropagation: services.${service}.volumes: mounts below ${target} reach the host only with privileged: true`;
   return { mountPropagation: "HostToContainer" };
 }
 
@@ -169,9 +163,7 @@ function claimForSource(context: ConversionContext, { service }: ServiceNames, {
   const isSeparate =
     first.target !== target && sameSourceBinds.every(({ owner: mountingService }) => mountingService === service);
   if (isSeparate)
-    context.note(
-      `${where} is mounted at ${first.target} and ${target}, which get separate volumes: use a named volume`,
-    );
+    context.note`BindSplit: ${where} is mounted at ${first.target} and ${target}, which get separate volumes: use a named volume`;
   const path = isSeparate ? target : first.target;
   const name = uniqueObjectName(
     context,

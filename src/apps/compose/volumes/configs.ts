@@ -57,11 +57,9 @@ export async function mountConfigOrSecret(
   const hasSpecificOwner = sourceFile !== undefined || uid !== "0" || gid !== "0";
   const keepsMode = isWorldReadable(fileMode) || !hasSpecificOwner;
   if (!keepsMode || (sourceFile === undefined && hasSpecificOwner))
-    context.note(
-      `services.${service}.${section}: ${source} is owned by root and readable by all users of the container`,
-    );
+    context.note`ConfigOwnedByRoot: services.${service}.${section}: ${source} is owned by root and readable by all users of the container`;
   if (sourceFile === undefined)
-    context.note(`services.${service}.${section}: unlike with Compose, ${source} is read-only`);
+    context.note`ConfigReadOnly: services.${service}.${section}: unlike with Compose, ${source} is read-only`;
   // The suffix keeps a config apart from a secret of the same name.
   const secretName = isSecret ? name : `${name}.config`;
   const copy = filesToSecret(

@@ -89,7 +89,8 @@ function volumesOf(
       context.reject(
         `${fieldPath}: ${other} lists no volumes, and those of its image cannot be shared. List them in ${other}`,
       );
-    else context.note(`${fieldPath} shares the volumes that ${other} lists, but not other VOLUMEs of its image`);
+    else
+      context.note`ImageVolumesNotShared: ${fieldPath} shares the volumes that ${other} lists, but not other VOLUMEs of its image`;
     return shared.map(({ from, volume }) => ({
       from,
       volume: mode === "ro" ? { ...volume, read_only: true } : volume,

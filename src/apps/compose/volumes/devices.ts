@@ -13,7 +13,7 @@ export async function mountDevices(
   for (const { source, target = source, permissions } of devices ?? []) {
     if (isCdiDevice(source)) continue;
     if (!source.startsWith("/")) {
-      context.note(`services.${service}.devices: ${source} is not supported and is ignored: give the device's path`);
+      context.note`IgnoredDevice: services.${service}.devices: ${source} is not supported and is ignored: give the device's path`;
       continue;
     }
     // Always set the hostPath type. Without a type, a directory would be created at the path of an unplugged device.

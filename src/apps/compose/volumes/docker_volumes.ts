@@ -46,7 +46,7 @@ export async function mountVolume(
     const { deploy, scale } = context.specs.get(service) ?? {};
     collector.recordMount(volume, anonymousVolumeIdentity(serviceNames, target), { type: "claim", name: claim });
     if ((deploy?.replicas ?? scale ?? 1) > 1)
-      context.note(`services.${service}.volumes: unlike in Docker, all replicas share the volume at ${target}`);
+      context.note`ReplicasShareVolume: services.${service}.volumes: unlike in Docker, all replicas share the volume at ${target}`;
     collector.pod.needsExclusiveAccess = true;
     return collector.add({ persistentVolumeClaim: { claimName: claim } }, mountFields);
   }

@@ -12,7 +12,7 @@ export function mountTmpfs(
   options: readonly string[],
 ) {
   for (const option of options.filter((one) => !tmpfsOptionPattern.test(one)))
-    context.note(`services.${service}.tmpfs: the option ${option} is not supported and is ignored`);
+    context.note`IgnoredTmpfsOption: services.${service}.tmpfs: the option ${option} is not supported and is ignored`;
   const size = options.map((option) => /^size=(\d+[kmg]?)$/i.exec(option)?.[1]).find(Boolean);
   collector.add({ emptyDir: memoryEmptyDir(size, service) }, { mountPath: target });
   collector.tmpfs[target] = options.filter((option) => tmpfsOptionPattern.test(option));

@@ -1,4 +1,5 @@
 import { describe, expect, test } from "bun:test";
+import { textsOf } from "../../../wherry_api/deploy/note.ts";
 import { buildFailedError } from "../../builds/protocol.ts";
 import type { DeployContext } from "../context.ts";
 import type { DeployInput } from "../read/input.ts";
@@ -197,11 +198,11 @@ describe("a Dockerfile without a Compose file", () => {
     expect((await read(symfony)).isDockerfileApp).toBe(true);
     const files = { Dockerfile, "test/compose.yaml": "services:\n  mock: {image: mock}" };
     expect((await read(files, { host: "a.example.com" })).problem).toContain("both Dockerfile and test/compose.yaml");
-    expect((await read(files)).notes[0]).toContain("test/compose.yaml is deployed");
+    expect(textsOf((await read(files)).notes)[0]).toContain("test/compose.yaml is deployed");
   });
 
   test("is still used for an existing app after a Compose file is added", async () => {
     const { notes } = await read(projectFiles({ db: { image: "postgres" } }), { isDockerfileApp: true });
-    expect(notes).toContain("compose.yaml is skipped, because this app is deployed from Dockerfile");
+    expect(textsOf(notes)).toContain("compose.yaml is skipped, because this app is deployed from Dockerfile");
   });
 });

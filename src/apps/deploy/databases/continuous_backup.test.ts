@@ -41,7 +41,7 @@ test.each([
   expect(await plan(cluster, compose(fields))).toMatchObject({ isOn: false, notes: [] });
   expect(await plan(cluster, compose(fields), "on")).toMatchObject({
     ...{ isOn: true, args: [...own, ...archiveArgs], archived: ["db"], problems: [] },
-    notes: [expect.stringContaining("db restarts once")],
+    notes: [{ code: "ContinuousBackupOn", values: ["db"] }],
   });
 });
 

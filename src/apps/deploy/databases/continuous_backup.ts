@@ -1,10 +1,12 @@
 /** The mark, the arguments and the refusals of `--continuous-backup`. See DESIGN.md. Pure. */
+
 import { equalJson } from "../../../lib/json/fields.ts";
 import {
   archiveArgs,
   continuousBackupAnnotation,
   hasContinuousBackupMark,
 } from "../../../wherry_api/deploy/databases.ts";
+import { noteOf } from "../../../wherry_api/deploy/note.ts";
 import { backupAnnotation } from "../../../wherry_api/storage/volume_backup.ts";
 import { isAddedDatabase } from "../../compose/databases.ts";
 import type { Bundle } from "../bundle.ts";
@@ -120,8 +122,8 @@ export function planContinuousBackup({ observed, bundle, changes, allChanges }: 
     problems,
     notes: switched.map((one) =>
       isOn(one)
-        ? `${one.next.name} restarts once, to get continuous backups. They need a backup schedule, and begin with its next backup`
-        : `${one.next.name} restarts without continuous backups, so later writes are only in the scheduled backups`,
+        ? noteOf`ContinuousBackupOn: ${one.next.name} restarts once, to get continuous backups. They need a backup schedule, and begin with its next backup`
+        : noteOf`ContinuousBackupOff: ${one.next.name} restarts without continuous backups, so later writes are only in the scheduled backups`,
     ),
     turnedOn: bundle.copyOf === undefined ? switched.filter(isOn).map(({ next }) => next.name) : [],
   };

@@ -15,6 +15,6 @@ export async function flushLog(context: DeployContext, workload: LiveObject): Pr
   const request = databaseRequest("flush", { namespace, app: projectOf(workload) ?? "", service });
   await context.api.json(request).catch((error: unknown) => {
     const text = `the last writes of ${service} may not be in its continuous backup: ${describeError(error)}`;
-    return context.report({ type: "note", text });
+    return context.report({ type: "note", code: "LogNotFlushed", text });
   });
 }

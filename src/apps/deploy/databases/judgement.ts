@@ -43,7 +43,7 @@ export async function prepareJudgement(
     const reachable = namesOf([...open]);
     for (const other of open) for (const one of servers) if (dependsOn(one, other)) open.add(one);
     const text = `${namesOf([...open])} cannot be checked during the stop, because ${reachable} would be open to visitors, on a port of the host or a shared network`;
-    await context.report({ type: "note", text });
+    await context.report({ type: "note", code: "NotCheckedDuringStop", text });
   }
   const judged = [...servers].filter((one) => !open.has(one));
   if (judged.length === 0) return async () => {};

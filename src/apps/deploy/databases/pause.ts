@@ -88,7 +88,7 @@ export async function withPause<T>(
       // If the lock or the connection is lost, the next holder of the lock ends the pause.
       await endPause(context, id, database.name).catch(async (cause: unknown) => {
         const text = `${id.name} is still stopped: ${describeError(cause)}. The server keeps trying to start it`;
-        if (!context.signal?.aborted) await context.report({ type: "note", text });
+        if (!context.signal?.aborted) await context.report({ type: "note", code: "StillStopped", text });
       });
       throw error;
     });
@@ -257,7 +257,7 @@ async function retire(context: DeployContext, { objects }: ClusterSnapshot, clai
   const text = isDeleted
     ? `the data of the previous version, in the volume ${claim.name}, goes to the trash`
     : `the data of the previous version stays in the volume ${claim.name}. When you no longer need it, run: wherry delete pvc ${claim.name} -n ${claim.namespace}`;
-  await context.report({ type: "note", text });
+  await context.report({ type: "note", code: "OldDataKept", text });
 }
 
 /** Creates the views and triggers that MariaDB's swap drops. The app starts even if that fails. */
@@ -282,5 +282,5 @@ async function settle(
       `${service} may lack its views, triggers and routines after the import: ${describeError(error)}`,
   );
   context.signal?.throwIfAborted();
-  if (problem) await context.report({ type: "error", text: problem });
+  if (problem) await context.report({ type: "error", code: "ImportFailed", text: problem });
 }

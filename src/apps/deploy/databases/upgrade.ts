@@ -9,6 +9,7 @@ import { fieldOf } from "../../../lib/record.ts";
 import { stoppedKey } from "../../../wherry_api/deploy/compose_label.ts";
 import { hasContinuousBackupMark, pauseAnnotation } from "../../../wherry_api/deploy/databases.ts";
 import { hasFailoverMark } from "../../../wherry_api/deploy/failover.ts";
+import { noteOf } from "../../../wherry_api/deploy/note.ts";
 import { unprotectedNote } from "../../../wherry_api/storage/continuous_backup.ts";
 import type { DeployContext } from "../context.ts";
 import { type CheckedPlan, liveObject } from "../dry_run.ts";
@@ -88,7 +89,8 @@ export async function upgradeDatabase(
     await waitForCopy(context, created, readyTimeoutMs);
     const copiedMs = clock.monotonicMs();
     for (const line of await lastLogLines(context, refOf(job), {}, 100))
-      if (line.startsWith(droppedSettingText)) await context.report({ type: "note", text: line });
+      if (line.startsWith(droppedSettingText))
+        await context.report({ type: "note", code: "SettingDropped", text: line });
     await judge();
     if (hasFailoverMark(manifest.object)) {
       await say("waiting until a failover can no longer undo the copy");
@@ -121,10 +123,9 @@ export async function upgradeDatabase(
     ? `. ${unprotectedNote}`
     : ". Take a backup, because the earlier ones have the previous version";
   const storage = newClaim === undefined ? upgrade.storage : `the volume ${newClaim}`;
-  await context.report({
-    type: "note",
-    text: `${service} is upgraded to PostgreSQL ${to}, after a stop of ${humanDuration(stopMs)}. It stays on ${storage}, also in a rollback${unprotected}`,
-  });
+  await context.report(
+    noteOf`DatabaseUpgraded: ${service} is upgraded to PostgreSQL ${to}, after a stop of ${humanDuration(stopMs)}. It stays on ${storage}, also in a rollback${unprotected}`,
+  );
   return live.metadata?.uid;
 }
 

@@ -1,6 +1,7 @@
 import { expect, test } from "bun:test";
 import { engineOf, postgresOfImage } from "../../../wherry_api/deploy/databases.ts";
 import type { ExactImage } from "../../../wherry_api/deploy/exact_images.ts";
+import { textsOf } from "../../../wherry_api/deploy/note.ts";
 import { databaseService, databasesOf } from "../../compose/databases.ts";
 import type { Bundle } from "../bundle.ts";
 import {
@@ -189,7 +190,7 @@ test.each<[Partial<Bundle>, AppVersion]>([
   const claim = upgraded.services?.includes("other:") ? "other" : "data-pg18";
   expect([plan.problems, plan.hazards]).toEqual([[], []]);
   expect(resultOf(plan)).toBe(`postgres:18 on ${claim}, claims: ${claim === "other" ? "" : claim}`);
-  expect(plan.notes.join()).toContain("db stays on postgres:18 with its current data");
+  expect(textsOf(plan.notes).join()).toContain("db stays on postgres:18 with its current data");
   expect(plan.record?.services.find(({ name }) => name === "db")?.mounts).toMatchObject([{ backing: { name: claim } }]);
 });
 
@@ -203,7 +204,7 @@ test("a rollback returns to the old claim only if it is back, and the owner says
   const rollBack = (history: ScenarioStep[], options: AppVersion) =>
     planWith([app("17"), app("18"), ...history], { ...app("17"), ...options }, () => ({ copyOf: "release" }));
   const allow = ["data:db:version"];
-  expect((await rollBack([], {})).notes.join()).toContain(
+  expect(textsOf((await rollBack([], {})).notes).join()).toContain(
     "lacks every write since the upgrade, add --allow data:db:version",
   );
   expect(resultOf(await rollBack([], { allow }))).toBe("postgres:17 on data, claims: data");

@@ -1,7 +1,9 @@
 /** Compares the next image and mount of each PostgreSQL with what runs. See "Versions" in DESIGN.md. Pure. */
+
 import { anyObject } from "../../../client/rest/object.ts";
 import { hasContinuousBackupMark, withoutUpgradeSuffix } from "../../../wherry_api/deploy/databases.ts";
 import { exactImageOf } from "../../../wherry_api/deploy/exact_images.ts";
+import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
 import type { Bundle } from "../bundle.ts";
 import type { Manifest } from "../manifest.ts";
 import { lastApplied } from "../patch/last_applied.ts";
@@ -31,7 +33,7 @@ import { withArchiving } from "./continuous_backup.ts";
 interface Outcome {
   readonly bundle?: Bundle;
   readonly problem?: string;
-  readonly note?: string;
+  readonly note?: Note;
   readonly hazard?: Hazard;
   readonly upgrade?: Upgrade;
   /** True if the service stays as it runs, although the bundle has an earlier version. */
@@ -244,7 +246,7 @@ function earlierMajor(database: Database): Outcome | undefined {
         `${name} would return to ${loss}`,
         "To keep those writes, omit --allow",
       ),
-      note: `${name} returns to ${loss}. Those stay in ${describeBacking(old.backing)}`,
+      note: noteOf`DatabaseReturns: ${name} returns to ${loss}. Those stay in ${describeBacking(old.backing)}`,
       replaces,
     };
   const kept = isNamed ? undefined : asItRuns(database);
@@ -253,7 +255,11 @@ function earlierMajor(database: Database): Outcome | undefined {
   const advice = isRelease
     ? offer
     : `, because the saved ${next.image} cannot read it. To change ${name}, name its version`;
-  return { bundle: kept, isKept: true, note: `${name} stays on ${before.image} with its current data${advice}` };
+  return {
+    bundle: kept,
+    isKept: true,
+    note: noteOf`DatabaseStays: ${name} stays on ${before.image} with its current data${advice}`,
+  };
 }
 
 /** The storage of the release's version, if it was left in place, or an undelete or a restore has brought it back. */

@@ -77,7 +77,7 @@ async function waitForCondition(
   const startOutcome = await awaitOutcome(context, () => workloadOutcome(context, dependency), deadlineMs);
   if (startOutcome === "pending") return timeoutResult("started");
   if (startOutcome !== "ok") {
-    await context.report({ type: "error", text: `${name}: ${startOutcome.problem}` });
+    await context.report({ type: "error", code: startOutcome.code, text: `${name}: ${startOutcome.problem}` });
     return { failedService: name };
   }
   if (condition === "service_started") return "met";

@@ -14,7 +14,7 @@ import type { DeployContext } from "../context.ts";
 import { interruptedUpgradeNote, type UpgradeOptions, upgradeDatabase } from "../databases/upgrade.ts";
 import { waitUntilEstablished } from "../definitions.ts";
 import { type CheckedPlan, isOmittedFromOutput, keyOfStep, liveObject, targetOf } from "../dry_run.ts";
-import { failureTexts } from "../failure_text.ts";
+import { failureCodeOf, failureTexts } from "../failure_text.ts";
 import { keyOf, type Manifest, refOf, type Target } from "../manifest.ts";
 import { type ApplyObjectResult, applyObject, createObject } from "../objects.ts";
 import { exitedPodsOf } from "../plan/exited.ts";
@@ -181,10 +181,14 @@ export class Execution {
         await this.#reportUnmet(targetOf(step), object, error);
         return false;
       }
+      const code = failureCodeOf(
+        error,
+        step.type === "pull" ? "PullFailed" : this.#upgradeOf(step) ? "UpgradeFailed" : undefined,
+      );
       for (const text of failureTexts(targetOf(step), error)) {
         const message =
           step.type === "pull" ? `${text.replace(/\.\s*$/, "")}. The running version was left alone` : text;
-        await context.report({ type: "error", text: message });
+        await context.report({ type: "error", code, text: message });
       }
       return false;
     }
@@ -196,8 +200,9 @@ export class Execution {
     const text = `${name} was not applied because ${failedService} ${problem}`;
     if (!this.#reportedCauses.has(failedService)) {
       this.#reportedCauses.add(failedService);
+      const code = isFailedJob ? "JobFailed" : "DependencyFailed";
       const hint = `For details, run: ${whyCommand(failedService, namespace, object)}`;
-      await this.#context.report({ type: "error", text: `${text}. ${hint}`, ...(isFailedJob && { isFailedJob }) });
+      await this.#context.report({ type: "error", code, text: `${text}. ${hint}` });
     } else if (kind.kind !== "CronJob") await this.#context.report({ type: "progress", text });
   }
 
@@ -387,7 +392,7 @@ export class Execution {
     } else if (this.#mayWriteRecord && !(await writeRecord(api, record))) {
       this.#mayWriteRecord = false;
       const text = `later deploys can check less, because the record of ${record.id.name} is not saved. That needs the right to write ConfigMaps in the namespace ${record.id.namespace}`;
-      await this.#context.report({ type: "note", text });
+      await this.#context.report({ type: "note", code: "RecordNotSaved", text });
     }
     return record;
   }

@@ -13,6 +13,6 @@ test.each([undefined, { conversions: [], laterConversions: [], isTurnedOn: true,
     const context = { api: { json }, report: (event: DeployEvent) => events.push(event) } as unknown as DeployContext;
     const bundle = { namespace: "shop", project: "shop" } as Bundle;
     expect(await finishFailover(context, bundle, plan, [])).toBe(true);
-    expect(events).toEqual([{ type: "note", text: expect.stringMatching(/^cannot check .*no leader/) }]);
+    expect(events).toMatchObject([{ type: "note", text: expect.stringMatching(/^cannot check .*no leader/) }]);
   },
 );

@@ -1,4 +1,5 @@
 /** Asks the cluster to check and convert an app's volumes, and follows that (volumes/convert/DESIGN.md). */
+
 import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { findObject, readAnyList } from "../../../client/rest/object.ts";
 import { sleep } from "../../../env/clock.ts";
@@ -15,6 +16,7 @@ import {
   type ConversionRequest,
   conversionsPath,
 } from "../../../wherry_api/deploy/failover.ts";
+import { noteOf } from "../../../wherry_api/deploy/note.ts";
 import { imageVolumeKey, imageVolumeOf } from "../../../wherry_api/storage/image_volumes.ts";
 import { localPathProvisioner } from "../../../wherry_api/storage/local_path.ts";
 import type { Bundle } from "../bundle.ts";
@@ -57,7 +59,8 @@ export async function requestConversion(
 export async function convertVolumes(context: DeployContext, namespace: string, plan: FailoverPlan): Promise<void> {
   const { api, clock, signal } = context;
   const { problems, id } = await requestConversion(context, namespace, plan, false);
-  if (id === undefined) throw new DeployError(`nothing was changed, because ${problems.join("\n  ")}`);
+  if (id === undefined)
+    throw new DeployError(`nothing was changed, because ${problems.join("\n  ")}`, "ConversionFailed");
   const goesOn = "the conversion of the volumes continues on the servers. To finish the deploy, run it again";
   const stopListening = context.onInterrupt?.(() => [goesOn]);
   const read = () =>
@@ -77,6 +80,7 @@ export async function convertVolumes(context: DeployContext, namespace: string, 
       if (state === "failed")
         throw new DeployError(
           `cannot convert the volumes: ${message.replace(/\.$/, "")}. The app keeps its data and its version. Deploy again when that is fixed`,
+          "ConversionFailed",
         );
       if (message !== shown && message !== "") await context.report({ type: "progress", text: message });
       shown = message;
@@ -103,13 +107,13 @@ export async function finishFailover(
   } catch (error) {
     context.signal?.throwIfAborted();
     const text = `the app is deployed, but failover is incomplete: ${describeError(error)}`;
-    await context.report({ type: "error", text });
+    await context.report({ type: "error", code: "ConversionFailed", text });
     return false;
   }
   const note = await localImageVolumesNote(context, bundle).catch(
     (error: unknown) => `cannot check what failover protects: ${describeError(error)}. To see that, run: wherry status`,
   );
-  if (note !== undefined) await context.report({ type: "note", text: note });
+  if (note !== undefined) await context.report({ type: "note", code: "ImageVolumeNotProtected", text: note });
   else if (plan !== undefined) await reportWhenArmed(context, applied);
   return true;
 }
@@ -129,6 +133,7 @@ async function convertNewlyMounted(
     if (!(await waitForOldPodsToStop(context, user)))
       throw new DeployError(
         `the previous version of ${user.name} still uses its data. Deploy again when it has stopped`,
+        "ConversionFailed",
       );
   await convertVolumes(context, namespace, { ...plan, conversions });
 }
@@ -170,15 +175,13 @@ async function reportWhenArmed(context: DeployContext, applied: readonly Manifes
     if (paths.size === 0 || clock.monotonicMs() > deadlineMs || signal?.aborted) break;
   }
   if (local.length > 0)
-    await report({
-      type: "note",
-      text: `failover does not protect ${local.join(", ")}, whose class keeps the data on one server. To convert it, set driver_opts.class to replicated`,
-    });
+    await report(
+      noteOf`VolumeNotProtected: failover does not protect ${local.join(", ")}, whose class keeps the data on one server. To convert it, set driver_opts.class to replicated`,
+    );
   if (paths.size > 0)
-    await report({
-      type: "note",
-      text: `failover does not protect ${[...paths.keys()].join(", ")} yet: the first copy is still in progress, or the server has no watchdog. To see which, run: wherry status`,
-    });
+    await report(
+      noteOf`FailoverNotArmed: failover does not protect ${[...paths.keys()].join(", ")} yet: the first copy is still in progress, or the server has no watchdog. To see which, run: wherry status`,
+    );
   if (local.length + turnedOff.length + paths.size === 0)
     await report({
       type: "progress",

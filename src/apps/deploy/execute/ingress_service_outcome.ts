@@ -12,6 +12,7 @@ import { ingressRouteKind } from "../../../kinds/traefik/objects.ts";
 import { fieldOf, listAt } from "../../../lib/record.ts";
 import { portsAvailableCondition, portsHeldCondition } from "../../../wherry_api/networking/held_ports.ts";
 import { hostTakenReason, recordedHostRoles, rulesAcceptedReason } from "../../../wherry_api/networking/host_record.ts";
+import type { FailureCode } from "../failure_code.ts";
 import type { ObjectRef } from "../manifest.ts";
 import { isClosedByLabels } from "../record/exposure.ts";
 import { ignoreForbiddenOrNotFound } from "../record/store.ts";
@@ -23,7 +24,12 @@ import { ignoreForbiddenOrNotFound } from "../record/store.ts";
 export type Outcome =
   | "ok"
   | "pending"
-  | { readonly problem: string; readonly mayBeTransient?: boolean; readonly isBeingReleased?: boolean };
+  | {
+      readonly code: FailureCode;
+      readonly problem: string;
+      readonly mayBeTransient?: boolean;
+      readonly isBeingReleased?: boolean;
+    };
 
 /**
  * How long to wait for a result. This must exceed the 5 s that Wherry's ingress controller takes to report a rejected
@@ -61,7 +67,9 @@ async function routeOutcome(api: RestClient, ref: ObjectRef): Promise<Outcome> {
   );
   for (const { cause, reason, warning, isBeingReleased } of checks) {
     const problem = cause === "refused" || cause === "portTaken" ? reason : warning;
-    if (problem !== undefined) return { problem, mayBeTransient: true, ...(isBeingReleased && { isBeingReleased }) };
+    const code = cause === "portTaken" ? "PortTaken" : "RouteRefused";
+    if (problem !== undefined)
+      return { code, problem, mayBeTransient: true, ...(isBeingReleased && { isBeingReleased }) };
   }
   if (checks.some(({ cause }) => cause === "unknownClass" || cause === "incomplete")) return "ok";
   // An IngressRoute has no status.
@@ -84,7 +92,8 @@ async function acceptedOutcome(api: RestClient, { apiVersion, kind, namespace, n
     );
   if (conditions.length === 0) return "pending";
   if (conditions.some((one) => fieldOf(one, "status") === "True")) return "ok";
-  return { problem: `the route is refused: ${fieldOf(conditions[0], "message")}`, mayBeTransient: true };
+  const problem = `the route is refused: ${fieldOf(conditions[0], "message")}`;
+  return { code: "RouteRefused", problem, mayBeTransient: true };
 }
 
 /**
@@ -114,7 +123,8 @@ async function hostsOutcome(
   const [latestEvent] = (await readList(api, eventKind, namespace, { fieldSelector }))
     .filter(({ reason }) => reason === rulesAcceptedReason || reason === hostTakenReason)
     .sort((a, b) => Date.parse(b.lastTimestamp ?? "") - Date.parse(a.lastTimestamp ?? ""));
-  if (latestEvent?.reason === hostTakenReason) return { problem: latestEvent.message ?? "", mayBeTransient: true };
+  if (latestEvent?.reason === hostTakenReason)
+    return { code: "RouteRefused", problem: latestEvent.message ?? "", mayBeTransient: true };
   return ungrantedHosts.length === 0 && hasAddress ? "ok" : "pending";
 }
 
@@ -130,7 +140,11 @@ async function addressOutcome(api: RestClient, { namespace, name }: ObjectRef): 
       failedCondition.reason === "PortTaken"
         ? ". The port is published automatically once it is free, which can be five minutes after a process exits"
         : "";
-    return { problem: `cannot publish ${ports}: ${failedCondition.message}${portHoldHint}`, mayBeTransient: true };
+    return {
+      code: "PortPending",
+      problem: `cannot publish ${ports}: ${failedCondition.message}${portHoldHint}`,
+      mayBeTransient: true,
+    };
   }
   if (spec.type === "LoadBalancer") return loadBalancer?.ingress?.length ? "ok" : "pending";
   return spec.externalIPs?.length && !conditions.some(({ type }) => type === portsHeldCondition) ? "pending" : "ok";

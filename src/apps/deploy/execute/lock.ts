@@ -9,6 +9,7 @@ import { rfc3339Micro, sleep } from "../../../env/clock.ts";
 import { leaseKind } from "../../../kinds/coordination/lease.ts";
 import { isAlreadyExists, isConflict, isForbidden, isNotFound } from "../../../kinds/meta/status_error.ts";
 import { fieldOf } from "../../../lib/record.ts";
+import { noteOf } from "../../../wherry_api/deploy/note.ts";
 import { objectName } from "../../compose/names.ts";
 import { type DeployContext, DeployError } from "../context.ts";
 import { describeRbacDenial } from "../failure_text.ts";
@@ -144,7 +145,7 @@ class Lock {
         currentLease = await findObject(api, this.#path);
         if (currentLease === undefined) return await this.#take(undefined);
         if (lastObserved === undefined)
-          await this.#report("progress", `waiting for another deploy of ${this.#id.name}`);
+          await this.#context.report({ type: "progress", text: `waiting for another deploy of ${this.#id.name}` });
         const [version, nowMs] = [currentLease.metadata?.resourceVersion, clock.monotonicMs()];
         if (lastObserved === undefined || lastObserved.version !== version) lastObserved = { version, atMs: nowMs };
         const isExpired = nowMs - lastObserved.atMs >= expiryMs;
@@ -158,7 +159,7 @@ class Lock {
       } catch (error) {
         const denialMessage = isForbidden(error) ? describeRbacDenial(error) : undefined;
         if (denialMessage !== undefined)
-          await this.#report("note", `simultaneous deploys are not detected, because ${denialMessage}`);
+          await this.#context.report(noteOf`NoLock: simultaneous deploys are not detected, because ${denialMessage}`);
         if (isForbidden(error) || (isNotFound(error) && currentLease === undefined)) return false;
         if (!isConflict(error) && !isAlreadyExists(error) && !isNotFound(error)) throw error;
       }
@@ -166,6 +167,7 @@ class Lock {
     }
     throw new DeployError(
       `nothing was changed, because ${this.#id.name} is still being deployed after ${timeoutMs / 60_000} minutes. Try again when that deploy has finished`,
+      "Conflict",
     );
   }
 
@@ -173,14 +175,14 @@ class Lock {
     const [, source, commit] = /^source\/([a-z0-9-]+)@([0-9a-f]+)$/.exec(holderOf(lease)) ?? [];
     if (source === undefined) return;
     const text = `the commit ${commit} of the source ${source} is not completely applied. To apply it, which starts its services, run: wherry source sync ${source}`;
-    await this.#report("note", text);
+    await this.#context.report({ type: "note", code: "CommitNotApplied", text });
   }
 
   async waitForPreviousHolder(): Promise<void> {
     const { clock, signal } = this.#context;
     const remainingMs = this.#previousHolderDeadlineMs - clock.monotonicMs();
     if (remainingMs <= 0) return;
-    await this.#report("progress", `stopping the other deploy of ${this.#id.name}`);
+    await this.#context.report({ type: "progress", text: `stopping the other deploy of ${this.#id.name}` });
     await sleep(clock, remainingMs, signal);
   }
 
@@ -275,9 +277,5 @@ class Lock {
         : { method: "PUT", path: this.#path, body };
     this.#lease = anyObject(await api.json(request));
     this.#renewedAtMs = startMs;
-  }
-
-  async #report(type: "note" | "progress", text: string): Promise<void> {
-    await this.#context.report({ type, text });
   }
 }

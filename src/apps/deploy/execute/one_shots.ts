@@ -123,7 +123,7 @@ export class OldWriters {
           return `${writer.name} has not been started again yet: ${describeError(error)}`;
         },
       );
-      if (text !== undefined) await this.#context.report({ type: "error", text });
+      if (text !== undefined) await this.#context.report({ type: "error", code: "DependencyFailed", text });
     }
   }
 }

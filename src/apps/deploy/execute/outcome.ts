@@ -8,6 +8,7 @@ import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { isForbidden } from "../../../kinds/meta/status_error.ts";
 import { isRecord } from "../../../lib/record.ts";
+import { noteOf } from "../../../wherry_api/deploy/note.ts";
 import { hostReleaseDelayMinutes } from "../../../wherry_api/networking/host_record.ts";
 import type { DeployContext } from "../context.ts";
 import { type Manifest, podSpecOf, refOf } from "../manifest.ts";
@@ -54,18 +55,19 @@ async function hostPortOutcome(
     pods.some(({ metadata }) => metadata.uid === involvedObject.uid),
   );
   if (conflict === undefined) return "ok";
-  return { problem: `${conflict.message}. After you free the port, delete the pod ${conflict.involvedObject.name}` };
+  const problem = `${conflict.message}. After you free the port, delete the pod ${conflict.involvedObject.name}`;
+  return { code: "PortTaken", problem };
 }
 
 /**
  * Polls `check` until the outcome is known. A possibly transient problem (`mayBeTransient`) is returned only after it
  * has lasted for `transientProblemGraceMs`.
  */
-export async function awaitOutcome(
+export async function awaitOutcome<Problem extends { readonly problem: string; readonly mayBeTransient?: boolean }>(
   context: DeployContext,
-  check: () => Promise<Outcome>,
+  check: () => Promise<"ok" | "pending" | Problem>,
   deadlineMs: number,
-): Promise<Outcome> {
+): Promise<"ok" | "pending" | Problem> {
   const { clock } = context;
   let problemSinceMs: number | undefined;
   for (let round = 1; ; round++) {
@@ -102,11 +104,12 @@ export async function reportHostAndPortConflicts<T extends Workload>(
   for (const manifest of manifests) {
     const check = () => ingressOrServiceOutcome(context.api, refOf(manifest));
     let outcome = isChanged(manifest) ? await awaitOutcome(context, check, deadlineMs) : await check();
-    if (isBeingReleased(outcome)) await context.report({ type: "note", text: `waiting, because ${outcome.problem}` });
+    if (isBeingReleased(outcome)) await context.report(noteOf`WaitingForRelease: waiting, because ${outcome.problem}`);
     while (isBeingReleased(outcome) && context.clock.monotonicMs() < releaseDeadlineMs)
       outcome = await awaitOutcome(context, check, releaseDeadlineMs);
-    if (typeof outcome !== "string")
-      await context.report({ type: "error", text: `${manifest.kind.kind} ${manifest.name}: ${outcome.problem}` });
+    if (typeof outcome === "string") continue;
+    const text = `${manifest.kind.kind} ${manifest.name}: ${outcome.problem}`;
+    await context.report({ type: "error", code: outcome.code, text });
   }
 }
 
@@ -126,10 +129,9 @@ export async function reportMissingImageVolumeData(
       const pods = (await judgeWorkload(context, workload))?.pods ?? [];
       for (const { involvedObject, message } of events)
         if (pods.some(({ metadata }) => metadata.uid === involvedObject.uid))
-          await context.report({
-            type: "note",
-            text: `${workload.name} has lost data: ${message}. To get the data back from a backup, use wherry restore`,
-          });
+          await context.report(
+            noteOf`DataLost: ${workload.name} has lost data: ${message}. To get the data back from a backup, use wherry restore`,
+          );
     }
   }
 }
@@ -158,9 +160,10 @@ export async function reportOutcomes(context: DeployContext, manifests: readonly
   for (const [at, { name, namespace, object }] of watched.entries()) {
     const outcome = outcomes[at] ?? "ok";
     const hint = `For details, run: ${whyCommand(name.replace(/-published$/, ""), namespace, object)}`;
-    if (outcome === "pending") await context.report({ type: "note", text: `${name} has not started yet. ${hint}` });
-    else if (outcome !== "ok")
-      await context.report({ type: "error", text: `${name}: ${outcome.problem.replace(/\.\s*$/, "")}. ${hint}` });
+    if (outcome === "pending") await context.report(noteOf`NotStartedYet: ${name} has not started yet. ${hint}`);
+    if (typeof outcome === "string") continue;
+    const text = `${name}: ${outcome.problem.replace(/\.\s*$/, "")}. ${hint}`;
+    await context.report({ type: "error", code: outcome.code, text });
   }
   await reportMissingImageVolumeData(
     context,

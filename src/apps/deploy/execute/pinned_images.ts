@@ -134,7 +134,7 @@ export async function pinnedImages(
         );
       images.set(name, previousImage.reference);
       const text = `${name} keeps its image, although ${image} ${isPulledAtStart({ image, imagePullPolicy }) ? "may be" : "is"} now another one. To update it, ${howToUpdate}`;
-      await report({ type: "note", text });
+      await report({ type: "note", code: "KeptImage", text });
     }
   }
   return images;

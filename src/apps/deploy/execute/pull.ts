@@ -57,7 +57,7 @@ export class RegistryError extends DeployError {
   readonly reason: "unavailable" | "rejected" | "notAsked";
 
   constructor(message: string, { image, reason }: Pick<RegistryError, "image" | "reason">) {
-    super(message);
+    super(message, reason === "rejected" ? "WrongImage" : "RegistryAway");
     this.image = image;
     this.reason = reason;
   }
@@ -82,7 +82,7 @@ export async function pullImages(context: DeployContext, manifest: Manifest, obs
   const skipReason = results.find((result) => typeof result === "string");
   if (skipReason === undefined || live === undefined || live.kind === "Job") return;
   const text = `${imageList(containers)} is pulled only when ${manifest.name} is replaced: ${skipReason}`;
-  await context.report({ type: "note", text });
+  await context.report({ type: "note", code: "PullSkipped", text });
 }
 
 const imageList = (containers: readonly Container[]) => [...new Set(containers.map(({ image }) => image))].join(", ");

@@ -80,6 +80,6 @@ export async function waitForOldPodsToStop(context: DeployContext, workload: Man
   const text = refusal
     ? `${name} still runs its previous version: ${refusal.message}`
     : `${name} still runs its previous version, because the new one ${cause}. For details, run: ${whyCommand(name, namespace, workload.object)}`;
-  await context.report({ type: "note", text });
+  await context.report({ type: "note", code: "OldVersionRuns", text });
   return false;
 }

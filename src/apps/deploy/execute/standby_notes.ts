@@ -1,10 +1,12 @@
 /** Repeats the leader's verdict if a deploy has left a replicated volume's standby unable to run its workloads. */
+
 import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { findObject } from "../../../client/rest/object.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
 import { replicatedDriver, standbyObstacleAnnotation } from "../../../kinds/storage/replicated.ts";
 import { volumeAnnotations } from "../../../kinds/storage/volume_annotations.ts";
 import { fieldOf } from "../../../lib/record.ts";
+import { noteOf } from "../../../wherry_api/deploy/note.ts";
 import type { DeployContext } from "../context.ts";
 import { liveObject } from "../dry_run.ts";
 import type { Manifest } from "../manifest.ts";
@@ -36,9 +38,8 @@ export async function reportStandbyObstacles(
     );
     if (obstacle === undefined || obstacle === before || shown.has(obstacle)) continue;
     shown.add(obstacle);
-    await report({
-      type: "note",
-      text: `the volume ${claim.name} is copied to a standby, but its service would not start there: ${obstacle}`,
-    });
+    await report(
+      noteOf`StandbyObstacle: the volume ${claim.name} is copied to a standby, but its service would not start there: ${obstacle}`,
+    );
   }
 }

@@ -3,6 +3,7 @@
 import type { RestClient } from "../../../client/rest/api_connection.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
 import { secretKind } from "../../../kinds/core/secret.ts";
+import { uniqueNotes } from "../../../wherry_api/deploy/note.ts";
 import type { ForkRecord } from "../../../wherry_api/storage/fork.ts";
 import type { Bundle } from "../bundle.ts";
 import { DeployError } from "../context.ts";
@@ -51,7 +52,7 @@ export function bundleInFork(bundle: Bundle, fork: ForkRecord): Bundle {
     isKind(one, "PersistentVolumeClaim") && isUsedBy(bundle.manifests, one) && !isUsedBy(rewritten, one);
   const keys = rewritten.map(targetKey);
   const replaced = new Map(results.flatMap((result) => [...result.replaced]));
-  const notes = [...new Set(results.flatMap((result) => result.notes))];
+  const notes = uniqueNotes(results.flatMap((result) => result.notes));
   return {
     ...bundle,
     manifests: rewritten.filter((one, at) => keys.indexOf(targetKey(one)) === at && !isReplacedClaim(one)),

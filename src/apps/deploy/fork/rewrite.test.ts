@@ -1,6 +1,7 @@
 import { expect, test } from "bun:test";
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { fieldOf, listAt } from "../../../lib/record.ts";
+import { textsOf } from "../../../wherry_api/deploy/note.ts";
 import type { ForkRecord } from "../../../wherry_api/storage/fork.ts";
 import { rewriteForFork } from "./rewrite.ts";
 
@@ -57,7 +58,7 @@ test.each([
 test.each(["/var/run/docker.sock", "/proc", "/dev/sda"])("%s is not mounted", (path) => {
   const { object, notes } = rewrite(podWith({ hostPath: { path } }));
   expect(object?.spec).toEqual({ volumes: [], containers: [{ name: "web", volumeMounts: [] }] });
-  expect(notes).toEqual([`the fork does not mount the server's ${path}`]);
+  expect(textsOf(notes)).toEqual([`the fork does not mount the server's ${path}`]);
 });
 
 test("a pod loses its access to the host, and a Service its published ports", () => {
@@ -76,7 +77,10 @@ test.each([
   ["an object of another namespace", { ...objectOf("v1", "Secret"), metadata: { name: "a", namespace: "shop" } }],
   ["a route for another domain", ingressFor(["admin.example.com"])],
 ])("the fork does not get %s, and says so", (_, original) => {
-  expect(rewrite(original)).toMatchObject({ object: undefined, notes: [expect.stringContaining("the fork does not")] });
+  expect(rewrite(original)).toMatchObject({
+    object: undefined,
+    notes: [{ text: expect.stringContaining("the fork does not") }],
+  });
 });
 
 test("a route gets the fork's domain, and the fork's login unless the fork is public", () => {

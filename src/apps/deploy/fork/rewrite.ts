@@ -11,6 +11,7 @@ import {
   composeSettingsOf,
   needsHostAccess,
 } from "../../../wherry_api/deploy/compose_settings.ts";
+import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
 import type { ForkRecord } from "../../../wherry_api/storage/fork.ts";
 import { forbiddenInFork, isHostCapability } from "../../../wherry_api/storage/fork_rules.ts";
 import { imageVolumeOf } from "../../../wherry_api/storage/image_volumes.ts";
@@ -63,17 +64,18 @@ export const isForkedKind = ({ apiVersion = "", kind = "" }: Pick<AnyObject, "ap
 export function rewriteForFork(original: AnyObject, input: RewriteInput): Rewritten {
   const changes: StorageChanges = { added: [], replaced: new Map(), notes: [] };
   const title = `${original.kind} ${original.metadata?.name}`;
-  const leftOut = (note: string): Rewritten => ({ object: undefined, added: [], replaced: new Map(), notes: [note] });
-  if (original.kind === "CronJob") return leftOut(`the fork does not run the schedule ${original.metadata?.name}`);
+  const leftOut = (note: Note): Rewritten => ({ object: undefined, added: [], replaced: new Map(), notes: [note] });
+  if (original.kind === "CronJob")
+    return leftOut(noteOf`ForkLacksSchedule: the fork does not run the schedule ${original.metadata?.name}`);
   if (!isForkedKind(original) || (original.metadata?.namespace ?? input.namespace) !== input.namespace)
-    return leftOut(`the fork does not get the ${title}`);
+    return leftOut(noteOf`ForkLacksObject: the fork does not get the ${title}`);
   const object =
     original.kind === "Ingress"
       ? ingressInFork(original, input.fork)
       : structuredClone(withSyncWritesMark(withFailoverMark(original, false), false));
   if (object === undefined) {
     const domains = new Set(routesOf(original).map((route) => route.replace(/\/.*/, "")));
-    return leftOut(`the fork does not serve ${[...domains].join(", ")}`);
+    return leftOut(noteOf`ForkLacksDomain: the fork does not serve ${[...domains].join(", ")}`);
   }
   if (input.fork.movesAddresses) moveAddresses(object, input.fork);
   if (object.kind === "Service" && isRecord(object.spec)) unpublish(object.spec);
@@ -86,11 +88,16 @@ export function rewriteForFork(original: AnyObject, input: RewriteInput): Rewrit
       input.services?.find(({ name }) => name === container)?.mounts.find((mount) => mount.path === path);
     replaceSharedStorage(template.spec, { ...input, project, forked: input.fork.mounts ?? [], mountAt }, changes);
     const lost = [...removeHostAccess(template.spec), ...removeHostSettings(template)];
-    if (lost.length > 0) changes.notes.push(`${object.metadata?.name} runs in the fork without ${lost.join(", ")}`);
+    if (lost.length > 0)
+      changes.notes.push(
+        noteOf`ForkLacksHostAccess: ${object.metadata?.name} runs in the fork without ${lost.join(", ")}`,
+      );
     // Admission enforces this for each pod.
     const isAlwaysPulled = allContainersOf(template.spec).some(({ imagePullPolicy }) => imagePullPolicy === "Always");
     if (isAlwaysPulled && input.fork.purpose !== "rehearsal")
-      changes.notes.push(`${object.metadata?.name} pulls its image in the fork only if the node lacks it`);
+      changes.notes.push(
+        noteOf`ForkKeepsImage: ${object.metadata?.name} pulls its image in the fork only if the node lacks it`,
+      );
     // A laptop's copy of a directory allows a rolling update, but the claim that replaces it does not.
     const hasData = input.fork.mounts?.some(
       (one) => one.isWritable && changes.added.some(({ metadata }) => metadata?.name === one.claim),
@@ -101,7 +108,7 @@ export function rewriteForFork(original: AnyObject, input: RewriteInput): Rewrit
   const forbidden = forbiddenInFork(object, input.fork);
   return forbidden === undefined
     ? { ...changes, object }
-    : leftOut(`the fork does not get the ${title}, because it has ${forbidden}`);
+    : leftOut(noteOf`ForkLacksObject: the fork does not get the ${title}, because it has ${forbidden}`);
 }
 
 function unpublish(spec: Fields): void {

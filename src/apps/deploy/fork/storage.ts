@@ -1,9 +1,11 @@
 /** Replaces a pod's storage outside its namespace with claims of the fork. Pure. */
+
 import { createHash } from "node:crypto";
 import { posix } from "node:path";
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { fieldOf, isRecord, listAt } from "../../../lib/record.ts";
 import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
+import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
 import type { ForkMount } from "../../../wherry_api/storage/fork.ts";
 import { privateVolumeKeys } from "../../../wherry_api/storage/fork_rules.ts";
 import { isSystemPath, isWithin } from "../../../wherry_api/storage/host_paths.ts";
@@ -33,7 +35,7 @@ export interface StorageChanges {
   readonly added: AnyObject[];
   /** The replaced mounts, each with its new description if the planner is to follow its identity. */
   readonly replaced: Map<Mount, Mount | undefined>;
-  readonly notes: string[];
+  readonly notes: Note[];
 }
 
 export const defaultClaimSize = "10Gi";
@@ -145,7 +147,7 @@ function replacementOf(
   const type = String(fieldOf(shared, "type"));
   if (path !== undefined && (isSystemPath(path) || /Socket|Device/.test(type) || path.endsWith(".sock"))) {
     if (!/^\/(etc\/(localtime|timezone)|dev\/null)$/.test(path))
-      notes.push(`the fork does not mount the server's ${path}`);
+      notes.push(noteOf`ForkLacksMount: the fork does not mount the server's ${path}`);
     return "none";
   }
   const forked = findForked(input, path, source);
@@ -178,12 +180,15 @@ function replacementOf(
   }
   if (forked !== undefined) {
     if (digest !== undefined && digest !== forked.digest)
-      notes.push(`the fork keeps its own copy of ${source ?? path}, although the file on the server has changed`);
+      notes.push(
+        noteOf`ForkKeepsFile: the fork keeps its own copy of ${source ?? path}, although the file on the server has changed`,
+      );
     mountBelow(mounts, forked.subPath);
     return useClaim(forked.claim, forked.size);
   }
   if (type.startsWith("File") || mounts.length === 0) {
-    if (mounts.length > 0) notes.push(`the fork has no copy of the file ${source ?? path}, and does not mount it`);
+    if (mounts.length > 0)
+      notes.push(noteOf`ForkLacksFile: the fork has no copy of the file ${source ?? path}, and does not mount it`);
     return "none";
   }
   const key =
@@ -192,7 +197,7 @@ function replacementOf(
   // The planner has its own note for a new bind mount.
   if (source === undefined)
     notes.push(
-      `the fork has a volume of its own, which starts empty, in place of ${path ?? `the ${kind} volume at ${mounts[0]?.mountPath}`}`,
+      noteOf`ForkEmptyVolume: the fork has a volume of its own, which starts empty, in place of ${path ?? `the ${kind} volume at ${mounts[0]?.mountPath}`}`,
     );
   for (const mount of described) replaced.set(mount, { ...mount, backing: { type: "claim", name }, digest: undefined });
   return useClaim(name, defaultClaimSize);

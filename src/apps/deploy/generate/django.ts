@@ -1,4 +1,5 @@
 /** Makes a Django project answer on its domain and serve its static files, without changing its code. */
+import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
 import { jsonArray, type Lines, type Project, type Start, writeFile } from "./recipe.ts";
 
 export interface Django {
@@ -6,7 +7,7 @@ export interface Django {
   readonly packages: readonly string[];
   readonly buildLines: Lines;
   readonly runLines: Lines;
-  readonly notes: readonly (string | false)[];
+  readonly notes: readonly (Note | false)[];
 }
 
 /** Returns undefined unless the project has a manage.py that names its settings. */
@@ -84,28 +85,28 @@ export function djangoOf(project: Project): Django | undefined {
     notes: [
       debugNote(debugFile ?? own, debug, variables),
       /^SECRET_KEY *= *["']django-insecure-/m.test(codeOf(keyFile ?? "")) &&
-        `${keyFile} has the SECRET_KEY for development. Read it with os.environ["SECRET_KEY"], and set that with -e`,
+        noteOf`DjangoSecretKey: ${keyFile} has the SECRET_KEY for development. Read it with os.environ["SECRET_KEY"], and set that with -e`,
       /^MEDIA_ROOT\b/m.test(text) &&
-        "without DEBUG, Django serves no uploads from MEDIA_ROOT. Add a route with django.views.static.serve, or use object storage",
+        noteOf`DjangoUploads: without DEBUG, Django serves no uploads from MEDIA_ROOT. Add a route with django.views.static.serve, or use object storage`,
       "DJANGO_SETTINGS_MODULE" in variables &&
-        "DJANGO_SETTINGS_MODULE is set, so those settings must set ALLOWED_HOSTS and STATIC_ROOT, and serve static files",
+        noteOf`DjangoSettings: DJANGO_SETTINGS_MODULE is set, so those settings must set ALLOWED_HOSTS and STATIC_ROOT, and serve static files`,
       !releaseCommand &&
         !project.procfile.has("release") &&
-        `migrations do not run by themselves. To run them before each release, add --release-command 'python ${manage} migrate'`,
+        noteOf`DjangoMigrations: migrations do not run by themselves. To run them before each release, add --release-command 'python ${manage} migrate'`,
     ],
   };
 }
 
 /** `expression` is what the settings assign to DEBUG. */
-function debugNote(file: string, expression: string, variables: Readonly<Record<string, string>>): string | false {
+function debugNote(file: string, expression: string, variables: Readonly<Record<string, string>>): Note | false {
   const risk = "so an error shows your code and settings to visitors";
   if (/^ *True\b/.test(expression))
-    return `${file} has DEBUG = True, ${risk}. Use DEBUG = os.environ.get("DEBUG") == "1"`;
+    return noteOf`DjangoDebug: ${file} has DEBUG = True, ${risk}. Use DEBUG = os.environ.get("DEBUG") == "1"`;
   const [, name, fallback = ""] = /\(["'](\w+)["'](?:, *(?:default *= *)?["']?(\w*))?/.exec(expression) ?? [];
   if (name === undefined) return false;
   const value = variables[name] ?? fallback;
   const [, offValue] = /!= *["'](\w+)["']/.exec(expression) ?? [];
   if (offValue === undefined ? !/^(true|1|on|yes)$/i.test(value) : value === offValue) return false;
   const cause = name in variables ? `${name}=${value} turns Django's DEBUG on` : `${file} turns DEBUG on by default`;
-  return `${cause}, ${risk}. Turn it off with -e ${name}=${offValue ?? (value === "1" ? 0 : "False")}`;
+  return noteOf`DjangoDebug: ${cause}, ${risk}. Turn it off with -e ${name}=${offValue ?? (value === "1" ? 0 : "False")}`;
 }

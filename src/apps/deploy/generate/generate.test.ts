@@ -1,4 +1,5 @@
 import { describe, expect, test } from "bun:test";
+import { textsOf } from "../../../wherry_api/deploy/note.ts";
 import { GitIgnore } from "../../builds/context/gitignore.ts";
 import { withoutIgnored } from "../../builds/context/without_ignored.ts";
 import { parseProcfile, processArguments } from "../../compose/source_code/procfile.ts";
@@ -79,7 +80,7 @@ describe("what runs", () => {
     ["bin/shop", { "go.mod": "module a.test/shop/v2\n", "main.go": main, "cmd/tool/main.go": main }],
     ["bin/server", { "go.mod": "module shop\n", "cmd/server/main.go": main, "cmd/seed/main.go": main }],
     ["serves the directory", { "index.html": "", "app.js": "" }],
-  ])("%s", (expected, files) => expect(generate(files).summary[1]).toContain(expected));
+  ])("%s", (expected, files) => expect(generate(files).summary[1]?.text).toContain(expected));
 
   test("--start-command outranks the Procfile, which outranks the start script", () => {
     const files = server({}, { Procfile: "web: node b.js" });
@@ -211,20 +212,22 @@ test("no text of a project becomes an instruction", () => {
 
 test("SQLite and DEBUG are warned of until they are fixed", () => {
   const files = django("DEBUG = True\nDATABASES = {'ENGINE': 'sqlite3', 'NAME': BASE_DIR / 'data/db.sqlite3'}");
-  const notesWith = (path: string) => generate(files, { volumes: { [path]: "data" } }).notes.join();
+  const notesWith = (path: string) => textsOf(generate(files, { volumes: { [path]: "data" } }).notes).join();
   expect(notesWith("/app/media")).toMatch(/SQLite \(data\/db.sqlite3\) outside a volume.*DEBUG = True/);
   expect(notesWith("/app/data")).not.toContain("SQLite");
-  expect(generate(files, { databases: { postgres: "" } }).notes[0]).toContain("does not read DATABASE_URL");
+  expect(textsOf(generate(files, { databases: { postgres: "" } }).notes)[0]).toContain("does not read DATABASE_URL");
   const moved = django("NAME = Path('/data') / 'db.sqlite3'");
-  expect(generate(moved, { volumes: { "/data": "data" } }).notes.join()).not.toContain("SQLite");
+  expect(textsOf(generate(moved, { volumes: { "/data": "data" } }).notes).join()).not.toContain("SQLite");
   const alchemy = { ...flask, "db.py": "import flask_sqlalchemy\nURI = 'sqlite:///site.db'" };
   expect(generate(alchemy, { volumes: { "/app/instance": "data" } }).notes).toEqual([]);
 });
 
 test("uploads that nothing serves, published keys and variables in the image are warned of", () => {
-  expect(generate({ "index.html": "", id_rsa: "" }, {}, ["index.html"]).notes.join()).toContain("download id_rsa");
-  expect(generate(django("MEDIA_ROOT = 'media'")).notes.join()).toContain("serves no uploads");
-  expect(generate(server({}, { ".env.production": "" })).notes.join()).toContain("copied into the image");
+  expect(textsOf(generate({ "index.html": "", id_rsa: "" }, {}, ["index.html"]).notes).join()).toContain(
+    "download id_rsa",
+  );
+  expect(textsOf(generate(django("MEDIA_ROOT = 'media'")).notes).join()).toContain("serves no uploads");
+  expect(textsOf(generate(server({}, { ".env.production": "" })).notes).join()).toContain("copied into the image");
 });
 
 test.each([
@@ -283,7 +286,7 @@ test.each<[string, Files]>([
   [".env.local is not read, so the build lacks NEXT_PUBLIC_A", built("next", { ".env.local": "NEXT_PUBLIC_A=1" })],
   ["--env-file client/.env", server({}, { "client/package.json": "{}", "client/.env": "VITE_A=1" })],
   ["shop/dev.py has DEBUG = True", { ...django("from .dev import *"), "shop/dev.py": "DEBUG = True" }],
-])("a note says %j", (expected, files) => expect(generate(files).notes.join()).toContain(expected));
+])("a note says %j", (expected, files) => expect(textsOf(generate(files).notes).join()).toContain(expected));
 
 test.each([
   ["vite", "/shop/", "/shop"],
@@ -304,25 +307,27 @@ test.each([
   ["os.getenv('DEBUG', '') != 'False'", "False", false],
 ])("DEBUG = %s with the value %s is warned of: %p", (expression, DEBUG, isOn) => {
   const { notes } = generate(django(`DEBUG = ${expression}`), { variables: { DEBUG } });
-  expect(notes.join().includes("Turn it off")).toBe(isOn);
+  expect(textsOf(notes).join().includes("Turn it off")).toBe(isOn);
 });
 
 test("a volume does not silence the warning of SQLite if the database's file is unknown", () => {
   const files = server({ dependencies: { "better-sqlite3": "12" } }, { "lib/db.js": "open('app.db')" });
   const volumes = { "/app/uploads": "uploads" };
-  expect(generate(files, { volumes }).notes.join()).toContain("must be in /app/uploads");
+  expect(textsOf(generate(files, { volumes }).notes).join()).toContain("must be in /app/uploads");
   expect(generate(files, { volumes, variables: { DB: "/app/uploads/app.db" } }).notes).toEqual([]);
 });
 
 test("DEBUG that is off is not warned of", () => {
   for (const settings of ['DEBUG = os.environ.get("DEBUG") == "True"', "from .base import *\nDEBUG = False"])
-    expect(generate({ ...django(settings), "shop/base.py": "DEBUG = True" }).notes.join()).not.toContain("DEBUG");
+    expect(textsOf(generate({ ...django(settings), "shop/base.py": "DEBUG = True" }).notes).join()).not.toContain(
+      "DEBUG",
+    );
 });
 
 test("a volume over code or named like the database is warned of", () => {
   const files = server({}, { "db/index.js": "", "a.js": "sqlite('a.db')" });
   const { notes } = generate(files, { volumes: { "/app/db": "a", "/app/a.db": "b" } });
-  expect(notes.join()).toMatch(/SQLite.*db\/index.js is inside a volume/);
+  expect(textsOf(notes).join()).toMatch(/SQLite.*db\/index.js is inside a volume/);
 });
 
 test("a static site may have a script that .dockerignore names", () => {
@@ -331,5 +336,5 @@ test("a static site may have a script that .dockerignore names", () => {
 
 test("a front end's variable that is only in .env is named", () => {
   const files = built("vite", { "index.html": "", ".env": "VITE_A=1\nVITE_B=2\nKEY=3" });
-  expect(generate(files, { variables: { VITE_A: "1" } }).notes.join()).toContain("lacks VITE_B. ");
+  expect(textsOf(generate(files, { variables: { VITE_A: "1" } }).notes).join()).toContain("lacks VITE_B. ");
 });

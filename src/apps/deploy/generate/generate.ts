@@ -1,5 +1,7 @@
 /** Turns a directory of source code into a Dockerfile. It does no I/O. See DESIGN.md. */
+
 import { posix } from "node:path";
+import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
 import { ComposeError } from "../../compose/compose_error.ts";
 import {
   generatedHeading,
@@ -22,9 +24,9 @@ export interface Generated {
   /** What later deploys keep. */
   readonly detected: Detected;
   /** Two lines: what was found, and what runs. */
-  readonly summary: readonly string[];
+  readonly summary: readonly Note[];
   /** What would hurt, each with its fix. */
-  readonly notes: readonly string[];
+  readonly notes: readonly Note[];
 }
 
 /** `marker` is the file that the owner has chosen, such as package.json. Throws DeployError. */
@@ -69,26 +71,26 @@ export function generateDockerfile(tree: SourceTree, settings: ConversionSetting
     dockerfile: `${lines.filter((line) => typeof line === "string").join("\n")}\n`,
     detected: { language, version, ...(start?.basis && { start: { basis: start.basis, command: start.command } }) },
     summary: [
-      `Detected ${recipe.title}. wherry deploy --print-dockerfile shows how it is built`,
-      `${runs}${others.length > 0 ? ` (the Procfile adds ${others.join(", ")})` : ""}`,
+      noteOf`Detected: Detected ${recipe.title}. wherry deploy --print-dockerfile shows how it is built`,
+      noteOf`StartCommand: ${runs}${others.length > 0 ? ` (the Procfile adds ${others.join(", ")})` : ""}`,
     ],
     notes: [
       start !== undefined && sqliteNote(project),
       start !== undefined &&
         envFile !== undefined &&
-        `${envFile} is copied into the image. If it has secrets, list it in .gitignore, and pass it with --env-file`,
+        noteOf`EnvFileInImage: ${envFile} is copied into the image. If it has secrets, list it in .gitignore, and pass it with --env-file`,
       hiddenCode !== undefined &&
-        `${hiddenCode} is inside a volume, so later releases do not update it. Keep the data in a directory of its own, such as /data`,
+        noteOf`CodeInVolume: ${hiddenCode} is inside a volume, so later releases do not update it. Keep the data in a directory of its own, such as /data`,
       ...missingBuildVariables(project),
       ...(recipe.notes ?? []),
       skipped !== undefined &&
-        `${skipped} is not built, because the image has one language. If the app needs both, add a Dockerfile`,
+        noteOf`UnbuiltLanguage: ${skipped} is not built, because the image has one language. If the app needs both, add a Dockerfile`,
     ].filter((note) => note !== false),
   };
 }
 
 /** Returns a note for each env file that stays out of the build, and has variables that a front end needs there. */
-function missingBuildVariables({ paths, read, settings: { variables = {}, buildArgs } }: Project): string[] {
+function missingBuildVariables({ paths, read, settings: { variables = {}, buildArgs } }: Project): Note[] {
   const given = { ...variables, ...buildArgs };
   const packages = paths.filter((path) => posix.basename(path) === "package.json");
   const files = packages.flatMap((path) => localEnvFiles.map((name) => posix.join(path, "..", name)));
@@ -98,7 +100,7 @@ function missingBuildVariables({ paths, read, settings: { variables = {}, buildA
     const names = read(file)?.match(/(?<=^(export )?)\w+(?= *=)/gm) ?? [];
     const unset = names.filter((name) => isPublicVariable(name) && !(name in given));
     return unset.length > 0
-      ? `${file} is not read, so the build lacks ${unset.join(", ")}. Add --env-file ${file}`
+      ? noteOf`UnsetBuildVariables: ${file} is not read, so the build lacks ${unset.join(", ")}. Add --env-file ${file}`
       : [];
   });
 }

@@ -1,5 +1,7 @@
 /** Builds a project with a package.json, and runs it or serves what it has built. */
+
 import { posix } from "node:path";
+import { noteOf } from "../../../wherry_api/deploy/note.ts";
 import { DeployError } from "../context.ts";
 import {
   installLines,
@@ -125,7 +127,7 @@ export function nodeRecipe(project: Project, isChosen: boolean): Recipe {
   const notes = [
     buildScript === undefined &&
       unbuilt !== undefined &&
-      `${unbuilt} is not built. If the app serves it, add a build script to package.json: cd ${posix.dirname(unbuilt)} && npm install && npm run build`,
+      noteOf`UnbuiltFrontEnd: ${unbuilt} is not built. If the app serves it, add a build script to package.json: cd ${posix.dirname(unbuilt)} && npm install && npm run build`,
   ];
   const port = fixedPortIn([start.command, ...entry]) ?? 3000;
   return { title, version, start, port, lines, notes, user: "node" };

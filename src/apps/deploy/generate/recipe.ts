@@ -1,7 +1,9 @@
 /** What each language works out, and the helpers that they share. */
+
 import { parse as parseToml } from "smol-toml";
 import type { z } from "zod";
 import { describeError } from "../../../env/log.ts";
+import type { Note } from "../../../wherry_api/deploy/note.ts";
 import { secretFiles } from "../../compose/source_code/generated_dockerfile.ts";
 import { DeployError } from "../context.ts";
 import type { ConversionSettings, Detected } from "../settings/schema.ts";
@@ -28,7 +30,7 @@ export interface Recipe {
   /** The instructions up to the last stage's PORT, USER and CMD. */
   readonly lines: Lines;
   readonly user: string;
-  readonly notes?: readonly (string | false)[];
+  readonly notes?: readonly (Note | false)[];
 }
 
 export type Lines = readonly (string | false | undefined)[];

@@ -1,8 +1,10 @@
 /** Warns of an SQLite database that a deploy would delete. */
+
 import { posix } from "node:path";
+import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
 import type { Project } from "./recipe.ts";
 
-export function sqliteNote({ paths, read, settings }: Project): string | false {
+export function sqliteNote({ paths, read, settings }: Project): Note | false {
   const texts = paths.flatMap((path) => (/lock|shrinkwrap|\.html$|ignore$/.test(path) ? [] : (read(path) ?? [])));
   const code = texts.join("\n").replace(/^[ \t]*(#|\/\/).*/gm, "");
   if (!/sqlite/i.test(code)) return false;
@@ -23,9 +25,9 @@ export function sqliteNote({ paths, read, settings }: Project): string | false {
   const directories = Object.keys(volumes).map((path) => posix.join(path, "/"));
   if (directories.some((directory) => places.some((place) => place.includes(directory)))) return false;
   if (file === undefined && directories.length > 0)
-    return `the app uses SQLite. Its file must be in ${Object.keys(volumes).join(" or ")}, or each deploy and restart loses its data`;
+    return noteOf`SqliteFileUnknown: the app uses SQLite. Its file must be in ${Object.keys(volumes).join(" or ")}, or each deploy and restart loses its data`;
   const remedy = hasServer
     ? "The code does not read DATABASE_URL: make it connect to that URL (in Django, with dj-database-url)"
     : "Add --volume data:/data and keep the file in /data, or add --with postgres and connect to DATABASE_URL";
-  return `the app ${directories.length > 0 ? "seems to use" : "uses"} SQLite${file ? ` (${file})` : ""} outside a volume, so each deploy and restart loses its data. ${remedy}`;
+  return noteOf`SqliteOutsideVolume: the app ${directories.length > 0 ? "seems to use" : "uses"} SQLite${file ? ` (${file})` : ""} outside a volume, so each deploy and restart loses its data. ${remedy}`;
 }

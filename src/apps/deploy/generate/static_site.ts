@@ -1,4 +1,5 @@
 /** Serves files with nginx: a directory with an index.html, or what a Node project has built. */
+import { noteOf } from "../../../wherry_api/deploy/note.ts";
 import { DeployError } from "../context.ts";
 import { type Lines, ownedDirectories, type Project, type Recipe, writeFile } from "./recipe.ts";
 
@@ -36,7 +37,8 @@ export function staticRecipe(project: Project, isChosen: boolean): Recipe {
     served.every((path) => path === "index.html" || !path.endsWith(".html")) &&
     /<script[^>]{0,200}type=["']?module|<div id=["']?(root|app)\b/.test(project.read("index.html") ?? "");
   const notes = [
-    doubtful.length > 0 && `visitors can download ${listOf(doubtful)}. To leave a file out, list it in .dockerignore`,
+    doubtful.length > 0 &&
+      noteOf`PublicFiles: visitors can download ${listOf(doubtful)}. To leave a file out, list it in .dockerignore`,
   ];
   return { title: "a static site", version: "1", notes, ...siteStage(project, { directory: ".", isSinglePage }) };
 }

@@ -1,9 +1,11 @@
 /** Resolves the tags of a Compose project, once for each deploy. See DESIGN.md. */
+
 import { query } from "../../../client/rest/api_connection.ts";
 import { abortAfter } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
 import { isForbidden } from "../../../kinds/meta/status_error.ts";
 import type { ExactImage } from "../../../wherry_api/deploy/exact_images.ts";
+import { noteOf } from "../../../wherry_api/deploy/note.ts";
 import { PulledImage } from "../../../wherry_api/deploy/pulled_image.ts";
 import { cleanPath } from "../../compose/volumes/identity.ts";
 import type { Bundle } from "../bundle.ts";
@@ -65,7 +67,7 @@ export async function resolveImages<Options extends PreviewOptions>(
       const cause = isNeverPulled
         ? "of its pull_policy"
         : `it was built, pushed or loaded. If a registry has it, run this once on its node: docker pull ${tag}`;
-      await context.report({ type: "note", text: `no registry was asked for a newer ${tag}, because ${cause}` });
+      await context.report(noteOf`LocalImage: no registry was asked for a newer ${tag}, because ${cause}`);
     }
     for (const use of group) requireRunnable(bundle, use, answers);
     const answer = answers.find((one) => group.some((use) => isNewFor(use, one)));
@@ -212,7 +214,7 @@ async function askNodes(
     const cause = results.find((one) => typeof one === "string") ?? "its node runs an earlier release of Wherry";
     const text = `${container.name} is not checked for a newer ${image}: ${cause}`;
     if (pulls) throw fail(text, "notAsked");
-    await context.report({ type: "note", text });
+    await context.report({ type: "note", code: "RegistryNotAsked", text });
     return [];
   };
   const policies = uses.map((one) => one.container.imagePullPolicy);

@@ -1,6 +1,7 @@
 import { expect, test } from "bun:test";
 import { anyObject } from "../../../client/rest/object.ts";
 import { fieldOf } from "../../../lib/record.ts";
+import { textsOf } from "../../../wherry_api/deploy/note.ts";
 import { copyDestinations } from "../../compose/copy_destinations.ts";
 import { lastApplied, withLastApplied } from "../patch/last_applied.ts";
 import { changedServerFileNotes } from "../releases/server_files.ts";
@@ -46,9 +47,9 @@ test.each<[string, ScenarioStep[]]>([
 });
 
 test("the plan says once that a mount starts empty, and nothing about one that behaves as in Compose", async () => {
-  expect((await planAfter([mounting(data)])).notes.join()).toContain("a volume that starts empty");
+  expect(textsOf((await planAfter([mounting(data)])).notes).join()).toContain("a volume that starts empty");
   for (const history of [[mounting(data), mounting(data)], [mounting(html, small)], [mounting(data, small, "n1")]])
-    expect((await planAfter(history)).notes.join()).not.toContain("volumes: ./");
+    expect(textsOf((await planAfter(history)).notes).join()).not.toContain("volumes: ./");
 });
 
 test("a directory that an earlier release replaced with a volume still deploys", async () => {
@@ -105,7 +106,7 @@ test.each([
   const { record } = await cluster.deploy(mounting(mount, files, "n1"));
   const stored = services.map(({ name, workload, mounts }) => ({ name, workload, mounts: [...mounts], variables: {} }));
   const notes = await changedServerFileNotes({ services: stored, objects: [] }, 1, { record, workloads: [] });
-  expect(notes).toEqual(Array(count).fill(expect.stringContaining("./d has changed since release 1")));
+  expect(textsOf(notes)).toEqual(Array(count).fill(expect.stringContaining("./d has changed since release 1")));
 });
 
 test("only the last stage of a Dockerfile counts for the paths that it copies to", () => {

@@ -1,4 +1,5 @@
 /** Tells the owner what each bind mount becomes, and rejects one whose files cannot be deployed. */
+import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
 import { builtImagePrefix } from "../../builds/image_name.ts";
 import type { RecordedMount } from "../record/record.ts";
 import { findByKindAndName } from "../record/workloads.ts";
@@ -41,24 +42,26 @@ function describeKind({ backing }: RecordedMount): string | undefined {
 }
 
 /** Names each mount that changes its kind or becomes an empty volume. The others behave as in Compose. */
-export function bindMountNotes(comparison: Comparison): string[] {
+export function bindMountNotes(comparison: Comparison): Note[] {
   const shown = bindMountsOf(comparison).filter(
     ({ mount: { backing, omitsFiles }, old, isNew }) =>
       isNew && (old !== undefined || backing.type === "claim") && (backing.type === "hostPath" || !omitsFiles),
   );
   return shown
     .filter(({ source }, at) => shown.findIndex((one) => one.source === source) === at)
-    .map(({ service, source, mount }) => `services.${service}.volumes: ${source} ${describeKind(mount)}`);
+    .map(
+      ({ service, source, mount }) => noteOf`BindMount: services.${service}.volumes: ${source} ${describeKind(mount)}`,
+    );
 }
 
 /** A volume is filled from the image only once, so a new image's files at its path are never seen. */
-export function hiddenCodeNotes({ changes, bundle }: Comparison): string[] {
+export function hiddenCodeNotes({ changes, bundle }: Comparison): Note[] {
   return changes.flatMap(({ next, before }) =>
     (bundle.services.find(({ name }) => name === next.name)?.volumesOverCode ?? [])
       .filter((path) => before?.image !== next.image && before?.mounts.some((one) => one.path === path))
       .map(
         (path) =>
-          `${path} is a volume, so it keeps its old files, and those that the Dockerfile copies there are not updated. Copy them to a path outside the volume`,
+          noteOf`CodeInVolume: ${path} is a volume, so it keeps its old files, and those that the Dockerfile copies there are not updated. Copy them to a path outside the volume`,
       ),
   );
 }

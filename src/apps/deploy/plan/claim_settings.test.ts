@@ -45,5 +45,5 @@ test.each([
 ])("a volume of 2Gi whose file says %s gets %s", async (size, expected, noteCount) => {
   const { claim, notes } = await applied([version("size: 2G"), version(`size: ${size.slice(0, -1)}`)]);
   expect(fieldOf(claim, "spec", "resources", "requests", "storage")).toBe(expected);
-  expect(notes.filter((note) => String(note).includes("driver_opts.size"))).toHaveLength(noteCount);
+  expect(notes.filter(({ code }) => code === "KeptSize")).toHaveLength(noteCount);
 });

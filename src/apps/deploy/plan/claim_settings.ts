@@ -4,6 +4,7 @@ import { compareQuantities, tryParseQuantity } from "../../../kinds/machinery/qu
 import { failoverAfterAnnotation } from "../../../kinds/storage/replicated.ts";
 import { fieldOf, isRecord } from "../../../lib/record.ts";
 import { type ClaimToConvert, hasFailoverMark } from "../../../wherry_api/deploy/failover.ts";
+import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
 import { imageVolumeOf } from "../../../wherry_api/storage/image_volumes.ts";
 import { localPathClassName } from "../../../wherry_api/storage/local_path.ts";
 import {
@@ -32,10 +33,10 @@ export function withExistingClaimSettings(
   { objects }: ClusterSnapshot,
   bundle: Bundle,
   turnsFailoverOff: boolean,
-): { bundle: Bundle; notes: string[]; changedClasses: ClaimToConvert[] } {
+): { bundle: Bundle; notes: Note[]; changedClasses: ClaimToConvert[] } {
   if (bundle.project === undefined) return { bundle, notes: [], changedClasses: [] };
   const changedClasses: ClaimToConvert[] = [];
-  const notes: string[] = [];
+  const notes: Note[] = [];
   const fitted = bundle.manifests.map((manifest) => {
     if (!isKind(manifest, claimKind)) return manifest;
     const live = findByKindAndName(objects, claimKind, manifest.namespace, manifest.name);
@@ -48,14 +49,14 @@ export function withExistingClaimSettings(
       : withExistingClass(wanted, live, turnsFailoverOff);
     if (isLocalClaim(wanted) && !isLocalClaim(claim))
       notes.push(
-        `the volume ${manifest.name} keeps its data and stays in the replicated class, but does not fail over`,
+        noteOf`KeptClass: the volume ${manifest.name} keeps its data and stays in the replicated class, but does not fail over`,
       );
     const [size, liveSize] = [manifest, live].map((one) => tryParseQuantity(sizeOf(one)));
     if (size === undefined || liveSize === undefined || compareQuantities(size, liveSize) >= 0) return claim;
     // A conversion enlarges volumes whose files name no size.
     if (!hasFailoverMark(manifest.object) || sizeOf(manifest) !== defaultClaimSize)
       notes.push(
-        `the volume ${manifest.name} keeps its size of ${sizeOf(live)}, because a volume cannot shrink. Raise its driver_opts.size to match`,
+        noteOf`KeptSize: the volume ${manifest.name} keeps its size of ${sizeOf(live)}, because a volume cannot shrink. Raise its driver_opts.size to match`,
       );
     return withField(claim, ["spec", "resources", "requests", "storage"], sizeOf(live));
   });

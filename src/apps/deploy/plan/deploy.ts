@@ -4,6 +4,7 @@
  */
 
 import { dnsAliasesOf } from "../../../kinds/core/service/annotations.ts";
+import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
 import type { Bundle } from "../bundle.ts";
 import { planContinuousBackup, withContinuousBackup } from "../databases/continuous_backup.ts";
 import { planVersions } from "../databases/versions.ts";
@@ -211,7 +212,7 @@ function takenRouteProblems({ observed, manifestsToApply }: Comparison): string[
 }
 
 /** Warns about DNS names that also resolve to another project's Service in the same namespace. */
-function dnsNameConflictNotes({ observed, bundle, manifestsToApply }: Comparison): string[] {
+function dnsNameConflictNotes({ observed, bundle, manifestsToApply }: Comparison): Note[] {
   if (bundle.project === undefined) return [];
   const namesOf = ({ name, object }: LiveObject) => [name, ...dnsAliasesOf({ metadata: object.metadata ?? {} })];
   const projectDnsNames = new Set(manifestsToApply.filter((one) => isKind(one, "Service")).flatMap(namesOf));
@@ -222,7 +223,7 @@ function dnsNameConflictNotes({ observed, bundle, manifestsToApply }: Comparison
         .filter((name) => projectDnsNames.has(name))
         .map(
           (name) =>
-            `the name ${name} also resolves to the Service ${other.name}, which is not part of the project. Apply the project in a separate namespace`,
+            noteOf`SharedDnsName: the name ${name} also resolves to the service ${other.name}, which is not part of the project. Apply the project in a separate namespace`,
         ),
     );
 }

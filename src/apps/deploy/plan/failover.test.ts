@@ -1,5 +1,6 @@
 import { expect, test } from "bun:test";
 import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
+import { textsOf } from "../../../wherry_api/deploy/note.ts";
 import { Cluster, planAfter, type ScenarioStep, service, serviceWithVolumes } from "./cluster.test_support.ts";
 
 const withClass = (name: string) => ({
@@ -106,7 +107,9 @@ test.each<[string, ScenarioStep[]]>([
 
 test("the cost is named when failover is turned on, and only for an app with volumes", async () => {
   const namesCost = async (...history: ScenarioStep[]) =>
-    (await planAfter(history)).notes.join().includes("has a cost");
+    textsOf((await planAfter(history)).notes)
+      .join()
+      .includes("has a cost");
   expect([await namesCost(on(local)), await namesCost(on(local), on(local)), await namesCost(on(plain))]).toEqual([
     true,
     false,
@@ -117,7 +120,7 @@ test("the cost is named when failover is turned on, and only for an app with vol
 test("--no-failover names a volume for which the Compose file keeps failover on", async () => {
   const inFile = withClass('replicated, failover: "true"');
   const notesAfter = async (version: typeof local) =>
-    (await planAfter([on(version), { ...version, settingsChange: { failover: null } }])).notes.join();
+    textsOf((await planAfter([on(version), { ...version, settingsChange: { failover: null } }])).notes).join();
   expect(await notesAfter(inFile)).toContain("data still fails over");
   expect(await notesAfter(local)).not.toContain("still fails over");
 });
@@ -139,7 +142,7 @@ test("--no-failover turns off a conversion whose deploy was interrupted, or says
   const { steps } = await planAfter([version, convert, { ...version, ...turnOff }]);
   expect(JSON.stringify(steps)).toContain('"wherry.io/failover-after":"never"');
   const { notes } = await planAfter([version, convert, { ...external, ...turnOff }]);
-  expect(notes.join()).toContain("wherry annotate pvc data -n shop");
+  expect(textsOf(notes).join()).toContain("wherry annotate pvc data -n shop");
 });
 
 test("--failover names a mounted volume for which an annotation keeps failover off", async () => {
@@ -151,5 +154,7 @@ test("--failover names a mounted volume for which an annotation keeps failover o
       }
   };
   const { notes } = await planAfter([plain, addImageVolume, listed, convertImageVolume, annotate, on(plain)]);
-  expect(notes.join()).toContain("wherry annotate pvc db.image -n shop --overwrite wherry.io/failover-after=30s");
+  expect(textsOf(notes).join()).toContain(
+    "wherry annotate pvc db.image -n shop --overwrite wherry.io/failover-after=30s",
+  );
 });

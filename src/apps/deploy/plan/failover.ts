@@ -1,7 +1,9 @@
 /** What a deploy needs for failover and for a changed class: the volumes to convert, and the obstacles in the files. */
+
 import { failoverAfterAnnotation } from "../../../kinds/storage/replicated.ts";
 import { fieldOf, listAt } from "../../../lib/record.ts";
 import { type ClaimToConvert, hasFailoverMark } from "../../../wherry_api/deploy/failover.ts";
+import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
 import { imageVolumeOf } from "../../../wherry_api/storage/image_volumes.ts";
 import { builtInFailoverAfter, failoverClassName } from "../../../wherry_api/storage/replicated_classes.ts";
 import { imageVolumeClaims } from "../record/services.ts";
@@ -62,7 +64,7 @@ export function planFailover(comparison: Comparison, changedClasses: readonly Cl
     notes: [
       ...(isTurnedOn && hasVolumes ? [costNote(sync.isOn)] : []),
       ...(hasVolumes ? sync.notes : []),
-      ...(isCopy ? obstacles : []),
+      ...(isCopy ? obstacles : []).map((obstacle) => noteOf`FailoverObstacle: ${obstacle}`),
       ...(isOn ? stillOffNotes(onlyMounted) : stillOnNotes(comparison, onlyMounted)),
     ],
   };
@@ -71,33 +73,34 @@ export function planFailover(comparison: Comparison, changedClasses: readonly Cl
 const lossText =
   "The volumes are copied to a second server every 10 s, so a failover loses the writes since the last copy: usually up to 10 s of them, and at most 75 s. To lose no confirmed write, add --sync-writes. ";
 const costNote = (syncsWrites: boolean) =>
-  `failover has a cost. A database's commits become slower, because its volume is on btrfs. ${syncsWrites ? "" : lossText}A volume's size, by default 10 GiB, becomes a limit`;
+  noteOf`FailoverCost: failover has a cost. A database's commits become slower, because its volume is on btrfs. ${syncsWrites ? "" : lossText}A volume's size, by default 10 GiB, becomes a limit`;
 
 function failsOver({ object }: Pick<LiveObject, "object">): boolean {
   const isOnByClass = fieldOf(object, "spec", "storageClassName") === failoverClassName;
   return (object.metadata?.annotations?.[failoverAfterAnnotation] ?? (isOnByClass ? "" : "never")) !== "never";
 }
 
-const stillOffNotes = (onlyMounted: readonly LiveObject[]): string[] =>
+const stillOffNotes = (onlyMounted: readonly LiveObject[]): Note[] =>
   onlyMounted
     .filter(({ object }) => object.metadata?.annotations?.[failoverAfterAnnotation] === "never")
     .map(
       ({ name, namespace }) =>
-        `the volume ${name} does not fail over, because of its annotation. Run this, and restart its service: wherry annotate pvc ${name} -n ${namespace} --overwrite ${failoverAfterAnnotation}=${builtInFailoverAfter}`,
+        noteOf`FailoverStillOff: the volume ${name} does not fail over, because of its annotation. Run this, and restart its service: wherry annotate pvc ${name} -n ${namespace} --overwrite ${failoverAfterAnnotation}=${builtInFailoverAfter}`,
     );
 
-function stillOnNotes({ options, manifestsToApply }: Comparison, onlyMounted: readonly LiveObject[]): string[] {
+function stillOnNotes({ options, manifestsToApply }: Comparison, onlyMounted: readonly LiveObject[]): Note[] {
   if (options.settingsChange?.failover !== null) return [];
   const listed = manifestsToApply.filter(failsOver);
   return [
     ...listed.map(
-      ({ name }) => `the volume ${name} still fails over, because its driver_opts in the Compose file say so`,
+      ({ name }) =>
+        noteOf`FailoverStillOn: the volume ${name} still fails over, because its driver_opts in the Compose file say so`,
     ),
     ...onlyMounted
       .filter(failsOver)
       .map(
         ({ name, namespace }) =>
-          `the volume ${name} still fails over, because the app only mounts it. To turn that off, run: wherry annotate pvc ${name} -n ${namespace} --overwrite ${failoverAfterAnnotation}=never`,
+          noteOf`FailoverStillOn: the volume ${name} still fails over, because the app only mounts it. To turn that off, run: wherry annotate pvc ${name} -n ${namespace} --overwrite ${failoverAfterAnnotation}=never`,
       ),
   ];
 }

@@ -7,19 +7,39 @@ import type { Bundle } from "../bundle.ts";
 import type { ClusterSnapshot } from "./plan.ts";
 
 /** The record holds digests, because a note can quote a value. */
-const digestOf = (note: string) => bytesToHex(sha256(new TextEncoder().encode(note))).slice(0, 6);
+const hashOf = (text: string) => bytesToHex(sha256(new TextEncoder().encode(text))).slice(0, 6);
+const digestOf = ({ code, values = [] }: Note) => hashOf(JSON.stringify([code, ...values]));
+
+/** The phrases that have changed since releases remembered a note by its text: as they are now, and as they were. */
+const earlierPhrases = [
+  ["the server's containers", "the node's containers"],
+  ["a server prefers", "a node prefers"],
+  ["the server that runs the container", "the node that runs the pod"],
+  [" on the server ", " on the node "],
+  ["the old container stops", "the old pod stops"],
+  ["both use the network of", "both run in the pod of"],
+  ["runs beside the service", "runs as a container in the pod of the service"],
+  ["the container's subnet", "the pod's subnet"],
+  ["the container starts only", "the pod starts only"],
+  ["the container's /etc", "the pod's /etc"],
+  ["because the route ", "because the Ingress "],
+  ["resolves to the service", "resolves to the Service"],
+] as const;
+
+const legacyDigestOf = ({ text }: Note) =>
+  hashOf(earlierPhrases.reduce((result, [now, before]) => result.replace(now, before), text));
 
 /**
  * `lastingNotes` describe a state, as the notes on the files do. `digests` are for the next record. A note that stops
  * applying is forgotten, so it is shown again if it returns.
  */
-export function newNotes({ record }: ClusterSnapshot, { fileNotes }: Bundle, lastingNotes: readonly (Note | string)[]) {
+export function newNotes({ record }: ClusterSnapshot, { fileNotes }: Bundle, lastingNotes: readonly Note[]) {
   const shown = record?.notes ?? [];
-  const notes = [...(fileNotes ?? []), ...lastingNotes.map((one) => (typeof one === "string" ? one : one.text))];
+  const notes = [...(fileNotes ?? []), ...lastingNotes];
   // A rollback reads no files, so it forgets nothing.
   const digests = [...new Set([...(fileNotes === undefined ? shown : []), ...notes.map(digestOf)])].sort();
   return {
-    notes: notes.filter((note) => !shown.includes(digestOf(note))),
+    notes: notes.filter((note) => !shown.includes(digestOf(note)) && !shown.includes(legacyDigestOf(note))),
     digests: digests.length === 0 ? undefined : digests,
   };
 }

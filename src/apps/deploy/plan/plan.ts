@@ -133,7 +133,7 @@ export interface Plan {
   readonly hazards: readonly Hazard[];
   /** Problems that block the deploy, and that no confirmation overrides. */
   readonly problems: readonly string[];
-  readonly notes: readonly (Note | string)[];
+  readonly notes: readonly Note[];
   /** Undefined unless the deploy converts volumes or turns failover or `--sync-writes` on. */
   readonly failover?: FailoverPlan | undefined;
   readonly upgrades?: readonly Upgrade[] | undefined;

@@ -1,4 +1,5 @@
 import { expect, test } from "bun:test";
+import { textsOf } from "../../../wherry_api/deploy/note.ts";
 import { readInThisProcess } from "../bundle.ts";
 import type { DeployInput } from "../read/input.ts";
 import { openRoutesOf, routesOf } from "../record/exposure.ts";
@@ -12,7 +13,7 @@ async function convert(services: object, settings: Partial<DeployInput> = {}) {
   const files = new Map([["compose.yaml", { bytes: Buffer.from(JSON.stringify({ services })) }]]);
   const { objects, notes } = await readInThisProcess({ files, project: "shop", ...settings });
   const all = objects.map(({ object }) => object);
-  return { routes: all.flatMap(routesOf), open: all.flatMap(openRoutesOf), notes: notes.join("\n") };
+  return { routes: all.flatMap(routesOf), open: all.flatMap(openRoutesOf), notes: textsOf(notes).join("\n") };
 }
 const noChoices = { routes: [], dataSources: [], copiedMounts: [] };
 

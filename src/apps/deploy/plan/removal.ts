@@ -4,18 +4,21 @@
  * - The "saved files" are a copy of the deployment's source files, stored in a Secret.
  * - `request.forgets` makes the removal permanent, which also deletes the saved files. See `keepingDefinitionOfData`.
  */
+
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { isPublishedService } from "../../../kinds/core/service/annotations.ts";
 import { replicatedDriver } from "../../../kinds/storage/replicated.ts";
 import { canonicalJson } from "../../../lib/json/fields.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import { composeEnvironmentLabel, oneOffLabel } from "../../../wherry_api/deploy/compose_label.ts";
+import { noteOf } from "../../../wherry_api/deploy/note.ts";
 import { environmentOwnerLabel, labelValueOf } from "../../../wherry_api/deploy/values_label.ts";
 import { imageVolumeOf } from "../../../wherry_api/storage/image_volumes.ts";
 import { localPathProvisioner } from "../../../wherry_api/storage/local_path.ts";
 import type { Mount } from "../../compose/mounts.ts";
 import { objectName } from "../../compose/names.ts";
 import { keyOf, type ObjectRef, refOf } from "../manifest.ts";
+import type { Preview } from "../preview_types.ts";
 import { accessRestrictionTypes } from "../record/exposure.ts";
 import type { DeploymentRecord, RecordedService } from "../record/record.ts";
 import { isWritableBindMount, remembersVariables } from "../record/record.ts";
@@ -48,8 +51,12 @@ interface Scope {
 }
 
 /** The plan's note for a deleted claim whose storage has no trash, such as a CSI volume or a fork's. */
-export const noTrashNote = (claim: string) =>
-  `the volume ${claim} does not go to the trash. If its reclaim policy is Delete, its data is deleted permanently`;
+/** Whether the removal deletes the claim without keeping its data in the trash. */
+export const skipsTrash = ({ codedNotes = [] }: Preview, claim: string): boolean =>
+  codedNotes.some(({ code, values }) => code === "NoTrash" && values?.[0] === claim);
+
+const noTrashNote = (claim: string) =>
+  noteOf`NoTrash: the volume ${claim} does not go to the trash. If its reclaim policy is Delete, its data is deleted permanently`;
 
 /** An app is forgotten only together with its volumes, because their data needs its variables and passwords. */
 export function keepingDefinitionOfData(observed: ClusterSnapshot, request: RemovalRequest): RemovalRequest {

@@ -2,9 +2,11 @@
  * Makes a restriction outlive its Ingress. The record keeps the restrictions of the routes that a deploy or a removal
  * drops, and the Ingress that serves such a route again gets the annotations that were added by hand.
  */
+
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
 import { fieldOf, isRecord } from "../../../lib/record.ts";
+import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
 import type { Bundle } from "../bundle.ts";
 import { keyOf, type Manifest } from "../manifest.ts";
 import { lastApplied } from "../patch/last_applied.ts";
@@ -69,9 +71,9 @@ function leavingRoutes(observed: ClusterSnapshot, manifests: readonly LiveObject
  * Gives a new Ingress the annotations of the restricted routes that it serves. They apply to all its routes, so this is
  * done only if it has the name of the earlier Ingress, or no other routes. Anything else is left to the hazards.
  */
-export function withKeptRestrictions(observed: ClusterSnapshot, bundle: Bundle): { bundle: Bundle; notes: string[] } {
+export function withKeptRestrictions(observed: ClusterSnapshot, bundle: Bundle): { bundle: Bundle; notes: Note[] } {
   const restricted = restrictedRoutesToKeep(observed, bundle);
-  const notes: string[] = [];
+  const notes: Note[] = [];
   const manifests = bundle.manifests.map((manifest): Manifest => {
     const { name, namespace, object } = manifest;
     const routes = routesOf(object);
@@ -89,7 +91,9 @@ export function withKeptRestrictions(observed: ClusterSnapshot, bundle: Bundle):
     );
     const types = accessRestrictionTypes(addedAnnotations);
     if (types.length > 0)
-      notes.push(`${first.route.replace(/\/$/, "")} keeps the restriction that it had (${types.join(", ")})`);
+      notes.push(
+        noteOf`KeptRestriction: ${first.route.replace(/\/$/, "")} keeps the restriction that it had (${types.join(", ")})`,
+      );
     return { ...manifest, addedAnnotations };
   });
   return { bundle: { ...bundle, manifests }, notes };

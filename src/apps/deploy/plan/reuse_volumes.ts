@@ -10,6 +10,7 @@
  */
 
 import { canonicalJson } from "../../../lib/json/fields.ts";
+import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
 import type { Backing, DataIdentity, Mount } from "../../compose/mounts.ts";
 import { objectName } from "../../compose/names.ts";
 import { alignWithRunningTemplate } from "../../compose/running_template.ts";
@@ -32,14 +33,14 @@ const claimKind = "PersistentVolumeClaim";
 export const isSameIdentity = (a: DataIdentity | undefined, b: DataIdentity | undefined): boolean =>
   a !== undefined && b !== undefined && canonicalJson(a) === canonicalJson(b);
 
-export function reuseExistingVolumes(observed: ClusterSnapshot, given: Bundle): { bundle: Bundle; notes: string[] } {
+export function reuseExistingVolumes(observed: ClusterSnapshot, given: Bundle): { bundle: Bundle; notes: Note[] } {
   if (given.project === undefined) return { bundle: given, notes: [] };
   const bundle = withImageVolumeMounts(observed, given);
   const changes = serviceChanges(observed, bundle);
   const locator = new DataLocator(observed, bundle, changes);
   const rewritten = new Map<Manifest, Manifest>();
   const backings = new Map<string, Backing>();
-  const notes: string[] = [];
+  const notes: Note[] = [];
   for (const change of changes)
     for (const mount of change.next.mounts) {
       const { manifest, next } = change;
@@ -50,7 +51,7 @@ export function reuseExistingVolumes(observed: ClusterSnapshot, given: Bundle): 
       rewritten.set(manifest, withRecreateStrategy(withNodeSelectorFor(observed, moved, mount.backing, backing)));
       if (mount.identity?.type === "path" && backing.type !== mount.backing.type)
         notes.push(
-          `${mount.path} of ${next.name} stays in ${describeBacking(backing)}, where its data is. ${mount.identity.source} of this host is not used`,
+          noteOf`KeptStorage: ${mount.path} of ${next.name} stays in ${describeBacking(backing)}, where its data is. ${mount.identity.source} of this host is not used`,
         );
     }
   const services = bundle.services.map((service) => ({
@@ -88,7 +89,7 @@ export function describeBacking(backing: Backing): string {
     case "claim":
       return `the claim ${backing.name}`;
     case "hostPath":
-      return `${backing.path} on ${backing.node === undefined ? "its node" : `the node ${backing.node}`}`;
+      return `${backing.path} on ${backing.node === undefined ? "its server" : `the server ${backing.node}`}`;
     case "nfs":
       return `${backing.server}:${backing.path}`;
     case "imageVolume":

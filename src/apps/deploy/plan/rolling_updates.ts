@@ -11,6 +11,7 @@
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
 import { fieldOf, isRecord, listAt } from "../../../lib/record.ts";
+import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
 import { builtImagePrefix } from "../../builds/image_name.ts";
 import { startFirstOnVolumes } from "../../compose/mounts.ts";
 import { portsGuessedFrom } from "../../compose/well_known_ports.ts";
@@ -94,7 +95,7 @@ export const overlapsOnVolumesByDefault = (observed: ClusterSnapshot, { project 
   project !== undefined && (isNewApp(observed) || observed.record?.overlapsOnVolumes === true);
 
 /** Tells the owner of an existing app what a new one would do. */
-export function updateOrderNotes(observed: ClusterSnapshot, bundle: Bundle): string[] {
+export function updateOrderNotes(observed: ClusterSnapshot, bundle: Bundle): Note[] {
   return bundle.manifests.flatMap((manifest) => {
     const { name, object } = manifest;
     const isKept =
@@ -105,7 +106,7 @@ export function updateOrderNotes(observed: ClusterSnapshot, bundle: Bundle): str
       hasVolumes(observed, bundle, manifest) &&
       targetPorts(bundle, object).length > 0;
     return isKept
-      ? `${name} still stops before its new version starts, so visitors can get a bad version. If its volumes hold no database, deploy once with --update-order start-first`
+      ? noteOf`StillStopsFirst: ${name} still stops before its new version starts, so visitors can get a bad version. If its volumes hold no database, deploy once with --update-order start-first`
       : [];
   });
 }

@@ -5,6 +5,7 @@
 
 import { storagePathsOverlap } from "../../../kinds/core/pod/writable_data.ts";
 import { fieldOf, listAt } from "../../../lib/record.ts";
+import { noteOf } from "../../../wherry_api/deploy/note.ts";
 import { objectName } from "../../compose/names.ts";
 import { isFinished, isStopped, startPatch, stepsThatStopped, stopPatch } from "../execute/stopped.ts";
 import { keyOf } from "../manifest.ts";
@@ -52,8 +53,7 @@ export type RunStep =
   /** Starts the workload, after waiting for its `depends_on` conditions and for old pods to stop using its volumes. */
   | { readonly type: "start"; readonly target: LiveObject; readonly replacesPods: boolean };
 
-export interface RunPlan extends Pick<Plan, "hazards" | "problems"> {
-  readonly notes: readonly string[];
+export interface RunPlan extends Pick<Plan, "hazards" | "problems" | "notes"> {
   /**
    * The steps, grouped in dependency order. A step waits only for related steps in earlier groups (see
    * execute/run_groups.ts).
@@ -141,11 +141,11 @@ export function planRunState(observed: ClusterSnapshot, request: RunRequest): Ru
     notes: [
       ...skippedOrphans.map(
         ({ orphan, successor }) =>
-          `${orphan.name} is not started, because it is no longer in the files, and ${successor.name} has its data`,
+          noteOf`OrphanNotStarted: ${orphan.name} is not started, because it is no longer in the files, and ${successor.name} has its data`,
       ),
       ...(action === "stop" ? unfinishedRuns : []).map(
         ({ name }) =>
-          `a scheduled command is still running, and can write to the app's data. To end it, run: wherry delete job/${name} -n ${namespace} --cascade=foreground`,
+          noteOf`ScheduledCommandRuns: a scheduled command is still running, and can write to the app's data. To end it, run: wherry delete job/${name} -n ${namespace} --cascade=foreground`,
       ),
     ],
   };

@@ -1,5 +1,6 @@
 import { expect, test } from "bun:test";
 import { volumeAnnotations } from "../../../kinds/storage/volume_annotations.ts";
+import { textsOf } from "../../../wherry_api/deploy/note.ts";
 import { databaseService, databasesOf } from "../../compose/databases.ts";
 import { containersOf } from "../record/workloads.ts";
 import { withSyncWritesMark } from "../settings/sync_writes_mark.ts";
@@ -38,7 +39,7 @@ test.each<[string, ScenarioStep[], RegExp, boolean]>([
     false,
   ],
 ])("the notes for %s", async (_, history, pattern, isExpected) => {
-  expect(pattern.test((await planAfter(history)).notes.join("\n"))).toBe(isExpected);
+  expect(pattern.test(textsOf((await planAfter(history)).notes).join("\n"))).toBe(isExpected);
 });
 
 test.each([

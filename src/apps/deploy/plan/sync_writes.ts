@@ -1,8 +1,10 @@
 /** What a deploy needs for `--sync-writes`: the obstacles in the files, and what its owner must know. */
+
 import { replicatedDriver, syncWritesAnnotation } from "../../../kinds/storage/replicated.ts";
 import { volumeAnnotations } from "../../../kinds/storage/volume_annotations.ts";
 import { listAt } from "../../../lib/record.ts";
 import { shortList } from "../../../wherry_api/cluster/survival.ts";
+import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
 import type { Bundle } from "../bundle.ts";
 import { containersOf, findByKindAndName, isKind, projectOf } from "../record/workloads.ts";
 import { withAnnotation } from "../settings/failover_mark.ts";
@@ -27,12 +29,9 @@ export function planSyncWrites(comparison: Comparison) {
   };
 }
 
-const coverageNote =
-  "--sync-writes covers requests to the app's domains, except GET, HEAD and OPTIONS. It does not cover published ports, WebSockets, background jobs, a GET that writes, or data that is still in the app's memory";
-const noDomainNote =
-  "--sync-writes protects no write of this app, because it covers only requests to domains. Add one with --host";
-const costNote =
-  "--sync-writes has a cost. Each such request waits for a copy to the second server, which can take a second, and writes several MB to both disks";
+const coverageNote = noteOf`SyncWritesCoverage: --sync-writes covers requests to the app's domains, except GET, HEAD and OPTIONS. It does not cover published ports, WebSockets, background jobs, a GET that writes, or data that is still in the app's memory`;
+const noDomainNote = noteOf`SyncWritesNoDomain: --sync-writes protects no write of this app, because it covers only requests to domains. Add one with --host`;
+const costNote = noteOf`SyncWritesCost: --sync-writes has a cost. Each such request waits for a copy to the second server, which can take a second, and writes several MB to both disks`;
 
 /** Failover converts a local volume, so only another driver's is an obstacle. */
 function obstaclesOf({ observed, bundle }: Comparison, { next }: ServiceChange): string[] {
@@ -52,7 +51,7 @@ function obstaclesOf({ observed, bundle }: Comparison, { next }: ServiceChange):
     );
 }
 
-function redisNotes(changes: readonly ServiceChange[]): string[] {
+function redisNotes(changes: readonly ServiceChange[]): Note[] {
   const names = changes
     .filter(({ next }) => /(^|\/)(redis|valkey)([:@]|$)/.test(next.image))
     .filter(
@@ -62,7 +61,7 @@ function redisNotes(changes: readonly ServiceChange[]): string[] {
     .map(({ next }) => next.name);
   if (names.length === 0) return [];
   return [
-    `${shortList(names)} may answer before writing to disk, so a failover can lose the last writes there. Unless it is only a cache, add "--appendonly yes --appendfsync always" to its command`,
+    noteOf`RedisMayLoseWrites: ${shortList(names)} may answer before writing to disk, so a failover can lose the last writes there. Unless it is only a cache, add "--appendonly yes --appendfsync always" to its command`,
   ];
 }
 

@@ -1,4 +1,5 @@
 import { posix } from "node:path";
+import { noteOf } from "../../../wherry_api/deploy/note.ts";
 import { ComposeError, MissingFileError } from "../../compose/compose_error.ts";
 import { usesProcfile } from "../../compose/dockerfile_app.ts";
 import { normalisedProjectName } from "../../compose/namespace.ts";
@@ -120,10 +121,17 @@ async function convert(input: DeployInput, project: Project, source: string, fil
         builds.map(({ service, build }) => [service, JSON.stringify([build, project.dockerfile?.text])]),
       ),
     notes: [
-      ...notes.map(withRelativePaths),
+      ...notes.map((one) => ({
+        ...one,
+        text: withRelativePaths(one.text),
+        values: one.values?.map(withRelativePaths),
+      })),
       ...builds
         .filter((build) => !isBuiltHere(build) && !input.keptImages)
-        .map(({ image }) => `${image} is not built here, so the nodes use the image that they have or can pull`),
+        .map(
+          ({ image }) =>
+            noteOf`NotBuilt: ${image} is not built here, so the nodes use the image that they have or can pull`,
+        ),
     ],
   };
 }

@@ -3,6 +3,7 @@
 import { checkAnnotation } from "../../../kinds/networking/check_annotation.ts";
 import { isPrivateIpv4 } from "../../../lib/ipv4.ts";
 import { fieldOf, listAt } from "../../../lib/record.ts";
+import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
 import { addressInHost } from "../../../wherry_api/networking/apps_domain.ts";
 import { httpsRedirectOf, undecidedHttpsHosts } from "../../../wherry_api/networking/https_redirect.ts";
 import { requestLogAnnotation } from "../../../wherry_api/networking/request_log.ts";
@@ -130,34 +131,39 @@ function domainNotes(
   settings: ConversionSettings,
   { objects }: ConvertedProject,
   idleHosts: readonly string[],
-): string[] {
-  const notes = idleHosts.map((host) => `${host} is not served until the profile of its service is enabled`);
+): Note[] {
+  const notes = idleHosts.map(
+    (host) => noteOf`IdleDomain: ${host} is not served until the profile of its service is enabled`,
+  );
   if (!objects.some(isIngress))
     return [
       ...notes,
       ...routeSettings.flatMap((name) =>
         isSet(settings[name])
-          ? `${settingTable[name].flag} has no effect until the app has a domain from --host or labels`
+          ? noteOf`SettingNeedsDomain: ${settingTable[name].flag} has no effect until the app has a domain from --host or labels`
           : [],
       ),
     ];
   const ports = objects.flatMap(externalPortsOf).filter((port) => !port.startsWith("127."));
   return ports.length > 0 && (isSet(settings.passwords) || isSet(settings.allowFrom))
-    ? [...notes, `a password or an allow-list protects only domains, not the published ports ${ports.join(", ")}`]
+    ? [
+        ...notes,
+        noteOf`UnprotectedPorts: a password or an allow-list protects only domains, not the published ports ${ports.join(", ")}`,
+      ]
     : notes;
 }
 
-function addressDomainNotes(host: string, { tls }: ConversionSettings): string[] {
+function addressDomainNotes(host: string, { tls }: ConversionSettings): Note[] {
   const address = addressInHost(host);
   if (address === undefined) return [];
   const limit = tls === undefined ? ", and has no HTTPS" : tls === "auto" ? ", and may never get a certificate" : "";
-  const trial = `${host} is for trying things out: it depends on sslip.io${limit}. For names under your own domain, run: wherry set apps-domain DOMAIN`;
-  const reach = `${address} is a private address, so ${host} works only in the server's network. If the server has a public address, run: wherry set apps-domain ADDRESS`;
+  const trial = noteOf`AddressDomain: ${host} is for trying things out: it depends on sslip.io${limit}. For names under your own domain, run: wherry set apps-domain DOMAIN`;
+  const reach = noteOf`PrivateAddressDomain: ${address} is a private address, so ${host} works only in the server's network. If the server has a public address, run: wherry set apps-domain ADDRESS`;
   return isPrivateIpv4(address) || /^(127\.|169\.254\.|f[cde][\da-f]{2}:)/.test(address) ? [trial, reach] : [trial];
 }
 
 /** Names the existing domains that keep serving HTTP although their labels ask for the redirect. */
-function keptHttpNotes(converted: readonly ComposedObject[], applied: readonly ComposedObject[]): string[] {
+function keptHttpNotes(converted: readonly ComposedObject[], applied: readonly ComposedObject[]): Note[] {
   const keptHosts = new Set(applied.flatMap(undecidedHttpsHosts));
   return converted.flatMap((object) =>
     listAt(object, "spec", "rules")
@@ -165,7 +171,7 @@ function keptHttpNotes(converted: readonly ComposedObject[], applied: readonly C
       .filter((host) => keptHosts.has(host) && httpsRedirectOf(object.metadata.annotations, host))
       .map(
         (host) =>
-          `${host} keeps serving HTTP despite its redirectscheme label, because it was deployed without a redirect. To redirect it, deploy with --https-redirect, or run the command that wherry doctor shows`,
+          noteOf`KeepsHttp: ${host} keeps serving HTTP despite its redirectscheme label, because it was deployed without a redirect. To redirect it, deploy with --https-redirect, or run the command that wherry doctor shows`,
       ),
   );
 }
@@ -190,9 +196,9 @@ function isUsed(project: Project, { services, builds }: ConvertedProject, name: 
   );
 }
 
-export const unusedVariablesNotes = (names: readonly string[]): string[] =>
+export const unusedVariablesNotes = (names: readonly string[]): Note[] =>
   names.length === 0
     ? []
     : [
-        `the Compose file does not use ${names.join(", ")}, so the value has no effect. To pass it to a service, write ${names[0]}: \${${names[0]}} under environment`,
+        noteOf`UnusedVariables: the Compose file does not use ${names.join(", ")}, so the value has no effect. To pass it to a service, write ${names[0]}: \${${names[0]}} under environment`,
       ];

@@ -1,5 +1,6 @@
 import { expect, test } from "bun:test";
 import { fieldOf, listAt } from "../../../lib/record.ts";
+import { textsOf } from "../../../wherry_api/deploy/note.ts";
 import { httpsRedirectOf } from "../../../wherry_api/networking/https_redirect.ts";
 import { readInThisProcess } from "../bundle.ts";
 import type { DeployInput } from "./input.ts";
@@ -28,7 +29,7 @@ async function convert(settings: Partial<DeployInput>, labels: object = {}) {
       return [host, route] as const;
     }),
   );
-  return { problem, notes, routes: Object.fromEntries(routes) };
+  return { problem, notes: textsOf(notes), routes: Object.fromEntries(routes) };
 }
 
 const host = "web=a.test";

@@ -4,6 +4,7 @@
  */
 
 import type { AnyObject } from "../../../client/rest/object.ts";
+import type { Note } from "../../../wherry_api/deploy/note.ts";
 import type { BuiltImages, Domain, EarlierChoices } from "../../compose/context.ts";
 import type { ServiceInfo } from "../../compose/mounts.ts";
 import type { ServiceBuild } from "../../compose/service_builds.ts";
@@ -132,7 +133,7 @@ export interface ReadResult {
    * running, the caller must read again with `DeployInput.running` set.
    */
   readonly inactiveGuests?: readonly string[] | undefined;
-  readonly notes: readonly string[];
+  readonly notes: readonly Note[];
   readonly variables: readonly Variable[];
   /** The selected Compose files, manifests or Dockerfile. */
   readonly paths?: readonly string[] | undefined;

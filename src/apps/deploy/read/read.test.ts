@@ -1,5 +1,6 @@
 import { expect, test } from "bun:test";
 import { stringify } from "yaml";
+import { textsOf } from "../../../wherry_api/deploy/note.ts";
 import { dockerfileComposeFile } from "../../compose/dockerfile_app.ts";
 import { podTemplateOf, selects } from "../plan/usage.ts";
 import type { DeployInput } from "./input.ts";
@@ -49,7 +50,7 @@ test("takes variables from the input and .env, never from the process environmen
   const values = [`A=${variable("PATH")}`, `B=${variable("B:-two")}`, "C=$C", "D=$$D", "E"];
   const files = { ...composeFileWith(`    environment: ${JSON.stringify(values)} # $F`), ".env": "\uFEFFC=three\r\n" };
   const { variables, notes } = await read(files, { variables: { B: "given" } });
-  expect(notes).toContain("the variable PATH is not set, so an empty string is used");
+  expect(textsOf(notes)).toContain("the variable PATH is not set, so an empty string is used");
   expect(variables).toEqual([
     { name: "E", isNeeded: false, isInEnvFile: false },
     { name: "PATH", isNeeded: true, isInEnvFile: false },
@@ -89,7 +90,7 @@ test("reads a directory's manifests in order, accepting Lists, a byte order mark
     ["b", 7],
     ["c", 5],
   ]);
-  expect(notes).toEqual(["package.json is skipped, because it has no apiVersion and no kind"]);
+  expect(textsOf(notes)).toEqual(["package.json is skipped, because it has no apiVersion and no kind"]);
 });
 
 test.each<[Readonly<Record<string, string | Uint8Array>>, string]>([
@@ -150,7 +151,7 @@ test("reads only files of the requested type (Compose or manifests)", async () =
   const manifests = { "k8s/a.yaml": configMap("a") };
   const both = await read({ ...composeFileWith(""), ...manifests }, { type: "manifests" });
   expect(both).toMatchObject({ type: "manifests", objects: [{ source: "k8s/a.yaml" }] });
-  expect(both.notes).toEqual(["compose.yaml is skipped, because this deployment consists of manifests"]);
+  expect(textsOf(both.notes)).toEqual(["compose.yaml is skipped, because this deployment consists of manifests"]);
   expect((await read(composeFileWith(""), { type: "manifests" })).problem).toContain("there is no manifest");
   expect((await read(manifests, { type: "compose" })).problem).toContain("there is no Compose file");
   expect((await read(composeFileWith(""), { type: "manifests", paths: ["compose.yaml"] })).problem).toContain(

@@ -1,5 +1,7 @@
 /** Selects the Compose files, the manifests or the Dockerfile to deploy from a set of uploaded files. */
+
 import { posix } from "node:path";
+import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
 import { composeFileNames, overrideFileNames } from "../../compose/file_names.ts";
 import { generatedDockerfileName } from "../../compose/source_code/generated_dockerfile.ts";
 import { DeployError } from "../context.ts";
@@ -11,7 +13,7 @@ import { looksLikeComposeFile } from "./text.ts";
 export interface Selection {
   readonly type: InputType;
   readonly paths: readonly string[];
-  readonly notes: readonly string[];
+  readonly notes: readonly Note[];
   /** True if the app is deployed from a Dockerfile alone. `paths` then holds only that Dockerfile. */
   readonly isDockerfileApp?: boolean;
   /** Set if that Dockerfile is not among the files, and has to be generated. */
@@ -67,7 +69,9 @@ export function selectInput(input: DeployInput): Selection {
     paths: [code ? posix.join(code.directory, generatedDockerfileName) : dockerfile],
     ...(code && { code }),
     notes:
-      skippedPath === undefined ? [] : [`${skippedPath} is skipped, because this app is deployed from ${dockerfile}`],
+      skippedPath === undefined
+        ? []
+        : [noteOf`SkippedFile: ${skippedPath} is skipped, because this app is deployed from ${dockerfile}`],
     isDockerfileApp: true,
   });
   if (pathIsDockerfile || isDockerfileApp || code?.isChosen)
@@ -105,7 +109,7 @@ export function selectInput(input: DeployInput): Selection {
     return {
       ...selection,
       ...doubt,
-      notes: [`${first} is deployed. To deploy ${dockerfile} instead, give it as the path`],
+      notes: [noteOf`SkippedDockerfile: ${first} is deployed. To deploy ${dockerfile} instead, give it as the path`],
     };
   } catch (error) {
     if (error instanceof NothingToApplyError) return selectDockerfile();
@@ -171,7 +175,7 @@ function selectDirectory(files: FileTree, directory: string, requiredType: Input
       .slice(0, 20)
       .map(
         (path) =>
-          `${path} is skipped, because ${composeFiles.includes(path) ? `this deployment ${typeDescriptions.manifests}` : "it has no apiVersion and no kind"}`,
+          noteOf`SkippedFile: ${path} is skipped, because ${composeFiles.includes(path) ? `this deployment ${typeDescriptions.manifests}` : "it has no apiVersion and no kind"}`,
       );
     return { type: "manifests", paths: manifests, notes };
   }

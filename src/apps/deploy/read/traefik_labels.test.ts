@@ -2,6 +2,7 @@ import { expect, test } from "bun:test";
 import { ingressRoutes } from "../../../ingress/ingress_routes.ts";
 import { routeFor } from "../../../ingress/objects.test_support.ts";
 import { clusterWith } from "../../../ingress/traefik/objects.test_support.ts";
+import { textsOf } from "../../../wherry_api/deploy/note.ts";
 import { readInThisProcess } from "../bundle.ts";
 import { ingressInFork, passwordSecretName } from "../fork/routes.ts";
 import { accessRestrictionTypes } from "../record/exposure.ts";
@@ -28,7 +29,7 @@ async function convert(labels: Record<string, string>, settings: Partial<DeployI
       return route && (route.filters ?? []).flatMap(({ type }) => (type === "sanitizeRequest" ? [] : type)).join(" ");
     });
   const annotations = all.find(({ kind }) => kind === "Ingress")?.metadata?.annotations;
-  return { all, problem, notes: notes.join("\n"), filtersAt, annotations };
+  return { all, problem, notes: textsOf(notes).join("\n"), filtersAt, annotations };
 }
 
 const host = "Host(`a.test`)";

@@ -22,6 +22,7 @@ import { mustKeepRunning } from "../../../wherry_api/deploy/built_images.ts";
 import { hasCompleted } from "../../../wherry_api/deploy/compose_settings.ts";
 import { gateRefusalOf, gateRefusalText } from "../../../wherry_api/deploy/gate.ts";
 import { isStopped } from "../execute/stopped.ts";
+import type { FailureCode } from "../failure_code.ts";
 import { containersOf } from "../record/workloads.ts";
 import { hasJobFailed, isConditionTrue, isStatusCurrent, replicaCountsOf } from "../workload_status.ts";
 import type { LiveWorkload } from "./workloads.ts";
@@ -39,7 +40,12 @@ export interface Readiness {
   readonly hasReadyPod: boolean;
   /** Why the containers cannot start. The text may quote a registry or the container runtime. */
   readonly obstacle?:
-    | { readonly problem: string; readonly mayBeTransient?: boolean; readonly isNodeLost?: true }
+    | {
+        readonly code: FailureCode;
+        readonly problem: string;
+        readonly mayBeTransient?: boolean;
+        readonly isNodeLost?: true;
+      }
     | undefined;
   readonly failure?: Failure | undefined;
   /** Why a new pod gets no traffic. It is lasting if the pod has had the grace period, and does not seem to start. */
@@ -133,26 +139,36 @@ function obstacleOf({ object, health, currentPods = [] }: LiveWorkload): Readine
   );
   if (creationFailure !== undefined && isStatusCurrent(object))
     return {
+      code: "NotAdmitted",
       problem: String(fieldOf(creationFailure, "message") ?? "its pods cannot be created"),
       mayBeTransient: true,
     };
   const admitted = currentPods.filter((pod) => !isRejected(pod));
-  if (admitted.length === 0 && currentPods.length > 0) return { problem: currentPods.at(-1)?.status.message ?? "" };
+  if (admitted.length === 0 && currentPods.length > 0)
+    return { code: "PodRejected", problem: currentPods.at(-1)?.status.message ?? "" };
   for (const pod of admitted) {
     const unschedulable = pod.status.conditions?.find(({ reason }) => reason === "Unschedulable")?.message;
     if (unschedulable !== undefined)
-      return { problem: `its pod cannot be scheduled: ${unschedulable}`, mayBeTransient: true };
+      return { code: "Unschedulable", problem: `its pod cannot be scheduled: ${unschedulable}`, mayBeTransient: true };
     for (const status of containerStatusesOf(pod)) {
       const { reason = "", message = reason } = status.state?.waiting ?? {};
-      if (startFailureReasons.test(reason)) return { problem: message, mayBeTransient: reason.startsWith("Create") };
+      const mayBeTransient = reason.startsWith("Create");
+      if (startFailureReasons.test(reason))
+        return { code: mayBeTransient ? "CannotStart" : "WrongImage", problem: message, mayBeTransient };
       const exit = status.state?.running ? undefined : lastTermination(status);
-      if (/^(StartError|ContainerCannotRun)$/.test(exit?.reason ?? "")) return { problem: exit?.message ?? "" };
+      if (/^(StartError|ContainerCannotRun)$/.test(exit?.reason ?? ""))
+        return { code: "CannotStart", problem: exit?.message ?? "" };
     }
   }
   // An old pod on a lost node counts too, because the new pod is not created while the old one may still be running.
   const lost = (admitted.length > 0 ? admitted : (health?.pods ?? [])).find(isOnLostNode);
   return lost && admitted.every(isOnLostNode)
-    ? { problem: `its node ${lost.spec.nodeName} is not responding`, mayBeTransient: true, isNodeLost: true }
+    ? {
+        code: "NodeLost",
+        problem: `its node ${lost.spec.nodeName} is not responding`,
+        mayBeTransient: true,
+        isNodeLost: true,
+      }
     : undefined;
 }
 

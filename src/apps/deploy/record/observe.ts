@@ -188,6 +188,7 @@ function requireListPermission(
   if (unreadableListing !== undefined)
     throw new DeployError(
       `nothing was changed, because you do not have the right to list ${unreadableListing.kind.plural} in the namespace ${namespace}`,
+      "Forbidden",
     );
 }
 

@@ -7,6 +7,7 @@ import { humanDuration } from "../../../lib/duration.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import { pauseOf } from "../../../wherry_api/deploy/databases.ts";
+import { noteOf } from "../../../wherry_api/deploy/note.ts";
 import type { CreatedFork } from "../../../wherry_api/storage/fork_api.ts";
 import { egressAdvice, egressCaveat } from "../../../wherry_api/storage/fork_egress.ts";
 import { type ApplyBundleOptions, type ApprovedPlan, applyBundle } from "../apply.ts";
@@ -121,10 +122,9 @@ export async function rehearse(
       const cause = `${id.name} cannot be rehearsed: ${describeError(error)}`;
       // A lost connection does not show that the app cannot be rehearsed.
       if (policy.isOptional && !(error instanceof ForkInterrupted || error instanceof ConnectionFailed))
-        return void (await context.report({
-          type: "note",
-          text: `the new image is deployed untried, because ${cause}`,
-        }));
+        return void (await context.report(
+          noteOf`DeployedUntried: the new image is deployed untried, because ${cause}`,
+        ));
       const hint = context.unattended
         ? ""
         : `\nTo deploy without a rehearsal this once, use ${deployCommandOf(bundle)} --skip-rehearsal`;
@@ -151,7 +151,10 @@ export async function rehearse(
       // The server rolls an interrupted deploy back, often while its owner repeats it.
       const isCleanup = newest?.isAutomatic && previous?.number === current?.number && current?.outcome !== "deployed";
       if (newest?.number !== current?.number && !isCleanup)
-        throw new DeployError(`${unchanged}, because ${id.name} was deployed during the rehearsal. Try again`);
+        throw new DeployError(
+          `${unchanged}, because ${id.name} was deployed during the rehearsal. Try again`,
+          "Conflict",
+        );
     },
   };
 }
@@ -163,7 +166,7 @@ async function announceStop(context: DeployContext, { id, bundle, stopsMs }: Sub
   const stopMs = stopsMs.reduce((sum, one) => sum + one + waitMs, 0);
   const message = `going by the rehearsal, the upgrade will stop ${id.name} for about ${humanDuration(stopMs)}`;
   const remedy = "Visitors get a 503 meanwhile, so choose a quiet time";
-  if (!context.isInteractive) await context.report({ type: "note", text: message });
+  if (!context.isInteractive) await context.report({ type: "note", code: "UpgradeStopsApp", text: message });
   else if (!(await context.confirm?.([{ id: "in-use:upgrade", kind: "in-use", message, remedy }])))
     throw new DeployError(`${id.name} was not upgraded. Its rehearsal has passed, so deploy it again when it may stop`);
 }
@@ -293,7 +296,7 @@ async function deployAndJudge(context: DeployContext, subject: Subject, fork: st
     return checkData(context, dataCheck);
   }
   // The hint would name the fork, which is about to be deleted.
-  const applyError = errors[0]?.replace(/\. For details, run: .*/, "");
+  const applyError = errors[0]?.text.replace(/\. For details, run: .*/, "");
   const isUnchanged = isComplete && issue !== undefined && others.includes(issue);
   const note = isUnchanged ? ". The update does not change it, but may have broken it" : "";
   return {

@@ -162,7 +162,7 @@ export async function runDataRollback(
     return await runManualRollback(context, { ...plan, source: undefined }, { ...options, origin, finishDataRollback });
   } finally {
     stopListening?.();
-    if (isUnfinished) await context.report({ type: "note", text: hint });
+    if (isUnfinished) await context.report({ type: "note", code: "RollbackUnfinished", text: hint });
   }
 }
 

@@ -1,7 +1,9 @@
 /** Pins the workloads of a stored release to the exact images that they ran, because the tags may have moved since. */
+
 import { equalJson } from "../../../lib/json/fields.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import { type ExactImage, exactNameOf } from "../../../wherry_api/deploy/exact_images.ts";
+import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
 import { builtImagePrefix } from "../../builds/image_name.ts";
 import { DeployError } from "../context.ts";
 import { findLastRunImage, type InspectImage } from "../execute/pinned_images.ts";
@@ -16,7 +18,7 @@ import { kindAndName } from "./scope.ts";
 
 export interface PinnedManifest {
   readonly manifest: Manifest;
-  readonly notes: readonly string[];
+  readonly notes: readonly Note[];
 }
 
 /**
@@ -42,7 +44,7 @@ export async function withReleaseImages(
   const unchangedManifest = withLiveImagesIfUnchanged(manifest, entries, liveObjects);
   if (unchangedManifest !== undefined) return { manifest: unchangedManifest, notes: [] };
   const references = new Map<string, string>();
-  const notes: string[] = [];
+  const notes: Note[] = [];
   let preferredNode: string | undefined;
   for (const { name = "", image = "", imagePullPolicy } of containersOf(manifest.object)) {
     // Images with a digest and images built in the cluster need no pinning, because their names always refer to the
@@ -50,7 +52,9 @@ export async function withReleaseImages(
     if (image.includes("@") || image.startsWith(builtImagePrefix)) continue;
     const { id, node } = entries.find(({ container }) => container === name) ?? {};
     if (id === undefined || node === undefined) {
-      notes.push(`${name} gets the current ${image}, because release ${release.number} did not record its image`);
+      notes.push(
+        noteOf`ImageNotRecorded: ${name} gets the current ${image}, because release ${release.number} did not record its image`,
+      );
       continue;
     }
     const lastImage = await findLastRunImage(inspect, { image, imagePullPolicy }, { node, id });
@@ -60,7 +64,9 @@ export async function withReleaseImages(
     if (reference.startsWith("sha256:")) preferredNode = node;
     if (reference === image) continue;
     references.set(name, reference);
-    notes.push(`${name} gets the image that it ran, because ${image} may now be another one: ${reference}`);
+    notes.push(
+      noteOf`ImagePinned: ${name} gets the image that it ran, because ${image} may now be another one: ${reference}`,
+    );
   }
   const pinned = withImages(manifest, references);
   return { manifest: preferredNode === undefined ? pinned : withPreferredNode(pinned, preferredNode), notes };

@@ -3,6 +3,7 @@
 import type { RestClient } from "../../../client/rest/api_connection.ts";
 import { secretKind } from "../../../kinds/core/secret.ts";
 import { hasFailoverMark } from "../../../wherry_api/deploy/failover.ts";
+import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
 import { startFirstOnVolumes } from "../../compose/mounts.ts";
 import { objectName } from "../../compose/names.ts";
 import type { Bundle } from "../bundle.ts";
@@ -33,12 +34,15 @@ export async function withKeptSettings(
 }
 
 /** That order is not kept, because the earlier release may have a database in its volumes. */
-const startFirstNotes = ({ services }: Bundle, current: AppContents["services"]): string[] =>
+const startFirstNotes = ({ services }: Bundle, current: AppContents["services"]): Note[] =>
   services
     .filter(({ name, updateOrder }) =>
       current.some((one) => one.workload === name && one.updateOrder === startFirstOnVolumes && !updateOrder),
     )
-    .map(({ name }) => `this also undoes --update-order ${name}=start-first, which the earlier release did not have`);
+    .map(
+      ({ name }) =>
+        noteOf`UpdateOrderUndone: this also undoes --update-order ${name}=start-first, which the earlier release did not have`,
+    );
 
 async function withCurrentFailover(api: RestClient, id: DeploymentId, bundle: Bundle, live: readonly LiveObject[]) {
   const own = live.filter((one) => projectOf(one) === bundle.project);

@@ -1,6 +1,7 @@
 /** A rollback that a user requests, with `wherry rollback` or in the console. */
 
 import type { RestClient } from "../../../client/rest/api_connection.ts";
+import { noteOf } from "../../../wherry_api/deploy/note.ts";
 import type { ApplyResult } from "../apply.ts";
 import { throwIfImportInProgress } from "../compose/import_record.ts";
 import type { DeployContext } from "../context.ts";
@@ -96,24 +97,20 @@ export async function runManualRollback(
   const { conclusion } = await runTrial(context, request, origin);
   if (conclusion.outcome === "failed")
     throw new Error(`the release was applied, but it does not serve. ${conclusion.message}`);
-  for (const text of conclusion.warnings) await context.report({ type: "note", text });
+  for (const text of conclusion.warnings) await context.report({ type: "note", code: "TrialWarning", text });
   return result;
 }
 
 export async function pauseSource({ report }: DeployContext, source: OwningSource): Promise<void> {
   await source.pause();
-  await report({
-    type: "note",
-    text: `the source ${source.name} is paused, so pushes are not deployed. To deploy the newest commit, run: wherry source resume ${source.name}`,
-  });
+  await report(
+    noteOf`SourcePaused: the source ${source.name} is paused, so pushes are not deployed. To deploy the newest commit, run: wherry source resume ${source.name}`,
+  );
 }
 
 async function reportOrphans({ report }: DeployContext, { changes, kept }: Preview): Promise<void> {
   for (const { object } of changes.filter(({ action }) => action === "orphan")) {
     const reason = kept.find((one) => kindAndName(one.object) === kindAndName(object))?.reason;
-    await report({
-      type: "note",
-      text: `${kindAndName(object)} is not in the release. It is kept, because ${reason}`,
-    });
+    await report(noteOf`ObjectKept: ${kindAndName(object)} is not in the release. It is kept, because ${reason}`);
   }
 }

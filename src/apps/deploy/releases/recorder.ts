@@ -6,6 +6,7 @@ import { rfc3339 } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
 import { isForbidden } from "../../../kinds/meta/status_error.ts";
 import { fieldOf } from "../../../lib/record.ts";
+import { noteOf } from "../../../wherry_api/deploy/note.ts";
 import type { Bundle } from "../bundle.ts";
 import type { DeployContext, DeployEvent } from "../context.ts";
 import type { CheckedPlan } from "../dry_run.ts";
@@ -132,8 +133,17 @@ export class ReleaseRecorder {
           const isCurrent = one === appliedReleases(releases)[0];
           const images = isCurrent ? withImageIds(one.images, objects) : one.images;
           const trial = outcome === "deployed" && isCurrent && one.onTrial === undefined ? undefined : one.trial;
+          const error = outcome === "deployed" ? undefined : this.events.find((event) => event.type === "error");
+          const failureCode = one.failureCode ?? error?.code;
           // The trial may have failed the release already.
-          return { ...one, outcome: one.outcome === "failed" ? "failed" : outcome, isSaved, images, trial };
+          return {
+            ...one,
+            failureCode,
+            outcome: one.outcome === "failed" ? "failed" : outcome,
+            isSaved,
+            images,
+            trial,
+          };
         }),
       );
       await deleteUnlistedContent(api, id).catch(ignoreForbiddenOrNotFound);
@@ -205,7 +215,7 @@ export class ReleaseRecorder {
       ? `editors of the namespace ${namespace} could change them, but may not write ${kindAndName(outOfScope)}`
       : "they are larger than 1 MB after compression. Copy large files into an image";
     if (definition !== undefined && (outOfScope === undefined || this.#origin.via === "console"))
-      await this.#context.report({ type: "note", text: `the files are not saved for later editing, because ${cause}` });
+      await this.#context.report(noteOf`FilesNotSaved: the files are not saved for later editing, because ${cause}`);
     return { ...complete, definition: null };
   }
 
@@ -226,7 +236,7 @@ export class ReleaseRecorder {
       edited.some((one) => one.path === path && one.text !== text),
     );
     const text = `this deploy replaces ${replaced.map(({ path }) => path).join(", ")} of release ${number}, which was deployed in the console`;
-    if (replaced.length > 0) await this.#context.report({ type: "note", text });
+    if (replaced.length > 0) await this.#context.report({ type: "note", code: "ConsoleEditsReplaced", text });
   }
 
   async #runAndReportFailure(work: () => Promise<void>): Promise<void> {
@@ -235,7 +245,7 @@ export class ReleaseRecorder {
     } catch (error) {
       if (this.#context.signal?.aborted) return;
       const text = `you cannot roll back to this deploy later, because it was not saved: ${describeRbacDenial(error) ?? describeError(error)}`;
-      await this.#context.report({ type: "note", text });
+      await this.#context.report({ type: "note", code: "ReleaseNotSaved", text });
     }
   }
 }
@@ -269,7 +279,11 @@ export async function recordFailedBuild(
     if ((await readRecord(api, id)) === undefined && (await observe(api, bundle)).record === undefined)
       await writeRecord(api, { version: 1, id, owner: bundle.owner ?? { type: "user" }, objects: [], services: [] });
     const pendingSettings = bundle.requestedSettings;
-    const fields = { ...(await originFields(context, origin)), hasPendingSettings: pendingSettings && true };
+    const fields = {
+      ...(await originFields(context, origin)),
+      failureCode: "BuildFailed",
+      hasPendingSettings: pendingSettings && true,
+    };
     const releases = await updateReleases(api, id, (earlier) => [
       { number: nextNumber(earlier), ...fields, outcome: "failed", isFailedBuild: true, images: [], changes: [] },
       ...earlier,
@@ -282,7 +296,7 @@ export async function recordFailedBuild(
     return number;
   } catch (error) {
     const text = `the log of the failed build was not saved: ${describeRbacDenial(error) ?? describeError(error)}`;
-    if (!context.signal?.aborted) await context.report({ type: "note", text });
+    if (!context.signal?.aborted) await context.report({ type: "note", code: "BuildLogNotSaved", text });
     return undefined;
   }
 }
@@ -301,7 +315,7 @@ export async function recordPodStates({ api, clock, report, signal }: DeployCont
   } catch (error) {
     signal?.throwIfAborted();
     if (!isForbidden(error))
-      await report({ type: "note", text: `the newest release was not updated: ${describeError(error)}` });
+      await report(noteOf`ReleaseNotUpdated: the newest release was not updated: ${describeError(error)}`);
   }
 }
 

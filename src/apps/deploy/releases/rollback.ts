@@ -3,6 +3,7 @@
 import { appCommand, whyCommand } from "../../../health/diagnosis/command_text.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
 import { fieldOf, isRecord } from "../../../lib/record.ts";
+import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
 import { builtImagePrefix } from "../../builds/image_name.ts";
 import type { LocalDirectories } from "../../compose/context.ts";
 import { type ApplyBundleOptions, type ApplyResult, applyBundle } from "../apply.ts";
@@ -97,13 +98,14 @@ export async function prepareRollback(
     skippedJobs.filter(({ object }) => !isReleaseCommand(object)),
     content,
   );
-  let changedFiles: string[] = [];
+  let changedFiles: Note[] = [];
   if (services.some(({ mounts }) => mounts.some(({ backing }) => backing.type === "hostPath"))) {
     const current = { record: await readRecord(api, id), workloads: live.objects, directories: request.directories };
     changedFiles = await changedServerFileNotes(content, release.number, current);
     notes.push(...changedFiles);
   }
-  if (release.failure !== undefined) notes.push(`release ${release.number} failed when it ran: ${release.failure}`);
+  if (release.failure !== undefined)
+    notes.push(noteOf`ReleaseHadFailed: release ${release.number} failed when it ran: ${release.failure}`);
   // Restart the workloads whose ConfigMaps or Secrets change. A Compose project does not need this, because its pod
   // templates change whenever its variables or files do.
   const configs = project === undefined ? storedBundle.manifests.filter(isConfigMapOrSecret) : [];
@@ -195,7 +197,7 @@ async function requireBuiltImages(release: Release, releases: readonly Release[]
 }
 
 const restartNote = ({ kind, namespace, name, object }: Manifest) =>
-  `${name} keeps its containers, so any that started with the newer variables or files still has them. To check when they started, run: ${whyCommand(`${kind.kind.toLowerCase()}/${name}`, namespace, object)}`;
+  noteOf`KeptContainers: ${name} keeps its containers, so any that started with the newer variables or files still has them. To check when they started, run: ${whyCommand(`${kind.kind.toLowerCase()}/${name}`, namespace, object)}`;
 
 function chooseRelease(releases: readonly Release[], { id, number }: RollbackRequest): Release {
   const listHint = `To list the releases, run: ${appCommand("releases", id)}`;
@@ -237,16 +239,18 @@ async function readValidatedContent(
   return content;
 }
 
-function skippedNotes(jobs: readonly Manifest[], { omitted }: ReleaseContent): string[] {
+function skippedNotes(jobs: readonly Manifest[], { omitted }: ReleaseContent): Note[] {
   const titles = omitted.slice(0, 10).map(({ title }) => title);
   return [
     ...jobs.map(
       ({ name }) =>
-        `the one-shot step ${name} is not restored, because it would run again. To run it, roll back with --run-jobs`,
+        noteOf`StepNotRestored: the one-shot step ${name} is not restored, because it would run again. To run it, roll back with --run-jobs`,
     ),
     ...(titles.length === 0
       ? []
-      : [`these objects stay as they are, because a release holds only what editors may write: ${titles.join(", ")}`]),
+      : [
+          noteOf`ObjectsNotRestored: these objects stay as they are, because a release holds only what editors may write: ${titles.join(", ")}`,
+        ]),
   ];
 }
 

@@ -2,6 +2,7 @@
 
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { fieldOf, listAt } from "../../../lib/record.ts";
+import { type Note, noteOf, uniqueNotes } from "../../../wherry_api/deploy/note.ts";
 import type { LocalDirectories } from "../../compose/context.ts";
 import { filesAnnotation } from "../../compose/context.ts";
 import type { Mount } from "../../compose/mounts.ts";
@@ -45,8 +46,8 @@ export async function changedServerFileNotes(
   { services, objects }: Pick<ReleaseContent, "services" | "objects">,
   number: number,
   { record, workloads, directories }: CurrentFiles,
-): Promise<string[]> {
-  const notes = new Set<string>();
+): Promise<Note[]> {
+  const notes: Note[] = [];
   for (const { name, workload, mounts } of services)
     for (const mount of mounts) {
       const { backing, digest, identity, path } = mount;
@@ -60,9 +61,9 @@ export async function changedServerFileNotes(
         : !mount.isWritable && hasOtherReadOnlyFiles(stored, live, mount);
       const source = identity?.type === "path" ? identity.source : backing.path;
       if (hasChanged)
-        notes.add(
-          `${source} ${digest ? "has" : "may have"} changed since release ${number}, and is not restored, because it is mounted from ${backing.node ?? "the server"}. To undo that change too, edit ${backing.path} and deploy`,
+        notes.push(
+          noteOf`FileNotRestored: ${source} ${digest ? "has" : "may have"} changed since release ${number}, and is not restored, because it is mounted from ${backing.node ?? "the server"}. To undo that change too, edit ${backing.path} and deploy`,
         );
     }
-  return [...notes];
+  return uniqueNotes(notes);
 }

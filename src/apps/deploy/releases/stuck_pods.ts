@@ -2,10 +2,12 @@
  * Deletes the pods that block a StatefulSet's rollback. A StatefulSet does not replace a pod that is not ready, even
  * after its template is reverted. Kubernetes documents this under "Forced rollback".
  */
+
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
 import { isConflict, isForbidden, isNotFound } from "../../../kinds/meta/status_error.ts";
 import { fieldOf, listAt } from "../../../lib/record.ts";
+import { noteOf } from "../../../wherry_api/deploy/note.ts";
 import type { DeployContext } from "../context.ts";
 import type { Manifest } from "../manifest.ts";
 import { deleteObject } from "../objects.ts";
@@ -51,7 +53,7 @@ export async function deleteStuckPods(context: DeployContext, manifests: readonl
         await context.report({ type: "progress", text: `replacing the pod ${name}, which is not ready` });
       } catch (error) {
         if (isForbidden(error))
-          await context.report({ type: "note", text: `the pod ${name} is not restored until it is deleted` });
+          await context.report(noteOf`PodNotRestored: the pod ${name} is not restored until it is deleted`);
         else if (!isNotFound(error) && !isConflict(error)) throw error;
       }
     }

@@ -32,10 +32,11 @@ export async function applyRequest(context: DeployContext, loaded: RequestToAppl
     trial: { timeoutMs: defaultTrialTimeoutMs, rollsBack: true, follow },
   });
   if (conclusion?.outcome === "failed") {
-    await context.report({ type: "error", text: [conclusion.message, ...failureDetails(conclusion)].join("\n") });
+    const text = [conclusion.message, ...failureDetails(conclusion)].join("\n");
+    await context.report({ type: "error", code: conclusion.code ?? "Unknown", text });
     return false;
   }
-  for (const text of conclusion?.warnings ?? []) await context.report({ type: "note", text });
+  for (const text of conclusion?.warnings ?? []) await context.report({ type: "note", code: "TrialWarning", text });
   const continuation = continuationText(conclusion?.continues);
   if (continuation !== undefined) await context.report({ type: "progress", text: continuation });
   return !hasConversionFailed;

@@ -2,6 +2,7 @@
 
 import type { RestClient } from "../../../client/rest/api_connection.ts";
 import { findObject } from "../../../client/rest/object.ts";
+import { noteOf } from "../../../wherry_api/deploy/note.ts";
 import type { BuiltImages } from "../../compose/context.ts";
 import { withService } from "../../compose/domain_text.ts";
 import { treeBuildFiles } from "../builds/build_files.ts";
@@ -50,7 +51,7 @@ export interface LoadedRequest {
 const howToPrune = "go back and select the option to delete what is no longer in the files";
 
 const keptBaseNote = (service: string) =>
-  `${service} keeps its base image, because its source code is not in the cluster. Run wherry deploy --pull in its directory`;
+  noteOf`KeptBaseImage: ${service} keeps its base image, because its source code is not in the cluster. Run wherry deploy --pull in its directory`;
 
 /** Returns the request that deploys the definition again. */
 export function savedRequestOf({ namespace, name }: AppRequest, definition: AppDefinition): DeployRequest {
@@ -159,7 +160,9 @@ export async function loadRequest(
       notes: [
         ...bundle.notes,
         ...named.notes,
-        ...(skipsNamespace ? ["the Namespace stays as it is, because saved files cannot change it"] : []),
+        ...(skipsNamespace
+          ? [noteOf`NamespaceUnchanged: the Namespace stays as it is, because saved files cannot change it`]
+          : []),
         ...(request.pull ? Object.keys(requested.keptImages ?? {}).map(keptBaseNote) : []),
       ],
     };

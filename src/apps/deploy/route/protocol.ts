@@ -4,7 +4,7 @@
  */
 
 import type { BuiltImage } from "../../builds/protocol.ts";
-import type { DeployEvent } from "../context.ts";
+import type { DeployEvent, ErrorEvent } from "../context.ts";
 import type { Hazard } from "../plan/hazard.ts";
 import type { RemovalRequest } from "../plan/plan.ts";
 import type { Preview } from "../preview_types.ts";
@@ -172,7 +172,7 @@ export type ApplyEvent =
   /** A piece of the build log. It is the output of the user's code. */
   | { readonly type: "build"; readonly text: string }
   /** Nothing was changed, because these hazards are not confirmed. */
-  | { readonly type: "error"; readonly text: string; readonly hazards: readonly Hazard[] }
+  | (ErrorEvent & { readonly hazards: readonly Hazard[] })
   /** Only in the response to `trial`. */
   | { readonly type: "conclusion"; readonly conclusion: Conclusion }
   | { readonly type: "done"; readonly isOk: boolean };

@@ -1,7 +1,6 @@
 /** Implements the deploy API: previews, applies, rollbacks and removals, with concurrency and time limits. */
 
 import { findObject } from "../../../client/rest/object.ts";
-import { describeError } from "../../../env/log.ts";
 import type { Random } from "../../../env/random.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { parseGoDurationMs } from "../../../kinds/meta/timestamp.ts";
@@ -9,7 +8,7 @@ import { readInThisProcess } from "../bundle.ts";
 import { fieldManagerForUser } from "../change_author.ts";
 import { type DeployContext, DeployError, HazardError } from "../context.ts";
 import type { FollowTrial } from "../deploy_app.ts";
-import { describeRbacDenial } from "../failure_text.ts";
+import { errorEventOf } from "../failure_text.ts";
 import { readWithPlaceholders } from "../generated_values.ts";
 import { previewWithImages } from "../images/resolve.ts";
 import { type Preview, withEdits } from "../preview.ts";
@@ -168,8 +167,7 @@ export class DeployService {
       this.#trials.start(caller, send, request, { via: "cli", isClientConnected }).then(
         (conclusion) => send({ type: "conclusion", conclusion }),
         (error: unknown) => {
-          if (!this.#options.signal.aborted)
-            send({ type: "error", text: describeRbacDenial(error) ?? describeError(error) });
+          if (!this.#options.signal.aborted) send(errorEventOf(error));
         },
       ),
     );
@@ -262,10 +260,7 @@ export class DeployService {
       const manager = fieldManagerForUser(caller.name, "console");
       const isOk = await runInSlot((context) => work({ ...context, manager, report: send }, send)).catch(
         (error: unknown) => {
-          const text = describeRbacDenial(error) ?? describeError(error);
-          send(
-            error instanceof HazardError ? { type: "error", text, hazards: error.hazards } : { type: "error", text },
-          );
+          send({ ...errorEventOf(error), ...(error instanceof HazardError && { hazards: error.hazards }) });
           return false;
         },
       );

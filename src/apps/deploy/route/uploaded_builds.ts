@@ -59,7 +59,7 @@ export async function planBuilds(
       image: `${placeholderImage}:${(await inputsDigest()).slice(0, 12)}`,
     }),
   }).catch((error: unknown) => {
-    throw error instanceof ServiceBuildFailed ? new DeployError(error.message) : error;
+    throw error instanceof ServiceBuildFailed ? new DeployError(error.message, "BuildFailed") : error;
   });
   const pending = Object.entries(planned.images).filter(([, { image }]) => image.startsWith(placeholderImage));
   // Drop the metadata of the placeholder images, and keep only their names. An image's ports and volumes are unknown
@@ -99,7 +99,7 @@ export async function runBuilds(context: DeployContext, plan: BuildPlan, send: (
       ...plan.project,
       onEvent: (event) => {
         if (event.type === "log") sendLog(event.text);
-        if (event.type === "warning") send({ type: "note", text: event.message });
+        if (event.type === "warning") send({ type: "note", code: "BuildWarning", text: event.message });
         // "placed" means that the build was assigned to a node. `ahead` counts the builds before it in that node's
         // queue.
         if (event.type === "placed" && event.ahead > 0) sendLog(`Waiting for other builds on ${event.node}\n`);

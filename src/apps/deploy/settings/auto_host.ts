@@ -1,4 +1,5 @@
 /** Finds the cluster's apps domain, and replaces the domain "auto" in settings with a name under it. */
+
 import { type RestClient, resourcePath } from "../../../client/rest/api_connection.ts";
 import { findObject, readList } from "../../../client/rest/object.ts";
 import { configMapKind } from "../../../kinds/core/config_map.ts";
@@ -7,6 +8,7 @@ import { isNotFound, StatusError } from "../../../kinds/meta/status_error.ts";
 import { ipFamily } from "../../../lib/ip.ts";
 import { hostLocalNodeIp } from "../../../lib/node_ipv6.ts";
 import { fieldOf } from "../../../lib/record.ts";
+import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
 import {
   type AppsDomain,
   addressDomainOf,
@@ -78,7 +80,12 @@ function autoHostOf(found: AppsDomain, { name, namespace = name }: NamedApp, bef
   const host = kept ?? `${label}.${requireDomain(found)}`;
   const current = `${label}.${found.domain}`;
   const isOutdated = host !== current && found.domain !== undefined;
-  return { host, notes: isOutdated ? [`${name} keeps its name ${host}. To move it, use the domain ${current}`] : [] };
+  return {
+    host,
+    notes: isOutdated
+      ? [noteOf`KeptAutoHost: ${name} keeps its name ${host}. To move it, use the domain ${current}`]
+      : [],
+  };
 }
 
 const mapsByHost = ["domains", "redirects", "passwords", "allowFrom"] as const;
@@ -89,7 +96,7 @@ export async function withAutoHost<Change extends SettingsChange>(
   app: NamedApp,
   before: ConversionSettings | undefined,
   change: Change,
-): Promise<{ readonly change: Change; readonly notes: readonly string[] }> {
+): Promise<{ readonly change: Change; readonly notes: readonly Note[] }> {
   const main = parseDomainText(change.host ?? "");
   const maps = mapsByHost.filter((name) => Object.hasOwn(change[name] ?? {}, autoHost));
   const isTarget = Object.values(change.redirects ?? {}).includes(autoHost);

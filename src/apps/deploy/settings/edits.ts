@@ -1,6 +1,8 @@
 /** Compares two definitions of an app line by line, for a preview. This module does no I/O. */
+
 import { type DiffLine, lineDiff } from "../../../lib/line_diff.ts";
 import { imageOfApp } from "../../../wherry_api/deploy/image_app.ts";
+import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
 import { domainOf } from "../../compose/coolify.ts";
 import { domainTexts, perDomainText, withService } from "../../compose/domain_text.ts";
 import type { Edit } from "../preview_types.ts";
@@ -47,7 +49,7 @@ export function editsOf(before: AppDefinition, after: AppDefinition): Edit[] {
 }
 
 /** Names what still serves a domain that has left the settings. `served` are the hostnames after the deploy. */
-export function keptDomainNotes(before: AppDefinition, after: AppDefinition, served: readonly string[]): string[] {
+export function keptDomainNotes(before: AppDefinition, after: AppDefinition, served: readonly string[]): Note[] {
   const values = { ...after.environment, ...after.settings.variables };
   const remaining = [...hostsOf(after.settings), ...Object.keys(after.settings.redirects ?? {})];
   return hostsOf(before.settings)
@@ -55,7 +57,7 @@ export function keptDomainNotes(before: AppDefinition, after: AppDefinition, ser
     .map((host) => {
       const variable = Object.keys(values).find((name) => domainOf(name, values)?.hosts.includes(host));
       const origin = variable ? `the variable ${variable}` : "the Compose file or a variable";
-      return `${host} stays online, because ${origin} sets it too. To take it offline, remove it there`;
+      return noteOf`DomainStays: ${host} stays online, because ${origin} sets it too. To take it offline, remove it there`;
     });
 }
 

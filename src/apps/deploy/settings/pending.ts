@@ -73,7 +73,7 @@ export async function settlePendingSettings(
   await markOnly(api, id, undefined);
   if (flags.length === 0) return;
   const text = `the last wherry deploy, ${pending?.fate}, changed ${flags.join(", ")}. That is not applied: give the flags again if you need them`;
-  await report({ type: "note", text });
+  await report({ type: "note", code: "PendingSettingsDropped", text });
 }
 
 /** Names the flags and variables in which the settings differ, without their values. */

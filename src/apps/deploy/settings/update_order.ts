@@ -1,5 +1,7 @@
 /** Checks the setting `updateOrder`, and applies it to a project's services. ../plan/rolling_updates.ts acts on it. */
+
 import { fieldOf, isRecord, listAt } from "../../../lib/record.ts";
+import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
 import { ComposeError } from "../../compose/compose_error.ts";
 import { type ServiceInfo, startFirstOnVolumes } from "../../compose/mounts.ts";
 import { objectName } from "../../compose/names.ts";
@@ -50,7 +52,11 @@ export function withUpdateOrder(converted: ConvertedProject, project: Project, g
       throw new ComposeError(
         `--update-order ${general} applies to no service: ${reasons.join("; ")}. Omit the flag, or remove a saved one with --update-order ""`,
       );
-    notes.push(...reasons.map((reason) => `--update-order ${general} leaves out a service, because ${reason}`));
+    notes.push(
+      ...reasons.map(
+        (reason) => noteOf`UpdateOrderSkipped: --update-order ${general} leaves out a service, because ${reason}`,
+      ),
+    );
   }
   const objects = converted.objects.map((object) => {
     const stopsFirst = object.kind === "Deployment" && orders.get(object.metadata.name) === "stop-first";
@@ -62,8 +68,8 @@ export function withUpdateOrder(converted: ConvertedProject, project: Project, g
     orders.has(one.name) ? { ...one, updateOrder: orders.get(one.name) } : one,
   );
   // The conversion's note on the file's own order no longer holds for a service that the setting names.
-  const isOverridden = (note: string) =>
-    Object.keys(named).some((service) => note.startsWith(`services.${service}.deploy.update_config:`));
+  const isOverridden = ({ code, values: [service = ""] = [] }: Note) =>
+    code === "StopsFirst" && Object.hasOwn(named, service);
   return { ...converted, objects, services, notes: notes.filter((note) => !isOverridden(note)) };
 }
 

@@ -226,7 +226,7 @@ class TrialRun {
     const request = { ...this.#request, release: result.release, objects: [], waitsForVerdict: undefined };
     const restored = result.isComplete
       ? await new TrialRun(this.#context, request, this.#options).until("serving")
-      : failed(result.errors[0] ?? "");
+      : failed(result.errors[0]?.text ?? "");
     const { conclusion, finish } = restored;
     if (conclusion.outcome === "deployed" || conclusion.rolledBackTo !== undefined) {
       const rolledBackTo = conclusion.outcome === "failed" ? conclusion.rolledBackTo : release;

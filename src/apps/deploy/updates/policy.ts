@@ -4,6 +4,7 @@ import type { AnyObject } from "../../../client/rest/object.ts";
 import { rfc3339 } from "../../../env/clock.ts";
 import { isEverDue, parseSchedule } from "../../../kinds/batch/cron_schedule.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
+import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
 import { egressProblem } from "../../../wherry_api/storage/fork_egress.ts";
 import type { Bundle } from "../bundle.ts";
 import { type DeployContext, DeployError } from "../context.ts";
@@ -28,7 +29,7 @@ export interface Policy extends RehearsalPolicy {
   /** Whether this deploy is rehearsed. */
   readonly rehearses: boolean;
   /** What a preview says about it. */
-  readonly notes: readonly string[];
+  readonly notes: readonly Note[];
   /** Stores the choices for every entry point. Does nothing if the app has no record. */
   save(): Promise<void>;
 }
@@ -100,12 +101,12 @@ async function resolveFor(
   const isOptional = isEdit && (await isAdministrator(api));
   const rehearses = isRequired || isOptional;
   const note = rehearses
-    ? `changes to ${id.name} are tried on a copy first. To skip that once, use --skip-rehearsal`
+    ? noteOf`Rehearsed: changes to ${id.name} are tried on a copy first. To skip that once, use --skip-rehearsal`
     : isOn
-      ? `this deploy of ${id.name} is not rehearsed. The next one is`
+      ? noteOf`RehearsalSkipped: this deploy of ${id.name} is not rehearsed. The next one is`
       : isEdit
-        ? `the new image of ${id.name} is deployed untried, because only administrators can rehearse`
-        : `deploys of ${id.name} are no longer rehearsed`;
+        ? noteOf`DeployedUntried: the new image of ${id.name} is deployed untried, because only administrators can rehearse`
+        : noteOf`RehearsalsOff: deploys of ${id.name} are no longer rehearsed`;
   const save = async () => {
     if (isOn !== wasOn) await updateMarks(api, id, { rehearses: isOn }).catch(ignoreForbiddenOrNotFound);
     if (!(setsSchedule || setsEgress) || (await readRecord(api, id)) === undefined) return;
@@ -118,7 +119,8 @@ async function resolveFor(
       ...(setsEgress && retry),
       ...(setsSchedule && timing),
     });
-    if (setsSchedule) await context.report({ type: "note", text: scheduleNote(id, schedule, app) });
+    if (setsSchedule)
+      await context.report({ type: "note", code: "UpdateSchedule", text: scheduleNote(id, schedule, app) });
   };
   return { rehearses, isOptional, allowEgress, allowsNoUndo, notes: isOn || wasOn || isEdit ? [note] : [], save };
 }

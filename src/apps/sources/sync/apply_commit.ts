@@ -150,7 +150,7 @@ export async function applyCommit(
   const { changes, notes } = result.preview;
   const secrets = state.valuesToMask(source);
   const retryHint = `To try again, run: wherry source sync ${name}`;
-  const failure = new SourceError("ApplyFailed", [...result.errors, retryHint].join("\n"));
+  const failure = new SourceError("ApplyFailed", [...result.errors.map(({ text }) => text), retryHint].join("\n"));
   const at = rfc3339(clock.now());
   state.appliedCommit = loaded;
   state.hasDeploymentRecord = true;

@@ -1,5 +1,7 @@
 /** Appends the output of an apply to the log of the source's last build, which commands and the console follow. */
+
 import { rfc3339 } from "../../../env/clock.ts";
+import { equalJson } from "../../../lib/json/fields.ts";
 import { SecretMasker } from "../../../lib/secret_masker.ts";
 import type { DeployEvent } from "../../deploy/context.ts";
 import type { BundlePlan } from "../../deploy/preview.ts";
@@ -42,12 +44,13 @@ export function applyLog(
   return {
     report(event) {
       // The status has the plan's notes.
-      if (event.type === "object" || preview.notes.includes(event.text)) return;
-      if (!(event.isOutput || event.isRehearsal || isUpgrade)) return;
+      if (event.type === "object" || preview.codedNotes?.some((note) => equalJson(note, event))) return;
+      const { isOutput, isRehearsal } = event.type === "progress" ? event : {};
+      if (!(isOutput || isRehearsal || isUpgrade)) return;
       if (!hasLines) append(`deploying ${shortCommit(commit)} at ${rfc3339(state.context.clock.now())}\n`, true);
       hasLines = true;
-      append(`${event.isOutput ? heading : ""}${masker.mask(event.text)}\n`, true);
-      if (event.isOutput) heading = "";
+      append(`${isOutput ? heading : ""}${masker.mask(event.text)}\n`, true);
+      if (isOutput) heading = "";
       // If a write fails, the next one stores its lines.
       else stored = stored.then(() => state.storeBuilds(source)).catch(() => undefined);
     },

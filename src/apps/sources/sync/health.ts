@@ -117,7 +117,7 @@ async function rollBack(
     result.isComplete
       ? `it was rolled back to release ${release}, because ${failure.message}`
       : `${failure.message}, and the rollback to release ${release} failed too:`,
-    ...result.errors,
+    ...result.errors.map(({ text }) => text),
     ...(trial.release === undefined ? [] : [savedLogsHint(id, trial.release)]),
     `Data was left as it is. Push a fix, or try the commit again with: wherry source sync ${name}`,
   ].join("\n");

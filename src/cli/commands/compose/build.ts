@@ -1,6 +1,7 @@
 import { withDependencies } from "../../../apps/compose/selection.ts";
 import { readService } from "../../../apps/compose/service_spec.ts";
 import { findEndedFork } from "../../../apps/deploy/fork/ended.ts";
+import { type NoteTag, noteOf } from "../../../wherry_api/deploy/note.ts";
 import { parseBuildArgs } from "../../builds/build_flags.ts";
 import type { Cli } from "../../cli.ts";
 import { buildAndRecord, builderOption } from "../../compose/builds/builder.ts";
@@ -55,9 +56,9 @@ export function define(cli: Cli) {
         );
       // The notes on how the services run have no bearing on a build.
       const notes = [...project.notes];
-      for (const { service } of builds)
-        readService(service, { build: project.services[service]?.build }, (note) => notes.push(note));
-      for (const note of notes) await cli.warn(`note: ${note}`);
+      const note: NoteTag = (...template) => void notes.push(noteOf(...template));
+      for (const { service } of builds) readService(service, { build: project.services[service]?.build }, note);
+      for (const { text } of notes) await cli.warn(`note: ${text}`);
       await buildAndRecord(cli, deployment, builds, { builder: flags.builder, quietBuild: flags.quiet });
     });
 }

@@ -60,7 +60,7 @@ export function define(cli: Cli) {
       // Convert the project only to validate it.
       if (names.length > 0)
         await projectToObjects(project, { files, directories: stubDirectories }, { isLenient: true });
-      for (const note of project.notes) await cli.warn(`note: ${note}`);
+      for (const { text } of project.notes) await cli.warn(`note: ${text}`);
       if (flags.quiet) return;
       const canonical = await canonicalForm(project, files, names);
       const { fullProject } = definition;

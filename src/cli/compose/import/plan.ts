@@ -3,6 +3,7 @@ import { withDependencies } from "../../../apps/compose/selection.ts";
 import { withReplicas } from "../../../apps/deploy/settings/service_settings.ts";
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { formatBytes } from "../../../lib/byte_size.ts";
+import { textsOf } from "../../../wherry_api/deploy/note.ts";
 import type { Cli } from "../../cli.ts";
 import { acceptsHazards } from "../../hazard_prompt.ts";
 import { serviceSpec } from "../canonical_form.ts";
@@ -105,7 +106,7 @@ export async function planImport(
     projectContainers,
   );
   const workloads = deployment.workloads.map(({ object }) => object);
-  const findings: Findings = { problems: [], hazards: [], notes: [...deployment.converted.notes] };
+  const findings: Findings = { problems: [], hazards: [], notes: textsOf(deployment.converted.notes) };
   const { problems, notes } = findings;
   for (const { name, isOneOff } of projectContainers.filter((item) => item.isRunning && !containers.includes(item)))
     problems.push(

@@ -1,4 +1,5 @@
 import { expect, test } from "bun:test";
+import { textsOf } from "../../../../wherry_api/deploy/note.ts";
 import { observe } from "../../record/observe.ts";
 import {
   Cluster,
@@ -372,7 +373,7 @@ test.each(cases)("checks for data loss: %s", async (_, history, expected) => {
 });
 
 test("adds a note if an anonymous volume is reused after compose down", async () => {
-  expect((await planAfter([withAnonymousVolume, composeDown, withAnonymousVolume])).notes).toEqual([
+  expect(textsOf((await planAfter([withAnonymousVolume, composeDown, withAnonymousVolume])).notes)).toEqual([
     expect.stringContaining("/data"),
   ]);
   expect((await planAfter([withAnonymousVolume, withAnonymousVolume])).notes).toEqual([]);

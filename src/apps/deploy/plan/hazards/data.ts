@@ -3,6 +3,7 @@
  * must confirm. A mount's `identity` is the data that the Compose file refers to (a named volume, an anonymous volume
  * or a bind source). Its `backing` is where the cluster stores that data. The "record" describes the previous deploy.
  */
+import { type Note, noteOf } from "../../../../wherry_api/deploy/note.ts";
 import { isWithin } from "../../../../wherry_api/storage/host_paths.ts";
 import { builtImagePrefix } from "../../../builds/image_name.ts";
 import { objectName } from "../../../compose/names.ts";
@@ -395,7 +396,7 @@ function unusedPvcHazard(
  * Docker Compose would create a new volume. The note does not promise that the data is still there, because the planner
  * cannot check that.
  */
-export function reusedVolumeNotes({ changes, observed, bundle }: Comparison): string[] {
+export function reusedVolumeNotes({ changes, observed, bundle }: Comparison): Note[] {
   return changes.flatMap(({ next, before, isRenamed }) => {
     const workloadExists = observed.objects.some(
       (one) => isKind(one, "Deployment", "DaemonSet", "Job") && one.name === before?.workload,
@@ -410,7 +411,7 @@ export function reusedVolumeNotes({ changes, observed, bundle }: Comparison): st
     ];
     return [...new Set(reused.filter(({ identity }) => identity?.type === "anonymous").map(({ path }) => path))].map(
       (path) =>
-        `${next.name} reuses the claim of its anonymous volume at ${path}. Unlike with Compose, only "down -v" removes that claim`,
+        noteOf`ReusedAnonymousVolume: ${next.name} reuses the claim of its anonymous volume at ${path}. Unlike with Compose, only "down -v" removes that claim`,
     );
   });
 }

@@ -2,10 +2,12 @@
  * Detects a deploy that would remove a NetworkPolicy, an IP allow-list or Ingress authentication from a service that
  * stays reachable.
  */
+
 import type { AnyObject } from "../../../../client/rest/object.ts";
 import { wherryCommand } from "../../../../health/diagnosis/command_text.ts";
 import { fieldOf, listAt } from "../../../../lib/record.ts";
 import { composeProjectLabel } from "../../../../wherry_api/deploy/compose_label.ts";
+import { type Note, noteOf } from "../../../../wherry_api/deploy/note.ts";
 import { everyDomain } from "../../../compose/domain_text.ts";
 import { keyOf, type Manifest } from "../../manifest.ts";
 import { lastApplied } from "../../patch/last_applied.ts";
@@ -186,9 +188,9 @@ function describeLosses(losses: readonly Loss[], verb: string): string {
 }
 
 /** Says what is open after a removal that the command has asked for. Such a removal needs no confirmation. */
-export function removedRestrictionNotes(comparison: Comparison): string[] {
+export function removedRestrictionNotes(comparison: Comparison): Note[] {
   const requested = lostRestrictions(comparison).filter(({ isRequested }) => isRequested);
-  return requested.length === 0 ? [] : [describeLosses(requested, "will be reachable")];
+  return requested.length === 0 ? [] : [noteOf`RestrictionRemoved: ${describeLosses(requested, "will be reachable")}`];
 }
 
 /** One answer covers all routes. Those of one Ingress can also be confirmed by its own ID. */
