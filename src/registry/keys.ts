@@ -234,6 +234,7 @@ export const registeredKeys: readonly Key[] = [
   ...group("name", "A pod's nodeSelector", "editor", [["wherry.io/stopped-copy", "object", "Stops a restored copy of a DaemonSet, because no node has this label"]]),
   ...group("name", "A pod's condition", "node", [
     ["compose.wherry.io/ImagePorts", "object", "Reports the ports that the image exposes"],
+    ["wherry.io/PostgresImages", "object", "Reports the version and the command of each image of PostgreSQL"],
     ["compose.wherry.io/Passed", "object", "A readiness gate: the new pod of a service answers as the version that it replaces did"],
   ]),
   ...group("name", "A PersistentVolume's finalizer", "node", [

@@ -1,5 +1,7 @@
 /** The requests, events and limits of the build routes. */
+
 import { z } from "zod";
+import { PostgresImage } from "../../wherry_api/deploy/postgres_image.ts";
 
 export const buildsPath = "/wherry/v1/builds";
 
@@ -90,6 +92,7 @@ export const BuiltImage = z.object({
   ports: z.array(z.object({ port: z.int(), protocol: z.enum(["TCP", "UDP", "SCTP"]) })),
   /** The paths of VOLUME, sorted. */
   volumes: z.array(z.string()),
+  postgres: z.optional(PostgresImage),
 });
 export type BuiltImage = z.infer<typeof BuiltImage>;
 

@@ -1,4 +1,5 @@
 import type { NoteTag } from "../../wherry_api/deploy/note.ts";
+import type { PostgresImage } from "../../wherry_api/deploy/postgres_image.ts";
 import type { TlsMode } from "../../wherry_api/networking/tls_annotation.ts";
 import type { RoutePort } from "./deployed_route.ts";
 import type { Project } from "./project.ts";
@@ -44,6 +45,7 @@ export interface ServiceImage {
   readonly image: string;
   readonly ports?: readonly { readonly port: number; readonly protocol: string }[] | undefined;
   readonly volumes?: readonly string[] | undefined;
+  readonly postgres?: PostgresImage | undefined;
 }
 
 /** Built images, by the service's name in the Compose file. */

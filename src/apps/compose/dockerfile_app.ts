@@ -15,10 +15,9 @@ import { likelyHttpPort } from "./route_port.ts";
 import { schedulesKey } from "./schedules.ts";
 import {
   hasGeneratedHeading,
-  hasStageFrom,
   isGeneratedPath,
-  isGeneratedSite,
   isPublicVariable,
+  recipesOf,
   startCommandComment,
 } from "./source_code/generated_dockerfile.ts";
 import { parseProcfile, processArguments } from "./source_code/procfile.ts";
@@ -207,7 +206,7 @@ function buildArgsOf({ dockerfile, buildArgs, variables = {} }: DockerfileApp) {
   if (!hasGeneratedHeading(dockerfile.text)) return buildArgs;
   const declared = namesAfter("ARG", dockerfile);
   const isPassed = (name: string) =>
-    declared.includes(name) || (isPublicVariable(name) && hasStageFrom("node", dockerfile.text));
+    declared.includes(name) || (isPublicVariable(name) && recipesOf(dockerfile.text).includes("node"));
   return {
     ...Object.fromEntries(
       Object.keys(variables)
@@ -284,7 +283,7 @@ function notesOn(app: DockerfileApp): Note[] {
     !app.host &&
       noteOf`NoDomain: the app has no domain, so visitors cannot reach it. Add one with --host, in "wherry deploy" or "wherry source set"`,
     app.hasEnvFile === true &&
-      !(isGeneratedSite(app.dockerfile.text) && !hasStageFrom("node", app.dockerfile.text)) &&
+      recipesOf(app.dockerfile.text).join() !== "static" &&
       Object.keys(variables).every((one) => passwordVariables.includes(one)) &&
       noteOf`UnreadDotEnv: .env is not read without a Compose file. Give the app its variables, for example with --env-file .env`,
     unsetArgs.length > 0 &&

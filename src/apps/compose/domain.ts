@@ -3,7 +3,7 @@
  * Compose file, for example with `--host`.
  */
 
-import { engineOf } from "../../wherry_api/deploy/databases.ts";
+import { lookUpImage } from "../../wherry_api/deploy/database_table.ts";
 import { mayServeHttp } from "../../wherry_api/deploy/image_ports.ts";
 import { addressInHost } from "../../wherry_api/networking/apps_domain.ts";
 import type { TlsMode } from "../../wherry_api/networking/tls_annotation.ts";
@@ -77,7 +77,7 @@ function guessHttpService(specs: DomainContext["specs"], host: string): string {
   const longRunning = [...specs].filter(([service]) => !isRunToCompletionDependency(specs, service));
   const likeliestFirst = [
     longRunning.filter(([, spec]) => mayServeHttp(spec)),
-    longRunning.filter(([, spec]) => engineOf(spec.image) === undefined),
+    longRunning.filter(([, spec]) => lookUpImage(spec.image).engine === undefined),
   ];
   const candidates = (likeliestFirst.find((group) => group.length > 0) ?? longRunning).map(([service]) => service);
   const [first] = candidates;

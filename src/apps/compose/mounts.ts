@@ -2,7 +2,9 @@
  * Describes a Compose service's mounts. These descriptions are produced when a project is converted to Kubernetes
  * objects. Each deploy stores them in the cluster, so that the next deploy can compare them.
  */
+
 import * as z from "zod/mini";
+import type { ServiceDescription } from "../../wherry_api/deploy/service_description.ts";
 
 /**
  * Identifies a mount's data in Docker's terms: by volume name or by path. The identity does not depend on the names of
@@ -70,6 +72,8 @@ export interface ServiceInfo {
   readonly name: string;
   /** The name of the Deployment, DaemonSet or Job that runs the service. */
   readonly workload: string;
+  /** As far as its image is known. Undefined in a release that an earlier version of Wherry has stored. */
+  readonly description?: ServiceDescription | undefined;
   /** All mounts except tmpfs mounts, devices and system paths such as /etc/localtime. */
   readonly mounts: readonly Mount[];
   /**

@@ -8,6 +8,7 @@ import {
   networksAnnotation,
   serveUnreadyAnnotation,
 } from "../../kinds/core/service/annotations.ts";
+import { lookUpImage } from "../../wherry_api/deploy/database_table.ts";
 import { imagePortName } from "../../wherry_api/deploy/image_ports.ts";
 import { type ComposedObject, type ConversionContext, selectorOf } from "./context.ts";
 import { objectName } from "./names.ts";
@@ -17,7 +18,6 @@ import { isLoopback, portsOf } from "./ports.ts";
 import { ingressesOf, namedPortServiceName, routesOf, targetsPortByName } from "./routes.ts";
 import type { ServiceSpec } from "./service_spec.ts";
 import { parsePortRange } from "./short_syntax.ts";
-import { portsGuessedFrom } from "./well_known_ports.ts";
 
 interface ExposedPort {
   readonly port: number;
@@ -227,6 +227,6 @@ function exposedPortsOf(
     const pattern = new RegExp(`(?<![\\w.-])${name.replaceAll(/[^\w-]/g, "\\$&")}:(\\d{2,5})(?!\\d)`, "g");
     for (const [, port] of configText.matchAll(pattern)) add(Number(port));
   }
-  for (const port of portsGuessedFrom(spec.image)) add(port);
+  for (const port of lookUpImage(spec.image).likelyPorts) add(port);
   return [...exposedPorts.values()].sort((a, b) => a.port - b.port);
 }

@@ -5,6 +5,7 @@ import {
   needsHostAccess,
 } from "../../wherry_api/deploy/compose_settings.ts";
 import { imageOfDockerfile } from "../../wherry_api/deploy/image_app.ts";
+import { describeService } from "../../wherry_api/deploy/service_description.ts";
 import { containerOf, extraContainerSettings, fieldIfSet } from "./container.ts";
 import {
   type ComposedObject,
@@ -14,17 +15,19 @@ import {
   selectorOf,
 } from "./context.ts";
 import { copyDestinations } from "./copy_destinations.ts";
+import { isAddedDatabase } from "./databases.ts";
 import { warnIfUsesDockerDns } from "./docker_dns.ts";
 import { Environment, hasCredential } from "./environment.ts";
 import { hostAccessMarkerVolume } from "./host_access.ts";
 import type { ServiceInfo } from "./mounts.ts";
+import { writesToVolume } from "./mounts.ts";
 import { networkLabels } from "./networks.ts";
 import { mainServiceOf, servicesInPod } from "./pod_groups.ts";
 import { podSettings } from "./pod_settings.ts";
 import { hasSpecificHostIp, portsOf } from "./ports.ts";
 import type { ProjectFiles } from "./project.ts";
 import { isRunToCompletionDependency, type ServiceSpec } from "./service_spec.ts";
-import { isGeneratedSite } from "./source_code/generated_dockerfile.ts";
+import { recipesOf } from "./source_code/generated_dockerfile.ts";
 import { PodVolumes } from "./volumes/collected.ts";
 import { collectMounts } from "./volumes/container_mounts.ts";
 import { cleanPath } from "./volumes/identity.ts";
@@ -81,9 +84,28 @@ export async function workloadOf(
     const volumesOverCode = [...new Set([...(imageVolumes ?? []), ...mountRecords.map(({ path }) => path)])].filter(
       (path) => copiedPaths.some((copied) => `${copied}/`.startsWith(`${path}/`)),
     );
+    const containerInputs = {
+      environment,
+      mounts,
+      hostPorts: isMainService ? hostPorts : [],
+      blocksOtherContainers: isMainService && isSidecar,
+    };
+    const container = await containerOf(context, podService, podServiceSpec, containerInputs);
+    containers.push(container);
+    const isAddedPostgres = podService === "postgres" && isAddedDatabase(podService, Object.keys(hasValueByVariable));
+    const known = {
+      postgresImage:
+        context.builtImages.get(podService)?.postgres ?? (isAddedPostgres ? { command: ["postgres"] } : undefined),
+      recipe:
+        context.builtImages.has(podService) || podServiceSpec.build
+          ? recipesOf(context.project.dockerfile?.text)[0]
+          : undefined,
+    };
+    const kind = isJob ? "Job" : "Deployment";
     const info: ServiceInfo = {
       name: context.objectNames.get(podService) ?? podService,
       workload: name,
+      description: describeService({ kind }, container, known, writesToVolume(mountRecords, imageVolumes)),
       mounts: mountRecords,
       variables: hasValueByVariable,
       defaulted,
@@ -96,13 +118,6 @@ export async function workloadOf(
       ...(volumesOverCode.length > 0 && { volumesOverCode }),
     };
     services.push(info);
-    const containerInputs = {
-      environment,
-      mounts,
-      hostPorts: isMainService ? hostPorts : [],
-      blocksOtherContainers: isMainService && isSidecar,
-    };
-    containers.push(await containerOf(context, podService, podServiceSpec, containerInputs));
     settings[context.objectNames.get(podService) ?? podService] = {
       ...extraContainerSettings(podService, podServiceSpec, podServices.length === 1),
       ...mountSettings,
@@ -221,10 +236,9 @@ function dependenciesOf(
 }
 
 /** Warns about a Dockerfile app that has nowhere to keep files. A Compose file's author has chosen what to keep. */
-function noteLostFiles({ note, project }: ConversionContext, { imageVolumes, mounts }: ServiceInfo) {
+function noteLostFiles({ note, project }: ConversionContext, { description, imageVolumes, mounts }: ServiceInfo) {
   if (project.dockerfile === undefined || imageVolumes?.length || mounts.some(({ isWritable }) => isWritable)) return;
-  if (isGeneratedSite(project.dockerfile.text) || project.notes?.some(({ code }) => code === "SqliteOutsideVolume"))
-    return;
+  if (description?.recipe === "static" || project.notes?.some(({ code }) => code === "SqliteOutsideVolume")) return;
   // Only a built image's VOLUME paths are known here.
   const where = imageOfDockerfile(project.dockerfile.text) ? " outside the image's VOLUME paths" : "";
   note`NoVolume: the app has no volume, so the files that it writes${where} are lost when it restarts. To keep a directory, add --volume PATH`;

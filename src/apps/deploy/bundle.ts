@@ -30,6 +30,8 @@ import type { SavedSettings } from "./settings/schema.ts";
 export interface Bundle {
   /** True if `resolveImages` has given a service another image. */
   readonly hasNewImages?: boolean | undefined;
+  /** True if no pull or build will follow, so that a plan cannot wait for one. Set only if that matters. */
+  readonly hasResolvedImages?: boolean | undefined;
   /** The containers that get another image under the tag that they had. */
   readonly withMovedTag?: readonly string[] | undefined;
   /** By service, the image of PostgreSQL that a new one replaces. */

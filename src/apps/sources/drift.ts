@@ -1,14 +1,16 @@
 /** Finds drift: the differences between the cluster and the Git commit that was last applied. Does no I/O. */
+
 import type { AnyObject } from "../../client/rest/object.ts";
 import { wherryCommand } from "../../health/diagnosis/command_text.ts";
 import { fieldOf, isRecord } from "../../lib/record.ts";
-import { hasContinuousBackupMark } from "../../wherry_api/deploy/databases.ts";
+import { hasArchiveArgs, hasContinuousBackupMark } from "../../wherry_api/deploy/databases.ts";
 import type { Bundle } from "../deploy/bundle.ts";
 import { withArchiving } from "../deploy/databases/continuous_backup.ts";
 import { fieldThatStopsWorkload } from "../deploy/execute/stopped.ts";
 import { keyOf, type Manifest, pickObjectRefFields, podSpecOf, refOf } from "../deploy/manifest.ts";
 import type { Change } from "../deploy/preview.ts";
 import type { LiveWorkload } from "../deploy/readiness/workloads.ts";
+import { containersOf } from "../deploy/record/workloads.ts";
 import type { Drift, SourceStatus } from "./source.ts";
 
 type Override = NonNullable<Drift["override"]> & { readonly field: string };
@@ -87,7 +89,8 @@ function overrideOf(
       : { field: "spec.updateStrategy", message: rollout.reason, command: commandFor("describe", target) };
 
   // The planner adds these arguments, so the dry run compares them.
-  const planned = hasContinuousBackupMark(object) ? withArchiving(manifest, true) : manifest;
+  const archived = hasContinuousBackupMark(object) && containersOf(object).find(hasArchiveArgs)?.name;
+  const planned = archived ? withArchiving(manifest, archived, true) : manifest;
   const prefix = { Pod: "/spec", CronJob: "/spec/jobTemplate/spec/template/spec" }[manifest.kind.kind];
   for (const list of ["containers", "initContainers"] as const)
     for (const [index, container] of (workloadPodSpec(object)?.[list] ?? []).entries()) {

@@ -1,5 +1,5 @@
 /** The files that move an app to the current version of its template. The web console imports this file. */
-import { databaseVersionOf } from "../compose/template/database_version.ts";
+import { lookUpImage } from "../../wherry_api/deploy/database_table.ts";
 import { templateFileOf } from "../compose/template/header.ts";
 import type { RequestFile } from "../deploy/route/protocol.ts";
 
@@ -11,10 +11,10 @@ export function movedToTemplate(saved: readonly RequestFile[], template: readonl
   const savedImages = [...new Set(templateFileOf(saved)?.text.match(imageValue))];
   const notes: string[] = [];
   const keepVersion = (image: string) => {
-    const wanted = databaseVersionOf(image);
-    const [kept, another] = savedImages.filter((one) => wanted && databaseVersionOf(one)?.name === wanted.name);
+    const wanted = lookUpImage(image);
+    const [kept, another] = savedImages.filter((one) => wanted.series && lookUpImage(one).name === wanted.name);
     // With several versions of one database, the planner's hazard asks the owner.
-    if (kept === undefined || another !== undefined || databaseVersionOf(kept)?.major === wanted?.major) return image;
+    if (kept === undefined || another !== undefined || lookUpImage(kept).series === wanted.series) return image;
     notes.push(`the database stays at ${kept}, because the template's ${image} may not read its data`);
     return kept;
   };

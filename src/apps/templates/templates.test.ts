@@ -2,7 +2,7 @@
 
 import { expect, test } from "bun:test";
 import { listAt } from "../../lib/record.ts";
-import { databaseVersionOf } from "../compose/template/database_version.ts";
+import { lookUpImage } from "../../wherry_api/deploy/database_table.ts";
 import { readWithPlaceholders } from "../deploy/generated_values.ts";
 import { readInput } from "../deploy/read/read.ts";
 import { toFileTree } from "../deploy/settings/definition.ts";
@@ -41,7 +41,7 @@ test.each(builtInTemplates.map((one) => [one.name, one] as const))(
     expect(ingresses.flatMap((one) => listAt(one, "spec", "rules"))).toMatchObject([{ host: "app.example.com" }]);
     expect(JSON.stringify(objects)).not.toMatch(/LoadBalancer|hostPort|hostPath|imagePullPolicy":"Always/);
     const images = JSON.stringify(objects).match(/(?<="image":")[^"]+/g) ?? [];
-    for (const image of images) expect(image).toMatch(databaseVersionOf(image) ? /:\d+$/ : /:latest$/);
+    for (const image of images) expect(image).toMatch(lookUpImage(image).series ? /:\d+$/ : /:latest$/);
     for (const one of objects.filter(({ kind }) => kind === "Deployment"))
       expect(JSON.stringify(one)).toContain('"readinessProbe":{"exec"');
     const generated = Object.fromEntries(variables.flatMap(({ name, generate }) => (generate ? [[name, "x"]] : [])));

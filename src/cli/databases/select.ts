@@ -1,12 +1,13 @@
 /** Finds the database that APP or APP/SERVICE stands for. */
+
 import { Option } from "@commander-js/extra-typings";
-import { serverCommandOf } from "../../apps/deploy/databases/container.ts";
 import { readList } from "../../client/rest/object.ts";
 import { appCommand, quoted, serviceCommand } from "../../health/diagnosis/command_text.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { DatabaseTarget } from "../../wherry_api/deploy/database_api.ts";
 import { type RunningDatabase, runningDatabases } from "../../wherry_api/deploy/database_clients.ts";
+import { lookUpImage } from "../../wherry_api/deploy/database_table.ts";
 import { selectForChange } from "../apps/selection.ts";
 import type { Cli } from "../cli.ts";
 import { projectSelector } from "../compose/target.ts";
@@ -26,15 +27,17 @@ export async function selectDatabase(cli: Cli, argument: string, database: strin
   const labelSelector = projectSelector(id.name);
   const running = runningDatabases(await readList(api, podKind, id.namespace, { labelSelector }));
   const named = running.filter((one) => one.service === (service?.name ?? one.service));
-  const servers = named.filter(({ pod, service: name }) =>
-    pod.spec.containers.some((one) => one.name === name && serverCommandOf(one) !== undefined),
-  );
+  const servers = named.filter(({ isServer }) => isServer);
   const isSql = ({ engine }: RunningDatabase) => engine !== "redis";
   const candidates = [servers.filter(isSql), named.filter(isSql)].find(({ length }) => length > 0) ?? named;
-  const [first, second] = candidates;
+  // These were the only ones that earlier releases knew, so a command that names no service still gets the same one.
+  const established = candidates.filter(({ pod, service: name }) =>
+    /^(postgres|mariadb|redis)$/.test(lookUpImage(pod.spec.containers.find((one) => one.name === name)?.image).name),
+  );
+  const [first, second] = established.length === 1 ? established : candidates;
   if (first === undefined) {
     const status = service ? serviceCommand("status", id, service.name) : appCommand("status", id);
-    const problem = `${argument} has no postgres, mariadb or redis that is running now`;
+    const problem = `${argument} has no PostgreSQL, MariaDB, MySQL, Redis or Valkey that is running now`;
     throw new Error(printable(`${problem}. To see its services: ${status}`));
   }
   if (second !== undefined) {

@@ -1,5 +1,6 @@
 import type { DeviceRequest, HealthTiming, Ulimit } from "../../wherry_api/deploy/compose_settings.ts";
 import type { ExactImage } from "../../wherry_api/deploy/exact_images.ts";
+import type { PostgresImage } from "../../wherry_api/deploy/postgres_image.ts";
 
 /**
  * The container runtime interface that the kubelet uses. It follows CRI, with one sandbox per pod. It is implemented by
@@ -353,7 +354,7 @@ export interface ObservedImage {
   /** The paths of the image's VOLUME. */
   readonly volumes?: readonly string[];
   readonly healthCheck?: HealthTiming & { readonly command: readonly string[] };
-  readonly postgres?: ExactImage["postgres"];
+  readonly postgres?: ExactImage["postgres"] & PostgresImage;
 }
 
 /** Credentials for pulling from a private registry. */

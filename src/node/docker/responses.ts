@@ -2,7 +2,7 @@
 
 import { z } from "zod";
 import { contentDigestOf, ImageInspection, sourceRepositoriesOf } from "../../lib/images/inspection.ts";
-import { postgresOfImage } from "../../wherry_api/deploy/databases.ts";
+import { postgresOfConfig } from "../../wherry_api/deploy/postgres_image.ts";
 import { labels, sandboxName } from "../container/names.ts";
 import type { ObservedContainer, ObservedImage, ObservedSandbox } from "../container/runtime.ts";
 
@@ -244,7 +244,7 @@ export function observedImage(inspected: InspectedImage, reportsImageSources: bo
     .filter((port) => /^\d+(\/tcp)?$/i.test(port))
     .map((port) => Number.parseInt(port, 10))
     .sort((a, b) => a - b);
-  const postgres = postgresOfImage(inspected.Config?.Env ?? []);
+  const postgres = postgresOfConfig(inspected.Config);
   return {
     id: inspected.Id,
     tags: tagsOf(inspected.RepoTags),

@@ -17,7 +17,9 @@ const hasContent = (image: ObservedImage, content: string) =>
 /** Describes `found`, which the reference `image` refers to or once did. */
 export async function identifyImage(origins: ImageOrigins, image: string, found: ObservedImage): Promise<ExactImage> {
   const { digest, isPublic } = await origins.originOf(found, image);
-  const { architecture, postgres } = found;
+  const { architecture } = found;
+  // A client of an earlier release would drop any other field from a pod template, and so restart the service.
+  const postgres = found.postgres && { major: found.postgres.major, distribution: found.postgres.distribution };
   return { image, content: contentOf(found), digest, isPublic, architecture, ...(postgres && { postgres }) };
 }
 
@@ -25,7 +27,7 @@ export async function describeTag(origins: ImageOrigins, image: string, found: O
   const { id, volumes = [] } = found;
   origins.markRequested(id);
   const [exact, isSettled] = [await identifyImage(origins, image, found), await origins.isSettled(image, id)];
-  return { id, volumes: [...volumes], exact, isSettled };
+  return { id, volumes: [...volumes], exact, isSettled, ...(found.postgres && { postgres: found.postgres }) };
 }
 
 /** Finds the image under its exact name, or else under one of the `others`, and then gives it that name. */

@@ -7,6 +7,7 @@ import { sameValue } from "../../kinds/machinery/equality.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { copyJson, equalJson, type Fields } from "../../lib/json/fields.ts";
 import { imagePortsCondition } from "../../wherry_api/deploy/image_ports.ts";
+import { postgresImagesCondition } from "../../wherry_api/deploy/postgres_image.ts";
 import { appliedSettings, reportedSettings } from "../container/applied_settings.ts";
 import { imagePortsMessage } from "../container/compose.ts";
 import type { AnyContainer } from "../container/environment.ts";
@@ -43,6 +44,7 @@ export interface StatusInput extends Omit<PlanInput, "backOffMs"> {
     readonly pending: ResourceGrant["pending"] | undefined;
     readonly errorMessage: string | undefined;
   };
+  readonly postgresImages?: string | undefined;
   readonly podIp: string | undefined;
   readonly nodeIp: string;
   /** True if the pod is terminating or has terminated. Its containers are then not restarted. */
@@ -341,6 +343,7 @@ export function podStatus(input: StatusInput): PodStatus {
   // For a pod from a Docker Compose service, a custom condition lists the ports that the image declares with EXPOSE.
   const imagePorts = imagePortsMessage(pod, observed.containers);
   if (imagePorts !== undefined) setCondition(imagePortsCondition, true, "Exposed", imagePorts);
+  if (input.postgresImages) setCondition(postgresImagesCondition, true, "Inspected", input.postgresImages);
   if (input.failure?.isDisruption)
     setCondition("DisruptionTarget", true, "TerminationByKubelet", input.failure.message);
   const { pending, errorMessage } = input.resize;

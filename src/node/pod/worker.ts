@@ -31,6 +31,7 @@ import {
   runningSandbox,
 } from "./actions.ts";
 import { PodDirectory } from "./directory.ts";
+import { PostgresImages } from "./postgres_images.ts";
 import { grantResources, podAllocation, type ResourceGrant } from "./resize.ts";
 import { PodSandboxes } from "./sandboxes.ts";
 import { type PodFailure, podStatus } from "./status.ts";
@@ -53,6 +54,7 @@ export class PodWorker {
   readonly #sandboxes: PodSandboxes;
   readonly #containerStarter: ContainerStarter;
   readonly #terminationMessages: TerminationMessages;
+  readonly #postgresImages: PostgresImages;
   readonly #resizer: ContainerResizer;
   readonly #prober: Prober;
   readonly #restartBackOff: BackOff;
@@ -103,6 +105,7 @@ export class PodWorker {
     this.#sandboxes = new PodSandboxes(podContext);
     this.#containerStarter = new ContainerStarter(podContext, this.#directory, this.#restartBackOff);
     this.#terminationMessages = new TerminationMessages(podContext);
+    this.#postgresImages = new PostgresImages(podContext);
     this.#resizer = new ContainerResizer(podContext);
     this.#isDeletedFromApi = pod === undefined;
     // A pod that was started before a kubelet restart stays admitted.
@@ -379,6 +382,7 @@ export class PodWorker {
     if (mustRelist) await this.#relist();
     const pod = this.pod;
     if (pod === undefined) return;
+    await this.#postgresImages.read();
     const observation = this.#podContext.observation();
     await this.#terminationMessages.read(pod);
     const sandbox = runningSandbox(observation);
@@ -491,6 +495,7 @@ export class PodWorker {
       crashLoopDelayMs: (name) =>
         this.#crashLoopingContainers.includes(name) ? this.#restartBackOff.delayMs(name) : undefined,
       terminationMessage: (id) => this.#terminationMessages.get(id),
+      postgresImages: this.#postgresImages.message,
       podIp,
       nodeIp: this.#context.nodeIp,
       isTerminating: pod.metadata.deletionTimestamp !== undefined || this.#failure !== undefined,

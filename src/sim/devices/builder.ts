@@ -11,7 +11,7 @@
 import { createHash } from "node:crypto";
 import { posix } from "node:path";
 import type { Builder, BuilderHost, BuildResult } from "../../apps/builds/node/builder.ts";
-import { portsAndVolumes } from "../../apps/builds/node/image_config.ts";
+import { factsOfConfig } from "../../apps/builds/node/image_config.ts";
 import { type BuildSpec, contextDirectory } from "../../apps/builds/protocol.ts";
 import { type Clock, sleep } from "../../env/clock.ts";
 import { readTar } from "../../lib/tar.ts";
@@ -118,7 +118,7 @@ class SimBuilder implements Builder {
     this.#result = { inputs, command, environment, volumes };
     // In an image config, Docker represents a set as an object whose values are empty objects.
     const toDockerSet = (keys: readonly string[]) => Object.fromEntries(keys.map((key) => [key, {}]));
-    const declared = portsAndVolumes({ ExposedPorts: toDockerSet(ports), Volumes: toDockerSet(volumes) });
+    const declared = factsOfConfig({ ExposedPorts: toDockerSet(ports), Volumes: toDockerSet(volumes) });
     return { digest: idOfImage(this.#result), architecture: "amd64", sizeBytes: 1_000_000, ...declared };
   }
 

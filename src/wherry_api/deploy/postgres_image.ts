@@ -9,6 +9,8 @@ export const PostgresImage = z.object({
   major: z.optional(z.int()),
   /** Such as "trixie" or "alpine". */
   distribution: z.optional(z.string().check(z.maxLength(20))),
+  /** PGDATA. */
+  directory: z.optional(z.string()),
   /** The server's command, if the image starts it by default. Empty if it starts something else. */
   command: z.optional(z.array(z.string())),
 });
@@ -16,6 +18,7 @@ export type PostgresImage = z.infer<typeof PostgresImage>;
 
 /** A pod condition. Its message is a JSON object with a `PostgresImage` for each such image that the pod has run. */
 export const postgresImagesCondition = "wherry.io/PostgresImages";
+const ImagesByReference = z.record(z.string(), PostgresImage);
 
 const debianReleases: Readonly<Record<string, string>> = {
   10: "buster",
@@ -39,7 +42,7 @@ export function postgresOfConfig(config: unknown) {
   const words = [...wordsOf("Entrypoint"), ...wordsOf("Cmd")];
   // An entrypoint of the image's own usually ends by running the official one.
   const command = serverCommandIn(words, ["postgres"]) ?? (wordsOf("Cmd")[0] === "postgres" ? wordsOf("Cmd") : []);
-  return { major, distribution, command };
+  return { major, distribution, directory: variable("PGDATA"), command };
 }
 
 /** Returns the server's command as an official entrypoint runs it, or undefined if the words start another program. */
@@ -60,11 +63,14 @@ export function reportedImageOf(
     const condition = listAt(pod, "status", "conditions").find(
       (one) => fieldOf(one, "type") === postgresImagesCondition,
     );
-    const images =
-      condition && tryParseJsonAs(z.record(z.string(), PostgresImage), String(fieldOf(condition, "message")));
-    return (images && Object.hasOwn(images, image) && images[image]) || [];
+    const text = condition === undefined ? "{}" : String(fieldOf(condition, "message"));
+    const images = tryParseJsonAs(ImagesByReference, text) ?? {};
+    return (Object.hasOwn(images, image) && images[image]) || [];
   });
   // A tag can move, so the workload's own record of the version outranks that of a pod.
-  const version = exactImageOf(object, image)?.postgres;
-  return (reported ?? version) && { ...reported, ...version };
+  return merged(reported, exactImageOf(object, image)?.postgres);
 }
+
+/** Later sources outrank earlier ones. */
+export const merged = (...sources: (PostgresImage | undefined)[]): PostgresImage | undefined =>
+  sources.some(Boolean) ? Object.assign({}, ...sources) : undefined;

@@ -1,13 +1,16 @@
 /** What a node reports about an image in the `state.waiting.message` of a pod that only pulls it. */
+
 import * as z from "zod/mini";
 import { tryParseJsonAs } from "../../lib/json/try_parse.ts";
 import { ExactImage } from "./exact_images.ts";
+import { PostgresImage } from "./postgres_image.ts";
 
 export const PulledImage = z.object({
   id: z.string(),
   volumes: z.optional(z.array(z.string())),
   /** Nodes of an earlier release do not report it. */
   exact: z.optional(ExactImage),
+  postgres: z.optional(PostgresImage),
   /** True if the tag is not where the owner has put it, so that it asks for no update. */
   isSettled: z.optional(z.boolean()),
   /** A GOARCH value. Nodes of an earlier release do not report it. */

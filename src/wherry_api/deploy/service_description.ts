@@ -3,7 +3,7 @@ import * as z from "zod/mini";
 import { fieldOf, listAt } from "../../lib/record.ts";
 import { oneOffLabel } from "./compose_label.ts";
 import { engines, lookUpImage, postgresOfTag, serverProgramsOf } from "./database_table.ts";
-import { archiveArgs } from "./databases.ts";
+import { hasArchiveArgs } from "./databases.ts";
 import { PostgresImage, reportedImageOf, serverCommandIn } from "./postgres_image.ts";
 
 export const ServiceDescription = z.object({
@@ -79,14 +79,16 @@ export function serverCommandOf(
 function runsPostgres(container: ContainerView, image: PostgresImage | undefined): boolean {
   const words = wordsOf(container);
   // Only a deploy that has recognized the server adds these.
-  if (archiveArgs.every((one) => words.includes(one))) return true;
+  if (hasArchiveArgs(container)) return true;
   if (image === undefined) return false;
   if (serverCommandIn(words, ["postgres"]) === undefined)
     return words.some((script) => /(\bexec|docker-entrypoint\.sh) +postgres(\s|$)/.test(script));
   if (container.command?.length || words[0] === "postgres") return true;
-  // Earlier releases did not read the image's command. A backup job mounts no data directory.
-  const mountsData = listAt(container, "volumeMounts").some((one) =>
-    /^\/var\/lib\/postgresql(\/|$)/.test(`${fieldOf(one, "mountPath")}`),
-  );
-  return image.command ? image.command.length > 0 : mountsData || lookUpImage(container.image).family === "postgres";
+  // Earlier releases did not read the image's command.
+  return image.command ? image.command.length > 0 : looksLikePostgres(container);
 }
+
+/** A backup job mounts no data directory. */
+export const looksLikePostgres = (container: ContainerView): boolean =>
+  lookUpImage(container.image).family === "postgres" ||
+  listAt(container, "volumeMounts").some((one) => /^\/var\/lib\/postgresql(\/|$)/.test(`${fieldOf(one, "mountPath")}`));

@@ -12,11 +12,13 @@ export const generatedHeading = `${mark} While this line is first, Wherry leaves
 /** Also true for a copy that the owner has saved and edited. */
 export const hasGeneratedHeading = (text: string): boolean => text.replace(/^\uFEFF/, "").startsWith(mark);
 
-/** Reads the FROM instructions, because the owner may have edited the file. */
-export const hasStageFrom = (repository: string, text: string): boolean =>
-  [...text.matchAll(/^[ \t]*FROM(?:[ \t]+--\S+)*[ \t]+([^\s:@]+)/gim)].some(([, name]) => name === repository);
+const languages: Readonly<Record<string, string>> = { nginx: "static", python: "python", golang: "go", node: "node" };
 
-export const isGeneratedSite = (text: string): boolean => hasGeneratedHeading(text) && hasStageFrom("nginx", text);
+/** The languages of a generated Dockerfile's stages, with the app's own first. Empty for any other Dockerfile. */
+export function recipesOf(text = ""): string[] {
+  const bases = hasGeneratedHeading(text) ? [...text.matchAll(/^[ \t]*FROM(?:[ \t]+--\S+)*[ \t]+([^\s:@]+)/gim)] : [];
+  return bases.flatMap(([, image = ""]) => (Object.hasOwn(languages, image) && languages[image]) || []).reverse();
+}
 
 /** Precedes a CMD that comes from --start-command. */
 export const startCommandComment = "# From --start-command ";

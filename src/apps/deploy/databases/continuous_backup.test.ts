@@ -79,7 +79,8 @@ test.each([
   [compose("", "supabase/postgres:15.8.1.060"), "may have a command of its own"],
   [compose("", "mariadb:11"), "no service runs the official image"],
 ])("the setting is refused for %j", async (version, cause) => {
-  expect((await plan(new Cluster(), version, "on")).problems).toEqual([expect.stringContaining(cause)]);
+  const { problems } = await plan(new Cluster(), version, "on", { hasResolvedImages: true });
+  expect(problems).toEqual([expect.stringContaining(cause)]);
 });
 
 test("the setting is refused if backups leave the data out", async () => {

@@ -1,21 +1,25 @@
 /** The mark, the arguments and the refusals of `--continuous-backup`. See DESIGN.md. Pure. */
 
 import { equalJson } from "../../../lib/json/fields.ts";
+import { lookUpImage } from "../../../wherry_api/deploy/database_table.ts";
 import {
   archiveArgs,
   continuousBackupAnnotation,
   hasContinuousBackupMark,
 } from "../../../wherry_api/deploy/databases.ts";
 import { noteOf } from "../../../wherry_api/deploy/note.ts";
+import { serverCommandOf } from "../../../wherry_api/deploy/service_description.ts";
 import { backupAnnotation } from "../../../wherry_api/storage/volume_backup.ts";
 import { isAddedDatabase } from "../../compose/databases.ts";
 import type { Bundle } from "../bundle.ts";
 import type { Manifest } from "../manifest.ts";
 import { type Comparison, type ServiceChange, serviceChanges } from "../plan/comparison.ts";
-import type { ClusterSnapshot } from "../plan/plan.ts";
-import { type Container, containersOf, findByKindAndName, isKind } from "../record/workloads.ts";
+import { awaitingInspection } from "../plan/descriptions.ts";
+import type { ClusterSnapshot, PlanOptions } from "../plan/plan.ts";
+import { descriptionOf } from "../record/record.ts";
+import { type Container, containersOf, findByKindAndName, isKind, projectOf } from "../record/workloads.ts";
 import { withAnnotation } from "../settings/failover_mark.ts";
-import { isPostgres, postgresDataOf, postgresVersionOf, serverCommandOf } from "./container.ts";
+import { isPostgres, postgresDataOf } from "./container.ts";
 
 const liveOf = ({ objects }: ClusterSnapshot, { namespace, name }: Manifest) =>
   findByKindAndName(objects, "Deployment", namespace, name);
@@ -24,31 +28,40 @@ const liveOf = ({ objects }: ClusterSnapshot, { namespace, name }: Manifest) =>
 function databasesAmong(observed: ClusterSnapshot, changes: readonly ServiceChange[]) {
   return changes.flatMap((change) => {
     const { manifest, next } = change;
-    const container = containersOf(manifest.object).find((one) => one.name === next.name && isPostgres(one));
+    const container = containersOf(manifest.object).find((one) => one.name === next.name && isPostgres(next));
     const live = liveOf(observed, manifest);
     const wasOn = hasContinuousBackupMark(live?.object);
-    const isServer = container !== undefined && (wasOn || serverCommandOf(container) !== undefined);
+    const isServer = container !== undefined && (wasOn || descriptionOf(next).isServer);
     return isKind(manifest, "Deployment") && isServer ? [{ ...change, container, live, wasOn }] : [];
   });
 }
 type Database = ReturnType<typeof databasesAmong>[number];
 
 /** Without the setting, a database stays as it runs, and one of `--with` that must start anyway gets it. */
-export function withContinuousBackup(observed: ClusterSnapshot, bundle: Bundle): Bundle {
-  const hasPostgres = bundle.manifests.some(({ object }) => containersOf(object).some(isPostgres));
-  if (bundle.project === undefined || !hasPostgres) return bundle;
+export function withContinuousBackup(
+  observed: ClusterSnapshot,
+  bundle: Bundle,
+  { settingsChange }: PlanOptions,
+): Bundle {
+  if (bundle.project === undefined) return bundle;
   const setting = bundle.definition?.settings.continuousBackup;
   const databases = databasesAmong(observed, serviceChanges(observed, bundle));
+  const wasSet = observed.objects.some(
+    (one) => projectOf(one) === bundle.project && hasContinuousBackupMark(one.object),
+  );
   const manifests = bundle.manifests.map((manifest) => {
     const database = databases.find((one) => one.manifest === manifest);
     if (database === undefined) return manifest;
     const { next, live, wasOn } = database;
-    const isWanted = setting === undefined ? wasOn : setting === "on";
     const isDefault = setting === undefined && live === undefined && isAddedDatabase(next.name, next.interpolated);
     const isPossible = obstacleOf(observed, database) === undefined;
+    // Earlier releases knew a database only by its name, so the saved setting may not have been meant for this one.
+    const isUnasked = !wasOn && !lookUpImage(next.image).engine && settingsChange?.continuousBackup !== "on";
+    const isLeftOut = isUnasked && (live === undefined ? !isPossible && databases.length > 1 : wasSet);
+    const isWanted = setting === undefined ? wasOn : setting === "on" && !isLeftOut;
     // A rollback must work whatever the earlier release was like.
     const isOn = isWanted ? isPossible || bundle.copyOf !== "release" : isDefault && isPossible;
-    return withArchiving(manifest, isOn);
+    return withArchiving(manifest, next.name, isOn);
   });
   return { ...bundle, manifests };
 }
@@ -57,14 +70,14 @@ export function withContinuousBackup(observed: ClusterSnapshot, bundle: Bundle):
 const ownArgsOf = ({ args = [] }: Container) =>
   equalJson(args.slice(-archiveArgs.length), archiveArgs) ? args.slice(0, -archiveArgs.length) : args;
 
-export function withArchiving(manifest: Manifest, isOn: boolean): Manifest {
+export function withArchiving(manifest: Manifest, service: string, isOn: boolean): Manifest {
   if (hasContinuousBackupMark(manifest.object) === isOn) return manifest;
   const object = withAnnotation(
     structuredClone(manifest.object),
     continuousBackupAnnotation,
     isOn ? "true" : undefined,
   );
-  const container = containersOf(object).find((one) => isPostgres(one) && serverCommandOf(one) !== undefined);
+  const container = containersOf(object).find(({ name }) => name === service);
   if (container !== undefined) {
     const own = ownArgsOf(container);
     const program = own.length === 0 && !container.command?.includes("postgres") ? ["postgres"] : [];
@@ -73,20 +86,21 @@ export function withArchiving(manifest: Manifest, isOn: boolean): Manifest {
   return { ...manifest, object };
 }
 
-const officialTag = /postgres(:(latest|\d+(\.\d+|beta\d|rc\d)?)?-?(alpine[\d.]*|[a-z]+)?)?(@|$)/;
+const officialTag = /(^|\/)postgres(:(latest|\d+(\.\d+|beta\d|rc\d)?)?-?(alpine[\d.]*|[a-z]+)?)?(@|$)/;
 
 function obstacleOf({ objects }: ClusterSnapshot, { manifest, next, container }: Database): string | undefined {
-  const command = serverCommandOf({ ...container, args: [...ownArgsOf(container)] });
+  const { major = 0, postgresImage } = descriptionOf(next);
+  const command = serverCommandOf({ ...container, args: ownArgsOf(container) }, { engine: "postgres" });
   if (command === undefined) return "its command or entrypoint does not start postgres";
-  // The arguments take the place of the image's CMD, which only the official image is known not to need.
+  // The arguments take the place of the image's CMD.
   const given = containersOf(manifest.originalObject).find(({ name }) => name === next.name);
-  if ((given?.args ?? given?.command) === undefined && !officialTag.test(next.image))
+  const isPlain = equalJson(postgresImage?.command, ["postgres"]) || officialTag.test(next.image);
+  if ((given?.args ?? given?.command) === undefined && !isPlain)
     return `${next.image} may have a command of its own, which the service must then repeat as "command"`;
   const conflict = command.find((word) =>
     /^(-c|--)?(wal[_-]level=minimal$|archive[_-](mode|command|library)=)/i.test(word),
   );
   if (conflict !== undefined) return `its command sets ${conflict.replace(/^(-c|--)|(?<=command|library)=.*/gs, "")}`;
-  const { major = 0 } = postgresVersionOf(next.image);
   if (major >= 9 && major < 12) return `it runs PostgreSQL ${major}, and they need 12 or later`;
   const backing = postgresDataOf(next, container, major, objects).mount?.backing;
   const claim =
@@ -107,19 +121,29 @@ export function planContinuousBackup({ observed, bundle, changes, allChanges }: 
   const isOn = ({ manifest }: Database) => hasContinuousBackupMark(manifest.object);
   const switched = databases.filter((one) => one.live !== undefined && isOn(one) !== one.wasOn);
   const isRequested = bundle.definition?.settings.continuousBackup === "on" && bundle.copyOf === undefined;
+  // The plan that follows the pulls and builds decides about these.
+  const awaitsImage = ({ manifest }: ServiceChange) => awaitingInspection(bundle, manifest).length > 0;
   const problems = databases.filter(isOn).flatMap((one) => {
-    const obstacle = obstacleOf(observed, one);
+    const obstacle = awaitsImage(one) ? undefined : obstacleOf(observed, one);
     return obstacle === undefined ? [] : continuousBackupRefusal(one.next.name, obstacle);
   });
-  if (isRequested && databasesAmong(observed, allChanges).length === 0)
+  if (isRequested && databasesAmong(observed, allChanges).length === 0 && !allChanges.some(awaitsImage))
     problems.push(
       continuousBackupRefusal(
         `${bundle.project}`,
-        "no service runs the official image of PostgreSQL with its own entrypoint",
+        "no service runs the official image of PostgreSQL, or one that is built on it, with its own entrypoint",
       ),
     );
+  const how =
+    bundle.owner?.type === "source" ? "turn the source's setting off and on" : "pass --continuous-backup again";
   return {
     problems,
+    lastingNotes: databases
+      .filter((one) => isRequested && !isOn(one))
+      .map(
+        ({ next: { name } }) =>
+          noteOf`ContinuousBackupAvailable: ${name} is PostgreSQL too, but has no continuous backups. To add them, which restarts it once, ${how}`,
+      ),
     notes: switched.map((one) =>
       isOn(one)
         ? noteOf`ContinuousBackupOn: ${one.next.name} restarts once, to get continuous backups. They need a backup schedule, and begin with its next backup`

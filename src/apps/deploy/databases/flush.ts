@@ -1,7 +1,7 @@
 /** Stores a database's log before it stops, because the node can read the buffer only while it runs. */
 import { describeError } from "../../../env/log.ts";
 import { databaseRequest } from "../../../wherry_api/deploy/database_api.ts";
-import { engineOf, hasContinuousBackupMark } from "../../../wherry_api/deploy/databases.ts";
+import { hasArchiveArgs, hasContinuousBackupMark } from "../../../wherry_api/deploy/databases.ts";
 import type { DeployContext } from "../context.ts";
 import type { LiveObject } from "../plan/plan.ts";
 import { containersOf, projectOf } from "../record/workloads.ts";
@@ -11,7 +11,7 @@ import { replicaCountsOf } from "../workload_status.ts";
 export async function flushLog(context: DeployContext, workload: LiveObject): Promise<void> {
   const { namespace = "", object } = workload;
   if (!hasContinuousBackupMark(object) || replicaCountsOf(object).available === 0) return;
-  const service = containersOf(object).find(({ image }) => engineOf(image) === "postgres")?.name ?? workload.name;
+  const service = containersOf(object).find(hasArchiveArgs)?.name ?? workload.name;
   const request = databaseRequest("flush", { namespace, app: projectOf(workload) ?? "", service });
   await context.api.json(request).catch((error: unknown) => {
     const text = `the last writes of ${service} may not be in its continuous backup: ${describeError(error)}`;

@@ -29,7 +29,9 @@ export async function prepareJudgement(
   timeoutMs: number,
 ): Promise<() => Promise<void>> {
   const { api, clock } = context;
-  const services = objects.filter((one) => isServiceOf(project, one) && !isKind(one, "Job") && !isDatabase(one.object));
+  const services = objects.filter(
+    (one) => isServiceOf(project, one) && !isKind(one, "Job") && !isDatabase(one.object, objects),
+  );
   const workloads = await readWorkloads(api, services.map(refOf), clock.now());
   const liveOf = ({ name }: LiveObject) => workloads.filter(({ ref }) => ref.name === name);
   const ready = services.filter((one) => liveOf(one).some((live) => readinessOf(live, clock.now()).stage === "ready"));

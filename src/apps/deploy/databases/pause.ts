@@ -1,4 +1,5 @@
 /** Keeps an app from writing while its database is upgraded or replaced, and ends that. See DESIGN.md. */
+
 import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { readDomainChecks, readPortChecks } from "../../../client/rest/checks.ts";
 import { type AnyObject, anyObject, readAnyList } from "../../../client/rest/object.ts";
@@ -13,7 +14,8 @@ import type { Observed } from "../../../kinds/kind.ts";
 import { listAt } from "../../../lib/record.ts";
 import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import { databaseRequest, Settled } from "../../../wherry_api/deploy/database_api.ts";
-import { engineOf, type Pause, pauseAnnotation, pauseOf } from "../../../wherry_api/deploy/databases.ts";
+import { type Pause, pauseAnnotation, pauseOf } from "../../../wherry_api/deploy/databases.ts";
+import { describeLive } from "../../../wherry_api/deploy/service_description.ts";
 import { closedAnnotation } from "../../../wherry_api/networking/closed_service.ts";
 import { objectName } from "../../compose/names.ts";
 import { type DeployContext, DeployError } from "../context.ts";
@@ -102,7 +104,7 @@ export async function withPause<T>(
 function mustStop(observed: ClusterSnapshot, one: LiveObject): boolean {
   if (isKind(one, "CronJob")) return isActive(one);
   const isService = isTopLevelWorkload(one) && isServiceOf(projectOf(one), one);
-  return isService && isActive(one) && !isDatabase(one.object) && !hasExited(observed, one.object);
+  return isService && isActive(one) && !isDatabase(one.object, observed.objects) && !hasExited(observed, one.object);
 }
 
 /** Closes the app's Services once its scheduled commands have ended, and then stops its services. */
@@ -268,7 +270,7 @@ async function settle(
   { id, database }: Extract<Pause, { type: "import" }>,
   timeoutMs: number,
 ): Promise<void> {
-  const service = containersOf(object).find(({ image = "" }) => engineOf(image) === "mariadb")?.name;
+  const service = containersOf(object).find((one) => describeLive(object, one).engine === "mariadb")?.name;
   if (service === undefined) return;
   const request = databaseRequest("settle", { namespace, app, service, database }, { id });
   // A database that is starting is refused with a status that `withRetries` takes for permanent.

@@ -1,4 +1,5 @@
 /** The Job that copies a PostgreSQL's data into its next major version, and then serves it. See DESIGN.md. Pure. */
+
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { jobKind } from "../../../kinds/batch/job.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
@@ -7,6 +8,7 @@ import { composeSettingsAnnotation, composeSettingsOf } from "../../../wherry_ap
 import { pauseAnnotation } from "../../../wherry_api/deploy/databases.ts";
 import { exactImageOf, templateOf } from "../../../wherry_api/deploy/exact_images.ts";
 import { timescale } from "../../../wherry_api/deploy/extensions.ts";
+import { serverCommandOf } from "../../../wherry_api/deploy/service_description.ts";
 import { isWithin } from "../../../wherry_api/storage/host_paths.ts";
 import { escapeVariableReferences } from "../../compose/environment.ts";
 import type { Manifest } from "../manifest.ts";
@@ -14,7 +16,7 @@ import type { Upgrade } from "../plan/plan.ts";
 import { withBacking } from "../plan/pod_mounts.ts";
 import { podTemplateOf } from "../plan/usage.ts";
 import { type Container, containersOf } from "../record/workloads.ts";
-import { serverCommandOf, volumePathOf } from "./container.ts";
+import { volumePathOf } from "./container.ts";
 
 export const sharedPath = "/wherry-upgrade";
 const initScriptsPath = "/docker-entrypoint-initdb.d";
@@ -142,7 +144,7 @@ export function upgradeJob(name: string, next: Manifest, live: AnyObject, upgrad
     return {
       ...rest,
       command: ["bash", "-c", escapeVariableReferences(script), "upgrade", ...args],
-      args: serverCommandOf(container),
+      args: serverCommandOf(container, upgrade.descriptions[major === to ? 1 : 0]),
       volumeMounts: [
         ...mounts,
         ...(hasVolume ? [] : [scratch(`image-volume-${major}`, volumePathOf(major))]),

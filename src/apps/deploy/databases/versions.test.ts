@@ -1,5 +1,4 @@
 import { expect, test } from "bun:test";
-import { engineOf, postgresOfImage } from "../../../wherry_api/deploy/databases.ts";
 import type { ExactImage } from "../../../wherry_api/deploy/exact_images.ts";
 import { textsOf } from "../../../wherry_api/deploy/note.ts";
 import { databaseService, databasesOf } from "../../compose/databases.ts";
@@ -42,21 +41,6 @@ async function planWith(history: ScenarioStep[], version: AppVersion, edit: (bun
   const bundle = await cluster.bundle(version);
   return cluster.plan(version, { ...bundle, ...edit(bundle) });
 }
-
-test.each([
-  ["postgres", "postgres"],
-  ["localhost:5000/library/postgres:17@sha256:ab", "postgres"],
-  ["mariadb@sha256:ab", "mariadb"],
-  ["postgres/exporter:1", undefined],
-  ["bitnami/postgresql:17", undefined],
-] as const)("the engine of %s is %s", (image, engine) => expect(engineOf(image)).toBe(engine));
-
-test.each([
-  [["PG_MAJOR=17", "PG_VERSION=17.6-1.pgdg13+1"], { major: 17, distribution: "trixie" }],
-  [["PG_MAJOR=16", "PG_VERSION=16.4-1.pgdg120+2"], { major: 16, distribution: "bookworm" }],
-  [["PG_MAJOR=18", "PG_VERSION=18.0"], { major: 18, distribution: "alpine" }],
-  [["PATH=/bin"], undefined],
-])("an image with %j is %j", (variables, version) => expect(postgresOfImage([...variables])).toEqual(version));
 
 test.each([
   ["", "", "17-trixie"],

@@ -1,6 +1,7 @@
 /** Compares the next image and mount of each PostgreSQL with what runs. See "Versions" in DESIGN.md. Pure. */
 
 import { anyObject } from "../../../client/rest/object.ts";
+import { isOfficialPostgres, lookUpImage } from "../../../wherry_api/deploy/database_table.ts";
 import { hasContinuousBackupMark, withoutUpgradeSuffix } from "../../../wherry_api/deploy/databases.ts";
 import { exactImageOf } from "../../../wherry_api/deploy/exact_images.ts";
 import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
@@ -8,12 +9,13 @@ import type { Bundle } from "../bundle.ts";
 import type { Manifest } from "../manifest.ts";
 import { lastApplied } from "../patch/last_applied.ts";
 import { hazard, type ServiceChange, serviceChanges } from "../plan/comparison.ts";
+import { awaitingInspection } from "../plan/descriptions.ts";
 import type { Hazard } from "../plan/hazard.ts";
 import type { ClusterSnapshot, LiveObject, PlanOptions, Upgrade } from "../plan/plan.ts";
 import { withBacking } from "../plan/pod_mounts.ts";
 import { describeBacking, withClaimName } from "../plan/reuse_volumes.ts";
 import { referencesObject } from "../plan/usage.ts";
-import type { RecordedMount } from "../record/record.ts";
+import { descriptionOf, type RecordedMount } from "../record/record.ts";
 import { imageVolumeClaims, isSameBacking, mountsOfWorkload, overlapsData } from "../record/services.ts";
 import { containersOf, findByKindAndName, isKind, isTopLevelWorkload, targetKey } from "../record/workloads.ts";
 import { replicaCountsOf } from "../workload_status.ts";
@@ -23,8 +25,6 @@ import {
   oldVolumePath,
   type PostgresVersion,
   postgresDataOf,
-  postgresVersionOf,
-  serverCommandOf,
   sharedNetworksOf,
   volumePathOf,
 } from "./container.ts";
@@ -51,7 +51,8 @@ export function planVersions(
   options: PlanOptions,
   isApplied: (manifest: Manifest) => boolean,
 ) {
-  const hasPostgres = given.project !== undefined && observed.record?.services.some(isPostgres);
+  const hasPostgres =
+    given.project !== undefined && (given.replacedImages || observed.record?.services.some(isPostgres));
   let bundle = given;
   const outcomes = (hasPostgres ? serviceChanges(observed, given) : []).flatMap((change): Outcome[] => {
     const database = isApplied(change.manifest) ? describe(observed, bundle, options, change) : undefined;
@@ -68,14 +69,14 @@ function describe(observed: ClusterSnapshot, bundle: Bundle, options: PlanOption
     containersOf(workload?.object ?? {}).find(({ name }) => name === next.name);
   const container = containerOf(manifest);
   if (before === undefined || container === undefined || !isKind(manifest, "Deployment")) return undefined;
-  if (!isPostgres(before) || !isPostgres(next) || serverCommandOf(container) === undefined) return undefined;
+  const replaced = bundle.replacedImages?.[next.name];
+  const version = replaced?.image === before.image ? replaced.postgres : undefined;
+  const [from, to] = [{ ...descriptionOf(before), ...version }, descriptionOf(next)];
+  if (!(isPostgres(before) || version) || !isPostgres(next) || !to.isServer) return undefined;
   const live = findByKindAndName(observed.objects, "Deployment", before.namespace, before.workload);
   const oldImage = exactImageOf(live?.object, before.image);
   const newImage =
     manifest.exactImages?.find(({ image }) => image === next.image) ?? exactImageOf(live?.object, next.image);
-  const replaced = bundle.replacedImages?.[next.name];
-  const from = postgresVersionOf(before.image, replaced?.image === before.image ? replaced : oldImage);
-  const to = postgresVersionOf(next.image, newImage);
   const old = postgresDataOf(before, containerOf(live) ?? container, from.major ?? 0, observed.objects).mount;
   if (old === undefined) return undefined;
   const data = postgresDataOf(next, container, to.major ?? 0, [...bundle.manifests, ...observed.objects]);
@@ -83,6 +84,7 @@ function describe(observed: ClusterSnapshot, bundle: Bundle, options: PlanOption
   const idOf = (subject: string) => hazard("data", [name, subject], "", "").id;
   return {
     ...{ observed, bundle, options, manifest, before, next, live, name, from, to, old, data, idOf },
+    awaitsImage: to.major === undefined && awaitingInspection(bundle, manifest).includes(container),
     isSameImage: before.image === next.image && oldImage?.content === newImage?.content,
     /** Whether the files mount the running version's data, at any path. */
     mountsOldData: next.mounts.some((one) => overlapsData({ ...one, namespace }, { ...old, namespace })),
@@ -100,6 +102,8 @@ function compare(database: Database): Outcome | undefined {
     return { hazard: hazard("data", [name, old.path], message, `Mount its volume at ${old.path} again`), replaces };
   }
   if (database.isSameImage) return undefined;
+  // The plan that follows the pull or the build knows the version, and with it the right mount.
+  if (database.awaitsImage) return { replaces };
   // An earlier release of Wherry did not record the version behind a tag such as "latest".
   const isUnknownRelease = bundle.copyOf === "release" && from.major !== undefined && to.major === undefined;
   const isEarlier = isUnknownRelease || (to.major ?? Number.POSITIVE_INFINITY) < (from.major ?? 0);
@@ -107,9 +111,13 @@ function compare(database: Database): Outcome | undefined {
   if ((isEarlier || isLater) && options.allow?.includes(idOf("as-is"))) return asItIs(database);
   if (isEarlier) return earlierMajor(database);
   if (isLater) return laterMajor(database, from.major ?? 0, to.major ?? 0);
+  // Without the variables, only the tags show that the version may differ.
+  const series = [before, next].map(({ image }) => lookUpImage(image).series ?? "latest");
+  const mayDiffer = !(from.major && to.major) && series[0] !== series[1] && !series.includes("latest");
+  if (mayDiffer && mountsOldData && bundle.copyOf !== "release") return asItIs(database);
   if (options.isAutomaticRollback || !changesCollations(from, to)) return undefined;
   const kept =
-    from.distribution === "debian"
+    from.distribution === "debian" || !isOfficialPostgres(before.image)
       ? before.image
       : before.image.replace(/(:[^/]*)?$/, `:${from.major}-${from.distribution}`);
   const message = `${next.image} is built on ${to.distribution}, but the data of ${name} was written on ${from.distribution}. Text may sort differently there, so indexes could miss rows and admit duplicates`;
@@ -124,7 +132,7 @@ const currentText = ({ bundle, before, old, data }: Database) =>
 function asItIs(database: Database): Outcome {
   const { name, next, from, mountsOldData, replaces } = database;
   const message = mountsOldData
-    ? `${next.image} cannot read the data of ${name}, if PostgreSQL ${from.major} has written it`
+    ? `${next.image} cannot read the data of ${name}, if ${from.major ? `PostgreSQL ${from.major}` : "another major version"} has written it`
     : `${name} would start ${next.image} on other storage, without a copy of its data`;
   return {
     hazard: hazard("data", [name, "as-is"], message, `To keep the version, use ${currentText(database)}`),
@@ -161,7 +169,7 @@ function laterMajor(database: Database, from: number, to: number): Outcome {
     ...(networks.length === 0
       ? []
       : [`Other apps on the network ${networks.join(", ")} are not stopped, so stop them first`]),
-    ...(/:\d+$/.test(next.image)
+    ...(/:\d+$/.test(next.image) && isOfficialPostgres(next.image)
       ? [`The tag ${to} moves on to each new Debian release, where text may sort differently, so prefer ${to}-trixie`]
       : []),
   ].join(". ");
@@ -171,6 +179,7 @@ function laterMajor(database: Database, from: number, to: number): Outcome {
     replaces,
     upgrade: {
       ...{ service: name, workload: manifest.name, from, to, directory: data.directory, oldPath: old.path },
+      descriptions: [{ ...database.from, engine: "postgres" }, database.to],
       ...{ oldClaim, deletesOldClaim: isOwn, storage: describeBacking(mount.backing) },
       newClaim: newClaim === undefined || exists(newClaim) ? undefined : newClaim,
     },
@@ -289,6 +298,7 @@ function asItRuns({ observed, bundle, manifest, before, live, from }: Database):
   if (running === undefined) return undefined;
   const kept = withArchiving(
     { ...running, originalObject: manifest.originalObject },
+    before.name,
     hasContinuousBackupMark(manifest.object),
   );
   const manifests = bundle.manifests.map((one) => (one === manifest ? kept : one));

@@ -8,10 +8,12 @@ import type { ExactImage } from "../../../wherry_api/deploy/exact_images.ts";
 import { noteOf } from "../../../wherry_api/deploy/note.ts";
 import { PulledImage } from "../../../wherry_api/deploy/pulled_image.ts";
 import { cleanPath } from "../../compose/volumes/identity.ts";
-import type { Bundle } from "../bundle.ts";
+import { type Bundle, implicitNamespace } from "../bundle.ts";
 import { type DeployContext, DeployError } from "../context.ts";
 import { pullContainerImages, RegistryError } from "../execute/pull.ts";
 import type { Manifest } from "../manifest.ts";
+import { createObject } from "../objects.ts";
+import { awaitingInspection } from "../plan/descriptions.ts";
 import type { LiveObject } from "../plan/plan.ts";
 import { type Preview, preview } from "../preview.ts";
 import type { PreviewOptions } from "../preview_types.ts";
@@ -103,10 +105,17 @@ export async function resolveImages<Options extends PreviewOptions>(
   const restarted = accepted.flatMap(([use, { exact }]) => (use.isDeployed && !exact ? use.manifest.name : []));
   const mustRecreate = async (one: Manifest) => (await options.mustRecreate?.(one)) || restarted.includes(one.name);
   const withMovedTag = accepted.flatMap(([use]) => (use.isDeployed || use.current ? use.container.name : []));
+  const services = bundle.services.map((one) => {
+    const postgresImage = accepted.find(([{ container }]) => container.name === one.name)?.[1].postgres;
+    return postgresImage ? { ...one, description: { ...one.description, postgresImage } } : one;
+  });
+  const hasWaited = !request.isDryRun && bundle.manifests.some((one) => awaitingInspection(bundle, one).length > 0);
   return {
     bundle: {
       ...bundle,
       manifests,
+      services,
+      ...(hasWaited && { hasResolvedImages: true }),
       hasNewImages: accepted.length > 0,
       withMovedTag,
       ...(replacedImages && { replacedImages }),
@@ -162,15 +171,28 @@ export async function previewWithImages(
   return { ...(await preview(context, resolved.bundle, resolved.options)), digest: planned.digest };
 }
 
-/** A new app has none, unless it asks the registries: its pods pull its images, and the leader adopts those. */
-async function readUses({ api }: DeployContext, bundle: Bundle, { only }: PreviewOptions, { pulls }: ImageOptions) {
+/**
+ * A new app has none: its pods pull its images, and the leader adopts those. The exceptions are one that asks the
+ * registries, and a service that gets continuous backups if its image turns out to be PostgreSQL.
+ */
+async function readUses(
+  { api }: DeployContext,
+  bundle: Bundle,
+  { only }: PreviewOptions,
+  { pulls, isDryRun }: ResolveOptions,
+) {
   const { namespace, project: name } = bundle;
   if (name === undefined) return { uses: [], objects: [] };
   const { objects } = await listWorkloads(api, namespace);
   const releases = await readReleases(api, { type: "compose", namespace, name }).catch(ignoreForbiddenOrNotFound);
   const [current] = appliedReleases(releases ?? []);
   const isNew = current === undefined && !objects.some((one) => projectOf(one) === name);
-  const workloads = isNew && !pulls ? [] : bundle.manifests.filter((one) => only?.(one) !== false);
+  const mustLook = (one: Manifest) =>
+    bundle.definition?.settings.continuousBackup === "on" && awaitingInspection(bundle, one).length > 0;
+  const workloads = bundle.manifests.filter((one) => only?.(one) !== false && (!isNew || pulls || mustLook(one)));
+  const missing = isNew && !isDryRun && workloads.some(mustLook) && implicitNamespace(bundle);
+  // It may exist. The plan has checked the right to create it.
+  if (missing) await createObject(api, missing).catch(() => undefined);
   return { objects, uses: workloads.flatMap((one) => tagUsesOf(one, objects, current?.images ?? [])) };
 }
 

@@ -3,12 +3,14 @@
  * changes that need confirmation) are derived from this comparison. A "service" is a Compose service, or a container in
  * plain manifests. The "record" is the stored description of the previous deploy.
  */
+
 import { canonicalJson } from "../../../lib/json/fields.ts";
 import type { Bundle } from "../bundle.ts";
 import type { Manifest } from "../manifest.ts";
 import type { DeploymentId, RecordedService } from "../record/record.ts";
 import { dataKey, recordedServicesOf, serviceKey } from "../record/services.ts";
 import { isTopLevelWorkload, projectOf, targetKey } from "../record/workloads.ts";
+import { withDescription } from "./descriptions.ts";
 import type { Hazard, HazardKind } from "./hazard.ts";
 import type { ClusterSnapshot, LiveObject, PlanOptions } from "./plan.ts";
 
@@ -55,7 +57,7 @@ function nextServices({ manifests, services }: Bundle, { objects }: ClusterSnaps
   const keys = new Set(manifests.map(targetKey));
   const referencedObjects = [
     ...manifests,
-    ...objects.filter((one) => !keys.has(targetKey(one)) && /Secret|ConfigMap/.test(one.kind.kind)),
+    ...objects.filter((one) => !keys.has(targetKey(one)) && /Secret|ConfigMap|^Pod$/.test(one.kind.kind)),
   ];
   return manifests.filter(isTopLevelWorkload).flatMap((manifest) =>
     recordedServicesOf(manifest, referencedObjects).map((service): { manifest: Manifest; next: RecordedService } => {
@@ -110,7 +112,12 @@ export function serviceChanges(observed: ClusterSnapshot, bundle: Bundle): Servi
         ? servicesMissingFromFiles
         : servicesMissingFromFiles.filter(({ isRemoved }) => !isRemoved);
     const before = (added.includes(next) ? renamedFrom(next, candidates, added) : undefined) ?? sameNameService;
-    return { manifest, next, before, isRenamed: before !== sameNameService };
+    return {
+      manifest,
+      next: withDescription(bundle, manifest, next, before),
+      before,
+      isRenamed: before !== sameNameService,
+    };
   });
 }
 

@@ -118,6 +118,7 @@ export function planDeploy(observed: ClusterSnapshot, originalBundle: Bundle, op
   const lasting = newNotes(observed, bundle, [
     ...notes,
     ...updateOrderNotes(observed, bundle),
+    ...archiving.lastingNotes,
     ...dnsNameConflictNotes(comparison),
   ]);
   const record = nextRecord(comparison, orphans, deleted);
@@ -161,7 +162,7 @@ function fitToCluster(observed: ClusterSnapshot, original: Bundle, options: Plan
     return { bundle: withRollingUpdates(observed, bundle), notes: [...reused.notes, ...notes], changedClasses };
   };
   // The arguments come first, because the next steps compare the pod template with the running one.
-  const archiving = withContinuousBackup(observed, original);
+  const archiving = withContinuousBackup(observed, original, options);
   const fitted = withFinalTemplates(
     withRunningConfigMaps(observed, archiving, (one) => withFinalTemplates(one).bundle),
   );

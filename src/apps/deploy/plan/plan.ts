@@ -8,6 +8,7 @@
 import type { AnyObject } from "../../../client/rest/object.ts";
 import type { ClaimToConvert } from "../../../wherry_api/deploy/failover.ts";
 import type { Note } from "../../../wherry_api/deploy/note.ts";
+import type { ServiceDescription } from "../../../wherry_api/deploy/service_description.ts";
 import type { EndedFork } from "../../../wherry_api/storage/fork.ts";
 import type { Original } from "../../../wherry_api/storage/namespace_copy.ts";
 import type { Mount } from "../../compose/mounts.ts";
@@ -111,6 +112,7 @@ export interface FailoverPlan {
 
 /** A major upgrade of PostgreSQL. It takes the place of the apply of its Deployment (../databases/DESIGN.md). */
 export interface Upgrade {
+  readonly descriptions: readonly [from: ServiceDescription, to: ServiceDescription];
   readonly service: string;
   readonly workload: string;
   readonly from: number;
@@ -189,6 +191,7 @@ export interface PlanOptions {
         readonly scale?: EntryEdits;
         readonly databases?: EntryEdits;
         readonly failover?: boolean | null | undefined;
+        readonly continuousBackup?: string | null | undefined;
       }
     | undefined;
   /** The IDs of the hazards that the user has confirmed. */

@@ -15,7 +15,7 @@ import type { Backing, DataIdentity, Mount } from "../../compose/mounts.ts";
 import { objectName } from "../../compose/names.ts";
 import { alignWithRunningTemplate } from "../../compose/running_template.ts";
 import type { Bundle } from "../bundle.ts";
-import { isPostgres, postgresVersionOf } from "../databases/container.ts";
+import { isPostgres, newVolumePath } from "../databases/container.ts";
 import type { Manifest } from "../manifest.ts";
 import { lastApplied } from "../patch/last_applied.ts";
 import { externalPortsOf } from "../record/exposure.ts";
@@ -210,8 +210,9 @@ class DataLocator {
 
   /** An upgrade of PostgreSQL renames the claim. The record forgets that with `down -v`, which an undelete can undo. */
   #upgradedClaim({ next }: ServiceChange, name: string): Backing | undefined {
-    if (!isPostgres(next)) return undefined;
-    const pattern = new RegExp(`^-pg${postgresVersionOf(next.image).major ?? "\\d+"}(-\\d+)?$`);
+    // Its image may not have been inspected yet.
+    if (!isPostgres(next) && !next.mounts.some(({ path }) => path.startsWith(newVolumePath))) return undefined;
+    const pattern = new RegExp(`^-pg${next.description?.major ?? "\\d+"}(-\\d+)?$`);
     const { namespace, project, manifests } = this.#bundle;
     const claim = this.#observed.objects
       .filter((one) => isKind(one, claimKind) && projectOf(one) === project && !one.object.metadata?.deletionTimestamp)

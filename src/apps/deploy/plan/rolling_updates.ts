@@ -11,15 +11,16 @@
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
 import { fieldOf, isRecord, listAt } from "../../../lib/record.ts";
+import { lookUpImage } from "../../../wherry_api/deploy/database_table.ts";
 import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
 import { builtImagePrefix } from "../../builds/image_name.ts";
 import { startFirstOnVolumes } from "../../compose/mounts.ts";
-import { portsGuessedFrom } from "../../compose/well_known_ports.ts";
 import type { Bundle } from "../bundle.ts";
 import type { Manifest } from "../manifest.ts";
 import { lastApplied } from "../patch/last_applied.ts";
 import { imageVolumeClaims } from "../record/services.ts";
 import { containersOf, findByKindAndName, isKind, projectOf, replicasOf } from "../record/workloads.ts";
+import { serviceChanges } from "./comparison.ts";
 import { withImageVolumeMounts } from "./image_volume_mounts.ts";
 import { withNamedPort, withNamedTargets } from "./named_ports.ts";
 import type { ClusterSnapshot } from "./plan.ts";
@@ -116,6 +117,10 @@ export const updateOrderProblems = (observed: ClusterSnapshot, bundle: Bundle): 
   bundle.manifests.flatMap((manifest) => {
     const { name, object } = manifest;
     const isNamed = isKind(manifest, "Deployment") && orderOf(bundle, name) === startFirstOnVolumes;
+    // The conversion refuses this for the databases that it knows by name. One that has the order already keeps it.
+    const change = isNamed ? serviceChanges(observed, bundle).find(({ next }) => next.name === name) : undefined;
+    if (change?.next.description?.isServer && change.before?.updateOrder !== startFirstOnVolumes && !bundle.copyOf)
+      return `--update-order ${name}=start-first cannot apply, because ${name} is a database, and two of them would corrupt its data`;
     const [path] = isNamed && replicasOf(object) > 1 ? unmountedImageVolumes(observed, bundle, manifest) : [];
     return path === undefined || bundle.copyOf !== undefined
       ? []
@@ -186,7 +191,9 @@ function startsFirst(
   const order = orderOf(bundle, name);
   if (usesHostPorts(object)) return false;
   if (order === startFirstOnVolumes) return true;
-  const guessedPorts: unknown[] = runsBuiltImage(manifest) ? [] : portsGuessedFrom(containersOf(object)[0]?.image);
+  const guessedPorts: unknown[] = runsBuiltImage(manifest)
+    ? []
+    : lookUpImage(containersOf(object)[0]?.image).likelyPorts;
   const hasDeclaredPort = targetPorts(bundle, object).some((port) => !guessedPorts.includes(port));
   // Require a declared port, because a service without ports may be a worker of which only one instance may run at a
   // time.

@@ -3,10 +3,11 @@
  * database in its own volumes. It decides the order of an update, whether a service keeps serving beside a release
  * command, and whether a failed release is rolled back. An explicit `stop-first` withdraws it. Pure.
  */
+
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { fieldOf, listAt } from "../../../lib/record.ts";
+import { lookUpImage } from "../../../wherry_api/deploy/database_table.ts";
 import type { ServiceInfo } from "../../compose/mounts.ts";
-import { portsGuessedFrom } from "../../compose/well_known_ports.ts";
 import { containersOf, projectOf } from "../record/workloads.ts";
 import type { ClusterSnapshot } from "./plan.ts";
 import { isReleaseCommand } from "./release_command.ts";
@@ -15,10 +16,9 @@ import { dependenciesOf } from "./usage.ts";
 /** One version of a Compose project: its files, a stored release, or what runs. */
 export interface AppContents {
   readonly objects: readonly AnyObject[];
-  readonly services: readonly Pick<ServiceInfo, "workload" | "updateOrder" | "fromEnvFiles">[];
+  readonly services: readonly Pick<ServiceInfo, "workload" | "description" | "updateOrder" | "fromEnvFiles">[];
 }
 
-const sqlName = /^(postgres(ql)?|postgis|pgvector|timescaledb(-ha)?|mariadb|mysql(-server)?|percona(-server)?)$/;
 const sqlScheme = /^(jdbc:)?(postgres|postgis|pgsql|mysql|mariadb)/;
 
 export const runningApp = (
@@ -41,7 +41,7 @@ export function keepsDatabaseElsewhere(app: AppContents, name: string): boolean 
   const workload = deployments.find((one) => nameOf(one) === name);
   if (workload === undefined || isSetToStopFirst(app.services, name)) return false;
   // A store that waits for the database, such as its replica, has data of its own.
-  if (isSqlDatabase(workload) || portsGuessedFrom(imageOf(workload)).length > 0) return false;
+  if (isSqlDatabase(app, workload) || lookUpImage(imageOf(workload)).likelyPorts.length > 0) return false;
   const commands = app.objects.filter(
     (one) => isReleaseCommand(one) && nameOf(one) in dependenciesOf(workload) && imageOf(one) === imageOf(workload),
   );
@@ -50,15 +50,18 @@ export function keepsDatabaseElsewhere(app: AppContents, name: string): boolean 
   return deployments.some((other) => {
     const references = addresses.filter(({ host }) => other !== workload && host === nameOf(other));
     if (references.some(({ scheme }) => sqlScheme.test(scheme))) return true;
-    return isSqlDatabase(other) && (references.length > 0 || dependencies.includes(nameOf(other)));
+    return isSqlDatabase(app, other) && (references.length > 0 || dependencies.includes(nameOf(other)));
   });
 }
 
 const nameOf = ({ metadata }: AnyObject) => metadata?.name ?? "";
 const imageOf = (workload: AnyObject) => containersOf(workload)[0]?.image ?? "";
 
-const isSqlDatabase = (workload: AnyObject) =>
-  [nameOf(workload), imageOf(workload).replace(/^[^@]*\/|[:@][^/]*$/g, "")].some((name) => sqlName.test(name));
+const isSqlDatabase = ({ services }: AppContents, workload: AnyObject) =>
+  [nameOf(workload), imageOf(workload)].some((name) => lookUpImage(name).isSql) ||
+  services.some(
+    (one) => one.workload === nameOf(workload) && one.description?.engine === "postgres" && one.description.isServer,
+  );
 
 /** Leaves out the variables of an `env_file`, because projects often give one file to all of their services. */
 function ownVariables({ objects, services }: AppContents, workload: AnyObject): [name: string, value: string][] {

@@ -1,7 +1,8 @@
 /** Recognises a Compose file beside a Dockerfile or source code that may be meant only for development. */
+
 import { parseDocument } from "yaml";
 import { fieldOf, isRecord, listAt } from "../../../lib/record.ts";
-import { portsGuessedFrom } from "../../compose/well_known_ports.ts";
+import { lookUpImage } from "../../../wherry_api/deploy/database_table.ts";
 
 const databasePort = /:(1433|3306|5432|5672|6379|9200|11211|27017)(\/tcp)?$/;
 
@@ -27,7 +28,7 @@ export function developmentSignOf(
 }
 
 const isDatabase = (service: unknown) =>
-  portsGuessedFrom(String(fieldOf(service, "image")).replace(/:\$.*/, "")).some((port) =>
+  lookUpImage(String(fieldOf(service, "image")).replace(/:\$.*/, "")).likelyPorts.some((port) =>
     databasePort.test(`:${port}`),
   );
 

@@ -52,7 +52,9 @@ export function currentRecord(inputs: RecordInputs): DeploymentRecord | undefine
   const claims = imageVolumeClaims(objects, id.namespace, project);
   const running = workloads
     .flatMap((workload) =>
-      recordedServicesOf(workload, objects).map((service) => withHostPathNode(service, workload, objects)),
+      recordedServicesOf(workload, objects, stored?.services).map((service) =>
+        withHostPathNode(service, workload, objects),
+      ),
     )
     .map((service) => withStoredFields(service, stored?.services ?? [], data));
   const isRunning = (service: RecordedService) =>

@@ -6,8 +6,10 @@
 
 import { fieldOf, isRecord, listAt } from "../../../lib/record.ts";
 import { composeSettingsOf } from "../../../wherry_api/deploy/compose_settings.ts";
+import { merged, reportedImageOf } from "../../../wherry_api/deploy/postgres_image.ts";
+import { describeService, type KnownFacts } from "../../../wherry_api/deploy/service_description.ts";
 import { imageVolumeOf } from "../../../wherry_api/storage/image_volumes.ts";
-import { type Backing, isSystemPath } from "../../compose/mounts.ts";
+import { type Backing, isSystemPath, writesToVolume } from "../../compose/mounts.ts";
 import { lastApplied } from "../patch/last_applied.ts";
 import type { LiveObject } from "../plan/plan.ts";
 import { backendNames, podTemplateOf, selects } from "../plan/usage.ts";
@@ -154,14 +156,19 @@ export function withImageVolumes(service: RecordedService, claims: readonly Imag
         backing: { type: "imageVolume" },
       }),
     );
-  return { ...service, mounts: [...service.mounts, ...mounts] };
+  const description = service.description && { ...service.description, ...(mounts.length > 0 && { holdsData: true }) };
+  return { ...service, description, mounts: [...service.mounts, ...mounts] };
 }
 
 /**
- * Returns one entry per container. `objects` supplies the related Services, Ingresses, NetworkPolicies, Secrets and
- * ConfigMaps.
+ * Returns one entry per container. `objects` supplies the related Services, Ingresses, NetworkPolicies, Secrets,
+ * ConfigMaps and pods. What those show about an image outranks `stored`.
  */
-export function recordedServicesOf(workload: LiveObject, objects: readonly LiveObject[]): RecordedService[] {
+export function recordedServicesOf(
+  workload: LiveObject,
+  objects: readonly LiveObject[],
+  stored: readonly RecordedService[] = [],
+): RecordedService[] {
   const { namespace, name, object } = workload;
   const sameNamespace = objects.filter((one) => one.namespace === namespace);
   const selectingObjects = sameNamespace.filter(
@@ -182,6 +189,14 @@ export function recordedServicesOf(workload: LiveObject, objects: readonly LiveO
   ];
   const declaredContainers = projectOf(workload) === undefined ? undefined : composeContainers(workload);
   const hasSeveralReplicas = (replicasOf(object) || replicasOf(lastApplied(object) ?? {})) > 1;
+  const pods = sameNamespace.flatMap((one) => (isKind(one, "Pod") ? [one.object] : []));
+  const knownOf = ({ name: service, image = "" }: Container): KnownFacts => {
+    const { postgresImage, recipe } =
+      stored.find((one) => one.name === service && one.image === image)?.description ?? {};
+    // Without a version, it was only expected, and never read from the image.
+    const read = postgresImage?.major === undefined ? undefined : postgresImage;
+    return { recipe, postgresImage: merged(read, reportedImageOf(object, image, pods)) };
+  };
   return containersOf(object)
     .filter((container) => declaredContainers === undefined || Object.hasOwn(declaredContainers, container.name ?? ""))
     .map((container) => ({
@@ -189,6 +204,12 @@ export function recordedServicesOf(workload: LiveObject, objects: readonly LiveO
       workload: name,
       namespace,
       image: String(container.image ?? ""),
+      description: describeService(
+        object,
+        container,
+        knownOf(container),
+        writesToVolume(mountsOf(workload, container)),
+      ),
       mounts: mountsOf(workload, container),
       ...(hasSeveralReplicas ? { isScaled: hasSeveralReplicas } : {}),
       ports: [workload, ...kubernetesServices].flatMap((one) => externalPortsOf(one.object)).sort(),

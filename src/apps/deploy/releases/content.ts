@@ -2,6 +2,7 @@
  * Reads and writes the Secret that holds the objects and the log of a release (one stored deploy of an app). The
  * content is untrusted, because any user with the namespace's `edit` role can write the Secret.
  */
+
 import { gunzipSync, gzipSync } from "node:zlib";
 import * as z from "zod/mini";
 import { type RestClient, resourcePath } from "../../../client/rest/api_connection.ts";
@@ -12,6 +13,7 @@ import { secretKind } from "../../../kinds/core/secret.ts";
 import { integerValue, parseQuantity } from "../../../kinds/machinery/quantity.ts";
 import { tryParseJson } from "../../../lib/json/try_parse.ts";
 import { fieldOf } from "../../../lib/record.ts";
+import { ServiceDescription } from "../../../wherry_api/deploy/service_description.ts";
 import { Mount } from "../../compose/mounts.ts";
 import { objectName } from "../../compose/names.ts";
 import { deleteObject } from "../objects.ts";
@@ -41,6 +43,7 @@ const StoredObject = z.looseObject({
 const StoredService = z.object({
   name: z.string(),
   workload: z.string(),
+  description: z.optional(ServiceDescription),
   mounts: z.array(Mount),
   // Whether each environment variable that the service uses has a non-empty value.
   variables: z.record(z.string(), z.boolean()),

@@ -7,13 +7,12 @@ import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
 import { startFirstOnVolumes } from "../../compose/mounts.ts";
 import { objectName } from "../../compose/names.ts";
 import type { Bundle } from "../bundle.ts";
-import { isPostgres } from "../databases/container.ts";
 import type { Manifest } from "../manifest.ts";
 import type { LiveObject } from "../plan/plan.ts";
 import { type AppContents, isSetToStopFirst } from "../plan/sql_databases.ts";
 import type { DeploymentId } from "../record/record.ts";
 import { readRecord } from "../record/store.ts";
-import { containersOf, projectOf } from "../record/workloads.ts";
+import { projectOf } from "../record/workloads.ts";
 import { isFailoverOn, withFailoverMark } from "../settings/failover_mark.ts";
 import { parseSettingsSecret, readSettings, settingsLabel, settingsSecret } from "../settings/saved.ts";
 import type { SavedSettings } from "../settings/schema.ts";
@@ -61,7 +60,6 @@ async function withCurrentFailover(api: RestClient, id: DeploymentId, bundle: Bu
 }
 
 async function withCurrentContinuousBackup(api: RestClient, id: DeploymentId, bundle: Bundle): Promise<Bundle> {
-  if (!bundle.manifests.some(({ object }) => containersOf(object).some(isPostgres))) return bundle;
   const { continuousBackup } = (await readSettings(api, id)) ?? {};
   return continuousBackup === bundle.definition?.settings.continuousBackup
     ? bundle

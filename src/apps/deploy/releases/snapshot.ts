@@ -2,11 +2,13 @@
  * Builds a snapshot of an app's objects after a deploy, so that a rollback can apply them again. This module does no
  * I/O.
  */
+
 import { anyObject } from "../../../client/rest/object.ts";
 import type { ServiceInfo } from "../../compose/mounts.ts";
 import type { Bundle } from "../bundle.ts";
 import { type Manifest, refOf } from "../manifest.ts";
 import { lastApplied } from "../patch/last_applied.ts";
+import { serviceChanges } from "../plan/comparison.ts";
 import type { ClusterSnapshot, LiveObject, PlanOptions } from "../plan/plan.ts";
 import { belongsToAny } from "../plan/usage.ts";
 import type { Change } from "../preview_types.ts";
@@ -45,6 +47,7 @@ export function snapshotOf(bundle: Bundle, observed: ClusterSnapshot, only: Plan
     ...bundle.services.filter(({ workload }) => hasWorkload(bundle.manifests.filter(isApplied), workload)),
     ...recordedServices.filter(({ workload }) => hasWorkload(untouched, workload)).map(serviceInfoOf),
   ];
+  const changes = serviceChanges(observed, bundle).filter(({ manifest }) => isApplied(manifest));
   const content: ReleaseContent = {
     version: 1,
     objects: objectsToStore.map(({ kind, name, object }) => ({
@@ -55,6 +58,7 @@ export function snapshotOf(bundle: Bundle, observed: ClusterSnapshot, only: Plan
     })),
     services: services.map((one) => ({
       ...one,
+      description: changes.find(({ next }) => next.name === one.name)?.next.description ?? one.description,
       mounts: [...one.mounts],
       fromEnvFiles: one.fromEnvFiles?.slice(),
       imageVolumes: one.imageVolumes?.slice(),
@@ -93,6 +97,7 @@ function serviceInfoOf(service: RecordedService): ServiceInfo {
   return {
     name,
     workload,
+    description: service.description,
     variables,
     fromEnvFiles,
     imageVolumes,

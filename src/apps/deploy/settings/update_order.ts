@@ -1,14 +1,13 @@
 /** Checks the setting `updateOrder`, and applies it to a project's services. ../plan/rolling_updates.ts acts on it. */
 
 import { fieldOf, isRecord, listAt } from "../../../lib/record.ts";
+import { lookUpImage } from "../../../wherry_api/deploy/database_table.ts";
 import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
 import { ComposeError } from "../../compose/compose_error.ts";
 import { type ServiceInfo, startFirstOnVolumes } from "../../compose/mounts.ts";
 import { objectName } from "../../compose/names.ts";
 import type { ConvertedProject } from "../../compose/objects.ts";
 import type { Project } from "../../compose/project.ts";
-import { databaseVersionOf } from "../../compose/template/database_version.ts";
-import { portsGuessedFrom } from "../../compose/well_known_ports.ts";
 import { everyService, updateOrderText } from "./update_order_text.ts";
 
 type Orders = Readonly<Record<string, string>>;
@@ -90,18 +89,13 @@ function obstacleOf(converted: ConvertedProject, info: ServiceInfo, order: strin
   const ports = listAt(pod, "containers").flatMap((container) => listAt(container, "ports"));
   if (fieldOf(pod, "hostNetwork") === true || ports.some((port) => fieldOf(port, "hostPort")))
     return `two versions of ${name} would need the same port of the host`;
-  const isDatabase = imagesOf(pod).some((image) => databaseVersionOf(image) || /(^|\/)(redis|valkey)(:|$)/.test(image));
+  const isDatabase = imagesOf(pod).some((image) => lookUpImage(image).isDatabase);
   return isDatabase && `${name} is a database, and two of them would corrupt its data`;
 }
 
 /** An image's name does not show that a volume holds no database, so only the owner can say that. */
 function dataOf(converted: ConvertedProject, info: ServiceInfo): string | false {
   const { name } = info;
-  const hasData =
-    converted.services.some(
-      ({ workload, mounts, imageVolumes = [] }) =>
-        workload === name &&
-        (imageVolumes.length > 0 || mounts.some(({ isWritable, backing }) => isWritable || backing.type === "claim")),
-    ) || imagesOf(podOf(converted, info)).some((image) => portsGuessedFrom(image).length > 0);
+  const hasData = converted.services.some(({ workload, description }) => workload === name && description?.holdsData);
   return hasData && `${name} keeps data (if two versions can share it, use --update-order ${name}=start-first)`;
 }

@@ -5,10 +5,9 @@ import { storagePathsOverlap } from "../../../kinds/core/pod/writable_data.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
 import { fieldOf, listAt } from "../../../lib/record.ts";
 import { scheduledForLabel } from "../../../wherry_api/deploy/compose_label.ts";
-import { exactImageOf } from "../../../wherry_api/deploy/exact_images.ts";
 import { isCandidate } from "../../../wherry_api/deploy/gate.ts";
+import { describeLive, describeService } from "../../../wherry_api/deploy/service_description.ts";
 import { filesAnnotation } from "../../compose/context.ts";
-import { isPostgres, postgresVersionOf, serverCommandOf } from "../databases/container.ts";
 import { isFinished } from "../execute/stopped.ts";
 import { type ObjectRef, refOf } from "../manifest.ts";
 import { lastApplied } from "../patch/last_applied.ts";
@@ -185,9 +184,10 @@ function isUpgraded({ images }: Release, pod: AnyObject, name: string): boolean 
     images.find(({ container }) => container === name),
     containersOf(pod).find((one) => one.name === name),
   ];
-  if (before === undefined || now?.image === undefined || !isPostgres(now) || !serverCommandOf(now)) return false;
-  const { major = Number.POSITIVE_INFINITY } = postgresVersionOf(before.image, before.exact);
-  return isPostgres(before) && major < (postgresVersionOf(now.image, exactImageOf(pod, now.image)).major ?? 0);
+  if (before === undefined || now === undefined) return false;
+  const from = describeService(pod, { ...now, image: before.image }, { postgresImage: before.exact?.postgres });
+  const { isServer = false, major = 0 } = describeLive(pod, now);
+  return isServer && (from.major ?? major) < major;
 }
 
 function mayReachOldDatabase(

@@ -1,7 +1,9 @@
 /** One automatic update of an app. See DESIGN.md. */
+
 import type { RestClient } from "../../../client/rest/api_connection.ts";
 import { rfc3339 } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
+import { isOfficialPostgres } from "../../../wherry_api/deploy/database_table.ts";
 import type { AppUpdates, NewImage } from "../../../wherry_api/deploy/updates.ts";
 import { type DeployContext, DeployError } from "../context.ts";
 import { type App, deployApp } from "../deploy_app.ts";
@@ -71,7 +73,8 @@ const newImageOf = ({ image, next }: ImageChange): NewImage => ({ tag: image, id
 function whyHeldBack({ service, image, current, next }: ImageChange): string | undefined {
   const [from, to] = [current?.postgres, next.postgres];
   if (!from || !to || (from.major === to.major && from.distribution === to.distribution)) return undefined;
-  return `${image} is now PostgreSQL ${to.major} on ${to.distribution}, which ${service} gets only from a deploy with --pull. To get the fixes of its current version, use the tag ${from.major}-${from.distribution}`;
+  const tag = isOfficialPostgres(image) ? `the tag ${from.major}-${from.distribution}` : "a tag that names it";
+  return `${image} is now PostgreSQL ${to.major} on ${to.distribution}, which ${service} gets only from a deploy with --pull. To get the fixes of its current version, use ${tag}`;
 }
 
 /** Ends a deploy before it backs up or changes anything. */

@@ -1,8 +1,8 @@
 /** Finds the apps whose saved data belongs to another release than the one that runs, and so may not fit it. */
 
-import { isPostgres, postgresVersionOf } from "../../../apps/deploy/databases/container.ts";
 import { recordLabel, releasesKey } from "../../../apps/deploy/record/keys.ts";
 import type { DeploymentRecord, RecordedService } from "../../../apps/deploy/record/record.ts";
+import { descriptionOf } from "../../../apps/deploy/record/record.ts";
 import { parseRecord } from "../../../apps/deploy/record/store.ts";
 import { parseReleases, type Release, rollbackCommand } from "../../../apps/deploy/releases/release.ts";
 import type { Client } from "../../../client/client.ts";
@@ -97,7 +97,7 @@ export async function findOtherReleases(
 }
 
 function upgradedService(saved: DeploymentRecord | undefined, { services }: DeploymentRecord): string | undefined {
-  const majorOf = (one: RecordedService) => (isPostgres(one) && postgresVersionOf(one.image).major) || Number.NaN;
+  const majorOf = (one: RecordedService) => descriptionOf(one).major ?? Number.NaN;
   const found = services.find((one) =>
     saved?.services.some((old) => old.name === one.name && majorOf(old) < majorOf(one)),
   );

@@ -2,10 +2,11 @@
  * Detects restored data that its workload would not use. A restore leaves existing workloads unchanged, so a workload
  * that was edited after the backup may no longer mount that data. These functions do no I/O.
  */
-import { postgresVersionOf } from "../../../apps/deploy/databases/container.ts";
+
 import { writableMounts } from "../../../cluster/inventory/host_path_items.ts";
 import type { Workload } from "../../../cluster/inventory/workloads.ts";
-import { engineOf, withoutUpgradeSuffix } from "../../../wherry_api/deploy/databases.ts";
+import { withoutUpgradeSuffix } from "../../../wherry_api/deploy/databases.ts";
+import { describeLive } from "../../../wherry_api/deploy/service_description.ts";
 import type { RestoreGroupMember } from "./members.ts";
 
 /** A workload that mounted the data when the backup was taken, but no longer does. */
@@ -20,8 +21,8 @@ export interface FormerConsumer {
   readonly upgradedClaim: string | undefined;
 }
 
-const postgresMajorOf = ({ spec }: Workload): number =>
-  postgresVersionOf(spec.containers.find(({ image }) => engineOf(image) === "postgres")?.image ?? "").major ??
+const postgresMajorOf = ({ pod, annotations, spec }: Workload): number =>
+  spec.containers.flatMap((one) => describeLive(pod ?? { metadata: { annotations } }, one).major ?? [])[0] ??
   Number.NaN;
 
 /**

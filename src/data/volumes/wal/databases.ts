@@ -6,7 +6,7 @@ import type { Deployment } from "../../../kinds/apps/deployment.ts";
 import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { replicaRecordOf } from "../../../kinds/storage/replicated.ts";
-import { engineOf, hasContinuousBackupMark } from "../../../wherry_api/deploy/databases.ts";
+import { hasArchiveArgs, hasContinuousBackupMark } from "../../../wherry_api/deploy/databases.ts";
 import { exactImageOf, exactNameOf } from "../../../wherry_api/deploy/exact_images.ts";
 import { imageVolumeOf } from "../../../wherry_api/storage/image_volumes.ts";
 import { type BackupSettings, reasonToLeaveOut } from "../backup/plan.ts";
@@ -28,7 +28,7 @@ export function runningPodOf({ metadata }: Observed<Deployment>, { pods = [] }: 
 }
 
 export const containerOf = ({ spec: { containers } }: Observed<Pod>) =>
-  containers.find(({ image = "" }) => engineOf(image) === "postgres") ?? containers[0];
+  containers.find(hasArchiveArgs) ?? containers[0];
 
 export function imageOf(
   deployment: Observed<Deployment>,

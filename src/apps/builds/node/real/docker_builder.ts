@@ -36,7 +36,7 @@ import {
   startupScript,
   unpackCommand,
 } from "../builder_commands.ts";
-import { portsAndVolumes } from "../image_config.ts";
+import { factsOfConfig } from "../image_config.ts";
 import { cachedImageArchive, readCachedConfig } from "./cached_image.ts";
 
 export interface DockerBuilderOptions {
@@ -264,7 +264,7 @@ class DockerBuilder implements Builder {
       hasOutdatedCache: existsSync(`${this.#cacheDirectory}/${containerdCacheMarker}`),
       architecture: image.Architecture ?? "",
       sizeBytes: image.Size,
-      ...portsAndVolumes(image.Config),
+      ...factsOfConfig(image.Config),
     };
   }
 

@@ -1,10 +1,9 @@
 /** Finds the changes to the services that a Dockerfile app adds: its databases, its release command and its workers. */
 
-import { equalJson } from "../../../../lib/json/fields.ts";
+import { lookUpImage } from "../../../../wherry_api/deploy/database_table.ts";
 import { databaseNames, isAddedDatabase, seriesOf } from "../../../compose/databases.ts";
 import { releaseService } from "../../../compose/dockerfile_app.ts";
 import { objectName } from "../../../compose/names.ts";
-import { databaseVersionOf } from "../../../compose/template/database_version.ts";
 import { templateFileOf } from "../../../compose/template/header.ts";
 import { isPostgres } from "../../databases/container.ts";
 import type { RecordedService } from "../../record/record.ts";
@@ -77,10 +76,10 @@ export function addedDatabaseHazards(comparison: Comparison): Hazard[] {
 function templateDatabaseHazards({ bundle, options, changes }: Comparison): Hazard[] {
   if (options.isAutomaticRollback || templateFileOf(bundle.definition?.files) === undefined) return [];
   return changes.flatMap(({ before, next }) => {
-    const version = databaseVersionOf(before?.image);
-    if (!before?.mounts.length || version === undefined || equalJson(version, databaseVersionOf(next.image))) return [];
+    const [from, to] = [lookUpImage(before?.image), lookUpImage(next.image)];
+    if (!before?.mounts.length || !from.series || (from.name === to.name && from.series === to.series)) return [];
     // ../../databases/versions.ts knows the version behind a tag such as "latest" only once it is resolved.
-    if ([before, next].every((one) => isPostgres(one) && databaseVersionOf(one.image)?.major !== "latest")) return [];
+    if ([before, next].every((one) => isPostgres(one) && lookUpImage(one.image).series !== "latest")) return [];
     const message = `the data of ${next.name} was written by ${before.image}, and ${next.image} may refuse it or convert it permanently`;
     return hazard("data", [next.name, "version"], message, "Keep that version, or take a backup first");
   });

@@ -1,4 +1,5 @@
-import { databaseVersionOf } from "../../../compose/template/database_version.ts";
+import { lookUpImage } from "../../../../wherry_api/deploy/database_table.ts";
+import { isPostgres } from "../../databases/container.ts";
 import { variablesOf } from "../../record/variables.ts";
 import { containersOf } from "../../record/workloads.ts";
 import { type Comparison, hazard } from "../comparison.ts";
@@ -14,7 +15,7 @@ export function databasePasswordHazards({ bundle, changes, liveOf, manifestsToAp
   if (bundle.copyOf === "release") return [];
   return changes.flatMap(({ manifest, before, next }) => {
     const isGenerated = before?.interpolated?.some((name) => name.startsWith("SERVICE_PASSWORD_"));
-    if (!isGenerated || !before?.mounts.length || databaseVersionOf(before.image) === undefined) return [];
+    if (!isGenerated || !before?.mounts.length || !(isPostgres(before) || lookUpImage(before.image).series)) return [];
     const [old, current] = [liveOf(manifest)?.object ?? {}, manifest.object].map((object) =>
       containersOf(object).find(({ name }) => name === next.name),
     );

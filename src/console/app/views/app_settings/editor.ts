@@ -1,6 +1,8 @@
 /** What the lists and controls of an app's settings share, on every page that has them. */
+
 import { useState } from "preact/hooks";
-import { engineOf, hasContinuousBackupMark } from "../../../../wherry_api/deploy/databases.ts";
+import { hasContinuousBackupMark } from "../../../../wherry_api/deploy/databases.ts";
+import { describeLive } from "../../../../wherry_api/deploy/service_description.ts";
 import { ApiFailure } from "../../api.ts";
 import type { App } from "../../model/apps.ts";
 import { findRowProblem, type RefusedEdit, type RowProblem } from "../../model/deploy/row_problem.ts";
@@ -35,11 +37,13 @@ export interface EditorProps {
 export const servicesOf = (apps: readonly App[]): Service[] =>
   apps
     .filter(({ kind }) => kind !== "CronJob")
-    .flatMap(({ kind, metadata, replicas, template }) =>
-      template.containers.map(({ name, image }) => ({
-        ...{ name, copies: replicas, isOneShot: kind === "Job" },
+    .flatMap(({ kind, metadata, replicas, template, pods }) =>
+      template.containers.map((container) => ({
+        ...{ name: container.name, copies: replicas, isOneShot: kind === "Job" },
         ...(kind === "Deployment" &&
-          engineOf(image) === "postgres" && { hasContinuousBackup: hasContinuousBackupMark({ metadata }) }),
+          describeLive({ metadata }, container, pods).engine === "postgres" && {
+            hasContinuousBackup: hasContinuousBackupMark({ metadata }),
+          }),
       })),
     );
 

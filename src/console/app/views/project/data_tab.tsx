@@ -2,7 +2,7 @@ import type { PersistentVolumeClaim } from "../../../../kinds/core/persistent_vo
 import type { Observed } from "../../../../kinds/kind.ts";
 import { formatBytes } from "../../../../lib/byte_size.ts";
 import { composeProjectLabel } from "../../../../wherry_api/deploy/compose_label.ts";
-import { engineOf } from "../../../../wherry_api/deploy/databases.ts";
+import { describeLive } from "../../../../wherry_api/deploy/service_description.ts";
 import { Card, TableHead } from "../../components.tsx";
 import { useLiveObjects } from "../../hooks.ts";
 import { pathOf } from "../../model/paths.ts";
@@ -38,8 +38,10 @@ export function DataTab({ project, nowMs }: ProjectTabProps) {
   const { listing, volumes, backups } = useProjectData(project);
   const { volume, service, size, backup } = strings.volumeColumns;
   const databases = project.apps
-    .flatMap(({ kind, template }) => (project.origin === "compose" && kind === "Deployment" ? template.containers : []))
-    .filter(({ image = "" }) => (engineOf(image) ?? "redis") !== "redis");
+    .filter(({ kind }) => project.origin === "compose" && kind === "Deployment")
+    .flatMap((app) =>
+      app.template.containers.filter((one) => (describeLive(app, one, app.pods).engine ?? "redis") !== "redis"),
+    );
   // If the notice says that nothing has a backup, the cards below do not repeat it.
   const isNeverSaved =
     volumes?.[0] !== undefined && volumes.every((one) => one.lastBackupResult === undefined && lacksBackup(one));

@@ -1,7 +1,8 @@
 /** The read-only lists of the Settings tab. They are derived from what runs, so they need no saved settings. */
+
 import { objectName } from "../../../../apps/compose/names.ts";
 import { composeProjectLabel, scheduledForLabel } from "../../../../wherry_api/deploy/compose_label.ts";
-import { engineOf } from "../../../../wherry_api/deploy/databases.ts";
+import { describeLive } from "../../../../wherry_api/deploy/service_description.ts";
 import { Card } from "../../components.tsx";
 import { shortImage } from "../../model/apps.ts";
 import { scheduleWords } from "../../model/deploy/schedule_words.ts";
@@ -14,9 +15,16 @@ type Props = Pick<ProjectTabProps, "project" | "cluster">;
 function runningRows({ project, cluster }: Props) {
   const containers = project.apps
     .filter(({ kind }) => !kind.endsWith("Job"))
-    .flatMap(({ replicas, template }) => template.containers.map((one) => ({ ...one, replicas, template })));
-  const services = containers.filter(({ image }) => engineOf(image) === undefined);
-  const databases = containers.filter(({ image }) => engineOf(image) !== undefined);
+    .flatMap(({ metadata, replicas, template, pods }) =>
+      template.containers.map((one) => ({
+        ...one,
+        replicas,
+        template,
+        engine: describeLive({ metadata }, one, pods).engine,
+      })),
+    );
+  const services = containers.filter(({ engine }) => engine === undefined);
+  const databases = containers.filter(({ engine }) => engine !== undefined);
   const volumes = containers.flatMap(({ name, volumeMounts = [], template }) =>
     volumeMounts.flatMap((mount) => {
       const claim = template.volumes?.find((one) => one.name === mount.name)?.persistentVolumeClaim?.claimName;
