@@ -1,9 +1,10 @@
 /** Has ShellCheck read the scripts that run in a database's container, as they are sent there. */
 import { expect, test } from "bun:test";
+import { lackedExtensionScript } from "../src/apps/deploy/databases/extensions.ts";
 import { isServingScript, newScript, oldScript } from "../src/apps/deploy/databases/upgrade_job.ts";
+import { postgresScripts } from "../src/data/databases/postgres.ts";
 import { replayCommand } from "../src/data/volumes/wal/replay/script.ts";
 import * as walCommands from "../src/data/volumes/wal/scripts.ts";
-import { postgresScripts } from "../src/data/databases/postgres.ts";
 import { databaseCommand, shellScripts } from "../src/wherry_api/deploy/database_clients.ts";
 
 const commands: Readonly<Record<string, readonly string[]>> = {
@@ -11,6 +12,7 @@ const commands: Readonly<Record<string, readonly string[]>> = {
   replay: replayCommand("app", []),
   "upgrade, old version": ["bash", "-c", oldScript],
   "upgrade, new version": ["bash", "-c", newScript],
+  "upgrade, extensions": ["sh", "-c", lackedExtensionScript],
   "upgrade, readiness": ["bash", "-c", isServingScript],
   ...Object.fromEntries(
     Object.entries({ ...postgresScripts, shell: shellScripts.postgres }).map(([name, script]) => [

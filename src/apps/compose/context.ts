@@ -68,6 +68,8 @@ export interface EarlierChoices {
   readonly copiedMounts: readonly string[];
   /** The images that wrote the data of the databases of `--with`, by service. */
   readonly databaseImages?: Readonly<Record<string, string>> | undefined;
+  /** What the image of the service postgres was built on. */
+  readonly postgresDistribution?: string | undefined;
   /** The hosts with a certificate for which no redirect to HTTPS was decided. They keep serving HTTP. */
   readonly plainHttpHosts?: readonly string[];
   /** The routes, as "HOST/PATH", that only an Ingress from outside the project serves. */

@@ -76,13 +76,31 @@ const databases = new Map<string, Database>([
   ],
 ]);
 
-export const databaseNames = [...databases.keys()];
-export const passwordVariables = [...databases.values()].map(({ passwordVariable }) => passwordVariable);
-export const databaseVolume = (name: string) => `${name}-data`;
+/** In the setting, this name stands for the service postgres with another image. */
+export const pgvector = "pgvector";
+const pgvectorPrefix = "pgvector/pgvector:pg";
 
-/** Returns the definitions for the `databases` setting. Unknown names are left out. */
-export const databasesOf = (setting: Readonly<Record<string, unknown>> = {}): [name: string, Database][] =>
-  [...databases].filter(([name]) => Object.hasOwn(setting, name));
+/** The names that the `databases` setting takes. */
+export const databaseNames = [...databases.keys()].toSpliced(1, 0, pgvector);
+export const serviceOfDatabase = (name: string): string => (name === pgvector ? "postgres" : name);
+export const passwordVariables = [...databases.values()].map(({ passwordVariable }) => passwordVariable);
+export const databaseVolume = (name: string) => `${serviceOfDatabase(name)}-data`;
+
+/** Returns the services for the `databases` setting, each with its name in the setting. Unknown names are left out. */
+export const databasesOf = (setting: Readonly<Record<string, unknown>> = {}) =>
+  databaseNames.flatMap((name): [service: string, Database, name: string][] => {
+    const database = databases.get(serviceOfDatabase(name));
+    return database && Object.hasOwn(setting, name) ? [[serviceOfDatabase(name), database, name]] : [];
+  });
+
+/** Returns the argument of `--with` that gives this image. */
+export const databaseArgumentOf = (image: string): string => image.replace(pgvectorPrefix, `${pgvector}:`);
+
+/** What is known about the image of the service postgres before it is pulled, because Wherry has chosen its tag. */
+export const addedPostgresOf = (image: string) => ({
+  command: ["postgres"],
+  ...(image.startsWith(pgvectorPrefix) && { major: Number.parseInt(image.slice(pgvectorPrefix.length), 10) }),
+});
 
 /** Recognizes a service of `--with` by its name and by the variables that its definition uses. */
 export function isAddedDatabase(service: string, variables: readonly string[] = []): boolean {
@@ -90,16 +108,32 @@ export function isAddedDatabase(service: string, variables: readonly string[] = 
   return database !== undefined && variables.includes(database.passwordVariable);
 }
 
+export interface EarlierDatabase {
+  readonly image?: string | undefined;
+  /** What PostgreSQL's image was built on, which its tag may not say. */
+  readonly distribution?: string | undefined;
+}
+
 /**
- * `version` is empty if the owner has chosen none. The data then keeps the version of `earlierImage`, as PostgreSQL's
- * does if only its major version is named again.
+ * `version` is empty if the owner has chosen none. The data then keeps its earlier version, as PostgreSQL's does if
+ * only its major version is named again.
  */
-export function databaseService(name: string, database: Database, version: string, earlierImage = "") {
-  const earlierVersion = earlierImage.startsWith(`${name}:`) && earlierImage.slice(name.length + 1);
-  const isSameMajor = name === "postgres" && earlierVersion && /^\d+/.exec(earlierVersion)?.[0] === version;
-  const tag = (!isSameMajor && version) || earlierVersion || database.defaultVersion;
+function tagOf(name: string, { defaultVersion }: Database, version: string, earlier: EarlierDatabase): string {
+  const [earlierName = "", tag = ""] = databaseArgumentOf(earlier.image ?? "").split(":");
+  const earlierTag = serviceOfDatabase(earlierName) === serviceOfDatabase(name) ? tag : "";
+  const isSameMajor = serviceOfDatabase(name) === "postgres" && /^\d+/.exec(earlierTag)?.[0] === version;
+  const chosen = (!isSameMajor && version) || earlierTag || defaultVersion;
+  if (name !== pgvector) return chosen;
+  // Its tags have no minor version, and one without a distribution is not built on the official image's default.
+  const sources = [chosen, earlierTag, earlier.distribution, defaultVersion];
+  return `${Number.parseInt(chosen, 10)}-${/bookworm|trixie|forky/.exec(sources.join())?.[0]}`;
+}
+
+/** `name` is the one in the setting. */
+export function databaseService(name: string, database: Database, version: string, earlier: EarlierDatabase = {}) {
+  const tag = tagOf(name, database, version, earlier);
   return {
-    image: `${name}:${tag}`,
+    image: name === pgvector ? `${pgvectorPrefix}${tag}` : `${name}:${tag}`,
     restart: "unless-stopped",
     ...database.settings,
     volumes: [`${databaseVolume(name)}:${database.dataPath(tag)}`],

@@ -149,9 +149,12 @@ export function dockerfileComposeFile(app: DockerfileApp) {
         ...afterRelease,
       },
     ]);
-  const added = databases.map(([service, database]) => [
+  const added = databases.map(([service, database, key]) => [
     service,
-    databaseService(service, database, app.databases?.[service] ?? "", app.earlier?.databaseImages?.[service]),
+    databaseService(key, database, app.databases?.[key] ?? "", {
+      image: app.earlier?.databaseImages?.[service],
+      distribution: app.earlier?.postgresDistribution,
+    }),
   ]);
   const volumeNames = [
     ...mounts.flatMap(({ type, source }) => (type === "volume" && source ? source : [])),
@@ -170,7 +173,7 @@ function processesOf(app: DockerfileApp): Map<string, string> {
       "there is no Procfile beside the Dockerfile, or none was saved. Deploy a directory with one, or add --no-procfile",
     );
   const processes = parseProcfile((usesProcfile(app.dockerfile.path, app) && app.procfileText) || "");
-  const taken = Object.keys(app.databases ?? {}).find((name) => processes.has(name));
+  const taken = databasesOf(app.databases).find(([service]) => processes.has(service))?.[0];
   if (taken !== undefined) throw new ComposeError(`the Procfile and --with both define ${taken}. Rename the line`);
   return processes;
 }

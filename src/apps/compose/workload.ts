@@ -15,7 +15,7 @@ import {
   selectorOf,
 } from "./context.ts";
 import { copyDestinations } from "./copy_destinations.ts";
-import { isAddedDatabase } from "./databases.ts";
+import { addedPostgresOf, isAddedDatabase } from "./databases.ts";
 import { warnIfUsesDockerDns } from "./docker_dns.ts";
 import { Environment, hasCredential } from "./environment.ts";
 import { hostAccessMarkerVolume } from "./host_access.ts";
@@ -94,8 +94,9 @@ export async function workloadOf(
     containers.push(container);
     const isAddedPostgres = podService === "postgres" && isAddedDatabase(podService, Object.keys(hasValueByVariable));
     const known = {
-      postgresImage:
-        context.builtImages.get(podService)?.postgres ?? (isAddedPostgres ? { command: ["postgres"] } : undefined),
+      postgresImage: isAddedPostgres
+        ? addedPostgresOf(`${podServiceSpec.image}`)
+        : context.builtImages.get(podService)?.postgres,
       recipe:
         context.builtImages.has(podService) || podServiceSpec.build
           ? recipesOf(context.project.dockerfile?.text)[0]

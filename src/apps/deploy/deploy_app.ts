@@ -15,6 +15,7 @@ import { ServiceBuildFailed } from "./builds/build_services.ts";
 import type { Bundle } from "./bundle.ts";
 import type { DeployContext, DeployEvent } from "./context.ts";
 import { checkUpgrades } from "./databases/checks.ts";
+import { requireExtensions } from "./databases/extensions.ts";
 import { LockExpiredError } from "./execute/lock.ts";
 import { isStopped } from "./execute/stopped.ts";
 import { type ImageOptions, resolveImages } from "./images/resolve.ts";
@@ -76,6 +77,7 @@ export async function deployApp(context: DeployContext, app: App): Promise<Deplo
   const built = await build(context, app, policy);
   const resolved = await resolveImages(context, built.bundle, built.options, app.images);
   const planned = await planWithImages(context, reviewed, resolved);
+  await requireExtensions(context, planned);
   const rehearsed = await rehearseIfOn(context, app, planned, policy);
   const converted = await convertPlannedVolumes(context, rehearsed.plan);
   await app.options.onPreviewed?.(converted.preview);

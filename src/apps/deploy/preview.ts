@@ -8,7 +8,7 @@ import type { RestClient } from "../../client/rest/api_connection.ts";
 import { noteOf, textsOf } from "../../wherry_api/deploy/note.ts";
 import type { Bundle } from "./bundle.ts";
 import type { DeployContext } from "./context.ts";
-import { archiverProblems } from "./databases/checks.ts";
+import { archiverProblems, readExtensions } from "./databases/checks.ts";
 import { type CheckedPlan, checkPlan } from "./dry_run.ts";
 import { requestConversion } from "./execute/failover.ts";
 import { findEndedFork } from "./fork/ended.ts";
@@ -75,7 +75,9 @@ export async function checkBundle(
   const observed = await observeAll(context, bundle, options);
   if (isReusable && isDeepStrictEqual(observed, earlier.observed)) return { ...earlier, inputs };
   const recreatedJobs = inputs.recreated.flatMap(({ kind, name }) => (kind === "Job" ? name : []));
-  const planned = planDeploy(observed, bundle, { ...options, recreatedJobs });
+  const first = planDeploy(observed, bundle, { ...options, recreatedJobs });
+  const extensions = first.inspected?.length ? await readExtensions(context, bundle, first.inspected) : undefined;
+  const planned = extensions ? planDeploy(observed, bundle, { ...options, recreatedJobs, extensions }) : first;
   const { problems = [], notes = [] } =
     (planned.failover && (await requestConversion(context, bundle.namespace, planned.failover, true))) ?? {};
   const refusals = planned.problems.length > 0 ? planned.problems : await archiverProblems(context, bundle, planned);

@@ -1,4 +1,4 @@
-/** Dumps and imports with MariaDB's own programs. */
+/** Dumps and imports with MariaDB's own programs. MySQL has only the dump. */
 import { describeError } from "../../env/log.ts";
 import type { Random } from "../../env/random.ts";
 import { peek } from "../../protocols/compression.ts";
@@ -32,7 +32,9 @@ const flags =
 const queryScript = `exec "$client" -u"$user" ${flags} "$@"`;
 const loadScript = `MYSQL_PWD=$2 exec "$client" -u"$1" ${flags} --database="$1"`;
 const dumpScript = `"$(command -v mariadb-dump || echo mysqldump)" -u"$user" --default-character-set=utf8mb4 \\
-  --single-transaction --routines --events --max-allowed-packet=1G -- "$database" && ${markEnd}`;
+  --single-transaction --routines --events --max-allowed-packet=1G "$@" -- "$database" && ${markEnd}`;
+/** Both need rights that the app's user lacks, and a dump that sets GTIDs cannot be loaded into its own server. */
+const mysqlDumpFlags = ["--no-tablespaces", "--set-gtid-purged=OFF"];
 
 /**
  * The names of the table in the loaded database that has the definitions of both sides. The swap's RENAME includes it,
@@ -41,14 +43,18 @@ const dumpScript = `"$(command -v mariadb-dump || echo mysqldump)" -u"$user" --d
 const marks = { loaded: "wherry_loaded", swapped: "wherry_swapped", undone: "wherry_undone" } as const;
 const noRootProblem =
   'an import needs the root password in MARIADB_ROOT_PASSWORD, because it loads into a second database. If it is random or lost, see "Databases" in the manual';
+const mysqlProblem =
+  "Wherry cannot replace a MySQL database in one step. To load the dump by hand, save the current data with wherry db dump, stop the app's other services, and run: wherry db shell APP <dump.sql";
 const escapes: Readonly<Record<string, string>> = { n: "\n", t: "\t", 0: "\0" };
 
 export class MariaDb implements DatabaseEngine {
   readonly #exec: Exec;
   readonly #database: string | undefined;
   readonly #random: Random;
+  readonly #engine: "mariadb" | "mysql";
 
-  constructor(exec: Exec, database: string | undefined, random: Random) {
+  constructor(exec: Exec, database: string | undefined, random: Random, engine: "mariadb" | "mysql" = "mariadb") {
+    this.#engine = engine;
     this.#exec = exec;
     this.#database = database;
     this.#random = random;
@@ -65,8 +71,9 @@ export class MariaDb implements DatabaseEngine {
       own.flatMap(([name, bytes]) => (bytes === undefined ? [] : [[name, Number(bytes)] as const])),
     );
     return {
-      ...{ engine: "mariadb", version, database, hasTables: sizes.has(database), bytes: sizes.get(database) ?? 0 },
+      ...{ engine: this.#engine, version, database, hasTables: sizes.has(database), bytes: sizes.get(database) ?? 0 },
       ...(!user.startsWith("root@") && { importProblem: noRootProblem }),
+      ...(this.#engine === "mysql" && { importProblem: mysqlProblem }),
       databases: own.flatMap((row) => (row.length === 1 ? row : [])),
       totalBytes: [...sizes.values()].reduce((sum, bytes) => sum + bytes, 0),
     };
@@ -74,7 +81,7 @@ export class MariaDb implements DatabaseEngine {
 
   dump(isCustom: boolean): Chunks {
     if (isCustom) throw new Error("only PostgreSQL has a custom format. Leave out --format");
-    return untilEndMark(this.#run(dumpScript, []));
+    return untilEndMark(this.#run(dumpScript, this.#engine === "mysql" ? mysqlDumpFlags : []));
   }
 
   async load(loaded: string, { database }: DatabaseFacts, dump: Chunks): Promise<string[]> {
@@ -211,7 +218,7 @@ export class MariaDb implements DatabaseEngine {
   };
 
   #run(script: string, args: string[], input?: Parameters<Exec>[1]): Chunks {
-    return this.#exec(databaseCommand("mariadb", this.#database, script, ...args), input);
+    return this.#exec(databaseCommand(this.#engine, this.#database, script, ...args), input);
   }
 }
 

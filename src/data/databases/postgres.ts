@@ -25,7 +25,7 @@ const literal = (text: string) => `E'${text.replace(/['\\]/g, "$&$&")}'`;
 /** Neither a database's own settings nor its objects change what these sessions do. */
 const options = "-c statement_timeout=0 -c default_transaction_read_only=off -c client_min_messages=error";
 const psql = "psql -XqAtw -v ON_ERROR_STOP=1";
-/** `--create` prints the database's settings. `cat` reads what follows the last table, so that the end is checked too. */
+/** `--create` prints the database's settings. `cat` reads past the last table, so that the end is checked too. */
 const restore = `pg_restore --create -f - && cat >/dev/null && ${markEnd}`;
 
 export const postgresScripts = {

@@ -72,7 +72,7 @@ export async function openDatabase(
     engine: (signal) =>
       engine === "postgres"
         ? new Postgres(execWith(open, signal), database)
-        : new MariaDb(execWith(open, signal), database, env.random),
+        : new MariaDb(execWith(open, signal), database, env.random, engine),
     roomBytes: () => roomBytes().catch(() => undefined),
   };
 }

@@ -24,9 +24,12 @@ export function databaseRequest(
 }
 export type DatabaseRequest = ReturnType<typeof databaseRequest>;
 
+const InstalledExtension = z.object({ name: z.string(), database: z.string() });
+export type InstalledExtension = z.infer<typeof InstalledExtension>;
+
 /** The answer to `inspect`. */
 export const DatabaseFacts = z.object({
-  engine: z.enum(["postgres", "mariadb"]),
+  engine: z.enum(["postgres", "mariadb", "mysql"]),
   version: z.string(),
   database: z.string(),
   /** The databases that exist. */
@@ -40,7 +43,7 @@ export const DatabaseFacts = z.object({
   /** Why no import is possible. */
   importProblem: z.optional(z.string()),
   /** PostgreSQL's, in all of its databases. Absent if one of those has not answered. */
-  extensions: z.optional(z.array(z.object({ name: z.string(), database: z.string() }))),
+  extensions: z.optional(z.array(InstalledExtension)),
   walLevel: z.optional(z.string()),
   /** The `archive_command` or `archive_library` in PostgreSQL's configuration files, even if an argument hides it. */
   ownArchiver: z.optional(z.string()),

@@ -8,6 +8,7 @@ import { podKind } from "../../../kinds/core/pod.ts";
 import { serviceKind } from "../../../kinds/core/service.ts";
 import { ingressKind } from "../../../kinds/networking/ingress.ts";
 import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
+import { exactImageOf } from "../../../wherry_api/deploy/exact_images.ts";
 import { undecidedHttpsHosts } from "../../../wherry_api/networking/https_redirect.ts";
 import { routersAnnotation } from "../../../wherry_api/networking/routers.ts";
 import type { EarlierChoices } from "../../compose/context.ts";
@@ -50,7 +51,11 @@ export async function findEarlierChoices(
   const { name, namespace } = await findProject();
   const live = new LiveObjects(api);
   const labelSelector = `${composeProjectLabel}=${objectName(name)}`;
-  const kinds = hasRoutes ? [ingressKind, serviceKind, deploymentKind, daemonSetKind, podKind] : [];
+  const kinds = hasRoutes
+    ? [ingressKind, serviceKind, deploymentKind, daemonSetKind, podKind]
+    : hasDatabase
+      ? [deploymentKind]
+      : [];
   const [record] = await Promise.all([
     readRecord(api, { type: "compose", name, namespace }),
     live.list(kinds.map((kind) => ({ kind, namespace, labelSelector }))),
@@ -90,7 +95,11 @@ export async function findEarlierChoices(
   // A port from --port was no guess, and --no-port asks for one.
   const settings = changesPort ? await readSettings(api, { name, namespace }) : undefined;
   const routes = deployedRoutes.filter(({ isDomain, port }) => !isDomain || port !== settings?.port);
-  return { routes, dataSources, copiedMounts, databaseImages, plainHttpHosts, otherRoutes, ownRoutes };
+  const [postgresDistribution] = live.objects.flatMap(
+    ({ object }) => exactImageOf(object, databaseImages.postgres)?.postgres?.distribution ?? [],
+  );
+  const databases = { databaseImages, postgresDistribution };
+  return { routes, dataSources, copiedMounts, ...databases, plainHttpHosts, otherRoutes, ownRoutes };
 }
 
 async function readOtherRoutes(api: RestClient, namespace: string, ownRoutes: readonly string[]) {

@@ -2,7 +2,7 @@
 import { describeError } from "../../../env/log.ts";
 import { isNotFound } from "../../../kinds/meta/status_error.ts";
 import { formatBytes } from "../../../lib/byte_size.ts";
-import { DatabaseFacts, databaseRequest } from "../../../wherry_api/deploy/database_api.ts";
+import { DatabaseFacts, databaseRequest, type InstalledExtension } from "../../../wherry_api/deploy/database_api.ts";
 import { hasFailoverMark } from "../../../wherry_api/deploy/failover.ts";
 import { type Bundle, deployCommandOf } from "../bundle.ts";
 import { type DeployContext, DeployError } from "../context.ts";
@@ -15,6 +15,16 @@ const inspect = async ({ api }: DeployContext, { namespace, project: app = "" }:
   DatabaseFacts.parse(await api.json(databaseRequest("inspect", { namespace, app, service })));
 
 const olderServer = "the server's release does not offer that (run wherry upgrade)";
+
+/** Leaves out a service that does not answer. */
+export async function readExtensions(context: DeployContext, bundle: Bundle, services: readonly string[]) {
+  const found = new Map<string, readonly InstalledExtension[]>();
+  for (const service of services) {
+    const { extensions } = (await inspect(context, bundle, service).catch(() => undefined)) ?? {};
+    if (extensions !== undefined) found.set(service, extensions);
+  }
+  return found;
+}
 
 /** The added arguments would hide an archiver in the configuration files, and `minimal` there would stop the server. */
 export async function archiverProblems(context: DeployContext, bundle: Bundle, { archived = [] }: Plan) {

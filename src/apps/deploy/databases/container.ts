@@ -1,7 +1,7 @@
 /** Reads the container of a database: its networks, and PostgreSQL's data. Pure. */
 
 import type { AnyObject } from "../../../client/rest/object.ts";
-import { describeLive, type ServiceDescription } from "../../../wherry_api/deploy/service_description.ts";
+import { describeLive } from "../../../wherry_api/deploy/service_description.ts";
 import { isWithin } from "../../../wherry_api/storage/host_paths.ts";
 import { sharedNetworkPrefix } from "../../compose/networks.ts";
 import type { LiveObject } from "../plan/plan.ts";
@@ -24,8 +24,6 @@ export const sharedNetworksOf = (workload: AnyObject): string[] =>
   );
 
 export const isPostgres = (service: RecordedService): boolean => descriptionOf(service).engine === "postgres";
-
-export type PostgresVersion = Pick<ServiceDescription, "major" | "distribution">;
 
 export const [oldVolumePath, newVolumePath] = ["/var/lib/postgresql/data", "/var/lib/postgresql"];
 /** The image's VOLUME, which moved in version 18. */

@@ -42,15 +42,90 @@ async function planWith(history: ScenarioStep[], version: AppVersion, edit: (bun
   return cluster.plan(version, { ...bundle, ...edit(bundle) });
 }
 
+const vector = (tag: string) => `pgvector/pgvector:pg${tag}`;
+
 test.each([
-  ["", "", "17-trixie"],
-  ["17", "postgres:17-trixie", "17-trixie"],
-  ["", "postgres:15", "15"],
-  ["17-alpine", "postgres:17-trixie", "17-alpine"],
-  ["18", "postgres:17-trixie", "18"],
-])("--with postgres:%s after %j gets the tag %s", (version, earlier, tag) => {
-  const images = databasesOf({ postgres: "" }).map(([name, one]) => databaseService(name, one, version, earlier).image);
-  expect(images).toEqual([`postgres:${tag}`]);
+  ["postgres", "", "postgres:17-trixie"],
+  ["postgres:17", "postgres:17-trixie", "postgres:17-trixie"],
+  ["postgres", "postgres:15", "postgres:15"],
+  ["postgres:17-alpine", "postgres:17-trixie", "postgres:17-alpine"],
+  ["postgres:18", "postgres:17-trixie", "postgres:18"],
+  ["pgvector", "", vector("17-trixie")],
+  ["pgvector:18", "", vector("18-trixie")],
+  ["pgvector", "postgres:16.4-bookworm trixie", vector("16-bookworm")],
+  ["pgvector", "postgres:15 bookworm", vector("15-bookworm")],
+  ["pgvector", "postgres:16-alpine alpine", vector("16-trixie")],
+  ["pgvector:18", vector("17-bookworm"), vector("18-bookworm")],
+  ["pgvector:17-trixie", vector("17-bookworm"), vector("17-trixie")],
+  ["postgres", vector("16-bookworm"), "postgres:16-bookworm"],
+  ["postgres:16", vector("16-bookworm"), "postgres:16-bookworm"],
+])("--with %s after %j gets %s", (flag, earlier, expected) => {
+  const [[key = "", version = ""], [image, distribution]] = [flag.split(":"), earlier.split(" ")];
+  const services = databasesOf({ [key]: version }).map(([service, one, name]) => [
+    service,
+    databaseService(name, one, version, { image, distribution }).image,
+  ]);
+  expect(services).toEqual([["postgres", expected]]);
+});
+
+/** Plans a change between two images, each with the variables of its version. `installed` is in the database "shop". */
+async function planImages(images: [string, string], installed?: string[], options: AppVersion = {}, isUp = true) {
+  const cluster = new Cluster();
+  const plan = async (image: string, more: AppVersion) => {
+    const [major = "", distribution = "bookworm"] = /\d+.*/.exec(image)?.[0].split("-") ?? [];
+    const version = { ...more, services: service("db", `volumes: [data:${oldPath}]`, image) };
+    const bundle = await cluster.bundle(version);
+    const description = { postgresImage: { major: Number(major), distribution, command: ["postgres"] } };
+    const services = bundle.services.map((one) => ({ ...one, description }));
+    return {
+      version,
+      bundle: { ...bundle, services, ...(more.isAutomaticRollback && { copyOf: "release" as const }) },
+    };
+  };
+  const first = await plan(images[0], {});
+  await cluster.deploy(first.version, first.bundle);
+  const path = "/apis/apps/v1/namespaces/shop/deployments/db";
+  cluster.objects.set(path, { ...cluster.objects.get(path), status: { availableReplicas: isUp ? 1 : 0 } });
+  const extensions = new Map(installed && [["db", installed.map((name) => ({ name, database: "shop" }))]]);
+  const { version, bundle } = await plan(images[1], options);
+  const blind = await cluster.plan(version, bundle);
+  return blind.inspected?.length ? cluster.plan({ ...version, extensions }, bundle) : blind;
+}
+
+test.each<[string, string, string[] | undefined, string[]]>([
+  [vector("17"), "postgres:17-bookworm", ["vector"], ["extension"]],
+  [vector("17"), "postgres:17-bookworm", ["pg_trgm"], []],
+  [vector("17"), "postgres:17-bookworm", undefined, ["extension"]],
+  [vector("17"), "postgres:17-trixie", ["vector"], ["extension", "collation"]],
+  ["postgres:17-bookworm", vector("17"), undefined, []],
+  [vector("16"), vector("17"), ["vector"], ["version"]],
+])("a change from %s to %s with the extensions %j asks about %j", async (from, to, installed, subjects) => {
+  const { hazards } = await planImages([from, to], installed);
+  expect(hazards.map(({ id }) => id)).toEqual(subjects.map((one) => `data:db:${one}`));
+});
+
+test.each([
+  ["postgres:17-trixie", vector("17"), vector("17-trixie")],
+  ["postgres:17-alpine", vector("17"), "postgres:17-alpine"],
+  ["postgis/postgis:17-bullseye", "postgis/postgis:17-trixie", "postgis/postgis:17-bullseye"],
+])("the collations of %s, before %s, are kept by %s", async (from, to, kept) => {
+  expect((await planImages([from, to], [])).hazards[0]?.remedy).toContain(`use ${kept}.`);
+});
+
+test.each<[string, string[] | undefined, boolean, string]>([
+  [vector("17"), ["vector"], true, vector("17")],
+  [vector("17"), undefined, true, vector("17")],
+  [vector("17"), [], true, "postgres:17-bookworm"],
+  [vector("17"), undefined, false, "postgres:17-bookworm"],
+  [vector("16"), undefined, false, "postgres:17-bookworm"],
+])("an automatic rollback from %s with the extensions %j (up: %p) runs %s", async (from, installed, isUp, image) => {
+  const plan = await planImages([from, "postgres:17-bookworm"], installed, { isAutomaticRollback: true }, isUp);
+  expect([plan.hazards, resultOf(plan)]).toEqual([[], `${image} on data, claims: data`]);
+});
+
+test("an upgrade with TimescaleDB is refused with the way by hand", async () => {
+  const { problems } = await planImages(["acme/store:16", "acme/store:17"], ["timescaledb"]);
+  expect(problems).toEqual([expect.stringMatching(/--allow data:db:as-is.*timescaledb_pre_restore/)]);
 });
 
 test.each<[string, ScenarioStep[], string[], string]>([

@@ -1,10 +1,18 @@
 /** Compares the next image and mount of each PostgreSQL with what runs. See "Versions" in DESIGN.md. Pure. */
 
 import { anyObject } from "../../../client/rest/object.ts";
+import { builtImagePrefix } from "../../../wherry_api/deploy/built_images.ts";
 import { isOfficialPostgres, lookUpImage } from "../../../wherry_api/deploy/database_table.ts";
 import { hasContinuousBackupMark, withoutUpgradeSuffix } from "../../../wherry_api/deploy/databases.ts";
 import { exactImageOf } from "../../../wherry_api/deploy/exact_images.ts";
+import {
+  bundledExtensions,
+  extensionsText,
+  timescale,
+  timescaleByHand,
+} from "../../../wherry_api/deploy/extensions.ts";
 import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
+import { databaseArgumentOf, isAddedDatabase, serviceOfDatabase } from "../../compose/databases.ts";
 import type { Bundle } from "../bundle.ts";
 import type { Manifest } from "../manifest.ts";
 import { lastApplied } from "../patch/last_applied.ts";
@@ -15,7 +23,7 @@ import type { ClusterSnapshot, LiveObject, PlanOptions, Upgrade } from "../plan/
 import { withBacking } from "../plan/pod_mounts.ts";
 import { describeBacking, withClaimName } from "../plan/reuse_volumes.ts";
 import { referencesObject } from "../plan/usage.ts";
-import { descriptionOf, type RecordedMount } from "../record/record.ts";
+import { descriptionOf, type RecordedMount, type RecordedService } from "../record/record.ts";
 import { imageVolumeClaims, isSameBacking, mountsOfWorkload, overlapsData } from "../record/services.ts";
 import { containersOf, findByKindAndName, isKind, isTopLevelWorkload, targetKey } from "../record/workloads.ts";
 import { replicaCountsOf } from "../workload_status.ts";
@@ -23,12 +31,12 @@ import {
   isPostgres,
   newVolumePath,
   oldVolumePath,
-  type PostgresVersion,
   postgresDataOf,
   sharedNetworksOf,
   volumePathOf,
 } from "./container.ts";
 import { withArchiving } from "./continuous_backup.ts";
+import { changesCollations, pinnedImage } from "./distribution.ts";
 
 interface Outcome {
   readonly bundle?: Bundle;
@@ -40,6 +48,8 @@ interface Outcome {
   readonly isKept?: boolean;
   /** The IDs of the hazards about its mounts that this outcome takes the place of. */
   readonly replaces?: readonly string[];
+  /** The service, if its extensions matter. */
+  readonly inspected?: string;
 }
 
 const claimKind = "PersistentVolumeClaim";
@@ -56,9 +66,9 @@ export function planVersions(
   let bundle = given;
   const outcomes = (hasPostgres ? serviceChanges(observed, given) : []).flatMap((change): Outcome[] => {
     const database = isApplied(change.manifest) ? describe(observed, bundle, options, change) : undefined;
-    const outcome = database && compare(database);
-    bundle = outcome?.bundle ?? bundle;
-    return outcome ? [outcome] : [];
+    const found = database ? [compare(database) ?? []].flat() : [];
+    bundle = found.find((one) => one.bundle)?.bundle ?? bundle;
+    return found;
   });
   return { bundle, outcomes };
 }
@@ -86,6 +96,8 @@ function describe(observed: ClusterSnapshot, bundle: Bundle, options: PlanOption
     ...{ observed, bundle, options, manifest, before, next, live, name, from, to, old, data, idOf },
     awaitsImage: to.major === undefined && awaitingInspection(bundle, manifest).includes(container),
     isSameImage: before.image === next.image && oldImage?.content === newImage?.content,
+    isRelease: bundle.copyOf === "release",
+    isUp: replicaCountsOf(live?.object ?? {}).available > 0,
     /** Whether the files mount the running version's data, at any path. */
     mountsOldData: next.mounts.some((one) => overlapsData({ ...one, namespace }, { ...old, namespace })),
     replaces: [old, ...(data.mount ? [data.mount] : [])].map(({ path }) => idOf(path)),
@@ -93,64 +105,105 @@ function describe(observed: ClusterSnapshot, bundle: Bundle, options: PlanOption
 }
 type Database = NonNullable<ReturnType<typeof describe>>;
 
-function compare(database: Database): Outcome | undefined {
-  const { bundle, options, name, before, next, from, to, old, data, mountsOldData, replaces, idOf } = database;
+function compare(database: Database): Outcome | Outcome[] | undefined {
+  const { options, name, before, next, isRelease, from, to, old, data, mountsOldData, replaces, idOf } = database;
   // Such as version 17 with the mount that 18 needs.
   const hasLeftMount = data.mount?.path !== old.path && (data.mount?.backing.type ?? "imageVolume") === "imageVolume";
   if (from.major !== undefined && from.major === to.major && mountsOldData && hasLeftMount) {
-    const message = `${name} would start an empty database: ${next.image} keeps its data in ${data.directory}`;
+    const message = `${name} would start an empty database: ${titleOf(next)} keeps its data in ${data.directory}`;
     return { hazard: hazard("data", [name, old.path], message, `Mount its volume at ${old.path} again`), replaces };
   }
   if (database.isSameImage) return undefined;
   // The plan that follows the pull or the build knows the version, and with it the right mount.
   if (database.awaitsImage) return { replaces };
   // An earlier release of Wherry did not record the version behind a tag such as "latest".
-  const isUnknownRelease = bundle.copyOf === "release" && from.major !== undefined && to.major === undefined;
+  const isUnknownRelease = isRelease && from.major !== undefined && to.major === undefined;
   const isEarlier = isUnknownRelease || (to.major ?? Number.POSITIVE_INFINITY) < (from.major ?? 0);
   const isLater = (to.major ?? 0) > (from.major ?? Number.POSITIVE_INFINITY);
   if ((isEarlier || isLater) && options.allow?.includes(idOf("as-is"))) return asItIs(database);
   if (isEarlier) return earlierMajor(database);
+  // The earlier version was only tried on this data, and has refused it.
+  if (isLater && options.isAutomaticRollback && mountsOldData && !database.isUp) return { replaces };
   if (isLater) return laterMajor(database, from.major ?? 0, to.major ?? 0);
   // Without the variables, only the tags show that the version may differ.
   const series = [before, next].map(({ image }) => lookUpImage(image).series ?? "latest");
   const mayDiffer = !(from.major && to.major) && series[0] !== series[1] && !series.includes("latest");
-  if (mayDiffer && mountsOldData && bundle.copyOf !== "release") return asItIs(database);
+  if (mayDiffer && mountsOldData && !isRelease) return asItIs(database);
+  return [lostExtensions(database), otherCollations(database)].flatMap((one) => one ?? []);
+}
+
+/** How the owner of the service chooses an image. */
+const choiceOf = ({ next }: Database, image: string) =>
+  isAddedDatabase(next.name, next.interpolated)
+    ? `--with ${databaseArgumentOf(image)}`
+    : image.startsWith(builtImagePrefix)
+      ? "the previous Dockerfile"
+      : image;
+
+const titleOf = ({ image }: RecordedService) => (image.startsWith(builtImagePrefix) ? "the built image" : image);
+
+function currentText(database: Database): string {
+  const { bundle, before, old, data } = database;
+  const mount = bundle.isDockerfileApp || data.mount?.path === old.path ? "" : ` with its volume at ${old.path}`;
+  return `${choiceOf(database, before.image)}${mount}`;
+}
+
+function otherCollations(database: Database): Outcome | undefined {
+  const { options, name, before, next, from, to } = database;
   if (options.isAutomaticRollback || !changesCollations(from, to)) return undefined;
+  // Until the next image is pulled, only its tag is known, and a tag is compared with a tag.
+  if (before.image !== next.image && before.image.endsWith(`-${to.distribution}`)) return undefined;
+  const pinned = pinnedImage(next.image, from);
   const kept =
-    from.distribution === "debian" || !isOfficialPostgres(before.image)
-      ? before.image
-      : before.image.replace(/(:[^/]*)?$/, `:${from.major}-${from.distribution}`);
-  const message = `${next.image} is built on ${to.distribution}, but the data of ${name} was written on ${from.distribution}. Text may sort differently there, so indexes could miss rows and admit duplicates`;
+    pinned === undefined && before.image === next.image
+      ? `an image that is built on ${from.distribution}`
+      : choiceOf(database, pinned ?? before.image);
+  const message = `${titleOf(next)} is built on ${to.distribution}, but the data of ${name} was written on ${from.distribution}. Text may sort differently there, so indexes could miss rows and admit duplicates`;
   const remedy = `To keep the collations, use ${kept}. Otherwise run REINDEX DATABASE in each database right after the deploy`;
   return { hazard: hazard("data", [name, "collation"], message, remedy) };
 }
 
-const currentText = ({ bundle, before, old, data }: Database) =>
-  `${before.image}${bundle.isDockerfileApp || data.mount?.path === old.path ? "" : ` with its volume at ${old.path}`}`;
+/** Only the official image's extensions are known without running it. */
+function lostExtensions(database: Database): Outcome | undefined {
+  const { options, name, before, next, mountsOldData, isUp } = database;
+  if (!isOfficialPostgres(next.image) || isOfficialPostgres(before.image)) return undefined;
+  // An image that does not run is the reason for such a rollback, which changes no data.
+  if (!mountsOldData || options.replacesData || (options.isAutomaticRollback && !isUp)) return undefined;
+  if (options.extensions === undefined) return { inspected: name };
+  const lost = options.extensions.get(name)?.filter((one) => !bundledExtensions.includes(one.name));
+  if (lost?.length === 0) return undefined;
+  const cause = lost
+    ? `${next.image} lacks ${extensionsText(lost)}`
+    : `${name} has not said which extensions it uses, and ${next.image} lacks those that ${titleOf(before)} adds`;
+  const kept = options.isAutomaticRollback ? asItRuns(database) : undefined;
+  if (kept !== undefined)
+    return { bundle: kept, note: noteOf`DatabaseStays: ${name} stays on ${titleOf(before)}, because ${cause}` };
+  const message = `${cause}. What uses such an extension could no longer be read, written or dumped`;
+  const remedy = `To keep it, use ${currentText(database)}. If it is not needed, first run DROP EXTENSION in wherry db shell`;
+  return { hazard: hazard("data", [name, "extension"], message, remedy) };
+}
 
 /** Only the owner knows if the data has another version than the image that ran, or was converted by hand. */
 function asItIs(database: Database): Outcome {
   const { name, next, from, mountsOldData, replaces } = database;
   const message = mountsOldData
-    ? `${next.image} cannot read the data of ${name}, if ${from.major ? `PostgreSQL ${from.major}` : "another major version"} has written it`
-    : `${name} would start ${next.image} on other storage, without a copy of its data`;
+    ? `${titleOf(next)} cannot read the data of ${name}, if ${from.major ? `PostgreSQL ${from.major}` : "another major version"} has written it`
+    : `${name} would start ${titleOf(next)} on other storage, without a copy of its data`;
   return {
     hazard: hazard("data", [name, "as-is"], message, `To keep the version, use ${currentText(database)}`),
     replaces,
   };
 }
 
-function changesCollations({ distribution: a }: PostgresVersion, { distribution: b }: PostgresVersion): boolean {
-  if (a === undefined || b === undefined || a === b) return false;
-  return a === "alpine" || b === "alpine" || (a !== "debian" && b !== "debian");
-}
-
 function laterMajor(database: Database, from: number, to: number): Outcome {
-  const { observed, manifest, before, next, live, name, old, data, replaces } = database;
+  const { observed, options, manifest, before, next, live, name, old, data, replaces } = database;
   const { mount } = data;
-  const obstacle = obstacleToUpgrade(database, to);
+  const extensions = options.extensions?.get(name) ?? [];
+  const obstacle = extensions.some((one) => one.name === timescale)
+    ? `it has TimescaleDB, whose data Wherry cannot copy safely. To upgrade by hand, stop the app's other services, and save "wherry db dump". Deploy the new image, with the same version of TimescaleDB and a new volume, with --allow ${database.idOf("as-is")}. Then ${timescaleByHand}`
+    : obstacleToUpgrade(database, to);
   if (obstacle !== undefined || mount === undefined || live === undefined)
-    return { problem: `${name} cannot be upgraded from PostgreSQL ${from} to ${to}: ${obstacle}` };
+    return { problem: `${name} cannot be upgraded from PostgreSQL ${from} to ${to}: ${obstacle}`, inspected: name };
   const claimOf = ({ backing }: RecordedMount) => (backing.type === "claim" ? backing.name : undefined);
   const exists = (claim: string) => findByKindAndName(observed.objects, claimKind, next.namespace, claim) !== undefined;
   let newClaim = claimOf(mount);
@@ -177,10 +230,11 @@ function laterMajor(database: Database, from: number, to: number): Outcome {
     bundle: needsClaim && newClaim ? withClaim(database, mount, newClaim) : database.bundle,
     hazard: hazard("data", [name, "version"], message, `To keep the version, use ${currentText(database)}`),
     replaces,
+    inspected: name,
     upgrade: {
       ...{ service: name, workload: manifest.name, from, to, directory: data.directory, oldPath: old.path },
       descriptions: [{ ...database.from, engine: "postgres" }, database.to],
-      ...{ oldClaim, deletesOldClaim: isOwn, storage: describeBacking(mount.backing) },
+      ...{ oldClaim, deletesOldClaim: isOwn, storage: describeBacking(mount.backing), extensions },
       newClaim: newClaim === undefined || exists(newClaim) ? undefined : newClaim,
     },
   };
@@ -236,14 +290,17 @@ function withClaim({ bundle, manifest, name: service }: Database, mount: Recorde
 }
 
 function earlierMajor(database: Database): Outcome | undefined {
-  const { bundle, options, before, next, live, name, from, old, data, mountsOldData, replaces, idOf } = database;
-  const isRelease = bundle.copyOf === "release";
-  const isNamed = bundle.isDockerfileApp ? options.settingsChange?.databases?.[name] : !isRelease && !bundle.isSaved;
+  const { bundle, options, before, next, name, from, old, data, mountsOldData, replaces, idOf } = database;
+  const { isRelease, isUp } = database;
+  const given = Object.entries(options.settingsChange?.databases ?? {});
+  const isNamed = bundle.isDockerfileApp
+    ? given.some(([key, version]) => serviceOfDatabase(key) === name && version)
+    : !isRelease && !bundle.isSaved;
   // With other storage, it is an ordinary change of a mount.
   if (isNamed && !mountsOldData) return undefined;
   // An upgrade would have moved the data. So the later version was only tried on it, and has refused it.
   const isMoved = !mountsOldData || (old.backing.type === "claim" && old.backing.name.includes(`-pg${from.major}`));
-  if (isRelease && !isMoved && replicaCountsOf(live?.object ?? {}).available === 0) return { replaces };
+  if (isRelease && !isMoved && !isUp) return { replaces };
   const earlier = isRelease && !options.isAutomaticRollback ? earlierStorage(database) : undefined;
   const loss = earlier && `${describeBacking(earlier)}, which lacks every write since the upgrade`;
   if (earlier !== undefined && data.mount !== undefined && options.allow?.includes(idOf("version")))
@@ -267,7 +324,7 @@ function earlierMajor(database: Database): Outcome | undefined {
   return {
     bundle: kept,
     isKept: true,
-    note: noteOf`DatabaseStays: ${name} stays on ${before.image} with its current data${advice}`,
+    note: noteOf`DatabaseStays: ${name} stays on ${titleOf(before)} with its current data${advice}`,
   };
 }
 

@@ -20,15 +20,17 @@ import {
   strictPull,
 } from "../../../wherry_api/deploy/pulled_image.ts";
 import { builtImagePrefix } from "../../builds/image_name.ts";
+import { escapeVariableReferences } from "../../compose/environment.ts";
 import { type DeployContext, DeployError } from "../context.ts";
 import { liveObject } from "../dry_run.ts";
 import { describeRbacDenial } from "../failure_text.ts";
 import { withExactImages } from "../images/annotation.ts";
-import type { Manifest } from "../manifest.ts";
+import type { Manifest, Target } from "../manifest.ts";
 import { deleteObject } from "../objects.ts";
 import type { ClusterSnapshot, LiveObject } from "../plan/plan.ts";
 import { isOwnedBy, type PodTemplate, podTemplateOf, writableVolumeKeys } from "../plan/usage.ts";
 import { type Container, containersOf, findByKindAndName } from "../record/workloads.ts";
+import { waitForObject } from "../wait.ts";
 import { isPodReady } from "../workload_status.ts";
 
 type Spec = PodTemplate["spec"];
@@ -109,10 +111,31 @@ export async function pullContainerImages(
       ? nodesWithReadyOldPods(spec, manifest, live, objects)
       : [];
   const pulls = (nodes.length === 0 ? [undefined] : nodes).map((node) =>
-    pullOnNode(context, manifest, { ...spec, containers }, node, isStrict),
+    withPod(context, manifest, { ...spec, containers }, node, { isStrict }, (path) => awaitPull(context, path)),
   );
   await Promise.allSettled(pulls);
   return Promise.all(pulls);
+}
+
+/** Runs a command in the workload's new image, with no mounts or variables. Returns its exit code, if it has run. */
+export async function runInImage(
+  context: DeployContext,
+  manifest: Manifest,
+  command: readonly string[],
+  objects: readonly LiveObject[],
+): Promise<number | undefined> {
+  const spec = podTemplateOf(manifest.object)?.spec;
+  if (spec === undefined) return undefined;
+  const live = findByKindAndName(objects, manifest.kind.kind, manifest.namespace, manifest.name)?.object;
+  const [node] = nodesWithReadyOldPods(spec, manifest, live, objects);
+  let code: unknown;
+  await withPod(context, manifest, spec, node, { command }, (_, pod) =>
+    waitForObject(context, pod, 2 * startTimeoutMs, (one) => {
+      code = fieldOf(listAt(one, "status", "containerStatuses")[0], "state", "terminated", "exitCode");
+      return one === undefined || code !== undefined;
+    }),
+  );
+  return typeof code === "number" ? code : undefined;
 }
 
 /**
@@ -137,18 +160,22 @@ function nodesWithReadyOldPods(
   return [...new Set(names)].slice(0, maxNodes);
 }
 
-/** Runs a pull pod on `node`. Returns its result, or the reason why the pull could not be attempted. */
-async function pullOnNode(
+/** With a command, the pod runs its image instead of only pulling it. */
+type PodTask = { readonly isStrict?: boolean; readonly command?: readonly string[] };
+
+/** Runs a pull pod on `node`. Returns the result of `wait`, or the reason why the pod could not be created. */
+async function withPod<T>(
   context: DeployContext,
   { namespace, name, exactImages }: Manifest,
   spec: Spec,
   node: string | undefined,
-  isStrict: boolean,
-): Promise<NodePull | string> {
+  task: PodTask,
+  wait: (path: string, pod: Target) => Promise<T>,
+): Promise<T | string> {
   const { api } = context;
   let skipReason = "";
   for (const resources of resourceChoices) {
-    const body = withExactImages(pullPodManifest(name, spec, node, resources, isStrict), exactImages);
+    const body = withExactImages(pullPodManifest(name, spec, node, resources, task), exactImages);
     let pod: AnyObject;
     try {
       pod = anyObject(await api.json({ method: "POST", path: resourcePath(podKind, namespace), body, warn: () => {} }));
@@ -159,7 +186,7 @@ async function pullOnNode(
     }
     const target = { kind: podKind, namespace, name: pod.metadata?.name ?? "" };
     try {
-      return await awaitPull(context, resourcePath(podKind, namespace, target.name));
+      return await wait(resourcePath(podKind, namespace, target.name), target);
     } finally {
       // If this fails, the pod garbage collector deletes the pod.
       await deleteObject(api, target, { grace: 0 }).catch(() => undefined);
@@ -174,7 +201,7 @@ function pullPodManifest(
   spec: Spec,
   nodeName: string | undefined,
   resources: object,
-  isStrict: boolean,
+  { isStrict, command }: PodTask,
 ): AnyObject {
   const { serviceAccountName, imagePullSecrets, tolerations, nodeSelector, affinity } = spec;
   return {
@@ -182,7 +209,7 @@ function pullPodManifest(
     kind: "Pod",
     metadata: {
       generateName: `pull-${workload.slice(0, 40)}-`,
-      labels: { [imagePullLabel]: isStrict ? strictPull : "true" },
+      labels: command ? {} : { [imagePullLabel]: isStrict ? strictPull : "true" },
     },
     spec: {
       ...(nodeName === undefined ? { nodeSelector, affinity: { nodeAffinity: affinity?.nodeAffinity } } : { nodeName }),
@@ -199,7 +226,7 @@ function pullPodManifest(
         name,
         image,
         imagePullPolicy,
-        command: ["/wherry-only-pulls-this-image"],
+        command: command?.map(escapeVariableReferences) ?? ["/wherry-only-pulls-this-image"],
         resources,
         securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: ["ALL"] } },
       })),

@@ -2,6 +2,7 @@
 
 import { posix } from "node:path";
 import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
+import { databasesOf } from "../../compose/databases.ts";
 import type { Project } from "./recipe.ts";
 
 export function sqliteNote({ paths, read, settings }: Project): Note | false {
@@ -12,7 +13,7 @@ export function sqliteNote({ paths, read, settings }: Project): Note | false {
   const hasServer =
     "DATABASE_URL" in variables
       ? !/sqlite|^file:/.test(variables.DATABASE_URL ?? "")
-      : "postgres" in databases || "mariadb" in databases;
+      : databasesOf(databases).some(([service]) => service !== "redis");
   if (hasServer && /DATABASE_URL|env\.db\(/i.test(code)) return false;
   const file = /["'](?!django\.)(?:sqlite:\/\/\/|file:)?([\w./-]{1,200}\.(?:sqlite3?|db))["'?]/.exec(code)?.[1];
   // Flask-SQLAlchemy resolves a relative name in `instance`. The line may join the name to a directory.

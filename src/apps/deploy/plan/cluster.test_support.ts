@@ -129,8 +129,8 @@ export class Cluster {
   }
 
   /** Plans the version and executes the plan, ignoring its hazards. */
-  async deploy(version: AppVersion): Promise<Plan> {
-    const plan = await this.plan(version);
+  async deploy(version: AppVersion, bundle?: Bundle): Promise<Plan> {
+    const plan = await this.plan(version, bundle);
     const { source } = version;
 
     const uids = new Map<string, string | undefined>();

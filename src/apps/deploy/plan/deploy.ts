@@ -142,6 +142,7 @@ export function planDeploy(observed: ClusterSnapshot, originalBundle: Bundle, op
     failover,
     upgrades,
     keepsDatabase: versions.some(({ isKept }) => isKept),
+    inspected: versions.flatMap(({ inspected }) => inspected ?? []),
     archived: archiving.turnedOn,
     kept,
     record: record && { ...record, notes: lasting.digests },

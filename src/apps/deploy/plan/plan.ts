@@ -6,6 +6,7 @@
  */
 
 import type { AnyObject } from "../../../client/rest/object.ts";
+import type { InstalledExtension } from "../../../wherry_api/deploy/database_api.ts";
 import type { ClaimToConvert } from "../../../wherry_api/deploy/failover.ts";
 import type { Note } from "../../../wherry_api/deploy/note.ts";
 import type { ServiceDescription } from "../../../wherry_api/deploy/service_description.ts";
@@ -126,6 +127,8 @@ export interface Upgrade {
   readonly storage: string;
   /** Set if the upgrade creates a claim. */
   readonly newClaim: string | undefined;
+  /** Empty if the database has not answered. */
+  readonly extensions: readonly InstalledExtension[];
 }
 
 export interface Plan {
@@ -141,6 +144,8 @@ export interface Plan {
   readonly upgrades?: readonly Upgrade[] | undefined;
   /** Whether a database stays as it runs, although the bundle has an earlier major version. */
   readonly keepsDatabase?: boolean | undefined;
+  /** The databases whose extensions decide the plan. It must be made again with `PlanOptions.extensions`. */
+  readonly inspected?: readonly string[] | undefined;
   /** The running databases that get continuous backups with this deploy. */
   readonly archived?: readonly string[] | undefined;
   /** Objects that are not deleted, although they were removed from the files or their removal was requested. */
@@ -167,6 +172,10 @@ export interface PlanOptions {
   readonly refreshesServices?: boolean | undefined;
   /** The VOLUME paths of images that were pulled for this deploy, by service. */
   readonly imageVolumes?: ReadonlyMap<string, readonly string[]> | undefined;
+  /** The extensions of the databases in `Plan.inspected`, by service. One that has not answered is absent. */
+  readonly extensions?: ReadonlyMap<string, readonly InstalledExtension[]> | undefined;
+  /** True in a rollback that restores the data too, so that the current data's extensions do not matter. */
+  readonly replacesData?: boolean | undefined;
   /** The names of the Jobs that run again even if they have not changed. */
   readonly recreatedJobs?: readonly string[] | undefined;
   /** Selects the objects to apply (default: all). The others are not changed, and not waited for. */

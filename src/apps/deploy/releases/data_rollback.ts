@@ -83,7 +83,8 @@ export async function planDataRollback(context: DeployContext, request: ManualRo
   const { dataRollback: unfinished } = await readMarks(context.api, id);
   const releases = await readReleases(context.api, id);
   const { number, backup } = chooseDataRollback(releases, id, request.number ?? unfinished?.release);
-  const plan = await planManualRollback(context, { ...request, number, runsJobs: true, prunes: true });
+  const choices = { number, runsJobs: true, prunes: true, replacesData: true };
+  const plan = await planManualRollback(context, { ...request, ...choices });
   const { bundle, options } = plan.rollback;
   if (planDeploy(await observe(context.api, bundle, options), bundle, options).keepsDatabase)
     throw new DeployError(

@@ -1,6 +1,6 @@
 /** Checks the settings that add databases and commands to an app. This module does no I/O. */
 import { parseCommand, parseScheduledCommand } from "../../compose/command_line.ts";
-import { databaseNames, databasesOf, databaseVolume } from "../../compose/databases.ts";
+import { databaseNames, databasesOf, databaseVolume, pgvector } from "../../compose/databases.ts";
 import type { DockerfileApp } from "../../compose/dockerfile_app.ts";
 import { releaseTimeoutProblem } from "./service_settings.ts";
 
@@ -15,10 +15,14 @@ export function databasesProblem({ databases = {}, variables = {}, volumes = {} 
       return `--with ${JSON.stringify(name)} is not one of ${databaseNames.join(", ")}. For other services, write a Compose file`;
     if (!/^(\d[\w.-]{0,40})?$/.test(version))
       return `--with ${name} cannot have the version ${JSON.stringify(version)}. Use a tag that starts with the major version, or none`;
+    if (name === pgvector && !/^(\d+(-(bookworm|trixie|forky))?)?$/.test(version))
+      return `--with ${name} cannot have the version ${JSON.stringify(version)}. Its images have a major version and a Debian release, as in ${name}:17 or ${name}:17-trixie`;
   }
+  if (Object.hasOwn(databases, "postgres") && Object.hasOwn(databases, pgvector))
+    return "--with pgvector is the service postgres with another image, so leave out --with postgres";
   const chosen = databasesOf(databases);
-  for (const [name, { urlVariable, passwordVariable }] of chosen) {
-    const [first] = chosen.find(([, other]) => other.urlVariable === urlVariable) ?? [];
+  for (const [, { urlVariable, passwordVariable }, name] of chosen) {
+    const [, , first] = chosen.find(([, other]) => other.urlVariable === urlVariable) ?? [];
     if (first !== name)
       return `--with ${first} and --with ${name} would both set ${urlVariable}. Remove one, as in --with ${first}-`;
     if (Object.hasOwn(variables, urlVariable))

@@ -1,5 +1,6 @@
-/** Compares the keys of settings, in which "mail-worker" and "mail_worker" are one service. */
+/** Compares the keys of settings. "mail-worker" and "mail_worker" are one service, as are postgres and pgvector. */
 import { isRecord } from "../../../lib/record.ts";
+import { serviceOfDatabase } from "../../compose/databases.ts";
 import { objectName } from "../../compose/names.ts";
 import type { settingTable } from "./table.ts";
 
@@ -14,6 +15,7 @@ const serviceInKey: Partial<Record<SettingName, RegExp>> = {
 /** Whether the entries of a setting have the key, however they spell a service in it. */
 export function hasEntry(setting: SettingName, entries: unknown, key: string): boolean {
   const service = serviceInKey[setting];
-  const normalised = (text: string) => (service ? text.replace(service, objectName) : text);
+  const normalised = (text: string) =>
+    setting === "databases" ? serviceOfDatabase(text) : service ? text.replace(service, objectName) : text;
   return isRecord(entries) && Object.keys(entries).map(normalised).includes(normalised(key));
 }

@@ -56,7 +56,7 @@ test.each<[SettingsChange, AppKind, string]>([
   [{ port: 80, variables: { PORT: "81" } }, "dockerfile", "contradicts"],
   [{ variables: { A: "x".repeat(200_000) } }, "compose", "larger than 128 KiB"],
   [{ databases: { postgres: "" } }, "compose", "--with applies only to an app without a Compose file"],
-  [{ databases: { mongo: "" } }, "dockerfile", '"mongo" is not one of postgres, mariadb, redis'],
+  [{ databases: { mongo: "" } }, "dockerfile", '"mongo" is not one of postgres, pgvector, mariadb, redis'],
   [{ databases: { postgres: "latest" } }, "dockerfile", 'cannot have the version "latest"'],
   [{ databases: { postgres: "", mariadb: "" } }, "dockerfile", "would both set DATABASE_URL"],
   [{ databases: { redis: "" }, variables: { REDIS_URL: "x" } }, "dockerfile", "-e REDIS_URL-"],
@@ -79,4 +79,21 @@ test.each<[SettingsChange, AppKind, string]>([
   [{ schedules: { a: "@daily x\ny" } }, "dockerfile", "single line"],
 ])("invalid change %# is rejected", (change, kind, message) => {
   expect(() => checkSettings(mergeSettings(undefined, change, kind), kind)).toThrow(message);
+});
+
+test.each<[Record<string, string>, Record<string, string | null>, Record<string, string> | undefined]>([
+  [{ postgres: "16", redis: "" }, { pgvector: "" }, { pgvector: "", redis: "" }],
+  [{ pgvector: "" }, { postgres: "" }, { postgres: "" }],
+  [{ postgres: "" }, { postgres: null, pgvector: "18" }, { pgvector: "18" }],
+  [{ pgvector: "" }, { postgres: null }, undefined],
+])("postgres and pgvector are one service: %j with %j is %j", (databases, change, expected) => {
+  expect(mergeSettings({ databases }, { databases: change }, "dockerfile").databases).toEqual(expected);
+});
+
+test.each<[Record<string, string>, string]>([
+  [{ postgres: "", pgvector: "" }, "leave out --with postgres"],
+  [{ pgvector: "17-alpine" }, "as in pgvector:17 or pgvector:17-trixie"],
+  [{ pgvector: "", mariadb: "" }, "--with pgvector and --with mariadb would both set"],
+])("the databases %j are refused", (databases, message) => {
+  expect(() => checkSettings({ databases }, "dockerfile")).toThrow(message);
 });

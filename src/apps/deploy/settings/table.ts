@@ -189,7 +189,7 @@ export const settingTable = {
   databases: setting(Values, {
     flag: "--with",
     argument: "database",
-    help: "Add postgres, mariadb or redis to a Dockerfile app as NAME[:VERSION], or remove it with NAME-",
+    help: "Add postgres, pgvector, mariadb or redis to a Dockerfile app as NAME[:VERSION], or remove it with NAME-",
     title: "Databases",
     showEntry: databaseText,
     ...onlyForDockerfile("a service for the database"),

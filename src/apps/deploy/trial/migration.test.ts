@@ -5,6 +5,7 @@ import { cronJobKind } from "../../../kinds/batch/cron_job.ts";
 import { jobKind } from "../../../kinds/batch/job.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
 import type { AnyKind } from "../../../kinds/kind.ts";
+import { postgresImagesCondition } from "../../../wherry_api/deploy/postgres_image.ts";
 import { dependsOnAnnotation } from "../../compose/context.ts";
 import { refOf } from "../manifest.ts";
 import { withLastApplied } from "../patch/last_applied.ts";
@@ -163,4 +164,17 @@ test.each([
   const databases = ["postgres", "redis"].map((name) => live(deploymentKind, name, {}));
   const old = [job({ waitsFor }), oldWeb, ...databases].map(({ object }) => object);
   expect(describeMigrationRisk(trial, earlier, from(old), objects)).toBe(expected);
+});
+
+test.each([
+  ["postgres:17-trixie", "pgvector/pgvector:pg17-trixie", 17, "trixie", false],
+  ["postgres:17-trixie", "pgvector/pgvector:pg17", 17, "bookworm", true],
+  ["postgres:16-trixie", "acme/store:1", 17, "trixie", false],
+  ["postgres:17-trixie", "acme/store:1", 16, "trixie", false],
+])("whether the data of %s may have been changed by %s, which is %d on %s", (old, image, major, distribution, may) => {
+  const [service, running] = [workload(deploymentKind, { image, hasVolume: true }), pod({ image, hasVolume: true })];
+  const message = JSON.stringify({ [image]: { major, distribution, command: ["postgres"] } });
+  Object.assign(Object(running.object.status), { conditions: [{ type: postgresImagesCondition, message }] });
+  const earlier = fallback({ images: [{ workload: "Deployment/app", container: "app", image: old }] });
+  expect(describeMigrationRisk(trialOf([service]), earlier, from(), [service, running]) !== undefined).toBe(may);
 });

@@ -5,9 +5,12 @@ import { storagePathsOverlap } from "../../../kinds/core/pod/writable_data.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
 import { fieldOf, listAt } from "../../../lib/record.ts";
 import { scheduledForLabel } from "../../../wherry_api/deploy/compose_label.ts";
+import { isOfficialPostgres } from "../../../wherry_api/deploy/database_table.ts";
 import { isCandidate } from "../../../wherry_api/deploy/gate.ts";
+import { merged } from "../../../wherry_api/deploy/postgres_image.ts";
 import { describeLive, describeService } from "../../../wherry_api/deploy/service_description.ts";
 import { filesAnnotation } from "../../compose/context.ts";
+import { changesCollations } from "../databases/distribution.ts";
 import { isFinished } from "../execute/stopped.ts";
 import { type ObjectRef, refOf } from "../manifest.ts";
 import { lastApplied } from "../patch/last_applied.ts";
@@ -169,7 +172,9 @@ export function describeNewImageWithVolume(
     if (
       writers.some((pod) =>
         startedContainerNames(pod).some(
-          (container) => hasNewImage(fallback, workload, pod, container) && !isUpgraded(fallback, pod, container),
+          (container) =>
+            hasNewImage(fallback, workload, pod, container) &&
+            !isSafeForPostgres(fallback, versions, workload, pod, container),
         ),
       )
     )
@@ -178,16 +183,22 @@ export function describeNewImageWithVolume(
   return undefined;
 }
 
-/** A rollback leaves an upgraded PostgreSQL as it runs, so the old image never meets the new data. */
-function isUpgraded({ images }: Release, pod: AnyObject, name: string): boolean {
+/**
+ * PostgreSQL never converts its data: another major version has refused it, or has a copy and stays in a rollback.
+ * The planner also keeps an image of another repository, such as pgvector's, if its extension has been installed.
+ */
+function isSafeForPostgres({ images }: Release, { old }: Versions, workload: LiveObject, pod: AnyObject, name: string) {
   const [before, now] = [
     images.find(({ container }) => container === name),
     containersOf(pod).find((one) => one.name === name),
   ];
   if (before === undefined || now === undefined) return false;
-  const from = describeService(pod, { ...now, image: before.image }, { postgresImage: before.exact?.postgres });
-  const { isServer = false, major = 0 } = describeLive(pod, now);
-  return isServer && (from.major ?? major) < major;
+  const stored = old.services.find((one) => one.workload === workload.name)?.description?.postgresImage;
+  const postgresImage = merged(stored, before.exact?.postgres);
+  const [from, to] = [describeService(pod, { ...now, image: before.image }, { postgresImage }), describeLive(pod, now)];
+  if (!to.isServer || from.major === undefined || to.major === undefined) return false;
+  const addsOrDropsExtensions = isOfficialPostgres(before.image) !== isOfficialPostgres(`${now.image}`);
+  return from.major !== to.major || (addsOrDropsExtensions && !changesCollations(from, to));
 }
 
 function mayReachOldDatabase(

@@ -3,9 +3,9 @@
 import type { RestClient } from "../../../client/rest/api_connection.ts";
 import { rfc3339 } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
-import { isOfficialPostgres } from "../../../wherry_api/deploy/database_table.ts";
 import type { AppUpdates, NewImage } from "../../../wherry_api/deploy/updates.ts";
 import { type DeployContext, DeployError } from "../context.ts";
+import { pinnedImage } from "../databases/distribution.ts";
 import { type App, deployApp } from "../deploy_app.ts";
 import { RegistryError } from "../execute/pull.ts";
 import { isStopped } from "../execute/stopped.ts";
@@ -73,8 +73,8 @@ const newImageOf = ({ image, next }: ImageChange): NewImage => ({ tag: image, id
 function whyHeldBack({ service, image, current, next }: ImageChange): string | undefined {
   const [from, to] = [current?.postgres, next.postgres];
   if (!from || !to || (from.major === to.major && from.distribution === to.distribution)) return undefined;
-  const tag = isOfficialPostgres(image) ? `the tag ${from.major}-${from.distribution}` : "a tag that names it";
-  return `${image} is now PostgreSQL ${to.major} on ${to.distribution}, which ${service} gets only from a deploy with --pull. To get the fixes of its current version, use ${tag}`;
+  const pinned = pinnedImage(image, from) ?? `a tag for PostgreSQL ${from.major} on ${from.distribution}`;
+  return `${image} is now PostgreSQL ${to.major} on ${to.distribution}, which ${service} gets only from a deploy with --pull. To get the fixes of its current version, use ${pinned}`;
 }
 
 /** Ends a deploy before it backs up or changes anything. */

@@ -11,7 +11,9 @@ import { printableLines } from "../../sources/source_details.ts";
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Write a dump of an app's PostgreSQL or MariaDB to standard output, while the app keeps running")
+    .description(
+      "Write a dump of an app's PostgreSQL, MariaDB or MySQL to standard output, while the app keeps running",
+    )
     .argument("<app>", selectionHelp)
     .addOption(
       new Option("--format <format>", "SQL, or PostgreSQL's compressed format for pg_restore")

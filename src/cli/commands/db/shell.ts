@@ -9,7 +9,7 @@ import { streamPod } from "../../streams/pod_stream.ts";
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Open psql, mariadb or redis-cli in an app's database, and exit with its exit code")
+    .description("Open psql, mariadb, mysql or redis-cli in an app's database, and exit with its exit code")
     .argument("<app>", selectionHelp)
     .argument("[args...]", "Arguments of that program, after --")
     .addOption(databaseOption)

@@ -122,7 +122,7 @@ scenario(
     publishPostgres(2, 17);
     expect(await nextCheck(shop)).toContain("postgres:latest is now PostgreSQL 17");
     publish(shop, { web: 2 });
-    expect(await nextCheck(shop)).toContain("use the tag 16-trixie");
+    expect(await nextCheck(shop)).toContain("use postgres:16-trixie");
     expect(await running(shop)).toBe("db 1, web 2");
     expect((await shop.run("deploy --pull")).stderr).toContain("--allow data:db:version");
   },

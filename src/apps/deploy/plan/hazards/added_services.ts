@@ -1,12 +1,17 @@
 /** Finds the changes to the services that a Dockerfile app adds: its databases, its release command and its workers. */
 
 import { lookUpImage } from "../../../../wherry_api/deploy/database_table.ts";
-import { databaseNames, isAddedDatabase, seriesOf } from "../../../compose/databases.ts";
+import {
+  databaseArgumentOf,
+  databaseNames,
+  databasesOf,
+  isAddedDatabase,
+  seriesOf,
+} from "../../../compose/databases.ts";
 import { releaseService } from "../../../compose/dockerfile_app.ts";
 import { objectName } from "../../../compose/names.ts";
 import { templateFileOf } from "../../../compose/template/header.ts";
-import { isPostgres } from "../../databases/container.ts";
-import type { RecordedService } from "../../record/record.ts";
+import { descriptionOf, type RecordedService } from "../../record/record.ts";
 import { findByKindAndName } from "../../record/workloads.ts";
 import { savedSettingsSecretName } from "../../route/protocol.ts";
 import { parseSettingsSecret } from "../../settings/saved.ts";
@@ -36,51 +41,48 @@ export function droppedWorkloads(comparison: Comparison): LiveObject[] {
 
 /** Whether the hazard is about a database of `--with`. Unlike other data hazards, it does not depend on a build. */
 export const isAddedDatabaseHazard = ({ id }: Hazard): boolean =>
-  databaseNames.some((name) => ["", ":version", ":collation", ":as-is"].some((end) => id === `data:${name}${end}`));
+  databaseNames.some((name) =>
+    ["", ":version", ":collation", ":extension", ":as-is"].some((end) => id === `data:${name}${end}`),
+  );
 
 export function addedDatabaseHazards(comparison: Comparison): Hazard[] {
   const hasData = (service: RecordedService) => isDatabase(service) && service.mounts.length > 0;
   const removals = droppedServices(comparison)
     .filter(hasData)
-    .map(({ name }) => ({
+    .map(({ name, image }) => ({ name, flag: `--with ${databaseArgumentOf(image).replace(/:.*/, "")}` }))
+    .map(({ name, flag }) => ({
       ...hazard(
         "data",
         [name],
-        `${name} would be removed, so the app would no longer have its data. The volume stays, and --with ${name} brings it back`,
-        `To keep it, deploy with --with ${name}`,
+        `${name} would be removed, so the app would no longer have its data. The volume stays, and ${flag} brings it back`,
+        `To keep it, deploy with ${flag}`,
       ),
       dropped: { service: name },
     }));
-  const { bundle, options, changes } = comparison;
-  const restored = bundle.copyOf === "release" && !options.isAutomaticRollback && bundle.definition?.settings.databases;
-  const databases = changes.filter(({ next }) => bundle.isDockerfileApp || Object.hasOwn(restored || {}, next.name));
-  const upgrades = databases.flatMap(({ before, next }) =>
-    before?.name === next.name &&
-    hasData(before) &&
-    !isPostgres(before) &&
-    seriesOf(before.image) !== seriesOf(next.image)
-      ? hazard(
-          "data",
-          [next.name, "version"],
-          `the data of ${next.name} was written by ${before.image}, and ${next.image} may refuse it or convert it permanently`,
-          restored
-            ? "Take a backup first"
-            : `To keep the version, deploy with --with ${next.name}. Otherwise take a backup first`,
-        )
-      : [],
-  );
-  return [...removals, ...upgrades, ...templateDatabaseHazards(comparison)];
+  return [...removals, ...versionHazards(comparison)];
 }
 
-/** The owner of an app from a template has not chosen its database's version either. */
-function templateDatabaseHazards({ bundle, options, changes }: Comparison): Hazard[] {
-  if (options.isAutomaticRollback || templateFileOf(bundle.definition?.files) === undefined) return [];
+/** For the databases whose image the owner has not written into a file: those of `--with`, and of a template. */
+function versionHazards({ bundle, options, changes }: Comparison): Hazard[] {
+  if (options.isAutomaticRollback) return [];
+  const restored = databasesOf(bundle.copyOf === "release" ? bundle.definition?.settings.databases : {});
+  const isTemplate = templateFileOf(bundle.definition?.files) !== undefined;
   return changes.flatMap(({ before, next }) => {
-    const [from, to] = [lookUpImage(before?.image), lookUpImage(next.image)];
-    if (!before?.mounts.length || !from.series || (from.name === to.name && from.series === to.series)) return [];
+    if (!before?.mounts.length) return [];
+    const [from, to] = [lookUpImage(before.image), lookUpImage(next.image)];
     // ../../databases/versions.ts knows the version behind a tag such as "latest" only once it is resolved.
-    if ([before, next].every((one) => isPostgres(one) && lookUpImage(one.image).series !== "latest")) return [];
+    const isCompared = [before, next].every((one) => descriptionOf(one).engine === "postgres");
+    if (isCompared && from.series !== "latest" && to.series !== "latest") return [];
+    const isAdded = isDatabase(before) && before.name === next.name;
+    const isFlag = isAdded && bundle.isDockerfileApp;
+    const differs =
+      isFlag || (isAdded && restored.some(([service]) => service === next.name))
+        ? seriesOf(before.image) !== seriesOf(next.image)
+        : isTemplate && from.series && (from.name !== to.name || from.series !== to.series);
     const message = `the data of ${next.name} was written by ${before.image}, and ${next.image} may refuse it or convert it permanently`;
-    return hazard("data", [next.name, "version"], message, "Keep that version, or take a backup first");
+    const remedy = isFlag
+      ? `To keep the version, deploy with --with ${next.name}. Otherwise take a backup first`
+      : "Keep that version, or take a backup first";
+    return differs ? hazard("data", [next.name, "version"], message, remedy) : [];
   });
 }

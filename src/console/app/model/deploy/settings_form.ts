@@ -2,7 +2,7 @@
  * An app's settings, other than its variables and profiles, while the user edits them. The form holds them as they are
  * stored, so a value that is not edited cannot change. The functions here are pure.
  */
-import { databaseNames, databaseVolume } from "../../../../apps/compose/databases.ts";
+import { databaseNames, databasesOf, databaseVolume } from "../../../../apps/compose/databases.ts";
 import { backendText, domainTexts, entryText, parseDomainText } from "../../../../apps/compose/domain_text.ts";
 import { objectName } from "../../../../apps/compose/names.ts";
 import { withDomainEdits } from "../../../../apps/deploy/settings/domains.ts";
@@ -49,6 +49,9 @@ export function listOf(form: SettingsForm, name: ListName): Map<string, string> 
   if (name !== "domains") return new Map(Object.entries(form[name] ?? {}));
   return new Map(domainTexts(form).map((text) => [parseDomainText(text).host, backendText(parseDomainText(text))]));
 }
+
+export const hasAddedDatabase = (form: SettingsForm, service: string): boolean =>
+  databasesOf(form.databases).some(([one]) => one === service);
 
 export const mainDomainOf = ({ host }: SettingsForm) => (host ? parseDomainText(host).host : undefined);
 

@@ -4,6 +4,7 @@ import { autoHost } from "../../../../wherry_api/networking/apps_domain.ts";
 import { hostnameProblem } from "../../../../wherry_api/networking/host_ingress.ts";
 import {
   type Entry,
+  hasAddedDatabase,
   hostnameOf,
   listOf,
   mainDomainOf,
@@ -46,9 +47,7 @@ function routeOf({ values, isDockerfileApp }: Editor, host: string | undefined, 
 
 async function editDomain(editor: Editor, host?: string): Promise<void> {
   const { values, isDockerfileApp, onChange } = editor;
-  const services = editor.services.filter(
-    ({ name, isOneShot }) => !isOneShot && !listOf(values, "databases").has(name),
-  );
+  const services = editor.services.filter(({ name, isOneShot }) => !isOneShot && !hasAddedDatabase(values, name));
   const isMain = host === mainDomainOf(values);
   const { usesPortSetting, ...route } = routeOf(editor, host, listOf(values, "domains").get(host ?? ""));
   const mustChoose = isMain && host === undefined && !isDockerfileApp && services.length > 1;

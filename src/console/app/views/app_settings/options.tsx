@@ -2,7 +2,7 @@
 import { everyService } from "../../../../apps/deploy/settings/update_order_text.ts";
 import { parseGoDurationMs } from "../../../../kinds/meta/timestamp.ts";
 import { Card } from "../../components.tsx";
-import { type Entry, listOf, valueAt, withEntry } from "../../model/deploy/settings_form.ts";
+import { type Entry, hasAddedDatabase, listOf, valueAt, withEntry } from "../../model/deploy/settings_form.ts";
 import { editRow, Fold, Select, Text } from "./controls.tsx";
 import { type Editor, type EditorProps, problemAt } from "./editor.ts";
 import { AddButton, Rows, rowsOf } from "./rows.tsx";
@@ -133,7 +133,7 @@ function ContinuousBackup({ editor }: EditorProps) {
   const control = bind(editor, "continuousBackup");
   const states = services.flatMap(({ hasContinuousBackup }) => hasContinuousBackup ?? []);
   const mayHavePostgres = isDockerfileApp
-    ? listOf(values, "databases").has("postgres")
+    ? hasAddedDatabase(values, "postgres")
     : states.length > 0 || services.every(({ copies }) => copies === undefined);
   if (!mayHavePostgres && control.value === "") return null;
   if (states.length === 0) return <Select {...control} options={texts.continuousBackup.options} />;

@@ -1,7 +1,7 @@
 /** A row for each service, with its number of copies and its update order. */
 import { everyService } from "../../../../apps/deploy/settings/update_order_text.ts";
 import { Card } from "../../components.tsx";
-import { listOf, withEntry } from "../../model/deploy/settings_form.ts";
+import { hasAddedDatabase, listOf, withEntry } from "../../model/deploy/settings_form.ts";
 import { editRow, isSameService, Select, Text } from "./controls.tsx";
 import type { Editor, EditorProps } from "./editor.ts";
 import { type Row, Rows } from "./rows.tsx";
@@ -44,7 +44,7 @@ function rowOf(editor: Editor, name: string): Row {
 
 export function ServicesCard({ editor }: EditorProps) {
   const { values, before = {}, services } = editor;
-  const isDatabase = (name: string) => [before, values].some((form) => listOf(form, "databases").has(name));
+  const isDatabase = (name: string) => [before, values].some((form) => hasAddedDatabase(form, name));
   const known = services.flatMap(({ name, isOneShot }) => (isOneShot || isDatabase(name) ? [] : name));
   // A setting for a service that is gone has a row too, so that it can be cleared.
   const others = [before, values]

@@ -1,5 +1,5 @@
 /** The rows of a Dockerfile app's databases and volumes. A Compose app has them in its file. */
-import { databaseNames, databasesOf } from "../../../../apps/compose/databases.ts";
+import { databaseNames, databasesOf, serviceOfDatabase } from "../../../../apps/compose/databases.ts";
 import { Card } from "../../components.tsx";
 import { listOf, unusedVolumeName, withEntry } from "../../model/deploy/settings_form.ts";
 import { editRow, Select, Text } from "./controls.tsx";
@@ -19,14 +19,17 @@ const addableDatabases = ({ values }: Editor) =>
 
 async function editDatabase(editor: Editor, name?: string): Promise<void> {
   const { values, onChange } = editor;
-  const options = addableDatabases(editor).map((one) => [one, databaseTexts.titleOf(one)] as const);
+  const names = name
+    ? databaseNames.filter((one) => serviceOfDatabase(one) === serviceOfDatabase(name))
+    : addableDatabases(editor);
+  const options = names.map((one) => [one, databaseTexts.titleOf(one)] as const);
   const draft = await editRow({
     ...{ title: name ? databaseTexts.titleOf(name) : databaseTexts.add, isNew: name === undefined },
     initial: { name: name ?? options[0]?.[0] ?? "", version: listOf(values, "databases").get(name ?? "") ?? "" },
     problemsOf: ({ version }) => ({ version: !/^(\d[\w.-]{0,40})?$/.test(version.trim()) && databaseTexts.badVersion }),
     fields: (bind, draft) => (
       <>
-        {name === undefined && (
+        {(name === undefined || options.length > 1) && (
           <Select
             label={databaseTexts.type}
             hint={databaseTexts.gives(definitionOf(draft.name)?.urlVariable)}
@@ -43,7 +46,7 @@ async function editDatabase(editor: Editor, name?: string): Promise<void> {
       </>
     ),
   });
-  if (draft) onChange(withEntry(values, "databases", draft.name, draft.version.trim()));
+  if (draft) onChange(withEntry(values, "databases", name ?? draft.name, draft.version.trim(), draft.name));
 }
 
 export function DatabasesCard({ editor }: EditorProps) {

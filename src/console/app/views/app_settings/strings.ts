@@ -1,5 +1,7 @@
 /** The UI strings of an app's settings. They name no flag, and ask for no syntax. */
-const databaseTitles = new Map(Object.entries({ postgres: "PostgreSQL", mariadb: "MariaDB", redis: "Redis" }));
+const databaseTitles = new Map(
+  Object.entries({ postgres: "PostgreSQL", pgvector: "PostgreSQL with pgvector", mariadb: "MariaDB", redis: "Redis" }),
+);
 const automatic = "Automatic";
 
 export const strings = {
