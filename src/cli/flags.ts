@@ -1,5 +1,5 @@
 import { type CommandUnknownOpts, InvalidArgumentError, Option } from "@commander-js/extra-typings";
-import { parseTypedTime, typedTimeExamples } from "../lib/typed_time.ts";
+import { parseTypedPeriod, typedTimeExamples } from "../lib/typed_time.ts";
 import { UsageError } from "./errors.ts";
 
 const trueValues = new Set(["true", "1", "t", "T", "TRUE", "True"]);
@@ -73,12 +73,14 @@ export function parseDurationMs(text: string): number {
   return parts.reduce((sum, [, amount, unit]) => sum + Number(amount) * (unitsMs[unit ?? ""] ?? 0), 0);
 }
 
-/** Returns a parser for flags such as --since, which take a time or a duration before now. */
-export const timeParser = (nowMs: () => number) => (text: string) => {
-  const atMs = parseTypedTime(text, nowMs());
-  if (atMs === undefined) throw new InvalidArgumentError(`It must be a time such as ${typedTimeExamples}.`);
-  return atMs;
-};
+/** Reads --since and --until, which take a time or a duration before now. */
+export function parsePeriodFlags(flags: { readonly since?: string; readonly until?: string }, nowMs: number) {
+  const period = parseTypedPeriod(flags.since, flags.until, nowMs);
+  const flag = Number.isNaN(period.sinceMs) || flags.until === undefined ? "since" : "until";
+  if (Number.isNaN(period.sinceMs) || Number.isNaN(period.untilMs))
+    throw new UsageError(`--${flag} ${JSON.stringify(flags[flag])} is not a time: use ${typedTimeExamples}`);
+  return period;
+}
 
 const secondsPerUnit: Readonly<Record<string, number>> = { s: 1, m: 60, h: 3600, d: 86_400 };
 

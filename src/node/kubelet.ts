@@ -24,6 +24,7 @@ import { imagesNamedByWorkloads } from "./images/workload_images.ts";
 import type { KubeletOptions } from "./kubelet_options.ts";
 import { KubeletRequestHandler } from "./kubelet_request_handler.ts";
 import { KubeletRoot } from "./kubelet_root.ts";
+import { reportFaults } from "./metrics/fault_reporter.ts";
 import { KubeletStats } from "./metrics/kubelet_stats.ts";
 import { meteredRuntime } from "./metrics/metered_runtime.ts";
 import { MeteredStorage } from "./metrics/metered_storage.ts";
@@ -162,6 +163,7 @@ export function createKubelet(options: KubeletOptions): Kubelet {
     podsDir: kubeletRoot.podsDir,
     pods,
   });
+  const [{ dockerRootDir }, { cgroups }] = [stats, stats.usage];
   const eviction = new EvictionManager({
     ...options,
     ...{
@@ -179,8 +181,8 @@ export function createKubelet(options: KubeletOptions): Kubelet {
     files: options.kernelFiles,
     podFiles: files,
     podsDir: kubeletRoot.podsDir,
-    dockerRootDir: stats.dockerRootDir,
-    cgroups: stats.usage.cgroups,
+    dockerRootDir,
+    cgroups,
     podDiskUsage: stats.podDisks,
     imageGc: new ImageGc({
       runtime,
@@ -250,6 +252,7 @@ export function createKubelet(options: KubeletOptions): Kubelet {
       directoryCreated.then(() => csi.run(signal)),
       directoryCreated.then(() => devices.run(untilAborted(signal))),
       stats.usage.run(signal),
+      reportFaults({ ...options, events, cgroups, dockerRootDir, containers: () => runtimeCache.containers() }, signal),
       eviction.run(signal),
       shutdown.run(signal),
       networkRepair.run(signal),

@@ -18,6 +18,7 @@ import { DeletionRecorder } from "../data/volumes/trash/deletion_recorder.ts";
 import { WalController } from "../data/volumes/wal/controller.ts";
 import { describeError } from "../env/log.ts";
 import { IncidentStore } from "../health/incidents/incident_store.ts";
+import { recordReportedFaults } from "../health/incidents/record_faults.ts";
 import { recordFindings } from "../health/incidents/record_findings.ts";
 import { untilAborted } from "../lib/abort.ts";
 import { formatHexId } from "../store/membership/members_file.ts";
@@ -125,6 +126,10 @@ export function startAlerts(
     "alerts",
     runWhileLeader(store, lifecycle.stopSignal, (_term, signal) => runAlerts(options, signal)),
   );
+  if (record === undefined) return;
+  const recordFaults = (_term: number, signal: AbortSignal) =>
+    recordReportedFaults({ ...options, ...recording }, signal);
+  lifecycle.trackTask("record of faults", runWhileLeader(store, lifecycle.stopSignal, recordFaults));
 }
 
 /**

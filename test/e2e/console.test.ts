@@ -234,7 +234,7 @@ test("a period that is selected by mouse, keyboard, touch or its button shows it
   for (const select of selections) {
     await select();
     await shows(page.locator(".period tr"), /GET shop\.test\/checkout\d+ with status 50\d/);
-    await page.getByRole("checkbox", { name: "Only errors", checked: true }).waitFor();
+    await page.getByRole("checkbox", { name: "Only new lines", checked: true }).waitFor();
     if (select === selections[0]) await ui.checkAccessibility("period");
     await button("Close").click();
   }

@@ -25,7 +25,7 @@ export interface LogFlags {
   readonly limitBytes?: number;
   /** Whether one of the flags below is set, which only a search understands. */
   readonly needsSearch: boolean;
-  readonly until?: number;
+  readonly until?: number | undefined;
   readonly grep?: string;
   readonly regex?: string;
   readonly contextLines?: number;

@@ -1,4 +1,5 @@
 /** Finds and decrypts the backup named on the `wherry restore` command line, and reads the key for its volume data. */
+
 import { InvalidArgumentError } from "@commander-js/extra-typings";
 import { type Backup, readArchive } from "../../data/backup/archive.ts";
 import { BackupError } from "../../data/backup/backup_error.ts";
@@ -9,6 +10,7 @@ import { type ArchiveReader, chooseBackup } from "../../data/volumes/restore/cho
 import type { RestoreSource } from "../../data/volumes/restore/context.ts";
 import { readSource, resticPasswordIn, tryReadManifest } from "../../data/volumes/restore/source.ts";
 import { DiskError } from "../../env/disk.ts";
+import { parseTypedTime } from "../../lib/typed_time.ts";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
 import { parseDurationMs } from "../flags.ts";
@@ -37,6 +39,9 @@ export function parsePointInTime(text: string, nowMs: number): number {
   if (day !== undefined && !Number.isNaN(atMs) && new Date(day).toISOString().startsWith(day)) return atMs;
   if (/^\d+d$/.test(text)) return nowMs - Number.parseInt(text, 10) * 86_400_000;
   if (/^(\d+[hms])+$/.test(text)) return nowMs - parseDurationMs(text);
+  // `why`, alerts and the console print local times, and name their month or day.
+  const printedMs = /\d:\d\d/.test(text) && /[a-z]{3}/i.test(text) ? parseTypedTime(text, nowMs) : undefined;
+  if (printedMs !== undefined) return printedMs;
   throw new InvalidArgumentError(
     "It must be a time such as 2026-11-23T12:00:00Z or 2026-11-23T13:00:00+01, a date, or an age such as 6h or 2d.",
   );

@@ -1,6 +1,8 @@
 import { query, resourcePath } from "../../client/rest/api_connection.ts";
 import { type AnyObject, findObject, readAnyList, readList } from "../../client/rest/object.ts";
 import { readLines } from "../../client/rest/watch.ts";
+import { listVolumes } from "../../data/volumes/listing/list_volumes.ts";
+import { hasDiskPressure } from "../../health/diagnosis/causes/node_causes.ts";
 import { linesToRead, logExcerpt } from "../../health/diagnosis/log_excerpt.ts";
 import type { ConfigObject, LastLogLines, Observation, WorkloadView } from "../../health/diagnosis/observation.ts";
 import { containerStatusesOf, isPodFailing, lastTermination } from "../../health/diagnosis/pod_view.ts";
@@ -31,6 +33,7 @@ import { readClosedRoutes } from "../doctor/closed_routes.ts";
 import { selectorOf } from "../objects/pod_owner.ts";
 import { listSourcesOrEmpty } from "../sources/source_api.ts";
 import { readMetrics } from "../top/metrics.ts";
+import { connectVolumeCluster } from "../volumes/volume_cluster.ts";
 import { readChecks, readIngressEvidence, readServedIngressRoutes } from "./route_checks.ts";
 import type { DiagnosisTarget } from "./target.ts";
 import { buildOwnerIndex, workloadView } from "./workload.ts";
@@ -96,7 +99,9 @@ export async function readDiagnosisInput(cli: Cli, { kind, object }: DiagnosisTa
     readIngressEvidence(api, ingresses, namespace),
     isNode ? [] : listSourcesOrEmpty(cli),
   ]);
+  const isShortOfDisk = isNode && nodes.some((node) => node.metadata.name === name && hasDiskPressure(node));
   return {
+    largestVolume: isShortOfDisk ? await findLargestVolume(cli, name).catch(() => undefined) : undefined,
     nowMs: cli.env.clock.now(),
     subject: { kind: kind.kind, typeName: kind.singular, name, namespace },
     workload,
@@ -135,6 +140,11 @@ export async function readDiagnosisInput(cli: Cli, { kind, object }: DiagnosisTa
       })),
     ),
   };
+}
+
+async function findLargestVolume(cli: Cli, node: string) {
+  const { volumes } = await listVolumes(await connectVolumeCluster(cli), undefined);
+  return volumes.filter((one) => one.node === node).sort((a, b) => (b.usedBytes ?? 0) - (a.usedBytes ?? 0))[0];
 }
 
 const historyPeriodMs = 7 * 86_400_000;

@@ -288,9 +288,11 @@ function lastEndedJob(jobs: readonly Observed<Job>[]) {
       ({ type, status }) => status === "True" && (type === "Failed" || type === "Complete"),
     );
     if (end === undefined) continue;
+    const attempts = (job.status.failed ?? 0) > 1 ? ` ${job.status.failed} times` : "";
+    const message = end.reason === "BackoffLimitExceeded" ? `its command exited with an error${attempts}` : end.message;
     return {
       endedMs: timeMs(end.lastTransitionTime) ?? Number.POSITIVE_INFINITY,
-      failure: end.type === "Failed" ? end.message || end.reason || "cause unknown" : undefined,
+      failure: end.type === "Failed" ? message || end.reason || "cause unknown" : undefined,
     };
   }
   return undefined;

@@ -35,8 +35,10 @@ export interface Finding {
   readonly autoFixable: boolean;
   /** Set only for alerts: visitors cannot reach a site, so the alert is sent sooner. */
   readonly isOutage?: boolean;
-  /** Set only for alerts: when the problem began, if the pods tell that. */
-  readonly sinceMs?: number;
+  /** Set only for alerts: when the problem began, if the pods or the nodes tell that. */
+  readonly sinceMs?: number | undefined;
+  /** Set only for the history: when the outage of a failover ended. */
+  readonly untilMs?: number | undefined;
   /** The app that `by_app.ts` has found for `about`. */
   readonly app?: string;
   /** Set if another finding about the same app stands for this one. */

@@ -16,3 +16,8 @@ test("an excerpt has the last ten lines", () => {
   const lines = [..."abcdefghijkl"];
   expect(logExcerpt(lines)).toEqual(lines.slice(2));
 });
+
+test("an excerpt has the message of a Java exception, however long its stack is", () => {
+  const frames = Array.from({ length: 80 }, (_, at) => `\tat com.shop.Step${at}.run(Step.java:1)`);
+  expect(logExcerpt(["java.lang.IllegalStateException: no queue", ...frames])[0]).toContain("no queue");
+});

@@ -12,6 +12,7 @@ import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { StorageClass } from "../../kinds/storage/storage_class.ts";
 import type { DomainCheck, PortCheck } from "../../wherry_api/networking/checks.ts";
 import type { ClosedRoute } from "../../wherry_api/networking/closed_route.ts";
+import type { VolumeSummary } from "../../wherry_api/storage/data_api.ts";
 import type { SourceView } from "./source_view.ts";
 
 /** The input of a diagnosis, as read from the API. A list is empty if the user may not read it. */
@@ -40,6 +41,8 @@ export interface Observation {
   readonly jobs?: readonly Observed<Job>[];
   readonly claims: readonly Observed<PersistentVolumeClaim>[];
   readonly volumes?: readonly Observed<PersistentVolume>[];
+  /** Set only for a node that is short of disk space. */
+  readonly largestVolume?: Pick<VolumeSummary, "name" | "namespace" | "claim" | "usedBytes"> | undefined;
   readonly storageClasses: readonly Observed<StorageClass>[];
   /** The ConfigMaps and Secrets that the pods reference. Missing objects are omitted. */
   readonly configObjects: readonly ConfigObject[];

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import type { Incident } from "../../wherry_api/cluster/incidents.ts";
-import { dayMs, incidentsOf, minuteMs, timeTexts, troublesOf, uptimeOf, worstFirst } from "./past.ts";
+import { dayMs, incidentsAround, incidentsOf, minuteMs, timeTexts, troublesOf, uptimeOf, worstFirst } from "./past.ts";
 
 const outage = (from: number, to: number | undefined, fields: Partial<Incident> = {}): Incident => ({
   ...{ id: "AppDown", namespace: "shop", name: "web", text: "", isOutage: true },
@@ -46,4 +46,31 @@ test("a period names the day of its end only if that is another day in the time 
   const period = { startMs: Date.parse("2027-01-01T22:50Z"), endMs: Date.parse("2027-01-01T23:10Z") };
   expect(timeTexts("UTC").period(period)).toBe("Fri 1 Jan 22:50 to 23:10");
   expect(timeTexts("Europe/Berlin").period(period)).toBe("Fri 1 Jan 23:50 to Sat 2 Jan 00:10");
+});
+
+const fault = (id: string, from: number, to = from) => outage(from, to, { id, text: id, isOutage: false });
+
+test("a period's cause is its deepest fault, and a fault that no visitor noticed is a period of its own, once", () => {
+  const incidents = [
+    fault("OutOfMemory", 5),
+    fault("OutOfMemory", 30),
+    fault("Crashed", 60),
+    fault("DiskWasFull", 60.2),
+  ];
+  const troubles = troublesOf([], [...incidents, outage(60, 63)], { startMs: 0, endMs: dayMs }, dayMs);
+  expect(troubles.map(({ cause, downMs }) => [cause, downMs])).toEqual([
+    [incidents[1], 0],
+    [incidents[3], 3 * minuteMs],
+  ]);
+});
+
+test("a long crash loop is not the cause of a later outage, and does not swallow it", () => {
+  const troubles = troublesOf([], [fault("Crashed", 5, 500), outage(60, 63)], { startMs: 0, endMs: dayMs }, dayMs);
+  expect(troubles.map(({ cause }) => cause?.id)).toEqual(["Crashed", undefined]);
+});
+
+test("an earlier reboot, and the risks that it brings, do not explain a period", () => {
+  const all = [fault("NodeNotReady", 57, 58), fault("AppUnprotected", 57, 61), fault("NodeNotReady", 60, 62)];
+  const own = incidentsOf(all, { names: [], hasWholeNamespace: true, isSite: true });
+  expect(incidentsAround(own, { startMs: 60 * minuteMs, endMs: 61 * minuteMs })).toEqual(all.slice(2));
 });

@@ -14,6 +14,8 @@ export interface Trouble extends Period {
   readonly requests: number;
   /** The requests that got a 5xx status. */
   readonly failures: number;
+  /** The fault with which the period began. */
+  readonly cause?: Incident | undefined;
 }
 
 export interface IncidentScope {
@@ -25,18 +27,26 @@ export interface IncidentScope {
   readonly isSite: boolean;
 }
 
-/** Finds the log lines that may explain a period. */
-export const errorPattern =
-  "(?i)error|fatal|exception|panic|critical|\\bfail|timeout|timed out|denied|refused|killed|deadlock|out of memory|no space";
-
 export const uptimeDays = 30;
 export const [minuteMs, dayMs] = [60_000, 86_400_000];
 /** Errors that are at most this far apart are one period. It is also how late a finding can start. */
 export const slackMs = 2 * minuteMs;
+/** A node looks for killed processes and a full disk every ten seconds. */
+const faultMarginMs = 15_000;
+
+/** The faults that can cause trouble. An earlier one is more likely the cause of a later one than its effect. */
+const faultIds: readonly string[] = ["FailedOver", incidentIds.fullDisk, incidentIds.outOfMemory, incidentIds.crash];
+export const isFault = ({ id }: Incident) => faultIds.includes(id);
+export const isExit = ({ id }: Incident) => id === incidentIds.crash || id === incidentIds.outOfMemory;
+
+/** Each reboot of a server causes these for a few minutes. */
+const isPassingRisk = ({ id, startMs, endMs = Number.POSITIVE_INFINITY }: Incident) =>
+  /^(AppUnprotected|FailoverNotArmed|VolumeBehind|VolumeNoStandby)$/.test(id) && endMs - startMs < 10 * minuteMs;
 
 /** An incident without a namespace is about the servers, and one without a name is about its whole namespace. */
 export function incidentsOf(all: readonly Incident[], scope: IncidentScope): Incident[] {
   return all
+    .filter((one) => !isPassingRisk(one))
     .filter(({ namespace, name }) => scope.hasWholeNamespace || !namespace || !name || scope.names.includes(name))
     .map((one) => (!scope.isSite && one.id === "AppDown" ? { ...one, isOutage: true } : one));
 }
@@ -120,23 +130,49 @@ export function measure(
   return periods.map((period) => {
     const own = steps.filter(({ startMs, endMs }) => startMs < period.endMs && period.startMs < endMs);
     const sum = (name: "requests" | "failures") => own.reduce((total, step) => total + step[name], 0);
-    return { ...period, downMs: coveredMs(outages, period), requests: sum("requests"), failures: sum("failures") };
+    const counts = { requests: sum("requests"), failures: sum("failures") };
+    return { cause: causeOf(incidents, period), ...period, downMs: coveredMs(outages, period), ...counts };
   });
 }
 
-/** The periods with an outage or with failed requests, oldest first. */
+/** The fault that began shortly before the period or in its first minute, and was not over long before. */
+function causeOf(incidents: readonly Incident[], period: Period): Incident | undefined {
+  const beginning = {
+    startMs: period.startMs - minuteMs,
+    endMs: Math.min(period.endMs, period.startMs + minuteMs + faultMarginMs),
+  };
+  return (
+    incidents
+      .filter((one) => isFault(one) && overlaps(periodOf(one, period.endMs), beginning))
+      // A worker that has been crashing for hours is not why the site fails now.
+      .filter((one) => !isExit(one) || one.startMs >= period.startMs - 5 * minuteMs)
+      .sort((a, b) => faultIds.indexOf(a.id) - faultIds.indexOf(b.id))[0]
+  );
+}
+
+/** The periods with an outage or with failed requests, and those of the faults that had neither, oldest first. */
 export function troublesOf(series: readonly Counts[], incidents: readonly Incident[], within: Period, nowMs: number) {
   const failing = stepsOf(series).filter(({ failures }) => failures > 0);
   const periods = merged([...failing, ...outagesOf(incidents, nowMs)], slackMs)
     .filter((period) => overlaps(period, within))
     .map(({ startMs, endMs }) => ({ startMs: Math.max(startMs, within.startMs), endMs: Math.min(endMs, nowMs) }));
-  return measure(periods, series, incidents, nowMs);
+  const isTold = (fault: Incident) =>
+    periods.some(({ startMs, endMs }) => fault.startMs >= startMs - minuteMs && fault.startMs <= endMs);
+  const faults = incidents.filter((one) => isFault(one) && overlaps(periodOf(one, nowMs), within) && !isTold(one));
+  // A fault that comes back is explained once, the last time. The margins take in the lines that were logged about it.
+  const quiet = [...Map.groupBy(faults, ({ text }) => text).values()].flatMap((same) => {
+    const { startMs, endMs = nowMs } = same.at(-1) ?? within;
+    return { startMs: startMs - faultMarginMs, endMs: Math.min(nowMs, endMs + faultMarginMs), cause: same.at(-1) };
+  });
+  return [...measure(periods, series, incidents, nowMs), ...measure(quiet, [], [], nowMs)].sort(
+    (a, b) => a.startMs - b.startMs,
+  );
 }
 
 /** A minute of an outage weighs as much as ten failed requests. */
 export function worstFirst(troubles: readonly Trouble[]): Trouble[] {
   const weight = ({ downMs, failures }: Trouble) => failures + (10 * downMs) / minuteMs;
-  return troubles.toSorted((a, b) => weight(b) - weight(a));
+  return troubles.toSorted((a, b) => weight(b) - weight(a) || b.startMs - a.startMs);
 }
 
 /** The request counts tell this finding's story more exactly. */
@@ -146,8 +182,11 @@ export const isToldByCounts = ({ id }: Incident) => id === "RequestsFail";
 export function incidentsAround(incidents: readonly Incident[], { startMs, endMs }: Period): Incident[] {
   return incidents.filter((one) => {
     const leadMs = one.id === incidentIds.release ? 60 * minuteMs : 5 * minuteMs;
-    const isOngoingOutage = one.isOutage && (one.endMs ?? endMs) >= startMs;
-    return !isToldByCounts(one) && one.startMs <= endMs && (one.startMs >= startMs - leadMs || isOngoingOutage);
+    const isOver = (one.endMs ?? endMs) < startMs;
+    if (isToldByCounts(one) || one.startMs > endMs) return false;
+    // A problem that had ended, such as an earlier reboot, explains nothing.
+    if (isOver && one.id !== incidentIds.release) return (one.endMs ?? 0) >= startMs - minuteMs && isFault(one);
+    return one.startMs >= startMs - leadMs || (!isOver && (one.isOutage || isFault(one)));
   });
 }
 
@@ -163,19 +202,27 @@ export function durationText(ms: number): string {
 export const counted = (count: number, noun: string) =>
   `${count.toLocaleString("en")} ${noun}${count === 1 ? "" : "s"}`;
 
+export const incidentText = ({ text, count = 1 }: Pick<Incident, "text" | "count">) =>
+  count > 1 ? `${text} (${count.toLocaleString("en")} times)` : text;
+
+/** Whether visitors noticed nothing. */
+export const isQuiet = ({ downMs, failures }: Trouble) => downMs + failures === 0;
+
 /** Such as "down for 5 min, and 57 of 812 requests failed". */
-export function troubleText({ downMs, requests, failures }: Trouble): string {
+export function troubleText(trouble: Trouble): string {
+  const { downMs, requests, failures, cause } = trouble;
+  if (cause !== undefined && isQuiet(trouble)) return incidentText(cause);
   const failed = `${failures.toLocaleString("en")} of ${counted(requests, "request")} failed`;
   return downMs === 0 ? failed : `down for ${durationText(downMs)}${failures === 0 ? "" : `, and ${failed}`}`;
 }
 
-/** Such as "99.98% in the last 30 days (2 outages, 9 min)". */
+/** Such as "99.98% in the last 30 days (2 outages, 9 min), not counting maintenance". */
 export function uptimeText({ percent, sinceMs, outages, downMs, unknownMs }: Uptime, nowMs: number): string {
   const details = [
     ...(downMs === 0 ? [] : [`${counted(outages, "outage")}, ${durationText(downMs)}`]),
     ...(unknownMs === 0 ? [] : [`${durationText(unknownMs)} not recorded`]),
   ].join("; ");
-  return `${percent}% in the last ${durationText(nowMs - sinceMs)}${details && ` (${details})`}`;
+  return `${percent}% in the last ${durationText(nowMs - sinceMs)}${details && ` (${details})`}, not counting maintenance`;
 }
 
 /** Returns functions that format "Fri 1 Jan 02:10", and "Fri 1 Jan 02:10 to 02:15". */
@@ -187,5 +234,7 @@ export function timeTexts(timeZone?: string) {
   const time = (ms: number) => `${day(ms)} ${clock(ms)}`;
   /** Leaves the day out if it is that of `nearMs`. */
   const near = (ms: number, nearMs: number) => (day(ms) === day(nearMs) ? clock(ms) : time(ms));
-  return { time, near, period: ({ startMs, endMs }: Period) => `${time(startMs)} to ${near(endMs, startMs)}` };
+  const period = ({ startMs, endMs }: Period) =>
+    time(startMs) === time(endMs) ? time(startMs) : `${time(startMs)} to ${near(endMs, startMs)}`;
+  return { time, near, period };
 }

@@ -17,18 +17,20 @@ const framePatterns = [
 const isPythonFrame = (line = "") => /^\s+File ".*", line \d+/.test(line);
 const keptFrames = 2;
 
+export function isStackFrame(lines: readonly string[], at: number): boolean {
+  const line = lines[at] ?? "";
+  if (isPythonFrame(line) || framePatterns.some((pattern) => pattern.test(line))) return true;
+  // Python prints the source below a frame, and marks the expression below that.
+  return /^\s/.test(line) && isPythonFrame(lines[at - (/^[\s^~]+$/.test(line) ? 2 : 1)]);
+}
+
 /** Keeps the frames of each trace that are nearest to the fault, and drops empty lines. */
 export function withShortStacks(log: readonly string[]): string[] {
   const lines = log.filter((line) => line.trim() !== "");
-  const isFrame = (line: string, at: number) =>
-    framePatterns.some((pattern) => pattern.test(line)) ||
-    isPythonFrame(line) ||
-    // Python prints the source below a frame, and marks the expression below that.
-    (/^\s/.test(line) && isPythonFrame(lines[at - (/^[\s^~]+$/.test(line) ? 2 : 1)]));
   const result: string[] = [];
   for (let start = 0; start < lines.length; ) {
     let end = start;
-    while (end < lines.length && isFrame(lines[end] ?? "", end)) end++;
+    while (end < lines.length && isStackFrame(lines, end)) end++;
     const run = lines.slice(start, Math.max(end, start + 1));
     const gap = `  ... ${run.length - keptFrames} more lines of the stack`;
     if (run.length <= keptFrames + 1) result.push(...run);

@@ -4,14 +4,14 @@ import { type Incident, incidentIds } from "../../wherry_api/cluster/incidents.t
 import { type HistoryEvent, truncate } from "./history_event.ts";
 
 /** The `kind` of an entry. */
-export type EntryKind = "Finding" | "Release" | "ServerStop";
+export type EntryKind = "Finding" | "Fault" | "Release" | "ServerStop";
 
 /** The `type` of a finding that takes a site down, and of a server's stop that also stopped its containers. */
 const outageType = "Outage";
 
 /** `key` and the start identify the entry. It is written again under the same `uid` if it changes. */
 export function incidentEntry(kind: EntryKind, key: string, incident: Incident): HistoryEvent {
-  const { id, namespace, name, text, isOutage, startMs, endMs = startMs } = incident;
+  const { id, namespace, name, text, isOutage, startMs, endMs = startMs, count = 1 } = incident;
   const uid = `${key}@${startMs}`;
   return {
     ...{ namespace, kind, name, uid, reason: id, message: truncate(text) },
@@ -19,14 +19,15 @@ export function incidentEntry(kind: EntryKind, key: string, incident: Incident):
     part: uid,
     type: isOutage ? outageType : "Warning",
     by: "wherry",
-    ...{ firstMs: startMs, lastMs: endMs, count: 1, before: 0 },
+    ...{ firstMs: startMs, lastMs: endMs, count, before: 0 },
   };
 }
 
 export const keyOfEntry = ({ uid }: HistoryEvent) => uid.replace(/@[^@]*$/, "");
 
-export function incidentOf({ reason, namespace, name, message, type, firstMs, lastMs }: HistoryEvent): Incident {
-  return { id: reason, namespace, name, text: message, isOutage: type === outageType, startMs: firstMs, endMs: lastMs };
+export function incidentOf({ reason, namespace, name, message, type, firstMs, lastMs, count }: HistoryEvent): Incident {
+  const times = { startMs: firstMs, endMs: lastMs, ...(count > 1 && { count }) };
+  return { id: reason, namespace, name, text: message, isOutage: type === outageType, ...times };
 }
 
 /** A finding's start and its end, as entries of the ordinary history. */

@@ -30,9 +30,13 @@ export const readIncidentsOperation = {
 const peerTimeoutMs = 2000;
 const maxEntries = 5000;
 
-/** A reader of one namespace may know when a server was lost, as its Events tell them too. */
+/** A reader of one namespace may know when a server was lost or short of space, as its Events tell them too. */
 const isAboutServer = ({ kind, reason }: HistoryEvent) =>
-  kind === "ServerStop" || reason === "NodeNotReady" || reason === incidentIds.notWatched;
+  kind === "ServerStop" || ["NodeNotReady", "DiskPressure", incidentIds.notWatched].includes(reason);
+
+/** Faults have a limit of their own, so that they displace no outage or release. */
+const newest = (entries: readonly HistoryEvent[]) =>
+  [...Map.groupBy(entries, ({ kind }) => kind === "Fault").values()].flatMap((same) => same.slice(-maxEntries));
 
 export class IncidentService {
   readonly #options: IncidentServiceOptions;
@@ -79,11 +83,11 @@ export class IncidentService {
     ]);
     const copies = [...local, ...responses.flatMap((response) => (response.ok ? response.result.items : []))];
     const latest = new Map(copies.sort((a, b) => a.lastMs - b.lastMs).map((entry) => [entry.uid, entry]));
-    return { ended: [...latest.values()].slice(-maxEntries), open: open.filter(({ uid }) => !latest.has(uid)) };
+    return { ended: newest([...latest.values()]), open: open.filter(({ uid }) => !latest.has(uid)) };
   }
 
   async #readLocal(query: IncidentQuery): Promise<HistoryEvent[]> {
-    return (await this.#options.history.read(query.sinceMs, await this.#matcher(query))).slice(-maxEntries);
+    return newest(await this.#options.history.read(query.sinceMs, await this.#matcher(query)));
   }
 
   async #matcher({ namespace }: IncidentQuery): Promise<(entry: HistoryEvent) => boolean> {

@@ -45,6 +45,12 @@ export class IncidentStore {
     return { revision, events: events() };
   }
 
+  /** The newest entry with this key that was written within the last hour. */
+  async lastEnded(key: string): Promise<HistoryEvent | undefined> {
+    const { kvs } = await this.#store.range({ key: keyOf("ended", `${key}@`), end: keyOf("ended", `${key}A`) });
+    return kvs.map(({ value }) => HistoryEvent.parse(decode(value))).sort((a, b) => b.lastMs - a.lastMs)[0];
+  }
+
   async open(entry: HistoryEvent): Promise<void> {
     const put = { type: "put", key: keyOf("open", entry.uid), value: encode(entry) } as const;
     await this.#store.txn({ compare: [], success: [put], failure: [] });

@@ -18,7 +18,8 @@ export interface RecordOptions {
 
 /** Other findings set `isOutage` only to be sent sooner. */
 const siteDownIds: readonly FindingId[] = ["AppDown", "AppUnreachable", "PodDown", "DomainDown"];
-const isSiteDown = ({ id, isOutage }: Finding) => isOutage === true && siteDownIds.includes(id);
+const isSiteDown = ({ id, isOutage, sinceMs }: Finding) =>
+  id === "FailedOver" ? sinceMs !== undefined : isOutage === true && siteDownIds.includes(id);
 
 /** A finding that becomes an outage ends, and starts again as one. */
 const recordKey = (finding: Finding) => `${keyOf(finding)}${isSiteDown(finding) ? " outage" : ""}`;
@@ -41,19 +42,30 @@ export async function recordFindings(
   const started = new Map(findings.map((finding) => [recordKey(finding), finding]));
   // Visitors' errors are not judged while the site is down, but they have not ended.
   const unjudged = findings.filter(isSiteDown).map((finding) => keyOf({ ...finding, id: "RequestsFail" }));
-  for (const entry of await incidents.readOpen())
-    if (!started.delete(keyOfEntry(entry)) && !isSettling && !unjudged.includes(keyOfEntry(entry)))
-      await incidents.end({ ...entry, lastMs: Math.max(entry.firstMs, nowMs) });
+  for (const entry of await incidents.readOpen()) {
+    const key = keyOfEntry(entry);
+    const endMs = started.has(key) || isSettling || unjudged.includes(key) ? started.get(key)?.untilMs : nowMs;
+    started.delete(key);
+    if (endMs !== undefined) await incidents.end({ ...entry, lastMs: Math.max(entry.firstMs, endMs) });
+  }
   if (started.size === 0) return;
   const namespaces = await readNamespaces(client);
   for (const [key, finding] of started) {
+    const { id, about = "", sinceMs = nowMs, untilMs } = finding;
+    const isFailover = id === "FailedOver";
+    // A failover is reported for an hour, long after its outage has ended.
+    if (isFailover && ((await incidents.lastEnded(key))?.lastMs ?? 0) >= sinceMs) continue;
     const subject = subjectOf(finding);
+    const cause = isFailover ? `the server ${about.split(" ").at(-1)} was lost, and ` : "";
     // An incident has its own time, which is shown in the reader's time zone.
-    const text = finding.finding.replace(/ at \S+Z$/, "");
+    const text = cause + finding.finding.replace(/ at \S+Z$/, "");
     // An earlier pass would have seen what is older.
-    const startMs = Math.max(finding.sinceMs ?? nowMs, nowMs - slackMs);
-    const fields = { id: finding.id, text, isOutage: isSiteDown(finding), startMs };
-    const entry = incidentEntry("Finding", key, { ...subject, ...fields });
-    await incidents.open({ ...entry, namespaceUid: namespaces.get(subject.namespace)?.uid ?? "" });
+    const startMs = Math.min(nowMs, isFailover ? sinceMs : Math.max(sinceMs, nowMs - slackMs));
+    const fields = { id, text, isOutage: isSiteDown(finding), startMs, endMs: untilMs };
+    const entry = {
+      ...incidentEntry("Finding", key, { ...subject, ...fields }),
+      namespaceUid: namespaces.get(subject.namespace)?.uid ?? "",
+    };
+    await (untilMs === undefined ? incidents.open(entry) : incidents.end(entry));
   }
 }

@@ -28,7 +28,7 @@ export interface NodeQuery extends Omit<LogQuery, "sinceMs" | "untilMs" | "curso
   readonly hidesRuns?: boolean | undefined;
 }
 
-export interface FoundLine extends LineOrigin, Pick<LogLine, "text" | "isContext"> {
+export interface FoundLine extends LineOrigin, Pick<LogLine, "text" | "isContext" | "repeats"> {
   readonly atUs: number;
 }
 

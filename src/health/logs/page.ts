@@ -32,6 +32,7 @@ export class RequestGroups {
     const key = `${group.status} ${group.method} ${group.host} ${pattern}`;
     const {
       count = 0,
+      totalMs = 0,
       firstMs = group.firstMs,
       lastMs = group.lastMs,
       path = group.path,
@@ -40,6 +41,7 @@ export class RequestGroups {
       ...group,
       path: path === group.path ? path : pattern,
       count: count + group.count,
+      totalMs: totalMs + (group.totalMs ?? 0),
       firstMs: Math.min(firstMs, group.firstMs),
       lastMs: Math.max(lastMs, group.lastMs),
     });

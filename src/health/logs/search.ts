@@ -1,6 +1,8 @@
 /** Searches blocks for one page of lines. It skips the blocks that cannot be on that page. */
+
 import { parseLoggedRequest } from "../../wherry_api/metrics/request_files.ts";
 import type { BlockContent, BlockHeader } from "./block.ts";
+import { distinctLines } from "./distinct.ts";
 import type { Period } from "./lines.ts";
 import { lineMatcher } from "./matcher.ts";
 import type { FoundLine, LineOrigin, NodePage, NodeQuery } from "./node_logs.ts";
@@ -56,6 +58,13 @@ export async function searchBlocks(
   };
   const isWanted = ({ fromUs, toUs }: Period) => toUs >= sinceUs && fromUs < untilUs;
   const inOrder = (a: Period, b: Period) => (isForward ? a.fromUs - b.fromUs : b.toUs - a.toUs);
+  if (query.distinct) {
+    const blocks = all
+      .flatMap((group) => (isWanted(group) ? group.blocks() : []))
+      .filter(({ header }) => isWanted(header) && isSelected(header.origin, query))
+      .map((block) => ({ ...block, sinceUs: Math.max(sinceUs, startOf(block.header.origin, query)) }));
+    return { lines: await distinctLines(blocks, query), hasMore, groups: [] };
+  }
   const running: Promise<void>[] = [];
   for (const group of all.toSorted(inOrder))
     for (const block of isWanted(group) ? group.blocks().toSorted((a, b) => inOrder(a.header, b.header)) : []) {
@@ -79,8 +88,8 @@ const startOf = ({ app, service }: LineOrigin, { starts }: NodeQuery) =>
   );
 
 function groupOf({ atUs, text }: Pick<FoundLine, "atUs" | "text">) {
-  const { status, method, host, path } = parseLoggedRequest(text);
-  return { status, method, host, path, count: 1, firstMs: atUs / 1000, lastMs: atUs / 1000 };
+  const { status, method, host, path, durationMs } = parseLoggedRequest(text);
+  return { status, method, host, path, count: 1, totalMs: durationMs, firstMs: atUs / 1000, lastMs: atUs / 1000 };
 }
 
 /**

@@ -181,6 +181,8 @@ const ReplicaRecord = z.object({
     z.object({
       from: z.string(),
       at: z.string(),
+      /** In a failover, the earliest time at which the former holder can have failed. */
+      lostAt: z.optional(z.string()),
       // The cause of the promotion:
       // - "switchover": a planned move without data loss.
       // - "automatic": a failover.

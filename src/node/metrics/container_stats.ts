@@ -41,6 +41,12 @@ export interface ContainerStats {
   readonly disks: readonly DiskIoStats[];
 }
 
+/** How many of the container's processes the kernel has killed for lack of memory. Undefined if it is not running. */
+export const oomKillsOf = (cgroups: Pick<Cgroups, "version" | "readContainerFile">, id: string): number | undefined =>
+  parseFlatKeyed(
+    cgroups.readContainerFile(id, "memory", cgroups.version === 2 ? "memory.events" : "memory.oom_control"),
+  ).oom_kill;
+
 /** Reads the container's cgroup statistics. Returns undefined if it is not running. */
 export function containerStats(cgroups: Cgroups, id: string): ContainerStats | undefined {
   const cpuAndMemory = cgroups.cpuAndMemory(id);
@@ -108,7 +114,7 @@ export function containerStats(cgroups: Cgroups, id: string): ContainerStats | u
       pageFaults: memory.total_pgfault ?? 0,
       majorPageFaults: memory.total_pgmajfault ?? 0,
       limitHits: readNumber("memory", "memory.failcnt"),
-      oomKills: readKeyValues("memory", "memory.oom_control").oom_kill ?? 0,
+      oomKills: oomKillsOf(cgroups, id) ?? 0,
     },
     disks: parseBlkioStats(
       read("blkio", "blkio.throttle.io_serviced"),

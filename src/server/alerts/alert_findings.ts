@@ -22,6 +22,7 @@ import {
   type CertificateView,
   type ClusterSnapshot,
   clusterFindings,
+  lastContactMs,
   mountFailureSelector,
 } from "../../health/diagnosis/findings/cluster_findings.ts";
 import { diskFindings } from "../../health/diagnosis/findings/host_findings.ts";
@@ -29,6 +30,7 @@ import { manifestFindings } from "../../health/diagnosis/findings/manifest_findi
 import { sourceFindings } from "../../health/diagnosis/findings/source_findings.ts";
 import { type Namespaces, originOfFork, outsideForks } from "../../health/diagnosis/outside_forks.ts";
 import { drillFindings } from "../../health/diagnosis/storage/drill_findings.ts";
+import { failoverOutage } from "../../health/diagnosis/storage/failover_outage.ts";
 import { failoverFindings } from "../../health/diagnosis/storage/failovers.ts";
 import { walFindings } from "../../health/diagnosis/storage/wal_findings.ts";
 import { daemonSetKind } from "../../kinds/apps/daemon_set.ts";
@@ -121,13 +123,21 @@ export async function collectAlertFindings(sources: FindingSources): Promise<Fin
     certificates,
   };
   const disks = await Promise.all(nodes.items.map(({ metadata: { name } }) => nodeDiskFindings(name, sources)));
+  const datedByLastContact = (one: Finding): Finding =>
+    one.id === "NodeNotReady" ? { ...one, sinceMs: lastContactMs(leases.items, one.about) } : one;
   const findings = [
     // Leave out the findings about failing pods, because `collectAppFindings` reports failures per application.
-    ...clusterFindings(snapshot).filter(({ id }) => id !== "PodFails" && id !== "PodsFail"),
+    ...clusterFindings(snapshot)
+      .filter(({ id }) => id !== "PodFails" && id !== "PodsFail")
+      .map(datedByLastContact),
     ...outsideForks(appFindings, namespaces),
     ...disks.flat(),
     // A failover cannot pass by itself, so it does not wait for `for`.
-    ...failoverFindings(snapshot, snapshot.nowMs).map((one) => ({ ...one, isOutage: true })),
+    ...failoverFindings(snapshot, snapshot.nowMs).map((one) => ({
+      ...one,
+      ...failoverOutage(one, snapshot),
+      isOutage: true,
+    })),
     ...(await manifestsDirectoryFindings(client, snapshot)),
     ...drillFindings(snapshot.backupObjects?.namespaces, pods.items),
     ...walFindings(snapshot.backupObjects?.namespaces),

@@ -9,9 +9,17 @@ import { abortAfter } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
 import { terminationText } from "../../health/diagnosis/exit_code.ts";
-import { containerStatusesOf, lastTermination, type ReadonlyContainerStatus } from "../../health/diagnosis/pod_view.ts";
+import { linesToRead, logExcerpt } from "../../health/diagnosis/log_excerpt.ts";
+import {
+  containerStatusesOf,
+  lastTermination,
+  type ReadonlyContainerStatus,
+  wasInterrupted,
+} from "../../health/diagnosis/pod_view.ts";
 import type { HistoryEvent } from "../../health/history/history_event.ts";
 import { historyRecordPrefix, retentionSeconds, storeHistoryRecord } from "../../health/history/recent_events.ts";
+import { IncidentStore } from "../../health/incidents/incident_store.ts";
+import { recordContainerFault } from "../../health/incidents/record_faults.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { timeMs } from "../../kinds/meta/timestamp.ts";
@@ -28,18 +36,18 @@ export interface CrashLogOptions extends Pick<Env, "clock" | "log"> {
   readonly nodeName: string;
 }
 
-const [maxLines, maxLineLength] = [10, 300];
+const maxLineLength = 300;
 const readTimeoutMs = 10_000;
 
 /** Watches the node's pods and records their container crashes, until `signal` is aborted. */
 export function recordCrashLogs(options: CrashLogOptions, signal: AbortSignal): Promise<void> {
   const { clock, log, pods, store } = options;
-  const leases = new TtlLeases(store, clock);
+  const [leases, incidents] = [new TtlLeases(store, clock), new IncidentStore(store, clock)];
   let queue: Promise<void> = Promise.resolve();
   const onPodChange = (pod: Observed<Pod>, previousPod?: Observed<Pod>) => {
     for (const crash of newCrashes(pod, previousPod, clock.now() - retentionSeconds * 1000))
       queue = queue
-        .then(() => (signal.aborted ? undefined : recordCrash(options, leases, pod, crash, signal)))
+        .then(() => (signal.aborted ? undefined : recordCrash(options, leases, incidents, pod, crash, signal)))
         .catch((error: unknown) =>
           log.debug("cannot record a container's last log lines in the event history", { error: describeError(error) }),
         );
@@ -71,20 +79,22 @@ function newCrashes(
 async function recordCrash(
   options: CrashLogOptions,
   leases: TtlLeases,
-  { metadata }: Observed<Pod>,
+  incidents: IncidentStore,
+  pod: Observed<Pod>,
   status: ReadonlyContainerStatus,
   signal: AbortSignal,
 ): Promise<void> {
   const { clock, nodeName, store } = options;
   const termination = lastTermination(status);
   if (termination === undefined) return;
-  const { namespace = "default", name, uid } = metadata;
+  const { namespace = "default", name, uid } = pod.metadata;
   const key = keyBytes(`${historyRecordPrefix}${uid}/${status.name}`);
   const finishedMs = timeMs(termination.finishedAt) ?? clock.now();
   const { kvs } = await store.range({ key, serializable: true });
   const existingEvent = kvs[0] && (JSON.parse(new TextDecoder().decode(kvs[0].value)) as HistoryEvent);
   // After this process restarts, the informer delivers every pod again, so this crash may already be recorded.
   if (existingEvent !== undefined && existingEvent.lastMs >= finishedMs) return;
+  if (!wasInterrupted(pod, status)) await recordContainerFault(incidents, pod, status.name, finishedMs, termination);
   const event: HistoryEvent = {
     namespace,
     kind: "Pod",
@@ -102,7 +112,7 @@ async function recordCrash(
     // `before` counts the occurrences from earlier Event objects. It is 0 because `count` already covers all crashes.
     before: 0,
     lastLines: await readLastLines(options, { namespace, name, uid }, status, signal).catch(() => []),
-    isRun: isRunPod(metadata),
+    isRun: isRunPod(pod.metadata),
   };
   await storeHistoryRecord(store, leases, event);
 }
@@ -119,8 +129,8 @@ async function readLastLines(
     follow: false,
     previous: status.state?.terminated === undefined,
     timestamps: false,
-    tailLines: maxLines,
-    limitBytes: 64 * 1024,
+    tailLines: linesToRead,
+    limitBytes: 1024 * 1024,
   };
   const timeout = abortAfter(clock, readTimeoutMs);
   try {
@@ -128,8 +138,7 @@ async function readLastLines(
     let text = "";
     const chunks = await kubelet.logs(request, AbortSignal.any([signal, timeout.signal]));
     for await (const chunk of chunks) text += decoder.decode(chunk, { stream: true });
-    const lines = text.split("\n").filter((line) => line.trim() !== "");
-    return lines.slice(-maxLines).map((line) => line.slice(0, maxLineLength));
+    return logExcerpt(text.split("\n")).map((line) => line.slice(0, maxLineLength));
   } finally {
     timeout.cancel();
   }

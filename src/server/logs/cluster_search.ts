@@ -59,6 +59,7 @@ const QuerySchema = z.object({
   context: z.coerce.number().int().min(0).max(maxLogContextLines).optional(),
   status: z.string().regex(statusesPattern, "must be statuses such as 5xx or 404,500").optional(),
   groups: flag,
+  distinct: flag,
   follows: flag,
   order: z.enum(["newest", "oldest"]).optional(),
   limit: z.coerce.number().int().min(1).max(maxLogPageLines).optional(),

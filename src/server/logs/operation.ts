@@ -16,6 +16,7 @@ export const searchLogsOperation: Operation<NodeQuery, NodePage> = {
     stream: z.enum(["output", "requests"]).optional(),
     order: z.enum(["newest", "oldest"]).optional(),
     groups: z.boolean().optional(),
+    distinct: z.boolean().optional(),
     follows: z.boolean().optional(),
     hidesRuns: z.boolean().optional(),
     starts: z.array(z.object({ app: z.string(), service: text, atUs: z.number() })),
@@ -25,12 +26,13 @@ export const searchLogsOperation: Operation<NodeQuery, NodePage> = {
       z.object({
         ...{ atUs: z.number(), app: z.string(), service: z.string(), pod: text, container: text },
         ...{ text: z.string(), isContext: z.boolean().optional(), isRun: z.boolean().optional() },
+        repeats: z.object({ count: z.number(), lastMs: z.number() }).optional(),
       }),
     ),
     groups: z.array(
       z.object({
         ...{ status: z.number(), method: z.string(), host: z.string(), path: z.string() },
-        ...{ count: z.number(), firstMs: z.number(), lastMs: z.number() },
+        ...{ count: z.number(), firstMs: z.number(), lastMs: z.number(), totalMs: number },
       }),
     ),
     gaps: z.array(

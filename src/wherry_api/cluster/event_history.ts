@@ -17,3 +17,9 @@ export const runOutputAnnotation = "wherry.io/run-output";
 
 /** The reason of an Event that records which user changed which fields of a workload. */
 export const changeEventReason = "Changed";
+
+/** The reason of an Event about a process that was killed for lack of memory, while its container runs on. */
+export const processKilledReason = "ProcessOOMKilled";
+
+/** The reason of an Event about a node's disk, which was full from the Event's first time to its last. */
+export const diskFullReason = "DiskWasFull";

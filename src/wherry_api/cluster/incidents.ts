@@ -1,4 +1,4 @@
-/** Incidents: the findings, releases and stops of servers that the event history keeps for 90 days. */
+/** Incidents: the findings, crashes, releases and stops of servers that the event history keeps for 90 days. */
 import { historyPath } from "./event_history.ts";
 
 export const incidentDays = 90;
@@ -10,6 +10,11 @@ export const incidentIds = {
   serversOff: "ServersOff",
   /** Wherry did not run, or had no quorum, so it recorded no findings. */
   notWatched: "NotWatched",
+  crash: "Crashed",
+  /** The kernel killed a container, or one of its processes. */
+  outOfMemory: "OutOfMemory",
+  /** The disk of a server that runs the app had no room. */
+  fullDisk: "DiskWasFull",
 } as const;
 
 export interface Incident {
@@ -25,6 +30,8 @@ export interface Incident {
   readonly startMs: number;
   /** Absent while it lasts. A release ends when it got its outcome. */
   readonly endMs?: number | undefined;
+  /** How often a crash or a kill was repeated from the start to the end (default: once). */
+  readonly count?: number | undefined;
 }
 
 /** An earlier release answers with Events, and so without `incidents`. */

@@ -33,6 +33,11 @@ export interface LogQuery {
   readonly status?: string | undefined;
   /** If true, all matching requests are counted in `groups`, and no lines are returned. */
   readonly groups?: boolean | undefined;
+  /**
+   * If true, lines that differ only in numbers and the like are returned once, and a long log is only sampled. The
+   * patterns and the context are ignored. An earlier release returns an ordinary page.
+   */
+  readonly distinct?: boolean | undefined;
   /** Which end of the period the page is taken from (default: "newest"). */
   readonly order?: "newest" | "oldest" | undefined;
   /** The size of the page (default: 200). Lines of one instant are never split, so it can be exceeded. */
@@ -57,6 +62,8 @@ export interface LogLine {
   /** Has no control characters except tabs. */
   readonly text: string;
   readonly isContext?: boolean | undefined;
+  /** Set for a `distinct` query: the number of such lines, and the time of the last. */
+  readonly repeats?: { readonly count: number; readonly lastMs: number } | undefined;
   readonly request?: LoggedRequest | undefined;
 }
 
@@ -74,6 +81,8 @@ export interface LoggedRequest {
 
 export interface RequestGroup extends Pick<LoggedRequest, "status" | "method" | "host" | "path"> {
   readonly count: number;
+  /** The sum of their durations. An earlier release omits it. */
+  readonly totalMs?: number | undefined;
   readonly firstMs: number;
   readonly lastMs: number;
 }

@@ -3,7 +3,6 @@ import assert from "node:assert/strict";
 import { join } from "node:path";
 import type { Locator } from "playwright-core";
 import { browserHost, browserOn } from "../../e2e/support/browser_host.ts";
-import { eventually } from "../../e2e/support/command.ts";
 import type { Lab } from "./lab.ts";
 import { wordpressDomain } from "./sites.ts";
 
@@ -40,16 +39,7 @@ export async function findInBrowser(lab: Lab, failedComments: number): Promise<v
     }
     assert.fail(`no period has the request ${request}`);
   };
-  const findLine = (text: string) =>
-    eventually(
-      `the line "${text}"`,
-      async () => {
-        if ((await period.getByRole("log").textContent())?.includes(text)) return true;
-        await period.getByRole("button", { name: "Show older lines" }).click({ timeout: 5000 });
-        return false;
-      },
-      120_000,
-    );
+  const findLine = (text: string) => shows(period.locator(".new-lines"), text);
   await selectPeriod(new RegExp(`/wp-comments-post.php${failedComments} with status 500`));
   await findLine("Lock wait timeout exceeded");
   await picture("table-lock");

@@ -8,7 +8,7 @@ import type { Observed } from "../../../kinds/kind.ts";
 import type { Cli } from "../../cli.ts";
 import { withLastKnownState } from "../../client/last_known_state.ts";
 import { UsageError } from "../../errors.ts";
-import { parseInteger, selectorOption, timeParser } from "../../flags.ts";
+import { parseInteger, parsePeriodFlags, selectorOption } from "../../flags.ts";
 import { chooseContainer, isPod, podsOf } from "../../objects/pod_owner.ts";
 import { parsePodTarget } from "../../objects/resource_args.ts";
 
@@ -34,10 +34,9 @@ export function define(baseCli: Cli) {
     .option(
       "--since <time>",
       'Start at this time, such as 12h, 23:15 or "yesterday 9pm". For an app, this includes replaced containers',
-      timeParser(nowMs),
     )
     .option("--since-time <time>", "Print only lines after this time (RFC 3339)")
-    .option("--until <time>", "Search the last 7 days up to this time", timeParser(nowMs))
+    .option("--until <time>", "Search the last 7 days up to this time")
     .option("--grep <text>", "Search for lines that contain this text, in any case")
     .option("-E, --regex <pattern>", "Search for lines that match this regular expression; (?i) ignores case")
     .option(
@@ -56,7 +55,9 @@ export function define(baseCli: Cli) {
       "after",
       "\nExamples:\n  wherry logs shop --tail 50\n  wherry logs -f shop/worker\n  wherry logs shop --since 12h --until 11h --grep error -C 3\n  wherry logs shop --requests --status 5xx --since yesterday\n  wherry logs -n monitoring --since 2d\n  wherry logs -f deployment/web",
     )
-    .action(async (target, container, flags) => {
+    .action(async (target, container, typed) => {
+      const period = parsePeriodFlags(typed, nowMs());
+      const flags = { ...typed, since: period.sinceMs, until: period.untilMs };
       const cli = withLastKnownState(baseCli);
       const sinceMs = flags.since ?? (flags.sinceTime ? Date.parse(flags.sinceTime) : undefined);
       if (Number.isNaN(sinceMs)) throw new UsageError("--since-time must be a time such as 2026-01-02T13:23:37Z");

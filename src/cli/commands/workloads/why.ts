@@ -13,7 +13,6 @@ import type { Observation, WorkloadView } from "../../../health/diagnosis/observ
 import { diagnosePodDeletedByHold } from "../../../health/diagnosis/storage/held_volumes.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
-import { parseTypedTime, typedTimeExamples } from "../../../lib/typed_time.ts";
 import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import { inNamespace } from "../../apps/find_app.ts";
 import { lookUpSelection, selectInstead, UnknownServiceError } from "../../apps/selection.ts";
@@ -21,6 +20,7 @@ import { explainApp, type WhyOptions } from "../../apps/why.ts";
 import type { Cli } from "../../cli.ts";
 import { withLastKnownState } from "../../client/last_known_state.ts";
 import { UsageError } from "../../errors.ts";
+import { parsePeriodFlags } from "../../flags.ts";
 import { printable } from "../../output/table.ts";
 import { textWidth } from "../../output/word_wrap.ts";
 import { printableLines } from "../../sources/source_details.ts";
@@ -46,11 +46,12 @@ export function define(baseCli: Cli) {
       "after",
       "\nExamples:\n  wherry why shop\n  wherry why shop --since 7d\n  wherry why shop/worker\n  wherry why pod/web-0 -n shop\n  wherry why node/n1",
     )
-    .action(async (args, { output, since, until }) => {
+    .action(async (args, flags) => {
+      const { output, since, until } = flags;
       if (args.length === 0) throw new UsageError("specify what to diagnose: wherry why APP, POD or NODE");
       const cli = withLastKnownState(baseCli);
       const nowMs = cli.env.clock.now();
-      const [sinceMs, untilMs] = [parseTime("--since", since, nowMs), parseTime("--until", until, nowMs)];
+      const { sinceMs, untilMs } = parsePeriodFlags(flags, nowMs);
       if (sinceMs !== undefined && sinceMs >= Math.min(untilMs ?? nowMs, nowMs))
         throw new UsageError(`--since ${since} is not before ${until === undefined ? "now" : `--until ${until}`}`);
       await explain(cli, args, { isJson: output === "json", sinceMs, untilMs });
@@ -92,13 +93,6 @@ async function diagnoseWithLimits(cli: Cli, input: Observation): Promise<Diagnos
     ({ finding, command }): Cause => ({ id: "ConnectionRefused", summary: finding, remedy: { text: "Run", command } }),
   );
   return { ...diagnosis, healthy: diagnosis.healthy && causes.length === 0, causes: [...diagnosis.causes, ...causes] };
-}
-
-function parseTime(flag: string, text: string | undefined, nowMs: number): number | undefined {
-  if (text === undefined) return undefined;
-  const ms = parseTypedTime(text, nowMs);
-  if (ms === undefined) throw new UsageError(`${flag} ${JSON.stringify(text)} is not a time: use ${typedTimeExamples}`);
-  return ms;
 }
 
 /** Tries an object in the current namespace, then an app, and then an object that was deleted. */

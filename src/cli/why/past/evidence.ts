@@ -1,42 +1,20 @@
-/** Picks from an app's events and log lines what may explain a period of trouble. Pure. */
+/** Picks from an app's events what may explain a period of trouble. Pure. */
 
 import { inOwnerWords } from "../../../health/diagnosis/owner_words.ts";
-import { minuteMs, type Period } from "../../../health/diagnosis/past.ts";
+import { isExit, minuteMs, type Period } from "../../../health/diagnosis/past.ts";
 import { lastSeenMs } from "../../../health/diagnosis/pod_view.ts";
 import type { Event } from "../../../kinds/core/event_versions.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { changeEventReason, crashReason } from "../../../wherry_api/cluster/event_history.ts";
 import { type Incident, incidentIds } from "../../../wherry_api/cluster/incidents.ts";
-import type { LogLine } from "../../../wherry_api/metrics/logs.ts";
-import { checkUserAgent } from "../../../wherry_api/networking/checks.ts";
 
 export interface Step {
   readonly atMs: number;
   readonly text: string;
   /** How often it happened. */
   readonly count: number;
-  /** A release, an outage, a failover or a lost quorum. */
+  /** A release, an outage, a fault or a lost quorum. */
   readonly isMajor?: boolean;
-}
-
-/** Lines that differ only in numbers and IDs are counted as one. */
-export interface LoggedError extends Step {
-  readonly service: string;
-}
-
-const maxErrors = 4;
-
-/** The most frequent errors. Each service's first comes before any second, so that noise hides no cause. */
-export function summarizeErrors(lines: readonly LogLine[]): LoggedError[] {
-  const patternOf = ({ service, text }: LogLine) => `${service} ${text.replace(/[\da-f-]{8,}|\d+/gi, "#")}`;
-  const own = lines.filter(({ text }) => !text.includes(checkUserAgent));
-  const errors = [...Map.groupBy(own, patternOf).values()]
-    .flatMap(([first, ...repeats]) =>
-      first ? { atMs: first.atMs, service: first.service, text: first.text, count: 1 + repeats.length } : [],
-    )
-    .sort((a, b) => b.count - a.count);
-  const firsts = [...Map.groupBy(errors, ({ service }) => service).values()].flatMap((all) => all.slice(0, 1));
-  return [...new Set([...firsts, ...errors])].slice(0, maxErrors);
 }
 
 const leadMs = 10 * minuteMs;
@@ -73,6 +51,8 @@ export function eventSteps(
     const [atMs] = times;
     if (atMs === undefined) return [];
     const step = { atMs, count: times.length > 1 ? count : 1 };
+    // An incident tells the crash, unless an earlier release saw it, or Docker's restart caused it.
+    if (reason === crashReason && incidents.some((one) => isExit(one) && one.name === workload)) return [];
     if (reason === crashReason || reason === "Evicted")
       return [{ ...step, text: `${workload}: ${inOwnerWords(message)}` }];
     // This is all that a drain leaves in the app's namespace. It follows a start in the same second.

@@ -4,16 +4,19 @@ import {
   counted,
   durationText,
   incidentsAround,
+  incidentText,
+  isExit,
+  isQuiet,
   isToldByCounts,
-  slackMs,
   timeTexts,
   troubleText,
   uptimeText,
 } from "../../../health/diagnosis/past.ts";
+import { logStartMs, slownessText, uncomparedText } from "../../../health/diagnosis/period_logs.ts";
 import { incidentIds } from "../../../wherry_api/cluster/incidents.ts";
-import { describeLogGap } from "../../../wherry_api/metrics/logs.ts";
+import { describeLogGap, type RequestGroup } from "../../../wherry_api/metrics/logs.ts";
 import { wrapText } from "../../output/word_wrap.ts";
-import { selectSteps } from "./evidence.ts";
+import { type Step, selectSteps } from "./evidence.ts";
 import type { ExplainedTrouble, Past } from "./read_past.ts";
 
 export interface PastTextOptions {
@@ -27,7 +30,12 @@ export interface PastTextOptions {
   readonly command: (verb: string, ...flags: string[]) => string;
 }
 
-const [maxSteps, maxPaths, maxOtherIncidents, maxLineLength] = [12, 5, 20, 300];
+const [maxSteps, maxPaths, maxNewLines, maxOtherIncidents, maxLineLength] = [12, 5, 5, 20, 300];
+const row = (count: number, text: string) =>
+  `${String(count).padStart(9)}  ${text.length > maxLineLength ? `${text.slice(0, maxLineLength)}...` : text}`;
+const pathText = ({ method, host, path }: RequestGroup) => `${method} ${host}${path}`;
+const slowRows = (paths: readonly RequestGroup[]) =>
+  paths.slice(0, maxPaths).map((one) => row(one.count, `${pathText(one)} (${slownessText(one)})`));
 const flagTime = (ms: number) => `${new Date(ms).toISOString().slice(0, 19)}Z`;
 
 /** Returns the paragraphs. There are none if nothing happened, unless the user asked. */
@@ -36,27 +44,41 @@ export function pastSections(past: Past, options: PastTextOptions): string[] {
   const { time, period } = timeTexts(timeZone);
   const { troubles, smallerTroubles, uptime, missing } = past;
   const told = new Set(troubles.flatMap((trouble) => incidentsAround(past.incidents, trouble)));
-  const others = past.incidents
+  const untold = past.incidents
     .filter((one) => !told.has(one) && !isToldByCounts(one))
     .filter(({ id, endMs }) => isAsked || (endMs !== undefined && id !== incidentIds.release));
+  // A fault that comes back takes one line, with the time of its last occurrence.
+  const others = [...Map.groupBy(untold, (one) => (isExit(one) ? one.text : one)).values()]
+    .flatMap((same) => same.slice(-1).map((last) => ({ ...last, same })))
+    .sort((a, b) => a.startMs - b.startMs);
   const hasNews = troubles.length + others.length > 0;
   const span = past.endMs >= nowMs ? `In the last ${durationText(nowMs - past.startMs)}` : `From ${period(past)}`;
   const sections = troubles.map((trouble) => troubleLines(trouble, options));
   if (hasNews) sections.unshift([`${span} (time zone: ${timeZone}):`]);
   else if (isAsked) sections.push([`${span}, no outage or failed request was recorded.`]);
-  if (smallerTroubles.length > 0) {
-    const failures = smallerTroubles.reduce((sum, one) => sum + one.failures, 0);
-    const text = `${counted(smallerTroubles.length, "smaller period")} with ${counted(failures, "failed request")}`;
+  const smaller = smallerTroubles.filter((one) => !isQuiet(one));
+  if (smaller.length > 0) {
+    const failures = smaller.reduce((sum, one) => sum + one.failures, 0);
+    const text = `${counted(smaller.length, "smaller period")} with ${counted(failures, "failed request")}`;
     sections.push(wrapText(`Not shown: ${text}. To see them, narrow --since and --until.`, width));
   }
-  const otherLines = others.slice(-maxOtherIncidents).flatMap(({ id, startMs, endMs, text }) => {
+  const otherLines = others.slice(-maxOtherIncidents).flatMap((one) => {
+    const { id, startMs, endMs, text, same } = one;
     const length = endMs === undefined ? "not resolved" : `for ${durationText(endMs - startMs)}`;
-    const line = id === incidentIds.release ? text : `${inOwnWords(text)} (${length})`;
+    const count = same.reduce((sum, { count = 1 }) => sum + count, 0);
+    const since = same.length > 1 ? `, first on ${time(same[0]?.startMs ?? startMs)}` : "";
+    const line =
+      id === incidentIds.release || isExit(one)
+        ? incidentText({ text, count }) + since
+        : `${inOwnWords(text)} (${length})`;
     return wrapText(line, width, "      ", `  ${time(startMs)}  `);
   });
   if (others.length > maxOtherIncidents) otherLines.unshift(`  (${others.length - maxOtherIncidents} more in -o json)`);
   if (others.length > 0)
     sections.push([troubles.length > 0 ? "Other events" : "No outage or failed request", ...otherLines]);
+  const toldPaths = troubles.flatMap(({ slowPaths }) => slowPaths.map(pathText));
+  const slow = slowRows(past.slowPaths.filter((one) => !toldPaths.includes(pathText(one))));
+  if (slow.length > 0) sections.push(["Slow requests", ...slow]);
   const hasEarlierOutages = !isAsked && (uptime?.outages ?? 0) > troubles.filter(({ downMs }) => downMs > 0).length;
   if (uptime !== undefined && (isAsked || uptime.downMs > 0))
     sections.push([
@@ -70,47 +92,46 @@ export function pastSections(past: Past, options: PastTextOptions): string[] {
 
 function troubleLines(trouble: ExplainedTrouble, options: PastTextOptions): string[] {
   const { width, inOwnWords, command } = options;
-  const { startMs, endMs, steps, failedPaths, errors, logGaps, downMs } = trouble;
+  const { startMs, endMs, steps, failedPaths, logGaps, cause } = trouble;
   const { time, near, period } = timeTexts(options.timeZone);
   const block = (title: string, lines: readonly string[]) => (lines.length === 0 ? [] : [`  ${title}`, ...lines]);
-  const countWidth = Math.max(5, ...[...failedPaths, ...errors].map(({ count }) => String(count).length));
-  const row = (count: number, text: string) =>
-    `    ${String(count).padStart(countWidth)}  ${text.length > maxLineLength ? `${text.slice(0, maxLineLength)}...` : text}`;
   // The causes come before the first failure, and what follows is often the same again.
   const firstStep = Math.max(0, steps.findLastIndex(({ atMs }) => atMs < startMs) - 2);
   const shownSteps = selectSteps(steps.slice(firstStep), maxSteps);
   const otherSteps = steps.length - shownSteps.length;
   const sumOf = (paths: typeof failedPaths) => paths.reduce((sum, { count }) => sum + count, 0);
   const [otherFailures, unlisted] = [sumOf(failedPaths.slice(maxPaths)), trouble.failures - sumOf(failedPaths)];
-  const sinceMs = startMs - (downMs > 0 ? slackMs : 0);
+  const stepLines = ({ atMs, text, count }: Step) => {
+    const start = `    ${near(atMs, startMs)}  `;
+    return wrapText(incidentText({ text: inOwnWords(text), count }), width, " ".repeat(start.length), start);
+  };
+  const errors = trouble.errors.slice(0, maxNewLines);
+  const uncompared = trouble.uncompared.filter((name) => errors.some(({ service }) => service === name));
+  const notes = [
+    ...(uncompared.length > 0 ? [uncomparedText(uncompared)] : []),
+    ...logGaps.map((gap) => describeLogGap(gap, time)),
+  ];
   return [
     `${period(trouble)}: ${troubleText(trouble)}`,
+    ...block(
+      "Likely cause",
+      cause && !isQuiet(trouble) ? stepLines({ atMs: cause.startMs, text: cause.text, count: cause.count ?? 1 }) : [],
+    ),
     ...block("What happened", [
-      ...shownSteps.flatMap(({ atMs, text, count }) => {
-        const start = `    ${near(atMs, startMs)}  `;
-        return wrapText(
-          inOwnWords(text) + (count > 1 ? ` (${count} times)` : ""),
-          width,
-          " ".repeat(start.length),
-          start,
-        );
-      }),
+      ...shownSteps.flatMap(stepLines),
       ...(otherSteps > 0 ? [`    (${otherSteps} more in -o json)`] : []),
     ]),
     ...block("Failed requests", [
-      ...failedPaths
-        .slice(0, maxPaths)
-        .map((one) => row(one.count, `${one.method} ${one.host}${one.path} (${one.status})`)),
+      ...failedPaths.slice(0, maxPaths).map((one) => row(one.count, `${pathText(one)} (${one.status})`)),
       ...(otherFailures === 0 ? [] : [row(otherFailures, "on other paths")]),
       ...(unlisted > 0 ? [row(unlisted, "not listed: the request log may have been off, or incomplete")] : []),
     ]),
+    ...block("Slow requests", slowRows(trouble.slowPaths)),
     ...block(
-      "Errors in the log",
+      "New in the log",
       errors.map(({ count, service, text }) => row(count, `${service} | ${text}`)),
     ),
-    ...[...new Set(logGaps.map((gap) => describeLogGap(gap, time)))].flatMap((text) =>
-      wrapText(`Note: ${text}`, width, "    ", "  "),
-    ),
-    `  Full log: ${command("logs", "--since", flagTime(sinceMs), "--until", flagTime(endMs + 1000))}`,
+    ...[...new Set(notes)].flatMap((text) => wrapText(`Note: ${text}`, width, "    ", "  ")),
+    `  Full log: ${command("logs", "--since", flagTime(logStartMs(trouble)), "--until", flagTime(endMs + 1000))}`,
   ];
 }

@@ -1,18 +1,17 @@
-/** Reads an app's incidents and failed requests, and for the worst periods their paths and errors. */
+/** Reads an app's incidents and failed requests, and for the worst periods their paths and new log lines. */
 
 import { objectName } from "../../../apps/compose/names.ts";
 import { releaseIncidents } from "../../../apps/deploy/releases/incidents.ts";
 import { describeError } from "../../../env/log.ts";
 import {
   dayMs,
-  errorPattern,
   incidentsAround,
   incidentsOf,
+  isFault,
   minuteMs,
   overlaps,
   type Period,
   periodOf,
-  slackMs,
   type Trouble,
   troublesOf,
   type Uptime,
@@ -21,13 +20,13 @@ import {
   withReleases,
   worstFirst,
 } from "../../../health/diagnosis/past.ts";
+import { type LogSearch, type NewLine, readNewLines, readSlowPaths } from "../../../health/diagnosis/period_logs.ts";
 import { isForbidden, isNotFound } from "../../../kinds/meta/status_error.ts";
 import { type Incident, type IncidentList, incidentIds, incidentsUrl } from "../../../wherry_api/cluster/incidents.ts";
 import { type AppSeries, appSeriesUrl, seriesRetentionDays } from "../../../wherry_api/metrics/app_series.ts";
 import {
   type LogGap,
   type LogPage,
-  type LogQuery,
   logSearchParams,
   logsPath,
   type RequestGroup,
@@ -35,13 +34,17 @@ import {
 import type { AppState } from "../../apps/state.ts";
 import type { Cli } from "../../cli.ts";
 import { readEventHistory } from "../../client/event_history.ts";
-import { eventSteps, type LoggedError, mergeSteps, type Step, summarizeErrors } from "./evidence.ts";
+import { eventSteps, mergeSteps, type Step } from "./evidence.ts";
 
 export interface ExplainedTrouble extends Trouble {
   /** The changes and findings shortly before and in the period, oldest first. */
   readonly steps: readonly Step[];
   readonly failedPaths: readonly RequestGroup[];
-  readonly errors: readonly LoggedError[];
+  readonly slowPaths: readonly RequestGroup[];
+  /** The log lines that are new in the period. */
+  readonly errors: readonly NewLine[];
+  /** The services without an earlier log. */
+  readonly uncompared: readonly string[];
   readonly logGaps: readonly LogGap[];
 }
 
@@ -52,13 +55,17 @@ export interface Past extends Period {
   readonly smallerTroubles: readonly Trouble[];
   /** All releases and findings that overlap the period. */
   readonly incidents: readonly Incident[];
+  /** Those of the whole period, if it was asked for. */
+  readonly slowPaths: readonly RequestGroup[];
   /** What could not be read, each as a clause. */
   readonly missing: readonly string[];
 }
 
 export type PastSubject = Pick<AppState, "id" | "record" | "workloads" | "releases">;
 
-const maxErrorLines = 2000;
+/** How many periods of trouble are explained. Each takes up to four searches of the logs. */
+const maxExplained = { byDefault: 3, onRequest: 10 };
+const maxNewLines = 20;
 const hourMs = 60 * minuteMs;
 
 export class PastReader {
@@ -74,14 +81,14 @@ export class PastReader {
   }
 
   /** Never rejects, because the diagnosis of the present must not depend on the history. */
-  async read(within: Period, maxExplained: number): Promise<Past> {
+  async read(within: Period, isAsked: boolean): Promise<Past> {
     const nowMs = this.#cli.env.clock.now();
     const { namespace } = this.#state.id;
     const [list, series] = await Promise.all([this.#readIncidents(within, nowMs), this.#readSeries(within, nowMs)]);
     const { incidents = [] } = list;
     const troubles = troublesOf(series, incidents, within, nowMs);
     const worst = worstFirst(troubles)
-      .slice(0, maxExplained)
+      .slice(0, isAsked ? maxExplained.onRequest : maxExplained.byDefault)
       .sort((a, b) => a.startMs - b.startMs);
     const { api } = await this.#cli.session();
     const events = worst[0] && (await readEventHistory(api, namespace, worst[0].startMs - hourMs).catch(() => []));
@@ -90,13 +97,16 @@ export class PastReader {
     for (const trouble of worst) {
       const around = incidentsAround(incidents, trouble);
       const steps = mergeSteps([
-        ...around.map(({ id, startMs, text, isOutage }) => ({
-          ...{ atMs: startMs, text, count: 1 },
-          isMajor: isOutage || [incidentIds.release, incidentIds.notWatched, "FailedOver"].includes(id),
-        })),
+        ...around
+          .filter((one) => one !== trouble.cause)
+          .map((one) => ({
+            ...{ atMs: one.startMs, text: one.text, count: one.count ?? 1 },
+            isMajor:
+              one.isOutage || isFault(one) || one.id === incidentIds.release || one.id === incidentIds.notWatched,
+          })),
         ...eventSteps(events ?? [], this.#state.workloads, around, trouble),
       ]);
-      explained.push({ ...trouble, steps, ...(await this.#readLogs(trouble)) });
+      explained.push({ ...trouble, steps, ...(await this.#readLogs(trouble, around)) });
     }
     return {
       ...within,
@@ -104,6 +114,7 @@ export class PastReader {
       troubles: explained,
       smallerTroubles: troubles.filter((one) => !worst.includes(one)),
       incidents: incidents.filter((one) => overlaps(periodOf(one, nowMs), within)),
+      slowPaths: isAsked ? await readSlowPaths(this.#search, within) : [],
       missing: [...this.#missing],
     };
   }
@@ -145,17 +156,19 @@ export class PastReader {
     return parts;
   }
 
-  async #readLogs({ startMs, endMs, failures, downMs }: Trouble) {
+  readonly #search: LogSearch = (query) => {
     const { namespace, app, names: services } = this.#selection();
-    const search = (query: Partial<LogQuery>) => {
-      const params = logSearchParams({ namespace, app, services, sinceMs: startMs, untilMs: endMs, ...query });
-      return this.#get<LogPage>("logs", `${logsPath}?${params}`);
-    };
-    const requests = failures === 0 ? undefined : await search({ stream: "requests", status: "5xx", groups: true });
-    const sinceMs = startMs - (downMs > 0 ? slackMs : 0);
-    const output = await search({ regex: errorPattern, sinceMs, order: "oldest", limit: maxErrorLines });
-    const logGaps = [...(requests?.gaps ?? []), ...(output?.gaps ?? [])];
-    return { failedPaths: requests?.groups ?? [], errors: summarizeErrors(output?.lines ?? []), logGaps };
+    return this.#get<LogPage>("logs", `${logsPath}?${logSearchParams({ namespace, app, services, ...query })}`);
+  };
+
+  async #readLogs(trouble: Trouble, incidents: readonly Incident[]) {
+    const { startMs: sinceMs, endMs: untilMs, failures } = trouble;
+    const failed = { stream: "requests", status: "5xx", groups: true, sinceMs, untilMs } as const;
+    const requests = failures === 0 ? undefined : await this.#search(failed);
+    const slowPaths = await readSlowPaths(this.#search, trouble);
+    const { lines, uncompared, gaps } = await readNewLines(this.#search, trouble, incidents);
+    const logGaps = [...(requests?.gaps ?? []), ...gaps];
+    return { failedPaths: requests?.groups ?? [], slowPaths, errors: lines.slice(0, maxNewLines), uncompared, logGaps };
   }
 
   async #get<T>(subject: string, url: string): Promise<T | undefined> {

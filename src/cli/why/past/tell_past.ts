@@ -16,9 +16,6 @@ export interface AskedPeriod {
   readonly untilMs: number | undefined;
 }
 
-/** How many periods of trouble are explained. Each takes two searches of the logs. */
-const maxExplained = { byDefault: 3, onRequest: 10 };
-
 export async function tellPast(
   cli: Cli,
   subject: PastSubject,
@@ -31,7 +28,7 @@ export async function tellPast(
   const endMs = Math.min(untilMs ?? nowMs, nowMs);
   const within = { startMs: Math.max(sinceMs ?? endMs - dayMs, nowMs - incidentDays * dayMs), endMs };
   const reader = new PastReader(cli, subject, isOneService);
-  const past = await reader.read(within, isAsked ? maxExplained.onRequest : maxExplained.byDefault);
+  const past = await reader.read(within, isAsked);
   const [width, timeZone] = [textWidth(terminal), clock.timeZone ?? "UTC"];
   return {
     past,

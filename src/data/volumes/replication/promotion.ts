@@ -20,6 +20,7 @@ export interface PromotionDetails {
   /** For each volume, the snapshot from which the new holder creates its writable data. */
   readonly snapshots: readonly (string | undefined)[];
   readonly dataAgeMs?: number;
+  readonly lostAt?: string;
 }
 
 /**
@@ -29,7 +30,7 @@ export interface PromotionDetails {
 export function promotionRecords(
   members: readonly VolumeRecord[],
   holder: string,
-  { kind, nowMs, snapshots, dataAgeMs }: PromotionDetails,
+  { kind, nowMs, snapshots, dataAgeMs, lostAt }: PromotionDetails,
 ): VolumeRecord[] {
   const [first, ...otherMembers] = members;
   if (first === undefined) return [];
@@ -52,6 +53,7 @@ export function promotionRecords(
     promotion: {
       from: record.holder,
       at: formatTime(nowMs),
+      lostAt,
       kind,
       snapshot: snapshots[0],
       followers: followers.length === 0 ? undefined : followers,

@@ -332,3 +332,39 @@ test("a recovered app still shows a crash from days ago and its last log lines",
   };
   expect(diagnose(observeShop({ observation: { pastEvents: [failedCreateEvent] } })).causes).toEqual([]);
 });
+
+test("a health check that failed during a start is not blamed once the container is ready", () => {
+  const { causes } = diagnose(
+    observeShop({
+      container: { readinessProbe: { exec: { command: ["pg_isready"] } } },
+      containerStatus: { ...crashing({}), restartCount: 1, ready: true, started: true, state: { running: {} } },
+      status: { conditions: [{ type: "Ready", status: "True" }] },
+      events: [["Pod", "shop-1", "Unhealthy", "Readiness probe failed: no response"]],
+    }),
+  );
+  expect(causes.map(({ id }) => id)).not.toContain("FailingProbe");
+});
+
+test("the wait for a port is no failed health check", () => {
+  const { timeline } = diagnose(
+    observeShop({
+      container: { startupProbe: { tcpSocket: { port: 80 }, failureThreshold: 1_000_000 } },
+      events: [["Pod", "shop-1", "Unhealthy", "Startup probe failed: dial tcp"]],
+    }),
+  );
+  expect(JSON.stringify(timeline)).not.toContain("dial tcp");
+});
+
+test.each([
+  [5e9, "wherry volume list -A"],
+  [5e8, "wherry images prune"],
+])("a full disk names its largest volume, of %d bytes", (usedBytes, command) => {
+  const conditions = ["Ready", "DiskPressure"].map((type) => ({ type, status: "True" }));
+  const observation = {
+    subject: { kind: "Node", typeName: "node", name: "n1" },
+    nodes: [{ metadata: { name: "n1" }, spec: {}, status: { conditions, capacity: { "ephemeral-storage": "6G" } } }],
+    largestVolume: { name: "pv1", namespace: "blog", claim: "uploads", usedBytes },
+  };
+  const [cause] = diagnose(observeShop({ observation })).causes;
+  expect(cause).toMatchObject({ summary: expect.stringContaining("blog/uploads"), remedy: { command } });
+});

@@ -1,5 +1,7 @@
 import type { Node } from "../../../kinds/core/node.ts";
 import type { Observed } from "../../../kinds/kind.ts";
+import { integerValue, parseQuantity } from "../../../kinds/machinery/quantity.ts";
+import { formatBytes } from "../../../lib/byte_size.ts";
 import { wherryCommand } from "../command_text.ts";
 import type { Cause } from "../diagnosis.ts";
 import type { Observation } from "../observation.ts";
@@ -26,7 +28,7 @@ export function nodeCauses(observation: Observation): Cause[] {
     );
   return [
     ...removedNodeCauses,
-    ...relevantNodes.flatMap((node) => [...unavailableNodeCauses(node), ...diskPressureCauses(node)]),
+    ...relevantNodes.flatMap((node) => [...unavailableNodeCauses(node), ...diskPressureCauses(node, observation)]),
   ];
 }
 
@@ -72,16 +74,27 @@ function unavailableNodeCauses(node: Observed<Node>): Cause[] {
   ];
 }
 
-function diskPressureCauses(node: Observed<Node>): Cause[] {
-  const pressure = findCondition(node, "DiskPressure");
-  if (pressure?.status !== "True") return [];
-  const { name } = node.metadata;
+export const hasDiskPressure = (node: Observed<Node>) => findCondition(node, "DiskPressure")?.status === "True";
+
+function diskPressureCauses(node: Observed<Node>, { largestVolume }: Observation): Cause[] {
+  if (!hasDiskPressure(node)) return [];
+  const { name, namespace, claim = name, usedBytes = 0 } = largestVolume ?? {};
+  const diskBytes = integerValue(parseQuantity(node.status.capacity?.["ephemeral-storage"] ?? "0"));
+  const share = `${formatBytes(usedBytes)}${diskBytes > 0 ? ` of ${formatBytes(diskBytes)}` : ""}`;
+  const largest =
+    usedBytes > 0 ? `. Its largest volume is ${namespace ? `${namespace}/` : ""}${claim}, with ${share}` : "";
   return [
     {
       id: "DiskFull",
-      summary: `the disk of the node ${name} is nearly full`,
-      evidence: pressure.message,
-      remedy: { text: "Remove unused images", command: wherryCommand(["images", "prune"]) },
+      summary: `the disk of the node ${node.metadata.name} is nearly full${largest}`,
+      evidence: findCondition(node, "DiskPressure")?.message,
+      remedy:
+        usedBytes > diskBytes / 4
+          ? {
+              text: "Delete files in that volume, or enlarge the disk. To see the size of each volume, run",
+              command: wherryCommand(["volume", "list", "-A"]),
+            }
+          : { text: "Remove unused images", command: wherryCommand(["images", "prune"]) },
     },
   ];
 }

@@ -24,6 +24,8 @@ export function probeCause(
   const wasKilledByProbe = eventsOf(observation, "Pod", pod.metadata.name, "Killing").some(({ message = "" }) =>
     message.includes("probe"),
   );
+  // A ready container passes its probes, so their failures are from its start.
+  if (status.ready && !wasKilledByProbe) return undefined;
   const hasExited = lastTermination(status) !== undefined && !wasKilledByProbe && !wasInterrupted(pod, status);
   if (hasExited && (status.state?.running === undefined || (status.started === false && hasCrashed(status))))
     return undefined;

@@ -2,6 +2,7 @@ import type { PodSpec } from "../../../kinds/core/pod/spec.ts";
 import { firstDifference } from "../../../kinds/machinery/equality.ts";
 import { timeMs } from "../../../kinds/meta/timestamp.ts";
 import type { DeepReadonly } from "../../../kinds/schema.ts";
+import { isAddedStartupProbe } from "../closed_ports.ts";
 import type { TimelineStep } from "../diagnosis.ts";
 import { terminationText } from "../exit_code.ts";
 import type { Observation } from "../observation.ts";
@@ -14,6 +15,7 @@ import { relatedNameMatcher } from "./event_history.ts";
  */
 const omittedReasons = new Set([
   "BackOff",
+  "BackoffLimitExceeded",
   "Created",
   "NodeNotReady",
   "Pulled",
@@ -138,7 +140,12 @@ function eventSteps(observation: Observation): TimelineStep[] {
   const reportedTerminations = new Set(
     pods.flatMap((pod) => terminationSteps(pod).map(({ text }) => `${pod.metadata.name} ${text}`)),
   );
+  // Wherry's own probe for an open port fails in every normal start.
+  const hasOnlyAddedProbes = observation.workload?.template.containers.every(
+    (one) => !one.livenessProbe && !one.readinessProbe && (!one.startupProbe || isAddedStartupProbe(one.startupProbe)),
+  );
   return (pastEvents.length === 0 ? events : pastEvents)
+    .filter(({ reason }) => reason !== "Unhealthy" || !hasOnlyAddedProbes)
     .filter(
       ({ involvedObject, reason }) => belongsToSubject(involvedObject.name ?? "") && !omittedReasons.has(reason ?? ""),
     )

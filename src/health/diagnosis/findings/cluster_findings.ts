@@ -165,6 +165,10 @@ function memberDiskFullFindings({ servers }: ClusterSnapshot): Finding[] {
   );
 }
 
+/** When the node last renewed its Lease, by its own clock. */
+export const lastContactMs = (leases: ClusterSnapshot["leases"], node: string | undefined) =>
+  timeMs(leases.find(({ metadata }) => metadata.name === node)?.spec.renewTime);
+
 function nodeFindings({ metadata: { name }, status, spec }: Observed<Node>): Finding[] {
   const condition = (type: string) => status.conditions?.find((one) => one.type === type);
   const ready = condition("Ready");

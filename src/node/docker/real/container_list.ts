@@ -2,6 +2,7 @@
  * Lists and inspects this cluster's containers. Inspection results are cached, so that listing rarely has to inspect a
  * container.
  */
+
 import { type Clock, sleep } from "../../../env/clock.ts";
 import { labels } from "../../container/names.ts";
 import type { ObservedContainer, ObservedSandbox } from "../../container/runtime.ts";
@@ -16,6 +17,7 @@ import {
   observedSandbox,
 } from "../responses.ts";
 import type { DockerConnection } from "./connection.ts";
+import { withTrueOomFlag } from "./events.ts";
 import type { HiddenContainers } from "./hidden_containers.ts";
 import type { DockerImageFiles } from "./image_files.ts";
 
@@ -140,7 +142,7 @@ export class ContainerList {
         if (cached) return cached;
         if (state === "created" && this.#unstartedIds.has(id)) return inspectionFromSummary(summary);
         if (state === "created") return this.#inspectCreated(summary);
-        const fresh = await this.inspect(id);
+        const fresh = await this.inspect(id).then((one) => one && withTrueOomFlag(this.#options, one));
         if (fresh && fresh.State.Status === state) this.#inspectionCache.set(`${id} ${state}`, fresh);
         return fresh;
       }),

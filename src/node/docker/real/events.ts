@@ -4,7 +4,7 @@ import { describeError, type Log } from "../../../env/log.ts";
 import { nextBackoffMs } from "../../../lib/backoff.ts";
 import { labels } from "../../container/names.ts";
 import type { RuntimeEvent } from "../../container/runtime.ts";
-import { DockerEvent } from "../responses.ts";
+import { DockerEvent, type InspectedContainer } from "../responses.ts";
 import { jsonLines } from "../streams.ts";
 import type { DockerConnection } from "./connection.ts";
 
@@ -33,7 +33,7 @@ export async function* watchDockerEvents(options: EventOptions, signal: AbortSig
       for await (const value of jsonLines(stream)) {
         const event = DockerEvent.parse(value);
         const type = types[event.Action ?? event.status ?? ""];
-        // Other events, such as `exec` and `oom`, are not needed. A `die` event follows an `oom`.
+        // Other events, such as `exec` and `oom`, do not change a container's state.
         if (type !== undefined) {
           const { ID: containerId, Attributes } = event.Actor ?? {};
           yield { type, podUid: Attributes?.[labels.podUid] ?? "", ...(containerId ? { containerId } : {}) };
@@ -45,4 +45,28 @@ export async function* watchDockerEvents(options: EventOptions, signal: AbortSig
     await sleep(clock, delayMs, signal);
     delayMs = nextBackoffMs(delayMs, 5000);
   }
+}
+
+/** A container whose process is killed for lack of memory exits within this time. */
+const exitAfterKillMs = 5000;
+/** Docker keeps only its last 256 events, so an older exit cannot be looked up. */
+const eventsKeptMs = 60_000;
+
+/** Docker's `OOMKilled` stays set after any process was killed. This clears it if the container lived on. */
+export async function withTrueOomFlag(
+  { connection, clock }: { readonly connection: Pick<DockerConnection, "stream">; readonly clock: Clock },
+  inspected: InspectedContainer,
+): Promise<InspectedContainer> {
+  const { Id, State } = inspected;
+  if (!State.OOMKilled || State.Status !== "exited") return inspected;
+  const [endMs, nowMs] = [Date.parse(State.FinishedAt), clock.now()];
+  const [since, until] = [endMs - exitAfterKillMs, nowMs].map((ms) => (ms / 1000).toFixed(3));
+  const query = { since, until, filters: { container: [Id], event: ["oom"] } };
+  const kills = await connection
+    .stream("GET", "/events", { query })
+    .then((stream) => Array.fromAsync(jsonLines(stream)))
+    .catch(() => undefined);
+  const isUnknown = kills === undefined || (kills.length === 0 && nowMs - endMs > eventsKeptMs);
+  const OOMKilled = isUnknown ? State.ExitCode === 137 : State.ExitCode !== 0 && kills.length > 0;
+  return { ...inspected, State: { ...State, OOMKilled } };
 }

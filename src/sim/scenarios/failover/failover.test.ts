@@ -59,13 +59,21 @@ test("an app whose volumes are on two servers is converted with one short stop, 
     const before = idsOf(site);
     expect(await site.mustRun("deploy")).not.toContain("has a cost");
     expect(idsOf(site)).toEqual(before);
-    if (!runsAll) return;
 
     await site.until("the trash", () => !n1.files.directories.has(oldDirectory));
     site.mayLoseWrites = true;
-    for (const lost of [n2, n1]) {
+    for (const lost of runsAll ? [n2, n1] : [n2]) {
+      const lostMs = site.sim.clock.now();
       site.powerOff(lost);
-      expect(await site.until("all services", () => site.running().length === 3)).toBeLessThan(45_000);
+      const outageMs = await site.until("all services", () => site.running().length === 3);
+      expect(outageMs).toBeLessThan(45_000);
+      await site.sleep(150_000);
+      const { troubles } = JSON.parse(await site.mustRun("why shop --since 1h -o json")).past;
+      const { cause } = troubles.at(-1);
+      expect(cause.text).toStartWith(`the server ${lost.name} was lost, and the data of shop failed over`);
+      expect(cause.startMs - lostMs).toBeWithin(-12_000, 2000);
+      expect(cause.endMs - lostMs - outageMs).toBeWithin(-5000, 5000);
+      expect(await site.mustRun("why shop")).toMatch(/: down for .*\n +Likely cause\n.* was lost/);
       expect((await site.run("status")).text).toContain(`the data of shop failed over from ${lost.name} to`);
       await site.powerOn();
       await site.until("failover", () => site.isArmed());

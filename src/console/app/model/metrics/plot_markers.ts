@@ -48,6 +48,9 @@ const markerKinds: Readonly<Record<string, PlotMarker["kind"]>> = {
   [incidentIds.release]: "deploy",
   FailedOver: "failover",
   NodeNotReady: "event",
+  [incidentIds.crash]: "event",
+  [incidentIds.outOfMemory]: "event",
+  [incidentIds.fullDisk]: "event",
   [incidentIds.notWatched]: "event",
 };
 

@@ -1,6 +1,6 @@
 import { useMemo, useState } from "preact/hooks";
 import { appCommand, serviceCommand, wherryCommand } from "../../../../health/diagnosis/command_text.ts";
-import { parseTypedTime, typedTimeExamples } from "../../../../lib/typed_time.ts";
+import { parseTypedPeriod, typedTimeExamples } from "../../../../lib/typed_time.ts";
 import type { LogLine, LogQuery } from "../../../../wherry_api/metrics/logs.ts";
 import { Card, Command, Search } from "../../components.tsx";
 import type { App } from "../../model/apps.ts";
@@ -74,15 +74,20 @@ function LogSearch({ scope, ...viewer }: LogSearchProps) {
   });
   const change = (fields: Partial<typeof form>) => setForm((old) => ({ ...old, ...fields }));
   const typed = [form.since, form.until];
-  const timesMs = useMemo(() => typed.map((text) => parseTypedTime(text, Date.now())), typed);
-  const invalidTime = typed.find((text, at) => text.trim() !== "" && timesMs[at] === undefined);
+  const [since, until] = typed.map((text) => text.trim() || undefined);
+  const period = useMemo(() => parseTypedPeriod(since, until, Date.now()), typed);
+  const invalidTime = Number.isNaN(period.sinceMs)
+    ? since
+    : Number.isNaN(period.untilMs)
+      ? (until ?? since)
+      : undefined;
   const query: LogQuery = {
     ...scope,
     ...(form.kind !== "output" && { stream: "requests", pod: undefined }),
     ...(form.kind === "failed" && { status: "5xx" }),
     ...(form.text !== "" && (form.regex ? { regex: form.text } : { grep: form.text })),
     ...(form.text !== "" && form.context && { context: contextLines }),
-    ...{ sinceMs: timesMs[0], untilMs: timesMs[1] },
+    ...period,
   };
   const timeInput = (name: "since" | "until") => (
     <input

@@ -16,7 +16,7 @@ export const metricsStrings = {
   median: "median",
   p95: "p95",
   howToSelect:
-    "Drag across a chart to see the failed requests and the log of that period. With the keyboard, move with the arrow keys, hold Shift to extend, and press Enter.",
+    "Drag across a chart to see the failed and slow requests and the log of that period. With the keyboard, move with the arrow keys, hold Shift to extend, and press Enter.",
   close: "Close",
   whatHappened: "What happened",
   failedRequests: "Failed requests",
@@ -25,5 +25,9 @@ export const metricsStrings = {
   failures: (count: number, status: number) => `${count.toLocaleString("en")} with status ${status}`,
   noneLogged: "The request log has none of them.",
   log: "Log",
-  onlyErrors: "Only errors",
+  onlyNew: "Only new lines",
+  nothingNew: "No line is new in this period",
+  cause: "Likely cause:",
+  slowRequests: "Slow requests",
+  slowColumns: ["Request", "Duration"],
 };

@@ -1,13 +1,23 @@
 import { useEffect, useRef, useState } from "preact/hooks";
+import { asSentence } from "../../../../health/diagnosis/diagnosis.ts";
 import { inOwnerWords } from "../../../../health/diagnosis/owner_words.ts";
 import {
-  errorPattern,
+  counted,
   incidentsAround,
-  slackMs,
+  incidentText,
+  isQuiet,
   type Trouble,
   timeTexts,
   troubleText,
 } from "../../../../health/diagnosis/past.ts";
+import {
+  type LogSearch,
+  logStartMs,
+  readNewLines,
+  readSlowPaths,
+  slownessText,
+  uncomparedText,
+} from "../../../../health/diagnosis/period_logs.ts";
 import type { Incident } from "../../../../wherry_api/cluster/incidents.ts";
 import {
   describeLogGap,
@@ -16,6 +26,7 @@ import {
   logSearchParams,
   logsPath,
 } from "../../../../wherry_api/metrics/logs.ts";
+import { fetchJson } from "../../api.ts";
 import { Card, Failure, TableHead, useShowMore } from "../../components.tsx";
 import { usePolled } from "../../hooks.ts";
 import { logScopeOf, type MetricsSubject } from "../../model/metrics/subject.ts";
@@ -34,13 +45,16 @@ interface PeriodCardProps {
 const minZoomMs = 600_000;
 const { time, near, period: periodText } = timeTexts();
 
-/** What happened in the selected period: releases and findings, the failed requests by path, and the log. */
+/** What happened in the selected period: its cause, releases and findings, failed and slow paths, and the log. */
 export function PeriodCard({ subject, incidents, period, onZoom, onClose }: PeriodCardProps) {
-  const { startMs, endMs, downMs, failures } = period;
+  const { startMs, endMs, failures, cause } = period;
   const query = { ...logScopeOf(subject), sinceMs: startMs, untilMs: endMs };
   const around = incidentsAround(incidents, period);
-  const [steps, moreSteps] = useShowMore(around, 8);
-  const [onlyErrors, setOnlyErrors] = useState(true);
+  const [steps, moreSteps] = useShowMore(
+    around.filter((one) => one.text !== cause?.text),
+    8,
+  );
+  const [onlyNew, setOnlyNew] = useState(true);
   const summary = useRef<HTMLParagraphElement>(null);
   // On a phone, the card is several screens below the chart.
   useEffect(() => summary.current?.scrollIntoView({ block: "center" }), [startMs, endMs]);
@@ -62,28 +76,32 @@ export function PeriodCard({ subject, incidents, period, onZoom, onClose }: Peri
         <p role="status" ref={summary}>
           {troubleText(period).replace(/^./, (letter) => letter.toUpperCase())}.
         </p>
+        {cause && !isQuiet(period) && (
+          <p>
+            <b>{texts.cause}</b> {incidentText(cause)}, {near(cause.startMs, startMs)}.
+          </p>
+        )}
         {steps.length > 0 && <h3>{texts.whatHappened}</h3>}
         <ul class="events">
           {steps.map((one) => (
             <li key={`${one.startMs}${one.text}`}>
               <time>{near(one.startMs, startMs)}</time>
-              {subject.app === undefined ? one.text : inOwnerWords(one.text)}
+              {subject.app === undefined ? incidentText(one) : inOwnerWords(incidentText(one))}
             </li>
           ))}
         </ul>
         {moreSteps}
         {failures > 0 && <FailedRequests query={query} />}
+        <SlowRequests query={query} period={period} />
         <h3>{texts.log}</h3>
         <label>
-          <input type="checkbox" checked={onlyErrors} onChange={() => setOnlyErrors(!onlyErrors)} /> {texts.onlyErrors}
+          <input type="checkbox" checked={onlyNew} onChange={() => setOnlyNew(!onlyNew)} /> {texts.onlyNew}
         </label>
-        <LogViewer
-          query={{
-            ...query,
-            sinceMs: startMs - (downMs > 0 ? slackMs : 0),
-            regex: onlyErrors ? errorPattern : undefined,
-          }}
-        />
+        {onlyNew ? (
+          <NewLines query={query} period={period} incidents={around} />
+        ) : (
+          <LogViewer query={{ ...query, sinceMs: logStartMs(period) }} />
+        )}
       </div>
     </Card>
   );
@@ -117,6 +135,80 @@ function FailedRequests({ query }: { readonly query: LogQuery & { readonly since
       {value?.gaps.map((gap) => (
         <p key={gap} class="quiet">
           {describeLogGap(gap, time)}
+        </p>
+      ))}
+    </>
+  );
+}
+
+interface SearchProps {
+  readonly query: LogQuery;
+  readonly period: Trouble;
+}
+
+/** Runs `read` once for each query. Its searches bring their own times. */
+function useSearch<T>({ sinceMs, untilMs, ...scope }: LogQuery, read: (search: LogSearch) => Promise<T>) {
+  const [result, setResult] = useState<{ readonly value?: T; readonly failure?: string }>({});
+  useEffect(() => {
+    const stop = new AbortController();
+    const signal = AbortSignal.any([stop.signal, AbortSignal.timeout(120_000)]);
+    setResult({});
+    void read((query) => fetchJson<LogPage>(`${logsPath}?${logSearchParams({ ...scope, ...query })}`, { signal }))
+      .then(
+        (value) => ({ value }),
+        (error: unknown) => ({ failure: error instanceof Error ? error.message : String(error) }),
+      )
+      .then((next) => stop.signal.aborted || setResult(next));
+    return () => stop.abort();
+  }, [JSON.stringify(scope), sinceMs, untilMs]);
+  return result;
+}
+
+function SlowRequests({ query, period }: SearchProps) {
+  const [paths, morePaths] = useShowMore(useSearch(query, (search) => readSlowPaths(search, period)).value ?? [], 5);
+  if (paths.length === 0) return null;
+  return (
+    <>
+      <h3>{texts.slowRequests}</h3>
+      <table>
+        <TableHead names={texts.slowColumns} />
+        <tbody>
+          {paths.map((one) => (
+            <tr key={`${one.method} ${one.host}${one.path} ${one.status}`}>
+              <td>{`${one.method} ${one.host}${one.path}`}</td>
+              <td>{`${counted(one.count, "request")}, ${slownessText(one)}`}</td>
+            </tr>
+          ))}
+        </tbody>
+      </table>
+      {morePaths}
+    </>
+  );
+}
+
+function NewLines({ query, period, incidents }: SearchProps & { readonly incidents: readonly Incident[] }) {
+  const { value, failure } = useSearch(query, (search) => readNewLines(search, period, incidents));
+  const [lines, moreLines] = useShowMore(value?.lines ?? [], 8);
+  if (value === undefined) return <p class="quiet">{failure ?? strings.loading}</p>;
+  const notes = [
+    ...(value.lines.length === 0 ? [texts.nothingNew] : []),
+    ...(value.uncompared.length > 0 ? [uncomparedText(value.uncompared)] : []),
+    ...value.gaps.map((gap) => describeLogGap(gap, time)),
+  ];
+  return (
+    <>
+      <ul class="new-lines">
+        {lines.map(({ atMs, service, text, count }) => (
+          <li key={`${service} ${text}`}>
+            <span class="quiet">{`${near(atMs, period.startMs)} ${incidentText({ text: service, count })}`}</span>
+            <code>{text}</code>
+          </li>
+        ))}
+      </ul>
+      {moreLines}
+      {notes.map((note) => (
+        <p key={note} class="quiet">
+          {asSentence(note)}.
         </p>
       ))}
     </>
