@@ -123,6 +123,9 @@ export const registeredKeys: readonly Key[] = [
   ...group("annotation", `${workloads}, CronJob`, "editor", [
     ["compose.wherry.io/stopped-for", "object", "Names the one-shot services that a deploy has stopped the workload for", "Job/migrate"],
   ]),
+  ...group("annotation", "Pod", "editor", [
+    ["compose.wherry.io/replaces", "object", "Names the old pod, until whose end the new pod gets all traffic", "web-0"],
+  ]),
   ...group("annotation", `${workloads}, Service, Ingress, ConfigMap, Secret, PersistentVolumeClaim`, "editor", [
     ["wherry.io/applied-by", "object", "Lists the sets of manifests that applied the object, whatever its kind", "{name}", "{namespace}/{name}"],
   ]),

@@ -71,14 +71,11 @@ export interface DeployResult extends ApplyResult {
 /** Throws, and changes no workload, if the plan is rejected, or a build or a rehearsal fails. */
 export async function deployApp(context: DeployContext, app: App): Promise<DeployResult> {
   const policy = await resolvePolicy(context, app.bundle, app.policy, app.options.only);
-  const reviewed = await planFiles(context, app);
-  await app.review?.(reviewed.preview);
-  await checkUpgrades(context, app.bundle, reviewed.plan, app.policy?.skipRehearsal);
-  const built = await build(context, app, policy);
-  const resolved = await resolveImages(context, built.bundle, built.options, app.images);
-  const planned = await planWithImages(context, reviewed, resolved);
-  await requireExtensions(context, planned);
-  const rehearsed = await rehearseIfOn(context, app, planned, policy);
+  const rehearsed = await prepare(context, app, policy).catch(async (error: unknown) => {
+    // The owner fixes the app and deploys again, perhaps without the flags.
+    if (isFaultOfApp(error)) await policy.save();
+    throw error;
+  });
   const converted = await convertPlannedVolumes(context, rehearsed.plan);
   await app.options.onPreviewed?.(converted.preview);
   const trial = prepareTrial(app, converted.inputs.bundle);
@@ -93,6 +90,20 @@ export async function deployApp(context: DeployContext, app: App): Promise<Deplo
   }
 }
 
+/** The steps that change nothing in the app. */
+async function prepare(context: DeployContext, app: App, policy: Policy) {
+  const reviewed = await planFiles(context, app);
+  await app.review?.(reviewed.preview);
+  const built = await build(context, app);
+  const resolved = await resolveImages(context, built.bundle, built.options, app.images);
+  const planned = await planWithImages(context, reviewed, resolved);
+  await requireExtensions(context, planned);
+  return rehearseIfOn(context, app, planned, policy);
+}
+
+const isFaultOfApp = (error: unknown) =>
+  error instanceof ServiceBuildFailed || (error instanceof RehearsalError && error.failure !== undefined);
+
 /** Plans before anything is built or pulled. */
 async function planFiles(context: DeployContext, { bundle, options, plan }: App): Promise<ApprovedPlan> {
   const id = deploymentIdOf(bundle);
@@ -100,7 +111,7 @@ async function planFiles(context: DeployContext, { bundle, options, plan }: App)
   return approvePlan(context, bundle, options, plan);
 }
 
-async function build(context: DeployContext, app: App, policy: Policy): Promise<Pick<App, "bundle" | "options">> {
+async function build(context: DeployContext, app: App): Promise<Pick<App, "bundle" | "options">> {
   const { bundle, options } = app;
   const built = await app.build?.().catch(async (error: unknown) => {
     // A mistyped path has built nothing, and must not be kept as a pending setting.
@@ -109,8 +120,6 @@ async function build(context: DeployContext, app: App, policy: Policy): Promise<
     // The built image may lack something, such as a port. The corrected command then needs the other settings too.
     else if (error instanceof ComposeError)
       await recordFailedBuild(context, bundle, { ...options.release, buildLog: `${error.message}\n` });
-    // The owner fixes the app and deploys again, perhaps without the flag.
-    if (error instanceof ServiceBuildFailed) await policy.save();
     throw error;
   });
   if (built === undefined) return { bundle, options };
@@ -139,19 +148,15 @@ async function rehearseIfOn(
 ): Promise<{ readonly plan: ApprovedPlan; readonly undoCommand?: string | undefined }> {
   const { bundle, options } = plan;
   const id = deploymentIdOf(bundle);
-  const current = bundle.withMovedTag?.length ? await resolvePolicy(context, bundle, app.policy, options.only) : policy;
-  // A moved tag can be an upgrade that the first plan did not show.
-  const isRequired = await checkUpgrades(context, bundle, plan.plan, app.policy?.skipRehearsal);
-  const { rehearses, notes, ...rehearsal } = isRequired ? { ...current, rehearses: true, isOptional: false } : current;
+  // Only the plan with the exact images shows a moved tag, which can also be an upgrade.
+  const isUpdate = await policy.rehearsesUpdate(bundle);
+  const isRequired = (await checkUpgrades(context, bundle, plan.plan, app.policy?.skipRehearsal)) || isUpdate;
+  const { rehearses, notes, ...rehearsal } = isRequired ? { ...policy, rehearses: true, isOptional: false } : policy;
   if (!rehearses || id === undefined) {
     if (notes.length === 0) return { plan };
     return { plan: await approvePlan(context, { ...bundle, notes: [...bundle.notes, ...notes] }, options) };
   }
-  const rehearsed = await rehearse(context, id, plan, rehearsal).catch(async (error: unknown) => {
-    // The app is at fault, as after a failed build.
-    if (error instanceof RehearsalError && error.failure !== undefined) await policy.save();
-    throw error;
-  });
+  const rehearsed = await rehearse(context, id, plan, rehearsal);
   if (rehearsed === undefined)
     return { plan: rehearsal.isOptional ? await approvePlan(context, bundle, options) : plan };
   const { backup, backupOf, undoCommand, requireCurrent } = rehearsed;

@@ -169,16 +169,25 @@ export function isRunningBackup(archive: string, state: Pick<BackupState, "runni
 /**
  * A backup that is kept although the policy would delete it. `reason` completes the sentence "It is kept because ...".
  */
-const KeptBackup = z.object({ backup: z.string(), reason: z.string(), namespace: z.string().optional() });
+const KeptBackup = z.object({
+  backup: z.string(),
+  reason: z.string(),
+  namespace: z.string().optional(),
+  /** "LogBase", "GoodBackup", "LastCopy" or "ContentsUnknown". */
+  code: z.string().optional(),
+});
 export type KeptBackup = z.infer<typeof KeptBackup>;
 
 export function keptBackupsOf(state: BackupState | undefined): KeptBackup[] {
-  return tryParseJsonAs(z.array(KeptBackup), state?.kept) ?? [];
+  return (tryParseJsonAs(z.array(KeptBackup), state?.kept) ?? []).map((one) => ({ code: legacyCodeOf(one), ...one }));
 }
+
+/** Earlier releases stored no code. */
+const legacyCodeOf = ({ reason }: KeptBackup) => (reason.includes("it is a base for ") ? "LogBase" : undefined);
 
 /** Those that are shown with a way to delete them. A database has dozens of bases, which expire by themselves. */
 export const releasableBackupsOf = (state: BackupState | undefined): KeptBackup[] =>
-  keptBackupsOf(state).filter(({ reason }) => !reason.includes("it is a base for "));
+  keptBackupsOf(state).filter(({ code }) => code !== "LogBase");
 
 /**
  * Returns the schedule's non-secret settings. They are copied into the ConfigMap, so that users can read them without

@@ -1,4 +1,5 @@
 /** The two halves of an import: the load, which changes nothing of the app's, and the swap. */
+
 import type { DeployContext } from "../../apps/deploy/context.ts";
 import { withPause } from "../../apps/deploy/databases/pause.ts";
 import { withLock } from "../../apps/deploy/execute/lock.ts";
@@ -12,6 +13,7 @@ import { childAbortController } from "../../lib/abort.ts";
 import { formatBytes } from "../../lib/byte_size.ts";
 import { decompressed, detectCompression, peek } from "../../protocols/compression.ts";
 import type { DatabaseFacts, DatabaseTarget } from "../../wherry_api/deploy/database_api.ts";
+import { mayUseOtherDatabase } from "../../wherry_api/deploy/database_api.ts";
 import type { Chunks } from "./container.ts";
 import { type DatabaseEngine, isPostgresArchive, loadedName, type OpenDatabase, SwapUnknownError } from "./engine.ts";
 
@@ -23,15 +25,13 @@ const swapMinutes = 5;
 
 export async function inspectExisting(engine: DatabaseEngine, target: DatabaseTarget): Promise<DatabaseFacts> {
   const facts = await engine.inspect();
-  const { database, databases, hasTables } = facts;
+  const { database, databases } = facts;
   const choose = `choose one with --database: ${databases.join(", ")}`;
   if (!databases.includes(database)) {
     const problem = database === "" ? "names no database in its variables" : `has no database ${database}`;
     throw new Error(`${target.service} ${problem}. Create it${databases.length > 0 ? `, or ${choose}` : ""}`);
   }
-  // Many apps create their own database, and leave the one of the variables empty.
-  const hasOthers = databases.some((name) => name !== database && !/^(postgres$|wherry_import_)|_before_\d/.test(name));
-  if (!hasTables && hasOthers && target.database === undefined)
+  if (mayUseOtherDatabase(facts) && target.database === undefined)
     throw new Error(`${target.service} has several databases, and ${database} has no tables, so ${choose}`);
   return facts;
 }

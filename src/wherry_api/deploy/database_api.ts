@@ -50,6 +50,10 @@ export const DatabaseFacts = z.object({
 });
 export type DatabaseFacts = z.infer<typeof DatabaseFacts>;
 
+/** Many apps create their own database, and leave the one of the variables empty. */
+export const mayUseOtherDatabase = ({ database, databases, hasTables }: DatabaseFacts): boolean =>
+  !hasTables && databases.some((name) => name !== database && !/^(postgres$|wherry_import_)|_before_\d/.test(name));
+
 /** The answer to `settle`: the views, triggers, routines and events that could not be created, and where they are. */
 export const Settled = z.object({ missing: z.array(z.string()), savedIn: z.optional(z.string()) });
 export type Settled = z.infer<typeof Settled>;

@@ -26,11 +26,21 @@ const canServe = (pod: unknown) =>
 
 export const isTriedOut = (pod: unknown): boolean => gateRefusalOf(pod)?.reason === "TryingOut" && canServe(pod);
 
-/** The state of an open gate whose pod keeps all traffic after its tryout, until the `old` pod stops. */
-export const replacing = (old: unknown): { readonly reason: string; readonly message: string } => ({
-  reason: "Replacing",
-  message: `it replaces the pod ${fieldOf(old, "metadata", "name")}`,
-});
+/** On a pod whose gate has the reason "Replacing": the name of the old pod. */
+export const replacesAnnotation = "compose.wherry.io/replaces";
+
+/** Earlier releases name the old pod only after these words, and still read them while they lead the cluster. */
+const legacyReplacingText = "it replaces the pod ";
+
+/** The state of an open gate whose pod keeps all traffic after its tryout, until the pod `old` stops. */
+export const replacing = (old: string) => ({ reason: "Replacing", message: legacyReplacingText + old });
+
+function replacedPodOf(pod: unknown): unknown {
+  const condition = conditionOf(pod);
+  if (fieldOf(condition, "reason") !== "Replacing") return undefined;
+  const legacyName = String(fieldOf(condition, "message")).replace(legacyReplacingText, "");
+  return fieldOf(pod, "metadata", "annotations", replacesAnnotation) ?? legacyName;
+}
 
 const hasRestarted = (pod: unknown) =>
   listAt(pod, "status", "containerStatuses").some((one) => fieldOf(one, "restartCount") !== 0);
@@ -39,9 +49,9 @@ const hasRestarted = (pod: unknown) =>
 export function exclusivePods<T>(pods: readonly T[]): T[] {
   if (pods.some(isTriedOut)) return pods.filter(isTriedOut);
   return pods.filter((pod) => {
-    const message = fieldOf(conditionOf(pod), "message");
-    if (!message || !canServe(pod) || hasRestarted(pod)) return false;
-    return pods.some((old) => replacing(old).message === message && canServe(old));
+    const name = replacedPodOf(pod);
+    if (name === undefined || !canServe(pod) || hasRestarted(pod)) return false;
+    return pods.some((old) => fieldOf(old, "metadata", "name") === name && canServe(old));
   });
 }
 

@@ -19,6 +19,7 @@ import {
   gateRefusalOf,
   hasReadyContainers,
   isCandidate,
+  replacesAnnotation,
   replacing,
 } from "../../../wherry_api/deploy/gate.ts";
 import type { TryoutTraffic } from "./tryout.ts";
@@ -52,14 +53,15 @@ export async function keepGates(options: KeeperOptions, signal: AbortSignal): Pr
 
   /** Patches only its own condition, because the kubelet writes the others meanwhile. */
   const setGate = async ({ metadata }: Observed<Pod>, refusal: GateRefusal | undefined, old?: Observed<Pod>) => {
-    const { reason = null, message = null } = refusal ?? (old && replacing(old)) ?? {};
+    const { reason = null, message = null } = refusal ?? (old && replacing(old.metadata.name)) ?? {};
     const status = refusal ? "False" : "True";
     const conditions = [{ type: gateCondition, status, lastTransitionTime: rfc3339(clock.now()), reason, message }];
+    const annotations = old && { [replacesAnnotation]: old.metadata.name };
     await api.json({
       method: "PATCH",
       path: `${resourcePath(podKind, metadata.namespace, metadata.name)}/status`,
       contentType: "application/strategic-merge-patch+json",
-      body: { metadata: { uid: metadata.uid }, status: { conditions } },
+      body: { metadata: { uid: metadata.uid, annotations }, status: { conditions } },
     });
     if (refusal === undefined) results.set(metadata.uid, "passed");
   };

@@ -30,6 +30,8 @@ export interface Policy extends RehearsalPolicy {
   readonly rehearses: boolean;
   /** What a preview says about it. */
   readonly notes: readonly Note[];
+  /** Whether moved tags need a rehearsal. Throws DeployError if the caller may not run it. */
+  rehearsesUpdate(bundle: Bundle): Promise<boolean>;
   /** Stores the choices for every entry point. Does nothing if the app has no record. */
   save(): Promise<void>;
 }
@@ -45,7 +47,8 @@ export async function resolvePolicy(
   if (id !== undefined) return resolveFor(context, id, bundle, change, only);
   if (change.rehearse || change.autoUpdate || change.allowEgress?.length)
     throw new DeployError("manifests need a name to be rehearsed: give them one");
-  return { rehearses: false, isOptional: false, allowEgress: [], allowsNoUndo: false, notes: [], save: async () => {} };
+  const none = { rehearses: false, isOptional: false, allowEgress: [], allowsNoUndo: false, notes: [] };
+  return { ...none, rehearsesUpdate: async () => false, save: async () => {} };
 }
 
 /** Changes the policy of a deployed app, without a deploy. */
@@ -53,6 +56,9 @@ export const changePolicy = async (context: DeployContext, id: DeploymentId, cha
   (await resolveFor(context, id, undefined, { ...change, skipRehearsal: true })).save();
 
 const refusal = (cause: string) => new DeployError(`nothing was changed, because ${cause}`);
+
+const onlyAdministratorsRehearse = (what: string, { name }: DeploymentId) =>
+  `${what} of ${name} are rehearsed, and only administrators can rehearse. Ask one to deploy it, or deploy it untried with --skip-rehearsal`;
 
 async function resolveFor(
   context: DeployContext,
@@ -62,23 +68,20 @@ async function resolveFor(
   only?: PlanOptions["only"],
 ): Promise<Policy> {
   const { api, clock, unattended } = context;
-  const { manifests = [], services = [], withMovedTag = [], builtTags } = bundle ?? {};
+  const { manifests = [], services = [], builtTags } = bundle ?? {};
   const [{ rehearses: wasOn = false }, saved] = await Promise.all([readMarks(api, id), readUpdates(api, id)]);
   const { rehearse: isOn = wasOn, allowEgress = saved?.allowEgress ?? [], autoUpdate = saved?.schedule } = change;
   const schedule = autoUpdate === false ? undefined : autoUpdate;
   const acceptsNoUndo = Boolean(change.autoUpdate && change.allow?.includes(noUndoHazardId));
   const allowsNoUndo = schedule !== undefined && (acceptsNoUndo || saved?.allowsNoUndo === true);
-  // An automatic update may have rejected the image.
-  const isUpdate = schedule !== undefined && withMovedTag.length > 0;
-  const isRequired = (isOn || isUpdate || unattended !== undefined) && !change.skipRehearsal;
+  const isRequired = (isOn || unattended !== undefined) && !change.skipRehearsal;
   const setsSchedule = schedule !== saved?.schedule || allowsNoUndo !== (saved?.allowsNoUndo ?? false);
   const setsEgress = !equalJson(allowEgress, saved?.allowEgress ?? []);
   const forAdministrators = [
     setsSchedule && "only administrators can change automatic updates",
     setsEgress && "only administrators can change what a rehearsal may reach",
     isOn && !wasOn && "only administrators can turn on rehearsals: they back up the cluster, and create a namespace",
-    isRequired &&
-      `${isOn ? "deploys" : "newer images"} of ${id.name} are rehearsed, and only administrators can rehearse. Ask one to deploy it, or deploy it untried with --skip-rehearsal`,
+    isRequired && onlyAdministratorsRehearse("deploys", id),
   ].find(Boolean);
   if (forAdministrators && !unattended && !(await isAdministrator(api))) throw refusal(forAdministrators);
   checkPolicyValues(change);
@@ -107,6 +110,12 @@ async function resolveFor(
       : isEdit
         ? noteOf`DeployedUntried: the new image of ${id.name} is deployed untried, because only administrators can rehearse`
         : noteOf`RehearsalsOff: deploys of ${id.name} are no longer rehearsed`;
+  // An automatic update may have rejected the image.
+  const rehearsesUpdate = async ({ withMovedTag = [] }: Bundle) => {
+    if (schedule === undefined || withMovedTag.length === 0 || change.skipRehearsal) return false;
+    if (isRequired || (await isAdministrator(api))) return true;
+    throw refusal(onlyAdministratorsRehearse("newer images", id));
+  };
   const save = async () => {
     if (isOn !== wasOn) await updateMarks(api, id, { rehearses: isOn }).catch(ignoreForbiddenOrNotFound);
     if (!(setsSchedule || setsEgress) || (await readRecord(api, id)) === undefined) return;
@@ -122,7 +131,8 @@ async function resolveFor(
     if (setsSchedule)
       await context.report({ type: "note", code: "UpdateSchedule", text: scheduleNote(id, schedule, app) });
   };
-  return { rehearses, isOptional, allowEgress, allowsNoUndo, notes: isOn || wasOn || isEdit ? [note] : [], save };
+  const notes = isOn || wasOn || isEdit ? [note] : [];
+  return { rehearses, isOptional, allowEgress, allowsNoUndo, notes, rehearsesUpdate, save };
 }
 
 async function readReleasedObjects(context: DeployContext, id: DeploymentId): Promise<AnyObject[]> {

@@ -98,14 +98,10 @@ export function define(cli: Cli) {
  * other users can edit.
  */
 async function sanitizingDeployContext(cli: Cli, type: DeploymentId["type"]): Promise<DeployContext> {
-  const [context, withServiceLines] = [await deployContext(cli), await composeContext(cli)];
-  // Scripts read the objects from standard output.
-  const printsObjects = type !== "compose" || !cli.env.terminal.outputIsTerminal;
+  const context = await (type === "compose" ? composeContext(cli) : deployContext(cli));
   const report: DeployContext["report"] = async (event) => {
-    if (event.type !== "object")
-      return (type === "compose" ? withServiceLines : context).report({ ...event, text: printableLines(event.text) });
-    if (type === "compose") await withServiceLines.report(event);
-    if (printsObjects && event.action !== "unchanged") await context.report(event);
+    if (event.type !== "object") return context.report({ ...event, text: printableLines(event.text) });
+    if (type === "compose" || event.action !== "unchanged") await context.report(event);
   };
   return { ...context, report };
 }

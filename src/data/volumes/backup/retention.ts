@@ -83,24 +83,24 @@ export function backupsKeptBeyondPolicy(
   const retainedNames = retainedBackups(names, policy).add(latest);
   const released = new Set(schedule.released);
   const kept = new Map<string, KeptBackup>();
-  const keep = (backup: string, reason: string, namespace?: string) => {
+  const keep = (backup: string, code: string, reason: string, namespace?: string) => {
     if (retainedNames.has(backup) || released.has(backup)) return;
     retainedNames.add(backup);
-    kept.set(backup, { backup, reason, namespace });
+    kept.set(backup, { backup, code, reason, namespace });
   };
-  for (const { backup, reason, namespace } of contents.bases ?? []) keep(backup, reason, namespace);
+  for (const { backup, reason, namespace } of contents.bases ?? []) keep(backup, "LogBase", reason, namespace);
   // If the snapshots cannot be listed, there is no way to tell which backups are good, so no series is checked. The
   // `whyContentsUnknown` loop below then keeps every backup that may have data.
   const series = contents.snapshots === undefined ? [] : seriesOf(backups);
   for (const one of series)
     for (const name of one.tracksSpecificVolume ? [] : retainedGoodBackups(one, backups, policy))
-      keep(name, `it is a good backup of ${one.title}, and failed backups do not count`, one.namespace);
+      keep(name, "GoodBackup", `it is a good backup of ${one.title}, and failed backups do not count`, one.namespace);
   for (const one of series)
     for (const name of lastCopiesOf(one, backups, retainedNames, released))
-      keep(name, lastBackupReason(one, backups), one.namespace);
+      keep(name, "LastCopy", lastBackupReason(one, backups), one.namespace);
   for (const backup of backups) {
     const unknownReason = whyContentsUnknown(backup, contents);
-    if (unknownReason !== undefined) keep(backup.name, unknownReason);
+    if (unknownReason !== undefined) keep(backup.name, "ContentsUnknown", unknownReason);
   }
   return backups.flatMap((backup) => {
     const found = kept.get(backup.name);

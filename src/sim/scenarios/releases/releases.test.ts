@@ -73,7 +73,7 @@ scenario(
     expect((await shop.run("rollback shop")).stderr).toContain("no earlier release");
     expect(await shop.run("rollback shop 2")).toMatchObject({
       code: 0,
-      stdout: expect.stringContaining("deployment.apps/web configured"),
+      stdout: expect.not.stringContaining("configured"),
       stderr: expect.stringContaining(" Service web Updated"),
     });
     expect(await shop.levelEnvByService()).toEqual({ web: "secret-two" });

@@ -7,6 +7,7 @@ import {
   type DatabaseRequest,
   type DatabaseTarget,
   databaseRequest,
+  mayUseOtherDatabase,
   pieceBytes,
 } from "../../../../wherry_api/deploy/database_api.ts";
 import {
@@ -117,7 +118,8 @@ export function DatabaseCard({ target: service, mayTransfer, backups, isNeverSav
       setProgress("");
       setLines([]);
       const facts = await fetchJson<DatabaseFacts>(urlOf(databaseRequest("inspect", target)), { method, isRead: true });
-      setDatabases(facts.databases);
+      const isUnclear = !facts.databases.includes(facts.database) || mayUseOtherDatabase(facts);
+      if (isUnclear) setDatabases(facts.databases);
       await action(facts);
     });
   const choose = async (input: HTMLInputElement) => {
@@ -138,7 +140,7 @@ export function DatabaseCard({ target: service, mayTransfer, backups, isNeverSav
       }
     >
       {status && <Recovery status={status} backups={backups} />}
-      {(target.database !== undefined || failure?.message.includes("--database")) && (
+      {databases.length > 0 && (
         <Field label={texts.choose}>
           <select onChange={({ currentTarget }) => setTarget({ ...service, database: currentTarget.value })}>
             {["", ...databases].map((name) => (
