@@ -125,7 +125,7 @@ describe("doctor finds", () => {
 
   test("a cordoned node, and --fix prompts before it runs the command that fixes it", async () => {
     await operator.run("wherry cordon wherry-d2");
-    await expectFinding("the node wherry-d2 is cordoned");
+    await expectFinding("the server wherry-d2 is cordoned");
     const { stdout } = await operator.runOnTerminal("wherry doctor --fix", "no\n".repeat(8));
     expect(stdout).toMatch(/wherry uncordon wherry-d2\s+Run it\?/);
     expect(await operator.run("wherry uncordon wherry-d2")).toContain("wherry-d2 uncordoned");
@@ -168,7 +168,7 @@ test("why and doctor both report an unreachable server", async () => {
   expect(await operator.run("wherry why far")).not.toContain("main: ready");
   await why("node/wherry-d2", "The node wherry-d2 is unreachable");
   await expectFinding("wherry-d2 is unreachable");
-  await expectFinding("the node wherry-d2 is not ready");
+  await expectFinding("the server wherry-d2 is not ready");
   show((await operator.try("wherry doctor")).stdout);
 });
 

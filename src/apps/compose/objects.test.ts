@@ -239,7 +239,7 @@ services:
   my_web: {image: a, logging: {driver: syslog}, cpuset: '0', ports: ["127.0.0.1:80:80"], x-own: 1}
 `);
   expect(notes).toEqual([
-    "services.my_web.logging is not supported and is ignored: the node stores container logs; read them with wherry logs",
+    "services.my_web.logging is not supported and is ignored: the server stores container logs; read them with wherry logs",
     "services.my_web.cpuset is not supported and is ignored: containers cannot be pinned to CPUs",
     expect.stringContaining("a port with a host IP is published on the server that runs the container"),
   ]);

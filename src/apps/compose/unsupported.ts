@@ -9,8 +9,8 @@ import type { YamlMapping } from "./short_syntax.ts";
 export const adviceByUnsupportedKey: Readonly<Record<string, string>> = {
   attach: "use wherry logs -f to follow the output",
   blkio_config: "disk I/O cannot be limited",
-  cgroup: "the node assigns cgroups to containers",
-  cgroup_parent: "the node assigns cgroups to containers",
+  cgroup: "the server assigns cgroups to containers",
+  cgroup_parent: "the server assigns cgroups to containers",
   cpu_count: "use cpus",
   cpu_percent: "use cpus",
   cpu_rt_period: "containers cannot use real-time scheduling",
@@ -21,8 +21,8 @@ export const adviceByUnsupportedKey: Readonly<Record<string, string>> = {
   develop: "it is for local development; rebuild the image instead",
   external_links: "reach Services in other namespaces as NAME.NAMESPACE",
   isolation: "it applies only to Windows",
-  logging: "the node stores container logs; read them with wherry logs",
-  mac_address: "the node assigns each pod's MAC address",
+  logging: "the server stores container logs; read them with wherry logs",
+  mac_address: "the server assigns each pod's MAC address",
   mem_swappiness: "the host's setting applies",
   memswap_limit: "containers cannot use swap beyond their memory limit",
   models: "run the model as a separate service",
@@ -46,7 +46,7 @@ const singleNetworkAdvice = "all pods use the cluster network and get their IP a
  */
 const nestedKeyAdvice: readonly (readonly [RegExp, string])[] = [
   [/^build\.cache_(from|to)$/, "each node has its own build cache"],
-  [/^build\.platforms$/, "the node's platform is used"],
+  [/^build\.platforms$/, "the server's platform is used"],
   [/^build\.network$/, "steps have a network, but not the host's. To run a step without it, use RUN --network=none"],
   [/^build\./, "if the build needs it, use docker build and wherry push"],
   [/^depends_on\.restart$/, "a service is not restarted with its dependencies; use wherry rollout restart"],

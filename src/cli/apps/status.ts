@@ -17,7 +17,7 @@ import { findingLines, workloadStateOf } from "../status/apps.ts";
 import { readMembers } from "../status/members.ts";
 import { sourceNameOf } from "./find_app.ts";
 import { select } from "./selection.ts";
-import { type AppState, currentRelease, pauseText, readAppState, stateToJson, wordsFor } from "./state.ts";
+import { type AppState, currentRelease, pauseText, readAppState, stateToJson } from "./state.ts";
 
 /** Exits with 1 for what fails `wherry status`, and if nothing of the app is deployed. */
 export async function printAppStatus(
@@ -90,6 +90,6 @@ async function statusText(cli: Cli, state: AppState, promise: FailoverPromise | 
   const lines = rows.flatMap(([title, texts]) =>
     texts.map((text, at) => `${at === 0 ? `${title}:` : ""}\t${printable(text)}`),
   );
-  const problems = findingLines(findings.map((one) => ({ ...one, finding: wordsFor(state)(one.finding) })));
+  const problems = findingLines(findings);
   return alignTabs([...lines, ...problems].join("\n"), kubectlDescribeTabStops);
 }

@@ -12,6 +12,7 @@ import { asSentence, type Diagnosis } from "../../health/diagnosis/diagnosis.ts"
 import { diagnosisForOwner } from "../../health/diagnosis/owner_diagnosis.ts";
 import { type AppOrigin, type OwnedApp, redeployAdvice } from "../../health/diagnosis/redeploy_advice.ts";
 import { withStartAdvice } from "../../health/diagnosis/stopped_services.ts";
+import { kubernetesTerms, ownerTerms, type Terms } from "../../health/diagnosis/terms.ts";
 import { imageOfApp } from "../../wherry_api/deploy/image_app.ts";
 import type { Cli } from "../cli.ts";
 import { kindOf } from "../objects/resource_args.ts";
@@ -23,14 +24,15 @@ import { type AskedPeriod, tellPast } from "../why/past/tell_past.ts";
 import { whyText } from "../why/why_text.ts";
 import { inNamespace } from "./find_app.ts";
 import type { Selection } from "./selection.ts";
-import { pauseText, readAppState, stateToJson, wordsFor } from "./state.ts";
+import { pauseText, readAppState, stateToJson } from "./state.ts";
 
-async function diagnoseWorkload(cli: Cli, { typeName, namespace, name }: ClusterApp): Promise<Diagnosis> {
+async function diagnoseWorkload(cli: Cli, { typeName, namespace, name }: ClusterApp, terms: Terms): Promise<Diagnosis> {
   const kind = kindOf(cli.kinds, typeName);
   const object = await readObject((await cli.session()).api, kind, namespace, name);
   const input = await readDiagnosisInput(inNamespace(cli, namespace), { kind, object });
   // The app's past tells the findings.
-  return diagnose({ ...input, pastEvents: input.pastEvents.filter((one) => one.involvedObject.kind !== "Finding") });
+  const pastEvents = input.pastEvents.filter((one) => one.involvedObject.kind !== "Finding");
+  return diagnose({ ...input, terms, pastEvents });
 }
 
 async function findOrigin(cli: Cli, { id, record }: Selection): Promise<AppOrigin> {
@@ -61,10 +63,11 @@ export async function explainApp(baseCli: Cli, selection: Selection, options: Wh
   const cli = await withSharedReads(baseCli);
   const state = await readAppState(cli, selection);
   const { id, health, workloads, releases } = state;
+  const terms = id.type === "compose" && !options.isJson ? ownerTerms : kubernetesTerms;
   const diagnosed = await Promise.all(
     workloads.map(async (workload) => ({
       name: workload.name,
-      diagnosis: withStartAdvice(await diagnoseWorkload(cli, workload), id, state.allWorkloads),
+      diagnosis: withStartAdvice(await diagnoseWorkload(cli, workload, terms), id, state.allWorkloads),
     })),
   );
   const failing = diagnosed.filter(({ diagnosis }) => diagnosis.causes.length > 0 && diagnosis.health !== "stopped");
@@ -93,7 +96,7 @@ export async function explainApp(baseCli: Cli, selection: Selection, options: Wh
       whyText(id.type === "compose" ? diagnosisForOwner(diagnosis, app, name, releases) : diagnosis, nowMs, width),
     ),
     ...findings.map(({ finding, command }) =>
-      [...wrapText(`${asSentence(wordsFor(state)(finding))}:`, width), `  ${command}`].join("\n"),
+      [...wrapText(`${asSentence(finding)}:`, width), `  ${command}`].join("\n"),
     ),
   ];
   const failed = recentFailure(releases) ?? (releases[0]?.isFailedBuild ? releases[0] : undefined);

@@ -24,7 +24,6 @@ import { withReplicas } from "../../apps/deploy/settings/service_settings.ts";
 import { readDefinition } from "../../apps/deploy/settings/stored_definition.ts";
 import { resourcePath } from "../../client/rest/api_connection.ts";
 import { readList } from "../../client/rest/object.ts";
-import { inOwnerWords } from "../../health/diagnosis/owner_words.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import { exactImagesAnnotation } from "../../wherry_api/deploy/exact_images.ts";
@@ -243,8 +242,7 @@ export interface DeployOptions
 export async function composeContext(cli: Cli, recreated: ReadonlySet<string> = new Set()): Promise<DeployContext> {
   const context = await deployContext(cli);
   const report: DeployContext["report"] = (event) => {
-    if (event.type === "progress" && event.isOutput) return context.report(event);
-    if (event.type !== "object") return context.report({ ...event, text: inOwnerWords(event.text) });
+    if (event.type !== "object") return context.report(event);
     const { object, action } = event;
     const isRecreated = recreated.has(object.name) && (action === "configured" || action === "unchanged");
     if (isComposeWorkloadKind(object))

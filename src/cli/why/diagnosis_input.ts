@@ -7,6 +7,7 @@ import { linesToRead, logExcerpt } from "../../health/diagnosis/log_excerpt.ts";
 import type { ConfigObject, LastLogLines, Observation, WorkloadView } from "../../health/diagnosis/observation.ts";
 import { containerStatusesOf, isPodFailing, lastTermination } from "../../health/diagnosis/pod_view.ts";
 import { ingressesRoutingTo, servicesOfApp } from "../../health/diagnosis/routing.ts";
+import { kubernetesTerms } from "../../health/diagnosis/terms.ts";
 import { replicaSetKind } from "../../kinds/apps/replica_set.ts";
 import { cronJobKind } from "../../kinds/batch/cron_job.ts";
 import { type Job, jobKind } from "../../kinds/batch/job.ts";
@@ -103,6 +104,7 @@ export async function readDiagnosisInput(cli: Cli, { kind, object }: DiagnosisTa
   return {
     largestVolume: isShortOfDisk ? await findLargestVolume(cli, name).catch(() => undefined) : undefined,
     nowMs: cli.env.clock.now(),
+    terms: kubernetesTerms,
     subject: { kind: kind.kind, typeName: kind.singular, name, namespace },
     workload,
     pods,

@@ -6,6 +6,7 @@ import type { HealthState } from "./diagnosis.ts";
 import { appAlertFindings } from "./findings/alert_findings.ts";
 import { healthFindings } from "./findings/health_findings.ts";
 import type { ReachabilityEvidence } from "./reachability.ts";
+import { kubernetesTerms } from "./terms.ts";
 
 const nowMs = Date.parse("2026-11-23T03:00:00Z");
 const timeAgo = (minutesAgo: number) => new Date(nowMs - minutesAgo * 60_000).toISOString().replace(".000", "");
@@ -310,6 +311,7 @@ describe("the findings and the diagnosis agree about an app's health", () => {
       const severity = state === "down" ? ["high"] : state === "degraded" || state === "failed" ? ["medium"] : [];
       expect(findings.map((finding): string => finding.severity)).toEqual(severity);
       const { health, healthy, causes } = diagnose({
+        terms: kubernetesTerms,
         ...{
           pastEvents: [],
           nodes: [],
@@ -467,7 +469,15 @@ test("a crash behind the startup probe that a deploy added is reported as a cras
   };
   const causes = apps.flatMap((app) => {
     const evidence = { events: objects.events ?? [], portChecks: objects.portChecks };
-    return diagnose({ ...none, ...app, ...evidence, nowMs, subject: app, workload: { ...app, revisions: [] } }).causes;
+    return diagnose({
+      terms: kubernetesTerms,
+      ...none,
+      ...app,
+      ...evidence,
+      nowMs,
+      subject: app,
+      workload: { ...app, revisions: [] },
+    }).causes;
   });
   expect(causes.map(({ id }) => id)).toEqual(["Crash"]);
 });

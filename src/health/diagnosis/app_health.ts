@@ -35,6 +35,7 @@ import {
   wasInterrupted,
 } from "./pod_view.ts";
 import type { ReachabilityInput, ReachabilityProblem } from "./reachability.ts";
+import { stateText, type Terms } from "./terms.ts";
 
 export interface HealthInput extends ReachabilityInput {
   /** The app's kind, such as "Deployment" or "Pod". */
@@ -61,6 +62,10 @@ export interface Health {
    * contain secrets.
    */
   readonly reason: string | undefined;
+  /** The part of `reason` that names the fault, without the count of ready pods. */
+  readonly fault?: string | undefined;
+  /** The one of `reachabilityCauses` that is the reason. */
+  readonly cause?: Cause | undefined;
   /** The app's pods, except for failed ones that a later pod or Job has superseded. */
   readonly pods: readonly Observed<Pod>[];
   /** The subset of `pods` that are failing rather than just starting. */
@@ -72,7 +77,7 @@ export interface Health {
 }
 
 export function appHealth(input: HealthInput): Health {
-  const { kind, nowMs, replicas, rollout } = input;
+  const { kind, nowMs, replicas, rollout, terms } = input;
   const isBatch = kind === "Job" || kind === "CronJob" || (kind === "Pod" && input.pods.some(runsOnce));
   const lastJob = lastEndedJob(input.jobs ?? []);
   const active = input.pods.filter((pod) => !isSucceededOrDeleting(pod) && !hasFailed(pod));
@@ -95,11 +100,12 @@ export function appHealth(input: HealthInput): Health {
   const failingPods = failingOrStartingPods.filter((pod) => !isStarting(pod, input));
   const problems = reachabilityProblems({ ...input, pods });
   const reachabilityCauses = problems.map(({ cause }) => cause);
-  const healthOf = (state: HealthState, reason?: string): Health => ({
+  const healthOf = (state: HealthState, reason?: string, cause?: Cause): Health => ({
     state,
     ready,
     wanted,
     reason,
+    cause,
     pods,
     failingPods,
     reachabilityCauses,
@@ -109,7 +115,7 @@ export function appHealth(input: HealthInput): Health {
   const worstPod = failingPods.find((pod) => !hasFailed(pod)) ?? failingPods[0];
   const stallReason = rollout?.state === "stalled" ? rollout.reason : undefined;
   const failureDetail = worstPod === undefined ? stallReason : podProblem(worstPod, input);
-  const podsReason = `${readinessText({ ready, wanted, rollout, failingPods })}${failureDetail === undefined ? "" : `: ${failureDetail}`}`;
+  const podsReason = `${readinessText({ ready, wanted, rollout, failingPods }, terms)}${failureDetail === undefined ? "" : `: ${failureDetail}`}`;
   const overrun = describeOverrun(pods);
   if (lastJob?.failure !== undefined) return healthOf("failed", overrun ? `it ${overrun}` : lastJob.failure);
   if (isBatch && worstPod !== undefined)
@@ -121,7 +127,7 @@ export function appHealth(input: HealthInput): Health {
       nowMs,
       firstPodGraceMs,
     );
-    return { ...(isNew ? healthOf("starting") : healthOf("degraded", "its pods are not created")), wanted: 1 };
+    return { ...(isNew ? healthOf("starting") : healthOf("degraded", `its ${terms.pod}s are not created`)), wanted: 1 };
   }
   if (wanted === 0 && input.isStoppedByDeploy) return { ...healthOf("down", stoppedByDeployReason), wanted: 1 };
   if (wanted === 0) return healthOf(completedCount > 0 || lastJob !== undefined ? "completed" : "stopped");
@@ -138,12 +144,13 @@ export function appHealth(input: HealthInput): Health {
   const isOperatorPod =
     kind === "Pod" && input.pods.some(({ metadata }) => metadata.ownerReferences?.some(isController));
   const isServing = ready > 0 || (input.services.some(servesUnready) && areUnreadyPodsServing(active, input));
-  if (hasPodProblem && !isServing) return healthOf(isOperatorPod ? "degraded" : "down", podsReason);
+  const withPodProblem = (state: HealthState) => ({ ...healthOf(state, podsReason), fault: failureDetail });
+  if (hasPodProblem && !isServing) return withPodProblem(isOperatorPod ? "degraded" : "down");
   const outage = problems.find(({ impact }) => impact === "down");
-  if (outage !== undefined) return healthOf("down", outage.cause.summary);
-  if (hasPodProblem) return healthOf("degraded", podsReason);
+  if (outage !== undefined) return healthOf("down", outage.cause.summary, outage.cause);
+  if (hasPodProblem) return withPodProblem("degraded");
   const partialOutage = problems.find(({ impact }) => impact === "degraded");
-  if (partialOutage !== undefined) return healthOf("degraded", partialOutage.cause.summary);
+  if (partialOutage !== undefined) return healthOf("degraded", partialOutage.cause.summary, partialOutage.cause);
   return healthOf(ready < wanted || failingOrStartingPods.length > 0 || problems.length > 0 ? "starting" : "healthy");
 }
 
@@ -151,10 +158,15 @@ export function appHealth(input: HealthInput): Health {
  * Returns a text such as "1 of 2 pods ready". During a rollout, the old pods may all be ready while a new pod fails. "2
  * of 2" would be misleading then, so the text reports the failing pod instead.
  */
-export function readinessText(health: Pick<Health, "ready" | "wanted" | "rollout" | "failingPods">): string {
+export function readinessText(
+  health: Pick<Health, "ready" | "wanted" | "rollout" | "failingPods">,
+  terms: Terms,
+): string {
   const { ready, wanted, rollout, failingPods } = health;
   const countsOldPods = rollout !== undefined && ready >= wanted && failingPods.length > 0;
-  return countsOldPods ? "a pod is failing during the rollout" : `${ready} of ${wanted} pods ready`;
+  return countsOldPods
+    ? `a ${terms.pod} is failing during the ${terms.rollout}`
+    : `${ready} of ${wanted} ${terms.pod}s ready`;
 }
 
 /** Judges pods that get traffic although they are not ready, as those of a Compose service do. */
@@ -235,18 +247,18 @@ function isStarting(pod: Observed<Pod>, { nowMs, portChecks }: HealthInput): boo
   });
 }
 
-function evictionText({ spec, status: { message = "" } }: Observed<Pod>): string {
+function evictionText({ spec, status: { message = "" } }: Observed<Pod>, terms: Terms): string {
   const resource = /low on resource: ([\w-]+)/.exec(message)?.[1];
   if (resource === undefined)
-    return `a pod was evicted${/limit/.test(message) ? " because it exceeded its storage limit" : ""}`;
+    return `a ${terms.pod} was evicted${/limit/.test(message) ? " because it exceeded its storage limit" : ""}`;
   return resource === "ephemeral-storage" || resource === "inodes"
-    ? `a pod was evicted because the disk of node ${spec.nodeName} was nearly full`
-    : `a pod was evicted because node ${spec.nodeName} was low on ${resource}`;
+    ? `a ${terms.pod} was evicted because the disk of ${terms.node} ${spec.nodeName} was nearly full`
+    : `a ${terms.pod} was evicted because ${terms.node} ${spec.nodeName} was low on ${resource}`;
 }
 
-function podProblem(pod: Observed<Pod>, { nowMs, portChecks }: HealthInput): string {
-  if (isRejected(pod)) return `the node rejected the pod (${pod.status.reason})`;
-  if (pod.status.reason === "Evicted") return evictionText(pod);
+function podProblem(pod: Observed<Pod>, { nowMs, portChecks, terms }: HealthInput): string {
+  if (isRejected(pod)) return `the ${terms.node} rejected the ${terms.pod} (${pod.status.reason})`;
+  if (pod.status.reason === "Evicted") return evictionText(pod, terms);
   const statuses = containerStatusesOf(pod);
   if (statuses.some(({ state }) => isRateLimitError(state?.waiting?.message ?? "")))
     return "the registry is rate-limiting image pulls";
@@ -256,13 +268,15 @@ function podProblem(pod: Observed<Pod>, { nowMs, portChecks }: HealthInput): str
       !wasInterrupted(pod, one) && isWithinGracePeriod(one.lastState?.terminated?.finishedAt, nowMs, recentRestartMs),
   );
   const exitCode = restarted && lastTermination(restarted)?.exitCode;
-  const exit =
-    exitCode === undefined ? "" : ` (it ${exitCode === 0 ? "exited" : "crashed"} with exit code ${exitCode})`;
-  if (status !== "Running") return `${status}${exit}`;
+  const verb = exitCode === 0 ? "exited" : "crashed";
+  const exit = exitCode === undefined ? "" : ` (it ${verb} with exit code ${exitCode})`;
+  if (terms.isForOwner && exit !== "" && /(CrashLoopBackOff|^Error|^Completed)$/.test(status))
+    return `it ${/BackOff$/.test(status) ? "keeps exiting" : `has ${verb}`} (exit code ${exitCode})`;
+  if (status !== "Running") return `${stateText(terms, status)}${exit}`;
   if (isReady(pod)) return `a container restarted recently${exit}`;
   const refusal = gateRefusalOf(pod);
   if (refusal !== undefined) return gateRefusalText(refusal);
-  if (isOnLostNode(pod)) return `its node ${pod.spec.nodeName} is not responding`;
+  if (isOnLostNode(pod)) return `its ${terms.node} ${pod.spec.nodeName} is not responding`;
   return (exit === "" ? awaitedPort(pod, portChecks)?.text : undefined) ?? `running, but not ready${exit}`;
 }
 

@@ -23,6 +23,7 @@ import { checksOfApp } from "./causes/domain_causes.ts";
 import type { ReachabilityEvidence } from "./reachability.ts";
 import { rolloutOf } from "./rollout.ts";
 import { ingressesRoutingTo, servicesOfApp } from "./routing.ts";
+import { kubernetesTerms, termsFor } from "./terms.ts";
 
 export interface ClusterObjects {
   readonly deployments: readonly Observed<Deployment>[];
@@ -60,7 +61,10 @@ export interface ClusterApp {
   readonly ingresses: readonly Observed<Ingress>[];
   /** The checks of the app's domains. */
   readonly domainChecks: readonly DomainCheck[];
+  /** In Kubernetes' terms, which scripts read. */
   readonly status: Health;
+  /** The same, in the terms of the app's owner if it is a Compose service. */
+  readonly ownStatus: Health;
 }
 
 interface Workload {
@@ -118,7 +122,7 @@ export function clusterApps(objects: ClusterObjects, nowMs: number, evidence: Re
       );
       const ingresses = ingressesRoutingTo(services, ingressesByNamespace.get(namespace) ?? []);
       const appFields = { kind, createdAt, pods, jobs, services, ingresses };
-      const status = appHealth({
+      const input = {
         ...evidence,
         ...appFields,
         nowMs,
@@ -131,7 +135,8 @@ export function clusterApps(objects: ClusterObjects, nowMs: number, evidence: Re
         closedRoutes: evidence.closedRoutes?.filter(
           (route) => route.namespace === namespace && ingresses.some((one) => one.metadata.name === route.name),
         ),
-      });
+      };
+      const [status, terms] = [appHealth({ ...input, terms: kubernetesTerms }), termsFor(metadata.labels)];
       return {
         ...appFields,
         typeName: kind.toLowerCase(),
@@ -147,6 +152,7 @@ export function clusterApps(objects: ClusterObjects, nowMs: number, evidence: Re
         ),
         domainChecks: checksOfApp({ services, workload: { name, labels } }, domainChecks.get(namespace)),
         status,
+        ownStatus: terms.isForOwner && status.reason !== undefined ? appHealth({ ...input, terms }) : status,
       };
     })
     .sort((a, b) => compareNames(a.namespace, b.namespace) || compareNames(a.name, b.name));

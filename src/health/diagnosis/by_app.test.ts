@@ -4,7 +4,6 @@ import { imageCopyProblemAnnotation } from "../../wherry_api/deploy/exact_images
 import { onceForEachApp } from "./by_app.ts";
 import type { Finding } from "./finding.ts";
 import { imageCopyFindings } from "./findings/image_copy_findings.ts";
-import { automaticFailoverHint } from "./storage/lost_holders.ts";
 
 const node = (name: string, status: string) => ({
   metadata: { name, annotations: { [imageCopyProblemAnnotation]: "postgres:17" } },
@@ -21,7 +20,7 @@ const pod = (service: string) => ({
 });
 const finding = (id: Finding["id"], name: string, fields: Partial<Finding> = {}): Finding => ({
   ...{ id, about: `shop/${name}`, severity: "medium", risk: "", command: "", autoFixable: false },
-  ...{ finding: `the PVC shop/${name}: ${id}`, ...fields },
+  ...{ finding: `the volume shop/${name}: ${id}`, ...fields },
 });
 const down = (name: string) =>
   finding("AppDown", name, { finding: `${name} is down`, severity: "high", isOutage: true });
@@ -34,12 +33,12 @@ test("services share a finding only if a lost server explains them", () => {
 });
 
 test.each([
-  ["wherry volume promote --app shop", true],
-  [`wherry volume list   # ${automaticFailoverHint}`, undefined],
-])("a lost volume stands for its app, and is urgent unless it fails over: %s", (command, isOutage) => {
-  const lost = finding("VolumeOnLostNode", "db-data", { command });
+  [false, true],
+  [true, undefined],
+])("a lost volume stands for its app, and is urgent unless it fails over: %s", (endsByItself, isOutage) => {
+  const lost = finding("VolumeOnLostNode", "db-data", { endsByItself });
   const all = reduce("Unknown", down("web"), finding("VolumeBehind", "web-data"), lost);
-  expect(all).toMatchObject([{ id: "VolumeOnLostNode", about: "shop/db-data", severity: "high", command }]);
+  expect(all).toMatchObject([{ id: "VolumeOnLostNode", about: "shop/db-data", severity: "high" }]);
   expect(all[0]?.isOutage).toBe(isOutage);
 });
 
@@ -47,7 +46,7 @@ test("an app's standby has one finding, and a claim of no app keeps its own", ()
   const behind = ["web-data", "db-data", "other"].map((name) => finding("VolumeBehind", name));
   expect(reduce("True", ...behind).map((one) => one.finding)).toEqual([
     "the data of shop (db-data and web-data): VolumeBehind",
-    "the PVC shop/other: VolumeBehind",
+    "the volume shop/other: VolumeBehind",
   ]);
   const ids = reduce("True", ...behind.slice(0, 2), finding("AppUnprotected", "db-data")).map(({ id }) => id);
   expect(ids).toEqual(["AppUnprotected"]);

@@ -7,7 +7,6 @@ import { isUnreachable } from "./causes/node_causes.ts";
 import type { AppRef } from "./command_text.ts";
 import { type Finding, severities } from "./finding.ts";
 import { appOfClaim } from "./storage/local_volumes.ts";
-import { automaticFailoverHint } from "./storage/lost_holders.ts";
 import type { StorageState } from "./storage/storage_state.ts";
 
 type Ids = readonly Finding["id"][];
@@ -62,14 +61,14 @@ const nameOf = ({ about = "" }: Finding) => about.replace(/^.*\//, "");
 function merged(title: string, lead: Finding, others: readonly Finding[]): Partial<Finding> {
   const severity = severities.find((one) => [lead, ...others].some((each) => each.severity === one)) ?? lead.severity;
   // A failover ends the outage within a minute, and then has an alert of its own.
-  const isOutage = others.some((one) => one.isOutage) && !lead.command.endsWith(automaticFailoverHint);
+  const isOutage = others.some((one) => one.isOutage) && !lead.endsByItself;
   const common = { severity, ...(isOutage && { isOutage }) };
   if (serviceIds.includes(lead.id)) {
     const also = [...new Set(others.map(nameOf))].filter((name) => name !== nameOf(lead));
     return also.length === 0 ? common : { ...common, finding: `${lead.finding}. Also failing: ${also.join(", ")}` };
   }
   const claims = [lead, ...others].filter(({ id }) => id === lead.id).map(nameOf);
-  const subject = /the (data of the |replicated volume of the |replicated )?PVC [\w./-]*\w/;
+  const subject = new RegExp(`the (data of the |replicated )?volume ${RegExp.escape(lead.about ?? "")}`);
   return {
     ...common,
     finding: lead.finding.replace(subject, `the data of ${title} (${shortList(claims.toSorted())})`),

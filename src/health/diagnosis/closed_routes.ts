@@ -20,7 +20,7 @@ export function closedRouteFindings(routes: readonly ClosedRoute[]): Finding[] {
             about: qualifiedName,
             severity: "high",
             finding: `${first.kind ?? "Ingress"} ${qualifiedName} is closed: ${[first, ...more].map(({ message }) => message).join("; ")}`,
-            risk: "clients cannot reach the application through this Ingress",
+            risk: "clients cannot reach the application through this route",
             command: editCommand(first),
             autoFixable: false,
           },

@@ -35,6 +35,8 @@ export interface Finding {
   readonly autoFixable: boolean;
   /** Set only for alerts: visitors cannot reach a site, so the alert is sent sooner. */
   readonly isOutage?: boolean;
+  /** True if an automatic failover is about to end the problem. */
+  readonly endsByItself?: boolean;
   /** Set only for alerts: when the problem began, if the pods or the nodes tell that. */
   readonly sinceMs?: number | undefined;
   /** Set only for the history: when the outage of a failover ended. */

@@ -3,6 +3,7 @@ import { holdAnnotation } from "../../kinds/storage/volume_hold.ts";
 import { diagnose } from "./causes/diagnose.ts";
 import { type ClusterSnapshot, clusterFindings } from "./findings/cluster_findings.ts";
 import type { Observation } from "./observation.ts";
+import { kubernetesTerms } from "./terms.ts";
 
 const atMinute = (minute: number) => `2026-12-19T03:0${minute}:00Z`;
 const node = (name: string, status: string) => ({
@@ -37,6 +38,7 @@ function diagnoseCluster(overrides: object) {
   const subject = { kind: "Deployment", typeName: "deployment", name: "db", namespace: "shop" };
   const state = {
     nowMs: Date.parse(atMinute(9)),
+    terms: kubernetesTerms,
     subject,
     workload: { ...subject, replicas: 1, dependentNames: [], revisions: [], labels: {}, template: { containers: [] } },
     claims: [{ metadata: { namespace: "shop", name: "ledger" }, spec: {}, status: { phase: "Bound" } }],
@@ -61,7 +63,7 @@ function diagnoseCluster(overrides: object) {
 
 test("reports a StatefulSet pod stuck on a lost node, and says to power off the node before tainting it out-of-service", () => {
   const { cause, findings } = diagnoseCluster({ pods: [stuckPod("StatefulSet")] });
-  expect(cause?.summary).toBe("the pod shop/db-0 is stuck in Terminating on the node n2, which is unreachable");
+  expect(cause?.summary).toBe("the container shop/db-0 is stuck in Terminating on the server n2, which is unreachable");
   expect(cause?.remedy.command).toBe("wherry taint node n2 node.kubernetes.io/out-of-service=nodeshutdown:NoExecute");
   expect(cause?.remedy.text).toContain("powered off");
   expect(findings).toMatchObject([{ id: "PodStuckOnLostNode", severity: "high", autoFixable: false }]);
@@ -99,7 +101,7 @@ test("reports a volume on a removed node, and warns that a new volume would be e
   const overrides = { pods: [pod("db-0", specWithPvc)], nodes: [n1], volumes: [volume()] };
   const { causeIds, cause, findings } = diagnoseCluster(overrides);
   expect(causeIds).toEqual(["VolumeOnRemovedNode"]);
-  expect(cause?.summary).toMatch(/shop\/ledger is on the node n2/);
+  expect(cause?.summary).toMatch(/shop\/ledger is on the server n2/);
   expect(cause?.remedy).toMatchObject({
     text: expect.stringContaining("empty"),
     command: "wherry volume adopt ledger --node NODE -n shop",
@@ -126,7 +128,7 @@ test("reports a missing volume directory, unless the container has since started
     });
   const creating = { waiting: { reason: "ContainerCreating" } };
   const { cause, findings } = diagnoseWithContainerState(creating);
-  expect(cause?.summary).toBe("the directory /srv/db of the PVC shop/ledger is missing on the node n2");
+  expect(cause?.summary).toBe("the directory /srv/db of the volume shop/ledger is missing on the server n2");
   expect(cause?.remedy.text).toContain("empty volume");
   expect(findings).toMatchObject([{ id: "VolumeDirectoryMissing", about: "shop/ledger" }]);
   expect(diagnoseWithContainerState({ running: { startedAt: atMinute(3) } }).findings).toEqual([]);
@@ -140,8 +142,8 @@ const annotatedVolume = (name: string, value: object, spec: object = volume().sp
 });
 
 test.each([
-  ["restore", "the PVC shop/ledger is held because its data is not back yet"],
-  ["move", "the data of the PVC shop/ledger is on the node n2, which is no longer in the cluster"],
+  ["restore", "the volume shop/ledger is held because its data is not back yet"],
+  ["move", "the data of the volume shop/ledger is on the server n2, which is no longer in the cluster"],
 ])("a volume of a removed node that a %s holds is reported as: %s", (operation, finding) => {
   const hold = { operation, reason: "its data is not back yet", finish: "wherry finish", since: atMinute(9) };
   const volumes = [annotatedVolume(holdAnnotation, hold)];

@@ -14,10 +14,12 @@ import type { DomainCheck, PortCheck } from "../../wherry_api/networking/checks.
 import type { ClosedRoute } from "../../wherry_api/networking/closed_route.ts";
 import type { VolumeSummary } from "../../wherry_api/storage/data_api.ts";
 import type { SourceView } from "./source_view.ts";
+import type { Terms } from "./terms.ts";
 
 /** The input of a diagnosis, as read from the API. A list is empty if the user may not read it. */
 export interface Observation {
   readonly nowMs: number;
+  readonly terms: Terms;
   readonly subject: Subject;
   /** The diagnosed workload, or the workload that owns the diagnosed pod. */
   readonly workload: WorkloadView | undefined;

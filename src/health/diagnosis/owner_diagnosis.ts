@@ -1,8 +1,7 @@
-/** Presents the diagnosis of a Compose service to its owner: in their words, and with the commands for apps. */
+/** Presents the diagnosis of a Compose service to its owner, with the commands for apps. It must have `ownerTerms`. */
 
 import { appCommand, serviceCommand } from "./command_text.ts";
 import type { Cause, CauseId, Diagnosis, Remedy, TimelineStep } from "./diagnosis.ts";
-import { inOwnerWords } from "./owner_words.ts";
 import { type OwnedApp, redeployAdvice, settingCommand } from "./redeploy_advice.ts";
 
 interface ReleaseSummary {
@@ -29,24 +28,17 @@ function remedyForOwner({ id, remedy: { text, command } }: Cause, app: OwnedApp,
   }
   if (command.startsWith("wherry get pods"))
     return { text: "Watch for changes", command: appCommand("status", app, "--watch") };
-  if (id === "CertificateNotIssued")
-    return { text: inOwnerWords(text).replace("see each attempt", "check again"), command: appCommand("why", app) };
+  if (id === "CertificateNotIssued") return { text, command: appCommand("why", app) };
   if (/^wherry describe (pod|deployment|daemonset|(cron)?job)\//.test(command))
     return { text: "Read its log", command: serviceCommand("logs", app, service) };
   if (command.startsWith("wherry logs")) {
     const flags = command.split(" ").filter((word) => word === "-f" || word === "--previous");
-    const withFlag = text.replace(
-      /in the annotation .*?\. Otherwise/,
-      `with ${settingCommand(app, "--probe")}. Otherwise`,
-    );
-    return { text: inOwnerWords(withFlag), command: serviceCommand("logs", app, service, ...flags) };
+    const isOfCheck = id === "ServerError" || id === "NoAnswer";
+    const withFlag = `If only this path fails, name another one with ${settingCommand(app, "--probe")}. Otherwise, read the app's log`;
+    return { text: isOfCheck ? withFlag : text, command: serviceCommand("logs", app, service, ...flags) };
   }
-  return { text: inOwnerWords(text), command };
+  return { text, command };
 }
-
-/** The steps about the objects behind a service. Its releases tell the same story. */
-const internalStep =
-  /\b(revision|Secret|ConfigMap|[Pp]od|[Jj]ob|Service|Ingress|claim|replica set)s?\b|^\S+ changed |^Stopping /;
 
 export function diagnosisForOwner(
   diagnosis: Diagnosis,
@@ -61,25 +53,17 @@ export function diagnosisForOwner(
       count: 1,
     }),
   );
-  const steps = diagnosis.timeline
-    .map((step) => ({ ...step, text: inOwnerWords(step.text).replace(/ changed \S+restartedAt$/, " restarted it") }))
-    .filter(({ text }) => !internalStep.test(text));
   const [podLine, ...containerLines] = diagnosis.containers;
   return {
     ...diagnosis,
     subject: `${app.name}/${service}`,
     namespace: undefined,
-    state: inOwnerWords(diagnosis.state),
-    causes: diagnosis.causes.map((cause) => ({
-      ...cause,
-      summary: inOwnerWords(cause.summary),
-      remedy: remedyForOwner(cause, app, service),
-    })),
-    timeline: [...steps, ...releaseSteps].toSorted((a, b) => a.atMs - b.atMs),
+    causes: diagnosis.causes.map((cause) => ({ ...cause, remedy: remedyForOwner(cause, app, service) })),
+    timeline: [...diagnosis.timeline, ...releaseSteps].toSorted((a, b) => a.atMs - b.atMs),
     // A service that keeps crashing has written the same lines each time.
     lastLogLines: diagnosis.lastLogLines.filter(
       ({ lines }, at, all) => all.findIndex((other) => other.lines.join() === lines.join()) === at,
     ),
-    containers: podLine === undefined ? [] : ["", ...containerLines.map(inOwnerWords)],
+    containers: podLine === undefined ? [] : ["", ...containerLines],
   };
 }

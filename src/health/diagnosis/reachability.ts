@@ -8,6 +8,7 @@ import type { Ingress } from "../../kinds/networking/ingress.ts";
 import type { DomainCheck, PortCheck } from "../../wherry_api/networking/checks.ts";
 import type { Cause } from "./diagnosis.ts";
 import type { ClosedRoute, NamedObject } from "./observation.ts";
+import type { Terms } from "./terms.ts";
 
 type Labels = Readonly<Record<string, string>>;
 
@@ -26,6 +27,7 @@ export interface ReachabilityEvidence {
 
 export interface ReachabilityInput extends ReachabilityEvidence {
   readonly nowMs: number;
+  readonly terms: Terms;
   /** The workload's name, and the labels of its pod template. */
   readonly workload: { readonly name: string; readonly labels: Labels } | undefined;
   readonly pods: readonly Observed<Pod>[];

@@ -19,7 +19,7 @@ import { isReady, isWithinGracePeriod } from "./pod_view.ts";
  */
 const failureGraceMs = 15_000;
 const stallTimeoutMs = 120_000;
-const progressing: RolloutStatus = { state: "progressing", reason: "its pods are being replaced" };
+const progressing: RolloutStatus = { state: "progressing", reason: "its previous version is being replaced" };
 
 /**
  * Returns the state of the workload's rollout. The state "held" means that the rollout is paused or uses the OnDelete
@@ -45,7 +45,7 @@ export function rolloutOf(
 function deploymentRollout({ spec, status }: Observed<Deployment>, nowMs: number): RolloutStatus | undefined {
   const { replicas = 0, updatedReplicas = 0, conditions = [] } = status;
   if (updatedReplicas >= (spec.replicas ?? 1) && replicas <= updatedReplicas) return undefined;
-  if (spec.paused === true) return { state: "held", reason: "its rollout is paused" };
+  if (spec.paused === true) return { state: "held", reason: "its update is paused" };
   // Trust the controller if it reports the rollout as complete, even if there are fewer replicas than desired. Missing
   // replicas are normal for a one-shot Compose service, whose pod exits and is not replaced.
   const isComplete =
@@ -55,14 +55,14 @@ function deploymentRollout({ spec, status }: Observed<Deployment>, nowMs: number
     const knownCausePattern =
       /serviceaccount "[\w.-]+" not found|exceeded quota: [\w.-]+|violates PodSecurity "[\w:.]+"/i;
     const [knownCause] = knownCausePattern.exec(failure.message ?? "") ?? [];
-    const reason = `its new pods cannot be created${knownCause === undefined ? "" : `: ${knownCause}`}`;
+    const reason = `its new version cannot be created${knownCause === undefined ? "" : `: ${knownCause}`}`;
     return { state: "stalled", reason, evidence: failure.message };
   }
   const stalledCondition = conditions.find(({ type, status }) => type === "Progressing" && status === "False");
   if (stalledCondition === undefined) return isComplete ? undefined : progressing;
   return {
     state: "stalled",
-    reason: `its rollout has stopped (${stalledCondition.reason})`,
+    reason: `its update has stopped (${stalledCondition.reason})`,
     evidence: stalledCondition.message,
   };
 }
@@ -94,7 +94,7 @@ function statefulOrDaemonSetRollout(
     changeTimes.some((time) => isWithinGracePeriod(time, nowMs, stallTimeoutMs + (spec.minReadySeconds ?? 0) * 1000));
   return isStillChanging
     ? progressing
-    : { state: "stalled", reason: "its rollout has stopped, and old pods still run" };
+    : { state: "stalled", reason: "its update has stopped, and the previous version still runs" };
 }
 
 export function rolloutCauses(

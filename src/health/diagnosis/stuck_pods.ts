@@ -31,7 +31,7 @@ export function stuckPodCauses(state: StorageState): Cause[] {
       remedy: {
         text:
           `Start ${node} again if you can. Otherwise make sure that it is powered off: if it is still running, two ` +
-          "copies of a pod could write to the same data. Then mark it out of service, and remove the taint when it is back",
+          "copies of a container could write to the same data. Then mark it out of service, and remove the taint when it is back",
         command: taintCommand,
       },
     };
@@ -44,8 +44,8 @@ export function stuckPodFindings(state: StorageState): Finding[] {
     about: node,
     severity: pods.some(isStatefulSetPod) ? "high" : "medium",
     finding: summary,
-    risk: "a StatefulSet, or a Deployment with the Recreate strategy, does not replace a pod until it is gone",
-    command: `${taintCommand}   # only if ${node} is powered off: otherwise two copies of a pod could write to the same data`,
+    risk: "a StatefulSet, or a Deployment with the Recreate strategy, starts no replacement until it is gone",
+    command: `${taintCommand}   # only if ${node} is powered off: otherwise two copies of a container could write to the same data`,
     autoFixable: false,
   }));
 }
@@ -67,8 +67,9 @@ function stuckPodsByNode(state: StorageState) {
     if (pods.length === 0) return [];
     const names = pods.slice(0, maxListedPods).map(({ metadata }) => `${metadata.namespace}/${metadata.name}`);
     const more = pods.length > maxListedPods ? ` and ${pods.length - maxListedPods} more` : "";
-    const subject = pods.length === 1 ? `the pod ${names[0]} is` : `the pods ${names.join(", ")}${more} are`;
-    const summary = `${subject} stuck in Terminating on the node ${node}, which is unreachable`;
+    const subject =
+      pods.length === 1 ? `the container ${names[0]} is` : `the containers ${names.join(", ")}${more} are`;
+    const summary = `${subject} stuck in Terminating on the server ${node}, which is unreachable`;
     return [
       {
         node,

@@ -24,7 +24,7 @@ test("`status` and `volume list` show the copy's real age while the standby is d
       const ages = [...items, ...volumes].map(({ replication }) => replication.copyAgeSeconds);
       expect(ages.map((age) => age >= downSeconds)).toEqual([true, true, true, true]);
     }
-    expect((await wherry("status")).stdout).toMatch(/the standby copy of the PVC default\/data on \S+ is \w+ old/);
+    expect((await wherry("status")).stdout).toMatch(/the standby copy of the volume default\/data on \S+ is \w+ old/);
   }));
 
 test("`status` suggests promoting the former standby if the holder dies before the new standby has a copy", () =>

@@ -97,7 +97,7 @@ test("a service that is tied to a lost node is promoted once its template names 
     await tieTo(holder);
     await untilBothVolumes("tied", ({ standbyObstacle }) => standbyObstacle?.includes("the port 127.0.0.1:5433"));
     await wait(15_000);
-    expect((await wherry("status")).stdout).toContain("its pods would not start there: db is tied");
+    expect((await wherry("status")).stdout).toContain("its containers would not start there: db is tied");
     const claim = await third.client.get(persistentVolumeClaimKind, { ...db, name: "data" });
     expect(claim.metadata.annotations).toMatchObject({
       "wherry.io/holder": holder.name,

@@ -23,3 +23,9 @@ export const processKilledReason = "ProcessOOMKilled";
 
 /** The reason of an Event about a node's disk, which was full from the Event's first time to its last. */
 export const diskFullReason = "DiskWasFull";
+
+/** An Event has no field for them, so the author and the fields are stored as "AUTHOR changed FIELD, FIELD". */
+export function parseChange(message = ""): { readonly author: string; readonly fields: string[] } | undefined {
+  const [, author, fields] = /^(.+?) changed (.+)$/s.exec(message) ?? [];
+  return author && fields ? { author, fields: fields.split(", ") } : undefined;
+}

@@ -50,7 +50,7 @@ export async function deleteAndWait(context: DeployContext, target: LiveObject, 
   }
   throw new Error(
     hasPods
-      ? `its pods have not stopped, perhaps because their node is down. For details, run: wherry get pods -o wide -n ${namespace}`
+      ? `its containers have not stopped, perhaps because their server is down. For details, run: wherry get pods -o wide -n ${namespace}`
       : `it is still being deleted. For details, run: wherry describe ${kind.singular} ${name} -n ${namespace}`,
   );
 }

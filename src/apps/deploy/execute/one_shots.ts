@@ -85,7 +85,7 @@ export class OldWriters {
     for (const pod of writers.flatMap((old) => (unreplaced.includes(old) ? [] : podsOwnedBy(observed, old.object))))
       if (!(await waitForObject(this.#context, pod, stopTimeoutMs(pod.object), (now) => !now || isFinished(now))))
         throw new Error(
-          `it was not applied, because the pod ${pod.name} has not stopped and still uses its data. Its node may be down. For details, run: wherry get pods -o wide -n ${pod.namespace}`,
+          `it was not applied, because the container ${pod.name} has not stopped and still uses its data. Its server may be down. For details, run: wherry get pods -o wide -n ${pod.namespace}`,
         );
   }
 

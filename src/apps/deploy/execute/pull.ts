@@ -239,7 +239,7 @@ async function awaitPull({ api, clock, signal }: DeployContext, path: string): P
   const startMs = clock.monotonicMs();
   for (;;) {
     const pod = await findObject(api, path);
-    if (pod === undefined) return "the pod that pulls it was deleted";
+    if (pod === undefined) return "its pull was cancelled";
     const statuses = listAt(pod, "status", "containerStatuses");
     const waitingField = (status: unknown, key: string) => String(fieldOf(status, "state", "waiting", key) ?? "");
     const failed = statuses.find((status) => pullFailureReasons.test(waitingField(status, "reason")));
@@ -264,7 +264,7 @@ async function awaitPull({ api, clock, signal }: DeployContext, path: string): P
       const message = fieldOf(pod, "status", "message");
       return typeof message === "string" ? message : result;
     }
-    if (statuses.length === 0 && elapsedMs >= startTimeoutMs) return "no node has started the pod that pulls it";
+    if (statuses.length === 0 && elapsedMs >= startTimeoutMs) return "no server has started its pull";
     await sleep(clock, elapsedMs < 5000 ? pollMs : 4 * pollMs, signal);
     signal?.throwIfAborted();
   }

@@ -76,7 +76,7 @@ export async function waitUntilStopped({ api, clock, signal }: DeployContext, wo
     signal?.throwIfAborted();
   }
   throw new Error(
-    `the pods of ${name} have not stopped, perhaps because their node is down. For details, run: wherry get pods -o wide -n ${namespace}`,
+    `the containers of ${name} have not stopped, perhaps because their server is down. For details, run: wherry get pods -o wide -n ${namespace}`,
   );
 }
 

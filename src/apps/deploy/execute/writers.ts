@@ -46,7 +46,7 @@ export async function waitForOldVolumeWriters(
     const name = pod.metadata?.name;
     if (clock.monotonicMs() - startMs > stopTimeoutMs(pod))
       throw new Error(
-        `it was not applied, because the pod ${name} has not stopped and still uses its data. Its node may be down. For details, run: wherry get pods -o wide -n ${manifest.namespace}`,
+        `it was not applied, because the container ${name} has not stopped and still uses its data. Its server may be down. For details, run: wherry get pods -o wide -n ${manifest.namespace}`,
       );
     if (!hasReportedWait)
       await context.report({

@@ -96,7 +96,7 @@ export function rewriteForFork(original: AnyObject, input: RewriteInput): Rewrit
     const isAlwaysPulled = allContainersOf(template.spec).some(({ imagePullPolicy }) => imagePullPolicy === "Always");
     if (isAlwaysPulled && input.fork.purpose !== "rehearsal")
       changes.notes.push(
-        noteOf`ForkKeepsImage: ${object.metadata?.name} pulls its image in the fork only if the node lacks it`,
+        noteOf`ForkKeepsImage: ${object.metadata?.name} pulls its image in the fork only if the server lacks it`,
       );
     // A laptop's copy of a directory allows a rolling update, but the claim that replaces it does not.
     const hasData = input.fork.mounts?.some(

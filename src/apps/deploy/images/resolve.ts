@@ -68,7 +68,7 @@ export async function resolveImages<Options extends PreviewOptions>(
       request.onUnchecked?.(tag);
       const cause = isNeverPulled
         ? "of its pull_policy"
-        : `it was built, pushed or loaded. If a registry has it, run this once on its node: docker pull ${tag}`;
+        : `it was built, pushed or loaded. If a registry has it, run this once on its server: docker pull ${tag}`;
       await context.report(noteOf`LocalImage: no registry was asked for a newer ${tag}, because ${cause}`);
     }
     for (const use of group) requireRunnable(bundle, use, answers);
@@ -233,7 +233,7 @@ async function askNodes(
       return typeof result === "string" || pulled === undefined ? [] : { ...pulled, node: String(result.node) };
     });
     if (!mustSucceed || answers.some(({ exact }) => exact || !pulls)) return answers;
-    const cause = results.find((one) => typeof one === "string") ?? "its node runs an earlier release of Wherry";
+    const cause = results.find((one) => typeof one === "string") ?? "its server runs an earlier release of Wherry";
     const text = `${container.name} is not checked for a newer ${image}: ${cause}`;
     if (pulls) throw fail(text, "notAsked");
     await context.report({ type: "note", code: "RegistryNotAsked", text });

@@ -12,7 +12,7 @@ const digestOf = ({ code, values = [] }: Note) => hashOf(JSON.stringify([code, .
 
 /** The phrases that have changed since releases remembered a note by its text: as they are now, and as they were. */
 const earlierPhrases = [
-  ["the server's containers", "the node's containers"],
+  [/the server(?='s containers|'s platform| assigns| stores| lacks|s use the image)/, "the node"],
   ["a server prefers", "a node prefers"],
   ["the server that runs the container", "the node that runs the pod"],
   [" on the server ", " on the node "],
@@ -26,8 +26,8 @@ const earlierPhrases = [
   ["resolves to the service", "resolves to the Service"],
 ] as const;
 
-const legacyDigestOf = ({ text }: Note) =>
-  hashOf(earlierPhrases.reduce((result, [now, before]) => result.replace(now, before), text));
+const legacyDigestsOf = ({ text }: Note) =>
+  [text, earlierPhrases.reduce((result, [now, before]) => result.replace(now, before), text)].map(hashOf);
 
 /**
  * `lastingNotes` describe a state, as the notes on the files do. `digests` are for the next record. A note that stops
@@ -39,7 +39,7 @@ export function newNotes({ record }: ClusterSnapshot, { fileNotes }: Bundle, las
   // A rollback reads no files, so it forgets nothing.
   const digests = [...new Set([...(fileNotes === undefined ? shown : []), ...notes.map(digestOf)])].sort();
   return {
-    notes: notes.filter((note) => !shown.includes(digestOf(note)) && !shown.includes(legacyDigestOf(note))),
+    notes: notes.filter((note) => ![digestOf(note), ...legacyDigestsOf(note)].some((one) => shown.includes(one))),
     digests: digests.length === 0 ? undefined : digests,
   };
 }

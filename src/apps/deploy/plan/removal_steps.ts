@@ -107,7 +107,7 @@ function whyNeeded(
     podDependencyKinds.includes(kind.kind) &&
     unreadable.some((one) => one.kind.kind === "Pod" && one.namespace === namespace)
   )
-    return "you may not list the pods that could use it";
+    return "you may not list the containers that could use it";
   const appliedConsumer = applied.find((manifest) => referencesObject(manifest.object, object));
   if (appliedConsumer !== undefined) return `${titleOf(appliedConsumer)} uses it`;
   const appliedKeys = new Set(applied.map(targetKey));

@@ -130,7 +130,7 @@ async function convert(input: DeployInput, project: Project, source: string, fil
         .filter((build) => !isBuiltHere(build) && !input.keptImages)
         .map(
           ({ image }) =>
-            noteOf`NotBuilt: ${image} is not built here, so the nodes use the image that they have or can pull`,
+            noteOf`NotBuilt: ${image} is not built here, so the servers use the image that they have or can pull`,
         ),
     ],
   };

@@ -130,7 +130,7 @@ const decodeFile = ({ path, mode, base64 = "" }: { path: string; mode: number; b
 function toRelativePath(path: string): string {
   if (path === virtualRoot || path.startsWith(`${virtualRoot}/`)) return path.slice(virtualRoot.length + 1);
   throw new DeployError(
-    `${path} is outside the project's files. Use a relative path inside the project or a named volume. To mount a directory of a node, run wherry compose up on that node`,
+    `${path} is outside the project's files. Use a relative path inside the project or a named volume. To mount a directory of a server, run wherry compose up on that node`,
   );
 }
 

@@ -139,7 +139,7 @@ test("a redeploy reuses the project's namespace, replaces a changed Job and refu
       'name: db\nservices: {db: {image: "nginx:1", volumes: ["./data:/data"]}}',
     );
     expect((await apply(withRelativeBindMount))[0]).toContain(
-      "db uses /srv/db/data on its node at /data, and would start with an empty volume",
+      "db uses /srv/db/data on its server at /data, and would start with an empty volume",
     );
   });
 });

@@ -28,7 +28,7 @@ test("apply -f compose.yaml --dry-run=client prints the objects without a cluste
     "Deployment/web",
   ]);
   expect(err).toStartWith(
-    "note: services.web.logging is not supported and is ignored: the node stores container logs; read them with wherry logs\n",
+    "note: services.web.logging is not supported and is ignored: the server stores container logs; read them with wherry logs\n",
   );
 });
 

@@ -6,7 +6,7 @@ import type { Observed } from "../../../kinds/kind.ts";
 import type { ObjectMeta } from "../../../kinds/meta/meta.ts";
 import { formatTime } from "../../../kinds/meta/timestamp.ts";
 import type { DeepReadonly } from "../../../kinds/schema.ts";
-import { changeEventReason } from "../../../wherry_api/cluster/event_history.ts";
+import { changeEventReason, parseChange } from "../../../wherry_api/cluster/event_history.ts";
 import { strings } from "../strings.ts";
 
 export interface ObjectChange {
@@ -42,11 +42,11 @@ export function appChanges(
 ): ObjectChange[] {
   const changesFromEvents = events.flatMap((event): ObjectChange[] => {
     const { kind, name } = event.involvedObject;
-    const [, author, fields] = /^(.*?) changed (.*)$/s.exec(event.message ?? "") ?? [];
+    const { author, fields } = parseChange(event.message) ?? {};
     if (event.reason !== changeEventReason || kind !== app.kind || name !== app.metadata.name || !author || !fields)
       return [];
     const at = formatTime(lastSeenMs(event));
-    return [{ object: `${kind} ${name}`, author, isUserKnown: true, at, fields: fields.split(", ") }];
+    return [{ object: `${kind} ${name}`, author, isUserKnown: true, at, fields }];
   });
   const hasMatchingEvent = ({ at }: ObjectChange) =>
     changesFromEvents.some((one) => at === undefined || Math.abs(Date.parse(one.at ?? "") - Date.parse(at)) <= 1000);

@@ -1,6 +1,7 @@
 /** Builds an `Observation`, the input for diagnosing an app's problems, from the objects that the page has loaded. */
 
 import type { Observation } from "../../../health/diagnosis/observation.ts";
+import { termsFor } from "../../../health/diagnosis/terms.ts";
 import type { Event } from "../../../kinds/core/event_versions.ts";
 import type { Node } from "../../../kinds/core/node.ts";
 import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
@@ -60,6 +61,7 @@ export function observationOf(
     app.pods.flatMap(({ spec }) => spec.volumes?.flatMap((volume) => volume.persistentVolumeClaim?.claimName ?? [])),
   );
   return {
+    terms: termsFor(app.metadata.labels),
     nowMs,
     ...subjectOf(app),
     pods: app.pods,

@@ -20,6 +20,7 @@ const app = (name: string, state: string, project?: string) =>
     name,
     metadata: { labels: project && { [composeProjectLabel]: project } },
     services: [],
+    ownStatus: { reachabilityCauses: [], state, reason: "it crashed" },
     status: { reachabilityCauses: [], state, reason: "it crashed" },
   }) as unknown as App;
 /** Returns the problems (findings) on the overview page, each as [severity, ID, route of the linked console page]. */

@@ -13,7 +13,6 @@ import { appFindings, healthFindings, isPodFinding } from "../../../health/diagn
 import { sourceFindings } from "../../../health/diagnosis/findings/source_findings.ts";
 import type { ClosedRoute } from "../../../health/diagnosis/observation.ts";
 import { outsideForks } from "../../../health/diagnosis/outside_forks.ts";
-import { inOwnerWords } from "../../../health/diagnosis/owner_words.ts";
 import type { Forecast } from "../../../wherry_api/metrics/forecast.ts";
 import type { DomainCheck } from "../../../wherry_api/networking/checks.ts";
 import type { App } from "./apps.ts";
@@ -42,7 +41,7 @@ export interface OverviewFinding extends Finding {
   readonly appRoute?: readonly string[];
 }
 
-/** The findings about servers and backups are stored in alerts, so they are reworded only for this page. */
+/** `doctor` and alerts speak of the cluster, which this page does not. */
 const serverPhrases: readonly (readonly [RegExp, string])[] = [
   [/^the cluster is not backed up/, "Your apps are not backed up"],
   [/ in the cluster$/, ""],
@@ -50,14 +49,10 @@ const serverPhrases: readonly (readonly [RegExp, string])[] = [
   [/\b(the|this) cluster(?![\w./-])/g, "Wherry"],
   [/\bin the Secret /g, ""],
   [/\bthe objects\b/g, "the configuration"],
-  [/\b(its|this) Ingress\b/g, "$1 route"],
-  [/\bthis PVC\b/g, "it"],
-  [/(?<=^|; |and |blocks )pod(s?) /g, "container$1 "],
-  [/\bother nodes\b/g, "other servers"],
 ];
 
 export const inServerWords = (text: string): string =>
-  serverPhrases.reduce((result, [phrase, words]) => result.replace(phrase, words), inOwnerWords(text));
+  serverPhrases.reduce((result, [phrase, words]) => result.replace(phrase, words), text);
 
 const bySeverity = (a: Finding, b: Finding) => severities.indexOf(a.severity) - severities.indexOf(b.severity);
 const isAppFinding = ({ id }: Finding) => /^(App(Down|Degraded)|JobFailed)$/.test(id);

@@ -1,8 +1,8 @@
 /** The list of apps, and its short form on the overview. */
+
 import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
 import { stateText } from "../../../apps/sources/source_text.ts";
-import { inOwnerWords } from "../../../health/diagnosis/owner_words.ts";
 import { formatBytes } from "../../../lib/byte_size.ts";
 import { useCluster } from "../cluster.ts";
 import { Card, Failure, Search, useShowMore } from "../components.tsx";
@@ -25,7 +25,7 @@ const { apps: texts } = strings;
 export const linkToApp = ({ namespace, typeName, name }: App, ...tab: readonly string[]) =>
   linkTo("app", namespace, typeName, name, ...tab);
 
-export const reasonOf = ({ status }: App) => status.reason?.replace(/^\d+ of \d+ pods ready: /, "");
+export const reasonOf = ({ ownStatus }: App) => ownStatus.fault ?? ownStatus.reason;
 
 export const Apps = (props: ViewProps) =>
   props.ownApps ? <OwnApps apps={props.ownApps} nowMs={props.nowMs} /> : <AllApps {...props} />;
@@ -218,7 +218,7 @@ function Row({ app: { name, namespace, services, isPlain, route }, origins, chil
         {failing && (
           <small class="reason">
             {services.length > 1 && `${failing.name}: `}
-            {inOwnerWords(reasonOf(failing) ?? "")}
+            {reasonOf(failing)}
           </small>
         )}
       </td>

@@ -19,6 +19,7 @@ import {
   type ReadonlyContainerStatus,
   wasInterrupted,
 } from "../pod_view.ts";
+import type { Terms } from "../terms.ts";
 import { missingObjectCause } from "./missing_object.ts";
 import { probeCause } from "./probe_cause.ts";
 
@@ -28,7 +29,7 @@ export function containerCauses(observation: Observation): Cause[] {
   for (const pod of observation.pods) {
     if (!isPodFailing(pod, observation.nowMs) || isSucceededOrDeleting(pod) || !pod.spec.nodeName) continue;
     if (isRejected(pod) || pod.status.reason === "Evicted") {
-      const cause = isRejected(pod) ? rejectedPodCause(observation, pod) : evictedPodCause(pod);
+      const cause = isRejected(pod) ? rejectedPodCause(observation, pod) : evictedPodCause(observation, pod);
       causes.set(cause.id, cause);
       continue;
     }
@@ -61,15 +62,15 @@ function causeOf(observation: Observation, pod: Observed<Pod>, status: ReadonlyC
   );
 }
 
-function rejectedPodCause({ workload }: Observation, pod: Observed<Pod>): Cause {
+function rejectedPodCause({ workload, terms }: Observation, pod: Observed<Pod>): Cause {
   const { reason = "", message } = pod.status;
   return {
     id: "PodRejected",
-    summary: `the node ${pod.spec.nodeName} rejected the pod (${reason})`,
+    summary: `the ${terms.node} ${pod.spec.nodeName} rejected the ${terms.pod} (${reason})`,
     evidence: message,
     remedy: /^(OutOf|Evicted|NodeShutdown)/.test(reason)
       ? {
-          text: "Check the node's state and capacity",
+          text: `Check the ${terms.node}'s state and capacity`,
           command: wherryCommand(["describe", `node/${pod.spec.nodeName}`]),
         }
       : workload === undefined
@@ -82,17 +83,17 @@ function rejectedPodCause({ workload }: Observation, pod: Observed<Pod>): Cause 
   };
 }
 
-function evictedPodCause({ status, spec }: Observed<Pod>): Cause {
+function evictedPodCause({ terms }: Observation, { status, spec }: Observed<Pod>): Cause {
   const message = status.message ?? "";
   const isDiskPressure = /ephemeral-storage|inodes|local ephemeral/.test(message);
   return {
     id: isDiskPressure ? "DiskFull" : "OutOfMemory",
-    summary: `the node ${spec.nodeName} ran low on ${isDiskPressure ? "disk space" : "memory"} and evicted the pod`,
+    summary: `the ${terms.node} ${spec.nodeName} ran low on ${isDiskPressure ? "disk space" : "memory"} and evicted the ${terms.pod}`,
     evidence: message,
     remedy: isDiskPressure
       ? { text: "Remove unused images", command: wherryCommand(["images", "prune"]) }
       : {
-          text: "Find the pods that use the most memory",
+          text: "Find what uses the most memory",
           command: wherryCommand(["top", "pods", "-A", "--sort-by=memory"]),
         },
   };
@@ -128,7 +129,7 @@ function imageCause(
   message: string,
 ): Cause {
   const image = [...(pod.spec.initContainers ?? []), ...pod.spec.containers].find((one) => one.name === name)?.image;
-  const { workload } = observation;
+  const { workload, terms } = observation;
   const workloadTarget = workload ?? { typeName: "pod", name: pod.metadata.name, namespace: pod.metadata.namespace };
   const event = observation.events.find(
     ({ involvedObject, reason, message: text = "" }) =>
@@ -138,14 +139,14 @@ function imageCause(
   if (/no such host|dial tcp|i\/o timeout|connection refused|network is unreachable/i.test(pullError))
     return {
       id: "RegistryAway",
-      summary: `the image ${image} is not on the node, and its registry is unreachable`,
+      summary: `the image ${image} is not on the ${terms.node}, and its registry is unreachable`,
       evidence: pullError,
       remedy: {
-        text: "Check the node's outbound network access. If you have the image, you can push it from here",
+        text: `Check the ${terms.node}'s outbound network access. If you have the image, you can push it from here`,
         command: wherryCommand(["push", image ?? ""]),
       },
     };
-  const infrastructureCause = registryOrDiskCause(pod, image ?? "", pullError);
+  const infrastructureCause = registryOrDiskCause(terms, pod, image ?? "", pullError);
   if (infrastructureCause !== undefined) return infrastructureCause;
   const problem = /unauthorized|denied|forbidden|authentication required|no basic auth/i.test(pullError)
     ? "does not exist, or requires registry credentials"
@@ -167,7 +168,7 @@ function imageCause(
 }
 
 /** Explains a pull that failed because of the registry or the node, for example a rate limit or a full disk. */
-function registryOrDiskCause(pod: Observed<Pod>, image: string, evidence: string): Cause | undefined {
+function registryOrDiskCause(terms: Terms, pod: Observed<Pod>, image: string, evidence: string): Cause | undefined {
   const pushRemedy = (text: string) => ({ text, command: wherryCommand(["push", image]) });
   if (isRateLimitError(evidence))
     return {
@@ -175,22 +176,24 @@ function registryOrDiskCause(pod: Observed<Pod>, image: string, evidence: string
       summary: `the registry is rate-limiting pulls of the image ${image}`,
       evidence,
       remedy: pushRemedy(
-        "The node keeps retrying. Add an imagePullSecret for a higher limit, or push the image from here",
+        `The ${terms.node} keeps retrying. Add an imagePullSecret for a higher limit, or push the image from here`,
       ),
     };
   if (/no space left on device/i.test(evidence))
     return {
       id: "DiskFull",
-      summary: `the node ${pod.spec.nodeName} has no disk space for the image ${image}`,
+      summary: `the ${terms.node} ${pod.spec.nodeName} has no disk space for the image ${image}`,
       evidence,
       remedy: { text: "Remove unused images", command: wherryCommand(["images", "prune"]) },
     };
   if (/x509:|HTTP response to HTTPS client/i.test(evidence))
     return {
       id: "RegistryAway",
-      summary: `Docker on the node ${pod.spec.nodeName} has no trusted TLS connection to the registry of ${image}`,
+      summary: `Docker on the ${terms.node} ${pod.spec.nodeName} has no trusted TLS connection to the registry of ${image}`,
       evidence,
-      remedy: pushRemedy("Add the registry's CA to /etc/docker/certs.d on the node, or push the image from here"),
+      remedy: pushRemedy(
+        `Add the registry's CA to /etc/docker/certs.d on the ${terms.node}, or push the image from here`,
+      ),
     };
   if (
     /(status|HTTP)[^"]{0,20}\b5\d\d\b|\b5\d\d (internal|bad gateway|service|gateway)|TLS handshake timeout|Client\.Timeout|deadline exceeded|connection reset|no route to host|\bEOF$/i.test(
@@ -201,7 +204,7 @@ function registryOrDiskCause(pod: Observed<Pod>, image: string, evidence: string
       id: "RegistryAway",
       summary: `the registry of the image ${image} is failing`,
       evidence,
-      remedy: pushRemedy("The node keeps retrying. If you have the image, you can push it from here"),
+      remedy: pushRemedy(`The ${terms.node} keeps retrying. If you have the image, you can push it from here`),
     };
   return undefined;
 }
@@ -225,7 +228,7 @@ function startFailureCause(
   if (waiting === undefined || evidence === undefined) return undefined;
   return {
     id: "CannotStart",
-    summary: `the node ${pod.spec.nodeName} cannot start the container ${status.name}`,
+    summary: `the ${observation.terms.node} ${pod.spec.nodeName} cannot start the container ${status.name}`,
     evidence,
     remedy: podRemedy(pod, ["describe", `pod/${pod.metadata.name}`], "Check the pod's settings and events"),
   };
@@ -234,7 +237,7 @@ function startFailureCause(
 function memoryCause(observation: Observation, pod: Observed<Pod>, status: ReadonlyContainerStatus): Cause | undefined {
   const termination = lastTermination(status);
   if (termination?.reason !== "OOMKilled") return undefined;
-  const { workload } = observation;
+  const { workload, terms } = observation;
   const container = [...(pod.spec.initContainers ?? []), ...pod.spec.containers].find(
     (one) => one.name === status.name,
   );
@@ -242,9 +245,9 @@ function memoryCause(observation: Observation, pod: Observed<Pod>, status: Reado
   if (limit === undefined)
     return {
       id: "OutOfMemory",
-      summary: `the node ${pod.spec.nodeName} ran out of memory and killed the container ${status.name}`,
+      summary: `the ${terms.node} ${pod.spec.nodeName} ran out of memory and killed the container ${status.name}`,
       remedy: {
-        text: "Find the pods that use the most memory",
+        text: "Find what uses the most memory",
         command: wherryCommand(["top", "pods", "-A", "--sort-by=memory"]),
       },
     };

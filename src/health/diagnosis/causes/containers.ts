@@ -6,9 +6,10 @@ import { wholeMebibytes } from "../../../lib/byte_size.ts";
 import { terminationText } from "../exit_code.ts";
 import type { Observation } from "../observation.ts";
 import { containerStatusesOf, lastTermination } from "../pod_view.ts";
+import { stateText } from "../terms.ts";
 
 /** One line for each container of a pod: its state, and its resource usage compared with its limits. */
-export function containerLines({ usage }: Observation, pod: Observed<Pod>): string[] {
+export function containerLines({ usage, terms }: Observation, pod: Observed<Pod>): string[] {
   const containers = [...(pod.spec.initContainers ?? []), ...pod.spec.containers];
   return containerStatusesOf(pod).map((status) => {
     const limits = containers.find(({ name }) => name === status.name)?.resources?.limits;
@@ -19,7 +20,7 @@ export function containerLines({ usage }: Observation, pod: Observed<Pod>): stri
         ? "ready"
         : status.state?.running
           ? "running, not ready"
-          : (status.state?.waiting?.reason ?? "terminated"),
+          : stateText(terms, status.state?.waiting?.reason ?? "terminated"),
       termination === undefined ? undefined : terminationText(termination),
       status.restartCount === 0 ? undefined : `${status.restartCount} restart${status.restartCount === 1 ? "" : "s"}`,
       usageText("memory", used && `${wholeMebibytes(used.memoryBytes)}Mi`, limits?.memory, (text) => {

@@ -1,6 +1,7 @@
 import { wherryCommand } from "../command_text.ts";
 import type { Diagnosis } from "../diagnosis.ts";
 import type { Observation } from "../observation.ts";
+import { kubernetesTerms } from "../terms.ts";
 import { pastLogLines, relatedNameMatcher } from "./event_history.ts";
 import { timelineOf } from "./timeline.ts";
 
@@ -21,6 +22,7 @@ export function diagnoseDeleted(
     configObjects: [],
   };
   const observation: Observation = {
+    terms: kubernetesTerms,
     ...emptyLists,
     nowMs,
     subject: { kind: "", typeName: "", name, namespace },

@@ -3,6 +3,7 @@ import type { Event } from "../../../kinds/core/event_versions.ts";
 import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import type { Observation } from "../observation.ts";
+import { kubernetesTerms } from "../terms.ts";
 import { diagnose } from "./diagnose.ts";
 
 const nowMs = Date.parse("2026-11-23T03:00:00Z");
@@ -52,6 +53,7 @@ function observeShop({ container, spec, status, containerStatus, events = [], ob
   const node = { metadata: { name: "n1" }, spec: {}, status: { conditions: [{ type: "Ready", status: "True" }] } };
   return {
     nowMs,
+    terms: kubernetesTerms,
     subject: { kind: "Deployment", typeName: "deployment", name: "shop", namespace: "default" },
     workload,
     // Safe casts: the diagnosis reads no other fields.

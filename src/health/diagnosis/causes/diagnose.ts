@@ -81,7 +81,7 @@ export function diagnose(fullObservation: Observation): Diagnosis {
   return {
     subject: `${subject.typeName}/${subject.name}`,
     namespace: subject.namespace,
-    state: health === undefined ? nodeState(observation, readyCount, activePods) : appState(health, subject.kind),
+    state: health === undefined ? nodeState(observation, readyCount, activePods) : appState(health, observation),
     healthy: hasNoProblem && gitCauses.length === 0,
     health: health?.state,
     causes: [
@@ -112,11 +112,11 @@ function healthOf(observation: Observation): Health | undefined {
   });
 }
 
-function appState(health: Health, kind: string): string {
+function appState(health: Health, { subject: { kind }, terms }: Observation): string {
   const { state, wanted } = health;
-  if (state === "stopped" && kind !== "CronJob") return "0 of 0 pods ready (stopped)";
+  if (state === "stopped" && kind !== "CronJob") return `0 of 0 ${terms.pod}s ready (stopped)`;
   const hasNoPods = wanted === 0 && (state === "completed" || state === "failed");
-  return hasNoPods ? state : readinessText(health);
+  return hasNoPods ? state : readinessText(health, terms);
 }
 
 /** Whether the pod's node is unreachable, in which case the pod's status is stale. */
@@ -154,14 +154,14 @@ function failingPodCauses({ pods, nowMs }: Observation): Cause[] {
 
 /** Returns a generic cause if no specific cause was found. Usually the pods have only just been created. */
 function fallbackCause(
-  { subject, workload }: Observation,
+  { subject, workload, terms }: Observation,
   worstPod: Observed<Pod> | undefined,
   health?: Health,
 ): Cause {
   if (health?.state === "failed" && subject.kind !== "Pod")
     return {
       id: "JobFailed",
-      summary: `the Job failed: ${health.reason}`,
+      summary: `the ${terms.job} failed: ${health.reason}`,
       remedy: {
         text: "Check its settings and events",
         command: wherryCommand(["describe", `${subject.typeName}/${subject.name}`], subject.namespace),
@@ -177,7 +177,8 @@ function fallbackCause(
   const state = health?.state === "starting" ? "is still starting" : "is not ready; cause unknown";
   return {
     id: "Unknown",
-    summary: worstPod !== undefined ? `the pod ${name} ${state}` : "its pods have not been created yet",
+    summary:
+      worstPod !== undefined ? `the ${terms.pod} ${name} ${state}` : `its ${terms.pod}s have not been created yet`,
     remedy: {
       text: "Watch for changes",
       command: wherryCommand(

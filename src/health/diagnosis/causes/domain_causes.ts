@@ -61,7 +61,8 @@ const causeIds: Partial<Record<NonNullable<DomainCheck["cause"]>, CauseId>> = {
 };
 
 export function routeRemedy({ route, result, cause, isLoop, isNetworkFault }: DomainCheck): Remedy {
-  if (isNetworkFault) return { text: "Repair the network between the nodes, and check it", command: checkNodesCommand };
+  if (isNetworkFault)
+    return { text: "Repair the network between the servers, and check it", command: checkNodesCommand };
   if (result === "unreachable" && cause === "closed")
     return { text: "Start the login service. To see the state of all apps", command: wherryCommand(["status"]) };
   const optOut = isLoop || cause === "notHttp" ? "If that is intended, deploy with --no-probe to stop the check. " : "";

@@ -47,7 +47,7 @@ export function ingressProblems(input: ReachabilityInput, failedChecks: readonly
  * comes from events, because the user may not be allowed to see the conflicting Ingress.
  */
 function rejectedHostProblems(
-  { events = [], nowMs }: ReachabilityInput,
+  { events = [], nowMs, terms }: ReachabilityInput,
   { metadata, status }: Observed<Ingress>,
 ): ReachabilityProblem[] {
   const { name, namespace, uid } = metadata;
@@ -64,7 +64,7 @@ function rejectedHostProblems(
       impact: isPartlyServed ? "degraded" : "down",
       cause: {
         id: "RouteRefused",
-        summary: `the Ingress ${name} is ${isPartlyServed ? "served only for some of its hosts" : "not served"}`,
+        summary: `the ${terms.ingress} ${name} is ${isPartlyServed ? "served only for some of its hosts" : "not served"}`,
         evidence: latestEvent.message,
         remedy: { text: "Change the Ingress's rules", command: wherryCommand(["edit", "ingress", name], namespace) },
       },
@@ -72,7 +72,10 @@ function rejectedHostProblems(
   ];
 }
 
-function backendPortProblems({ services }: ReachabilityInput, ingress: Observed<Ingress>): ReachabilityProblem[] {
+function backendPortProblems(
+  { services, terms }: ReachabilityInput,
+  ingress: Observed<Ingress>,
+): ReachabilityProblem[] {
   const { name, namespace } = ingress.metadata;
   const backends = backendsOf(ingress).flatMap((backend) => {
     const service = services.find(({ metadata }) => metadata.name === backend.name);
@@ -88,7 +91,7 @@ function backendPortProblems({ services }: ReachabilityInput, ingress: Observed<
       impact: backends.every(({ isWrong }) => isWrong) ? "down" : "degraded",
       cause: {
         id: "WrongPort",
-        summary: `the Ingress ${name} routes to port ${backend.port?.name || backend.port?.number} of the Service ${backend.name}, which has no such port`,
+        summary: `the ${terms.ingress} ${name} routes to port ${backend.port?.name || backend.port?.number} of the ${terms.service} ${backend.name}, which has no such port`,
         evidence: `the Service's ports: ${ports.map(({ port }) => port).join(", ") || "none"}`,
         remedy: {
           text: "Route to one of the Service's ports",
@@ -103,7 +106,7 @@ const failureReasons = new Set(["CertificateWaits", "CertificateFailed", "Certif
 const successReasons = new Set(["CertificateMade", "CertificateKept", "CertificateNotManaged"]);
 
 function certificateProblems(
-  { events = [], tlsSecrets, nowMs }: ReachabilityInput,
+  { events = [], tlsSecrets, nowMs, terms }: ReachabilityInput,
   ingress: Observed<Ingress>,
 ): ReachabilityProblem[] {
   if (!hasIssuerAnnotation(ingress)) return [];
@@ -139,7 +142,7 @@ function certificateProblems(
           : `the certificate for ${hosts} cannot be issued or renewed`,
         evidence: latestEvent?.message,
         remedy: {
-          text: "Check that the hostname resolves to the cluster and that port 80 is reachable. To see each attempt",
+          text: `Check that the hostname resolves to ${terms.isForOwner ? "your server" : "the cluster"} and that port 80 is reachable. To ${terms.isForOwner ? "check again" : "see each attempt"}`,
           command: wherryCommand(
             isManagedByWherry
               ? ["describe", (ingress.kind || "Ingress").toLowerCase(), name]

@@ -6,13 +6,14 @@ import { wherryCommand } from "../command_text.ts";
 import type { Cause } from "../diagnosis.ts";
 import type { Observation } from "../observation.ts";
 import { isReady, isSucceededOrDeleting } from "../pod_view.ts";
+import type { Terms } from "../terms.ts";
 
 /**
  * Returns node problems. If a node is being diagnosed, checks that node. If a workload or a pod is being diagnosed,
  * checks the nodes of its unready pods.
  */
 export function nodeCauses(observation: Observation): Cause[] {
-  const { subject, pods, nodes } = observation;
+  const { subject, pods, nodes, terms } = observation;
   const unreadyPods = pods.filter((pod) => !isReady(pod) && !isSucceededOrDeleting(pod));
   const relevantNodes = nodes.filter(({ metadata: { name } }) =>
     subject.kind === "Node" ? name === subject.name : unreadyPods.some(({ spec }) => spec.nodeName === name),
@@ -22,13 +23,13 @@ export function nodeCauses(observation: Observation): Cause[] {
     .map(
       (name): Cause => ({
         id: "NodeLost",
-        summary: `the node ${name} is no longer part of the cluster`,
-        remedy: { text: "List the nodes", command: wherryCommand(["get", "nodes"]) },
+        summary: `the ${terms.node} ${name} is no longer part of the cluster`,
+        remedy: { text: `List the ${terms.node}s`, command: wherryCommand(["get", "nodes"]) },
       }),
     );
   return [
     ...removedNodeCauses,
-    ...relevantNodes.flatMap((node) => [...unavailableNodeCauses(node), ...diskPressureCauses(node, observation)]),
+    ...relevantNodes.flatMap((node) => [...unavailableNodeCauses(node, terms), ...diskPressureCauses(node, observation)]),
   ];
 }
 
@@ -39,7 +40,7 @@ export function isUnreachable(node: Observed<Node>): boolean {
   return findCondition(node, "Ready")?.status === "Unknown";
 }
 
-function unavailableNodeCauses(node: Observed<Node>): Cause[] {
+function unavailableNodeCauses(node: Observed<Node>, terms: Terms): Cause[] {
   const { name } = node.metadata;
   const ready = findCondition(node, "Ready");
   if (ready?.status === "True") {
@@ -48,7 +49,7 @@ function unavailableNodeCauses(node: Observed<Node>): Cause[] {
     return [
       {
         id: "NodeLost",
-        summary: `the node ${name} has a network problem that blocks pod traffic`,
+        summary: `the ${terms.node} ${name} has a network problem that blocks pod traffic`,
         evidence: network.message,
         remedy: { text: `Check the host. On ${name}, run`, command: wherryCommand(["doctor"]) },
       },
@@ -61,12 +62,12 @@ function unavailableNodeCauses(node: Observed<Node>): Cause[] {
     {
       id: "NodeLost",
       summary: hasNoHeartbeat
-        ? `the node ${name} is unreachable: it has stopped sending heartbeats`
-        : `the node ${name} is not ready`,
+        ? `the ${terms.node} ${name} is unreachable: it has stopped sending heartbeats`
+        : `the ${terms.node} ${name} is not ready`,
       evidence: ready?.message,
       remedy: {
         text: hasNoHeartbeat
-          ? `Check that ${name} has power and network; its pods recover when it does. On ${name}, run`
+          ? `Check that ${name} has power and network; its ${terms.pod}s recover when it does. On ${name}, run`
           : `Check the host. On ${name}, run`,
         command: hasNoHeartbeat ? "systemctl restart wherry" : wherryCommand(["doctor"]),
       },
@@ -76,7 +77,7 @@ function unavailableNodeCauses(node: Observed<Node>): Cause[] {
 
 export const hasDiskPressure = (node: Observed<Node>) => findCondition(node, "DiskPressure")?.status === "True";
 
-function diskPressureCauses(node: Observed<Node>, { largestVolume }: Observation): Cause[] {
+function diskPressureCauses(node: Observed<Node>, { largestVolume, terms }: Observation): Cause[] {
   if (!hasDiskPressure(node)) return [];
   const { name, namespace, claim = name, usedBytes = 0 } = largestVolume ?? {};
   const diskBytes = integerValue(parseQuantity(node.status.capacity?.["ephemeral-storage"] ?? "0"));
@@ -86,7 +87,7 @@ function diskPressureCauses(node: Observed<Node>, { largestVolume }: Observation
   return [
     {
       id: "DiskFull",
-      summary: `the disk of the node ${node.metadata.name} is nearly full${largest}`,
+      summary: `the disk of the ${terms.node} ${node.metadata.name} is nearly full${largest}`,
       evidence: findCondition(node, "DiskPressure")?.message,
       remedy:
         usedBytes > diskBytes / 4

@@ -10,6 +10,15 @@ import { eventsOf, hasCrashed, lastTermination, type ReadonlyContainerStatus, wa
 
 const probeFields = { Liveness: "livenessProbe", Readiness: "readinessProbe", Startup: "startupProbe" } as const;
 
+/** The kubelet words these events as Kubernetes' does, and they have no field for the probe or its output. */
+export function probeFailureOf(message = "") {
+  const [, type, output = ""] =
+    /^(Liveness|Readiness|Startup) probe (?:failed|errored)[^:]*: (.*)$/s.exec(message) ?? [];
+  return { type, output };
+}
+
+export const isKillByProbe = (message = "") => message.includes("probe");
+
 /** Finds a failing probe that keeps a container unready or causes it to restart. */
 export function probeCause(
   observation: Observation,
@@ -21,8 +30,8 @@ export function probeCause(
   );
   if (container === undefined) return undefined;
   // If the container exited on its own, its failing probes are a symptom and not the cause.
-  const wasKilledByProbe = eventsOf(observation, "Pod", pod.metadata.name, "Killing").some(({ message = "" }) =>
-    message.includes("probe"),
+  const wasKilledByProbe = eventsOf(observation, "Pod", pod.metadata.name, "Killing").some(({ message }) =>
+    isKillByProbe(message),
   );
   // A ready container passes its probes, so their failures are from its start.
   if (status.ready && !wasKilledByProbe) return undefined;
@@ -37,9 +46,7 @@ export function probeCause(
     ({ involvedObject }) =>
       involvedObject.fieldPath === undefined || involvedObject.fieldPath.includes(fieldPathSuffix),
   );
-  const [, probeType, output = ""] = /^(Liveness|Readiness|Startup) probe (?:failed|errored)[^:]*: ([\s\S]*)$/.exec(
-    unhealthyEvent?.message ?? "",
-  ) ?? [undefined, undefined];
+  const { type: probeType, output } = probeFailureOf(unhealthyEvent?.message);
   if (probeType !== "Liveness" && probeType !== "Readiness" && probeType !== "Startup") return undefined;
   const probe = container[probeFields[probeType]];
   if (probe === undefined) return undefined;
@@ -54,13 +61,14 @@ export function probeCause(
       },
     };
   const { wrongPort, text } = describeProbe(container, probe, output);
+  const check = observation.terms.isForOwner ? "health check" : `${probeType.toLowerCase()} probe`;
   const editTarget = observation.workload ?? { typeName: "pod", name: pod.metadata.name };
   return {
     id: wrongPort === undefined ? "FailingProbe" : "WrongPort",
     summary:
       wrongPort === undefined
-        ? `the ${probeType.toLowerCase()} probe of the container ${status.name}${text} is failing`
-        : `the ${probeType.toLowerCase()} probe of the container ${status.name} uses port ${wrongPort}, but nothing is listening on that port`,
+        ? `the ${check} of the container ${status.name}${text} is failing`
+        : `the ${check} of the container ${status.name} uses port ${wrongPort}, but nothing is listening on that port`,
     evidence: output.trim(),
     remedy: {
       text: `Change ${probeFields[probeType]} to match what the app serves, or allow the app more time`,

@@ -6,7 +6,7 @@ import { eventsOf, isReady, isSucceededOrDeleting } from "../pod_view.ts";
 
 /** Explains why a workload's pods are not created. */
 export function podCreationCauses(observation: Observation): Cause[] {
-  const { workload, pods } = observation;
+  const { workload, pods, terms } = observation;
   if (workload === undefined) return [];
   const activePodCount = pods.filter((pod) => !isSucceededOrDeleting(pod)).length;
   if (activePodCount >= (workload.replicas ?? 1)) return [];
@@ -35,7 +35,7 @@ export function podCreationCauses(observation: Observation): Cause[] {
   return [
     {
       id: "NotAdmitted",
-      summary: "the API server rejects its pods",
+      summary: `the API server rejects its ${terms.pod}s`,
       evidence: message,
       remedy: {
         text: "Fix the rejected settings in the pod template",
@@ -68,7 +68,7 @@ export function schedulingCauses(observation: Observation): Cause[] {
   const scheduledCondition = pod.status.conditions?.find(({ type }) => type === "PodScheduled");
   if (scheduledCondition?.status !== "False") return [];
   const message = scheduledCondition.message ?? "";
-  const { workload, subject, nodes } = observation;
+  const { workload, subject, nodes, terms } = observation;
   const cordonedNode = nodes.find(({ spec }) => spec.unschedulable === true)?.metadata.name;
   const insufficientResource = /Insufficient (cpu|memory)/.exec(message)?.[1];
   const editTarget = workload ?? subject;
@@ -77,7 +77,7 @@ export function schedulingCauses(observation: Observation): Cause[] {
       ? { text: `Allow scheduling on ${cordonedNode} again`, command: wherryCommand(["uncordon", cordonedNode]) }
       : insufficientResource !== undefined
         ? {
-            text: "Check the nodes' free capacity, and lower the pods' resource requests",
+            text: `Check the ${terms.node}s' free capacity, and lower the ${terms.pod}s' ${terms.requests}`,
             command: wherryCommand(["describe", "nodes"]),
           }
         : {
@@ -86,13 +86,13 @@ export function schedulingCauses(observation: Observation): Cause[] {
           };
   const summary =
     insufficientResource === undefined
-      ? "its pods cannot be scheduled on any node"
-      : `no node has enough ${insufficientResource} left for its pods`;
+      ? `its ${terms.pod}s cannot be scheduled on any ${terms.node}`
+      : `no ${terms.node} has enough ${insufficientResource} left for its ${terms.pod}s`;
   return [{ id: "Unschedulable", summary, evidence: message, remedy }];
 }
 
 function claimCauses(observation: Observation): Cause[] {
-  const { pods, claims, storageClasses, subject } = observation;
+  const { pods, claims, storageClasses, subject, terms } = observation;
   const classNames = storageClasses.map(({ metadata }) => metadata.name);
   const claimNames = new Set(
     pods
@@ -105,7 +105,7 @@ function claimCauses(observation: Observation): Cause[] {
       return [
         {
           id: "UnboundClaim",
-          summary: `the PVC ${name} does not exist`,
+          summary: `the ${terms.claim} ${name} does not exist`,
           remedy: {
             text: "Apply the manifest that defines the PersistentVolumeClaim, or list the existing PVCs",
             command: wherryCommand(["get", "pvc"], subject.namespace),
@@ -124,11 +124,11 @@ function claimCauses(observation: Observation): Cause[] {
       {
         id: "UnboundClaim",
         summary: isClassMissing
-          ? `the PVC ${name} requests the StorageClass ${className}, which does not exist`
-          : `the PVC ${name} is not bound to a volume`,
+          ? `the ${terms.claim} ${name} requests the StorageClass ${className}, which does not exist`
+          : `the ${terms.claim} ${name} is not bound to a volume`,
         evidence: problem?.message,
         remedy: {
-          text: `Available StorageClasses: ${classNames.join(", ") || "none"}. The PVC holds no data: delete it, then re-create it with an available class`,
+          text: `Available StorageClasses: ${classNames.join(", ") || "none"}. The ${terms.claim} holds no data: delete it, then re-create it with an available class`,
           command: wherryCommand(["delete", "pvc", name], subject.namespace),
         },
       },

@@ -48,7 +48,7 @@ export function serviceProblems(input: ReachabilityInput): ReachabilityProblem[]
       }),
     ),
     ...missingAddressProblems(input, service),
-    ...portConflictProblems(service),
+    ...portConflictProblems(input, service),
   ]);
 }
 
@@ -56,7 +56,7 @@ const hasAddress = ({ status }: Observed<Service>) => (status?.loadBalancer?.ing
 
 /** Reports a LoadBalancer Service that has no address. */
 function missingAddressProblems(
-  { nowMs, pods, services, ingresses = [] }: ReachabilityInput,
+  { nowMs, pods, services, ingresses = [], terms }: ReachabilityInput,
   service: Observed<Service>,
 ): ReachabilityProblem[] {
   if (service.spec.type !== "LoadBalancer" || hasAddress(service)) return [];
@@ -76,14 +76,17 @@ function missingAddressProblems(
         unassignedCondition === undefined ? (isNew ? "starting" : "degraded") : isOnlyEntryPoint ? "down" : "degraded",
       cause: {
         id: "PortPending",
-        summary: `the Service ${name} is not published on port ${ports}: ${unassignedCondition?.message ?? "it has no external address"}`,
+        summary: `the ${terms.service} ${name} is not published on port ${ports}: ${unassignedCondition?.message ?? "it has no external address"}`,
         remedy:
           unassignedCondition?.reason === "PortTaken"
             ? {
                 text: "Free the port, or choose another one",
                 command: wherryCommand(["edit", "service", name], namespace),
               }
-            : { text: "Check the Service's events", command: wherryCommand(["describe", "service", name], namespace) },
+            : {
+                text: `Check the ${terms.service}'s events`,
+                command: wherryCommand(["describe", "service", name], namespace),
+              },
       },
     },
   ];
@@ -93,7 +96,7 @@ function missingAddressProblems(
  * Reports a Service port that cannot be published because it is already in use. This applies to node ports, ports on an
  * external IP, and new ports of a LoadBalancer Service that already has an address.
  */
-function portConflictProblems(service: Observed<Service>): ReachabilityProblem[] {
+function portConflictProblems({ terms }: ReachabilityInput, service: Observed<Service>): ReachabilityProblem[] {
   const { name, namespace } = service.metadata;
   const conflict = service.status?.conditions?.find(
     ({ type, reason }) => type === portsAvailableCondition || (reason === "PortTaken" && hasAddress(service)),
@@ -101,7 +104,7 @@ function portConflictProblems(service: Observed<Service>): ReachabilityProblem[]
   if (conflict === undefined) return [];
   const cause: Cause = {
     id: "PortPending",
-    summary: `the Service ${name} is not published on all of its ports`,
+    summary: `the ${terms.service} ${name} is not published on all of its ports`,
     evidence: conflict.message,
     remedy: {
       text: "Free the port, or choose another one",
@@ -152,7 +155,10 @@ function selectorCauses({ pods, workload }: ReachabilityInput, service: Observed
   ];
 }
 
-function targetPortProblems({ pods, portChecks, ingresses = [] }: ReachabilityInput, service: Observed<Service>) {
+function targetPortProblems(
+  { pods, portChecks, ingresses = [], terms }: ReachabilityInput,
+  service: Observed<Service>,
+) {
   const { name, namespace } = service.metadata;
   const backends = pods.filter(
     (pod) => serviceSelects(service, pod.metadata.labels) && isReady(pod) && !isSucceededOrDeleting(pod),
@@ -180,10 +186,10 @@ function targetPortProblems({ pods, portChecks, ingresses = [] }: ReachabilityIn
       id: "WrongPort",
       summary:
         closed === undefined
-          ? `the Service ${name} targets the port named ${targetPort}, but its pods have no port with that name`
+          ? `the ${terms.service} ${name} targets the port named ${targetPort}, but its ${terms.pod}s have no port with that name`
           : closed.result === "loopback"
-            ? `the Service ${name} does not reach its pods: ${portProblemText(closed)}`
-            : `the Service ${name} targets port ${portNumber}, but its pods do not listen on that port${otherPortsText(closed)}`,
+            ? `the ${terms.service} ${name} does not reach its ${terms.pod}s: ${portProblemText(closed)}`
+            : `the ${terms.service} ${name} targets port ${portNumber}, but its ${terms.pod}s do not listen on that port${otherPortsText(closed)}`,
       remedy:
         closed?.result === "loopback"
           ? listenRemedy(closed)

@@ -3,11 +3,13 @@ import { firstDifference } from "../../../kinds/machinery/equality.ts";
 import { timeMs } from "../../../kinds/meta/timestamp.ts";
 import type { DeepReadonly } from "../../../kinds/schema.ts";
 import { isAddedStartupProbe } from "../closed_ports.ts";
+import { changeEventReason, crashReason, parseChange } from "../../../wherry_api/cluster/event_history.ts";
 import type { TimelineStep } from "../diagnosis.ts";
 import { terminationText } from "../exit_code.ts";
 import type { Observation } from "../observation.ts";
 import { containerStatusesOf, lastSeenMs } from "../pod_view.ts";
 import { relatedNameMatcher } from "./event_history.ts";
+import { isKillByProbe, probeFailureOf } from "./probe_cause.ts";
 
 /**
  * The event reasons to omit from the timeline. They report normal progress, or duplicate information that is shown
@@ -38,7 +40,8 @@ const omittedReasons = new Set([
  */
 export function timelineOf(observation: Observation): TimelineStep[] {
   const steps = [
-    ...userChangeSteps(observation),
+    // An owner gets the app's releases instead.
+    ...(observation.terms.isForOwner ? [] : userChangeSteps(observation)),
     ...(observation.subject.kind === "Node" ? [] : observation.pods.flatMap(terminationSteps)),
     ...nodeSteps(observation),
     ...eventSteps(observation),
@@ -114,7 +117,7 @@ function terminationSteps(pod: Observation["pods"][number]): TimelineStep[] {
   });
 }
 
-function nodeSteps({ nodes, pods, subject }: Observation): TimelineStep[] {
+function nodeSteps({ nodes, pods, subject, terms }: Observation): TimelineStep[] {
   const relevantNodes = nodes.filter(
     ({ metadata: { name } }) => name === subject.name || pods.some(({ spec }) => spec.nodeName === name),
   );
@@ -123,7 +126,7 @@ function nodeSteps({ nodes, pods, subject }: Observation): TimelineStep[] {
       const atMs = timeMs(lastTransitionTime);
       const isUnhealthy = type === "Ready" ? value !== "True" : value === "True" && type !== "IngressReady";
       if (atMs === undefined || !isUnhealthy) return [];
-      return [{ atMs, text: `the node ${name} became ${type === "Ready" ? "not ready" : type}`, count: 1 }];
+      return [{ atMs, text: `the ${terms.node} ${name} became ${type === "Ready" ? "not ready" : type}`, count: 1 }];
     }),
   );
 }
@@ -154,11 +157,25 @@ function eventSteps(observation: Observation): TimelineStep[] {
       ({ involvedObject, message = "" }) =>
         !reportedTerminations.has(`${involvedObject.name} ${updateOldWording(message)}`),
     )
-    .map((event) => ({
-      atMs: lastSeenMs(event),
-      text: shortenMessage(event.message || event.reason || ""),
-      count: event.series?.count ?? event.count ?? 1,
-    }));
+    .flatMap((event) => {
+      const text = observation.terms.isForOwner ? eventTextForOwner(event) : event.message || event.reason;
+      const count = event.series?.count ?? event.count ?? 1;
+      return text ? { atMs: lastSeenMs(event), text: shortenMessage(text), count } : [];
+    });
+}
+
+/** Undefined for the events of the objects behind a service, whose story its releases and its causes tell. */
+function eventTextForOwner({ involvedObject, reason, type, message = "" }: Observation["events"][number]) {
+  if (reason === changeEventReason) {
+    const { author, fields } = parseChange(message) ?? {};
+    return fields?.at(-1)?.endsWith("restartedAt") ? `${author} restarted it` : undefined;
+  }
+  if (involvedObject.kind !== "Pod" || reason === "FailedScheduling") return undefined;
+  if (reason === "Evicted") return "the container was evicted";
+  if (reason === "Killing" && isKillByProbe(message))
+    return "the container was stopped, because its health check fails";
+  if (reason === "Unhealthy") return `the health check failed: ${probeFailureOf(message).output}`;
+  return type === "Warning" || reason === crashReason ? message : undefined;
 }
 
 /** Converts a crash message from an older Wherry version to the current wording, so that duplicates are recognised. */

@@ -115,7 +115,7 @@ function memberFindings({ servers }: ClusterSnapshot): Finding[] {
         finding: `${unreachableNames.join(" and ")} ${unreachableNames.length === 1 ? "is" : "are"} unreachable`,
         risk: servers.hasQuorum
           ? "if another server fails, the cluster may lose quorum"
-          : "quorum is lost: writes are rejected until another server is back; pods keep running, but freeze if their volumes have automatic failover",
+          : "quorum is lost: writes are rejected until another server is back; containers keep running, but freeze if their volumes have automatic failover",
         command: `wherry member list   # start ${unreachableNames[0]}; if it is permanently lost: wherry member remove ${unreachableNames[0]}`,
         autoFixable: false,
       },
@@ -175,33 +175,34 @@ function nodeFindings({ metadata: { name }, status, spec }: Observed<Node>): Fin
   const findings: Finding[] = [];
   const add = (id: Finding["id"], finding: string, risk: string, commandLine: string) =>
     findings.push({ id, about: name, severity: "high", finding, risk, command: commandLine, autoFixable: false });
+  const cause = ready?.status === "Unknown" ? "it does not respond" : ready?.message;
   if (ready?.status !== "True")
     add(
       "NodeNotReady",
-      `the node ${name} is not ready${ready?.message ? `: ${ready.message}` : ""}`,
-      "its pods are unavailable, or will be re-created on other nodes",
+      `the server ${name} is not ready${cause ? `: ${cause}` : ""}`,
+      "its containers are unavailable, or will be re-created on other servers",
       wherryCommand(["why", `node/${name}`]),
     );
   const network = condition("NetworkProblem");
   if (network?.status === "True")
     add(
       "PodsCutOff",
-      `a network problem on ${name} blocks pod traffic: ${network.message}`,
-      "pods cannot reach each other, Services or external hosts",
+      `a network problem on ${name} blocks container traffic: ${network.message}`,
+      "containers cannot reach each other, Services or external hosts",
       /firewall-cmd .*$/m.exec(network.message ?? "")?.[0] ?? pathCommand(network.message ?? "") ?? "nft list ruleset",
     );
   if (condition("DiskPressure")?.status === "True")
     add(
       "DiskPressure",
-      `the disk of the node ${name} is nearly full (DiskPressure)`,
-      "its trash is emptied, and pods with large temporary files are evicted",
+      `the disk of the server ${name} is nearly full (DiskPressure)`,
+      "its trash is emptied, and containers with large temporary files are evicted",
       wherryCommand(["why", `node/${name}`]),
     );
   if (condition("MemoryPressure")?.status === "True")
     add(
       "MemoryPressure",
-      `the node ${name} is low on memory`,
-      "if memory runs out, the pods that use the most are killed",
+      `the server ${name} is low on memory`,
+      "if memory runs out, the containers that use the most are killed",
       wherryCommand(["top", "pods", "-A", "--sort-by=memory"]),
     );
   if (spec.unschedulable === true)
@@ -209,8 +210,8 @@ function nodeFindings({ metadata: { name }, status, spec }: Observed<Node>): Fin
       id: "NodeCordoned",
       about: name,
       severity: "low",
-      finding: `the node ${name} is cordoned: no new pods are scheduled on it`,
-      risk: "new pods stay pending or overload the other nodes",
+      finding: `the server ${name} is cordoned: no new containers are scheduled on it`,
+      risk: "new containers stay pending or overload the other servers",
       command: wherryCommand(["uncordon", name]),
       autoFixable: true,
     });
@@ -335,8 +336,8 @@ function claimFindings({ claims, pods, nowMs }: ClusterSnapshot): Finding[] {
           id: "ClaimUnbound",
           about: `${namespace}/${name}`,
           severity: "medium",
-          finding: `the PVC ${namespace}/${name} is not bound to a volume`,
-          risk: "pods that use this PVC cannot start",
+          finding: `the volume ${namespace}/${name} is not bound to a volume`,
+          risk: "containers that use this volume cannot start",
           command: wherryCommand(["describe", "pvc", name], namespace),
           autoFixable: false,
         },

@@ -1,13 +1,11 @@
 /** Converts the health of apps to findings for `wherry doctor`, `wherry status` and the web console. */
 
-import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import { type DomainCheck, isFailedCheck } from "../../../wherry_api/networking/checks.ts";
 import type { ClusterApp, ClusterObjects } from "../apps.ts";
 import { isNewRoute, routeRemedy } from "../causes/domain_causes.ts";
 import { wherryCommand, whyCommand } from "../command_text.ts";
 import { hasProblem } from "../diagnosis.ts";
 import type { Finding } from "../finding.ts";
-import { inOwnerWords } from "../owner_words.ts";
 import { isWithinGracePeriod } from "../pod_view.ts";
 import { ingressesRoutingTo } from "../routing.ts";
 
@@ -76,27 +74,22 @@ const requestsFail: FindingTemplate = {
   risk: "a part of the app does not work, although its check passes",
 };
 
-export function appFindings({ typeName, namespace, name, status, metadata }: ClusterApp): Finding[] {
-  const { state, reason, reachabilityCauses } = status;
+export function appFindings({ typeName, namespace, name, ownStatus, metadata }: ClusterApp): Finding[] {
+  const { state, reason, cause, reachabilityCauses } = ownStatus;
   if (!hasProblem(state)) return [];
   // The app is only suspected of having lost this domain, which has a finding of its own.
-  if (
-    state === "degraded" &&
-    reachabilityCauses.some(({ id, summary }) => id === "ServiceMissing" && summary === reason)
-  )
-    return [];
-  const isService = metadata.labels?.[composeProjectLabel] !== undefined;
+  if (state === "degraded" && cause?.id === "ServiceMissing") return [];
   const findingOf = ({ verb, ...fields }: FindingTemplate, text = ""): Finding => ({
     ...fields,
     about: `${namespace}/${name}`,
-    finding: `${namespace}/${name} ${verb}: ${isService ? inOwnerWords(text) : text}`,
+    finding: `${namespace}/${name} ${verb}: ${text}`,
     command: whyCommand(`${typeName}/${name}`, namespace, { metadata }),
     autoFixable: false,
   });
   // It is a finding of its own, so that it raises an alert even if the app is already degraded.
   const errors = state === "degraded" ? reachabilityCauses.find(({ id }) => id === "RequestsFail") : undefined;
   return [
-    ...(errors && errors.summary === reason ? [] : [findingOf(findingsByAppState[state], reason)]),
+    ...(errors && errors === cause ? [] : [findingOf(findingsByAppState[state], reason)]),
     ...(errors ? [findingOf(requestsFail, errors.summary)] : []),
   ];
 }

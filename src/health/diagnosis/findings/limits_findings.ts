@@ -46,7 +46,7 @@ export function limitsFindings(report: RefusedConnections, workloads: readonly C
       id: "RefusalsUnknown",
       about: `${namespace}/${app}`,
       severity: "low",
-      finding: `the node ${node} could not be asked which connections the limits of ${app} have refused`,
+      finding: `the server ${node} could not be asked which connections the limits of ${app} have refused`,
       risk: "a refused connection may be missing here",
       command: "wherry status",
       autoFixable: false,

@@ -69,7 +69,7 @@ export function lostWriteFindings(input: Input & { readonly nodeStorage?: readon
       id: "LostWritesKept",
       about: `${namespace}/${claim}`,
       severity: "medium",
-      finding: `${shortList(nodes)} ${nodes.length === 1 ? "has" : "have"} returned with writes that the data of the PVC ${namespace}/${claim} lacks`,
+      finding: `${shortList(nodes)} ${nodes.length === 1 ? "has" : "have"} returned with writes that the data of the volume ${namespace}/${claim} lacks`,
       risk: `${who}. They are kept, and use space, until you delete them`,
       command: `${fork}   # starts a copy with those of the last failover. Afterwards, run: ${deletion}`,
       autoFixable: false,

@@ -58,7 +58,7 @@ function heldPaths({ pods, events = [] }: StorageState) {
 export function heldVolumeCauses(state: StorageState): Cause[] {
   const paths = heldPaths(state).map(({ summary, finish, cancel }): Cause => {
     const evidence = cancel && `to use the path as it is, run: ${cancel}`;
-    const text = "The pods start when the restore finishes. If it is no longer running, finish it with";
+    const text = "The containers start when the restore finishes. If it is no longer running, finish it with";
     return { id: "VolumeHeld", summary, evidence, remedy: { text, command: finish } };
   });
   const volumes = heldVolumes(state).filter(({ isUsedByPods }) => isUsedByPods);
@@ -90,7 +90,7 @@ function causeOf({ hold, summary }: { readonly hold: VolumeHold; readonly summar
   const text =
     hold.operation === "unknown"
       ? "No container starts on a held volume. To release it, run"
-      : `The pods start when the ${hold.operation} finishes. If its command is no longer running, ${cancel}finish it with`;
+      : `The containers start when the ${hold.operation} finishes. If its command is no longer running, ${cancel}finish it with`;
   const evidence = hold.since === "" ? undefined : `held since ${hold.since}`;
   return { id: "VolumeHeld", summary, evidence, remedy: { text, command: hold.finish } };
 }
@@ -109,7 +109,7 @@ export function heldVolumeFindings(state: StorageState, restoreMs = overdueAfter
         about: path,
         severity: "high",
         finding: summary,
-        risk: "no pod that mounts the path can start until it is released",
+        risk: "no container that mounts the path can start until it is released",
         command: `${finish}   # if it is no longer running`,
         autoFixable: false,
       }),
@@ -125,7 +125,7 @@ export function heldVolumeFindings(state: StorageState, restoreMs = overdueAfter
         about,
         severity: isUsedByPods || hold.pods !== undefined ? "high" : "medium",
         finding: summary,
-        risk: "no pod can start on the volume until it is released",
+        risk: "no container can start on the volume until it is released",
         command: hold.operation === "unknown" ? hold.finish : `${hold.finish}   # if it is no longer running`,
         autoFixable: false,
       }),

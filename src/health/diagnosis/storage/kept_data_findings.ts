@@ -41,7 +41,7 @@ export function keptDataFindings(kept: readonly KeptData[]): Finding[] {
         id: "TrashKeepsData",
         about: node,
         severity: isLowOnSpace && isLarge ? "medium" : "low",
-        finding: `the trash of the node ${node} keeps ${formatBytes(total)} that does not expire: ${descriptions.join(", ")}${more}`,
+        finding: `the trash of the server ${node} keeps ${formatBytes(total)} that does not expire: ${descriptions.join(", ")}${more}`,
         risk: isLowOnSpace
           ? "its disk is short of space, and this data is not deleted to free any"
           : "it takes space until you purge it",

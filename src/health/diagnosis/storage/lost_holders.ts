@@ -26,8 +26,6 @@ const repairs = ["restore", "mixed", "promote", "automatic"] as const;
 type Repair = (typeof repairs)[number];
 type RankedProblem = VolumeProblem & { readonly rank: number };
 
-export const automaticFailoverHint = "it fails over automatically";
-
 /** The problems that need more than a promotion come first, because an app's report shows only its first one. */
 export function lostHolderProblems({
   nodes,
@@ -54,7 +52,7 @@ export function lostHolderProblems({
     const holderStatus = holderNode === undefined ? "no longer in the cluster" : "unreachable";
     const blockedReason = record.requested?.action === "promote" ? undefined : record.failoverBlocked;
     const obstacleSuffix =
-      record.standbyObstacle && `, and its pods would not start on ${standby}: ${record.standbyObstacle}`;
+      record.standbyObstacle && `, and its containers would not start on ${standby}: ${record.standbyObstacle}`;
     const blockedSuffix =
       blockedReason === undefined
         ? (obstacleSuffix ?? "")
@@ -70,11 +68,12 @@ export function lostHolderProblems({
         rank: repairs.indexOf(repair),
         about,
         hint,
+        endsByItself: repair === "automatic",
         pods: podsUsing(pods, { namespace, name }),
         riskSuffix: ` until ${holder} is back or the volume has another holder`,
         cause: {
           id: holderNode === undefined ? "VolumeOnRemovedNode" : "VolumeOnLostNode",
-          summary: `the replicated volume of the PVC ${about} is held by the node ${holder}, which is ${holderStatus}${blockedSuffix}`,
+          summary: `the replicated volume ${about} is held by the server ${holder}, which is ${holderStatus}${blockedSuffix}`,
           evidence,
           remedy: { text, command: commandLine },
         },
@@ -97,7 +96,7 @@ export function lostHolderProblems({
         `it is ${state}`,
         `It fails over to ${successor} automatically. To follow that, run`,
         listCommand,
-        automaticFailoverHint,
+        "it fails over automatically",
       );
     }
     const copiesReportedBy = (node: string) => nodeStorage.find((report) => report.node === node)?.copies;
@@ -134,7 +133,7 @@ export function lostHolderProblems({
       return problem(
         "restore",
         hasLostStandby ? `its standby ${standby} is unavailable too` : noCopyEvidence,
-        `${checkAdvice}Bring back a node that has the data if you can. Otherwise ${removeAdvice}restore the last backup`,
+        `${checkAdvice}Bring back a server that has the data if you can. Otherwise ${removeAdvice}restore the last backup`,
         restoreCommand(volume, { namespace, name }),
         `only if ${holder} is permanently lost and deleted`,
       );
@@ -161,7 +160,7 @@ export function lostHolderProblems({
         "powered off, and continue from the copy. The command shows its age and asks first",
       promoteCommand(),
       node === standby && record.standbyObstacle !== undefined
-        ? `only if ${holder} is powered off; it first lists the steps that let the pods start on ${node}`
+        ? `only if ${holder} is powered off; it first lists the steps that let the containers start on ${node}`
         : `only if ${holder} is powered off; the copy on ${node} ${isUnprotected(volume) ? "may lack confirmed" : "lacks the last"} writes`,
     );
   });

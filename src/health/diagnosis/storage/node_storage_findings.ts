@@ -67,7 +67,7 @@ function resticFindings(
       id: "ResticMissing",
       about: node,
       severity: hasScheduledVolumeBackups ? "high" : "low",
-      finding: `the node ${node} has volumes, but cannot run restic: ${resticProblem}`,
+      finding: `the server ${node} has volumes, but cannot run restic: ${resticProblem}`,
       risk: "backups do not contain the data of its volumes",
       command: `apt-get install restic   # on ${node}, or use its distribution's package manager`,
       autoFixable: false,
@@ -82,7 +82,7 @@ function poolFindings({ node, poolSpace, poolProblem }: NodeStorage): Finding[] 
       {
         id: "PoolUnavailable",
         ...common,
-        finding: `the volume pool of the node ${node} is unavailable: ${poolProblem.message}`,
+        finding: `the volume pool of the server ${node} is unavailable: ${poolProblem.message}`,
         risk: "its replicated volumes cannot be used, and it cannot receive standby copies",
         command: `mount -a; journalctl -u wherry -n 30   # on ${node}`,
       },
@@ -96,7 +96,7 @@ function poolFindings({ node, poolSpace, poolProblem }: NodeStorage): Finding[] 
     {
       id: "PoolNearlyFull",
       ...common,
-      finding: `the volume pool of the node ${node} is nearly full: ${cause}`,
+      finding: `the volume pool of the server ${node} is nearly full: ${cause}`,
       risk: "in a full pool, writes to every replicated volume fail, and copying stops",
       command: `${wherryCommand(["volume", "copies", "--node", node])}   # delete kept data or snapshots, or free space on the disk`,
     },
@@ -112,19 +112,19 @@ function damageFindings({ node, poolDamage }: NodeStorage, volumes: readonly Vol
       {
         ...common,
         about: node,
-        finding: `a scrub found unreadable blocks in the volume pool of the node ${node}, outside its volumes and copies`,
+        finding: `a scrub found unreadable blocks in the volume pool of the server ${node}, outside its volumes and copies`,
         risk: "a snapshot or the trash may be damaged, and the disk may be failing",
         command: checkDisk,
       },
     ];
   return poolDamage.volumes.map(({ volume, part, file }): Finding => {
     const row = volumes.find((each) => each.volume.metadata.name === volume);
-    const name = row === undefined ? `the volume ${volume}` : `the PVC ${row.about}`;
+    const name = row === undefined ? `the volume ${volume}` : `the volume ${row.about}`;
     const isCopy = part === "copy";
     return {
       ...common,
       about: `${row?.about ?? volume} on ${node}`,
-      finding: `${isCopy ? `the copy of ${name}` : name} on the node ${node} is damaged: ${JSON.stringify(file)} cannot be read`,
+      finding: `${isCopy ? `the copy of ${name}` : name} on the server ${node} is damaged: ${JSON.stringify(file)} cannot be read`,
       risk: isCopy
         ? "the volume is not protected until it has been copied again, and the disk may be failing"
         : "reading that file fails, and so do backups; the standby or an earlier backup may have it intact",
@@ -143,7 +143,7 @@ function fullVolumeFindings({ nearlyFull = [] }: NodeStorage, volumes: readonly 
         id: "VolumeNearlyFull",
         about,
         severity: "medium",
-        finding: `the PVC ${about} uses ${formatBytes(usage.usedBytes)} of ${formatBytes(usage.sizeBytes)}`,
+        finding: `the volume ${about} uses ${formatBytes(usage.usedBytes)} of ${formatBytes(usage.sizeBytes)}`,
         risk: 'in a full volume, even overwriting a file fails with "Disk quota exceeded"',
         command: wherryCommand(["patch", "pvc", claim, "-p", JSON.stringify(patch)], namespace),
         autoFixable: false,
@@ -171,7 +171,7 @@ function replacedDataFindings(reports: readonly NodeStorage[], volumes: readonly
           id: "VolumeDataKept",
           about: `${first.about} on ${list("node")}`,
           severity: "low",
-          finding: `replaced data of the PVC ${list("about")} is kept on ${list("node")}: ${list("snapshot")}`,
+          finding: `replaced data of the volume ${list("about")} is kept on ${list("node")}: ${list("snapshot")}`,
           risk: "it may have writes that the volume lacks, and it uses space until you delete it",
           command: `${wherryCommand(["volume", "copies", first.claim], first.namespace)}   # shows its path; to delete all of it, add --delete-kept`,
           autoFixable: false,

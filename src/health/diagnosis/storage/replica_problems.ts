@@ -112,8 +112,8 @@ function outageOf(protection: VolumeProtection, input: ReplicaInput): Outage | u
   if (record === undefined)
     return {
       id: "ReplicaRecordUnreadable",
-      summary: `the annotation ${replicaAnnotation} of the volume of the PVC ${about} is missing or unreadable`,
-      risk: "no pod can start on the volume; its data is unchanged",
+      summary: `the annotation ${replicaAnnotation} of the volume ${about} is missing or unreadable`,
+      risk: "no container can start on the volume; its data is unchanged",
       remedyCommand: wherryCommand(["get", "pv", volume.metadata.name, "-o", "yaml"]),
       hint: "if a later release wrote it, upgrade Wherry; otherwise undo the edit",
     };
@@ -122,33 +122,33 @@ function outageOf(protection: VolumeProtection, input: ReplicaInput): Outage | u
     if (!armed) return undefined;
     return {
       id: "VolumeFrozen",
-      summary: `the pods that use the PVC ${about} are frozen, because the cluster has no quorum`,
+      summary: `the containers that use the volume ${about} are frozen, because the cluster has no quorum`,
       risk: "a volume with automatic failover stops without quorum, so that it never has two writers",
       remedyCommand: wherryCommand(["member", "list"]),
-      hint: "start the unreachable members; the pods then continue",
+      hint: "start the unreachable members; the containers then continue",
     };
   }
   if (state === "Conflict")
     return {
       id: "VolumeConflict",
-      summary: `the copies of the PVC ${about} disagree with the cluster's record${reasonSuffix(reason)}`,
-      risk: "no pod starts on the volume until you choose a copy; nothing is overwritten",
+      summary: `the copies of the volume ${about} disagree with the cluster's record${reasonSuffix(reason)}`,
+      risk: "no container starts on the volume until you choose a copy; nothing is overwritten",
       remedyCommand: copiesCommand,
       hint: `compare the copies, then choose one with "${wherryCommand(["volume", "promote", claim, "--to", "NODE"], namespace)}"`,
     };
   if (state === "Fencing")
     return {
       id: "VolumeFrozen",
-      summary: `the PVC ${about} is failing over from ${holder} to ${record.requested?.node ?? standby}`,
-      risk: `its pods on ${holder} are frozen, and start on the other node after about 30 s`,
+      summary: `the volume ${about} is failing over from ${holder} to ${record.requested?.node ?? standby}`,
+      risk: `its containers on ${holder} are frozen, and start on the other server after about 30 s`,
       remedyCommand: wherryCommand(["get", "nodes"]),
-      hint: "if it takes longer, check that the other node is ready",
+      hint: "if it takes longer, check that the other server is ready",
     };
   if (state === "Behind" && record.dataLostInEpoch === record.epoch)
     return {
       id: "VolumeOnLostNode",
-      summary: `the node ${holder} does not have the data of the PVC ${about}: its disk was lost, or a new server has its name`,
-      risk: "no pod starts on the volume until it has another holder",
+      summary: `the server ${holder} does not have the data of the volume ${about}: its disk was lost, or a new server has its name`,
+      risk: "no container starts on the volume until it has another holder",
       remedyCommand: wherryCommand(["volume", "promote", claim], namespace),
       hint: `continue from the copy on ${standby}, which may lack the last writes`,
     };
@@ -159,8 +159,8 @@ function outageOf(protection: VolumeProtection, input: ReplicaInput): Outage | u
   )
     return {
       id: "VolumeOnLostNode",
-      summary: `the replicated volume of the PVC ${about} is held by the node ${holder}, whose Docker is down`,
-      risk: `no pod starts on the volume until Docker runs on ${holder} or the volume has moved`,
+      summary: `the replicated volume ${about} is held by the server ${holder}, whose Docker is down`,
+      risk: `no container starts on the volume until Docker runs on ${holder} or the volume has moved`,
       remedyCommand: wherryCommand(["volume", "move", claim, "--to", standby ?? "NODE"], namespace),
       hint: `if you cannot start Docker on ${holder}, move the volume; no write is lost`,
     };
@@ -168,8 +168,8 @@ function outageOf(protection: VolumeProtection, input: ReplicaInput): Outage | u
     return undefined;
   return {
     id: "VolumePromotionStuck",
-    summary: `the node ${holder} has not finished taking over the PVC ${about}${reasonSuffix(reason)}`,
-    risk: "no pod starts on the volume until it has",
+    summary: `the server ${holder} has not finished taking over the volume ${about}${reasonSuffix(reason)}`,
+    risk: "no container starts on the volume until it has",
     remedyCommand: "journalctl -u wherry -n 30",
     hint: `on ${holder}; it retries automatically after you fix the cause`,
   };
@@ -195,7 +195,7 @@ function standbyFindings(protection: VolumeProtection, record: ReplicaRecord, in
     id: "AppUnprotected",
     about,
     severity: "medium",
-    finding: `the PVC ${about} is unprotected, because ${cause}`,
+    finding: `the volume ${about} is unprotected, because ${cause}`,
     risk: `only ${holder} has the newest confirmed writes, so the app does not fail over if that server is lost`,
     command: isLost ? restartCommand(standby) : (risks[0]?.command ?? wherryCommand(["volume", "list"], namespace)),
     autoFixable: false,
@@ -225,7 +225,7 @@ function riskFindings(protection: VolumeProtection, record: ReplicaRecord, input
     return makeFinding(
       "VolumeNoStandby",
       "medium",
-      `the replicated PVC ${about} has no standby${reasonSuffix(reason)}`,
+      `the replicated volume ${about} has no standby${reasonSuffix(reason)}`,
       onlyCopyRisk,
       `${wherryCommand(["get", "nodes"])}   # another server must be ready, and have btrfs-progs installed`,
     );
@@ -238,7 +238,7 @@ function riskFindings(protection: VolumeProtection, record: ReplicaRecord, input
     return makeFinding(
       "VolumeBehind",
       "medium",
-      `the standby copy of the PVC ${about} on ${standby} is ${ageMs === undefined ? "incomplete" : `${humanDuration(ageMs)} old`}${reasonSuffix(reason)}`,
+      `the standby copy of the volume ${about} on ${standby} is ${ageMs === undefined ? "incomplete" : `${humanDuration(ageMs)} old`}${reasonSuffix(reason)}`,
       ageMs === undefined ? onlyCopyRisk : `if ${holder} fails, later writes are lost${noFailoverNote}`,
       standby !== undefined && isNodeLost(standby, input)
         ? restartCommand(standby)
@@ -252,8 +252,8 @@ function riskFindings(protection: VolumeProtection, record: ReplicaRecord, input
     return makeFinding(
       "StandbyCannotRun",
       "medium",
-      `the PVC ${about} has a copy on ${standby}, but its pods would not start there: ${standbyObstacle}`,
-      `its pods are down during a drain of ${holder}, and if it fails, a promotion is not enough`,
+      `the volume ${about} has a copy on ${standby}, but its containers would not start there: ${standbyObstacle}`,
+      `its containers are down during a drain of ${holder}, and if it fails, a promotion is not enough`,
       `${wherryCommand(["volume", "list"], namespace)}   # shows Protected once that is fixed`,
     );
   const isArming = !isPastGrace || isShuttingDown(holder, input);
@@ -261,8 +261,8 @@ function riskFindings(protection: VolumeProtection, record: ReplicaRecord, input
   return makeFinding(
     "FailoverNotArmed",
     "medium",
-    `automatic failover of the PVC ${about} is not armed${reasonSuffix(failoverBlocked)}`,
-    `if ${holder} fails, its pods stay down until you promote the standby`,
+    `automatic failover of the volume ${about} is not armed${reasonSuffix(failoverBlocked)}`,
+    `if ${holder} fails, its containers stay down until you promote the standby`,
     `${wherryCommand(["describe", "pv", volume.metadata.name])}${failoverBlocked === undefined ? `   # its events give the cause, such as no watchdog on ${holder}` : ""}`,
   );
 }
@@ -280,8 +280,8 @@ function strandedFindings({ about, volume, claim, namespace }: VolumeProtection,
         id: "VolumeDataStranded",
         about,
         severity: "medium",
-        finding: `the former holder ${node} cannot set aside its data of the PVC ${about}: ${stranded.reason}`,
-        risk: `${stranded.path} on ${node} may have files that no other node has, and ${node} cannot be the standby`,
+        finding: `the former holder ${node} cannot set aside its data of the volume ${about}: ${stranded.reason}`,
+        risk: `${stranded.path} on ${node} may have files that no other server has, and ${node} cannot be the standby`,
         command: `${wherryCommand(["volume", "copies", claim], namespace)}   # copy the files that you need, then fix the cause`,
         autoFixable: false,
       },

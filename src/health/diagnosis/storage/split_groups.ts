@@ -30,7 +30,7 @@ export function splitGroupFindings({ volumes, claims, pods }: ProtectionInput): 
         about: `${first.namespace}/${first.name}`,
         severity: "high",
         finding: `volumes that pods in ${first.namespace} use together are on different nodes: ${locations}`,
-        risk: "the pods cannot be scheduled",
+        risk: "the containers cannot be scheduled",
         command: wherryCommand(["volume", "move", first.name, "--to", first.node], first.namespace),
         autoFixable: false,
       },

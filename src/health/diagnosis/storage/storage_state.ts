@@ -51,4 +51,5 @@ export interface VolumeProblem {
   readonly riskSuffix: string;
   /** Where and when to run the remedy's command. */
   readonly hint: string;
+  readonly endsByItself?: boolean;
 }

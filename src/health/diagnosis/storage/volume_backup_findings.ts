@@ -43,7 +43,7 @@ export function volumeBackupFindings(input: ProtectionInput & { readonly nowMs: 
 }
 
 const nameOf = ({ claim, namespace, title }: ItemProtection) =>
-  claim === undefined ? `the ${title}` : `the PVC ${namespace}/${claim}`;
+  claim === undefined ? `the ${title}` : `the volume ${namespace}/${claim}`;
 
 /** Names the first item and counts the rest, such as "the PVC shop/data and 2 more". */
 function namesOf([first, ...others]: readonly ItemProtection[]): string {

@@ -33,14 +33,15 @@ export function volumeCauses(state: StorageState): Cause[] {
 /** Returns findings for unusable volumes. Unlike `volumeCauses`, this includes PVCs that no pod currently uses. */
 export function volumeFindings(state: StorageState): Finding[] {
   return [...unavailableNodeProblems(state), ...lostHolderProblems(state), ...missingDirectoryProblems(state)].map(
-    ({ cause, about, pods, riskSuffix, hint }) => ({
+    ({ cause, about, pods, riskSuffix, hint, endsByItself }) => ({
       id: cause.id,
       about,
       severity: pods.length > 0 ? "high" : "medium",
       finding: cause.summary,
-      risk: `${pods.length > 0 ? pods.map(({ metadata }) => metadata.name).join(", ") : "pods that use it"} cannot run${riskSuffix}`,
+      risk: `${pods.length > 0 ? pods.map(({ metadata }) => metadata.name).join(", ") : "containers that use it"} cannot run${riskSuffix}`,
       command: `${cause.remedy.command}   # ${hint}`,
       autoFixable: false,
+      ...(endsByItself && { endsByItself }),
     }),
   );
 }
@@ -77,7 +78,7 @@ function withHoldRemedy(problem: VolumeProblem, hold: VolumeHold | undefined): V
   const text = `The volume is held because ${hold.reason}. If that operation is no longer running, finish it with`;
   // A restore is expected to find the node or the directory missing, as on a new server.
   const summary =
-    hold.operation === "restore" ? `the PVC ${problem.about} is held because ${hold.reason}` : problem.cause.summary;
+    hold.operation === "restore" ? `the volume ${problem.about} is held because ${hold.reason}` : problem.cause.summary;
   return {
     ...problem,
     cause: { ...problem.cause, summary, remedy: { text, command: hold.finish } },
@@ -103,17 +104,17 @@ function unreachableNodeProblem(
     pods,
     cause: {
       id: "VolumeOnLostNode",
-      summary: `the data of the PVC ${about} is on the node ${node}, which is unreachable`,
+      summary: `the data of the volume ${about} is on the server ${node}, which is unreachable`,
       evidence: [`the volume is ${path} on ${node}`, ...states].join("; "),
       remedy: {
         text:
-          `Only ${node} has this data, so deleting the pod does not help. If ${node} is permanently lost, run ` +
+          `Only ${node} has this data, so deleting the container does not help. If ${node} is permanently lost, run ` +
           `"${wherryCommand(["delete", "node", node])}", and then restore a backup on another node with "${restoreCommandLine}". ` +
           `Otherwise check its power and network. On ${node}, run`,
         command: "systemctl restart wherry",
       },
     },
-    riskSuffix: ` until ${node} is back, because no other node has ${path}`,
+    riskSuffix: ` until ${node} is back, because no other server has ${path}`,
     hint: `on ${node}, after you check its power and network`,
   };
 }
@@ -131,12 +132,12 @@ function removedNodeProblem(
     pods,
     cause: {
       id: "VolumeOnRemovedNode",
-      summary: `the data of the PVC ${about} is on the node ${node}, which is no longer in the cluster`,
+      summary: `the data of the volume ${about} is on the server ${node}, which is no longer in the cluster`,
       evidence: `the volume is ${path} on ${node}`,
       remedy: {
         text:
           `To restore a backup on another node, run "${restoreCommandLine}". If there is no copy at all, run "${deleteClaimCommand}" and ` +
-          "re-create the PVC and its pod: the new volume is empty. If a node has the directory, because " +
+          "re-create the volume and its container: the new volume is empty. If a server has the directory, because " +
           `${node} was renamed or you copied the data, run`,
         command: wherryCommand(["volume", "adopt", claim.name, "--node", "NODE"], claim.namespace),
       },
@@ -185,12 +186,12 @@ function missingDirectoryProblems({ pods, volumes = [], events = [] }: StorageSt
       pods: group.map(({ pod }) => pod),
       cause: {
         id: "VolumeDirectoryMissing",
-        summary: `the directory ${path} of the ${claim === undefined ? "volume" : "PVC"} ${about} is missing on the node ${node}`,
+        summary: `the directory ${path} of the volume ${about} is missing on the server ${node}`,
         evidence,
         remedy: {
           text:
-            `The pod starts when the directory is back. ${restoreAdvice}If the data is elsewhere, run "${adoptCommand}". ` +
-            `Creating the directory with mkdir gives the pod an empty volume. If its disk is not mounted, run on ${node}`,
+            `The container starts when the directory is back. ${restoreAdvice}If the data is elsewhere, run "${adoptCommand}". ` +
+            `Creating the directory with mkdir gives the container an empty volume. If its disk is not mounted, run on ${node}`,
           command: `mount -a && ls -ld ${quoted(path)}`,
         },
       },

@@ -42,7 +42,7 @@ test("an app with three volumes gets one line, one alert and one command, and a 
     site.powerOff(n2);
     const lastCount = site.countOf("db");
 
-    const problem = "the data of shop (keys, media and rows) is held by the node n2, which is unreachable";
+    const problem = "the data of shop (keys, media and rows) is held by the server n2, which is unreachable";
     await site.until("the alert", () => alerts.join().includes(problem));
     expect(alerts.join()).not.toMatch(/shop\/(db|cache|web|jobs)\b/);
     const status = await statusOf(site);

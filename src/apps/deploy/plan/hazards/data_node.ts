@@ -56,7 +56,7 @@ export function volumeOnOtherNodeHazards({
       ({ claim, node }) => node && node !== targetNode && !(hasImageVolumeOnTarget && imageVolumeOf(claim.object)),
     );
     if (remoteClaim === undefined) return [];
-    const message = `${manifest.name} would have to run on the node ${targetNode}, and could not start, because the claim ${remoteClaim.claim.name} is on ${remoteClaim.node}`;
+    const message = `${manifest.name} would have to run on the server ${targetNode}, and could not start, because the claim ${remoteClaim.claim.name} is on ${remoteClaim.node}`;
     // A volume cannot move while its workload is pinned to the node that it is on.
     const move =
       pinnedNodeOf(liveOf(manifest)) === undefined
@@ -64,8 +64,8 @@ export function volumeOnOtherNodeHazards({
         : "go ahead, and then use wherry volume move, or wherry volume promote if that node is lost";
     const remedy =
       bundle.project === undefined
-        ? `Select the node ${remoteClaim.node}, or ${move}`
-        : `Bind mounts and ports with a host IP tie a service to the node that deploys it. Deploy on ${remoteClaim.node}, or ${move}`;
+        ? `Select the server ${remoteClaim.node}, or ${move}`
+        : `Bind mounts and ports with a host IP tie a service to the server that deploys it. Deploy on ${remoteClaim.node}, or ${move}`;
     return [hazard("data", [manifest.name, "node"], message, remedy)];
   });
 }

@@ -42,7 +42,7 @@ export function DiagnosisCard(props: DiagnosisCardProps) {
   // Prefer the lines fetched from the pod. If there are none and the cause is a crash, show the lines saved with the
   // crash event. For any other cause, those saved lines would be misleading.
   const lines = (tail ?? (cause?.id === "Crash" ? diagnosis.lastLogLines[0] : undefined))?.lines.join("\n");
-  const summary = cause?.summary ?? app.status.reason ?? "";
+  const summary = cause?.summary ?? app.ownStatus.reason ?? "";
   const logBox = useRef<HTMLPreElement>(null);
   useLayoutEffect(() => logBox.current?.scrollTo(0, logBox.current.scrollHeight), [lines]);
   return (

@@ -1,6 +1,6 @@
 import type { Preview } from "../../../../apps/deploy/preview.ts";
 import type { ApplyEvent } from "../../../../apps/deploy/route/protocol.ts";
-import { inOwnerWords } from "../../../../health/diagnosis/owner_words.ts";
+import { equalJson } from "../../../../lib/json/fields.ts";
 import { useCluster } from "../../cluster.ts";
 import { AppStatus, Card } from "../../components.tsx";
 import type { App } from "../../model/apps.ts";
@@ -39,9 +39,7 @@ export function Progress({
   wording = texts,
 }: ProgressProps) {
   const hasSucceeded = hasRunSucceeded(events);
-  // The author of manifests knows their terms.
-  const inWords = preview.project === undefined ? String : inOwnerWords;
-  const errors = errorsOf(events).map((text) => inWords(text));
+  const errors = errorsOf(events);
   const buildLog = events.flatMap((event) => (event.type === "build" ? event.text : [])).join("");
   // An "orphan" is an object that is no longer in the files but stays in the cluster, so it needs no change.
   const remainingCount = remainingChanges?.changes.filter(
@@ -66,7 +64,7 @@ export function Progress({
       return noun ? ({ icon: "check", text: `${texts.actions[event.action]}: ${noun} ${name}` } as const) : [];
     }
     if (event.type === "progress") return { icon: "clock", text: event.text } as const;
-    return event.type === "note" && !preview.notes.includes(event.text)
+    return event.type === "note" && !preview.codedNotes?.some((note) => equalJson(note, event))
       ? ({ icon: "info", text: event.text } as const)
       : [];
   });
@@ -100,7 +98,7 @@ export function Progress({
             {steps.map(({ icon, text }, index) => (
               <div key={index}>
                 <Icon name={icon} />
-                <span>{inWords(text)}</span>
+                <span>{text}</span>
               </div>
             ))}
           </div>
@@ -131,7 +129,7 @@ function DeployedApps({ apps, domains }: { readonly apps: readonly App[]; readon
                   </a>
                 ),
             )}
-            {app.health === "bad" && <small>{inOwnerWords(reasonOf(app) ?? "")}</small>}
+            {app.health === "bad" && <small>{reasonOf(app)}</small>}
           </li>
         ))}
       </ul>

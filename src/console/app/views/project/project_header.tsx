@@ -1,5 +1,4 @@
 import { useState } from "preact/hooks";
-import { inOwnerWords } from "../../../../health/diagnosis/owner_words.ts";
 import { Failure } from "../../components.tsx";
 import { linkTo } from "../../hooks.ts";
 import { consoleActionsOf, resourceOf } from "../../model/actions.ts";
@@ -56,8 +55,8 @@ export function ProjectHeader({ project, cluster }: Pick<ProjectTabProps, "proje
     }
     const hasSucceeded = hasRunSucceeded(events);
     const outcome = hasSucceeded && operation === "restart" ? [strings.restarted(name)] : [];
-    setNotes([...outcome, ...events.flatMap((event) => (event.type === "note" ? inOwnerWords(event.text) : []))]);
-    if (!hasSucceeded) throw new Error(inOwnerWords(errorsOf(events).join("\n")) || strings.resultUnknown);
+    setNotes([...outcome, ...events.flatMap((event) => (event.type === "note" ? event.text : []))]);
+    if (!hasSucceeded) throw new Error(errorsOf(events).join("\n") || strings.resultUnknown);
   };
   const operate = async (operation: Operation) => {
     const { label, warning } = strings.operations[operation];
