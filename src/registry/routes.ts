@@ -117,6 +117,7 @@ export const routes: readonly Route[] = [
     ["POST /wherry/v1/databases/swap", "users", `${execInPods}, and the rights to stop the app`, "Replaces a database with a loaded dump"],
     ["POST /wherry/v1/databases/settle", "users", execInPods, "Creates MariaDB's views and triggers after a swap that was cut short"],
     ["POST /wherry/v1/databases/flush", "users", execInPods, "Stores PostgreSQL's write-ahead log up to now"],
+    ["POST /wherry/v1/databases/replicate", "users", "The rights to stop the app", "Waits until the standby has the volumes of an upgrade's pod"],
 
     ["POST /wherry/v1/builds/:namespace", "builders", "`create` on `builds.wherry` in the namespace", "Builds an image, and streams its log"],
     ["POST /wherry/v1/builds/:namespace/context", "builders", "The same, as the user who started the build", "Uploads a piece of a build's context"],

@@ -21,6 +21,7 @@ import { pieceBytes } from "../../wherry_api/deploy/database_api.ts";
 import type { Caller, CallerRoute } from "../api/caller_routes.ts";
 import { eventStream } from "../forks/event_stream.ts";
 import { type DatabaseRouteOptions, openDatabase } from "./open_database.ts";
+import { replicatePod } from "./replicate.ts";
 
 const Name = z.string().regex(/^[a-z0-9][a-z0-9_.-]{0,252}$/i);
 const Target = z.object({
@@ -32,6 +33,7 @@ const Target = z.object({
     .regex(/^[^\0\n]{1,64}$/)
     .optional(),
 });
+const OfPod = z.object({ namespace: Name, pod: Name });
 const Import = z.object({ id: z.string().regex(/^[0-9a-f]{12}$/) });
 const Piece = Import.extend({ piece: z.coerce.number().int(), bytes: z.coerce.number().int() });
 const Dump = z.object({ format: z.enum(["plain", "custom"]).default("plain") });
@@ -188,6 +190,8 @@ export function databaseHandler(options: DatabaseRouteOptions): CallerRoute["han
   const flush = answer(({ exec }, signal) =>
     endOf(exec(signal)([...flushCommand, `${flushSeconds}`])).then(() => ({})),
   );
+  const replicate: CallerRoute["handle"] = (request, caller) =>
+    replicatePod(options, caller, parametersOf(request, OfPod)).then(() => jsonResponse(200, {}));
 
   const actions = new Map([
     ["inspect", inspect],
@@ -197,6 +201,7 @@ export function databaseHandler(options: DatabaseRouteOptions): CallerRoute["han
     ["swap", swap],
     ["settle", settle],
     ["flush", flush],
+    ["replicate", replicate],
   ]);
   return async (request, caller) => {
     const handle = actions.get(/([\w-]+)\/?$/.exec(new URL(request.url).pathname)?.[1] ?? "");

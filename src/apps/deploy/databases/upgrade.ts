@@ -7,6 +7,7 @@ import { podKind } from "../../../kinds/core/pod.ts";
 import { humanDuration } from "../../../lib/duration.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import { stoppedKey } from "../../../wherry_api/deploy/compose_label.ts";
+import { databasesPath } from "../../../wherry_api/deploy/database_api.ts";
 import { hasContinuousBackupMark, pauseAnnotation } from "../../../wherry_api/deploy/databases.ts";
 import { hasFailoverMark } from "../../../wherry_api/deploy/failover.ts";
 import { noteOf } from "../../../wherry_api/deploy/note.ts";
@@ -43,8 +44,8 @@ export const interruptedUpgradeNote =
 
 /** Ctrl-C or a stop ends a copy earlier. */
 const copyTimeoutMs = 24 * 3_600_000;
-/** A failover goes back this far at most, so an earlier commit could end on a standby with a part of the data. */
-export const standbyLagMs = 75_000;
+/** A standby that has confirmed nothing for this long takes over no more, so it cannot undo a part of the copy. */
+const standbyLimitMs = 75_000;
 
 /** Returns the Deployment's UID once it has `manifest`. If it throws before the commit, the old version runs again. */
 export async function upgradeDatabase(
@@ -87,15 +88,12 @@ export async function upgradeDatabase(
     await say(`copying the data of ${service} from PostgreSQL ${from} to ${to}`);
     await patchWorkload(context, job, { spec: { suspend: false } });
     await waitForCopy(context, created, readyTimeoutMs);
-    const copiedMs = clock.monotonicMs();
+    const awaitStandby = hasFailoverMark(manifest.object) ? askForRound(context, created) : undefined;
     for (const line of await lastLogLines(context, refOf(job), {}, 100))
       if (line.startsWith(droppedSettingText))
         await context.report({ type: "note", code: "SettingDropped", text: line });
     await judge();
-    if (hasFailoverMark(manifest.object)) {
-      await say("waiting until a failover can no longer undo the copy");
-      await sleep(clock, Math.max(0, copiedMs + standbyLagMs - clock.monotonicMs()), context.signal);
-    }
+    await awaitStandby?.();
     await requireServing(context, created);
     await deleteAndWait(context, created);
     isCommitting = true;
@@ -148,9 +146,33 @@ async function waitForCopy(context: DeployContext, job: LiveObject, startTimeout
   await requireServing(context, job);
 }
 
+/** Has the Job's volumes sent to their standby. The returned function waits for that, while it watches the Job. */
+function askForRound(context: DeployContext, job: LiveObject): () => Promise<void> {
+  const { api, clock, signal } = context;
+  const deadlineMs = clock.monotonicMs() + standbyLimitMs;
+  let isConfirmed = false;
+  const ask = async () => {
+    const pod = (await judgeWorkload(context, job))?.pods[0]?.metadata.name ?? job.name;
+    const query = Object.entries({ namespace: job.namespace ?? "", pod });
+    await api.json({ method: "POST", path: `${databasesPath}/replicate`, query });
+    isConfirmed = true;
+  };
+  // After a failure, as on a server of an earlier release, the time limit gives the same guarantee.
+  ask().catch(() => undefined);
+  return async () => {
+    if (!isConfirmed) await context.report({ type: "progress", text: "waiting until the standby has the copy" });
+    for (; !isConfirmed && clock.monotonicMs() < deadlineMs; await sleep(clock, 500, signal)) {
+      signal?.throwIfAborted();
+      await requireServing(context, job);
+    }
+  };
+}
+
 async function requireServing(context: DeployContext, job: LiveObject): Promise<void> {
   const [pod] = (await judgeWorkload(context, job))?.pods ?? [];
   if (pod !== undefined && isPodReady(pod) && !hasEnded(pod)) return;
+  if (pod === undefined || pod.metadata.deletionTimestamp)
+    throw new Error("the copy was stopped from outside, as by a reboot or a drain of its server");
   const lines = await lastLogLines(context, refOf(job), {});
   for (const line of lines) await context.report({ type: "progress", text: `  ${line}` });
   // Later errors follow from the first, such as a broken pipe.

@@ -14,7 +14,6 @@ import { type ApplyBundleOptions, type ApprovedPlan, applyBundle } from "../appl
 import { type Bundle, deployCommandOf } from "../bundle.ts";
 import { type DeployContext, DeployError, HazardError } from "../context.ts";
 import { endPauses } from "../databases/pause.ts";
-import { standbyLagMs } from "../databases/upgrade.ts";
 import type { CheckedPlan } from "../dry_run.ts";
 import { withLock } from "../execute/lock.ts";
 import { ForkInterrupted } from "../fork/client.ts";
@@ -26,7 +25,6 @@ import { type ReleaseContent, readContent } from "../releases/content.ts";
 import type { Release } from "../releases/release.ts";
 import { kindAndName } from "../releases/scope.ts";
 import { snapshotOf } from "../releases/snapshot.ts";
-import { isFailoverOn } from "../settings/failover_mark.ts";
 import { settingsLabel } from "../settings/saved.ts";
 import { failureDetails } from "../trial/conclusion.ts";
 import { judgeCopy } from "../trial/copy.ts";
@@ -160,10 +158,8 @@ export async function rehearse(
 }
 
 /** Throws DeployError if the owner would rather stop the app at another time. */
-async function announceStop(context: DeployContext, { id, bundle, stopsMs }: Subject): Promise<void> {
-  // A fork has no failover.
-  const waitMs = isFailoverOn(bundle.manifests) ? standbyLagMs : 0;
-  const stopMs = stopsMs.reduce((sum, one) => sum + one + waitMs, 0);
+async function announceStop(context: DeployContext, { id, stopsMs }: Subject): Promise<void> {
+  const stopMs = stopsMs.reduce((sum, one) => sum + one, 0);
   const message = `going by the rehearsal, the upgrade will stop ${id.name} for about ${humanDuration(stopMs)}`;
   const remedy = "Visitors get a 503 meanwhile, so choose a quiet time";
   if (!context.isInteractive) await context.report({ type: "note", code: "UpgradeStopsApp", text: message });

@@ -1,5 +1,8 @@
-import { expect, setDefaultTimeout, test } from "bun:test";
+import { expect, setDefaultTimeout, spyOn, test } from "bun:test";
+import { isPodReady } from "../../../control/pod_state.ts";
+import { RoundCopier } from "../../../data/volumes/replication/round_copier.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
+import { podKind } from "../../../kinds/core/pod.ts";
 import { simulationTimeoutMs } from "../../limits.test_support.ts";
 import { onSite, service } from "./site.test_support.ts";
 
@@ -24,7 +27,23 @@ test("an upgrade needs every node to close Services, and gives the new data a vo
     expect((await site.run(upgrade)).text).toMatch(/keeps PostgreSQL 16.*node "old" runs 0\.4\.0/s);
     await site.api.client.delete(nodeKind, { name: "old" });
 
-    expect(await site.mustRun(upgrade)).toContain("a failover can no longer undo the copy");
+    // A deploy that waits for the standby still notices that its Job is gone.
+    const rounds = spyOn(RoundCopier.prototype, "run").mockRejectedValue(new Error("the standby does not answer"));
+    const interrupted = site.run(upgrade).finally(() => rounds.mockRestore());
+    const jobPod = async () =>
+      (await site.api.client.list(podKind)).items.find(
+        (pod) => pod.metadata.name.includes("-upgrade-") && isPodReady(pod),
+      );
+    await site.until("the copy", jobPod);
+    await site.sleep(20_000);
+    const stoppedMs = site.sim.clock.now();
+    await site.api.client.delete(podKind, (await jobPod())?.metadata ?? expect.unreachable());
+    expect((await interrupted).text).toMatch(/until the standby has the copy.*stopped from outside/s);
+    expect(site.sim.clock.now() - stoppedMs).toBeLessThan(40_000);
+    await site.until("the standby", () => site.isArmed());
+
+    // The standby's acknowledgement ends the wait, whose limit is 75 s.
+    expect(await site.mustRun(upgrade)).toMatch(/after a stop of [1-5]?\ds/);
     await site.until("the new volume alone", async () => (await site.volumes()).length === 1 && site.isArmed());
     expect((await site.volumes()).map(({ spec }) => spec.claimRef?.name)).toEqual(["data-pg17"]);
     const [holder] = site.running("db");

@@ -155,6 +155,8 @@ function variantsOf({ server }: AccessCluster, { method, path, listener }: Route
     case "databases/settle":
     case "databases/flush":
       return perNamespace((namespace) => ({ query: `namespace=${namespace}&app=absent&service=db&id=0123456789ab` }));
+    case "databases/replicate":
+      return perNamespace((namespace) => ({ query: `namespace=${namespace}&pod=absent` }));
     case "deploy/saved":
       return perNamespace((namespace) => ({
         setup: [{ method: "POST", path: "/wherry/v1/deploy/apply", body: { files, namespace, name: "released" } }],
