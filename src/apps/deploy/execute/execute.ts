@@ -11,6 +11,7 @@ import { equalJson } from "../../../lib/json/fields.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import type { DeployContext } from "../context.ts";
+import { flushBeforeOtherData } from "../databases/flush.ts";
 import { interruptedUpgradeNote, type UpgradeOptions, upgradeDatabase } from "../databases/upgrade.ts";
 import { waitUntilEstablished } from "../definitions.ts";
 import { type CheckedPlan, isOmittedFromOutput, keyOfStep, liveObject, targetOf } from "../dry_run.ts";
@@ -271,6 +272,7 @@ export class Execution {
         throw new Error(`it was not applied, because it would publish the previous version of ${workload.name}`);
       await waitForRollout(context, workload, this.#options.readyTimeoutMs);
     }
+    if (live !== undefined) await flushBeforeOtherData(context, { ...manifest, object: live }, manifest.object);
     if (replacesPods || action === "replace") await this.#options.beforePodsGo?.(manifest);
     if (hasPods && action !== "unchanged") await this.#oldWriters.stopFor(manifest);
     if (action === "replace" && live !== undefined && !this.#deletedKeys.has(keyOfStep(step))) {
