@@ -24,6 +24,8 @@ export const operations: readonly NodeOperation[] = [
     "backup-maintenance": "Prunes and checks the repository",
     "backup-names": "Lists the archives that the repository's snapshots belong to",
     "wal-list": "Flushes a database's log, and lists its segments in the backup destination",
+    "wal-flush": "Flushes the logs of databases that are about to move",
+    "wal-newest": "Names the newest segments that the node has stored",
     "restore-fork-space": "Removes the stages of interrupted forks, and reports the free space",
     "restore-stage-copy": "Copies a host path beside a fork's new volume",
     "restore-stage": "Writes a saved volume beside its target",

@@ -7,7 +7,7 @@ import { hasSyncWritesMark } from "../../kinds/storage/replicated.ts";
 import { ageOf } from "../../lib/duration.ts";
 import { type FailoverPromise, promiseTexts } from "../../wherry_api/cluster/survival.ts";
 import { armedAnnotation, hasFailoverMark } from "../../wherry_api/deploy/failover.ts";
-import { periodText } from "../../wherry_api/storage/continuous_backup.ts";
+import { gapsOf, recoveryText } from "../../wherry_api/storage/continuous_backup.ts";
 import type { Cli } from "../cli.ts";
 import { ExitError } from "../errors.ts";
 import { alignTabs, kubectlDescribeTabStops } from "../output/tab_writer.ts";
@@ -85,7 +85,13 @@ async function statusText(cli: Cli, state: AppState, promise: FailoverPromise | 
     ["Git source", source === undefined ? [] : [source + pause]],
     ["Services", serviceLines],
     ["Failover", promise === undefined ? [] : [promiseTexts[promise] + whyUnprotected]],
-    ["Recovery", state.continuousBackups.map((one) => `${one.service} ${periodText(one)}`)],
+    ["Recovery", state.continuousBackups.map((one) => `${one.service} ${recoveryText(one)}`)],
+    [
+      "Gaps",
+      state.continuousBackups.flatMap(({ service, periods }) =>
+        gapsOf(periods).map(({ from, to }) => `${service} from ${from} to ${to}`),
+      ),
+    ],
   ];
   const lines = rows.flatMap(([title, texts]) =>
     texts.map((text, at) => `${at === 0 ? `${title}:` : ""}\t${printable(text)}`),

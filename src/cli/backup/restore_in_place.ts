@@ -10,6 +10,15 @@ import { describeError } from "../../env/log.ts";
 import { humanDuration } from "../../lib/duration.ts";
 import type { Cli } from "../cli.ts";
 import { printable } from "../output/table.ts";
+import { askForConfirmation } from "../volumes/replica_prompts.ts";
+
+/** Asks before live data gets an earlier time than `--at`. A script cannot answer, and has only the plan's warning. */
+export async function confirmMissedTime(cli: Cli, plan: NamespacePlan["dataPlan"]): Promise<boolean> {
+  const { data } = plan?.groups.flat().find((one) => willBeWritten(one) && one.data?.missedTime) ?? {};
+  if (data === undefined || !cli.env.terminal.inputIsTerminal) return true;
+  await cli.warn(`${data.missedTime} cannot be recovered, so the database would go back to ${timeOfData(data)}`);
+  return (await askForConfirmation(cli)) || cli.warn("Nothing was restored").then(() => false);
+}
 
 /** Runs `restore`, and waits for the apps that are not stopped. Returns whether it is complete, and they serve. */
 export async function restoreAndCheckApps(

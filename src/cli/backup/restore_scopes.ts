@@ -22,7 +22,7 @@ import { absolutePath, baseName } from "../path.ts";
 import { restoreCluster } from "./restore_cluster.ts";
 import { createRestoreContext } from "./restore_context.ts";
 import type { RestoreFlags } from "./restore_flags.ts";
-import { restoreAndCheckApps } from "./restore_in_place.ts";
+import { confirmMissedTime, restoreAndCheckApps } from "./restore_in_place.ts";
 import { type OpenedSource, openSource } from "./restore_source.ts";
 
 export async function restoreIntoDataDirectory(cli: Cli, location: string, flags: RestoreFlags): Promise<void> {
@@ -75,6 +75,7 @@ export async function restoreNamespace({
   const options = { ...flags, data };
   const plan = await planNamespaceRestore(context, source.backup, namespace, flags.revision, options);
   const restore = () => runNamespacePlan(context, plan, options);
+  if (flags.inPlace && !flags.dryRun && !(await confirmMissedTime(cli, plan.dataPlan))) return false;
   if (!flags.dryRun) return flags.inPlace ? restoreAndCheckApps(cli, plan, restore, flags.timeout) : restore();
   const { created } = await previewObjects(context.client, plan);
   for (const line of [...describeNamespacePlan(plan), ...created.map((name) => `${name} will be created`)])
@@ -105,6 +106,7 @@ export async function restoreVolumes({
   const warnings = others.flatMap(({ warning }) => (warning ? `WARNING: ${warning}` : []));
   for (const line of [origin.text, ...describePlan(plan), ...warnings]) await show(line);
   if (flags.dryRun) return true;
+  if (flags.inPlace && !(await confirmMissedTime(cli, plan))) return false;
   const restore = async () => {
     await runPlan(context, data, plan);
     for (const line of others.flatMap(({ advice }) => advice)) await cli.warn(line);

@@ -10,14 +10,15 @@ import { readKeyFile, repositoryLocation, repositoryName } from "../../data/volu
 import { ResticError, type Snapshot } from "../../data/volumes/backup/restic.ts";
 import { isConsistent, type LabelledSnapshot, snapshotsOfBackup } from "../../data/volumes/backup/tags.ts";
 import { volumeClusterFromApi } from "../../data/volumes/cluster.ts";
+import { readyNodes } from "../../data/volumes/restore/group_node.ts";
 import { readManifests } from "../../data/volumes/restore/source.ts";
 import { WalArchive } from "../../data/volumes/wal/archive.ts";
-import type { DamagedSegment } from "../../data/volumes/wal/periods.ts";
+import { type DamagedSegment, type SegmentRef, walNewestOperation } from "../../data/volumes/wal/operations.ts";
 import type { DatabaseLog } from "../../data/volumes/wal/retention.ts";
 import { readStateObject, reportDamagedSegments } from "../../data/volumes/wal/state_object.ts";
 import { verifyLogs } from "../../data/volumes/wal/verify.ts";
 import { withinTime } from "../../env/clock.ts";
-import { periodText } from "../../wherry_api/storage/continuous_backup.ts";
+import { periodsText } from "../../wherry_api/storage/continuous_backup.ts";
 import type { Cli } from "../cli.ts";
 import { baseName, directoryOf } from "../path.ts";
 import { isBucket, openDestination, resolveLocation, s3AccessOf } from "./destination.ts";
@@ -93,7 +94,13 @@ export async function verifyVolumes(
     if (volumeManifest === undefined) return listTaggedSnapshots(taggedSnapshots);
     const { isComplete, lines } = checkManifestItems(volumeManifest.items, allSnapshots);
     const { bases } = await readManifests(destination, backupName, password, volumeManifest);
-    const { logs, damaged } = await verifyLogs(new WalArchive(destination, password), bases, cli.env.clock.now());
+    const newest = bases.length === 0 ? [] : await newestSegments(cli, backupDirectory);
+    const { logs, damaged } = await verifyLogs(
+      new WalArchive(destination, password),
+      bases,
+      cli.env.clock.now(),
+      newest,
+    );
     const isReported = damaged.length > 0 && (await reportToCluster(cli, damaged));
     const logLines = logs.map((log) => describeLog(log, isReported));
     return {
@@ -112,6 +119,19 @@ export async function verifyVolumes(
   }
 }
 
+/** Empty if no cluster that writes to `to` answers. */
+async function newestSegments(cli: Cli, to: string): Promise<SegmentRef[]> {
+  const { clock } = cli.env;
+  const ask = async () => {
+    const cluster = volumeClusterFromApi((await cli.session()).api, clock);
+    const askNode = (node: string) =>
+      cluster.nodeRpc.call(node, walNewestOperation, { to }, { timeoutMs: reportTimeoutMs / 2 }).catch(() => []);
+    return (await Promise.all((await readyNodes(cluster)).map(askNode))).flat();
+  };
+  const asking = ask().catch(() => []);
+  return (await withinTime(clock, reportTimeoutMs, asking)) ?? [];
+}
+
 /** The backup's cluster may be lost, or not the one of this host, so a failure is no error. */
 async function reportToCluster(cli: Cli, damaged: readonly DamagedSegment[]): Promise<boolean> {
   const { clock } = cli.env;
@@ -127,10 +147,10 @@ async function reportToCluster(cli: Cli, damaged: readonly DamagedSegment[]): Pr
 }
 
 function describeLog(log: DatabaseLog, isReported: boolean): string {
-  if (log.damage === undefined) return `${log.database}: intact, ${periodText(log)}`;
+  if (log.damage === undefined) return `${log.database}: intact, ${periodsText(log.periods)}`;
   const remedy = isReported ? ", which starts by itself" : ": wherry backup now";
   const advice = log.periods.at(-1)?.isLast ? "" : `. Later writes need a new base${remedy}`;
-  return `${log.database}: DAMAGED: it ${log.damage}. It recovers ${periodText(log)}${advice}`;
+  return `${log.database}: DAMAGED: it ${log.damage}. It recovers ${periodsText(log.periods)}${advice}`;
 }
 
 async function reportNoVolumeData(cli: Cli, note: string): Promise<Verification> {

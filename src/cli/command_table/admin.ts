@@ -109,6 +109,11 @@ export const adminCommands: readonly CommandEntry[] = [
         summary: "Verify a backup and summarise its contents",
         load: () => import("../commands/backup/verify.ts"),
       },
+      {
+        name: "free",
+        summary: "Drop the log of continuous backups from a full destination",
+        load: () => import("../commands/backup/free.ts"),
+      },
     ],
   },
   {

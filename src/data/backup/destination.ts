@@ -6,6 +6,8 @@ export interface Destination {
   list(): Promise<readonly StoredFile[]>;
   /** Lists the paths that begin with `prefix`, which has the form DIRECTORY/START, in order. */
   namesFrom(prefix: string): Promise<readonly string[]>;
+  /** Lists a subdirectory, which ends in a slash, with its files' paths and sizes. */
+  filesIn(directory: string): Promise<readonly StoredFile[]>;
   /** Whether a file exists. `path` may name a file in a subdirectory. */
   contains(path: string): Promise<boolean>;
   /**

@@ -20,23 +20,22 @@ export function directoryDestination(disk: Disk, path: string): Destination {
         `Directory ${path} does not exist: mount the backup disk there. With several servers, each needs the same share at that path; a single one can use a local directory`,
       );
   };
+  const namesFrom = async (prefix: string) => {
+    await checkExists();
+    const names = (await disk.exists(directoryOf(prefix))) ? await disk.list(directoryOf(prefix)) : [];
+    const paths = names.map((name) => prefix.replace(/[^/]*$/, "") + name);
+    return paths.filter((file) => file.startsWith(prefix) && !file.endsWith(partialSuffix));
+  };
+  const filesIn = async (directory: string) => {
+    const files = [];
+    for (const name of await namesFrom(directory)) files.push({ name, bytes: await sizeOf(disk, pathOf(name)) });
+    return files;
+  };
   return {
     name: path,
-
-    async list() {
-      await checkExists();
-      const files = [];
-      for (const name of await disk.list(path))
-        if (!name.endsWith(partialSuffix)) files.push({ name, bytes: await sizeOf(disk, pathOf(name)) });
-      return files;
-    },
-
-    async namesFrom(prefix) {
-      await checkExists();
-      const names = (await disk.exists(directoryOf(prefix))) ? await disk.list(directoryOf(prefix)) : [];
-      const paths = names.map((name) => prefix.replace(/[^/]*$/, "") + name);
-      return paths.filter((file) => file.startsWith(prefix) && !file.endsWith(partialSuffix));
-    },
+    list: () => filesIn(""),
+    namesFrom,
+    filesIn,
 
     contains: (file) =>
       disk.exists(pathOf(file)).catch((error: unknown) => {

@@ -58,6 +58,7 @@ export function s3Destination(
     name,
     list: () => list(""),
     namesFrom: async (start) => (await list(start)).map((file) => file.name),
+    filesIn: (directory) => list(directory),
     async contains(file) {
       // A file in a subdirectory was written by restic, which collapses repeated slashes in the prefix ("a//b" becomes
       // "a/b"). Collapse them in the same way to find the file.

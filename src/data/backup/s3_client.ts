@@ -44,6 +44,13 @@ export class S3Error extends BackupError {
     this.code = code;
     this.reason = reason;
   }
+
+  /** Each store has its own code. Backblaze B2 has none, and says "storage cap exceeded". */
+  override get isFull(): boolean {
+    return (
+      this.status === 507 || /QuotaExceeded|StorageFull/.test(this.code) || /storage cap exceeded/i.test(this.reason)
+    );
+  }
 }
 
 /**

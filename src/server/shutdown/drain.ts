@@ -2,6 +2,7 @@
 import { z } from "zod";
 import type { Client } from "../../client/client.ts";
 import type { NodeRpcClient, Operation } from "../../cluster/rpc/operation.ts";
+import { flushBeforeMove } from "../../data/volumes/wal/before_move.ts";
 import { type Clock, sleep, withinTime } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
@@ -97,11 +98,11 @@ class Drain {
       if (obstacle !== undefined) {
         const { log } = this.#options;
         log.warn("stopping an app that cannot move to another server", { app, node: this.#node, why: obstacle });
-        this.#steps.set(app, "released");
+        void this.#flush(app, pods).then(() => this.#steps.set(app, "released"));
       }
       // The services go on while the Jobs stop, because a Job's grace period could use up the hold.
       else if (jobs.length > 0) return this.#delete(jobs);
-      else void this.#hold(app, view.podsToHoldFor(pods));
+      else void this.#flush(app, pods).then(() => this.#hold(app, view.podsToHoldFor(pods)));
     }
     if (this.#steps.get(app) !== "holding") await this.#delete(pods);
   }
@@ -114,9 +115,14 @@ class Drain {
     await Promise.all(deletions.map((deletion) => deletion.catch(ignoreNotFoundOrConflict)));
   }
 
+  /** It precedes the hold, so that a destination that hangs keeps no visitor waiting. */
+  async #flush(app: string, pods: readonly Observed<Pod>[]): Promise<void> {
+    this.#steps.set(app, "holding");
+    await flushBeforeMove(this.#options, pods);
+  }
+
   async #hold(app: string, pods: readonly Observed<Pod>[]): Promise<void> {
     this.#options.log.info("moving an app to another server", { app, node: this.#node });
-    this.#steps.set(app, "holding");
     const { released } = await holdForRestart(this.#options, pods);
     this.#steps.set(app, "stopping");
     await released;

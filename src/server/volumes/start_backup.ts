@@ -13,7 +13,7 @@ import { describeError } from "../../env/log.ts";
 import type { NodeWal } from "./start_wal.ts";
 import type { VolumeContext } from "./volume_context.ts";
 
-export function registerBackupHandlers(context: VolumeContext, { beginBase }: NodeWal): void {
+export function registerBackupHandlers(context: VolumeContext, { beginBase, withAdvice }: NodeWal): void {
   const { client, handlers, clock, config, env, runtime, imageOrigins, pods, lifecycle } = context;
   const { restic, disk, pool, podFiles: files, log } = env;
   // A backup freezes (pauses) pods. Thaw any pods that an interrupted backup left frozen.
@@ -30,6 +30,7 @@ export function registerBackupHandlers(context: VolumeContext, { beginBase }: No
     const { nodeName, dataDir } = config;
     return new NodeBackup({
       ...{ nodeName, dataDir, client, clock, disk, files, runtime, imageOrigins, restic, freezer, pool, beginBase },
+      withAdvice,
       pods: () => pods.list(),
     });
   };

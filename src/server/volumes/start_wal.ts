@@ -1,9 +1,15 @@
 /** Connects continuous backups on a node. Their code is loaded on the first request. */
 
+import type { Repository } from "../../data/volumes/backup/repository.ts";
 import { Mutex } from "../../data/volumes/backup/restic_queue.ts";
 import { roomOf, type VolumeLocation, volumeRoomOperation } from "../../data/volumes/listing/volume_room.ts";
 import type { NodeShipping } from "../../data/volumes/wal/node_shipping.ts";
-import { walListOperation, walSyncOperation } from "../../data/volumes/wal/operations.ts";
+import {
+  walFlushOperation,
+  walListOperation,
+  walNewestOperation,
+  walSyncOperation,
+} from "../../data/volumes/wal/operations.ts";
 import type { ReplayEffects, StagedBase } from "../../data/volumes/wal/replay/replay.ts";
 import type { VolumeContext } from "./volume_context.ts";
 
@@ -19,10 +25,16 @@ export function startWal({ handlers, config, env, runtime, imageOrigins, lifecyc
   handlers.handle(volumeRoomOperation, async (volume) => ({ roomBytes: await room(volume) }));
   handlers.handle(walSyncOperation, async (request) => (await loadShipping()).sync(request));
   handlers.handle(walListOperation, async (request, { signal }) => (await loadShipping()).list(request, signal));
+  handlers.handle(walFlushOperation, async ({ podUids }) => (await shipping?.flushPods(podUids)) ?? []);
+  handlers.handle(walNewestOperation, async ({ to }) => shipping?.newest(to) ?? []);
 
   const replays = new Mutex();
   return {
     beginBase: (item: string, to: string) => shipping?.beginBase(item, to),
+    async withAdvice(error: unknown, repository: Repository, signal: AbortSignal) {
+      const { withArchive } = await import("../../data/volumes/wal/archive.ts");
+      return withArchive(env, repository, signal, (archive) => archive.withAdvice(error)).catch(() => error);
+    },
     async replayLog(base: StagedBase) {
       const { restic, restoreFiles: files } = env;
       const containers = await env.loadReplayContainers?.();

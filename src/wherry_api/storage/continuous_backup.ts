@@ -35,11 +35,27 @@ export const walStatusesOf = ({ metadata }: DrilledNamespace): WalStatus[] =>
     ({ namespace }) => namespace === metadata.name,
   );
 
-/** Follows the name of a database, under the heading "Recovery". */
-export function periodText({ periods, waitsFor }: { periods: readonly Period[]; waitsFor?: string | undefined }) {
-  if (periods.length === 0) return waitsFor ? `not until ${waitsFor}` : "to no time";
+/** Lists every period. */
+export function periodsText(periods: readonly Period[]): string {
   const list = periods.map(({ from, to = "now" }) => `${from} until ${to}`).join(", and from ");
-  return `to any second from ${list}${waitsFor ? `. New writes are NOT protected until ${waitsFor}` : ""}`;
+  return periods.length === 0 ? "to no time" : `to any second from ${list}`;
+}
+
+/** The times between the periods. */
+export const gapsOf = (periods: readonly Period[]): Period[] =>
+  periods.flatMap(({ from: to }, at) => {
+    const from = periods[at - 1]?.to;
+    return from !== undefined && from < to ? { from, to } : [];
+  });
+
+/** Follows the name of a database, under the heading "Recovery". It is short, however many periods there are. */
+export function recoveryText({ periods, waitsFor }: Pick<WalStatus, "periods" | "waitsFor">): string {
+  const [first] = periods;
+  if (first === undefined) return waitsFor ? `not until ${waitsFor}` : "to no time";
+  const span = periodsText([{ from: first.from, to: periods.at(-1)?.to }]);
+  const gaps = gapsOf(periods).length;
+  const except = gaps === 0 ? "" : `, except for ${gaps} gap${gaps === 1 ? "" : "s"}`;
+  return `${span}${except}${waitsFor ? `. New writes are NOT protected until ${waitsFor}` : ""}`;
 }
 
 /** Ends a restore or an upgrade that replaces the data directory. */

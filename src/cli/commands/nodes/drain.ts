@@ -1,6 +1,7 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { readList } from "../../../client/rest/object.ts";
+import { flushBeforeMove } from "../../../data/volumes/wal/before_move.ts";
 import { sleep } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
@@ -19,6 +20,7 @@ import { holdForEviction } from "../../nodes/hold_requests.ts";
 import { selectObjects } from "../../objects/selection.ts";
 import { prepareVolumeMoves } from "../../volumes/drain_preparation.ts";
 import { waitForVolumeMoves } from "../../volumes/drained_volumes.ts";
+import { connectVolumeCluster } from "../../volumes/volume_cluster.ts";
 
 /** The delay before retrying an eviction that a PodDisruptionBudget has blocked. */
 const retryMs = 5000;
@@ -88,7 +90,10 @@ export function define(cli: Cli) {
               isDryRun: dryRunSuffix !== "",
             })
           : { errors: plan.errors, stayingVolumes: [] };
-        if (errors.length === 0 && dryRunSuffix === "") await holdForEviction(api, clock, plan.toEvict);
+        if (errors.length === 0 && dryRunSuffix === "") {
+          await flushBeforeMove(await connectVolumeCluster(cli), plan.toEvict);
+          await holdForEviction(api, clock, plan.toEvict);
+        }
         let nodeErrors = await drainNode(cli, name, { ...plan, errors }, options, dryRunSuffix);
         if (nodeErrors.length === 0 && dryRunSuffix === "") {
           const volumeErrors = await waitForVolumeMoves(cli, name, stayingVolumes, options.remainingMs);

@@ -436,11 +436,13 @@ export class GroupBackup {
       );
     await resticSlot.acquire();
     const parentId = member.saved?.snapshotId ?? parentSnapshots.get(itemKeyOf(label))?.id;
-    const summary = await backUp(parentId).catch((error: unknown) => {
-      // Retry without a parent snapshot if retention has removed the parent since this backup began.
-      if (parentId === undefined || !describeError(error).includes(parentId.slice(0, 8))) throw error;
-      return backUp(undefined);
-    });
+    const summary = await backUp(parentId)
+      .catch((error: unknown) => {
+        // Retry without a parent snapshot if retention has removed the parent since this backup began.
+        if (parentId === undefined || !describeError(error).includes(parentId.slice(0, 8))) throw error;
+        return backUp(undefined);
+      })
+      .catch(this.#context.rethrow);
     this.#createdSnapshots.set(summary.snapshotId, consistency);
     // Unreadable files are tolerated in a live pass, because running pods may delete files.
     if (summary.readError === undefined || consistency === "inconsistent") return summary;

@@ -118,6 +118,7 @@ export async function maintainDestination(
     const wal = {
       ...{ bases: basesIn(contents.manifests.values()), databases: contents.databases, damaged },
       ...{ segments: (await archive?.list()) ?? [], nowMs: cluster.clock.now() },
+      droppedUntil: (await archive?.droppedUntil()) ?? "",
     };
     kept = backupsKeptBeyondPolicy(
       { ...contents, bases: keptBases(wal), snapshots: repositoryExists ? intactRepository?.snapshots : [] },

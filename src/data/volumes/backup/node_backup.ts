@@ -43,6 +43,7 @@ export interface NodeBackupEffects extends GroupEffects {
   readonly imageOrigins: Pick<ImageOrigins, "policy" | "policyWithSourceLookup" | "imageIdForName" | "digestOf">;
   readonly disk: Pick<Disk, "exists">;
   readonly restic: Restic | undefined;
+  readonly withAdvice?: (error: unknown, repository: Repository, signal: AbortSignal) => Promise<unknown>;
 }
 
 export class NodeBackup {
@@ -91,6 +92,8 @@ export class NodeBackup {
     const context: NodeBackupContext = {
       ...{ repository, to: repositoryConfig.to, backup, signal, parentSnapshots, report },
       ...{ snapshotIdsToForget: [], problems: [], tagsOf: buildTags },
+      rethrow: async (error) =>
+        Promise.reject((await this.#effects.withAdvice?.(error, repositoryConfig, signal)) ?? error),
     };
     const results: JobResult[] = [];
     await this.#saveAll(request, context, (finished) => {

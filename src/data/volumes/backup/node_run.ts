@@ -24,6 +24,8 @@ export interface NodeBackupContext {
   /** Converts a snapshot's metadata (`label`) to restic tags. */
   tagsOf(label: SnapshotLabel): string[];
   report(progress: TransferReport): void;
+  /** Throws an error of restic again, with advice if the destination is full. */
+  rethrow(error: unknown): Promise<never>;
 }
 
 /** The context of one job. */

@@ -149,4 +149,8 @@ export class ResticError extends BackupError {
     super(message);
     this.code = code;
   }
+
+  override get isFull(): boolean {
+    return this.code === "Full";
+  }
 }

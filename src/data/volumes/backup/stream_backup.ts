@@ -149,10 +149,12 @@ async function saveStream(
   label: Extract<SnapshotLabel, { kind: "dump" | "image" }>,
   content: AsyncIterable<Uint8Array>,
 ): Promise<JobResult> {
-  const summary = await run.repository.backUpStream(label.kind === "dump" ? "dump" : "image.tar", content, {
-    tags: run.tagsOf(label),
-    onProgress: ({ doneBytes, elapsedSeconds }) => run.report({ subject, doneBytes, elapsedSeconds }),
-  });
+  const summary = await run.repository
+    .backUpStream(label.kind === "dump" ? "dump" : "image.tar", content, {
+      tags: run.tagsOf(label),
+      onProgress: ({ doneBytes, elapsedSeconds }) => run.report({ subject, doneBytes, elapsedSeconds }),
+    })
+    .catch(run.rethrow);
   const { snapshotId, totalBytes: bytes, addedBytes, readError } = summary;
   if (readError === undefined) return { item, saved: { snapshotId, bytes, addedBytes } };
   await discardSnapshots(run, [snapshotId]);

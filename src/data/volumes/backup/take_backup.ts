@@ -2,10 +2,13 @@
 
 import { sleep } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
+import { BackupError } from "../../backup/backup_error.ts";
 import type { Destination } from "../../backup/destination.ts";
 import type { ForkOwner, Owner } from "../../backup/names.ts";
 import { type SavedBackup, saveBackup } from "../../backup/save.ts";
+import { WalArchive } from "../wal/archive.ts";
 import { addBackupToHistory, checkDestination } from "./destination_history.ts";
+import { findPassword } from "./password.ts";
 import { prepareVolumeBackup, type VolumeBackupOptions } from "./prepare_backup.ts";
 import type { VolumeBackupReport } from "./report.ts";
 
@@ -50,10 +53,14 @@ export async function takeBackup(options: TakeBackupOptions): Promise<TakenBacku
     options.onArchiveProgress?.();
     return sleep(clock, 0);
   };
+  const withAdvice = async (error: unknown) => {
+    const password = error instanceof BackupError && error.isFull ? await findPassword(client) : undefined;
+    return password === undefined ? error : new WalArchive(options.destination, password).withAdvice(error);
+  };
   const saved = await withTimeLimit(async (destination) => {
     const archive = await options.createArchive(hasVolumeData);
     return saveBackup({ archive, encryption, destination, nowMs: clock.now(), owner, yieldToOthers });
-  });
+  }).catch(async (error: unknown) => Promise.reject(await withAdvice(error)));
   const { name, sha256 } = saved;
   const addToHistory = () => withTimeLimit((destination) => addBackupToHistory(client, destination, name));
   if (owner !== undefined && "writer" in owner) await addToHistory();
@@ -67,7 +74,7 @@ export async function takeBackup(options: TakeBackupOptions): Promise<TakenBacku
     if (hasVolumeData) await addToHistory();
   } catch (error) {
     signal.throwIfAborted();
-    const problem = `the cluster's objects were saved, but not all volume data: ${describeError(error)}`;
+    const problem = `the cluster's objects were saved, but not all volume data: ${describeError(await withAdvice(error))}`;
     report = { ...report, problems: [...report.problems, problem] };
   }
   return { name, report };

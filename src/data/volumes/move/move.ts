@@ -25,7 +25,9 @@ import {
 import type { VolumeCluster } from "../cluster.ts";
 import { releaseGroup, takeGroupHold } from "../hold/group_hold.ts";
 import { checkStoppable, stopGroupPods, updateHold, volumeHeldError } from "../hold/hold.ts";
+import { podsOfVolume } from "../hold/volume_pods.ts";
 import { cancelSwitchover, prepareStandby, switchOver } from "../replication/switchover.ts";
+import { flushBeforeMove } from "../wal/before_move.ts";
 import { checkDirectories, checkGroupFits, readGroup, rejectionError, volumeArguments } from "./move_checks.ts";
 import { locationOf, type MoveRecord, moveRecordOf } from "./move_record.ts";
 import { copyLive, copyRemainder, discardCopy } from "./operations.ts";
@@ -86,7 +88,13 @@ export async function moveVolume(
   const [interruptedMove] = alreadyHeld;
   if (interruptedMove === undefined) await checkGroupFits(cluster, group, to);
   else report(`continuing the interrupted move from ${interruptedMove.from} to ${to}`);
-  if (alreadyHeld.length + unheldLocalVolumes.length === 0) return switchOverReplicated().then(() => true);
+  const flushLogs = async () =>
+    flushBeforeMove(cluster, (await Promise.all(members.map((member) => podsOfVolume(client, member)))).flat());
+  if (alreadyHeld.length + unheldLocalVolumes.length === 0) {
+    // A failure needs no warning, because the new holder sends the rest.
+    await flushLogs();
+    return switchOverReplicated().then(() => true);
+  }
 
   for (const member of [...unheldLocalVolumes, ...replicated]) {
     const { name, deletionTimestamp } = member.metadata;
@@ -117,6 +125,7 @@ export async function moveVolume(
     id: interruptedMove?.id ?? attemptId,
   };
   const newlyHeld = transfers.map(({ usedBytes: _, ...transfer }) => ({ ...transfer, ...sharedMoveFields }));
+  for (const problem of await flushLogs()) report(`Warning: ${problem}`);
   await holdForMove(cluster, newlyHeld, `wherry volume move ${volumeArguments(volume)}`);
   const moving = [...alreadyHeld, ...newlyHeld];
   try {

@@ -38,6 +38,8 @@ export interface ChosenSnapshot extends SourceBackup {
   /** True for a database with continuous backups. `replay` is set if the snapshot gets its log. */
   readonly hasLog?: boolean | undefined;
   readonly replay?: Replay | undefined;
+  /** The time that was asked for, if the log does not reach it. */
+  readonly missedTime?: string | undefined;
 }
 
 /** The volumes and paths that were used together according to an earlier backup's manifest. */

@@ -2,12 +2,14 @@
 import { rfc3339, withinTime } from "../../../env/clock.ts";
 import type { Env } from "../../../env/env.ts";
 import { childAbortController } from "../../../lib/abort.ts";
+import { formatFileSize } from "../../../lib/byte_size.ts";
 import { BackupError } from "../../backup/backup_error.ts";
 import type { Destination } from "../../backup/destination.ts";
 import { destinationAt } from "../../backup/schedule.ts";
 import { decrypt, encrypt, hmac } from "../backup/cipher.ts";
 import { type Repository, repositoryName, writeSmallFile } from "../backup/repository.ts";
-import type { Log } from "./operations.ts";
+import { ResticError } from "../backup/restic.ts";
+import type { DamagedSegment, Log, SegmentRef } from "./operations.ts";
 
 export interface Segment {
   readonly series: string;
@@ -21,6 +23,7 @@ export interface Segment {
 export type ArchiveEffects = Pick<Env, "clock" | "disk" | "httpClient">;
 
 const header = Buffer.from("wherry-wal-1\n");
+const droppedPrefix = "dropped-";
 const timeoutMs = 5 * 60_000;
 
 export class WalArchive {
@@ -42,6 +45,44 @@ export class WalArchive {
   async list(series = ""): Promise<Segment[]> {
     await this.#requireRepository();
     return (await this.#destination.namesFrom(this.#directory + series)).flatMap((file) => parseSegment(file) ?? []);
+  }
+
+  async has(segment: Segment): Promise<boolean> {
+    await this.#requireRepository();
+    return this.#destination.contains(this.#fileOf(segment));
+  }
+
+  /** The bytes of the segments that `accepts` chooses. */
+  async size(accepts = (_: Segment) => true): Promise<number> {
+    const files = await this.#destination.filesIn(this.#directory);
+    return files.reduce((sum, { name, bytes }) => {
+      const segment = parseSegment(name);
+      return segment !== undefined && accepts(segment) ? sum + bytes : sum;
+    }, 0);
+  }
+
+  /** The time up to which bases may have lost their log to `backup free`, or "". */
+  async droppedUntil(): Promise<string> {
+    const [seconds] = (await this.#destination.namesFrom(this.#directory + droppedPrefix)).at(-1)?.match(/\d+$/) ?? [];
+    return seconds === undefined ? "" : rfc3339(Number(seconds) * 1000);
+  }
+
+  /** The file is empty, so that most full destinations take it. */
+  async markDroppedUntil(time: string): Promise<void> {
+    if (time <= (await this.droppedUntil())) return;
+    const file = `${this.#directory}${droppedPrefix}${Date.parse(time) / 1000}`;
+    await writeSmallFile(this.#destination, file, Buffer.alloc(0));
+  }
+
+  /** If `error` says that the destination is full, adds how much of it is the log, and how to free that. */
+  async withAdvice(error: unknown): Promise<unknown> {
+    const bytes = error instanceof BackupError && error.isFull ? await this.size().catch(() => 0) : 0;
+    if (bytes === 0) return error;
+    // restic may have filled the node's disk instead, and says so.
+    const cause = error instanceof ResticError ? error.message : `${this.#destination.name} is full`;
+    return new BackupError(
+      `${cause}. The log of continuous backups takes ${formatFileSize(bytes)} there. Remove old backups, or drop that log with: wherry backup free`,
+    );
   }
 
   async write(segment: Segment, content: Uint8Array): Promise<void> {
@@ -91,7 +132,8 @@ export async function withArchive<T>(
 ): Promise<T> {
   signal.throwIfAborted();
   const access = childAbortController(signal);
-  const working = work(new WalArchive(destinationAt(to, s3, effects, access.signal), password));
+  const archive = new WalArchive(destinationAt(to, s3, effects, access.signal), password);
+  const working = work(archive).catch(async (error: unknown) => Promise.reject(await archive.withAdvice(error)));
   const outcome = await withinTime(effects.clock, timeoutMs, Promise.all([working])).finally(() => access.abort());
   if (outcome === undefined) throw new BackupError(`${to} did not respond for ${timeoutMs / 60_000} minutes`);
   return outcome[0];
@@ -102,6 +144,16 @@ export function follows(previous: string, next: string): boolean {
   const [before, step] = [BigInt(`0x${previous}`), BigInt(`0x${next}`) - BigInt(`0x${previous}`)];
   const count = (before & 0xffffffffn) + 1n;
   return step === 1n || (step + count - 1n === 1n << 32n && count >= 4n && (count & (count - 1n)) === 0n);
+}
+
+/** At the end of a log, no segment has this name, but it sorts where the next one does. */
+export const nameAfter = (name: string) => (BigInt(`0x${name}`) + 1n).toString(16).toUpperCase().padStart(24, "0");
+
+/** The first missing segment, if the listing ends before `newest`, which was stored before the listing began. */
+export function lostEnd(listing: readonly Segment[], { series, name }: SegmentRef): DamagedSegment | undefined {
+  const last = listing.findLast((one) => one.series === series);
+  if (last !== undefined && last.name >= name) return undefined;
+  return { series, name: last === undefined ? name : nameAfter(last.name), logEnd: rfc3339(last?.timeMs ?? 0) };
 }
 
 /** Drops the repeated segments of one series, and everything from the first conflict on. */

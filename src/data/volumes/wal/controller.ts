@@ -1,14 +1,17 @@
 /** Runs on the leader: sends the nodes their assignments, records what they report, and asks for bases. */
 import { projectRecordName, releasesKey } from "../../../apps/deploy/record/keys.ts";
 import { appliedReleases, isOnTrial, parseReleases } from "../../../apps/deploy/releases/release.ts";
+import { Informer } from "../../../client/informer.ts";
 import { type InventoryInput, takeInventory } from "../../../cluster/inventory/inventory.ts";
-import { sleepUntilNextTick } from "../../../env/clock.ts";
+import { sleep, sleepUntilNextTick } from "../../../env/clock.ts";
 import { describeError, type Log } from "../../../env/log.ts";
+import type { Random } from "../../../env/random.ts";
 import { type Deployment, deploymentKind } from "../../../kinds/apps/deployment.ts";
 import { configMapKind } from "../../../kinds/core/config_map.ts";
 import { namespaceKind } from "../../../kinds/core/namespace.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { ignoreNotFound } from "../../../kinds/meta/status_error.ts";
+import { childAbortController } from "../../../lib/abort.ts";
 import { hasContinuousBackupMark, pauseOf } from "../../../wherry_api/deploy/databases.ts";
 import { type WalStatus, walStatusAnnotation } from "../../../wherry_api/storage/continuous_backup.ts";
 import { isFork } from "../../../wherry_api/storage/fork.ts";
@@ -27,11 +30,14 @@ import { readStateObject, writeStates } from "./state_object.ts";
 
 export interface WalControllerOptions extends VolumeCluster {
   readonly log: Log;
+  readonly random: Random;
   readonly storeClusterId: () => string;
 }
 
-/** The shorter interval applies for a while to a series that waits for its first base. */
+/** The shorter interval applies to a new container, and for a while to a series that waits for its first base. */
 const [syncMs, hurriedSyncMs, hurryMs] = [15_000, 5000, 5 * 60_000];
+/** Lets a Deployment's changes share one sync. */
+const settleMs = 500;
 /** A backup freezes the app, so it waits for a trial, but not for one that is stuck. */
 const maxTrialWaitMs = 10 * 60_000;
 
@@ -57,13 +63,27 @@ export class WalController {
 
   async run(signal: AbortSignal): Promise<void> {
     const { clock, log } = this.#options;
+    const deployments = new Informer(deploymentKind, {
+      ...this.#options,
+      select: { labelSelector: composeProjectLabel },
+    });
+    let waiting: AbortController;
+    // A database that stops or starts may come back on other data, so its period must not stay open for an interval.
+    deployments.on({ update: (one) => void (hasContinuousBackupMark(one) && waiting.abort()) });
+    let watching: Promise<void> | undefined;
     while (!signal.aborted) {
+      waiting = childAbortController(signal);
       await this.#sync(signal).catch((error: unknown) => {
         if (!signal.aborted) log.warn("cannot manage continuous backups; retrying", { error: describeError(error) });
       });
-      const isNew = ({ stored }: DatabaseState) => clock.now() - Date.parse(stored.withoutBaseSince ?? "") < hurryMs;
-      await sleepUntilNextTick(clock, [...this.#states.values()].some(isNew) ? hurriedSyncMs : syncMs, signal);
+      if (this.#states.size > 0) watching ??= deployments.run(signal);
+      const isNew = ({ stored, isStarting }: DatabaseState) =>
+        isStarting || clock.now() - Date.parse(stored.withoutBaseSince ?? "") < hurryMs;
+      await sleepUntilNextTick(clock, [...this.#states.values()].some(isNew) ? hurriedSyncMs : syncMs, waiting.signal);
+      if (waiting.signal.aborted) await sleep(clock, settleMs, signal);
+      waiting.abort();
     }
+    await watching;
   }
 
   /** The namespaces that want an extra backup now. */
@@ -140,6 +160,7 @@ export class WalController {
         }),
         release,
         restoreDamage: object?.damageOf(database),
+        droppedAt: object?.droppedAt(database),
         damagedSegments: object?.damagedSegments,
         isExpected: isShipped(deployment) && deployment.spec.replicas !== 0,
         needsRepository: isRunning && target?.repository === undefined,

@@ -2,8 +2,8 @@
 import { z } from "zod";
 import { rfc3339 } from "../../../env/clock.ts";
 import type { Period, WalProblem } from "../../../wherry_api/storage/continuous_backup.ts";
-import type { ShippingState } from "./operations.ts";
-import { type DamagedSegment, endedBefore, later } from "./periods.ts";
+import type { DamagedSegment, ShippingState } from "./operations.ts";
+import { endedBefore, later } from "./periods.ts";
 import type { DatabaseLog } from "./retention.ts";
 
 export const Damage = z.object({ message: z.string(), since: z.string() });
@@ -28,6 +28,10 @@ export const StoredState = z.object({
   behindSince: z.string().optional(),
   withoutBaseSince: z.string().optional(),
   damage: Damage.optional(),
+  /** The problem of the last backup in this series. */
+  backupProblem: z.string().optional(),
+  /** The last request of `backup free` that the periods reflect. */
+  droppedAt: z.string().optional(),
 });
 export type StoredState = z.infer<typeof StoredState>;
 
@@ -40,6 +44,7 @@ export interface Observation extends Omit<ShippingState, "database"> {
   /** True while the app is paused, or a new release is on trial. */
   readonly isPaused: boolean;
   readonly restoreDamage?: Damage | undefined;
+  readonly droppedAt?: string | undefined;
   /** Those of all databases. */
   readonly damagedSegments?: readonly DamagedSegment[] | undefined;
 }
@@ -68,7 +73,6 @@ export class DatabaseState {
   #lastBackupAtMs = Number.NEGATIVE_INFINITY;
   /** The backups that have written an archive, and left the series without a base. */
   #misses = 0;
-  #backupProblem: string | undefined;
 
   constructor(stored: StoredState = { periods: [] }) {
     this.stored = stored;
@@ -76,6 +80,11 @@ export class DatabaseState {
 
   get current(): Pick<StoredState, "release" | "series"> {
     return { release: this.#seen?.release, series: this.stored.series };
+  }
+
+  /** True while a new container has neither a reading nor a problem. Its data may not continue the series. */
+  get isStarting(): boolean {
+    return this.#seen?.isExpected === true && this.#seen.confirmed === undefined && this.#seen.problem === undefined;
   }
 
   get #currentPeriod() {
@@ -106,14 +115,19 @@ export class DatabaseState {
 
   observe(seen: Observation, nowMs: number): void {
     const { stored } = this;
-    const { confirmed, isExpected, damagedSegments = [] } = seen;
+    const { confirmed, lost, isExpected, droppedAt, damagedSegments = [] } = seen;
     this.#seen = seen;
+    if (droppedAt !== undefined && droppedAt !== stored.droppedAt) {
+      [stored.droppedAt, stored.periods, stored.isEnded] = [droppedAt, [], true];
+      this.#lastBackupAtMs = Number.NEGATIVE_INFINITY;
+    }
     for (const segment of damagedSegments) this.#endPeriodsBefore(segment, nowMs);
+    if (lost !== undefined && lost.series === stored.series) this.#endPeriodsBefore(lost, nowMs);
     if (confirmed !== undefined && confirmed.series !== stored.series) {
       this.#endPeriod();
       // The backup that has created the repository could not be a base.
       if (stored.series === undefined) this.#lastBackupAtMs = Number.NEGATIVE_INFINITY;
-      [stored.series, stored.isEnded, this.#misses] = [confirmed.series, undefined, 0];
+      [stored.series, stored.isEnded, stored.backupProblem, this.#misses] = [confirmed.series, undefined, undefined, 0];
     }
     if (confirmed !== undefined) this.#confirmedAtMs = Math.min(confirmed.atMs, nowMs);
     this.#expectedSinceMs = isExpected ? (this.#expectedSinceMs ?? nowMs) : undefined;
@@ -134,7 +148,7 @@ export class DatabaseState {
     if (began !== undefined && name !== undefined) stored.release = began.release;
     // A backup that began before the series must not delay its first base.
     if (began !== undefined && began.series === stored.series) {
-      [this.#lastBackupAtMs, this.#backupProblem] = [nowMs, problem];
+      [this.#lastBackupAtMs, stored.backupProblem] = [nowMs, problem?.slice(0, maxCauseChars)];
       if (name !== undefined)
         this.#misses = log?.newestBase === name ? 0 : this.#misses + Number(this.#needsBase(nowMs));
     }
@@ -167,8 +181,9 @@ export class DatabaseState {
   /** Completes "New writes are not protected until ...". */
   waitsFor(): string | undefined {
     if (this.stored.withoutBaseSince !== undefined) return "its next base backup has finished";
-    const problem = this.#seen?.isExpected ? this.#seen.problem : undefined;
-    return problem && `its log is stored again (${problem.slice(0, maxCauseChars)})`;
+    const { isExpected, problem } = this.#seen ?? {};
+    if (isExpected && problem) return `its log is stored again (${problem.slice(0, maxCauseChars)})`;
+    return this.isStarting ? "its log is stored again" : undefined;
   }
 
   /** The message completes "The continuous backup of DATABASE ...". */
@@ -181,7 +196,7 @@ export class DatabaseState {
       return { reason: "ContinuousBackupBehind", message, since: behindSince };
     }
     if (withoutBaseSince !== undefined && nowMs - Date.parse(withoutBaseSince) >= noBaseMs) {
-      const message = `has had no base backup since ${withoutBaseSince}${because(this.#backupProblem)}`;
+      const message = `has had no base backup since ${withoutBaseSince}${because(this.stored.backupProblem)}`;
       return { reason: "ContinuousBackupHasNoBase", message, since: withoutBaseSince };
     }
     const damage = [this.#seen?.restoreDamage, this.stored.damage].find(

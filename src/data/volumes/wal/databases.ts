@@ -46,8 +46,12 @@ export function mountsOf(pod: Observed<Pod>, items: readonly Item[], settings: B
     const mount = { mountPath: mountPath.replace(/(?<=.)\/+$/, ""), subPath };
     if (item === undefined || item.node !== pod.spec.nodeName || reasonToLeaveOut(item, settings)) return mount;
     const { id, node, volume, path } = item;
-    const place = [cluster, node, id, volume?.metadata.uid, volume && replicaRecordOf(volume)?.epoch].join(" ");
-    return { ...mount, saved: { item: id, place, location: { name: volume?.metadata.name, path } } };
+    const record = volume && replicaRecordOf(volume);
+    const placeOf = (holder?: string, epoch?: number) => [cluster, holder, id, volume?.metadata.uid, epoch].join(" ");
+    const hasSwitched = record?.promotion?.kind === "switchover" && record.state !== "Promoting";
+    const formerPlace = hasSwitched ? placeOf(record.promotion.from, record.epoch - 1) : undefined;
+    const location = { name: volume?.metadata.name, path };
+    return { ...mount, saved: { item: id, place: placeOf(node, record?.epoch), formerPlace, location } };
   };
   const listed = (containerOf(pod)?.volumeMounts ?? []).map(({ name, mountPath, subPath = "" }) => {
     const { hostPath, persistentVolumeClaim } = pod.spec.volumes?.find((volume) => volume.name === name) ?? {};

@@ -1,6 +1,6 @@
 /** A node's shippers: follows the leader's assignments, and flushes for bases and restores. */
 import { isDeepStrictEqual } from "node:util";
-import { rfc3339 } from "../../../env/clock.ts";
+import { rfc3339, withinTime } from "../../../env/clock.ts";
 import type { Env } from "../../../env/env.ts";
 import { describeError } from "../../../env/log.ts";
 import { childAbortController } from "../../../lib/abort.ts";
@@ -11,7 +11,17 @@ import { Mutex } from "../backup/restic_queue.ts";
 import type { VolumeLocation } from "../listing/volume_room.ts";
 import { type ArchiveEffects, logOf, withArchive } from "./archive.ts";
 import { Conversation } from "./conversation.ts";
-import type { Assignment, Log, LogRequest, PodContainer, ShippingState, SyncRequest, WalBase } from "./operations.ts";
+import {
+  type Assignment,
+  type Log,
+  type LogRequest,
+  moveFlushMs,
+  type PodContainer,
+  type SegmentRef,
+  type ShippingState,
+  type SyncRequest,
+  type WalBase,
+} from "./operations.ts";
 import { feederCommand, flushCommand, removeBufferCommand } from "./scripts.ts";
 import { Shipper } from "./shipper.ts";
 
@@ -72,6 +82,32 @@ export class NodeShipping {
     const flushProblem = shipper && (await this.#flush(shipper, series, 30));
     const segments = await withArchive(this.#effects, repository, signal, (archive) => archive.list(series));
     return { ...logOf(segments), flushProblem };
+  }
+
+  /** Returns the problems, after `moveFlushMs` at the latest. */
+  async flushPods(podUids: readonly string[]): Promise<string[]> {
+    const { clock, log } = this.#effects;
+    const flush = async (shipper: Shipper) => {
+      const { database, confirmed } = shipper.state;
+      const series = (confirmed ?? shipper.assignment).series;
+      if (series === undefined) return [];
+      const flushing = this.#flush(shipper, series, Math.ceil(moveFlushMs / 1000)).then((problem) => ({ problem }));
+      const { problem } = (await withinTime(clock, moveFlushMs, flushing)) ?? {
+        problem: shipper.state.problem ?? "its log was not stored in time",
+      };
+      if (problem === undefined) return [];
+      log.warn("cannot flush a database's log before its move", { database, problem });
+      return `the last writes of ${database} may not be in its continuous backup: ${problem}`;
+    };
+    const shippers = [...this.#shippers.keys()].filter(({ assignment }) => podUids.includes(assignment.podUid));
+    return (await Promise.all(shippers.map(flush))).flat();
+  }
+
+  newest(to: string): SegmentRef[] {
+    const shippers = [...this.#shippers.keys()];
+    return shippers.flatMap(({ assignment, newest }) =>
+      isSameDestination(assignment.repository.to, to) ? newest : [],
+    );
   }
 
   #find(accepts: (shipper: Shipper) => boolean): Shipper | undefined {

@@ -52,7 +52,15 @@ const Assignment = PodContainer.extend({
     z.object({
       mountPath: z.string(),
       subPath: z.string(),
-      saved: z.object({ item: z.string(), place: z.string(), location: VolumeLocation }).optional(),
+      saved: z
+        .object({
+          item: z.string(),
+          place: z.string(),
+          /** The place in the previous epoch, if a switchover has ended that. */
+          formerPlace: z.string().optional(),
+          location: VolumeLocation,
+        })
+        .optional(),
     }),
   ),
 });
@@ -61,11 +69,22 @@ export type Assignment = z.infer<typeof Assignment>;
 const SyncRequest = z.object({ assignments: z.array(Assignment), removals: z.array(PodContainer) });
 export type SyncRequest = z.infer<typeof SyncRequest>;
 
+/** A segment that a reader has found missing or unreadable. */
+const DamagedSegment = z.object({
+  series: Series,
+  name: z.string(),
+  /** The time that the segments before it reach. */
+  logEnd: z.string(),
+});
+export type DamagedSegment = z.infer<typeof DamagedSegment>;
+
 const ShippingState = z.object({
   database: z.string(),
   /** The last confirmed reading, and the series that it belongs to. */
   confirmed: z.object({ series: Series, atMs: z.number() }).optional(),
   problem: z.string().optional(),
+  /** The first of the newest segments that have vanished, which has ended their series. */
+  lost: DamagedSegment.optional(),
 });
 export type ShippingState = z.infer<typeof ShippingState>;
 
@@ -75,6 +94,27 @@ export const walSyncOperation: Operation<SyncRequest, ShippingState[]> = {
   allowed: "servers",
   request: SyncRequest,
   result: z.array(ShippingState),
+};
+
+/** Flushes the logs of those of the pods that the node ships, within `moveFlushMs`. Returns the problems. */
+export const walFlushOperation: Operation<{ podUids: string[] }, string[]> = {
+  name: "wal-flush",
+  allowed: "admins",
+  request: z.object({ podUids: z.array(z.string()) }),
+  result: z.array(z.string()),
+};
+/** Leaves half a second of a move's five for the request. */
+export const moveFlushMs = 4500;
+
+const SegmentRef = DamagedSegment.omit({ logEnd: true });
+export type SegmentRef = z.infer<typeof SegmentRef>;
+
+/** Returns the newest segments that the node has stored at the destination `to`. */
+export const walNewestOperation: Operation<{ to: string }, SegmentRef[]> = {
+  name: "wal-newest",
+  allowed: "admins",
+  request: z.object({ to: z.string() }),
+  result: z.array(SegmentRef),
 };
 
 /** What the destination has of one series. */

@@ -1,8 +1,8 @@
 /** Which times the bases and the stored segments can recover. Pure. */
 import { BackupError } from "../../backup/backup_error.ts";
 import type { DataManifest, ManifestItem } from "../backup/manifest.ts";
-import { follows, type Segment } from "./archive.ts";
-import type { Log, WalBase } from "./operations.ts";
+import { follows } from "./archive.ts";
+import type { DamagedSegment, Log, SegmentRef, WalBase } from "./operations.ts";
 
 export interface Base {
   readonly backup: string;
@@ -23,17 +23,9 @@ export interface SeriesPeriod {
   readonly isLast: boolean;
 }
 
-/** A segment that a reader has found missing or unreadable. */
-export interface DamagedSegment {
-  readonly series: string;
-  readonly name: string;
-  /** The time that the segments before it reach. */
-  readonly logEnd: string;
-}
-
-export const isAmong = (segments: readonly Pick<Segment, "series" | "name">[]) => {
+export const isAmong = (segments: readonly SegmentRef[]) => {
   const keys = new Set(segments.map(({ series, name }) => series + name));
-  return ({ series, name }: Pick<Segment, "series" | "name">): boolean => keys.has(series + name);
+  return ({ series, name }: SegmentRef): boolean => keys.has(series + name);
 };
 
 export const later = (a: string, b = ""): string => (a > b ? a : b);

@@ -226,6 +226,27 @@ describe.skipIf(!hasPostgres)("the log of a real database (needs PostgreSQL)", (
     expect(await flush()).toMatchObject({ runs: [{}], conflict: undefined });
   });
 
+  test("a switchover continues the series with its buffer and its shutdown checkpoint (slow)", async () => {
+    const count = Number(await server.sql(orders));
+    await insert(1);
+    const before = await nextSecond();
+    shipping.sync({ assignments: [], removals: [] });
+    await insert(1);
+    await server.stop("fast");
+    const during = await nextSecond();
+    await run("sh", "-c", 'mv "$1" "$1.old" && cp -a "$1.old" "$1"', "sh", server.directory);
+    await server.start("max_prepared_transactions=5");
+    await insert(1);
+    const saved = { item: "data", place: "there", formerPlace: "here", location: {} };
+    assignment = { ...assignment, mounts: [{ mountPath: server.directory, subPath: "", saved }] };
+    expect(await reassign()).toBe(wal.series);
+    const after = await nextSecond();
+    await insert(1);
+    expect(await flush()).toMatchObject({ runs: [{}], conflict: undefined });
+    for (const [index, at] of [before, during, after].entries())
+      expect((await recover({ at }, orders)).answer).toBe(`${count + index + 1}`);
+  });
+
   test("an unmounted share gets nothing, and the buffer is sent when it is back (slow)", async () => {
     renameSync(`${root}/backups`, `${root}/away`);
     mkdirSync(`${root}/backups`);

@@ -2,17 +2,8 @@
 import { isExtraBackup } from "../../backup/names.ts";
 import type { KeptBackup } from "../../backup/schedule.ts";
 import { logOf, type Segment } from "./archive.ts";
-import {
-  type Base,
-  type DamagedSegment,
-  endedBefore,
-  isAmong,
-  type Logs,
-  periodsOf,
-  reaches,
-  runOf,
-  type SeriesPeriod,
-} from "./periods.ts";
+import type { DamagedSegment } from "./operations.ts";
+import { type Base, endedBefore, isAmong, type Logs, periodsOf, reaches, runOf, type SeriesPeriod } from "./periods.ts";
 
 const keptMs = 7 * 86_400_000;
 const maxExtraBackups = 20;
@@ -23,6 +14,8 @@ export interface WalContents {
   readonly segments: readonly Segment[];
   /** These count as missing, and expire like the others. */
   readonly damaged?: readonly DamagedSegment[];
+  /** The bases up to this time may have lost their log on purpose. */
+  readonly droppedUntil?: string;
   /** The databases that have the setting. */
   readonly databases: readonly string[];
   readonly nowMs: number;
@@ -89,7 +82,7 @@ export function expiredSegments(contents: WalContents): Segment[] {
 
 /** A base that was just deleted still shows damage, which may be why it was of no use. */
 export function databaseLogs(contents: WalContents, remains = (_: Base) => true): DatabaseLog[] {
-  const { bases, segments, damaged = [], nowMs } = contents;
+  const { bases, segments, damaged = [], droppedUntil = "", nowMs } = contents;
   const logs = logsOf(contents);
   const unreadable = segments.filter(isAmong(damaged));
   const damageOf = (base: Base) => {
@@ -98,8 +91,10 @@ export function databaseLogs(contents: WalContents, remains = (_: Base) => true)
     const bad = unreadable.findLast(({ series, name }) => series === base.wal.series && name > base.wal.segment);
     if (bad !== undefined) return `has the unreadable segment ${bad.name}`;
     const run = runOf(base, logs);
-    if (run !== undefined) return run === runs.at(-1) ? undefined : `lacks the segment after ${run.last}`;
-    const isExpired = nowMs - Date.parse(base.wal.capturedAt) > keptMs && !runs.some((one) => reaches(one, base));
+    const lacksEnd = run && damaged.some(({ series, name }) => series === base.wal.series && name > run.last);
+    if (run !== undefined) return run === runs.at(-1) && !lacksEnd ? undefined : `lacks the segment after ${run.last}`;
+    const isOld = nowMs - Date.parse(base.wal.capturedAt) > keptMs || base.wal.capturedAt <= droppedUntil;
+    const isExpired = isOld && !runs.some((one) => reaches(one, base));
     return isExpired ? undefined : `lacks the segment after ${base.wal.segment}`;
   };
   return [...Map.groupBy(bases, ({ wal }) => wal.database)].map(([database, own]) => ({

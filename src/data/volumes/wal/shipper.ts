@@ -11,13 +11,14 @@ import type { VolumeLocation } from "../listing/volume_room.ts";
 import {
   type ArchiveEffects,
   follows,
+  lostEnd,
   type Segment,
   type WalArchive,
   withArchive,
   withoutConflicts,
 } from "./archive.ts";
 import type { Conversation } from "./conversation.ts";
-import type { Assignment, ShippingState, WalBase } from "./operations.ts";
+import type { Assignment, DamagedSegment, SegmentRef, ShippingState, WalBase } from "./operations.ts";
 
 export interface ShipperEffects extends ArchiveEffects, Pick<Env, "random" | "log"> {
   openFeeder(): Promise<Conversation>;
@@ -38,6 +39,11 @@ const [firstRetryMs, maxRetryMs] = [2000, 60_000];
 /** The data does not continue the series. The message says why. */
 class SeriesEnded extends Error {}
 
+const hashOf = (text: string) => createHash("sha256").update(text).digest("hex").slice(0, 16);
+
+/** `origin` is the part of the place that another node can know after a switchover. */
+type Session = Readonly<Record<"series" | "place" | "origin", string> & { location: VolumeLocation }>;
+
 export class Shipper {
   readonly assignment: Assignment;
   readonly #effects: ShipperEffects;
@@ -47,6 +53,7 @@ export class Shipper {
   #last: Segment | undefined;
   #confirmed: ShippingState["confirmed"];
   #problem: string | undefined;
+  #lost: DamagedSegment | undefined;
   #data: ({ readonly item: string } & Pick<WalBase, "dataPath" | "user">) | undefined;
 
   constructor(effects: ShipperEffects, assignment: Assignment, signal: AbortSignal) {
@@ -57,7 +64,12 @@ export class Shipper {
   }
 
   get state(): ShippingState {
-    return { database: this.assignment.database, confirmed: this.#confirmed, problem: this.#problem };
+    return { database: this.assignment.database, confirmed: this.#confirmed, problem: this.#problem, lost: this.#lost };
+  }
+
+  /** The segments that the destination should have, at the ends of their series. */
+  get newest(): SegmentRef[] {
+    return [this.#lost, this.#last].flatMap((one) => (one ? { series: one.series, name: one.name } : []));
   }
 
   /** What a copy of the item that begins now would be a base of. */
@@ -89,7 +101,7 @@ export class Shipper {
 
   async #ship(feeder: Conversation): Promise<never> {
     const { clock } = this.#effects;
-    const { series, place, location, allow, isContinued } = await this.#attach(feeder);
+    const { session, allow, isContinued } = await this.#attach(feeder);
     await feeder.ask("install");
     /** The readings whose segments are not stored yet, oldest first. */
     const readings: { readonly atMs: number; readonly closed: string }[] = [];
@@ -98,7 +110,7 @@ export class Shipper {
       const waitS = Math.max(0, Math.ceil((dueMs - clock.monotonicMs()) / 1000));
       const offer = await feeder.ask(`next ${waitS}`, waitS * 1000 + 60_000);
       if (offer === "dropped") throw new SeriesEnded("its buffer was full");
-      if (offer !== "") isProven = await this.#take(feeder, offer, { series, place, location, isProven });
+      if (offer !== "") isProven = await this.#take(feeder, offer, session, isProven);
       else if (!isProven) throw new SeriesEnded("its data is older than its log");
       else if (clock.now() - (readings[0]?.atMs ?? Infinity) > archiveLimitMs)
         throw new BackupError(`PostgreSQL has not archived the segment ${readings[0]?.closed}: see its logs`);
@@ -110,12 +122,13 @@ export class Shipper {
         // The first reading always closes a new segment.
         if (closed === "" && answer <= (this.#last?.name ?? ""))
           throw new SeriesEnded("its data is older than its log");
+        if (answer === "") await this.#requireLast();
         closed = answer || closed;
         readings.push({ atMs, closed });
         await allow();
       }
       while (readings[0] !== undefined && readings[0].closed <= (this.#last?.name ?? "")) {
-        [this.#confirmed, this.#problem] = [{ series, atMs: readings[0].atMs }, undefined];
+        [this.#confirmed, this.#problem] = [{ series: session.series, atMs: readings[0].atMs }, undefined];
         readings.shift();
       }
     }
@@ -125,18 +138,19 @@ export class Shipper {
   async #attach(feeder: Conversation) {
     const { random, allowanceKib } = this.#effects;
     const [identity, directory, user] = [await feeder.line(), await feeder.line(), await feeder.line()];
-    const [headSeries, headPlace, headName, headDigest] = (await feeder.line()).split(":");
+    const [headSeries, headPlace, headName, headDigest, headOrigin] = (await feeder.line()).split(":");
     const [mount] = this.assignment.mounts
       .filter(({ mountPath }) => isWithin(`${directory}/pg_wal`, mountPath))
       .sort((a, b) => b.mountPath.length - a.mountPath.length);
     if (mount?.saved === undefined || !isWithin(directory, mount.mountPath))
       throw new BackupError(`the schedule does not save ${directory} and its log as one volume`);
-    const { item, location } = mount.saved;
+    const { item, location, formerPlace } = mount.saved;
     const dataPath = `${mount.subPath}/${directory.slice(mount.mountPath.length)}`.split("/").filter(Boolean).join("/");
-    const place = createHash("sha256")
-      .update(`${mount.saved.place} ${dataPath} ${identity}`)
-      .digest("hex")
-      .slice(0, 16);
+    const place = hashOf(`${mount.saved.place} ${dataPath} ${identity}`);
+    // A copy of the directory has another inode.
+    const originAt = (where: string) => hashOf(`${where} ${dataPath} ${identity.replace(/^\d+-/, "")}`);
+    const hasSwitched = formerPlace !== undefined && headOrigin === originAt(formerPlace);
+    const here = { place, origin: originAt(mount.saved.place), location };
     const allow = async () =>
       feeder.ask(`allow ${await allowanceKib(location, Number(await feeder.ask("used")) || 0)}`);
     // This comes first, because the buffer grows while the destination is unreachable.
@@ -144,26 +158,33 @@ export class Shipper {
     this.#data = { item, dataPath, user };
 
     const known = this.#series;
-    if (known !== undefined && known === headSeries && place === headPlace) {
+    if (known !== undefined && known === headSeries && (place === headPlace || hasSwitched)) {
       const { segments, conflict } = withoutConflicts(await this.#withArchive((archive) => archive.list(known)));
       const last = segments.at(-1);
       this.#last = last;
       const isContinued = last?.name === headName && last?.digest === headDigest;
-      if (last !== undefined && conflict === undefined) return { series: known, place, location, allow, isContinued };
+      const lost =
+        headName && conflict === undefined ? lostEnd(segments, { series: known, name: headName }) : undefined;
+      this.#lost = lost ?? this.#lost;
+      if (last !== undefined && conflict === undefined && lost === undefined)
+        return { session: { ...here, series: known }, allow, isContinued };
     }
     const series = Buffer.from(random.bytes(8)).toString("hex");
     [this.#series, this.#last, this.#confirmed] = [series, undefined, undefined];
     await feeder.ask(`reset ${series}:${place}`);
-    return { series, place, location, allow, isContinued: true };
+    return { session: { ...here, series }, allow, isContinued: true };
+  }
+
+  /** A period must not grow past a segment that has vanished. */
+  async #requireLast(): Promise<void> {
+    const last = this.#last;
+    if (last === undefined || (await this.#withArchive((archive) => archive.has(last)))) return;
+    this.#lost = lostEnd(await this.#withArchive((archive) => archive.list(last.series)), last);
+    if (this.#lost !== undefined) throw new SeriesEnded(`the segment ${last.name} has vanished from the destination`);
   }
 
   /** Stores and acknowledges the segment on offer. Returns whether the data is known to continue the series. */
-  async #take(
-    feeder: Conversation,
-    offer: string,
-    session: { series: string; place: string; location: VolumeLocation; isProven: boolean },
-  ) {
-    const { series, place, location, isProven } = session;
+  async #take(feeder: Conversation, offer: string, { series, place, origin, location }: Session, isProven: boolean) {
     const { clock, turns, checkRoom } = this.#effects;
     const [, file, name, seconds, size] = /^(([0-9A-F]{24})-(\d{1,10})) (\d{1,9})$/.exec(offer) ?? [];
     if (name === undefined || Number(size) > maxSegmentBytes) throw new BackupError("its feeder printed no segment");
@@ -172,6 +193,7 @@ export class Shipper {
     if (isNew && !isProven) throw new SeriesEnded("its data has another history than its log");
     if (isNew && last !== undefined && !follows(last.name, name))
       throw new SeriesEnded(`the segment after ${last.name} was not archived`);
+    if (isNew) await this.#requireLast();
     await checkRoom(location);
     const timeMs = Math.min(Number(seconds), Math.floor(clock.now() / 1000)) * 1000;
     const segment = await turns.run(this.#signal, async () => {
@@ -187,7 +209,7 @@ export class Shipper {
     if (isNew) this.#last = segment;
     // After a power cut, PostgreSQL can archive earlier segments again.
     const isLast = name === this.#last?.name;
-    await feeder.ask(`stored ${file} ${isLast ? `${series}:${place}:${name}:${segment.digest}` : ""}`);
+    await feeder.ask(`stored ${file} ${isLast ? `${series}:${place}:${name}:${segment.digest}:${origin}` : ""}`);
     return isProven || isLast;
   }
 

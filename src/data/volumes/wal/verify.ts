@@ -1,7 +1,8 @@
 /** Reads the stored logs back, for `backup verify`. */
 import { rfc3339 } from "../../../env/clock.ts";
-import { follows, type Segment, type WalArchive } from "./archive.ts";
-import type { Base, DamagedSegment } from "./periods.ts";
+import { follows, lostEnd, nameAfter, type Segment, type WalArchive } from "./archive.ts";
+import type { DamagedSegment, SegmentRef } from "./operations.ts";
+import type { Base } from "./periods.ts";
 import { type DatabaseLog, databaseLogs } from "./retention.ts";
 
 const parallelReads = 4;
@@ -12,10 +13,12 @@ export interface VerifiedLogs {
   readonly damaged: readonly DamagedSegment[];
 }
 
+/** `newest` has the last segments that the nodes have stored, which a listing alone cannot miss. */
 export async function verifyLogs(
-  archive: Pick<WalArchive, "list" | "read">,
+  archive: Pick<WalArchive, "list" | "read" | "droppedUntil">,
   bases: readonly Base[],
   nowMs: number,
+  newest: readonly SegmentRef[] = [],
 ): Promise<VerifiedLogs> {
   const known = new Set(bases.map(({ wal }) => wal.series));
   const segments = bases.length === 0 ? [] : (await archive.list()).filter(({ series }) => known.has(series));
@@ -25,8 +28,15 @@ export async function verifyLogs(
     for (const segment of unread) if ((await archive.read(segment)) === undefined) unreadable.add(segment);
   };
   await Promise.all(Array.from({ length: parallelReads }, readRemaining));
-  const damaged = [...damagedInListing(segments, unreadable), ...bases.flatMap((base) => missingAfter(base, segments))];
-  const logs = databaseLogs({ bases, segments, damaged, databases: [], nowMs });
+  const droppedUntil = bases.length === 0 ? "" : await archive.droppedUntil();
+  const whole = bases.filter(({ wal }) => wal.capturedAt > droppedUntil);
+  const ends = newest.filter(({ series }) => whole.some(({ wal }) => wal.series === series));
+  const damaged = [
+    ...damagedInListing(segments, unreadable),
+    ...whole.flatMap((base) => missingAfter(base, segments)),
+    ...ends.flatMap((one) => lostEnd(segments, one) ?? []),
+  ];
+  const logs = databaseLogs({ bases, segments, damaged, droppedUntil, databases: [], nowMs });
   return {
     logs: logs.filter(({ periods, damage }) => periods.length > 0 || damage !== undefined),
     // An old base outlives its log, which is no damage.
@@ -48,6 +58,3 @@ function missingAfter({ wal: { series, segment, capturedAt } }: Base, segments: 
   const next = segments.find((one) => one.series === series && one.name > segment);
   return next && follows(segment, next.name) ? [] : [{ series, name: nameAfter(segment), logEnd: capturedAt }];
 }
-
-/** At the end of a log, no segment has this name, but it sorts where the next one does. */
-const nameAfter = (name: string) => (BigInt(`0x${name}`) + 1n).toString(16).toUpperCase().padStart(24, "0");

@@ -2,6 +2,7 @@
 import { expect, setDefaultTimeout, spyOn, test } from "bun:test";
 import { recordLabel } from "../../../apps/deploy/record/keys.ts";
 import { NodeRpcServer } from "../../../cluster/rpc/handlers.ts";
+import { NodeBackup } from "../../../data/volumes/backup/node_backup.ts";
 import { rfc3339, sleep } from "../../../env/clock.ts";
 import { namespaceKind } from "../../../kinds/core/namespace.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
@@ -61,7 +62,7 @@ function createHost(sim: Simulation, name: string, previous?: SimulatedNode) {
   });
   const { postgres } = node;
   node.docker.addRegistryImage("postgres:17");
-  const wherry = async (line: string, code = 0, input = "") => {
+  const wherry = async (line: string, code = 0, input = "", isTerminal = false) => {
     // Without a server there may be no other timer, and the clock would jump to the time limit.
     const done = new AbortController();
     void (async () => {
@@ -69,7 +70,11 @@ function createHost(sim: Simulation, name: string, previous?: SimulatedNode) {
     })();
     const result = await clock
       .complete(
-        runWherry(sim, node, line.split(" "), { input, directory: { path: "/srv/shop", files: node.files } }),
+        runWherry(sim, node, line.split(" "), {
+          input,
+          isTerminal,
+          directory: { path: "/srv/shop", files: node.files },
+        }),
         900_000,
       )
       .finally(() => done.abort());
@@ -318,8 +323,81 @@ test.each([
     expect((await shop.status())?.problem).toBeUndefined();
     expect(await shop.wherry(`fork shop gap --at ${inGap} --timeout 0`)).toContain("is outside the periods");
     expect(await shop.rows("gap")).toEqual(["first", "order"]);
+    const restore = `restore /mnt/backups -n shop --in-place --at ${inGap} --timeout 0`;
+    expect(await shop.wherry(restore, 1, "no\n", true)).toContain(`${inGap} cannot be recovered`);
+    expect(await shop.rows()).toContain("in the gap");
+    await shop.wherry(restore);
+    expect(await shop.rows()).toEqual(["first", "order"]);
   }),
 );
+
+test.each(["the shipper", "backup verify (slow)"])("the loss of the newest segment is noticed by %s", (finder) =>
+  simulate(1, async (sim) => {
+    const shop = await startShop(sim);
+    const before = await shop.segments();
+    const at = await shop.insert("order");
+    while ((await shop.segments()).length === before.length) await sim.clock.advance(1000);
+    await sim.clock.advance(2000);
+    const newest = (await shop.segments()).at(-1) ?? "";
+    await sim.clock.complete(shop.node.backups.disk.remove(newest), 1000);
+    if (finder !== "the shipper") expect(await shop.wherry("backup verify /mnt/backups", 1)).toContain("DAMAGED");
+    await shop.until("the alert", async () => (await shop.status())?.problem?.reason === "ContinuousBackupDamaged", 70);
+    expect(((await shop.status())?.periods[0]?.to ?? at) < at).toBe(true);
+    await shop.untilPeriods(2);
+  }),
+);
+
+test("a full destination names the command that frees it, which keeps a base and takes a new one", () =>
+  simulate(1, async (sim) => {
+    const shop = await startShop(sim);
+    const { postgres, backups } = shop.node;
+    await shop.wherry("backup now");
+    await shop.insert("x".repeat(200_000));
+    for (const _ of Array(30)) {
+      postgres.closeSegment(await shop.directory());
+      await sim.clock.advance(2000);
+    }
+    backups.disk.capacityBytes = backups.disk.usedBytes();
+    await shop.insert("order");
+    const advice = /log of continuous backups takes [\d.]+ ?M\w* there. .*: wherry backup free/;
+    expect(await shop.wherry("backup now", 1)).toMatch(advice);
+    await shop.until("the cause", async () => advice.test((await shop.status())?.waitsFor ?? ""));
+
+    const before = await shop.segments();
+    expect(await shop.wherry("backup free", 2)).toMatch(/shop\/db loses the period from .* use --yes/s);
+    await shop.wherry("backup free", 1, "no\n", true);
+    await shop.wherry("scale deployment db -n shop --replicas 0");
+    await sim.clock.advance(5000);
+    expect(await shop.wherry("backup free --yes")).toContain("shop/db keeps its log");
+    expect(await shop.segments()).toEqual(before);
+    await shop.wherry("scale deployment db -n shop --replicas 1");
+    await sim.clock.advance(5000);
+
+    // The freed space takes the new log, but no base.
+    const full = spyOn(NodeBackup.prototype, "save").mockRejectedValue(new Error("there is no space left"));
+    const failure = await shop.wherry("backup free --yes", 1).finally(() => full.mockRestore());
+    expect(failure).toMatch(/NOT protected, because the base backup of shop\/db has failed: .*no space left/);
+    expect(await shop.wherry("backup drill shop")).toContain("the database is at");
+
+    expect(await shop.wherry("backup free --yes")).toContain("shop/db can be recovered to any second from");
+    expect((await shop.status())?.problem).toBeUndefined();
+    expect(await shop.wherry("backup verify /mnt/backups")).toContain("shop/db: intact");
+    await shop.wherry(`fork shop copy --at ${await shop.insert("later")} --timeout 0`);
+    expect((await shop.rows("copy")).slice(2)).toEqual(["order", "later"]);
+  }));
+
+test("within seconds of a start on other data, status says that new writes are not protected", () =>
+  simulate(1, async (sim) => {
+    const shop = await startShop(sim);
+    await sim.clock.advance(31_000 - (sim.clock.now() % 15_000));
+    await shop.wherry("apply -f -", 0, shopObjects(onClaim("other"), "other"));
+    await sim.clock.advance(3000);
+    await shop.until("the new period", async () => {
+      const { periods = [], waitsFor } = (await shop.status()) ?? {};
+      if (periods.length === 1) expect([periods[0]?.to, waitsFor]).toEqual([expect.any(String), expect.any(String)]);
+      return periods.length === 2;
+    });
+  }));
 
 test("a finished release gets an extra backup, which leaves the schedule as it is (slow)", () =>
   simulate(1, async (sim) => {

@@ -61,6 +61,7 @@ export function withLog(
         ? "and a segment before it is missing"
         : `so it gets the data of ${timeOfData(chosen)}`;
     warnings.push(`${at} is outside the periods that its log can recover (${list}), ${result}`);
+    if (timeOfData(chosen) < at) chosen = { ...chosen, missedTime: at };
   }
   return { ...chosen, warnings: [...chosen.warnings, ...warnings] };
 }

@@ -1,6 +1,8 @@
 /** What the commands that restore data ask of the nodes about logs. */
+import { nodeOfVolume } from "../../../../cluster/inventory/volume_items.ts";
 import { describeError } from "../../../../env/log.ts";
-import { StatusError } from "../../../../kinds/meta/status_error.ts";
+import { persistentVolumeKind } from "../../../../kinds/core/persistent_volume.ts";
+import { ignoreNotFound, StatusError } from "../../../../kinds/meta/status_error.ts";
 import type { Replayed } from "../../../../wherry_api/storage/continuous_backup.ts";
 import { BackupError } from "../../../backup/backup_error.ts";
 import type { Repository } from "../../backup/repository.ts";
@@ -32,10 +34,12 @@ export async function readRecovery(
   return { until, logs };
 }
 
-/** Asks the series' own node if it can, because only that one can flush. */
+/** Asks the volume's present node if it can, because only that one can flush. */
 export const listOnNode = (cluster: VolumeCluster, repository: Repository) => async (base: Base) => {
   const ready = await readyNodes(cluster);
-  const node = ready.find((name) => name === base.entry.node) ?? ready[0];
+  const { volume: name, node: savedOn } = base.entry;
+  const volume = name && (await cluster.client.get(persistentVolumeKind, { name }).catch(ignoreNotFound));
+  const node = ready.find((one) => one === ((volume && nodeOfVolume(volume)) || savedOn)) ?? ready[0];
   return cluster.nodeRpc.call(node, walListOperation, { repository, series: base.wal.series });
 };
 
